@@ -192,8 +192,11 @@ static void on_dropped(void *data, struct machine_db *m)
 void events_find_shard(struct node *n, struct database *db)
 {
     if (db_group_step(n, db)) {
-        on_dropped(&n->group[db->group], db->limbo);
-        db_group_end_limbo(db);
+        struct machine_db *last = db->limbo;
+
+        db->limbo = NULL; /* The drop may bind `db` to a successor. */
+        on_dropped(&n->group[db->group], last);
+        free(last);
     }
 }
 

@@ -113,6 +113,23 @@ bool attached_list_give_up(struct node *n, const char *name)
     return false;
 }
 
+void attached_list_give_up_path(struct node *n, const char *path)
+{
+    struct list *next;
+
+    for (struct list *l = n->watch.missing.next; l != &n->watch.missing;
+         l = next) {
+        struct former *f = LIST_ENTRY(l, struct former, link);
+
+        next = l->next;
+        if (strcmp(f->path, path) == 0) {
+            list_remove(l);
+            free(f);
+            n->watch.list_outdated = true;
+        }
+    }
+}
+
 bool attached_list_missing(const struct node *n, char *why, size_t size)
 {
     const struct list *l = n->watch.missing.next;

@@ -31,6 +31,8 @@ void attached_list_retry(struct node *n);
 bool attached_list_missing(const struct node *n, char *why, size_t size);
 /* Stops retrying to attach `name`. Returns true if a retry was pending. */
 bool attached_list_give_up(struct node *n, const char *name);
+/* The same for all databases that wait for `path`. */
+void attached_list_give_up_path(struct node *n, const char *path);
 void attached_list_forget(struct node *n);
 
 #endif

@@ -82,6 +82,8 @@ int commands_detach(struct node *n, const char *name, char *why, size_t size)
                  name, db->group);
         return ERR_BUSY;
     }
+    /* Another name that waits for the path would import the detached file. */
+    attached_list_give_up_path(n, db->path);
     if (!copy_is_leaving(db)) {
         log_info("detaching", "db=%s path=%s", name, db->path);
         detach_begin(db, REMOVAL_DETACH, NULL);

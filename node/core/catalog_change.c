@@ -23,6 +23,7 @@ struct catalog_request {
     uint64_t deadline_us;
     uint64_t move;    /* The rename has begun the move of this number; or 0. */
     bool sent_legacy; /* A copy without a token may be in the log. */
+    bool decided;     /* Its token has a verdict, and is not sent again. */
     bool watched;     /* A caller holds the request and will close it. */
     int result;
     char why[3 * DB_NAME_MAX + 256];
@@ -253,6 +254,7 @@ static void check(struct catalog_request *r)
     const struct catalog_state *c = &m->catalog;
     enum change_verdict verdict = verdict_of(r);
 
+    r->decided = r->decided || verdict != 0;
     if (verdict == CHANGE_MOVING && r->move == 0) {
         r->move = m->moves.number;
     }
@@ -333,7 +335,7 @@ void catalog_requests_tick(struct node *n)
         if (n->groups == NULL || n->stopping ||
             n->env.now_us(n->env.data) >= r->deadline_us) {
             finish_unknown(r);
-        } else if (r->move == 0) {
+        } else if (!r->decided) {
             send_request(r);
         }
     }

@@ -165,6 +165,21 @@ static bool has_events(struct database *db, uint64_t txid)
            db->env->may_show(db->env->data, db, txid);
 }
 
+/* The transactions that the log no longer has may have changed nothing. No peer
+ * would send the file if all of them waited for these transactions. */
+static void skip_gap_without_changes(struct database *db)
+{
+    const struct db_version base = db->copy.base;
+
+    if (db->copy.state != DB_READY && db->copy.state != DB_FETCHING &&
+        db->copy.located && db->copy.at.position.txid < base.position.txid &&
+        copy_has_gap(&db->copy, base.position.txid) &&
+        has_events(db, base.position.txid)) {
+        (void)file_position_claim(db, &base.position, base.checksum,
+                                  base.pages);
+    }
+}
+
 static void begin_at(struct database *db)
 {
     const struct machine_db *m = db->m;
@@ -176,6 +191,7 @@ static void begin_at(struct database *db)
     if (!db->copy.located && matches(db, m->checksum, m->pages)) {
         file_position_applied(db, &m->position, m->checksum, m->pages);
     }
+    skip_gap_without_changes(db);
     db_wake(db);
 }
 
@@ -277,6 +293,7 @@ void file_position_noted(struct database *db)
     if (!db->copy.located && !place_at(db, &db->copy.record.noted)) {
         place_at(db, &db->copy.record.coming);
     }
+    skip_gap_without_changes(db);
 }
 
 void file_position_accepted(struct database *db, const struct machine_accept *a)
@@ -349,6 +366,7 @@ void file_position_scanned(struct database *db)
         !place_in_pending(db, false)) {
         pending_drop(db, UINT64_MAX);
     }
+    skip_gap_without_changes(db);
 }
 
 void content_holders(const struct database *db, unsigned *have, unsigned *all)

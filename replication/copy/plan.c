@@ -305,7 +305,7 @@ static struct plan plan_import(const struct copy *c, const struct copy_facts *f)
     if (c->import.phase == IMPORT_ACCEPTED || (i->enrolled && i->installed)) {
         return end_import(IMPORT_DONE);
     }
-    if (f->log_unread || i->in_flight) {
+    if (f->log_unread || i->in_flight || f->frozen) {
         return act(ACTION_WAIT);
     }
     if (f->replica) {

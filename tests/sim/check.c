@@ -152,6 +152,7 @@ void check_applied(struct sim_node *n, unsigned group, uint64_t index)
         const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
         hash += model_hash(m->name, &m->uuid, &m->position, m->checksum,
                            m->pages, m->frozen);
+        check_disks_shown(n->sim, m);
     }
     if (hash != applied_at(n->sim->check, group, index)->dbs) {
         violation(n->sim,

@@ -41,8 +41,9 @@ void check_disks_shown(struct sim *s, const struct machine_db *shown)
 {
     struct model_db *m = model_find(s->check, &shown->uuid);
 
-    if (m != NULL && shown->filed.single_copy && shown->filed.txid > m->shown) {
-        m->shown = shown->filed.txid;
+    if (m != NULL && shown->filed.single_copy &&
+        shown->position.txid > m->shown) {
+        m->shown = shown->position.txid;
     }
 }
 

@@ -12,6 +12,7 @@
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
 #include "node/cluster/role.h"
+#include "node/copy/redundancy.h"
 #include "node/core/features.h"
 #include "replication/fsm/registry.h"
 #include "tests/sim/check.h"
@@ -100,7 +101,8 @@ static void ask_removal(struct sim *s, unsigned k)
     char why[512];
 
     if (!via->alive || via->mute || via->node.groups == NULL ||
-        via->number == k) {
+        via->number == k ||
+        redundancy_only_on(&via->node, k + 1, why, sizeof why)) {
         return;
     }
     if (membership_remove(&via->node, k + 1, why, sizeof why) == 0) {
