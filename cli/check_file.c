@@ -128,6 +128,17 @@ static bool only_computed_indexes_differ(sqlite3 *db)
     return rv == SQLITE_DONE;
 }
 
+static int describe(int code, const char *found, char *why, size_t size)
+{
+    if (code == SQLITE_OK) {
+        return 0;
+    }
+    snprintf(why, size, "%s: %s",
+             code == SQLITE_CORRUPT ? "is corrupt" : "cannot be checked",
+             found);
+    return code == SQLITE_CORRUPT ? ERR_CORRUPT : ERR_IO;
+}
+
 int check_file(sqlite3 *db, char *why, size_t size)
 {
     char found[400];
@@ -150,12 +161,7 @@ int check_file(sqlite3 *db, char *why, size_t size)
             sqlite3_libversion(), found);
         rv = SQLITE_OK;
     }
-    if (rv == SQLITE_OK) {
-        return 0;
-    }
-    snprintf(why, size, "%s: %s",
-             rv == SQLITE_CORRUPT ? "is corrupt" : "cannot be checked", found);
-    return rv == SQLITE_CORRUPT ? ERR_CORRUPT : ERR_IO;
+    return describe(rv, found, why, size);
 }
 
 int open_immutable(const char *path, sqlite3 **db)
@@ -204,6 +210,24 @@ int check_path(const char *path, char *why, size_t size)
     }
     sqlite3_close(db);
     return rv;
+}
+
+int check_structure_at(const char *path, char *why, size_t size)
+{
+    char found[400];
+    sqlite3 *db = NULL;
+    int rv = sqlite3_open_v2(path, &db, SQLITE_OPEN_READONLY, "unix");
+
+    if (rv != SQLITE_OK) {
+        snprintf(found, sizeof found, "%s", sqlite3_errmsg(db));
+    } else if (!is_encrypted(db)) {
+        rv = check_structure(db, found, sizeof found);
+    }
+    if (rv == SQLITE_CORRUPT && has_newer_schema(db, found)) {
+        rv = SQLITE_OK;
+    }
+    sqlite3_close(db);
+    return rv == SQLITE_BUSY ? ERR_BUSY : describe(rv, found, why, size);
 }
 
 static int check_location(const char *file)

@@ -24,6 +24,10 @@ int open_immutable(const char *path, sqlite3 **db);
  * cannot parse its schema, the function warns and returns 0. */
 int check_path(const char *path, char *why, size_t size);
 
+/* Checks only the structure of the database at `path` with its -wal, in one
+ * pass over the pages. Returns as check_file(), or ERR_BUSY. */
+int check_structure_at(const char *path, char *why, size_t size);
+
 /* Returns 0 if a database can be written to `file`, or 1 after a message.
  * SQLite would apply a leftover -wal or -journal to the new file. */
 int check_unused(const char *file);

@@ -25,6 +25,7 @@
 #include "node/core/roles.h"
 #include "node/directory/relocate.h"
 #include "node/events.h"
+#include "node/files/abandoned_import.h"
 #include "node/files/file_request.h"
 #include "node/import/pause.h"
 #include "node/import/staging.h"
@@ -67,6 +68,7 @@ static void database_step(struct node *n, struct database *db)
     resume_identify_file(db);
     (void)copy_step(n, db);
     relocate_step(n, db);
+    abandoned_import_step(n, db);
     if (copy_is_leaving(db)) {
         return;
     }

@@ -260,6 +260,8 @@ struct database {
     struct db_enrollment enrollment;
     struct db_relocation relocation;
     struct db_descriptors descriptors;
+    /* No program has waited for this temporary database since then; or 0. */
+    uint64_t abandoned_us;
 
     /* The local file. */
     union {

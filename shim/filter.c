@@ -133,6 +133,10 @@ enum {
     LOCK_HIGH,
     LOCK_LOW_END,
     LOCK_LOW,
+    LOCK_OTHER,
+    LOCK_OTHER_PASSES,
+    LOCK_MARK,
+    LOCK_IS_OWN,
     WRITE_FILE,
     WRITE_ANY,
     HIGH_LIFE,
@@ -219,7 +223,7 @@ static void add_sleep_rules(struct sock_filter code[INSTRUCTIONS])
     }
 }
 
-int filter_install(const struct regions *r)
+int filter_install(const struct regions *r, bool all_locks)
 {
     const int *high = r->first[BAND_HIGH], *low = r->first[BAND_LOW];
     struct sock_filter code[INSTRUCTIONS] = {
@@ -264,10 +268,14 @@ int filter_install(const struct regions *r)
         IF(LOCK_OFD, BPF_JEQ, F_OFD_SETLK, LOCK_FILE, LOCK_OFD_WAITS),
         IF(LOCK_OFD_WAITS, BPF_JEQ, F_OFD_SETLKW, LOCK_FILE, PASS),
         GET(LOCK_FILE, args[0]),
-        IF(LOCK_HIGH_END, BPF_JGE, high[REGION_WAL], PASS, LOCK_HIGH),
+        IF(LOCK_HIGH_END, BPF_JGE, high[REGION_WAL], LOCK_OTHER, LOCK_HIGH),
         IF(LOCK_HIGH, BPF_JGE, high[REGION_MAIN], STOP, LOCK_LOW_END),
-        IF(LOCK_LOW_END, BPF_JGE, low[REGION_WAL], PASS, LOCK_LOW),
-        IF(LOCK_LOW, BPF_JGE, low[REGION_MAIN], STOP, PASS),
+        IF(LOCK_LOW_END, BPF_JGE, low[REGION_WAL], LOCK_OTHER, LOCK_LOW),
+        IF(LOCK_LOW, BPF_JGE, low[REGION_MAIN], STOP, LOCK_OTHER),
+        [LOCK_OTHER] = BPF_STMT(BPF_LD | BPF_IMM, all_locks),
+        IF(LOCK_OTHER_PASSES, BPF_JEQ, 0, PASS, LOCK_MARK),
+        GET(LOCK_MARK, args[5]),
+        IF(LOCK_IS_OWN, BPF_JEQ, NAMES_OWN_CALL, PASS, STOP),
 
         GET(WRITE_FILE, args[0]),
         IF(WRITE_ANY, BPF_JGE, low[REGION_MAIN], HIGH_LIFE, PASS),

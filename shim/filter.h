@@ -22,7 +22,7 @@ struct regions {
     int first[BANDS][REGIONS + 1];
 };
 
-/* The calls that shim/names/ makes itself have this sixth argument, and pass.
+/* A call with this sixth argument passes, because the library has decided it.
  */
 #define NAMES_OWN_CALL 0x6d61726du
 
@@ -39,8 +39,9 @@ static inline const int *filter_band_of(const struct regions *r, int fd)
     return r->first[fd >= r->first[BAND_HIGH][0] ? BAND_HIGH : BAND_LOW];
 }
 
-/* Installs the filter for this thread and its descendants. Returns the
- * descriptor that receives the stopped calls, or -errno. */
-int filter_install(const struct regions *r);
+/* Installs the filter for this thread and its descendants. With `all_locks`, it
+ * also stops locks on other descriptors. Returns the descriptor that receives
+ * the stopped calls, or -errno. */
+int filter_install(const struct regions *r, bool all_locks);
 
 #endif

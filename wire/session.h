@@ -265,6 +265,10 @@ struct session_singleton {
     size_t why_len;
 };
 
+/* A file that is renamed into -db-dir is first imported under this name, which
+ * continues with a random id. */
+#define FILE_INCOMING_PREFIX ".incoming-"
+
 enum file_operation {
     FILE_DELETE = 1, /* It drops the database if -file-changes is explicit. */
     FILE_MOVE_OUT,   /* The same, once the local copy is current. */

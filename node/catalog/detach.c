@@ -63,16 +63,19 @@ bool detach_has_file(const struct database *db)
     return applier_owns_path(db);
 }
 
+void detach_remove_socket(const char *path)
+{
+    char name[PATH_MAX + 32];
+
+    socket_remove(sidecar_path(name, sizeof name, path, SIDECAR_SOCKET));
+    unlink(sidecar_path(name, sizeof name, path, SIDECAR_SLOT));
+}
+
 static void forget_files(const struct database *db)
 {
-    char path[PATH_MAX + 32];
-
     /* A successor needs the socket, so that programs keep using the node. */
     if (db->copy.successor == NULL) {
-        sidecar_path(path, sizeof path, db->path, SIDECAR_SOCKET);
-        socket_remove(path);
-        sidecar_path(path, sizeof path, db->path, SIDECAR_SLOT);
-        unlink(path);
+        detach_remove_socket(db->path);
     }
     image_forget(db->path);
     managed_unmark(db->path);

@@ -32,4 +32,7 @@ bool detach_replaced(struct node *n, struct database *db);
 /* Detaches `db` unless it is, or was, a copy of a database of the cluster. */
 void detach_if_unknown(struct database *db);
 
+/* Removes the socket and the slot file of the database at `path`. */
+void detach_remove_socket(const char *path);
+
 #endif

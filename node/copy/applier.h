@@ -23,6 +23,12 @@ bool applier_owns_path(const struct database *db);
 /* As applier_abandon. If another database is at the path, the node's -wal and
  * -shm are removed, because SQLite would apply them to it. */
 void applier_release(struct database *db);
+/* Puts the image in the place of the local file, as image_writer_install(). If
+ * the open file can take it, the file stays open and locked. Call it in a job.
+ */
+struct image_writer;
+int applier_install(struct database *db, struct image_writer *w,
+                    uint64_t checksum, char aside[PATH_MAX]);
 /* At the end: write everything back and let the file go. */
 void applier_close(struct database *db);
 

@@ -2,6 +2,7 @@
  * if the file cannot be opened. */
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
+#include "node/copy/found_file.h"
 #include "vfs/file/rescue.h"
 #include "vfs/file/stamp.h"
 
@@ -19,7 +20,9 @@
 #include "node/copy/socket_path.h"
 #include "node/core/job.h"
 #include "vfs/file/image/image.h"
+#include "vfs/file/retired_index.h"
 #include "vfs/file/wal_owner.h"
+#include "vfs/shared/managed.h"
 
 /* The switch to WAL mode waits this long for a pause between transactions. */
 #define PAUSE_US 10000u
@@ -38,7 +41,7 @@ void applier_refused(struct node *n, const struct database *db)
 {
     const char *why = copy_blocked_text(&db->copy);
 
-    if (db->origin != ORIGIN_FLAG) {
+    if (db->origin != ORIGIN_FLAG || db->copy.foreign) {
         log_error("refused", "db=%s why=\"%s\"", db->name, why);
     } else {
         node_fatal(n, why);
@@ -68,6 +71,34 @@ void applier_release(struct database *db)
     applier_abandon(db);
 }
 
+static bool can_install_over(const struct database *db,
+                             const struct image_writer *w)
+{
+    return db->apply != NULL && rescue_look(db->apply) == PATHS_OURS &&
+           stamp_compare(db->apply) == FOREIGN_NONE &&
+           apply_page_size(db->apply) == image_writer_page_size(w);
+}
+
+int applier_install(struct database *db, struct image_writer *w,
+                    uint64_t checksum, char aside[PATH_MAX])
+{
+    int rv;
+
+    if (can_install_over(db, w)) {
+        rv = image_writer_install_over(w, checksum, db->apply, aside);
+        if (rv != 0 && rv != ERR_FULL) {
+            applier_abandon(db); /* The next attempt opens the files again. */
+        }
+        return rv;
+    }
+    if (db->apply != NULL && !applier_owns_path(db)) {
+        rescue_clear(db->apply);
+        retired_index_mark(db->apply);
+    }
+    applier_abandon(db);
+    return image_writer_install(w, checksum, IMAGE_KEEP, aside);
+}
+
 bool applier_owns_path(const struct database *db)
 {
     enum paths_are what = rescue_look(db->apply);
@@ -82,10 +113,12 @@ struct open_job {
     struct job job;
     bool convert;
     bool brought; /* A program made the file, and the cluster may import it. */
+    bool found;   /* The same, and no node has served or validated it. */
     bool expendable; /* A malformed file may be saved and fetched again. */
     bool truncated;  /* The file is shorter than its header says. */
     /* A malformed file was saved under this name; or "". */
     char aside[PATH_MAX];
+    char defect[512]; /* This is why a found file is not admitted; or "". */
     enum file_kind kind;
     uint32_t page_size;
     struct apply *apply; /* It was already open, or the job has opened it. */
@@ -117,9 +150,20 @@ static bool is_truncated(const char *path, enum file_kind kind)
 
     sidecar_path(journal, sizeof journal, path, SIDECAR_JOURNAL);
     return (kind == FILE_WAL || kind == FILE_ROLLBACK) &&
-           !file_is_whole(path) &&
+           !found_file_is_long_enough(path) &&
            (kind == FILE_WAL || probe_path(journal) == ERR_NOT_FOUND) &&
-           !file_is_whole(path);
+           !found_file_is_long_enough(path);
+}
+
+static int open_found_file(struct open_job *o)
+{
+    const char *path = o->job.db->path;
+    int rv =
+        found_file_is_complete(path) ? apply_open(path, &o->apply) : ERR_BUSY;
+
+    return rv != 0
+               ? rv
+               : found_file_admit(path, o->apply, o->defect, sizeof o->defect);
 }
 
 static int open_file(struct open_job *o)
@@ -136,7 +180,9 @@ static int open_file(struct open_job *o)
         return ERR_CORRUPT;
     }
     if (rv == 0 && o->kind == FILE_WAL) {
-        rv = apply_open(path, &o->apply);
+        rv = o->found && managed_lacks_own_mark(path) != 0
+                 ? open_found_file(o)
+                 : apply_open(path, &o->apply);
     }
     if (rv == 0 && o->apply != NULL && o->brought) {
         /* The cluster may import this file, and then has no other copy yet. */
@@ -273,6 +319,12 @@ static void report_unreadable(const struct open_job *o)
                  "%s is shorter than its header says. Copy it again with its "
                  "-wal, or move it away to fetch the cluster's copy",
                  db->path);
+    } else if (rv == ERR_MISMATCH && o->defect[0] != '\0') {
+        snprintf(why, sizeof why,
+                 "%.3000s is not replicated, because it %s. If it is being "
+                 "copied, the node imports it afterwards. Otherwise replace it "
+                 "with an intact copy",
+                 db->path, o->defect);
     } else if (rv != 0) {
         snprintf(why, sizeof why, "cannot open %s: %s", db->path, err_str(rv));
     } else {
@@ -353,6 +405,8 @@ void applier_open(struct node *n, struct database *db, bool convert)
 
     o->convert = convert;
     o->brought = !db->copy.record.member;
+    o->found = o->brought && uuid_is_none(&db->follows) && db->import == NULL &&
+               (db->m == NULL || db->m->page_size == 0);
     /* A program that is creating the file can make the first attempts fail. */
     o->expendable = n->n_members > 1 && db->apply == NULL &&
                     db->copy.open_failures > 1 &&

@@ -14,7 +14,6 @@
 #include "vfs/file/base_files.h"
 #include "vfs/file/late_log.h"
 #include "vfs/file/stamp.h"
-#include "vfs/shared/db_header.h"
 
 enum paths_are changed_paths(const struct database *db)
 {
@@ -232,24 +231,6 @@ static int64_t size_of(const char *path, const char *suffix)
 
     snprintf(name, sizeof name, "%s%s", path, suffix);
     return stat(name, &st) == 0 ? st.st_size : 0;
-}
-
-bool file_is_whole(const char *path)
-{
-    uint8_t head[100];
-    uint32_t page_size;
-
-    if (unlocked_file_read(path, head, sizeof head) != (int)sizeof head ||
-        !db_header_has_magic(head)) {
-        return false;
-    }
-    page_size = db_header_page_size(head);
-    if (page_size == 0) {
-        return false;
-    }
-    /* Missing pages may be in the WAL. */
-    return size_of(path, "") >= (int64_t)db_header_pages(head) * page_size ||
-           size_of(path, SIDECAR_WAL) > 0;
 }
 
 bool file_has_come(const struct database *db)

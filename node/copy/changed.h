@@ -61,11 +61,6 @@ bool changed_refuses_commit(struct session *s);
 
 /* ---- files that programs make ---- */
 
-/* Returns true if `path` is a complete database. A file that is still being
- * copied is shorter than the size in its header. The node must not have the
- * file open, or the result is false. */
-bool file_is_whole(const char *path);
-
 /* Returns true if a program has put content at the path of a database whose
  * file was missing or empty. The node examines that file once it is complete
  * and has no writer. */

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/allocate.h"
 #include "base/log.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
@@ -70,8 +71,12 @@ static int lock_shm(const char *path)
     }
     (void)rights_copy(fd, path, RIGHTS_SAME);
     if (fcntl(fd, F_OFD_SETLK, &all) != 0 ||
-        fcntl(fd, F_OFD_SETLK, &used) != 0 || ftruncate(fd, SHM_BYTES) != 0) {
+        fcntl(fd, F_OFD_SETLK, &used) != 0) {
         rv = -errno;
+    } else {
+        rv = file_allocate(fd, 0, SHM_BYTES);
+    }
+    if (rv != 0) {
         close(fd);
         return rv;
     }

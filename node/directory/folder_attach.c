@@ -10,11 +10,11 @@
 #include "base/log.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/db_group.h"
+#include "node/catalog/detach.h"
 #include "node/catalog/dropped.h"
-#include "node/copy/changed.h"
+#include "node/copy/found_file.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
-#include "node/directory/folder_sidecars.h"
 #include "node/directory/folder_walk.h"
 #include "node/directory/location.h"
 #include "vfs/file/image/image.h"
@@ -188,13 +188,13 @@ static bool is_directory(const char *path)
 }
 
 /* A program's request and the scan at the start do not wait on suspicion. */
-static bool awaits_sidecars(const struct folder *f, const char *path,
-                            enum folder_source source)
+static bool may_still_be_copied(const struct folder *f, const char *path,
+                                enum folder_source source)
 {
     return !folder_walk_has_socket(path) &&
            ((source == BY_SCAN && f->node->groups != NULL &&
-             folder_sidecars_may_follow(path)) ||
-            folder_sidecars_are_being_copied(path));
+             found_file_may_get_sidecars(path)) ||
+            !found_file_is_complete(path));
 }
 
 /* Returns the same results as folder_consider(). */
@@ -246,10 +246,10 @@ static int attach(struct folder *f, const char *file, const char *name,
         return ERR_BUSY;
     }
     if (source != BY_CLUSTER && content == FOLDER_CONTENT_SQLITE) {
-        if (!file_is_whole(path)) {
+        if (!found_file_is_long_enough(path)) {
             return ERR_BUSY; /* it is still being copied */
         }
-        if (awaits_sidecars(f, path, source)) {
+        if (may_still_be_copied(f, path, source)) {
             f->busy.count++; /* The scan examines a busy file again. */
             return ERR_BUSY;
         }
@@ -263,6 +263,9 @@ static int attach(struct folder *f, const char *file, const char *name,
     location_make_parents(f->node, path);
     if (attach_in_directory(f->node, name, path, &db, why, FOLDER_WHY_BYTES) !=
         0) {
+        if (!was_hosted && content == FOLDER_CONTENT_NONE) {
+            detach_remove_socket(path);
+        }
         return ERR_MISMATCH;
     }
     dropped_note_attach(f->node, db, was_hosted);

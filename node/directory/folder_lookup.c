@@ -6,7 +6,7 @@
 
 #include "base/err.h"
 #include "base/out_of_memory.h"
-#include "node/copy/changed.h"
+#include "node/copy/found_file.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder_attach.h"
 
@@ -175,7 +175,8 @@ static bool start_import(struct folder *f, const char *file)
     if (!is_eligible(f, file) || !has_content(f, file)) {
         return false;
     }
-    if (folder_database_of(f, file) == NULL && !file_is_whole(path)) {
+    if (folder_database_of(f, file) == NULL &&
+        !found_file_is_long_enough(path)) {
         return false;
     }
     if (folder_consider(f, file, BY_SCAN, why) == ERR_BUSY) {

@@ -10,7 +10,7 @@
 #include "base/err.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
-#include "node/copy/changed.h"
+#include "node/copy/found_file.h"
 #include "vfs/file/locked_files.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/managed.h"
@@ -47,8 +47,8 @@ enum folder_content folder_walk_content(const char *path)
         return FOLDER_CONTENT_OTHER;
     }
     if (st.st_size % SAMPLE_BYTES != 0) {
-        return file_is_whole(path) ? FOLDER_CONTENT_PADDED
-                                   : FOLDER_CONTENT_OTHER;
+        return found_file_is_long_enough(path) ? FOLDER_CONTENT_PADDED
+                                               : FOLDER_CONTENT_OTHER;
     }
     got = unlocked_file_read(path, head, sizeof head);
     if (got != SAMPLE_BYTES) { /* ERR_BUSY: this node has it open */

@@ -5,11 +5,11 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "base/log.h"
 #include "base/probe.h"
 #include "node/catalog/db_group.h"
 #include "node/cluster/shards.h"
 #include "node/copy/changed.h"
+#include "node/copy/found_file.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
@@ -49,6 +49,13 @@ static bool is_only_local(const struct database *db)
             !file_has_come(db));
 }
 
+bool file_is_stuck(const struct database *db)
+{
+    return db->m == NULL && uuid_is_none(&db->follows) && db->import == NULL &&
+           db->copy.state == DB_OPENING && db->copy.blocked != BLOCKED_NONE &&
+           database_is_of_directory(db);
+}
+
 static bool check_source(struct node *n, struct database *db,
                          struct file_verdict *v)
 {
@@ -61,8 +68,11 @@ static bool check_source(struct node *n, struct database *db,
         return false;
     }
     if (file_has_come(db) && copy_awaits_content(db) &&
-        file_is_whole(db->path) && copy_claim(db, ACCESS_EXCLUSIVE)) {
+        found_file_is_complete(db->path) && copy_claim(db, ACCESS_EXCLUSIVE)) {
         changed_report(db, PATH_FILLED);
+    }
+    if (file_is_stuck(db) && db->copy.blocked == BLOCKED_DISK_FULL) {
+        return stop(v, ENOSPC, copy_blocked_text(&db->copy));
     }
     if (db->m == NULL) {
         return stop(v, FILE_PENDING,
@@ -222,23 +232,12 @@ static void check_rename(struct node *n, struct database *db,
 static void check_delete(struct node *n, struct database *db,
                          enum file_operation operation, struct file_verdict *v)
 {
-    if (check_source(n, db, v) &&
-        (operation != FILE_MOVE_OUT || check_content(db, v))) {
+    if (file_is_stuck(db)) {
+        (void)stop(v, FILE_LOCAL, "");
+    } else if (check_source(n, db, v) &&
+               (operation != FILE_MOVE_OUT || check_content(db, v))) {
         v->change = catalog_change_of(CHANGE_DROP, db->m);
     }
-}
-
-static void leave_to_program(const struct node *n, const struct database *db,
-                             struct file_verdict *v)
-{
-    if (db->m != NULL && (n->n_members > 1 || !database_is_of_directory(db))) {
-        log_warn("delete_not_replicated",
-                 "db=%s path=%s why=\"a program deletes the file. It returns "
-                 "unless it is created again within 5 s. To let programs drop "
-                 "databases, start the nodes with -file-changes explicit\"",
-                 db->name, db->path);
-    }
-    v->result = FILE_LOCAL;
 }
 
 void file_check(struct node *n, const struct file_call *call,
@@ -252,8 +251,6 @@ void file_check(struct node *n, const struct file_call *call,
     if (db == NULL) {
         (void)stop(out, ENOENT,
                    "another program has renamed or deleted the database");
-    } else if (deletes && !n->options->rules.explicit_changes) {
-        leave_to_program(n, db, out);
     } else if (copy_is_leaving(db)) {
         (void)stop(out, FILE_PENDING,
                    "the database is being dropped or detached");

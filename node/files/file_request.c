@@ -59,10 +59,13 @@ static void on_closed(uv_handle_t *handle)
     free(handle->data);
 }
 
-/* Returns true if no file will arrive at the temporary path of an import. */
+/* Returns true if the path has no file that the node should go on to import. */
 static bool is_abandoned(const struct database *db,
                          enum file_operation operation, uint32_t result)
 {
+    if (result == FILE_LOCAL && file_is_stuck(db)) {
+        return operation != FILE_CHECK_RENAME;
+    }
     if (operation == FILE_DROP) {
         return result == FILE_LOCAL && probe_path(db->path) == ERR_NOT_FOUND;
     }
@@ -241,6 +244,18 @@ void file_request_begin(struct node *n, const struct file_call *call)
     uv_timer_init(n->loop, &r->timer);
     r->timer.data = r;
     uv_timer_start(&r->timer, on_timer, 0, POLL_MS);
+}
+
+bool file_request_is_open(const struct node *n, const char *path)
+{
+    for (struct list *l = n->file_requests.next; l != &n->file_requests;
+         l = l->next) {
+        if (strcmp(LIST_ENTRY(l, struct file_request, link)->call.path, path) ==
+            0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void file_requests_detached(struct node *n, const struct former *db)

@@ -30,4 +30,7 @@ void file_requests_receive(struct node *n, uint64_t peer, const void *body,
 /* Answers all requests when the node stops. */
 void file_requests_close(struct node *n);
 
+/* Returns true while a program waits for a call on the file at `path`. */
+bool file_request_is_open(const struct node *n, const char *path);
+
 #endif

@@ -97,6 +97,7 @@ int download_install(struct download *d)
         }
     }
     if (rv == 0) {
+        managed_mark(d->path); /* It is not checked like a found file. */
         d->writer = NULL;
         d->result = RESULT_DONE;
         return 0;

@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/allocate.h"
 #include "base/fd_passing.h"
 #include "node/sessions/server_internal.h"
 
@@ -17,7 +18,7 @@ struct chain_buffer *server_new_chain_buffer(struct database *db)
     if (fd < 0) {
         return NULL;
     }
-    if (ftruncate(fd, sizeof(struct chain_buffer)) == 0 &&
+    if (file_allocate(fd, 0, sizeof(struct chain_buffer)) == 0 &&
         fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) ==
             0) {
         memory = mmap(NULL, sizeof(struct chain_buffer), PROT_READ | PROT_WRITE,

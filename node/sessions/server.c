@@ -469,13 +469,21 @@ void server_share(struct database *db)
     socket_share(db->path);
 }
 
-void server_drop_sessions(struct database *db)
+static void close_sessions(struct database *db)
 {
     while (!list_empty(&db->sessions)) {
         conn_close(conn_of(
             LIST_ENTRY(list_first(&db->sessions), struct session, link)));
     }
     direct_close(db);
+}
+
+void server_drop_sessions(struct database *db)
+{
+    for (struct list *l = db->sessions.next; l != &db->sessions; l = l->next) {
+        singleton_file_moved(LIST_ENTRY(l, struct session, link));
+    }
+    close_sessions(db);
 }
 
 static void on_server_closed(uv_handle_t *h)
@@ -491,6 +499,6 @@ void server_stop(struct database *db)
         return;
     }
     db->server = NULL;
-    server_drop_sessions(db);
+    close_sessions(db);
     uv_close((uv_handle_t *)&server->pipe, on_server_closed);
 }

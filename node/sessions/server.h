@@ -20,7 +20,7 @@ void server_share(struct database *db);
 /* Stop listening and close all sessions. The socket file stays: it marks the
  * database as managed. */
 void server_stop(struct database *db);
-/* Close all sessions; they may come again. */
+/* Closes all sessions, because the files that they have open were replaced. */
 void server_drop_sessions(struct database *db);
 
 /* Closes the slot file until the next program connects. Call it only while the

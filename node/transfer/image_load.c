@@ -265,9 +265,7 @@ static void run_install(struct job *job)
     if (db->copy.fetch.installed_us != 0) {
         image_writer_may_discard(f->writer, db->copy.fetch.checksum);
     }
-    applier_release(db);
-    job->rv = image_writer_install(f->writer, f->version.checksum, IMAGE_KEEP,
-                                   i->aside);
+    job->rv = applier_install(db, f->writer, f->version.checksum, i->aside);
     i->unsynced = job->rv != 0 && image_writer_is_placed(f->writer);
     if (i->unsynced) {
         image_writer_cancel(f->writer);

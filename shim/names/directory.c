@@ -231,6 +231,19 @@ static int import_entry(const char *path, const char *unused)
     return -EIO;
 }
 
+/* Returns 1 if `path`, or a file below it, would be imported at `target`. */
+static int find_future_import(const char *path, const char *target)
+{
+    const char *name = strrchr(target, '/') + 1;
+
+    if (name[0] == '.' || saved_file_matches(name)) {
+        return 0;
+    }
+    return is_directory(path)
+               ? each_entry(path, target, find_future_import) > 0
+               : managed_claim_find(target) > 0 && unlocked_is_sqlite(path);
+}
+
 /* The directory moves as a whole, so that each database keeps its -wal. */
 int directory_move_in(const char *from, const char *to, unsigned flags)
 {
@@ -239,6 +252,11 @@ int directory_move_in(const char *from, const char *to, unsigned flags)
     if (!is_directory(from) || managed_claim_find(to) == 0 ||
         (flags & ~(unsigned)RENAME_NOREPLACE) != 0) {
         return NAMES_PASS;
+    }
+    if (guest_folder_is_visible(to) && !guest_folder_has_node(to) &&
+        find_future_import(from, to) > 0) {
+        rv = local_check_rename(from, to, flags);
+        return rv != 0 ? rv : refuse_without_node(from, to);
     }
     rv = local_rename(from, to, flags);
     if (rv != 0 || !local_is_claimed_subdirectory(to)) {

@@ -90,6 +90,9 @@ int ask_without_node(const char *path);
 int unlink_database(const char *path, enum file_operation operation,
                     char saved[NAME_MAX + 1]);
 
+/* Logs that a rename into a managed path needs the node, and returns -EBUSY. */
+int refuse_without_node(const char *from, const char *to);
+
 /* These return as names_rename(). */
 int rename_path(const char *from, const char *to, unsigned flags);
 int directory_rename(const char *from, const char *to, unsigned flags);

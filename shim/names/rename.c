@@ -23,7 +23,6 @@
 #include "vfs/shared/leftovers.h"
 #include "vfs/shared/managed.h"
 
-#define INCOMING ".incoming-"
 #define STAGED ".marmot-staged-" /* The node ignores such a file. */
 
 /* These files become one database. */
@@ -42,6 +41,13 @@ static int refuse(int error, const char *from, const char *to, const char *why)
 {
     guest_log(SQLITE_IOERR, "cannot rename %s to %s: %s", from, to, why);
     return -error;
+}
+
+int refuse_without_node(const char *from, const char *to)
+{
+    return refuse(EBUSY, from, to,
+                  "the node does not answer, or runs an earlier version. Start "
+                  "the node, and try again");
 }
 
 static bool has_content(const char *path)
@@ -168,6 +174,18 @@ static void release(const char *temporary)
     (void)ask_node(temporary, FILE_DROP, NULL, NULL);
 }
 
+/* A node that fails to open a file leaves these. */
+static void remove_sidecars(const char *temporary)
+{
+    char name[PATH_MAX];
+
+    if (!has_content(sidecar_path(name, sizeof name, temporary, SIDECAR_WAL))) {
+        (void)local_unlink(name, 0);
+        (void)local_unlink(
+            sidecar_path(name, sizeof name, temporary, SIDECAR_SHM), 0);
+    }
+}
+
 /* Returns `error` if the file is back at `from`, and otherwise -EIO. */
 static int undo_import(const char *temporary, const char *from, int error)
 {
@@ -181,6 +199,7 @@ static int undo_import(const char *temporary, const char *from, int error)
         rv = local_rename(temporary, from, 0);
         if (rv == 0) {
             release(temporary);
+            remove_sidecars(temporary);
         }
     }
     if (rv != 0) {
@@ -199,9 +218,11 @@ static int import_through(const char *temporary, const struct import *in,
     char why[512];
     int rv = guest_folder_tell(temporary, why, sizeof why);
 
-    if (rv == ERR_READONLY && managed_claim_find(to) > 0 &&
-        !local_has_node(to)) {
+    if (rv == ERR_READONLY) {
         return refuse(EACCES, from, to, why);
+    }
+    if (rv == ERR_NOT_FOUND && guest_folder_is_visible(to)) {
+        return FILE_NO_NODE;
     }
     rv = rv == 0 && local_has_node(temporary)
              ? ask_node(temporary, FILE_CHECK_RENAME, to, NULL)
@@ -230,7 +251,7 @@ static int import_through(const char *temporary, const struct import *in,
 static int import_into_directory(const struct import *in, const char *to,
                                  unsigned flags)
 {
-    char *temporary = random_sibling(to, INCOMING);
+    char *temporary = random_sibling(to, FILE_INCOMING_PREFIX);
     int rv =
         temporary == NULL ? -ENOMEM : import_through(temporary, in, to, flags);
 
@@ -270,8 +291,8 @@ static int move_in(const struct import *in, const char *to, unsigned flags)
     if (rv == FILE_OUTSIDE && local_has_node(to)) {
         rv = import_at_fixed_path(in, to);
     }
-    if (rv == FILE_NO_NODE && has_content(to)) {
-        return ask_without_node(to);
+    if (rv == FILE_NO_NODE) {
+        return refuse_without_node(in->file, to);
     }
     return rv > 0 ? NAMES_PASS : rv; /* The node imports a new name itself. */
 }
@@ -346,9 +367,7 @@ static int move_database(const char *from, const char *to, unsigned flags)
     case FILE_OUTSIDE:
         return move_out(from, to, flags);
     case FILE_NO_NODE:
-        return managed_claim_find(to) > 0 || local_has_node(to)
-                   ? ask_without_node(from)
-                   : move_out(from, to, flags);
+        return ask_without_node(from);
     case FILE_LOCAL:
         return local_is_database(to) && has_content(to)
                    ? refuse(EBUSY, from, to,

@@ -6,20 +6,7 @@
 #include "shim/names/internal.h"
 #include "shim/syscall/unlocked.h"
 #include "vfs/client/guest_report.h"
-#include "vfs/shared/directory_rules.h"
 #include "vfs/shared/leftovers.h"
-#include "vfs/shared/managed.h"
-
-static bool needs_node(const char *path)
-{
-    size_t len = managed_claim_find(path);
-    struct directory_rules rules = {0};
-
-    if (len > 0) {
-        directory_rules_read(path, len, &rules);
-    }
-    return rules.explicit_changes;
-}
 
 int unlink_database(const char *path, enum file_operation operation,
                     char saved[NAME_MAX + 1])
@@ -29,10 +16,7 @@ int unlink_database(const char *path, enum file_operation operation,
     if (rv == FILE_DONE) {
         directory_note_departure(path);
     }
-    if (rv == FILE_NO_NODE) {
-        return needs_node(path) ? ask_without_node(path) : FILE_LOCAL;
-    }
-    return rv;
+    return rv == FILE_NO_NODE ? ask_without_node(path) : rv;
 }
 
 static int unlink_file(const char *path)

@@ -17,6 +17,7 @@
 #include "shim/run/name_call.h"
 #include "shim/run/open_call.h"
 #include "shim/run/program.h"
+#include "shim/run/read_only_call.h"
 #include "shim/run/reply.h"
 #include "shim/run/run.h"
 #include "shim/run/served.h"
@@ -96,7 +97,8 @@ static int lock_as_caller(const struct seccomp_notif *call, struct use *u,
     if (!reply_is_awaited(call) || !caller_enter(&u->caller)) {
         return -EAGAIN;
     }
-    if (command == F_OFD_SETLK || command == F_OFD_SETLKW) {
+    u->shares_locks = command != F_OFD_SETLK && command != F_OFD_SETLKW;
+    if (!u->shares_locks) {
         what = region == REGION_MAIN
                    ? syscall_db_ofd_main(u->door, u->main, l, number)
                    : syscall_db_ofd_shm(u->door, u->shm, l, number);
@@ -301,6 +303,16 @@ static bool moves_read_mark(const struct flock *l)
            syscall_db_is_read_lock(l) && l->l_start != SYSCALL_SHM_LOCKS + 3;
 }
 
+static int decide_unlent(const struct seccomp_notif *call,
+                         const struct flock *l)
+{
+    if (!read_only_call_needs_check(call, l)) {
+        return SYSCALL_PASS;
+    }
+    supervisor_may_wait();
+    return read_only_call_check(call);
+}
+
 static void on_lock(const struct seccomp_notif *call, enum region region)
 {
     pid_t tid = (pid_t)call->pid;
@@ -312,7 +324,7 @@ static void on_lock(const struct seccomp_notif *call, enum region region)
     if (!program_read(tid, call->data.args[2], &l, sizeof l)) {
         hidden_report(tid);
         ours = true;
-    } else if (l.l_whence == SEEK_SET &&
+    } else if (fd >= 0 && fd < NUMBERS_MAX && l.l_whence == SEEK_SET &&
                !(region == REGION_SHM && moves_read_mark(&l))) {
         u = region == REGION_SHM && is_readers(&l) ? served_find_again(tid, fd)
                                                    : NULL;
@@ -321,7 +333,7 @@ static void on_lock(const struct seccomp_notif *call, enum region region)
     if (u == NULL) {
         ours = ours || (l.l_type == F_WRLCK && l.l_start == SYSCALL_SHM_LOCKS &&
                         refuses_orphan(tid, fd));
-        reply_with(call, ours ? -EAGAIN : SYSCALL_PASS, 0);
+        reply_with(call, ours ? -EAGAIN : decide_unlent(call, &l), 0);
         return;
     }
     syscall_db_speak_for(tid);

@@ -7,10 +7,6 @@
 
 #include <sys/types.h>
 
-/* Takes an O_PATH descriptor of the standard error, or -1. Unlike an ordinary
- * descriptor, it does not keep a pipe open. */
-void hidden_setup(int errors);
-
 /* Prints the message, once per process, if the thread cannot be inspected. */
 void hidden_report(pid_t tid);
 

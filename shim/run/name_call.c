@@ -6,10 +6,12 @@
 
 #include "shim/names/names.h"
 #include "shim/run/caller.h"
+#include "shim/run/notices.h"
 #include "shim/run/program.h"
 #include "shim/run/reply.h"
 #include "shim/run/run.h"
 #include "shim/syscall/syscall_db.h"
+#include "vfs/client/guest_log.h"
 
 struct name {
     int directory;
@@ -102,6 +104,17 @@ static int decide(const struct seccomp_notif *call,
     return rv == NAMES_PASS ? SYSCALL_PASS : rv;
 }
 
+static int print_notice(const struct seccomp_notif *call, uint64_t at)
+{
+    char text[GUEST_LOG_BYTES];
+
+    if (program_read_text((pid_t)call->pid, at, text, sizeof text) &&
+        reply_is_awaited(call)) {
+        notices_print(text);
+    }
+    return SYSCALL_DONE;
+}
+
 bool name_call_answer(const struct seccomp_notif *call)
 {
     struct name_request r = {0};
@@ -109,6 +122,10 @@ bool name_call_answer(const struct seccomp_notif *call)
     if (!decode(&call->data, &r)) {
         return false;
     }
-    reply_with(call, decide(call, &r), 0);
+    reply_with(call,
+               r.to.at == 0 && r.flags == GUEST_LOG_FLAGS
+                   ? print_notice(call, r.from.at)
+                   : decide(call, &r),
+               0);
     return true;
 }

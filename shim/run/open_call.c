@@ -211,6 +211,10 @@ static int open_managed(const struct seccomp_notif *call,
     if (r->region == REGION_WAL && u->foreign) {
         close(fd);
         rc = refuse(r, -EACCES, UNLOCKED_REFUSAL);
+    } else if (r->region == REGION_WAL && guest_settings_strict_reads() &&
+               u->shares_locks && served_count(u) > 0) {
+        close(fd);
+        rc = refuse(r, -EISDIR, SYSCALL_POOL_REFUSAL);
     } else {
         rc = give_file(call, u, r, fd);
     }
@@ -239,38 +243,41 @@ static bool is_journal_of_new_unmanaged(const char *name)
     return is;
 }
 
-/* Returns true if the file must not be written, because its node is absent or
- * MARMOT_REQUIRE=1 demands a node. SQLite then opens the file read-only. */
-static bool is_refused(const char *path, int err)
+static bool has_sqlite_header(const char *path)
 {
     static const char magic[] = "SQLite format 3";
-    const char *require = getenv("MARMOT_REQUIRE");
     char head[sizeof magic] = "";
-    int fd;
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 
-    if (err < 0) {
-        guest_log(SQLITE_IOERR, "%s: " MANAGED_UNKNOWN_FORMAT, path,
-                  err_str(err));
-    }
-    if (err < 0 || managed_is_marked(path)) {
-        return true;
-    }
-    if (require == NULL || strcmp(require, "1") != 0) {
-        return false;
-    }
-    if (is_journal_of_new_unmanaged(path)) {
-        guest_log(SQLITE_PERM,
-                  "cannot create %s: its database is not managed and "
-                  "MARMOT_REQUIRE=1. Start the node first",
-                  path);
-        return true;
-    }
-    fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd >= 0) {
         (void)!read(fd, head, sizeof head);
         close(fd);
     }
     return memcmp(head, magic, sizeof magic) == 0;
+}
+
+/* Returns true if the file must not be written, because its node is absent or
+ * MARMOT_REQUIRE=1 demands a node. SQLite then opens the file read-only. */
+static bool is_refused(const char *path, int err)
+{
+    if (err < 0) {
+        guest_log(SQLITE_IOERR, "%s: " MANAGED_UNKNOWN_FORMAT, path,
+                  err_str(err));
+    } else if (managed_is_marked(path)) {
+        guest_log(SQLITE_PERM,
+                  "%s cannot be written: it belongs to a node, but the node's "
+                  "socket is missing. Start the node",
+                  path);
+    } else if (guest_settings_require() &&
+               (is_journal_of_new_unmanaged(path) || has_sqlite_header(path))) {
+        guest_log(SQLITE_PERM,
+                  "%s cannot be written: its database is not managed and "
+                  "MARMOT_REQUIRE=1. Start the node first, or correct the path",
+                  path);
+    } else {
+        return false;
+    }
+    return true;
 }
 
 /* A database that is not managed shows itself by its journal or its WAL. */

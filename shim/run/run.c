@@ -21,6 +21,7 @@
 #include "shim/run/caller.h"
 #include "shim/run/program.h"
 #include "shim/run/service.h"
+#include "vfs/client/guest_settings.h"
 
 enum { CANNOT_RUN = 126, NOT_FOUND = 127 };
 
@@ -125,7 +126,7 @@ static _Noreturn void become(char *const argv[], int socket, pid_t parent,
     if (getppid() != parent) {
         _exit(CANNOT_RUN);
     }
-    listener = filter_install(regions);
+    listener = filter_install(regions, guest_settings_strict_reads());
     if (listener < 0) {
         _exit(complain(argv[0], why_not(-listener)));
     }

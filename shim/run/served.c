@@ -192,21 +192,6 @@ static struct use *find_for_sidecar(pid_t pid, const char *path,
     return oldest;
 }
 
-struct use *served_open(pid_t pid, const char *path, int file,
-                        const struct caller *caller)
-{
-    struct use *u;
-
-    pthread_mutex_lock(&mutex);
-    u = file >= 0 ? find_or_make(pid, path, file, caller)
-                  : find_for_sidecar(pid, path, caller);
-    if (u != NULL) {
-        u->busy++;
-    }
-    pthread_mutex_unlock(&mutex);
-    return u;
-}
-
 struct use *served_find_again(pid_t tid, int fd)
 {
     struct use *u = NULL;
@@ -372,6 +357,57 @@ static void inherit(struct given **at, int fd, void *arg)
         *record_of(h->child->pid, fd) == NULL) {
         record(h->child, fd, g->dev, g->inode);
     }
+}
+
+static void hand_over(struct given **at, int fd, void *arg)
+{
+    const struct heritage *h = arg;
+
+    if ((*at)->use == h->parent && !is_life(fd)) {
+        record(h->child, fd, (*at)->dev, (*at)->inode);
+    }
+}
+
+static bool was_renamed(const struct use *old, const struct use *u)
+{
+    bool renamed;
+
+    if (old == u || old->pid != u->pid || old->file.st_ino != u->file.st_ino ||
+        !caller_enter(&old->caller)) {
+        return false;
+    }
+    renamed =
+        syscall_db_was_renamed(old->door, syscall_db_path(u->door), &u->file);
+    caller_leave(&old->caller);
+    return renamed;
+}
+
+/* The descriptors that the process has under a former name now lead to `u`. */
+static void follow_rename(struct use *u)
+{
+    for (const struct use *old = uses; old != NULL; old = old->next) {
+        if (was_renamed(old, u)) {
+            each_record(hand_over, &(struct heritage){old, u});
+        }
+    }
+}
+
+struct use *served_open(pid_t pid, const char *path, int file,
+                        const struct caller *caller)
+{
+    struct use *u;
+
+    pthread_mutex_lock(&mutex);
+    u = file >= 0 ? find_or_make(pid, path, file, caller)
+                  : find_for_sidecar(pid, path, caller);
+    if (u != NULL) {
+        u->busy++;
+    }
+    if (u != NULL && file >= 0) {
+        follow_rename(u);
+    }
+    pthread_mutex_unlock(&mutex);
+    return u;
 }
 
 /* Under the mutex. A child has its parent's descriptors. */

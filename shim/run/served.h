@@ -39,6 +39,8 @@ struct use {
     atomic_bool fillable;
     atomic_bool
         foreign; /* Its last lock on the file was not one of SQLite's. */
+    /* Its locks belong to the process, and not to one connection. */
+    atomic_bool shares_locks;
     /* Its WAL descriptors are among the first `wal_span` of their region. */
     int wal_span;
     unsigned busy; /* calls that are being answered */

@@ -26,11 +26,12 @@
 
 #include "shim/no_sqlite.h"
 #include "shim/run/calls.h"
-#include "shim/run/hidden.h"
 #include "shim/run/instance.h"
+#include "shim/run/notices.h"
 #include "shim/run/program.h"
 #include "shim/run/run.h"
 #include "shim/run/served.h"
+#include "vfs/client/guest_log.h"
 
 #ifndef SECCOMP_IOCTL_NOTIF_SET_FLAGS
 #define SECCOMP_IOCTL_NOTIF_SET_FLAGS SECCOMP_IOW(4, uint64_t)
@@ -209,7 +210,8 @@ static void release_inherited(int *news)
     int null;
 
     keep_descriptors((int *const[]){&listener, news, &output}, 3, errors);
-    hidden_setup(output);
+    notices_setup(output);
+    guest_log_set_printer(notices_print);
     null = open("/dev/null", O_RDWR);
     while (null >= 0 && null < 3) {
         null = dup(null);

@@ -43,6 +43,9 @@ struct shared_door {
     struct syscall_db *door;
     pid_t pid;
     unsigned files;
+    /* This one served the file under its previous name. It is kept alive,
+     * because another thread may still be in one of its calls. */
+    struct shared_door *former;
     struct shared_door *next;
 };
 
@@ -155,19 +158,29 @@ struct shim_file *files_get(int fd)
     return place == NULL ? NULL : __atomic_load_n(place, __ATOMIC_ACQUIRE);
 }
 
-static void unref_db(struct shared_door *d)
+static void unlist(const struct shared_door *d)
 {
     struct shared_door **at = &doors;
 
-    if (--d->files > 0) {
-        return;
-    }
     while (*at != d) {
         at = &(*at)->next;
     }
     *at = d->next;
-    syscall_db_free(d->door);
-    free(d);
+}
+
+static void unref_db(struct shared_door *d)
+{
+    if (--d->files > 0) {
+        return;
+    }
+    unlist(d);
+    while (d != NULL) {
+        struct shared_door *former = d->former;
+
+        syscall_db_free(d->door);
+        free(d);
+        d = former;
+    }
 }
 
 static void forget(struct shim_file **place)
@@ -252,6 +265,48 @@ static struct shared_door *find_or_create_db(const char *path,
     return d;
 }
 
+static void take_over(struct shared_door *d, struct shared_door *old)
+{
+    struct shared_door **end = &d->former;
+
+    for (int chunk = 0; chunk < CHUNKS; chunk++) {
+        for (int i = 0; table[chunk] != NULL && i < CHUNK; i++) {
+            struct shim_file *f = table[chunk][i];
+
+            if (f != NULL && f->door == old) {
+                syscall_db_connection(d->door, f->kind == WAL ? 1 : 0);
+                __atomic_store_n(&f->door, d, __ATOMIC_RELEASE);
+            }
+        }
+    }
+    d->files += old->files;
+    unlist(old);
+    while (*end != NULL) {
+        end = &(*end)->former;
+    }
+    *end = old;
+}
+
+/* A new connection takes no lock on a file that another connection has open,
+ * so a rename shows only when it opens the -wal. */
+static void follow_rename(const char *path)
+{
+    struct shared_door *old = doors, *d;
+    struct stat st;
+
+    if (old == NULL || stat(path, &st) != 0) {
+        return;
+    }
+    while (old != NULL && (old->pid != guest_fork_pid() ||
+                           !syscall_db_was_renamed(old->door, path, &st))) {
+        old = old->next;
+    }
+    d = old != NULL ? find_or_create_db(path, &st) : NULL;
+    if (d != NULL) {
+        take_over(d, old);
+    }
+}
+
 static struct shim_file *remember(int fd, enum kind kind, const char *path,
                                   const struct stat *main)
 {
@@ -262,6 +317,9 @@ static struct shim_file *remember(int fd, enum kind kind, const char *path,
     pthread_once(&once, install);
     pthread_mutex_lock(&mutex);
     if (f != NULL && fstat(fd, &st) == 0 && make_place(fd)) {
+        if (kind == WAL) {
+            follow_rename(path);
+        }
         d = find_or_create_db(path, main);
         if (d != NULL) {
             d->files++; /* forget() could otherwise drop the last reference. */
@@ -281,26 +339,27 @@ static struct shim_file *remember(int fd, enum kind kind, const char *path,
     return f;
 }
 
-void files_opened(int fd, const char *name, const void *caller)
+bool files_opened(int fd, const char *name, const void *caller)
 {
     size_t len = strlen(name);
     const char *end = len > 4 ? name + len - 4 : "";
     enum kind kind = strcmp(end, "-wal") == 0 ? WAL : SHM;
     char base[PATH_MAX], *path;
+    const struct shim_file *f;
 
     if (files_any()) {
         files_closed(fd); /* An earlier close may have bypassed this library. */
     }
     if ((kind == SHM && strcmp(end, "-shm") != 0) || len >= sizeof base ||
         files_is_covered(caller) || managed_is_misnamed(name)) {
-        return;
+        return true;
     }
     snprintf(base, sizeof base, "%.*s", (int)(len - 4), name);
     path = path_resolve(base);
-    if (path != NULL) {
-        remember(fd, kind, path, NULL);
-        free(path);
-    }
+    f = path != NULL ? remember(fd, kind, path, NULL) : NULL;
+    free(path);
+    return f == NULL || kind != WAL ||
+           syscall_db_admits_connection(f->door->door);
 }
 
 bool files_has_database(const char *path)

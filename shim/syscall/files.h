@@ -29,8 +29,9 @@ bool files_has_database(const char *path);
 /* Finds the path of any descriptor. That of a deleted file has a suffix. */
 bool files_path(int fd, char path[PATH_MAX]);
 
-/* `name` was opened for writing by the code at `caller`. */
-void files_opened(int fd, const char *name, const void *caller);
+/* `name` was opened for writing by the code at `caller`. Returns false if the
+ * open must fail. */
+bool files_opened(int fd, const char *name, const void *caller);
 /* An SQLite without our VFS locks the database `fd`. Returns NULL on errors. */
 struct shim_file *files_locked(int fd);
 void files_closed(int fd);

@@ -18,17 +18,20 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/unsupervised.h"
+#include "shim/filter.h"
 #include "shim/lookup.h"
 #include "shim/syscall/copied.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/guard.h"
 #include "shim/syscall/syscall_db.h"
 #include "vfs/client/guest_checkpoint.h"
+#include "vfs/client/guest_settings.h"
 
 /* Before version 1.2.4, musl defines these names as macros. */
 #undef fopen64
@@ -143,8 +146,11 @@ static int opened(int fd, const char *name, int flags, const void *caller)
         guard_opened(fd);
         copied_opened(fd, flags);
     }
-    if (fd >= 0 && (flags & O_ACCMODE) == O_RDWR) {
-        files_opened(fd, name, caller);
+    if (fd >= 0 && (flags & O_ACCMODE) == O_RDWR &&
+        !files_opened(fd, name, caller)) {
+        close(fd);
+        fd = -1;
+        error = EISDIR; /* After any other error, SQLite opens it read-only. */
     }
     if (fd >= 0 && may_copy(flags, caller) &&
         !guest_checkpoint_before_copy(fd)) {
@@ -156,19 +162,22 @@ static int opened(int fd, const char *name, int flags, const void *caller)
     return fd;
 }
 
+static bool is_filtered(void)
+{
+    static int filtered = -1;
+
+    if (filtered < 0) {
+        filtered = prctl(PR_GET_SECCOMP) == SECCOMP_MODE_FILTER;
+    }
+    return filtered;
+}
+
 /* Under a seccomp filter, adds OPEN_UNSUPERVISED to an open for writing. The
  * supervisor of `marmot run` then leaves the file to this library. */
 static int unseen(int flags)
 {
-    static int filtered = -1;
-
-    if (!may_write(flags)) {
-        return flags;
-    }
-    if (filtered < 0) {
-        filtered = prctl(PR_GET_SECCOMP) == SECCOMP_MODE_FILTER;
-    }
-    return filtered ? flags | OPEN_UNSUPERVISED : flags;
+    return may_write(flags) && is_filtered() ? flags | OPEN_UNSUPERVISED
+                                             : flags;
 }
 
 #define MODE(flags, mode)                                              \
@@ -339,6 +348,21 @@ EXPORT int close(int fd)
 
 /* ---- locks --------------------------------------------------------------- */
 
+/* With strict reads, the supervisor would stop every lock of the program. */
+static int next_control(int which, int fd, int command, void *argument)
+{
+    static int marks = -1;
+
+    if (marks < 0) {
+        marks = guest_settings_strict_reads() && is_filtered();
+    }
+    if (marks && command == F_SETLK) {
+        return (int)syscall(SYS_fcntl, fd, command, argument, 0, 0,
+                            NAMES_OWN_CALL);
+    }
+    return NEXT(which, int, int, int, ...)(fd, command, argument);
+}
+
 static int lock(int which, int fd, int command, struct flock *l,
                 const void *caller)
 {
@@ -354,7 +378,7 @@ static int lock(int which, int fd, int command, struct flock *l,
     }
     answer = f == NULL ? SYSCALL_PASS : files_lock(f, fd, l);
     if (answer == SYSCALL_PASS) {
-        answer = NEXT(which, int, int, int, ...)(fd, command, l);
+        answer = next_control(which, fd, command, l);
         if (answer == 0 || f == NULL || errno != EAGAIN ||
             !files_managed_now(f)) {
             return answer;
@@ -374,7 +398,7 @@ static int control(int which, int fd, int command, void *argument,
         (files_get(fd) != NULL || syscall_db_is_file_lock(argument))) {
         return lock(which, fd, command, argument, caller);
     }
-    return NEXT(which, int, int, int, ...)(fd, command, argument);
+    return next_control(which, fd, command, argument);
 }
 
 /* These are fcntl and fcntl64. With a va_list the compiler makes no tail call,

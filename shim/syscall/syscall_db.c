@@ -123,6 +123,14 @@ bool syscall_db_is(const struct syscall_db *d, const char *path,
                              d->db->inode == (uint64_t)file->st_ino));
 }
 
+bool syscall_db_was_renamed(const struct syscall_db *d, const char *path,
+                            const struct stat *file)
+{
+    return d->db->dev == (uint64_t)file->st_dev &&
+           d->db->inode == (uint64_t)file->st_ino &&
+           strcmp(d->db->path, path) != 0 && guest_db_has_moved(d->db);
+}
+
 bool syscall_db_managed(struct syscall_db *d, bool look)
 {
     if (look && !atomic_load_explicit(&d->managed, memory_order_relaxed) &&

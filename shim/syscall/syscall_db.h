@@ -48,6 +48,11 @@ void syscall_db_free(struct syscall_db *d);
 /* Returns true if `d` has this path and, unless `file` is NULL, this inode. */
 bool syscall_db_is(const struct syscall_db *d, const char *path,
                    const struct stat *file);
+/* Returns true if `d` is for `file` under a name that the file has lost, and
+ * that is not `path`. All connections of a process to one file share a -shm
+ * descriptor, so they must all use the syscall_db of the newest name. */
+bool syscall_db_was_renamed(const struct syscall_db *d, const char *path,
+                            const struct stat *file);
 
 /* Returns true if a node hosts the database. If `look` is set, a cached
  * negative result is checked again. */
@@ -88,6 +93,16 @@ void syscall_db_sleep_for_program(struct syscall_db *d, uint64_t microseconds);
 /* The program has opened a -wal (1), as each connection does, or closed it
  * (-1). A supervisor, which counts them when needed, passes 0 for an open. */
 void syscall_db_connection(struct syscall_db *d, int change);
+
+/* The connections of one process share their locks, so a read that begins while
+ * another one lasts makes no system call, and cannot be checked. Returns false
+ * if that rules out the connection that was counted last, and reports it. */
+bool syscall_db_admits_connection(struct syscall_db *d);
+#define SYSCALL_POOL_REFUSAL                                               \
+    "with MARMOT_READ=now and MARMOT_REQUIRE=1, a compiled-in SQLite may " \
+    "have only one connection to a database in each process, because the " \
+    "reads of a second one cannot be checked. Limit the pool to one "      \
+    "connection, or link the program to the shared SQLite"
 
 /* Returns true if a read lock may wait for the node, because of MARMOT_READ. */
 bool syscall_db_checks_reads(const struct syscall_db *d);

@@ -9,6 +9,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/allocate.h"
 static struct syscall_file *of(sqlite3_file *file)
 {
     return (struct syscall_file *)file;
@@ -92,7 +93,7 @@ static int file_shm_map(sqlite3_file *file, int region, int size, int extend,
         return SQLITE_IOERR_SHMSIZE;
     }
     if (st.st_size < need) {
-        rc = posix_fallocate(shm->fd, st.st_size, need - st.st_size);
+        rc = -file_allocate(shm->fd, st.st_size, need);
     }
     *out = shm->index;
     return rc == 0 ? SQLITE_OK

@@ -9,6 +9,7 @@
 #include "vfs/client/guest_fresh.h"
 #include "vfs/client/guest_lock.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_report.h"
 
 /* A waiting writer checks this often whether its snapshot is still current. */
 #define CHECK_MS 5
@@ -143,6 +144,15 @@ static bool rest(struct syscall_db *d)
         }
     }
     return pauses;
+}
+
+bool syscall_db_admits_connection(struct syscall_db *d)
+{
+    if (atomic_load(&d->connections) < 2 || !guest_settings_strict_reads()) {
+        return true;
+    }
+    guest_report_refusal(d->db->path, d->db->program, SYSCALL_POOL_REFUSAL);
+    return false;
 }
 
 bool syscall_db_admits_reader(struct syscall_db *d)

@@ -24,7 +24,7 @@ class ClosingFile(FailCase):
         self.assertSees(self.node, [("ours", 1)], ALL)
 
     def move_during_the_close(self):
-        self.assertStops(self.node.process, "file.closing")
+        self.assertStops(self.node.process, self.node.env["MARMOT_FAIL"])
         os.replace(self.other, self.node.path())
         self.node.process.send_signal(signal.SIGCONT)
 
@@ -48,8 +48,10 @@ class ClosingFile(FailCase):
         self.assertEqual(self.node.stop(), 0)
         marmot.make_database(self.node.path(),
                              "INSERT INTO rows VALUES('offline', 1)")
-        self.closing.on()
+        applied = self.armed(self.node, "image.applied:1:pause")
+        self.node.env = applied.environment()
+        applied.on()
         self.node.start()
         self.move_during_the_close()
-        self.node.wait_log(r"\bready db=main\b")
+        self.node.wait_log(r"(?s)another file was put in its place.*\bready db=main\b")
         self.assert_saved()

@@ -283,12 +283,16 @@ assert os.system("mv old new") == 0 and os.path.exists("new/logo")""")
                 sorted(map(count, list(top.glob("new.*dropped*")))), [1, 2]
             )
 
-    def test_a_deleted_database_returns_if_changes_are_inferred(self):
+    def test_a_program_drops_a_database_if_changes_are_inferred(self):
         self.start()
-        self.program('os.rename("a.db", "../out.db"); build("../out.db", 1).close()')
-        self.nodes[1].wait_log("delete_not_replicated .*-file-changes explicit")
+        self.program("""
+os.rename("a.db", "../out.db"); build("../out.db", 1).close()
+build("b.db", 2).close(); os.remove("b.db")""")
         self.assertIn(self.health()["status"], ("ok", "leader"))
-        self.assertRows("a.db", 5)
+        for name, rows in ("a.db", 5), ("b.db", 2):
+            self.assertRows(name, None)
+            saved = lambda name=name: [count(p) for p in self.path("", 3).glob(f"{name}.dropped-*")]
+            self.assertBecomes(saved, [rows])
         self.assertEqual(count(self.path("../out.db")), 6)
 
     def test_a_file_replaces_a_database_at_a_fixed_path(self):

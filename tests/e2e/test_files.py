@@ -135,7 +135,7 @@ class Named(Case):
                 delete(node, *suffixes)
                 node.wait_log(r" I restored db=main")
                 self.assertRefused(session, "INSERT INTO rows VALUES('y', 1)",
-                                   "SQLITE_READONLY_DBMOVED")
+                                   "SQLITE_CANTOPEN")
             self.assertSees(node, [(before + 1,)], COUNT)
             with marmot.Session(node.path()) as session:
                 self.writes(session, "INSERT INTO rows VALUES('z', 1)")
@@ -246,7 +246,8 @@ class Named(Case):
 
     def test_a_wal_that_is_deleted_while_the_node_is_down(self):
         """A connection that still has the old one open must not write."""
-        for suffixes in (["-wal"], ["-wal", "-shm"]):
+        for suffixes, error in ((["-wal"], "SQLITE_CANTOPEN"),
+                                (["-wal", "-shm"], "SQLITE_READONLY_DBMOVED")):
             cluster = self.begin()
             node = cluster[1]
             with marmot.Session(node.path()) as old:
@@ -256,8 +257,7 @@ class Named(Case):
                     os.unlink(node.path() + suffix)
                 node.start()
                 node.wait_log(r" I ready db=main")
-                self.assertRefused(old, "INSERT INTO rows VALUES('old', 1)",
-                                   "SQLITE_READONLY_DBMOVED")
+                self.assertRefused(old, "INSERT INTO rows VALUES('old', 1)", error)
                 self.assertSees(node, [("first",)], "SELECT tag FROM rows")
                 with marmot.Session(node.path()) as new:
                     self.writes(new, "INSERT INTO rows VALUES('new', 1)")

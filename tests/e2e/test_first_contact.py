@@ -165,7 +165,7 @@ class ReplacedUnderneath(Case):
                 session.sql(f"INSERT INTO t VALUES({row})")
                 rows.append(row)
             except marmot.SqlError as error:
-                self.assertRegex(error.name, "READONLY_DBMOVED|BUSY")
+                self.assertRegex(error.name, "READONLY_DBMOVED|BUSY|CANTOPEN")
         cluster[2].wait_log(r"another file was put in its place")
         self.writes(cluster.session(1), "INSERT INTO t VALUES(13)")
         for node in cluster.nodes:

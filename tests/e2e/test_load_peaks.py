@@ -6,10 +6,8 @@ import time
 import marmot
 import tenants
 from case import Case
+from methods import SUPERVISED
 from stalls import StallWatch
-
-# The program keeps the system's SQLite, but only marmot run serves it.
-SUPERVISED = [marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD"]
 
 # Each worker times out once and then stays idle with its connection.
 GIVE_UP = """

@@ -133,7 +133,10 @@ class Refusals(Case):
         return done.stdout
 
     def assertLogged(self, way, script, path, reason):
-        pid = int(self.assertPasses(way, "print(os.getpid(), flush=True)\n" + script, path))
+        said = self.assertPasses(way, "print(os.getpid(), flush=True)\n" + script, path)
+        pid = said.split()[0]
+        if "run" in way:
+            self.assertRegex(said, f"marmot: .*{reason}")
         self.node.wait_log(rf'write_refused path={path} why="python3 \(pid {pid}\): .*{reason}')
 
     def test_raw_writes_fail_whether_the_node_is_up_or_down(self):
@@ -226,7 +229,7 @@ if os.fork():
 time.sleep(0.3)  # The supervisor forgets the parent.
 print(fails(lambda: db.execute(INSERT)), flush=True)
 os._exit(0)""", self.path)
-        self.assertEqual(said, "True\n")
+        self.assertRegex(said, r"^marmot: .*open the database after fork\(\)\nTrue\n$")
 
     def test_a_busy_server_keeps_writing(self):
         if resource.getrlimit(resource.RLIMIT_NOFILE)[1] < 16384:

@@ -50,6 +50,10 @@ class Child:
     def script(self, sql):
         self.db().executescript(sql)
 
+    def sql_at(self, path, sql):
+        """Runs a statement on a new connection to another file."""
+        return Child(path, self.busy, self.setup).sql(sql)
+
     def open_idle(self):
         """Keep a second connection open, as a pool does."""
         self.idle = Child(self.path, self.busy, self.setup)

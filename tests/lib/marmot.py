@@ -174,9 +174,10 @@ class Session:
 
     busy_ms is its busy timeout; None leaves what the library sets."""
 
-    def __init__(self, path, preload=True, busy_ms=5000, setup=None, env=None):
+    def __init__(self, path, preload=True, busy_ms=5000, setup=None, env=None,
+                 via=None):
         self.path = path
-        args = [*VIA, PYTHON, "-S", CHILD, str(path),
+        args = [*(via or VIA), PYTHON, "-S", CHILD, str(path),
                 "default" if busy_ms is None else busy_ms, setup or ""]
         self.process = spawn_cheaply(
             args, stdin=subprocess.PIPE, stdout=subprocess.PIPE,

@@ -189,6 +189,10 @@ int fs_write(const struct location *at, struct inode *i, const void *bytes,
     if (rv != 0 || len == 0) {
         return rv;
     }
+    if (i->blocks[0] != NULL) { /* Only the header of a -shm is written so. */
+        memcpy((uint8_t *)i->blocks[0] + offset, bytes, len);
+        return 0;
+    }
     remember(i, len, offset);
     if (offset + len > i->size) {
         set_size(i, offset + len);

@@ -13,6 +13,7 @@
 #include "tests/sim/fs.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/worker.h"
+#include "tests/sim/wrap.h"
 
 #define PATH_BYTES 512
 
@@ -42,6 +43,24 @@ struct inode *sqlite_vfs_inode(sqlite3_file *file)
 struct inode *sqlite_vfs_shm(sqlite3_file *file)
 {
     return handle_of(file)->shm;
+}
+
+WRAP(int, db_handle_copy_rights, (sqlite3_file * file, int fd));
+
+int sim_db_handle_copy_rights(sqlite3_file *file, int fd)
+{
+    return fchmod(fd, handle_of(file)->inode->mode & 0777) == 0 ? 0 : -errno;
+}
+
+/* Simulated pages are not b-trees, so SQLite cannot check them. */
+WRAP(int, check_structure_at, (const char *path, char *why, size_t size));
+
+int sim_check_structure_at(const char *path, char *why, size_t size)
+{
+    (void)path;
+    (void)why;
+    (void)size;
+    return 0;
 }
 
 static int code_of(int rv, int io_error)

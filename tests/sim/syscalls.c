@@ -174,6 +174,7 @@ WRAP(ssize_t, pwrite, (int fd, const void *bytes, size_t len, off_t offset));
 WRAP(ssize_t, write, (int fd, const void *bytes, size_t len));
 WRAP(int, ftruncate, (int fd, off_t size));
 WRAP(int, fallocate, (int fd, int mode, off_t offset, off_t len));
+WRAP(int, posix_fallocate, (int fd, off_t offset, off_t len));
 WRAP(int, fsync, (int fd));
 WRAP(int, fdatasync, (int fd));
 
@@ -264,6 +265,14 @@ int sim_fallocate(int fd, int mode, off_t offset, off_t len)
     return (size_t)(offset + len) > d->inode->size
                ? sim_ftruncate(fd, offset + len)
                : 0;
+}
+
+int sim_posix_fallocate(int fd, off_t offset, off_t len)
+{
+    if (descriptor_of(fd) == NULL) {
+        return real_posix_fallocate(fd, offset, len);
+    }
+    return sim_fallocate(fd, 0, offset, len) == 0 ? 0 : errno;
 }
 
 int sim_fsync(int fd)

@@ -141,6 +141,22 @@ static bool sees_claim(const char *path, size_t dir_len)
     return access(name, F_OK) == 0;
 }
 
+bool guest_folder_is_visible(const char *path)
+{
+    size_t dir_len = managed_claim_find(path);
+
+    return dir_len > 0 && sees_claim(path, dir_len);
+}
+
+/* A request to remove the top directory is answered, and changes nothing. */
+bool guest_folder_has_node(const char *path)
+{
+    char why[8];
+    struct request r = {WAIT_MS, why, sizeof why, false};
+
+    return send_to_directory(path, managed_claim_find(path), "/", &r) == 0;
+}
+
 static int tell_claimed(const char *path, size_t dir_len, struct request *r)
 {
     int rv;

@@ -33,4 +33,10 @@ int guest_folder_open(struct guest_db *db, bool creates);
 /* Reports that this program has removed a claimed subdirectory. */
 void guest_folder_removed(const char *directory);
 
+/* Returns true if a claim covers `path`, and the program can see the top of
+ * that directory. It cannot if only a subdirectory is mounted. */
+bool guest_folder_is_visible(const char *path);
+/* Returns true if the node of that directory answers. */
+bool guest_folder_has_node(const char *path);
+
 #endif

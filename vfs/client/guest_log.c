@@ -1,9 +1,11 @@
 #include "vfs/client/guest_log.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "vfs/client/guest_settings.h"
@@ -40,10 +42,25 @@ static bool has_sqlite(void)
 #endif
 }
 
+static void send_to_supervisor(const char *text)
+{
+    int error = errno;
+
+    (void)syscall(SYS_unlinkat, -1, text, GUEST_LOG_FLAGS, 0, 0, 0);
+    errno = error;
+}
+
+static void (*printer)(const char *text) = send_to_supervisor;
+
+void guest_log_set_printer(void (*print)(const char *text))
+{
+    printer = print;
+}
+
 void guest_log(int code, const char *format, ...)
 {
     const char *path = guest_settings_log();
-    char text[1024];
+    char text[GUEST_LOG_BYTES];
     char line[1100];
     va_list ap;
     int n;
@@ -58,5 +75,7 @@ void guest_log(int code, const char *format, ...)
         n = snprintf(line, sizeof line, "marmot[%ld]: %s\n", (long)getpid(),
                      text);
         log_to_file(path, line, (size_t)n);
+    } else if (code != SQLITE_OK && code != SQLITE_NOTICE) {
+        printer(text);
     }
 }

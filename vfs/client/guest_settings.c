@@ -128,6 +128,14 @@ struct guest_read_setting guest_settings_read(void)
     return s;
 }
 
+bool guest_settings_strict_reads(void)
+{
+    struct guest_read_setting read = guest_settings_read();
+
+    return read.level != READ_LOCAL && read.age_ms == 0 &&
+           guest_settings_require();
+}
+
 bool guest_settings_provisional_results(void)
 {
     return strcmp(setting(at_load.results, "MARMOT_RESULTS"), "provisional") ==

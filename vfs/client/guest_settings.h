@@ -45,6 +45,10 @@ struct guest_read_setting {
 /* Returns MARMOT_READ. */
 struct guest_read_setting guest_settings_read(void);
 
+/* Returns true with MARMOT_READ=now and MARMOT_REQUIRE=1. A read that cannot be
+ * checked must then fail. */
+bool guest_settings_strict_reads(void);
+
 /* Returns how long a compiled-in SQLite waits for the cluster to recover. */
 uint32_t guest_settings_lock_wait_ms(void);
 

@@ -18,9 +18,8 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/failpoint.h"
-#include "base/sidecar.h"
 #include "vfs/file/apply_internal.h"
-#include "vfs/file/cut_file.h"
+#include "vfs/file/retired_index.h"
 #include "vfs/file/wal_file.h"
 #include "vfs/file/wal_owner.h"
 #include "vfs/shared/sqlite_code.h"
@@ -161,21 +160,26 @@ static int note_identity(struct apply *a)
     return err;
 }
 
-/* Programs keep the -shm alive after its -wal has been deleted. That index is
- * removed, so that the next attempt builds one for the -wal at the path. */
+/* Programs keep a -shm alive that no longer describes the -wal. It is removed,
+ * so that the next attempt builds a new one. */
+static int remove_index(const struct apply *a)
+{
+    int err = retired_index_unlink(a->files.name);
+
+    return err != 0 ? err : ERR_BUSY;
+}
+
 static int check_index_has_wal(struct apply *a)
 {
     uint64_t end = wal_frame_offset(a->files.page_size, a->h.frames + 1);
     sqlite3_file *wal = a->files.wal;
-    char shm[PATH_MAX + 8];
     sqlite3_int64 size;
     int rc = wal->pMethods->xFileSize(wal, &size);
 
     if (rc != SQLITE_OK || a->h.frames == 0 || (uint64_t)size >= end) {
         return sqlite_code_err(rc);
     }
-    sidecar_path(shm, sizeof shm, a->files.name, SIDECAR_SHM);
-    return unlink(shm) == 0 ? ERR_BUSY : -errno;
+    return remove_index(a);
 }
 
 static int map_index(struct apply *a)
@@ -194,6 +198,9 @@ static int open_index(struct apply *a)
     for (int i = 1; i < LOCK_TRIES && err == ERR_BUSY; i++) {
         wait_a_little(a);
         err = wal_index_map(&a->index);
+    }
+    if (err == 0 && wal_index_is_retired(&a->index)) {
+        err = remove_index(a); /* Its directory was moved away and back. */
     }
     if (err == 0) {
         err = base_files_keep_shm(&a->files);
@@ -219,9 +226,6 @@ static void release(struct apply *a)
 {
     if (a->files.db != NULL) {
         drop_locks(a);
-        cut_file_forget(&a->index);
-        cut_file_forget(&a->read_index);
-        cut_file_forget(&a->checkpoint_index);
         wal_index_close(&a->index);
         wal_index_close(&a->read_index);
         wal_index_close(&a->checkpoint_index);

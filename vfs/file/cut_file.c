@@ -23,13 +23,13 @@ static atomic_bool any;                 /* Set once any page was replaced. */
 /* Other programs can truncate these files. All other mappings are private to
  * the node. */
 static const char *const names[] = {SIDECAR_SHM, SIDECAR_WAL, SLOT_SUFFIX};
-enum { NAMES = sizeof names / sizeof names[0] };
+enum { NAMES = sizeof names / sizeof names[0], SHM_BIT = 1 };
 
 /* One line of /proc/self/maps, as it is read: FROM-TO ... PATH */
 struct line {
     uintptr_t ends[2];
     unsigned field, matched[NAMES];
-    bool found;
+    unsigned found; /* This has a bit for each name that the path contains. */
 };
 
 static void look_for_names(struct line *l, char c)
@@ -38,19 +38,19 @@ static void look_for_names(struct line *l, char c)
         unsigned *n = &l->matched[i];
         *n = c == names[i][*n] ? *n + 1 : c == names[i][0];
         if (names[i][*n] == '\0') {
-            l->found = true;
+            l->found |= 1u << i;
             *n = 0;
         }
     }
 }
 
-static bool take_char(struct line *l, char c, uintptr_t at)
+static unsigned take_char(struct line *l, char c, uintptr_t at)
 {
     unsigned digit = c <= '9' ? (unsigned)(c - '0') : (unsigned)(c - 'a' + 10);
-    bool found;
+    unsigned found;
 
     if (c == '\n') {
-        found = l->found && at >= l->ends[0] && at < l->ends[1];
+        found = at >= l->ends[0] && at < l->ends[1] ? l->found : 0;
         *l = (struct line){0};
         return found;
     }
@@ -61,13 +61,14 @@ static bool take_char(struct line *l, char c, uintptr_t at)
     } else {
         look_for_names(l, c);
     }
-    return false;
+    return 0;
 }
 
-static bool is_shared(uintptr_t at)
+/* Returns the bits of the names that the file mapped at `at` has. */
+static unsigned names_at(uintptr_t at)
 {
     struct line line = {0};
-    bool found = false;
+    unsigned found = 0;
     char bytes[1024];
     ssize_t n = 1;
     int fd = open("/proc/self/maps", O_RDONLY | O_CLOEXEC);
@@ -100,9 +101,10 @@ static void on_fault(int number, siginfo_t *info, void *context)
 {
     uintptr_t page = (uintptr_t)info->si_addr & ~(uintptr_t)(PAGE_BYTES - 1);
     int error = errno;
+    unsigned found = names_at(page);
 
     (void)context;
-    if (!is_shared(page) || !note(page) ||
+    if (found == 0 || ((found & SHM_BIT) != 0 && !note(page)) ||
         mmap((void *)page, PAGE_BYTES, PROT_READ | PROT_WRITE,
              MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0) == MAP_FAILED) {
         signal(number, SIG_DFL); /* The fault repeats and is then fatal. */
@@ -141,11 +143,13 @@ bool cut_file_lost(const struct wal_index *x)
     return false;
 }
 
-void cut_file_forget(const struct wal_index *x)
+void cut_file_forget(const void *mapping, size_t bytes)
 {
     for (int i = 0; i < LOST_MAX && atomic_load(&any); i++) {
-        if (is_of(atomic_load(&lost[i]), x)) {
-            atomic_store(&lost[i], 0);
+        uintptr_t page = atomic_load(&lost[i]);
+
+        if (page - (uintptr_t)mapping < bytes) {
+            (void)atomic_compare_exchange_strong(&lost[i], &page, 0);
         }
     }
 }

@@ -8,6 +8,7 @@
 #define VFS_CUT_FILE_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 #include "vfs/shared/wal_index.h"
 
@@ -17,7 +18,8 @@ void cut_file_survive(void);
 /* Returns true if any page of the mapping has been replaced. */
 bool cut_file_lost(const struct wal_index *x);
 
-/* Call this before the mapping is removed. */
-void cut_file_forget(const struct wal_index *x);
+/* Call this for a new mapping of a -shm, whose addresses an earlier one may
+ * have had, and before it is removed. */
+void cut_file_forget(const void *mapping, size_t bytes);
 
 #endif

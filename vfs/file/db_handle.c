@@ -12,8 +12,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/allocate.h"
 #include "base/invariant.h"
 #include "base/sidecar.h"
+#include "vfs/file/cut_file.h"
 #include "vfs/shared/rights.h"
 
 #define PENDING_BYTE 0x40000000
@@ -229,22 +231,18 @@ static int open_shm(struct db_handle *h)
     return rc;
 }
 
-/* The disk space is allocated now, because a write to the mapping could only
- * report a full disk with SIGBUS. */
 static int extend_shm(int fd, off_t size)
 {
     struct stat st;
+    int rv;
 
     if (fstat(fd, &st) != 0) {
         return SQLITE_IOERR_FSTAT;
     }
-    for (int rv = EINTR; st.st_size < size && rv != 0;) {
-        rv = posix_fallocate(fd, st.st_size, size - st.st_size);
-        if (rv != 0 && rv != EINTR) {
-            return SQLITE_IOERR_SHMSIZE;
-        }
-    }
-    return SQLITE_OK;
+    rv = st.st_size < size ? file_allocate(fd, st.st_size, size) : 0;
+    return rv == 0                          ? SQLITE_OK
+           : rv == -ENOSPC || rv == -EDQUOT ? SQLITE_FULL
+                                            : SQLITE_IOERR_SHMSIZE;
 }
 
 static int map_chunk(struct db_handle *h, size_t chunk)
@@ -267,6 +265,7 @@ static int map_chunk(struct db_handle *h, size_t chunk)
     if (mapped == MAP_FAILED) {
         return SQLITE_IOERR_SHMMAP;
     }
+    cut_file_forget(mapped, h->chunk_bytes);
     h->chunks[chunk] = mapped;
     return SQLITE_OK;
 }
@@ -325,6 +324,7 @@ static int shm_unmap(sqlite3_file *file, int remove)
     ASSERT(!remove);
     for (size_t i = 0; i < h->n_chunks; i++) {
         if (h->chunks[i] != NULL) {
+            cut_file_forget(h->chunks[i], h->chunk_bytes);
             munmap(h->chunks[i], h->chunk_bytes);
         }
     }

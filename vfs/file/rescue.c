@@ -215,6 +215,18 @@ static int replay_wal(struct apply *a, uint32_t limit, struct image_writer *w,
                                                      : sqlite_code_err(rc);
 }
 
+/* The copy's owner keeps access, because the node must open it again. */
+static int copy_rights(const struct apply *a, int fd)
+{
+    struct stat st;
+    int err = db_handle_copy_rights(a->files.db, fd);
+
+    if (err == 0 && fstat(fd, &st) == 0 && (st.st_mode & 0600) != 0600) {
+        (void)fchmod(fd, (st.st_mode & 0777) | 0600);
+    }
+    return err;
+}
+
 /* The copy gets the permissions of the open file. If `indexed` is
  * false, it gets no pages from the WAL. */
 static int copy(struct apply *a, uint32_t pages, bool indexed,
@@ -222,13 +234,18 @@ static int copy(struct apply *a, uint32_t pages, bool indexed,
 {
     static const struct file_access private = {.mode = 0600};
     struct image_writer *w;
-    int err = image_writer_create(a->files.name, apply_page_size(a), pages,
-                                  &private, &w);
+    int err;
 
+    /* An attempt that failed may already have retired the index. */
+    if (indexed && wal_index_is_retired(&a->index)) {
+        return ERR_CORRUPT;
+    }
+    err = image_writer_create(a->files.name, apply_page_size(a), pages,
+                              &private, &w);
     if (err != 0) {
         return err;
     }
-    err = db_handle_copy_rights(a->files.db, w->fd);
+    err = copy_rights(a, w->fd);
     if (err == 0) {
         err = copy_pages(a, indexed, w);
     }

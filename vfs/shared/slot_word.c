@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/allocate.h"
 #include "base/clock.h"
 
 #define PAGE_BYTES 4096
@@ -80,8 +81,8 @@ int slot_page_open(const char *path, bool create, struct slot_page **out)
     if (fd < 0) {
         return fd;
     }
-    if (create && ftruncate(fd, PAGE_BYTES) != 0) {
-        rv = -errno;
+    if (create) {
+        rv = file_allocate(fd, 0, PAGE_BYTES);
     }
     if (rv == 0) {
         rv = map(fd, out);

@@ -24,6 +24,7 @@
 #include "vfs/shared/wal_index_block.h"
 
 #define SUMMED_BYTES 40
+#define RETIRED_VERSION 0x74726d6du /* No SQLite has this version. */
 
 static_assert(sizeof(struct wal_index_header) == 48, "SQLite's layout");
 static_assert(sizeof(struct wal_index_info) == 40, "SQLite's layout");
@@ -130,6 +131,21 @@ bool wal_index_unchanged(const struct wal_index *x,
 {
     x->db->pMethods->xShmBarrier(x->db);
     return memcmp((const void *)x->first, h, sizeof *h) == 0;
+}
+
+void wal_index_retired_headers(struct wal_index_header out[2])
+{
+    out[0] =
+        (struct wal_index_header){.version = RETIRED_VERSION, .is_init = 1};
+    header_checksum(&out[0], out[0].checksum);
+    out[1] = out[0];
+}
+
+bool wal_index_is_retired(const struct wal_index *x)
+{
+    return x->first != NULL &&
+           ((const volatile struct wal_index_header *)x->first)->version ==
+               RETIRED_VERSION;
 }
 
 void wal_index_publish(struct wal_index *x, struct wal_index_header *h)

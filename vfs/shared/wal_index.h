@@ -75,6 +75,10 @@ bool wal_index_unchanged(const struct wal_index *x,
  * right to write, after the frames and index entries that it names. */
 void wal_index_publish(struct wal_index *x, struct wal_index_header *h);
 
+/* Fills both copies of a header that SQLite rejects for its version. */
+void wal_index_retired_headers(struct wal_index_header out[2]);
+bool wal_index_is_retired(const struct wal_index *x);
+
 /* Make room for the entry of `frame`. */
 int wal_index_reserve(struct wal_index *x, uint32_t frame);
 

@@ -26,6 +26,7 @@
 #include "node/catalog/descriptors.h"
 #include "node/catalog/detach.h"
 #include "node/copy/changed.h"
+#include "node/copy/found_file.h"
 #include "node/copy/hard_links.h"
 #include "node/copy/scrub.h"
 #include "node/copy/socket_path.h"
@@ -97,7 +98,7 @@ static void look_for_content(struct node *n, struct database *db)
     }
     if (probe_path(db->path) != ERR_NOT_FOUND) {
         db->files.absent_us = 0;
-        if (!job_file_changed(db) && file_is_whole(db->path) &&
+        if (!job_file_changed(db) && found_file_is_complete(db->path) &&
             copy_claim(db, ACCESS_EXCLUSIVE)) {
             changed_report(db, PATH_FILLED);
         }

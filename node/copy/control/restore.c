@@ -18,6 +18,7 @@
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "node/copy/control/file_watch.h"
+#include "node/copy/found_file.h"
 #include "node/copy/replaced.h"
 #include "node/core/catalog_change.h"
 #include "node/core/job.h"
@@ -26,6 +27,7 @@
 #include "node/sessions/server.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/late_log.h"
+#include "vfs/file/retired_index.h"
 #include "vfs/shared/managed.h"
 
 #define AGAIN_US 1000000u
@@ -79,6 +81,7 @@ static void run_restore(struct job *job)
 
     job->rv = rescue_restore(db->apply, db->copy.at.checksum, r->aside);
     if (job->rv == 0) {
+        retired_index_mark(db->apply);
         applier_abandon(db);
     }
 }
@@ -145,6 +148,7 @@ void restore_at_stop(struct database *db)
     }
     log_info("restored", "db=%s path=%s txid=%" PRIu64, db->name, db->path,
              db->copy.at.position.txid);
+    retired_index_mark(db->apply);
     applier_abandon(db);
 }
 
@@ -217,6 +221,7 @@ static void run_let_go(struct job *job)
     }
     if (job->rv == 0) {
         rescue_clear(db->apply);
+        retired_index_mark(db->apply);
         applier_abandon(db);
     }
 }
@@ -372,7 +377,7 @@ static int classify(const char *path, struct path_facts *f)
     int rv = file_classify(path, &kind, &page_size);
 
     f->database = rv == 0 && (kind == FILE_WAL || kind == FILE_ROLLBACK);
-    f->partial = f->database && !file_is_whole(path);
+    f->partial = f->database && !found_file_is_complete(path);
     return rv == ERR_BUSY ? 0 : rv;
 }
 

@@ -71,6 +71,10 @@ void image_writer_may_discard(struct image_writer *w, uint64_t checksum);
  * old file was saved, so `aside` is always set; "" means that none was. */
 int image_writer_install(struct image_writer *w, uint64_t checksum,
                          enum image_over over, char *aside);
+/* The same for a database that `a` has open and that has the image's page size.
+ * It stays open, so its locks keep other writers out all the time. */
+int image_writer_install_over(struct image_writer *w, uint64_t checksum,
+                              struct apply *a, char *aside);
 /* Returns true if a failed install has replaced the database nevertheless: only
  * the last sync has failed. */
 bool image_writer_is_placed(const struct image_writer *w);

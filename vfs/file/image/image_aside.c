@@ -16,6 +16,7 @@
 #include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_internal.h"
+#include "vfs/file/retired_index.h"
 #include "vfs/shared/managed.h"
 
 /* No database is named "*-marmot", so this is not the image of another one. */
@@ -74,8 +75,7 @@ int image_vacate(const char *path, char *aside)
     if (rename(from, to) != 0 && errno != ENOENT) {
         return -errno;
     }
-    sidecar_path(from, sizeof from, path, SIDECAR_SHM);
-    (void)unlink(from);
+    (void)retired_index_unlink(path);
     return displace_remove(path, saved);
 }
 

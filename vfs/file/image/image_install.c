@@ -29,6 +29,7 @@
 #include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_internal.h"
+#include "vfs/file/retired_index.h"
 #include "vfs/file/wal_owner.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/sqlite_code.h"
@@ -50,14 +51,13 @@ static void close_image(struct image_writer *w)
 /* A -wal or -journal without its database would be taken for the new one's. */
 static int delete_leftovers(const struct image_writer *w)
 {
-    static const char *const suffixes[] = {SIDECAR_JOURNAL, SIDECAR_WAL,
-                                           SIDECAR_SHM};
+    static const char *const suffixes[] = {SIDECAR_JOURNAL, SIDECAR_WAL};
     int rv = wal_owner_save_foreign(w->path);
 
     if (rv != 0) {
         return rv;
     }
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0; i < 2; i++) {
         char *name = sqlite3_mprintf("%s%s", w->path, suffixes[i]);
         int err = name == NULL ? -ENOMEM : unlink(name) != 0 ? -errno : 0;
         sqlite3_free(name);
@@ -65,7 +65,7 @@ static int delete_leftovers(const struct image_writer *w)
             return err;
         }
     }
-    return 0;
+    return retired_index_unlink(w->path);
 }
 
 /* ---- where no database is ------------------------------------------------ */
@@ -280,6 +280,19 @@ static int replace_opened(struct image_writer *w, struct apply *a,
     return err;
 }
 
+static int replace_and_sync(struct image_writer *w, struct apply *a,
+                            char aside[PATH_MAX])
+{
+    int err = replace_opened(w, a, aside_is_needed(w, a), aside);
+
+    FAILPOINT("image.applied");
+    if (err != 0) {
+        return err;
+    }
+    w->placed = true;
+    return apply_sync(a);
+}
+
 static int replace_in_place(struct image_writer *w, char aside[PATH_MAX])
 {
     struct apply *a;
@@ -288,12 +301,7 @@ static int replace_in_place(struct image_writer *w, char aside[PATH_MAX])
     if (err != 0) {
         return err;
     }
-    err = replace_opened(w, a, aside_is_needed(w, a), aside);
-    FAILPOINT("image.applied");
-    if (err == 0) {
-        w->placed = true;
-        err = apply_sync(a);
-    }
+    err = replace_and_sync(w, a, aside);
     /* The image is in force once it is in the WAL: a checkpoint that does not
      * get through is no failure of the install. */
     (void)apply_close(a, err == 0);
@@ -422,7 +430,9 @@ static int check_image(struct image_writer *w, uint64_t checksum)
         db_header_page_size(header) != w->page_size) {
         return ERR_CORRUPT;
     }
-    return fsync(w->fd) != 0 ? -errno : 0;
+    err = fsync(w->fd) != 0 ? -errno : 0;
+    FAILPOINT("image.install");
+    return err;
 }
 
 /* A backup may still read the old content: then it is open here, as only a
@@ -500,13 +510,27 @@ int image_take_path(struct image_writer *w, uint64_t checksum,
     return err;
 }
 
+int image_writer_install_over(struct image_writer *w, uint64_t checksum,
+                              struct apply *a, char *aside)
+{
+    int err = check_image(w, checksum);
+
+    aside[0] = '\0';
+    if (err == 0) {
+        err = replace_and_sync(w, a, aside);
+    }
+    if (err == 0) {
+        image_writer_cancel(w);
+    }
+    return err;
+}
+
 int image_writer_install(struct image_writer *w, uint64_t checksum,
                          enum image_over over, char *aside)
 {
     char name[PATH_MAX] = "";
     int err = check_image(w, checksum);
 
-    FAILPOINT("image.install");
     if (err == 0) {
         err = install(w, over, name);
     }

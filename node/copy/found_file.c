@@ -1,4 +1,4 @@
-#include "node/directory/folder_sidecars.h"
+#include "node/copy/found_file.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -12,8 +12,13 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/err.h"
 #include "base/sidecar.h"
 #include "base/timestamp.h"
+#include "cli/check_file.h"
+#include "vfs/file/locked_files.h"
+#include "vfs/file/stamp.h"
+#include "vfs/shared/db_header.h"
 #include "vfs/shared/wal_format.h"
 
 /* A copy counts as abandoned after this long without a write. */
@@ -27,29 +32,83 @@
 /* Some file systems do not report the size of a directory in bytes. */
 #define ENTRIES_MAX 4096u
 
+static int64_t size_of(const char *path, const char *suffix)
+{
+    char name[PATH_MAX + 16];
+    struct stat st;
+
+    return stat(sidecar_path(name, sizeof name, path, suffix), &st) == 0
+               ? st.st_size
+               : 0;
+}
+
+static bool read_header(const char *path, uint8_t head[DB_HEADER_BYTES])
+{
+    return unlocked_file_read(path, head, DB_HEADER_BYTES) == DB_HEADER_BYTES &&
+           db_header_has_magic(head) && db_header_page_size(head) != 0;
+}
+
+/* A crash during a checkpoint leaves a file that is shorter than it says. */
+static bool has_all_pages(const char *path, const uint8_t *head)
+{
+    int64_t page_size = db_header_page_size(head);
+    int64_t frames =
+        size_of(path, SIDECAR_WAL) / (WAL_FRAME_HEADER_BYTES + page_size);
+
+    return size_of(path, "") / page_size + frames >= db_header_pages(head);
+}
+
+bool found_file_is_long_enough(const char *path)
+{
+    uint8_t head[DB_HEADER_BYTES];
+
+    return read_header(path, head) && has_all_pages(path, head);
+}
+
+enum writer { WRITER_NONE, WRITER_OPEN, WRITER_UNKNOWN };
+
 /* Linux refuses a read lease with EAGAIN while the file is open for writing,
  * but only the file's owner may ask. An open during the lease sends a signal,
- * and SIGURG is ignored by default. */
-static bool is_being_written(const char *path, const char *suffix)
+ * and SIGURG is ignored by default. *st is valid unless there is no writer. */
+static enum writer find_writer(const char *path, const char *suffix,
+                               struct stat *st)
 {
     char name[2 * PATH_MAX + 16];
     int fd = open(sidecar_path(name, sizeof name, path, suffix),
                   O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
-    bool written = false;
-    struct stat st;
+    enum writer writer = WRITER_NONE;
 
     if (fd < 0) {
-        return false;
+        return writer;
     }
-    if (fcntl(fd, F_SETSIG, SIGURG) != 0 ||
-        fcntl(fd, F_SETLEASE, F_RDLCK) != 0) {
-        int limit_s = errno == EAGAIN ? ABANDONED_S : QUIET_S;
-
-        written =
-            fstat(fd, &st) == 0 && llabs(time(NULL) - st.st_ctime) <= limit_s;
+    if (fstat(fd, st) == 0 && (fcntl(fd, F_SETSIG, SIGURG) != 0 ||
+                               fcntl(fd, F_SETLEASE, F_RDLCK) != 0)) {
+        writer = errno == EAGAIN ? WRITER_OPEN : WRITER_UNKNOWN;
     }
     close(fd);
-    return written;
+    return writer;
+}
+
+static bool is_being_written(const char *path, const char *suffix)
+{
+    struct stat st;
+    enum writer writer = find_writer(path, suffix, &st);
+
+    return writer != WRITER_NONE &&
+           llabs(time(NULL) - st.st_ctime) <=
+               (writer == WRITER_OPEN ? ABANDONED_S : QUIET_S);
+}
+
+/* An idle SQLite connection has the main file open too, and holds no lock in
+ * rollback mode or before its first read. This check therefore only spares a
+ * copier; found_file_admit() protects the cluster. */
+static bool main_file_is_being_written(const char *path, const uint8_t *head)
+{
+    struct stat st;
+
+    return db_header_is_wal(head) &&
+           find_writer(path, "", &st) == WRITER_OPEN &&
+           llabs(time(NULL) - st.st_mtime) <= QUIET_S;
 }
 
 /* rsync receives a file as .NAME.XXXXXX, and then renames it. */
@@ -112,7 +171,7 @@ static bool is_locked_by_sqlite(const char *path)
 }
 
 /* A write sets both times, so a busy database is not delayed indefinitely. */
-bool folder_sidecars_may_follow(const char *path)
+bool found_file_may_get_sidecars(const char *path)
 {
     struct timespec now;
     struct stat st;
@@ -123,11 +182,28 @@ bool folder_sidecars_may_follow(const char *path)
                  (now.tv_nsec - st.st_ctim.tv_nsec) / 1000000) < NEXT_FILE_MS;
 }
 
-bool folder_sidecars_are_being_copied(const char *path)
+bool found_file_is_complete(const char *path)
 {
-    return (has_temporary_sidecar(path) ||
-            is_being_written(path, SIDECAR_WAL) ||
-            is_being_written(path, SIDECAR_SHM) ||
-            is_being_written(path, SIDECAR_JOURNAL)) &&
-           !is_locked_by_sqlite(path);
+    uint8_t head[DB_HEADER_BYTES];
+
+    if (!read_header(path, head) || !has_all_pages(path, head)) {
+        return false;
+    }
+    return is_locked_by_sqlite(path) ||
+           !(main_file_is_being_written(path, head) ||
+             is_being_written(path, SIDECAR_WAL) ||
+             is_being_written(path, SIDECAR_SHM) ||
+             is_being_written(path, SIDECAR_JOURNAL) ||
+             has_temporary_sidecar(path));
+}
+
+int found_file_admit(const char *path, const struct apply *a, char *why,
+                     size_t size)
+{
+    int rv = check_structure_at(path, why, size);
+
+    if (stamp_compare(a) != FOREIGN_NONE || rv == ERR_BUSY) {
+        return ERR_BUSY;
+    }
+    return rv == 0 ? 0 : ERR_MISMATCH;
 }
