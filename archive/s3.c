@@ -185,8 +185,7 @@ static int list_pages(struct storage *storage, const char *directory, bool tree,
                                              .method = "GET",
                                              .key = directory,
                                              .on_bucket = true,
-                                             .query = query,
-                                             .paced = true});
+                                             .query = query});
         if (rv == 0) {
             rv = s3_xml_listing((char *)s->answer.data, prefix, cb, arg, token);
         }

@@ -108,7 +108,9 @@ int storage_sleep(struct storage *s, uint64_t us)
 
 int storage_pace(struct storage *s)
 {
-    return storage_sleep(s, s->pace == NULL ? 0 : s->pace(s->pace_arg));
+    int rv = s->pace == NULL ? 0 : s->pace(s, s->pace_arg);
+
+    return rv == 0 ? storage_sleep(s, 0) : rv;
 }
 
 int storage_write_at(int fd, const void *bytes, size_t len, uint64_t offset)

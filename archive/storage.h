@@ -49,8 +49,8 @@ struct storage {
     unsigned attempts; /* The maximum number of attempts per request. */
     /* If it becomes true, the running call fails soon with ERR_CLOSED. */
     const atomic_bool *cancelled;
-    /* Returns how many microseconds the next upload or listing must wait. */
-    uint64_t (*pace)(void *arg);
+    /* Delays the next upload. Returns 0 or the error of storage_sleep(). */
+    int (*pace)(struct storage *s, void *arg);
     void *pace_arg;
 };
 

@@ -140,12 +140,21 @@ static void on_ready(struct init *init)
 
 /* ---- exits and signals --------------------------------------------------- */
 
+/* The container may be killed before the application's last process exits. */
+static void announce_stop(const struct init *init)
+{
+    if (init->node != 0) {
+        kill(init->node, NOTIFY_STOP_SIGNAL);
+    }
+}
+
 static void on_exit_of(struct init *init, pid_t pid, int status)
 {
     if (pid == init->application) {
         log_info("exec_exited", "status=%d", status);
         init->application = 0;
         init->draining = true;
+        announce_stop(init);
         (void)leftovers_signal(&init->leftovers, SIGTERM);
         if (init->kill_at_ms == 0) {
             init->kill_at_ms = clock_ms() + GRACE_MS;
@@ -184,6 +193,9 @@ static void on_signal(struct init *init, const struct signalfd_siginfo *info)
     if (number == SIGCHLD) {
         reap(init);
     } else if (init->application != 0) {
+        if (number == SIGTERM || number == SIGINT) {
+            announce_stop(init);
+        }
         /* A signal from the terminal has already reached the application. */
         if (info->ssi_code <= 0) {
             kill(init->application, number);

@@ -46,6 +46,7 @@ static void on_told_to_stop(void *arg)
     struct node *n = arg;
 
     notify_stopping();
+    archiver_expect_stop(n);
     if (n->exit_status == NODE_AGAIN) {
         n->exit_status = 0;
     }

@@ -5,17 +5,23 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "node/archive/internal.h"
+#include "node/core/notify.h"
 
 #define ATTEMPTS 3u
 #define DRAIN_US 2000000u
 /* Kubernetes kills a container after 30 s. */
 #define EXEC_DRAIN_US 25000000u
 #define EXEC_RETRY_US 1000000u
+/* The stop continues beyond EXEC_DRAIN_US until it has stalled for this long.
+ */
+#define EXEC_STALL_US 5000000u
+#define PACE_SLICE_US 20000u
 
 static void on_tick(uv_timer_t *timer)
 {
@@ -43,18 +49,29 @@ static void on_tick(uv_timer_t *timer)
 
 /* ---- start --------------------------------------------------------------- */
 
-/* Reserves the next free moment for a request. It runs in the tasks' threads.
- */
-static uint64_t pace(void *arg)
+/* Reserves the next free moment for an upload, and waits for that moment or for
+ * a stop. It runs in the tasks' threads. */
+static int pace(struct storage *s, void *arg)
 {
     struct archiver *a = arg;
     uint64_t now = clock_us(), next = atomic_load(&a->next_request_us), mine;
+    int rv = 0;
 
     do {
         mine = next > now ? next : now;
     } while (!atomic_compare_exchange_weak(&a->next_request_us, &next,
                                            mine + 1000000u / a->options->rate));
-    return mine - now;
+    for (; rv == 0 && now < mine && !atomic_load(&a->expects_stop);
+         now = clock_us()) {
+        rv = storage_sleep(s, MIN(mine - now, PACE_SLICE_US));
+    }
+    return rv;
+}
+
+static void on_application_stopping(uv_signal_t *handle, int number)
+{
+    (void)number;
+    archiver_expect_stop(handle->data);
 }
 
 static int open_task(struct archiver *a, struct task *t, bool writes, char *why,
@@ -125,6 +142,12 @@ int archiver_start(struct node *n, char *why, size_t size)
     uv_timer_init(n->loop, &a->timer);
     a->timer.data = a;
     a->tick = on_tick;
+    uv_signal_init(n->loop, &a->stop_signal);
+    a->stop_signal.data = n;
+    if (n->options->exec[0] != '\0') {
+        uv_signal_start(&a->stop_signal, on_application_stopping,
+                        NOTIFY_STOP_SIGNAL);
+    }
     tasks_init(&a->tasks, n->loop);
     upkeep_init(a);
     watch_init(a);
@@ -154,6 +177,16 @@ int archiver_start(struct node *n, char *why, size_t size)
 }
 
 /* ---- stop ---------------------------------------------------------------- */
+
+void archiver_expect_stop(struct node *n)
+{
+    struct archiver *a = n->archiver;
+
+    if (a != NULL && !atomic_exchange(&a->expects_stop, true)) {
+        a->paused_until_us = 0;
+        tracked_hurry_waiting(a);
+    }
+}
 
 bool archiver_is_draining(const struct node *n)
 {
@@ -238,18 +271,32 @@ static bool may_lack_commits(const struct tracked *t)
            (t->offer != OFFER_NONE && (t->wants_listing || t->wants_full));
 }
 
+/* While the backlog shrinks, giving up would lose commits that the archive can
+ * still get before the container is killed. */
+static bool is_overdue(struct archiver *a, unsigned n_missing, uint64_t now)
+{
+    if (n_missing < a->fewest_missing) {
+        a->fewest_missing = n_missing;
+        a->shrunk_us = now;
+    }
+    return now >= a->drain_us + EXEC_DRAIN_US &&
+           now >= a->shrunk_us + EXEC_STALL_US;
+}
+
 /* Repeats the uploads that have failed. Returns true while the stop must wait.
  */
 static bool await_last_commits(struct archiver *a)
 {
     uint64_t now = archiver_now_us(a);
     const struct tracked *missing = NULL;
+    unsigned n_missing = 0;
     bool waits;
 
     for (struct list *l = a->behind.next; l != &a->behind; l = l->next) {
         struct tracked *t = LIST_ENTRY(l, struct tracked, behind_link);
 
         missing = may_lack_commits(t) ? t : missing;
+        n_missing += missing == t;
         if (missing == t && t->due_us > now && t->failed_us != 0 &&
             now - t->failed_us >= EXEC_RETRY_US) {
             tracked_hurry(a, t);
@@ -257,7 +304,7 @@ static bool await_last_commits(struct archiver *a)
     }
     waits = missing != NULL || endings_pending(a, NULL) ||
             watch_is_draining(a) || audit_is_draining(a);
-    if (waits && now >= a->drain_us + EXEC_DRAIN_US) {
+    if (waits && is_overdue(a, n_missing, now)) {
         log_error("archive_incomplete",
                   "db=%s why=\"the archive may lack commits, drops or "
                   "renames. Keep this node's volume, start it again with the "
@@ -293,6 +340,8 @@ bool archiver_drain(struct node *n)
     }
     if (a->drain_us == 0) {
         a->drain_us = archiver_now_us(a);
+        a->fewest_missing = UINT_MAX;
+        archiver_expect_stop(n);
         tracked_hurry_all(a);
         watch_drain(a);
         if (n->options->exec[0] != '\0') {
@@ -332,6 +381,7 @@ void archiver_close(struct node *n)
     stop(a);
     tasks_close(&a->tasks);
     uv_close((uv_handle_t *)&a->timer, NULL);
+    uv_close((uv_handle_t *)&a->stop_signal, NULL);
     for_each_database (db, n) {
         tracked_free(a, db->archive);
     }

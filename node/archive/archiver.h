@@ -9,6 +9,9 @@
 /* Checks the URL, but touches neither the storage nor the keys. Returns 0, or <
  * 0 with a line in `why`. */
 int archiver_start(struct node *n, char *why, size_t size);
+/* The process may be killed soon. From now on, the node ignores -archive-rate
+ * and archives each change within a second. */
+void archiver_expect_stop(struct node *n);
 /* During an orderly stop, archives what is waiting. Returns true when that is
  * done or has taken too long. */
 bool archiver_drain(struct node *n);

@@ -260,6 +260,13 @@ struct archiver {
     uint64_t register_us;   /* The manifest is next read at this time. */
     uint64_t files, bytes, failures;
 
+    uv_signal_t stop_signal; /* It receives NOTIFY_STOP_SIGNAL. */
+    /* archiver_expect_stop() sets it, and the threads read it. */
+    atomic_bool expects_stop;
+    /* A stop with -exec has waited for no fewer databases than this, and
+     * reached that number at `shrunk_us`. */
+    unsigned fewest_missing;
+    uint64_t shrunk_us;
     uint64_t drain_us; /* The final uploads began at this time; or 0. */
     bool stopped;      /* Nothing new begins. */
 };
@@ -302,6 +309,8 @@ void tracked_advanced(struct archiver *a, struct tracked *t, uint64_t as_of_us);
 void tracked_hurry(struct archiver *a, struct tracked *t);
 /* The database waits until the upload of a large file has ended. */
 void tracked_defer(struct archiver *a, struct tracked *t);
+/* Marks the databases in `waiting` as due. */
+void tracked_hurry_waiting(struct archiver *a);
 /* Marks all databases that this node might archive as due. */
 void tracked_hurry_all(struct archiver *a);
 /* Checks soon whether a clone has used the history of any database. */

@@ -24,6 +24,7 @@
 /* Peers get this long to report before this node lists the storage itself. */
 #define SETTLE_US 1000000u
 #define OVERDUE_EXTRA_US 5000000u
+#define STOPPING_INTERVAL_US 1000000u
 
 /* ---- queues -------------------------------------------------------------- */
 
@@ -58,6 +59,14 @@ void tracked_hurry(struct archiver *a, struct tracked *t)
     }
 }
 
+void tracked_hurry_waiting(struct archiver *a)
+{
+    for (struct list *l = a->waiting.next; l != &a->waiting; l = l->next) {
+        LIST_ENTRY(l, struct tracked, queue_link)->due_us = 0;
+    }
+    archiver_wake_at(a, 0);
+}
+
 void tracked_hurry_all(struct archiver *a)
 {
     struct tracked *t;
@@ -66,10 +75,7 @@ void tracked_hurry_all(struct archiver *a)
            (t = first_of(&a->quiet)) != NULL) {
         move_to(&a->waiting, t);
     }
-    for (struct list *l = a->waiting.next; l != &a->waiting; l = l->next) {
-        LIST_ENTRY(l, struct tracked, queue_link)->due_us = 0;
-    }
-    archiver_wake_at(a, 0);
+    tracked_hurry_waiting(a);
 }
 
 void tracked_check_all(struct archiver *a)
@@ -113,10 +119,18 @@ static bool is_quiet(const struct tracked *t)
     return !t->known && t->stamps.upto + 1 == t->ready_point;
 }
 
+static uint64_t interval_us(const struct archiver *a)
+{
+    uint64_t us = a->options->every_ms * 1000;
+
+    return atomic_load(&a->expects_stop) && us > STOPPING_INTERVAL_US
+               ? STOPPING_INTERVAL_US
+               : us;
+}
+
 static void enqueue(struct archiver *a, struct tracked *t)
 {
-    t->due_us = archiver_now_us(a) +
-                (t->known ? a->options->every_ms * 1000 : SETTLE_US);
+    t->due_us = archiver_now_us(a) + (t->known ? interval_us(a) : SETTLE_US);
     move_to(t->known ? &a->waiting : &a->unknown, t);
     archiver_wake_at(a, t->due_us);
 }

@@ -518,7 +518,12 @@ class Trouble(RecoveryCase):
         self.assertEqual(self.text(), "ab")
 
     def test_a_stop_with_exec_notices_a_loss_during_its_last_upload(self):
-        node = self.container("-archive-rate", 2)
+        node = self.container()
+        node.stop()
+        slow = ["strace", "-Df", "--seccomp-bpf", "-o", "/dev/null"]
+        slow += ["-e", "trace=/^rename", "-e", "inject=/^rename:delay_enter=200ms"]
+        node.start_command([*slow, *node.command("-db-dir", node.folder / "data")])
+        node.wait_log("trap is set")
         self.write(node, "c", "busy.db")
         self.lose_the_newest_file(node)
         self.add(node, "busy.db", "d")
