@@ -319,6 +319,27 @@ void histories_sort(struct histories *all)
     }
 }
 
+int histories_load_ids(struct storage *s, const char *directory,
+                       const struct buf *ids, struct histories *out)
+{
+    int rv = ids->err == 0 ? 0
+                           : storage_fail(s, ids->err, "cannot list %s/%s: %s",
+                                          s->url, directory, err_str(ids->err));
+
+    *out = (struct histories){0};
+    for (size_t at = 0; rv == 0 && at < ids->len;) {
+        const char *id = (const char *)ids->data + at;
+        rv = history_id_valid(id) ? add_history(s, directory, id, out) : 0;
+        at += strlen(id) + 1;
+    }
+    if (rv != 0) {
+        free(out->list);
+        *out = (struct histories){0};
+    }
+    histories_sort(out);
+    return rv;
+}
+
 int histories_load(struct storage *s, const char *directory,
                    struct histories *out)
 {
@@ -326,17 +347,8 @@ int histories_load(struct storage *s, const char *directory,
     int rv = history_names(s, directory, &ids);
 
     *out = (struct histories){0};
-    for (size_t at = 0; rv == 0 && at < ids.len;) {
-        const char *id = (const char *)ids.data + at;
-        rv = history_id_valid(id) ? add_history(s, directory, id, out) : 0;
-        at += strlen(id) + 1;
-    }
+    rv = rv == 0 ? histories_load_ids(s, directory, &ids, out) : rv;
     buf_close(&ids);
-    if (rv != 0) {
-        free(out->list);
-        *out = (struct histories){0};
-    }
-    histories_sort(out);
     return rv;
 }
 

@@ -31,6 +31,7 @@ struct history_origin {
 
 /* archive/lineage.h derives these fields, which are not stored. */
 struct history_standing {
+    bool registered; /* The manifest lists the history's cluster. */
     /* The manifest marks the history's cluster as concurrent. */
     bool concurrent;
     bool matters; /* The history is more than an unused copy of its parent. */
@@ -118,6 +119,9 @@ int history_names(struct storage *s, const char *directory, struct buf *out);
  * first file. Free out->list with free(). */
 int histories_load(struct storage *s, const char *directory,
                    struct histories *out);
+/* Reads only the histories in `ids`, which holds terminated names. */
+int histories_load_ids(struct storage *s, const char *directory,
+                       const struct buf *ids, struct histories *out);
 
 /* Call histories_sort() after the last histories_add(). */
 int histories_add(struct storage *s, struct histories *all,

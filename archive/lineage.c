@@ -192,9 +192,13 @@ int lineage_read_newest(struct storage *s, const char *directory,
 {
     struct history_standing *out = &h->standing;
     struct ltx_header header = {0};
+    char path[LTX_CHAIN_DIRECTORY_BYTES];
     struct ltx_chain c;
-    int rv = history_load_chain(s, directory, h, &c);
+    int rv;
 
+    snprintf(path, sizeof path, "%s%s/", directory, h->id);
+    ltx_chain_init(&c, s, path);
+    rv = ltx_chain_load_native(&c);
     out->is_empty = c.count == 0;
     if (rv == 0 && c.count > 0) {
         rv = ltx_chain_read_header(&c, &c.files[c.count - 1], &header);
@@ -207,11 +211,11 @@ int lineage_read_newest(struct storage *s, const char *directory,
     return rv;
 }
 
-int lineage_load(struct storage *s, const char *directory,
-                 struct histories *out)
+int lineage_load_ids(struct storage *s, const char *directory,
+                     const struct buf *ids, struct histories *out)
 {
     struct manifest manifest = {.count = 0};
-    int rv = histories_load(s, directory, out);
+    int rv = histories_load_ids(s, directory, ids, out);
 
     rv = rv == 0 ? periods_load(s, directory, out) : rv;
     if (rv == 0 && out->count > 0) {
@@ -219,6 +223,7 @@ int lineage_load(struct storage *s, const char *directory,
     }
     for (size_t i = 0; rv == 0 && i < out->count; i++) {
         struct history *h = &out->list[i];
+        h->standing.registered = manifest_has(&manifest, h->cluster);
         h->standing.concurrent = manifest_is_concurrent(&manifest, h->cluster);
         if (h->ended_ms == 0 && (out->count > 1 || h->standing.concurrent)) {
             rv = lineage_read_newest(s, directory, h);
@@ -229,6 +234,18 @@ int lineage_load(struct storage *s, const char *directory,
         *out = (struct histories){0};
     }
     lineage_find_heads(out);
+    return rv;
+}
+
+int lineage_load(struct storage *s, const char *directory,
+                 struct histories *out)
+{
+    struct buf ids;
+    int rv = history_names(s, directory, &ids);
+
+    *out = (struct histories){0};
+    rv = rv == 0 ? lineage_load_ids(s, directory, &ids, out) : rv;
+    buf_close(&ids);
     return rv;
 }
 

@@ -12,6 +12,9 @@
  * `standing`. */
 int lineage_load(struct storage *s, const char *directory,
                  struct histories *out);
+/* Does the same for the histories in `ids`, as if there were no others. */
+int lineage_load_ids(struct storage *s, const char *directory,
+                     const struct buf *ids, struct histories *out);
 
 /* Sets standing.is_head from the other fields. It is a pure function. */
 void lineage_find_heads(struct histories *all);

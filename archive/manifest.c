@@ -78,6 +78,11 @@ static int store(struct storage *s, const struct manifest *m)
         json_pack("{s:s, s:o}", "owner", owner_of(m), "clusters", list));
 }
 
+bool manifest_has(const struct manifest *m, const char *cluster)
+{
+    return find(m, cluster) < m->count;
+}
+
 bool manifest_is_concurrent(const struct manifest *m, const char *cluster)
 {
     size_t i = find(m, cluster);

@@ -22,6 +22,7 @@ struct manifest {
 /* An archive without a manifest gives an empty one. */
 int manifest_read(struct storage *s, struct manifest *out);
 
+bool manifest_has(const struct manifest *m, const char *cluster);
 bool manifest_is_concurrent(const struct manifest *m, const char *cluster);
 
 /* Records that `cluster` is running. `other` receives a cluster that has newly

@@ -127,8 +127,10 @@ static int run_download(struct task *task)
 static int look_up(const struct auto_restore *r, const char *name,
                    struct lookup *out)
 {
-    return lookup_history(r->task.storage, name, r->cluster,
-                          r->archiver->options->choice, out);
+    const struct lookup_query q = {r->cluster, r->archiver->options->choice,
+                                   auto_restore_reads_own_archive(r->archiver)};
+
+    return lookup_history(r->task.storage, name, &q, out);
 }
 
 /* Looks up r->name, unless this cluster has used it. */

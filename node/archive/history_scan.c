@@ -8,6 +8,7 @@
 #include "archive/document.h"
 #include "archive/lineage.h"
 #include "archive/periods.h"
+#include "archive/superseded.h"
 #include "base/err.h"
 #include "node/archive/branch.h"
 #include "node/archive/schedule.h"
@@ -131,7 +132,7 @@ static int begin(struct storage *s, struct history_scan *scan)
     int rv;
 
     snprintf(directory, sizeof directory, "%s/", h->name);
-    rv = lineage_load(s, directory, &all);
+    rv = superseded_load(s, h->name, h->id, NULL, &all);
     own = histories_find(&all, h->id);
     if (own != NULL) {
         h->steps = own->steps;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "archive/lineage.h"
+#include "archive/superseded.h"
 #include "base/err.h"
 
 /* Each round of a cycle of names has a rename that goes back in time. */
@@ -19,6 +20,10 @@ static int has_files(struct storage *s, const struct history *h, bool *out)
     struct ltx_chain c;
     int rv;
 
+    if (h->standing.bytes > 0) {
+        *out = true; /* Its newest file has just been read. */
+        return 0;
+    }
     history_directory(h, directory);
     ltx_chain_init(&c, s, directory);
     rv = ltx_chain_load_level(&c, LEVEL_FULL);
@@ -65,17 +70,20 @@ static const struct history *newest_of(const struct histories *all,
 /* Finds the history that determines what is restored under the name. That
  * history may have ended. */
 static int find_deciding(struct storage *s, const char *name,
-                         const char *cluster, const char *choice,
-                         struct lookup *out)
+                         const struct lookup_query *q, struct lookup *out)
 {
     const struct history *head = NULL, *unfinished, *hidden;
     struct histories all;
-    int rv = load(s, name, &all);
-    bool is_new = newest_of(&all, cluster) == NULL;
+    /* The operator may have chosen a superseded history. */
+    int rv = q->choice[0] != '\0'
+                 ? load(s, name, &all)
+                 : superseded_load(s, name, "",
+                                   q->may_write ? q->cluster : NULL, &all);
+    bool is_new = newest_of(&all, q->cluster) == NULL;
 
     out->known = all.count > 0;
     if (rv == 0 && is_new) {
-        rv = choose(s, &all, choice, &head, &out->chosen);
+        rv = choose(s, &all, q->choice, &head, &out->chosen);
     }
     if (head != NULL) {
         out->history = *head;
@@ -187,18 +195,18 @@ static int check_old_name(struct storage *s, struct history *h)
         h->name, h->old_name, s->url, h->name);
 }
 
-int lookup_history(struct storage *s, const char *name, const char *cluster,
-                   const char *choice, struct lookup *out)
+int lookup_history(struct storage *s, const char *name,
+                   const struct lookup_query *q, struct lookup *out)
 {
     unsigned backward = 0;
     int rv;
 
     *out = (struct lookup){.found = false};
-    rv = find_deciding(s, name, cluster, choice, out);
+    rv = find_deciding(s, name, q, out);
     while (rv == 0 && out->found && out->history.new_name[0] != '\0' &&
            backward < BACKWARD_RENAMES_MAX) {
         int64_t began_ms = out->history.began_ms;
-        rv = follow(s, cluster, choice, out);
+        rv = follow(s, q->cluster, q->choice, out);
         backward += out->history.began_ms <= began_ms;
     }
     if (rv == 0 && out->found && out->history.new_name[0] != '\0') {

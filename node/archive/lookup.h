@@ -13,14 +13,20 @@ struct lookup {
     char warning[STORAGE_WHY_BYTES]; /* The archive is incomplete; or "". */
 };
 
-/* Finds the history that the new cluster `cluster` continues. There is none if
+struct lookup_query {
+    const char *cluster; /* This new cluster restores the database. */
+    const char *choice;  /* It has the ids of -archive-restore, or is "". */
+    bool may_write;      /* The cluster archives to the same prefix. */
+};
+
+/* Finds the history that the new cluster continues. There is none if
  * the database was dropped, or if that cluster has had the name itself. Renames
  * are followed, so the history may have another name.
  *
  * Returns 0, ERR_MISMATCH if the operator must decide, or an error of the
  * storage.
  */
-int lookup_history(struct storage *s, const char *name, const char *cluster,
-                   const char *choice, struct lookup *out);
+int lookup_history(struct storage *s, const char *name,
+                   const struct lookup_query *q, struct lookup *out);
 
 #endif

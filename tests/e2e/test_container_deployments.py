@@ -2,11 +2,13 @@
 otherwise, the archive has its default settings."""
 
 import os
+import pathlib
 
 from deployments import DeploymentCase, tenants
 from marmot import eventually
 
 import pane
+from archive import state
 
 
 
@@ -49,3 +51,49 @@ class Stops(DeploymentCase):
     def test_commits_are_archived_during_the_stop_delay(self):
         flags = "-archive", self.url, "-stop-delay", "60s"
         self.assert_archives_before_the_stop(self.site(1, *flags, archives=False)[1])
+
+
+class Histories(DeploymentCase):
+    def recover(self, value, *flags):
+        """A new cluster adds a value. Without -exec, it starts a second sooner."""
+        node = self.site(1, "-archive-restore", *flags)[1]
+        self.add(node, "a.db", value)
+        self.flush(node, "a.db")
+        return node, state(node, "a.db")[0]["history"]
+
+    def replace(self, values):
+        """Returns the stopped node and the history of each deployment."""
+        deployments = []
+        for value in values:
+            deployments.append(self.recover(value))
+            self.assertEqual(deployments[-1][0].stop(), 0)
+        return deployments
+
+    def test_a_deployment_reads_only_the_last_two_histories(self):
+        for _, history in self.replace("abcd")[:2]:
+            about = pathlib.Path(self.url, "a.db", history, "about.json")
+            about.unlink()
+            about.symlink_to(about)  # Any attempt to read it fails.
+        self.assert_values(self.recover("e")[0], "a.db", "abcde")
+
+    def test_a_superseded_cluster_that_writes_again_needs_a_choice(self):
+        (first, history), *_ = self.replace("abcd")
+        self.add(self.start_site(first.cluster)[1], "a.db", "x")
+        self.flush(first, "a.db")
+        first.stop()
+        node = self.site(1, "-archive-restore")[1]
+        node.wait_log(f"archive_restore_failed.* is ambiguous.*{history}")
+
+    def test_a_superseded_history_can_be_chosen(self):
+        (_, history), *_ = self.replace("abcd")
+        node = self.site(1, f"-archive-restore={history}")[1]
+        self.add(node, "a.db", "x")
+        self.assertEqual(node.stop(), 0)
+        self.replace("yz")
+        self.assertEqual(self.restored_all(), {"a.db": tuple("axyz")})
+
+    def test_a_corrupt_list_of_superseded_histories_is_ignored(self):
+        self.replace("abc")
+        pathlib.Path(self.url, "a.db/superseded.json").write_text("{")
+        self.replace("d")
+        self.assertEqual(self.restored_all(), {"a.db": tuple("abcd")})
