@@ -432,6 +432,15 @@ int lineage_note_restore(struct storage *s, const char *cluster,
     return document_write(s, key, history_origin_encode(origin));
 }
 
+int lineage_forget_restore(struct storage *s, const char *cluster,
+                           const char *name)
+{
+    char key[STORAGE_KEY_BYTES];
+
+    restore_key(cluster, name, key);
+    return storage_delete(s, key);
+}
+
 static int find_origin(struct storage *s, const struct histories *all,
                        struct history *h)
 {

@@ -65,6 +65,8 @@ const struct history *lineage_hidden(const struct histories *all);
  * its nodes may later create the history. */
 int lineage_note_restore(struct storage *s, const char *cluster,
                          const char *name, const struct history_origin *origin);
+int lineage_forget_restore(struct storage *s, const char *cluster,
+                           const char *name);
 
 /* Prepares `h`, which is new, for history_write(): finds its parent in `all`
  * unless it has one, and dates it after them, whatever the clocks say. If it

@@ -90,6 +90,20 @@ bool manifest_is_concurrent(const struct manifest *m, const char *cluster)
     return i < m->count && m->entries[i].concurrent;
 }
 
+bool manifest_is_owner(const struct manifest *m, const char *cluster)
+{
+    return strcmp(owner_of(m), cluster) == 0;
+}
+
+/* A full manifest has dropped its oldest clusters. */
+bool manifest_precedes(const struct manifest *m, const char *earlier,
+                       const char *cluster)
+{
+    return manifest_has(m, cluster) &&
+           (manifest_has(m, earlier) ? find(m, earlier) < find(m, cluster)
+                                     : m->count == MANIFEST_CLUSTERS_MAX);
+}
+
 /* The cluster at index `own` is running, so all later ones are concurrent. */
 static int mark_later(struct storage *s, struct manifest *m, size_t own,
                       char other[UUID_TEXT_BYTES])

@@ -24,6 +24,10 @@ int manifest_read(struct storage *s, struct manifest *out);
 
 bool manifest_has(const struct manifest *m, const char *cluster);
 bool manifest_is_concurrent(const struct manifest *m, const char *cluster);
+bool manifest_is_owner(const struct manifest *m, const char *cluster);
+/* Returns true if `earlier` is known to have written before `cluster` did. */
+bool manifest_precedes(const struct manifest *m, const char *earlier,
+                       const char *cluster);
 
 /* Records that `cluster` is running. `other` receives a cluster that has newly
  * turned out to be concurrent, or the owner if `cluster` itself is; or "". */

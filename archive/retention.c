@@ -114,6 +114,43 @@ int retention_prune(struct storage *s, const struct history *h,
     return rv;
 }
 
+int retention_covers(struct storage *s, const struct history *h,
+                     int64_t before_ms, bool *out)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES];
+    struct ltx_file *full = NULL;
+    struct ltx_chain c;
+    int rv;
+
+    history_directory(h, directory);
+    ltx_chain_init(&c, s, directory);
+    rv = ltx_chain_load_level(&c, LEVEL_FULL);
+    rv = rv == 0 ? find_oldest_kept(&c, before_ms, &full) : rv;
+    *out = rv == 0 && full != NULL;
+    ltx_chain_close(&c);
+    return rv;
+}
+
+static void marker_key(const struct history *h, char key[STORAGE_KEY_BYTES])
+{
+    snprintf(key, STORAGE_KEY_BYTES, "@ended/%s/%s.%s", h->cluster, h->id,
+             h->name);
+}
+
+int retention_delete_files(struct storage *s, const struct history *h,
+                           uint64_t *deleted)
+{
+    char directory[LTX_CHAIN_DIRECTORY_BYTES], marker[STORAGE_KEY_BYTES];
+    struct ltx_chain c;
+    int rv;
+
+    history_directory(h, directory);
+    ltx_chain_init(&c, s, directory);
+    marker_key(h, marker);
+    rv = delete_before(&c, UINT64_MAX, deleted);
+    return rv == 0 && h->ended_ms != 0 ? storage_delete(s, marker) : rv;
+}
+
 /* Returns true if the database came back to the name after `stored` had ended,
  * and left it before an upload. Other nodes may report the same period late. */
 static bool is_later_period(const struct history *h,
@@ -162,8 +199,7 @@ int retention_end(struct storage *s, const struct history *h)
         memcpy(about.new_name, h->new_name, sizeof about.new_name);
         rv = history_write(s, &about);
     }
-    snprintf(marker, sizeof marker, "@ended/%s/%s.%s", h->cluster, h->id,
-             h->name);
+    marker_key(h, marker);
     return rv == 0 ? storage_put_text(s, marker, "") : rv;
 }
 

@@ -12,6 +12,7 @@
 #include "archive/lineage.h"
 #include "base/err.h"
 
+#define SUPERSEDED_FILE "superseded.json"
 #define IDS_BYTES_MAX (16u << 20)
 /* This many ids fit into a document. Any further histories are always read. */
 #define LISTED_MAX 2500u
@@ -156,4 +157,12 @@ int superseded_load(struct storage *s, const char *name, const char *needed,
     json_decref(list);
     buf_close(&l.ids);
     return rv;
+}
+
+int superseded_forget(struct storage *s, const char *name)
+{
+    char key[STORAGE_KEY_BYTES];
+
+    snprintf(key, sizeof key, "%s/" SUPERSEDED_FILE, name);
+    return storage_delete(s, key);
 }

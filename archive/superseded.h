@@ -7,12 +7,13 @@
 
 #include "archive/history.h"
 
-#define SUPERSEDED_FILE "superseded.json"
-
 /* Works like lineage_load(), but may omit superseded histories. It never omits
  * the history `needed`, which may be "". If `successor` is not NULL, that
  * cluster is about to continue the current history, and the list is updated. */
 int superseded_load(struct storage *s, const char *name, const char *needed,
                     const char *successor, struct histories *out);
+
+/* Deletes the list. */
+int superseded_forget(struct storage *s, const char *name);
 
 #endif

@@ -166,6 +166,12 @@ static int go_back(struct selection *s, const char *directory,
         h = histories_parent(all, h);
         rv = load(s, directory, h, last_txid);
     }
+    /* The database is older than a recovery whose parent has expired. The
+     * restore must fail, and not conclude that the name was vacant. */
+    if (s->target.kind == REBUILD_TIME && history_has_fork(h) &&
+        h->origin.kind != ORIGIN_DIVERGED && histories_parent(all, h) == NULL) {
+        s->had_begun = true;
+    }
     return rv;
 }
 

@@ -37,6 +37,7 @@ static void on_tick(uv_timer_t *timer)
         }
         tracked_dispatch(a);
         upkeep_dispatch(a);
+        predecessors_dispatch(a);
         watch_dispatch(a);
         audit_dispatch(a);
         auto_restore_dispatch(a);
@@ -96,6 +97,7 @@ static int open_tasks(struct archiver *a, char *why, size_t size)
 {
     int rv = open_task(a, &a->upkeep.task, true, why, size);
 
+    rv = rv == 0 ? open_task(a, &a->predecessors.task, true, why, size) : rv;
     rv = rv == 0 ? open_task(a, &a->watch.task, true, why, size) : rv;
     rv = rv == 0 ? open_task(a, &a->audit.task, true, why, size) : rv;
     for (unsigned i = 0; rv == 0 && i < UPLOADS_MAX; i++) {
@@ -150,6 +152,7 @@ int archiver_start(struct node *n, char *why, size_t size)
     }
     tasks_init(&a->tasks, n->loop);
     upkeep_init(a);
+    predecessors_init(a);
     watch_init(a);
     if (open_tasks(a, reason, sizeof reason) != 0) {
         snprintf(why, size, "-archive: %s", reason);
@@ -226,6 +229,7 @@ static void stop(struct archiver *a)
         }
     }
     atomic_store(&a->upkeep.task.cancelled, true);
+    atomic_store(&a->predecessors.task.cancelled, true);
     atomic_store(&a->watch.task.cancelled, true);
     atomic_store(&a->audit.task.cancelled, true);
 }
@@ -402,6 +406,8 @@ void archiver_free(struct node *n)
         storage_close(a->auto_restores.slots[i].task.storage);
     }
     upkeep_close(a);
+    storage_close(a->predecessors.task.storage);
+    free(a->predecessors.problem);
     storage_close(a->watch.task.storage);
     storage_close(a->audit.task.storage);
     while (!list_empty(&a->auto_restores.new_names)) {

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "archive/timestamp.h"
 #include "base/log.h"
 #include "node/archive/internal.h"
 #include "node/directory/location.h"
@@ -20,6 +21,18 @@ int64_t archiver_grace_ms(const struct archiver *a)
     int64_t keep_ms = (int64_t)a->options->keep_ms;
 
     return keep_ms < GRACE_MS ? keep_ms : GRACE_MS;
+}
+
+int64_t archiver_expired_ms(const struct archiver *a)
+{
+    return timestamp_now() - (int64_t)a->options->keep_ms -
+           archiver_grace_ms(a);
+}
+
+uint64_t archiver_after_at_most(const struct archiver *a, uint64_t ms)
+{
+    return archiver_now_us(a) +
+           1000 * (ms < a->options->keep_ms ? ms : a->options->keep_ms);
 }
 
 bool archiver_set_text(char **owned, const char *text)

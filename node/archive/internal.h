@@ -6,6 +6,7 @@
  *   peers.c     MESSAGE_ARCHIVED, and which node archives a database
  *   upload.c    one database's turn: survey, read, upload
  *   upkeep.c    pruning, and the ends of histories
+ *   predecessors.c    the expiry of earlier clusters' histories
  *   endings.c   the drops and renames that wait for upkeep.c
  *   watch.c     other clusters and clones that write to the prefix
  *   audit.c     the newest files of idle databases
@@ -14,6 +15,7 @@
 #ifndef NODE_ARCHIVE_INTERNAL_H
 #define NODE_ARCHIVE_INTERNAL_H
 
+#include "archive/expiry.h"
 #include "archive/history.h"
 #include "archive/writer_mark.h"
 #include "node/archive/archiver.h"
@@ -175,6 +177,16 @@ struct upkeep {
     char *problem; /* The last deletion failed for this reason; or NULL. */
 };
 
+struct predecessors {
+    uint64_t due_us;
+    char *problem; /* The last run failed for this reason; or NULL. */
+
+    /* The task owns the remaining fields while it runs. */
+    struct task task;
+    struct expiry expiry;
+    char cluster[UUID_TEXT_BYTES];
+};
+
 struct auto_restore {
     struct task task;
     struct archiver *archiver;
@@ -245,6 +257,7 @@ struct archiver {
 
     struct upload uploads[UPLOADS_MAX];
     struct upkeep upkeep;
+    struct predecessors predecessors;
     struct archive_watch watch;
     struct audit audit;
     struct auto_restores auto_restores;
@@ -291,6 +304,10 @@ void archiver_notice(struct archiver *a, enum archive_notice kind,
     __attribute__((format(printf, 4, 5)));
 /* Files are kept for -archive-keep and this much longer. */
 int64_t archiver_grace_ms(const struct archiver *a);
+/* No restore needs a state from before this time. Any thread may call it. */
+int64_t archiver_expired_ms(const struct archiver *a);
+/* Returns the time after `ms`, or after -archive-keep if that is shorter. */
+uint64_t archiver_after_at_most(const struct archiver *a, uint64_t ms);
 void tracked_describe(const struct archiver *a, const struct tracked *t,
                       struct history *out);
 
@@ -347,7 +364,14 @@ void upkeep_reclaim(struct archiver *a);
 /* Checks now and then that this node sees the file that a peer has reported. */
 void upkeep_confirm(struct archiver *a, const struct tracked *t);
 void upkeep_create_directory(struct archiver *a);
+/* Returns true if this node deletes the expired histories for its cluster. */
+bool upkeep_may_sweep(const struct archiver *a);
 void upkeep_dispatch(struct archiver *a);
+
+/* ---- predecessors.c ---- */
+
+void predecessors_init(struct archiver *a);
+void predecessors_dispatch(struct archiver *a);
 
 /* ---- endings.c ---- */
 

@@ -9,7 +9,6 @@
 
 #include "archive/manifest.h"
 #include "archive/retention.h"
-#include "archive/timestamp.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "node/archive/chore.h"
@@ -29,18 +28,11 @@ static struct archiver *archiver_of(struct task *task)
     return LIST_ENTRY(task, struct archiver, upkeep.task);
 }
 
-/* Returns the time after `ms`, or after -archive-keep if that is shorter. */
-static uint64_t after_at_most(const struct archiver *a, uint64_t ms)
-{
-    return archiver_now_us(a) +
-           1000 * (ms < a->options->keep_ms ? ms : a->options->keep_ms);
-}
-
 void upkeep_init(struct archiver *a)
 {
     list_init(&a->upkeep.endings);
     list_init(&a->upkeep.chores);
-    a->upkeep.sweep_us = after_at_most(a, FIRST_SWEEP_MS);
+    a->upkeep.sweep_us = archiver_after_at_most(a, FIRST_SWEEP_MS);
 }
 
 void upkeep_close(struct archiver *a)
@@ -74,7 +66,7 @@ void upkeep_reclaim(struct archiver *a)
     if (archiver_now_us(a) < k->reclaim_us || !list_empty(&k->chores)) {
         return;
     }
-    k->reclaim_us = after_at_most(a, RECLAIM_EVERY_MS);
+    k->reclaim_us = archiver_after_at_most(a, RECLAIM_EVERY_MS);
     k->sweep_us = 0;
     for_each_database (db, a->node) {
         const struct tracked *t = db->archive;
@@ -140,8 +132,7 @@ static int run_chore(struct task *task)
     struct upkeep *k = &a->upkeep;
     struct storage *s = task->storage;
     const struct history *h = &k->running->history;
-    int64_t before_ms =
-        timestamp_now() - (int64_t)a->options->keep_ms - archiver_grace_ms(a);
+    int64_t before_ms = archiver_expired_ms(a);
     int rv;
 
     switch (k->running->kind) {
@@ -258,14 +249,16 @@ static void on_chore_done(struct task *task)
     chore_finish(a, c);
 }
 
-static bool is_lowest(const struct archiver *a)
+bool upkeep_may_sweep(const struct archiver *a)
 {
+    struct uuid cluster = groups_cluster(a->node->groups);
+
     for (unsigned i = 0; i < NODES_MAX; i++) {
         if (a->peers[i] != 0 && a->peers[i] < a->node->env.node_id) {
             return false;
         }
     }
-    return true;
+    return !uuid_is_none(&cluster) && a->node->env.quorum_fresh(a->node, 0);
 }
 
 /* An abandoned upload could still write the history's about.json. */
@@ -301,9 +294,8 @@ void upkeep_dispatch(struct archiver *a)
         return;
     }
     if (now >= k->sweep_us && list_empty(&k->chores)) {
-        k->sweep_us = after_at_most(a, SWEEP_EVERY_MS);
-        if (is_lowest(a) && !uuid_is_none(&cluster) &&
-            a->node->env.quorum_fresh(a->node, 0)) {
+        k->sweep_us = archiver_after_at_most(a, SWEEP_EVERY_MS);
+        if (upkeep_may_sweep(a)) {
             uuid_text(&cluster, chore_add(a, CHORE_SWEEP)->history.cluster);
         }
     }

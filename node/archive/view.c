@@ -88,10 +88,11 @@ void archiver_warnings(const struct node *n,
         snprintf(text, sizeof text, "this node cannot archive %s", a->problem);
         each(arg, text);
     }
-    if (a->upkeep.problem != NULL) {
+    if (a->upkeep.problem != NULL || a->predecessors.problem != NULL) {
         snprintf(text, sizeof text,
                  "expired files may remain in the archive: %s",
-                 a->upkeep.problem);
+                 a->upkeep.problem != NULL ? a->upkeep.problem
+                                           : a->predecessors.problem);
         each(arg, text);
     }
     if (is_stuck(a)) {

@@ -1,8 +1,12 @@
 """A single container is stopped, restarted and replaced. Unless a test says
 otherwise, the archive has its default settings."""
 
+import datetime
+import glob
+import json
 import os
 import pathlib
+import time
 
 from deployments import DeploymentCase, tenants
 from marmot import eventually
@@ -53,7 +57,7 @@ class Stops(DeploymentCase):
         self.assert_archives_before_the_stop(self.site(1, *flags, archives=False)[1])
 
 
-class Histories(DeploymentCase):
+class HistoryCase(DeploymentCase):
     def recover(self, value, *flags):
         """A new cluster adds a value. Without -exec, it starts a second sooner."""
         node = self.site(1, "-archive-restore", *flags)[1]
@@ -69,6 +73,8 @@ class Histories(DeploymentCase):
             self.assertEqual(deployments[-1][0].stop(), 0)
         return deployments
 
+
+class Histories(HistoryCase):
     def test_a_deployment_reads_only_the_last_two_histories(self):
         for _, history in self.replace("abcd")[:2]:
             about = pathlib.Path(self.url, "a.db", history, "about.json")
@@ -97,3 +103,60 @@ class Histories(DeploymentCase):
         pathlib.Path(self.url, "a.db/superseded.json").write_text("{")
         self.replace("d")
         self.assertEqual(self.restored_all(), {"a.db": tuple("abcd")})
+
+
+class Expiry(HistoryCase):
+    """Files expire after twice this -archive-keep."""
+
+    KEEP = "-archive-keep", "1s"
+
+    def with_files(self, name="a.db"):
+        # Path.glob() raises an error if the node removes a directory meanwhile.
+        paths = glob.glob(f"{self.url}/{name}/*/ltx/*/*.ltx")
+        return {pathlib.Path(path).parts[-4] for path in paths}
+
+    def wait_expired(self):
+        """Waits for a run in whose view everything up to now has expired."""
+        record, now_ms = pathlib.Path(self.url, "@expired.json"), time.time() * 1000
+
+        def has_run():
+            return record.exists() and json.loads(record.read_text())["before_ms"]
+
+        self.assertTrue(eventually(lambda: has_run() > now_ms))
+
+    def test_superseded_histories_and_dropped_tenants_are_deleted(self):
+        node, _ = self.recover("a")
+        self.add(node, "gone.db", "personal")
+        node.stop()
+        early = datetime.datetime.now(datetime.UTC).isoformat()
+        node, _ = self.recover("b")
+        self.flush(node, "gone.db")
+        self.command("drop", "gone.db", "-yes", node=node)
+        node.stop()
+        node, history = self.recover("c", *self.KEEP)
+        self.wait_expired()
+        self.assertEqual(glob.glob(f"{self.url}/*/*/"), [f"{self.url}/a.db/{history}/"])
+        self.assertFalse(os.path.exists(f"{self.url}/gone.db"))
+        restore = "restore", "-all", "-o", self.folder / "early", self.url
+        self.assertIn("failed", self.command(*restore, "-at", early, status=1))
+        node.stop()
+        self.replace("d")
+        self.assertEqual(self.restored_all(), {"a.db": tuple("abcd")})
+
+    def test_the_old_name_still_leads_to_a_renamed_database(self):
+        node, _ = self.recover("a")
+        self.command("rename", "a.db", "new", node=node)
+        self.flush(node, "new")
+        node.stop()
+        for flags in (), self.KEEP:
+            node = self.site(1, "-archive-restore", *flags)[1]
+            self.add(node, "a.db", "b")
+            self.flush(node, "new")
+            if flags:
+                self.wait_expired()
+            node.stop()
+        self.assertEqual((len(self.with_files("new")), self.with_files()), (1, set()))
+        node = self.cluster(1, start=False, databases=())[1]
+        flags = "-archive", self.url, "-archive-restore"
+        node.start(*flags, "-db-path", f"a.db={node.path()}")
+        self.assertSees(node, [(v,) for v in "abb"], "SELECT v FROM t")
