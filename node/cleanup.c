@@ -18,6 +18,7 @@
 #include "base/log.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "node/archive/archiver.h"
 #include "node/archive/ending_file.h"
 #include "node/archive/used_names.h"
 #include "node/catalog/attached_list.h"
@@ -411,11 +412,12 @@ static int forget_member(void *arg, const char *name)
 static void remove_store(struct options *o)
 {
     static const char *const files[] = {
-        "store.db",        "store.db-wal", "store.db-shm",  "store.ring",
-        "store.reserve",   "members",      "members.new",   "databases",
-        "databases.new",   "addresses",    "addresses.new", "founding",
-        "founding.new",    "store.mark",   "store.db.new",  "store.db.salvaged",
-        MEMBER_MOVING_FILE};
+        "store.db",          "store.db-wal",     "store.db-shm",
+        "store.ring",        "store.reserve",    "members",
+        "members.new",       "databases",        "databases.new",
+        "addresses",         "addresses.new",    "founding",
+        "founding.new",      "store.mark",       "store.db.new",
+        "store.db.salvaged", MEMBER_MOVING_FILE, ARCHIVER_RESTORED_FILE};
     char path[PATH_MAX + 32];
 
     (void)member_record_each(o->raft_path, forget_member, o);

@@ -336,6 +336,7 @@ static void release_application(struct node *n)
     if (watch_health(n, why, sizeof why) < PANE_STARTING &&
         !awaits_database(n, why, sizeof why)) {
         n->watch.exec_released = true;
+        archiver_note_restored(n);
         notify_init();
     } else if (n->watch.exec_waited_s++ % EXEC_LOG_S == 0) {
         log_info("exec_waiting", "why=\"%s\"", why);

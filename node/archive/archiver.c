@@ -239,8 +239,10 @@ bool archiver_is_restoring(const struct node *n, char *why, size_t size)
     const struct archiver *a = n->archiver;
     const char *problem;
 
-    if (a == NULL || (a->auto_restores.count == 0 &&
-                      a->auto_restores.names_state == NAMES_DONE)) {
+    if (a == NULL ||
+        (a->auto_restores.count == 0 &&
+         a->auto_restores.names_state == NAMES_DONE) ||
+        complete_volume_is_recorded(a)) {
         return false;
     }
     problem = a->auto_restores.problem != NULL ? a->auto_restores.problem

@@ -47,8 +47,13 @@ bool archiver_download_is_due(const struct database *db);
 void archiver_download(struct node *n, struct database *db);
 
 /* Returns true until every database in the archive has been considered.
- * Meanwhile it describes the progress or the failure in `why`. */
+ * Meanwhile it describes the progress or the failure in `why`. It returns false
+ * if an earlier process has called archiver_note_restored(). */
 bool archiver_is_restoring(const struct node *n, char *why, size_t size);
+
+/* Records in this file of -raft-path that the node has all its databases. */
+#define ARCHIVER_RESTORED_FILE "restored"
+void archiver_note_restored(const struct node *n);
 
 /* ---- the control pane ---- */
 

@@ -11,6 +11,7 @@
  *   watch.c     other clusters and clones that write to the prefix
  *   audit.c     the newest files of idle databases
  *   auto_restore.c    -archive-restore
+ *   complete_volume.c the record that -archive-restore has finished
  *   view.c      the control pane */
 #ifndef NODE_ARCHIVE_INTERNAL_H
 #define NODE_ARCHIVE_INTERNAL_H
@@ -429,5 +430,10 @@ void auto_restore_step(struct archiver *a, struct tracked *t);
 /* Dequeues the database, or cancels its restore. */
 void auto_restore_abandon(struct archiver *a, struct tracked *t);
 void auto_restore_dispatch(struct archiver *a);
+
+/* ---- complete_volume.c ---- */
+
+/* Returns false also if the record cannot be read. */
+bool complete_volume_is_recorded(const struct archiver *a);
 
 #endif

@@ -57,6 +57,38 @@ class Stops(DeploymentCase):
         self.assert_archives_before_the_stop(self.site(1, *flags, archives=False)[1])
 
 
+class Outages(DeploymentCase):
+    def test_the_application_starts_on_its_volume_without_the_archive(self):
+        node = self.deploy()
+        self.add(node, "a.db", "a")
+        self.assertEqual(node.stop(), 0)
+        away = pathlib.Path(self.url).rename(self.folder / "away")
+        self.launch(node).wait_log("application runs")
+        self.add(node, "a.db", "b")
+        away.rename(self.url)
+        self.retire(node)
+        self.assertEqual(self.restored_all(), {"a.db": ("a", "b")})
+
+    def test_the_application_waits_after_an_interrupted_restore(self):
+        node = self.site(1)[1]
+        self.add_to_all(node, ["a.db", "b.db"], "a")
+        node.stop()
+        (about,) = pathlib.Path(self.url).glob("b.db/*/about.json")
+        saved = about.rename(self.folder / "about.json")
+        about.symlink_to(about)  # Any attempt to read it fails.
+        node = self.launch(self.volume())
+        node.wait_log("ready db=a.db")
+        self.assertEqual(node.stop(), 0)
+        away = pathlib.Path(self.url).rename(self.folder / "away")
+        self.launch(node).wait_log("exec_waiting.*has failed|application runs")
+        self.assertNotIn("exec_started", node.log())
+        saved.replace(away / about.relative_to(self.url))
+        away.rename(self.url)
+        node.wait_log("application runs")
+        self.assertTrue((node.folder / "data/b.db").exists())
+        self.retire(node)
+
+
 class HistoryCase(DeploymentCase):
     def recover(self, value, *flags):
         """A new cluster adds a value. Without -exec, it starts a second sooner."""
