@@ -69,6 +69,7 @@ void archiver_failed(struct archiver *a, const struct tracked *t,
     a->failures++;
     if (of_storage) {
         unsigned doublings = a->storage_failures++;
+        a->relieved = false;
         a->paused_until_us =
             now + ((uint64_t)FIRST_PAUSE_US
                    << (doublings < PAUSE_DOUBLINGS_MAX ? doublings

@@ -140,6 +140,8 @@ struct archive_watch {
     struct task task;
     char cluster[UUID_TEXT_BYTES];
     bool checks_manifest;
+    bool tests_writes; /* The task also writes the mark. */
+    bool has_written;
     uint64_t directory; /* It identifies the directory with the mark; or 0. */
     struct other_writers found;
 };
@@ -264,6 +266,9 @@ struct archiver {
     struct auto_restores auto_restores;
 
     unsigned storage_failures; /* This counts consecutive failures. */
+    /* A peer has archived a database since this node's last failure, so this
+     * node may get no upload that would show its recovery. */
+    bool relieved;
     uint64_t paused_until_us, succeeded_us;
     char *problem; /* An upload has failed for this reason; or NULL. */
     /* This is tracked.place of the database that `problem` concerns, or 0 for a
@@ -403,8 +408,9 @@ void audit_dispatch(struct archiver *a);
 /* ---- watch.c ---- */
 
 void watch_init(struct archiver *a);
-/* A thread calls this after it has claimed or ended a history. */
-void watch_announce(struct archive_watch *w, struct storage *s,
+/* A thread calls this after it has claimed or ended a history. Returns true if
+ * it has written the mark. */
+bool watch_announce(struct archive_watch *w, struct storage *s,
                     const char *cluster, struct other_writers *out);
 /* Acts on what a thread has found, and clears it. */
 void watch_take(struct archiver *a, struct other_writers *found);

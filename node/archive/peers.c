@@ -109,7 +109,7 @@ static void take_report(struct archiver *a, struct tracked *t, uint64_t bit,
         r->offer != OFFER_NONE ? t->offering | bit : t->offering & ~bit;
     t->good = r->offer == OFFER_GOOD ? t->good | bit : t->good & ~bit;
     if (known && (schedule_merge(&t->progress, &r->progress) || !t->known)) {
-        t->known = t->from_peer = true;
+        t->known = t->from_peer = a->relieved = true;
         if (now - t->failed_us >= FAILURE_MEMORY_US) {
             t->failed_us = 0;
         }

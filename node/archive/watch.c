@@ -8,6 +8,9 @@
  *     mark is gone, the archive was emptied, and the node fills it again. It
  *     does the same if the mark is in another directory, as after a remount.
  *
+ * If a peer has taken over after this node's uploads failed, the node also
+ * writes its mark in every interval, and ends its warning when that succeeds.
+ *
  * A failed read is repeated in the next interval, and is not reported. */
 #include "archive/manifest.h"
 #include "base/clock.h"
@@ -42,16 +45,18 @@ static void read_mark(struct archive_watch *w, struct storage *s,
 }
 
 /* A failure must not keep commits from the archive. */
-void watch_announce(struct archive_watch *w, struct storage *s,
+bool watch_announce(struct archive_watch *w, struct storage *s,
                     const char *cluster, struct other_writers *out)
 {
     const struct writer_mark own = {.process = w->process,
                                     .uptime_us = clock_us() - w->started_us};
 
     read_mark(w, s, cluster, out);
-    if (writer_mark_write(s, cluster, w->node, &own) == 0) {
-        atomic_store(&w->expects_mark, true);
+    if (writer_mark_write(s, cluster, w->node, &own) != 0) {
+        return false;
     }
+    atomic_store(&w->expects_mark, true);
+    return true;
 }
 
 /* The first mark may be from before a restart. Of two running processes, the
@@ -136,7 +141,12 @@ static int run_watch(struct task *task)
 {
     struct archive_watch *w = &archiver_of(task)->watch;
 
-    read_mark(w, task->storage, w->cluster, &w->found);
+    if (w->tests_writes) {
+        w->has_written =
+            watch_announce(w, task->storage, w->cluster, &w->found);
+    } else {
+        read_mark(w, task->storage, w->cluster, &w->found);
+    }
     /* A node that has never uploaded must not fill a bare mount point. */
     w->directory = w->found.has_mark && !w->found.mark.is_missing
                        ? storage_directory_id(task->storage)
@@ -152,6 +162,9 @@ static void on_watched(struct task *task)
     struct archive_watch *w = &a->watch;
 
     watch_take(a, &w->found);
+    if (w->tests_writes && w->has_written && a->relieved) {
+        archiver_succeeded(a, NULL);
+    }
     if (watch_note_directory(a, w->directory)) {
         w->lacks_files = true;
     }
@@ -191,6 +204,7 @@ void watch_dispatch(struct archiver *a)
      * recovery, and a stopping one must not dispute its successor. */
     w->checks_manifest =
         !a->node->stopping && a->node->env.quorum_fresh(a->node, 0);
+    w->tests_writes = a->relieved && a->storage_failures > 0;
     uuid_text(&cluster, w->cluster);
     task_start(&w->task, run_watch, on_watched);
 }

@@ -168,6 +168,7 @@ class S3(Long):
             said += pane.ask(cluster[1], path).body.decode()
         for secret in wrong, archive.SECRET, archive.KEY_ID:
             self.assertNotIn(secret, said + cluster[1].log())
+        self.assertFalse(eventually(lambda: "archive_resumed" in cluster[1].log(), 3))
         keys.write_text(line + archive.SECRET)
         cluster.session(1).sql(INSERT)
         cluster[2].kill()

@@ -92,6 +92,19 @@ class Archive(ArchiveCase):
         self.assertEqual(self.restored(COUNT), [(2,)])
         self.assertEqual(len(self.files(9)), 1)
 
+    def test_a_warning_ends_although_another_node_does_the_uploads(self):
+        cluster = self.started()
+
+        def warning_nodes():
+            texts = [pane.ask(node, "/health").body for node in cluster.nodes]
+            return sum(b"cannot archive" in text for text in texts)
+
+        away = pathlib.Path(self.url).rename(self.folder / "away")
+        cluster.session(1).sql(INSERT)
+        self.assertBecomes(warning_nodes, 3)
+        away.rename(self.url)
+        self.assertBecomes(warning_nodes, 0)
+
     def test_damage_is_reported_and_verify_replaces_it(self):
         cluster = self.started(1)
         app = cluster.session(1)
