@@ -1,6 +1,7 @@
 /* What the control pane shows of the archive, and POST /archive/NAME. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "base/err.h"
 #include "node/archive/internal.h"
@@ -8,11 +9,33 @@
 
 #define STUCK "the archive does not respond. Check its disk or its file server"
 
+/* The archive is far behind if a commit is this many intervals late, within
+ * these bounds. */
+#define LATE_INTERVALS 5u
+#define LATE_MS_MIN 5000u
+#define LATE_MS_MAX 300000u
+
 static uint64_t behind_ms(const struct archiver *a, const struct tracked *t)
 {
     return list_empty(&t->behind_link)
                ? 0
                : (archiver_now_us(a) - t->behind_since_us) / 1000;
+}
+
+static uint64_t oldest_behind_ms(const struct archiver *a)
+{
+    return list_empty(&a->behind)
+               ? 0
+               : behind_ms(a, LIST_ENTRY(a->behind.next, struct tracked,
+                                         behind_link));
+}
+
+static bool is_far_behind(const struct archiver *a)
+{
+    uint64_t every_ms = a->options->every_ms;
+    uint64_t late_ms = MAX(LATE_INTERVALS * every_ms, LATE_MS_MIN);
+
+    return oldest_behind_ms(a) >= every_ms + MIN(late_ms, LATE_MS_MAX);
 }
 
 static bool is_stuck(const struct archiver *a)
@@ -40,16 +63,13 @@ bool archiver_see(struct node *n, struct pane_archive *out)
     }
     *out = (struct pane_archive){.url = a->url,
                                  .every_ms = a->options->every_ms,
+                                 .behind_ms = oldest_behind_ms(a),
                                  .waiting = a->n_behind,
                                  .restoring = a->auto_restores.count,
                                  .files = a->files,
                                  .bytes = a->bytes,
                                  .failures = a->failures,
                                  .why = problem_of(a)};
-    if (!list_empty(&a->behind)) {
-        out->behind_ms = behind_ms(
-            a, LIST_ENTRY(a->behind.next, struct tracked, behind_link));
-    }
     return true;
 }
 
@@ -97,6 +117,12 @@ void archiver_warnings(const struct node *n,
     }
     if (is_stuck(a)) {
         each(arg, STUCK);
+    }
+    if (is_far_behind(a)) {
+        each(arg,
+             "the archive is far behind, so a recovery would lack recent "
+             "commits. Check the archive, and raise -archive-rate if many "
+             "databases wait");
     }
     for (unsigned i = 0; i < NOTICES; i++) {
         if (a->notices[i] != NULL) {

@@ -105,6 +105,20 @@ class Archive(ArchiveCase):
         away.rename(self.url)
         self.assertBecomes(warning_nodes, 0)
 
+    def test_a_node_reports_that_the_archive_is_far_behind(self):
+        cluster = self.started(1)
+
+        def warns():
+            return "far behind" in str(pane.status(cluster[1])["health"]["warnings"])
+
+        away = pathlib.Path(self.url).rename(self.folder / "away")
+        cluster.session(1).sql(INSERT)
+        self.assertFalse(warns())
+        self.assertBecomes(warns, True)
+        away.rename(self.url)
+        pane.ask(cluster[1], "/archive/main", "POST")  # It ends the backoff.
+        self.assertBecomes(warns, False)
+
     def test_damage_is_reported_and_verify_replaces_it(self):
         cluster = self.started(1)
         app = cluster.session(1)
