@@ -8,7 +8,7 @@ from deployments import DeploymentCase, tenants
 
 from archive import Minio
 
-DEPLOYMENTS = int(os.environ.get("MARMOT_ARCHIVE_DEPLOYMENTS", 100))
+DEPLOYMENTS = int(os.environ.get("MARMOT_ARCHIVE_DEPLOYMENTS", "100"))
 
 
 class Deployments(DeploymentCase):

@@ -15,7 +15,6 @@ import pane
 from archive import state
 
 
-
 class Stops(DeploymentCase):
     def test_a_stop_archives_more_tenants_than_the_rate_allows(self):
         node, files = self.deploy(), tenants(100)
