@@ -12,7 +12,7 @@ DEPLOYMENTS = int(os.environ.get("MARMOT_ARCHIVE_DEPLOYMENTS", "100"))
 
 
 class Deployments(DeploymentCase):
-    def test_many_deployments_lose_nothing_and_do_not_get_slower(self):
+    def test_many_deployments_lose_nothing_and_need_few_more_requests(self):
         s3, files, requests = self.use_s3(Minio, relayed=True), tenants(50), []
         for number in range(1, DEPLOYMENTS + 1):
             s3.requests.clear()
