@@ -423,6 +423,7 @@ json_t *document_status(const struct pane_source *s,
     struct pane_node n = {.id = 0};
     json_t *singletons = singletons_json(s, &status.summary);
 
+    status.summary.archive_far_behind = archive_is_far_behind(s);
     listing_init(&status.databases, selection);
     listing_init(&status.sinks, selection);
     s->node(s->of, &n);

@@ -120,6 +120,7 @@ struct pane_archived {
 struct pane_archive {
     const char *url, *why; /* `why` is "" unless this node has a problem. */
     uint64_t every_ms, behind_ms;
+    bool far_behind; /* The verdict is then `degraded` at best. */
     unsigned waiting, restoring;
     uint64_t files, bytes, failures;
 };

@@ -211,6 +211,10 @@ enum condition summary_verdict(const struct summary *s,
                  degraded, degraded == 1 ? " has" : "s have");
         return CONDITION_DEGRADED;
     }
+    if (s->archive_far_behind) {
+        snprintf(text, size, "the archive is far behind");
+        return CONDITION_DEGRADED;
+    }
     snprintf(text, size, "%u node%s, %u database%s", s->members,
              plural(s->members), s->total, plural(s->total));
     return CONDITION_HEALTHY;

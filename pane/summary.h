@@ -38,6 +38,7 @@ struct summary {
     /* This names a singleton with a problem, preferably one that is down. */
     char singleton[DB_NAME_MAX + 64];
     bool singleton_down;
+    bool archive_far_behind;
 };
 
 enum condition database_condition(const struct pane_database *d);

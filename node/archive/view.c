@@ -64,6 +64,7 @@ bool archiver_see(struct node *n, struct pane_archive *out)
     *out = (struct pane_archive){.url = a->url,
                                  .every_ms = a->options->every_ms,
                                  .behind_ms = oldest_behind_ms(a),
+                                 .far_behind = is_far_behind(a),
                                  .waiting = a->n_behind,
                                  .restoring = a->auto_restores.count,
                                  .files = a->files,

@@ -115,6 +115,10 @@ class Archive(ArchiveCase):
         cluster.session(1).sql(INSERT)
         self.assertFalse(warns())
         self.assertBecomes(warns, True)
+        self.assertEqual(
+            pane.status(cluster[1])["overview"]["verdict"],
+            {"state": "degraded", "text": "the archive is far behind"},
+        )
         away.rename(self.url)
         pane.ask(cluster[1], "/archive/main", "POST")  # It ends the backoff.
         self.assertBecomes(warns, False)
