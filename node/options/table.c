@@ -231,9 +231,9 @@ const struct node_flag node_flags[] = {
       "how far back a database can be restored", "The value needs a unit."},
      /* A misread unit would delete backups. */
      DURATION(archive.keep_ms, 1, 0, SECOND, 36500 * DAY)},
-    {{"archive-rate", "N", "5",
-      "the maximum number of uploads and listings a second",
-      "Above it, the databases that have waited longest go first."},
+    {{"archive-rate", "N", "5", "the maximum number of uploads a second",
+      "Above it, the databases that have waited longest go first. "
+      "A stopping node ignores it."},
      NUMBER(archive.rate, 1, 10000)},
     {{"archive-keys", "FILE", "the environment",
       "a file that sets AWS_ACCESS_KEY_ID and the other S3 variables",
