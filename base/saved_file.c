@@ -10,6 +10,8 @@
 #include "base/err.h"
 #include "base/probe.h"
 
+#define DIGITS "0123456789"
+
 int saved_file_name(const char *path, enum saved_reason reason,
                     unsigned attempt, char name[PATH_MAX])
 {
@@ -72,4 +74,36 @@ bool saved_file_matches(const char *base_name)
         }
     }
     return strstr(base_name, SAVED_REPLACED_INFIX) != NULL;
+}
+
+/* Returns the text after exactly `count` digits, or NULL. */
+static const char *after_digits(const char *text, size_t count)
+{
+    return text != NULL && strspn(text, DIGITS) == count ? text + count : NULL;
+}
+
+/* Returns the text after the infix and the time that begin at `at`, or NULL. */
+static const char *after_time(const char *at)
+{
+    size_t dropped = strlen(SAVED_DROPPED_INFIX);
+    size_t replaced = strlen(SAVED_REPLACED_INFIX);
+
+    if (strncmp(at, SAVED_DROPPED_INFIX, dropped) == 0) {
+        return after_digits(at + dropped, 10);
+    }
+    at = strncmp(at, SAVED_REPLACED_INFIX, replaced) == 0
+             ? after_digits(at + replaced, 8)
+             : NULL;
+    return at != NULL && *at == '-' ? after_digits(at + 1, 6) : NULL;
+}
+
+size_t saved_file_origin(const char *name)
+{
+    const char *dot = strrchr(name, '.');
+    const char *rest = dot != NULL ? after_time(dot) : NULL;
+
+    if (rest != NULL && rest[0] == '-' && isdigit((unsigned char)rest[1])) {
+        rest += 1 + strspn(rest + 1, DIGITS);
+    }
+    return rest != NULL && *rest == '\0' ? (size_t)(dot - name) : 0;
 }

@@ -6,6 +6,7 @@
 
 #include <limits.h>
 #include <stdbool.h>
+#include <stddef.h>
 
 #define SAVED_REPLACED_INFIX ".before-marmot-"
 #define SAVED_DROPPED_INFIX ".dropped-"
@@ -31,5 +32,9 @@ int saved_file_make(const char *from, const char *path,
 
 /* Returns true if `base_name` is that of a saved file, or of its WAL. */
 bool saved_file_matches(const char *base_name);
+
+/* Returns the length of the database's path in `name`, if `name` has exactly
+ * the form that saved_file_name() writes, and otherwise 0. */
+size_t saved_file_origin(const char *name);
 
 #endif

@@ -90,6 +90,7 @@ struct node {
     struct file_watch *file_watch;            /* copy/control/file_watch.c */
     struct catalog_request *catalog_requests; /* core/catalog_change.c */
     struct list file_requests;                /* files/file_request.c */
+    uint64_t expiry_us;                       /* files/expiry.c */
     /* Sessions pass SESSION_FILE up to files/file_session.c. */
     void (*file_call)(struct session *s, int socket,
                       const struct session_file *m);

@@ -11,6 +11,7 @@
 #include "node/catalog/detach.h"
 #include "node/catalog/rename.h"
 #include "node/changes/changes.h"
+#include "node/cluster/leases.h"
 #include "node/cluster/lock_delay.h"
 #include "node/copy/applier.h"
 #include "node/copy/before_forgetting.h"
@@ -26,6 +27,7 @@
 #include "node/directory/relocate.h"
 #include "node/events.h"
 #include "node/files/abandoned_import.h"
+#include "node/files/expiry.h"
 #include "node/files/file_request.h"
 #include "node/import/pause.h"
 #include "node/import/staging.h"
@@ -209,8 +211,10 @@ void node_second(struct node *n)
     features_tick(n);
     in_step_tick(n);
     roles_tick(n);
+    leases_tick(n);
     import_pause_tick(n);
     catalog_requests_tick(n);
     attached_list_retry(n);
     copies_tell(n);
+    file_expiry_tick(n);
 }

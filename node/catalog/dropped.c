@@ -18,8 +18,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/err.h"
 #include "base/invariant.h"
 #include "base/log.h"
+#include "base/probe.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/copy/before_forgetting.h"
@@ -134,7 +136,8 @@ void dropped_now(struct node *n, struct database *db)
     /* A file that was being compared with it stays, and so does its place in a
      * folder that is kept. */
     let_go(db, foreign ? REMOVAL_DROP_FOREIGN : REMOVAL_DROP,
-           db->m->made_anew || (foreign && database_is_of_directory(db)));
+           db->m->made_anew || (foreign && database_is_of_directory(db) &&
+                                probe_path(db->path) != ERR_NOT_FOUND));
 }
 
 void dropped_note_attach(const struct node *n, struct database *db,

@@ -143,21 +143,38 @@ static void history_text(const struct node *n, const struct uuid *db,
     snprintf(text, ROWS_HISTORY_BYTES, "%016" PRIx64, history_of(&cluster, db));
 }
 
-/* Returns true if `db` was dropped, and its events will still be published. A
- * node that learns of the drop while it starts has no capture. */
-static bool keep_publishing(struct node *n, const struct database *db)
+static int path_of(const struct node *n, const char *name, char path[PATH_MAX])
+{
+    int len = snprintf(path, PATH_MAX, "%s/%s", n->options->changes, name);
+
+    return len > 0 && len < PATH_MAX ? 0 : -ENAMETOOLONG;
+}
+
+/* Ends the events of a dropped database, and returns true if they will still be
+ * published. A node that learns of the drop while it starts has no capture. */
+static bool end_events(struct node *n, const struct database *db)
 {
     const struct capture *c = db->capture;
     const struct uuid *of = c != NULL ? &c->of : &db->follows;
+    const char *name = c != NULL ? c->name : db->name;
     bool replaced = c != NULL && db->m != NULL && !uuid_equal(of, &db->m->uuid);
-    char history[ROWS_HISTORY_BYTES];
+    char history[ROWS_HISTORY_BYTES], dir[PATH_MAX], uuid[UUID_TEXT_BYTES];
+    int rv = ERR_NOT_FOUND;
 
-    if (n->options->publish.n == 0 || uuid_is_none(of) ||
+    if (!is_on(n) || uuid_is_none(of) ||
         !(replaced || copy_is_dropped(&db->copy))) {
         return false;
     }
     history_text(n, of, history);
-    return publish_dropped(n, of, c != NULL ? c->name : db->name, history) == 0;
+    if (n->options->publish.n > 0) {
+        rv = publish_dropped(n, of, name, history);
+    }
+    if (rv == ERR_NOT_FOUND && path_of(n, name, dir) == 0 && rmdir(dir) != 0) {
+        (void)event_log_save(dir, dir, history);
+    }
+    uuid_text(of, uuid);
+    skip_remove(n->options->changes, uuid);
+    return rv == 0;
 }
 
 void changes_close(struct database *db)
@@ -166,7 +183,7 @@ void changes_close(struct database *db)
     /* publish_close() may have run on a stopping node. */
     bool open = n->publishing != NULL || (n->groups != NULL && !n->stopping);
 
-    if (!(open && keep_publishing(n, db)) && db->capture != NULL) {
+    if (!(open && end_events(n, db)) && db->capture != NULL) {
         publish_report_abandoned(n, db->capture);
     }
     if (db->capture != NULL) {
@@ -186,13 +203,6 @@ void changes_say_lost(struct capture *c, const char *why)
                   "the missing transactions",
                   c->name, why);
     }
-}
-
-static int path_of(const struct node *n, const char *name, char path[PATH_MAX])
-{
-    int len = snprintf(path, PATH_MAX, "%s/%s", n->options->changes, name);
-
-    return len > 0 && len < PATH_MAX ? 0 : -ENAMETOOLONG;
 }
 
 /* Renames the directory of events after the database has been renamed. */

@@ -16,6 +16,7 @@
 #include "base/probe.h"
 #include "base/untimed_stat.h"
 
+#define ENDED_FILE "ended"
 #define ASIDE_MAX 1000u
 #define FLUSH_BYTES (1u << 20)
 #define LINE_BYTES_MAX (1ull << 30)
@@ -214,7 +215,41 @@ int event_log_save(const char *dir, const char *base, const char *history)
         }
         rv = rename(dir, aside) == 0 ? 0 : errno;
     }
+    if (rv == 0 && (size_t)n + sizeof "/" ENDED_FILE <= sizeof aside) {
+        memcpy(aside + n, "/" ENDED_FILE, sizeof "/" ENDED_FILE);
+        (void)file_make_private(aside, true);
+    }
     return -rv;
+}
+
+/* The marker goes last, so that an interrupted removal is repeated. */
+bool event_log_expire(int parent, const char *name, time_t before)
+{
+    char marker[NAME_MAX + sizeof "/" ENDED_FILE];
+    const struct dirent *e;
+    struct stat st;
+    DIR *dir;
+    int fd;
+
+    snprintf(marker, sizeof marker, "%s/" ENDED_FILE, name);
+    if (fstatat(parent, marker, &st, AT_SYMLINK_NOFOLLOW) != 0 ||
+        st.st_mtime >= before ||
+        (fd = openat(parent, name, O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)) < 0) {
+        return false;
+    }
+    dir = fdopendir(fd);
+    if (dir == NULL) {
+        close(fd);
+        return false;
+    }
+    while ((e = readdir(dir)) != NULL) {
+        if (strcmp(e->d_name, ENDED_FILE) != 0) {
+            (void)unlinkat(fd, e->d_name, 0);
+        }
+    }
+    (void)unlinkat(fd, ENDED_FILE, 0);
+    closedir(dir);
+    return unlinkat(parent, name, AT_REMOVEDIR) == 0;
 }
 
 /* Updates `l` from the result of find_end() and the files that remain. */

@@ -9,6 +9,7 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <time.h>
 
 #include "base/buf.h"
 #include "cdc/rows/json.h"
@@ -26,8 +27,13 @@ size_t event_log_find(const char *bytes, size_t len, uint64_t after);
 size_t event_log_complete(const char *bytes, size_t len,
                           struct rows_place *place);
 
-/* Renames `dir` to BASE.HISTORY.N. Returns 0 or -errno. */
+/* Renames `dir` to BASE.HISTORY.N, and marks it as ended. Returns 0 or -errno.
+ */
 int event_log_save(const char *dir, const char *base, const char *history);
+
+/* Removes the directory `name` in `parent` if it has ended before that time.
+ * Returns true if it did. */
+bool event_log_expire(int parent, const char *name, time_t before);
 
 struct event_log {
     char dir[PATH_MAX];

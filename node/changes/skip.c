@@ -1,6 +1,7 @@
 #include "node/changes/skip.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -39,6 +40,15 @@ static int load(const char *path, json_t **names)
         return rv;
     }
     return 0;
+}
+
+void skip_remove(const char *dir, const char *uuid)
+{
+    char path[PATH_MAX];
+
+    if (snprintf(path, sizeof path, "%s/.skip/%s", dir, uuid) < PATH_MAX) {
+        (void)unlink(path);
+    }
 }
 
 int skip_open(struct skip *s, const char *dir, const char *uuid)

@@ -46,4 +46,7 @@ int skip_apply(struct skip *s, struct rows_schema *schema, bool *matched);
 /* Stores the names if they have changed. Returns 0 or -errno. */
 int skip_save(struct skip *s);
 
+/* Removes the stored names of a dropped database. */
+void skip_remove(const char *dir, const char *uuid);
+
 #endif

@@ -477,6 +477,26 @@ bool leases_take_back(struct group_state *g, uint64_t id)
     return done;
 }
 
+static bool has_database(void *data, const struct uuid *db)
+{
+    struct group_state *g = data;
+
+    return machine_find_uuid(&g->machine, db) != NULL;
+}
+
+void leases_tick(struct node *n)
+{
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        struct group_state *g = &n->group[i];
+        unsigned databases = g->machine.n_dbs;
+
+        /* The margin spares a large shard a sweep for each drop. */
+        if (g->caught_up && g->leases.by_db.count > databases + databases / 8) {
+            lease_table_sweep(&g->leases, has_database);
+        }
+    }
+}
+
 /* A lease table's `send`. */
 static void send_word(void *data, uint64_t to, enum message_kind kind,
                       struct lease_message *l)

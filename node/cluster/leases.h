@@ -5,6 +5,8 @@
 #include "node/node.h"
 
 void leases_init(struct group_state *g);
+/* Forgets the leases of databases that are gone. Call it every second. */
+void leases_tick(struct node *n);
 void leases_leader_changed(struct group_state *g, uint64_t leader,
                            uint64_t term);
 void leases_peer_down(struct group_state *g, uint64_t peer);

@@ -69,7 +69,8 @@ enum writer { WRITER_NONE, WRITER_OPEN, WRITER_UNKNOWN };
 
 /* Linux refuses a read lease with EAGAIN while the file is open for writing,
  * but only the file's owner may ask. An open during the lease sends a signal,
- * and SIGURG is ignored by default. *st is valid unless there is no writer. */
+ * and SIGWINCH is ignored by default. *st is valid unless there is no writer.
+ */
 static enum writer find_writer(const char *path, const char *suffix,
                                struct stat *st)
 {
@@ -81,7 +82,7 @@ static enum writer find_writer(const char *path, const char *suffix,
     if (fd < 0) {
         return writer;
     }
-    if (fstat(fd, st) == 0 && (fcntl(fd, F_SETSIG, SIGURG) != 0 ||
+    if (fstat(fd, st) == 0 && (fcntl(fd, F_SETSIG, SIGWINCH) != 0 ||
                                fcntl(fd, F_SETLEASE, F_RDLCK) != 0)) {
         writer = errno == EAGAIN ? WRITER_OPEN : WRITER_UNKNOWN;
     }

@@ -78,6 +78,7 @@ struct options {
     bool refuse_single_copy;
     uint64_t image_rate;   /* bytes a second; 0: no bound */
     uint64_t scrub_hours;  /* 0: never */
+    uint64_t saved_keep_s; /* 0 keeps saved copies indefinitely. */
     uint64_t idle_seconds; /* in a transaction; 0: for ever */
     bool group_commit;
     enum read_your_writes read_your_writes;

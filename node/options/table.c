@@ -175,6 +175,11 @@ const struct node_flag node_flags[] = {
       "The node compares each page with its hash, logs a corrupt page, and "
       "fetches it from another node."},
      DURATION(scrub_hours, HOUR, HOUR, 0, 365 * DAY)},
+    {{"saved-keep", "DURATION", "",
+      "delete the saved copies of dropped and replaced databases at this age",
+      "The value needs a unit. Without it, the node never deletes a saved "
+      "copy, and keeps the change events of a dropped database for 7 days."},
+     DURATION(saved_keep_s, SECOND, 0, SECOND, 36500 * DAY)},
     {{"idle-seconds", "N", "20",
       "how long an idle write transaction may block other nodes; 0 is "
       "unlimited",

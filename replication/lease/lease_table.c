@@ -90,7 +90,28 @@ static struct lease *find_or_make(struct lease_table *t, const struct uuid *db)
     if (list_empty(&lease->busy)) {
         list_push(&t->busy, &lease->busy);
     }
+    lease->unused = false;
     return lease;
+}
+
+void lease_table_sweep(struct lease_table *t,
+                       bool (*exists)(void *data, const struct uuid *db))
+{
+    struct list *next;
+
+    for (struct list *l = t->leases.next; l != &t->leases; l = next) {
+        struct lease *lease = LIST_ENTRY(l, struct lease, link);
+        bool was_unused = lease->unused;
+
+        next = l->next;
+        lease->unused = !exists(t->data, &lease->db);
+        if (was_unused && lease->unused) {
+            list_remove(&lease->link);
+            list_remove(&lease->busy);
+            hash_table_remove(&t->by_db, &lease->by_db);
+            free(lease);
+        }
+    }
 }
 
 static void unlist_if_free(struct lease *lease)

@@ -75,6 +75,11 @@ void lease_table_init(struct lease_table *t, void *data, lease_send send);
 /* Forget everything. Also frees. */
 void lease_table_clear(struct lease_table *t);
 
+/* Frees the lease of each database that does not exist now, did not exist at
+ * the previous call, and was not asked for in between. */
+void lease_table_sweep(struct lease_table *t,
+                       bool (*exists)(void *data, const struct uuid *db));
+
 /* Newly the leader: all before is forgotten, and nothing is granted before
  * `opens_us`; before `known` is set, only what its holder asks for again. Every
  * lease is in doubt until a table is taken over or `in_doubt` is cleared. */

@@ -24,6 +24,7 @@ struct lease {
     bool asks;         /* The holder wants to be granted again. */
     bool new_epoch;    /* That grant begins a new epoch. */
     bool inherited;    /* It went back to the former leader with a commit. */
+    bool unused;       /* The last sweep did not find its database. */
     uint64_t in_doubt; /* See struct lease_message. */
     struct ask ask;    /* This is the holder's. */
     struct ask queue[NODES_MAX];

@@ -350,11 +350,39 @@ static void free_leases_leave_the_list_that_requests_walk(void **state)
     assert_true(list_empty(&t->busy));
 }
 
+static bool database_exists;
+
+static bool exists(void *data, const struct uuid *id)
+{
+    (void)data;
+    (void)id;
+    return database_exists;
+}
+
+static void a_sweep_frees_only_the_unused_lease_of_a_gone_database(void **state)
+{
+    struct lease_table *t = *state;
+
+    ask(t, 1);
+    database_exists = true;
+    lease_table_sweep(t, exists);
+    lease_table_sweep(t, exists);
+    database_exists = false;
+    lease_table_sweep(t, exists);
+    ask_as(t, 1, granted.epoch);
+    lease_table_sweep(t, exists);
+    assert_int_equal(holder(t), 1);
+    lease_table_sweep(t, exists);
+    assert_true(list_empty(&t->leases) && list_empty(&t->busy));
+    assert_int_equal(t->by_db.count, 0);
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(free_leases_leave_the_list_that_requests_walk),
+        T(a_sweep_frees_only_the_unused_lease_of_a_gone_database),
         T(the_first_who_asks_gets_it),
         T(another_who_asks_waits_for_the_release),
         T(a_released_epoch_is_not_granted_again_after_a_break),
