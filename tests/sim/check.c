@@ -223,8 +223,10 @@ static void check_file_kept(struct sim_node *n, unsigned group,
         return; /* it does not keep it, or not yet */
     }
 
+    /* The log never had the imported content that a node is still fetching. */
     if (!kept && !received && !f->tampered &&
-        (txid > 0 || m->states[0].pages > 0)) {
+        (txid > 0 ||
+         (m->states[0].pages > 0 && db->copy.state != DB_FETCHING))) {
         violation(n->sim,
                   "node %u db %u: its log forgets up to %" PRIu64
                   " what its file may lose",
