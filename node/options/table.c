@@ -57,10 +57,10 @@ const struct node_flag node_flags[] = {
      .take = options_take_exclude,
      .repeatable = true},
     {{"file-changes", "inferred|explicit", "inferred",
-      "what deleting a file means",
-      "With explicit, a program with Marmot drops a database by deleting it, "
-      "and no change by another program reaches other hosts. With inferred, a "
-      "deleted database returns, and a new file at its path replaces it."},
+      "what a file operation of a program without Marmot means",
+      "With explicit, it never changes other hosts. With inferred, a deleted "
+      "database returns, but a new file at its path replaces it. A program "
+      "with Marmot drops a database by deleting it in both modes."},
      CHOICE(rules.explicit_changes)},
     {{"claim", "", "", "claim the paths of -db-dir and -db-path, and exit",
       "Programs then cannot write there until the node runs. Use it before the "
