@@ -98,8 +98,8 @@ static bool observe(struct node *n, struct database *db)
         db_wake_after(db, REREAD_US);
         return db->m == NULL && !db_group_all_read(n);
     }
-    if (db_group_waits(n, db) || aliases_hold_back(n, db) ||
-        dropped_before_join(n, db)) {
+    if (db->limbo != NULL || db_group_waits(n, db) ||
+        aliases_hold_back(n, db) || dropped_before_join(n, db)) {
         return true;
     }
     return db->m != NULL && db->import == NULL && !locate(n, db);
