@@ -192,9 +192,9 @@ static void on_dropped(void *data, struct machine_db *m)
 void events_find_shard(struct node *n, struct database *db)
 {
     if (db_group_step(n, db)) {
-        struct machine_db *last = db->limbo;
+        /* The drop may bind `db` to a successor. */
+        struct machine_db *last = db_group_take_limbo(db);
 
-        db->limbo = NULL; /* The drop may bind `db` to a successor. */
         on_dropped(&n->group[db->group], last);
         free(last);
     }

@@ -55,10 +55,17 @@ static bool is_later(const struct machine_db *a, const struct machine_db *b)
            (a->position.txid == b->position.txid && b->frozen && !a->frozen);
 }
 
+struct machine_db *db_group_take_limbo(struct database *db)
+{
+    struct machine_db *last = db->limbo;
+
+    db->limbo = NULL;
+    return last;
+}
+
 void db_group_end_limbo(struct database *db)
 {
-    free(db->limbo);
-    db->limbo = NULL;
+    free(db_group_take_limbo(db));
 }
 
 /* Binds a database that had no shard yet. */

@@ -54,6 +54,8 @@ void db_group_place(struct node *n, struct database *db);
  * The caller then reports the drop, and calls db_group_end_limbo(). */
 bool db_group_step(struct node *n, struct database *db);
 void db_group_end_limbo(struct database *db);
+/* The same, but the caller frees the returned state. */
+struct machine_db *db_group_take_limbo(struct database *db);
 
 /* Puts a database that no shard knows into the shard of its name. */
 void db_group_place_by_name(struct node *n, struct database *db);

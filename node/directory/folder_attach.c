@@ -197,6 +197,23 @@ static bool may_still_be_copied(const struct folder *f, const char *path,
             !found_file_is_complete(path));
 }
 
+static bool is_ready_for_import(struct folder *f, const char *path,
+                                const char *name, enum folder_source source)
+{
+    if (!found_file_is_long_enough(path)) {
+        return false;
+    }
+    if (may_still_be_copied(f, path, source)) {
+        f->busy.count++; /* The scan examines a busy file again. */
+        return false;
+    }
+    if (file_switch_to_wal(path, LOOK_US / (f->busy.count + 1)) == ERR_BUSY) {
+        note_busy(f, name);
+        return false;
+    }
+    return true;
+}
+
 /* Returns the same results as folder_consider(). */
 static int attach(struct folder *f, const char *file, const char *name,
                   enum folder_source source, char why[FOLDER_WHY_BYTES])
@@ -245,19 +262,9 @@ static int attach(struct folder *f, const char *file, const char *name,
                  "supports this file name. Start or upgrade the other nodes");
         return ERR_BUSY;
     }
-    if (source != BY_CLUSTER && content == FOLDER_CONTENT_SQLITE) {
-        if (!found_file_is_long_enough(path)) {
-            return ERR_BUSY; /* it is still being copied */
-        }
-        if (may_still_be_copied(f, path, source)) {
-            f->busy.count++; /* The scan examines a busy file again. */
-            return ERR_BUSY;
-        }
-        if (file_switch_to_wal(path, LOOK_US / (f->busy.count + 1)) ==
-            ERR_BUSY) {
-            note_busy(f, name);
-            return ERR_BUSY;
-        }
+    if (source != BY_CLUSTER && content == FOLDER_CONTENT_SQLITE &&
+        !is_ready_for_import(f, path, name, source)) {
+        return ERR_BUSY;
     }
     was_hosted = folder_walk_has_socket(path);
     location_make_parents(f->node, path);
