@@ -13,7 +13,7 @@ USES_vfs         := integrity wire base
 USES_shim        := vfs integrity wire base
 USES_consensus   := integrity wire base
 USES_pane        := base
-USES_cli         := archive cdc vfs integrity wire base
+USES_cli         := pane archive cdc vfs integrity wire base
 USES_replication := vfs integrity wire base
 USES_node        := replication pane cli consensus archive cdc vfs integrity wire base
 
@@ -24,5 +24,6 @@ ORDER_cdc         := rows sinks
 ORDER_vfs         := shared file+file/image client+capture+chain
 ORDER_shim        := . syscall names preload run
 ORDER_consensus   := store transport event .
+ORDER_cli         := . dev
 ORDER_replication := fsm .+copy+lease+commit
 ORDER_node        := core peers options changes copy+import transfer sessions catalog+directory archive copy/control cluster files admin .

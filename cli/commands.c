@@ -5,6 +5,19 @@
 #include "cli/internal.h"
 
 const struct command commands[] = {
+    {"dev",
+     "[-singleton] [-port N] [-dashboard N] [DATABASE] [-- PROGRAM "
+     "[ARGUMENT]...]",
+     "run three hosts in this terminal, to try Marmot or an application",
+     "The hosts use temporary copies of DATABASE, or an empty database. Each "
+     "runs PROGRAM, with {db}, {dir} and {port} in the arguments replaced by "
+     "its database, that file's directory and its port. With -singleton, one "
+     "host runs PROGRAM at a time. -port is the first of the three ports, and "
+     "-dashboard is the dashboard's port; 0 means any free port. The command "
+     "reads sql, kill, stop, "
+     "start, status, log and quit from the terminal or a pipe. The exit "
+     "status is 1 if a command from a pipe has failed.",
+     NULL, -1},
     {"status", "[TEXT]", "show the state of the cluster and its databases",
      "The first line is the verdict: healthy, degraded or unhealthy. The "
      "tables list up to 20 databases, those with a problem first, or all of "

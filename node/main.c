@@ -11,6 +11,7 @@
 #include "base/invariant.h"
 #include "base/log.h"
 #include "cli/cli.h"
+#include "cli/dev/dev.h"
 #include "consensus/transport/secrets.h"
 #include "node/archive/container_lease.h"
 #include "node/archive/overlap.h"
@@ -133,6 +134,10 @@ int main(int argc, char **argv)
     cut_file_survive();
     if (argc > 1 && strcmp(argv[1], "recover") == 0) {
         return recover_run(argc - 1, argv + 1);
+    }
+    if (argc > 1 && strcmp(argv[1], "dev") == 0) {
+        process_open_unsupervised();
+        return dev_run(argc - 1, argv + 1);
     }
     if (argc == 2 && strcmp(argv[1], "secret") == 0) {
         return print_secret();

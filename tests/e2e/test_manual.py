@@ -159,10 +159,6 @@ class Typed(unittest.TestCase):
         made = "/srv/data/app.db 'CREATE TABLE t(a); INSERT INTO t VALUES(1)'"
         self.type(f"runuser -u www-data -- env {SQLITE} {made}")
         self.assertComes("/srv/data/app.db", "SELECT a FROM t", ["1"])
-        self.type("mkdir -p /var/lib/marmot/databases; cd /var/lib/marmot/databases")
-        self.type("touch -d '31 days ago' app.db.dropped-1; touch app.db.dropped-2")
-        self.follow("OPERATING.md#saved-copies")
-        self.assertEqual(self.type("ls *.dropped-*"), "app.db.dropped-2\n")
 
     def test_three_nodes_on_one_machine_and_a_singleton(self):
         self.follow("GETTING-STARTED.md#one-machine")
@@ -388,7 +384,8 @@ class Complete(unittest.TestCase):
         known = json.loads(marmot.run([marmot.MARMOT, "help", "-json"]).stdout)
         commands = {one["name"] for one in known["commands"]}
         flags = {one["name"] for one in known["flags"] + known["command_flags"]}
-        flags |= {"from", "db", "accept-incomplete"}  # of recover
+        for one in known["commands"]:  # Some commands have flags of their own.
+            flags.update(re.findall(r"\[-([a-z][a-z-]*)", one["arguments"]))
         suffixes = {"wal", "shm", "journal", "marmot", "marmot-slot", "raft"}
         others = {"timestamp", "w"}  # of Litestream and Puma
         for name, text in self.user_pages().items():

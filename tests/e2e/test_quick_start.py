@@ -64,7 +64,6 @@ class QuickStart(Case):
             self.assertEqual(one.read(), two.read())
 
     def test_the_first_write_of_the_readme(self):
-        """As typed, each node in a terminal of its own."""
         reader = manual.Reader(cwd=marmot.ROOT, env=marmot.environment(False))
         self.addCleanup(reader.close)
         reader.follow("README.md#a-first-replicated-write")
@@ -80,7 +79,7 @@ class Demo(Case):
             env=marmot.environment(False, MARMOT_BUILD=marmot.BUILD))
         self.addCleanup(reader.close)
         built = marmot.MARMOT.stat().st_mtime_ns
-        self.assertIn("All of it held.", reader.type(demo))
+        self.assertIn("Every step worked.", reader.type(demo))
         if marmot.BUILD != (marmot.ROOT / "build").resolve():
             self.assertEqual(marmot.MARMOT.stat().st_mtime_ns, built,
                              "the demo replaced the program under test")

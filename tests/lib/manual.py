@@ -40,6 +40,8 @@ END = b"\0status "
 
 
 def is_whole(text):
+    if document := re.match(r".*<<(\w+)\n", text):
+        return text.endswith(f"\n{document[1]}\n")
     try:
         shlex.split(text, comments=True)
     except ValueError:

@@ -1,0 +1,376 @@
+#include "cli/dev/dev.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/flags.h"
+#include "cli/commands.h"
+#include "cli/dev/child.h"
+#include "cli/dev/console.h"
+#include "cli/dev/dashboard.h"
+#include "cli/dev/hosts.h"
+#include "cli/import_source.h"
+#include "cli/internal.h"
+#include "vfs/file/folder_names.h"
+
+#define PROGRAM_PORT 8001u
+#define DASHBOARD_PORT 6010u
+#define PORTS_TRIED 100u
+#define PORT_MAX 65535u
+#define NOT_ASKED UINT64_MAX
+
+struct dev {
+    struct hosts hosts;
+    const char *source; /* This is the user's database, or NULL. */
+    /* The flags have asked for these ports, unless they are NOT_ASKED. */
+    uint64_t program_port, dashboard_port;
+    unsigned dashboard_at;
+    pid_t dashboard;
+};
+
+/* ---- arguments ----------------------------------------------------------- */
+
+static int take_words(struct dev *d, int count, char **words)
+{
+    const char *slash;
+
+    if (count > 1) {
+        cli_fail("%s: marmot dev takes one database. Put -- before a program",
+                 words[1]);
+        return 2;
+    }
+    if (d->hosts.singleton && d->hosts.program == NULL) {
+        cli_fail("-singleton needs a program after --");
+        return 2;
+    }
+    d->source = count == 1 ? words[0] : NULL;
+    slash = d->source != NULL ? strrchr(d->source, '/') : NULL;
+    d->hosts.database = slash != NULL       ? slash + 1
+                        : d->source != NULL ? d->source
+                                            : "app.db";
+    if (d->hosts.database[0] == '.' || strcmp(d->hosts.database, "-") == 0 ||
+        folder_names_classify(d->hosts.database) != FOLDER_FILE_DATABASE) {
+        cli_fail(
+            "%s cannot be the name of a replicated database. Copy the "
+            "file to a name such as app.db",
+            d->source);
+        return 2;
+    }
+    return 0;
+}
+
+/* Returns 0, -1 after printing the help, or an exit status. */
+static int parse(struct dev *d, int argc, char **argv)
+{
+    static const struct option known[] = {
+        {"singleton", no_argument, NULL, 's'},
+        {"port", required_argument, NULL, 'p'},
+        {"dashboard", required_argument, NULL, 'd'},
+        {"help", no_argument, NULL, 'h'},
+        {"h", no_argument, NULL, 'h'},
+        {NULL, 0, NULL, 0}};
+    struct flags flags = {.known = known};
+    int own = 1, flag;
+    char why[512];
+
+    while (own < argc && strcmp(argv[own], "--") != 0) {
+        own++;
+    }
+    d->hosts.program = own + 1 < argc ? argv + own + 1 : NULL;
+    while ((flag = flags_next(&flags, own, argv, why, sizeof why)) != -1) {
+        if (flag == 'h') {
+            help_print_command(command_find("dev"));
+            return -1;
+        }
+        if (flag == FLAG_WRONG) {
+            cli_fail("%s", why);
+            return 2;
+        }
+        d->hosts.singleton |= flag == 's';
+        if (flag != 's' && !flags_number(optarg, 0, PORT_MAX - HOSTS,
+                                         flag == 'p' ? &d->program_port
+                                                     : &d->dashboard_port)) {
+            cli_fail("%s: a port is a number from 0 to %u", optarg,
+                     PORT_MAX - HOSTS);
+            return 2;
+        }
+    }
+    return take_words(d, own - optind, argv + optind);
+}
+
+/* ---- files --------------------------------------------------------------- */
+
+static bool write_secret(const struct hosts *all)
+{
+    char path[HOST_PATH_BYTES];
+    pid_t pid;
+    int fd;
+
+    snprintf(path, sizeof path, "%s/secret", all->directory);
+    fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return false;
+    }
+    pid = child_fork(fd);
+    if (pid == 0) {
+        child_exec_self((const char *[]){NULL, "secret", NULL});
+    }
+    close(fd);
+    return child_succeeds(pid);
+}
+
+static bool make_directories(struct hosts *all)
+{
+    const char *variable = getenv("TMPDIR");
+    const char *parent =
+        variable != NULL && variable[0] == '/' ? variable : "/tmp";
+    char path[HOST_PATH_BYTES];
+    bool made;
+
+    snprintf(all->directory, sizeof all->directory, "%s/marmot-dev-XXXXXX",
+             parent);
+    made = mkdtemp(all->directory) != NULL;
+    if (!made) {
+        all->directory[0] = '\0';
+    }
+    for (struct host *h = all->list; made && h < all->list + HOSTS; h++) {
+        host_path(all, h, "", path);
+        made = mkdir(path, 0700) == 0;
+        host_path(all, h, "data", path);
+        made = made && mkdir(path, 0700) == 0;
+    }
+    if (!made || !write_secret(all)) {
+        return cli_fail(
+                   "cannot create files in %s: %s. Set TMPDIR to another "
+                   "directory",
+                   parent, strerror(errno)) == 0;
+    }
+    return true;
+}
+
+/* A child makes the copy, so that Ctrl-C need not wait for it. */
+static bool copy_source(const struct dev *d)
+{
+    pid_t pid = child_fork(-1);
+
+    if (pid == 0) {
+        struct progress progress = {.what = "copy", .name = d->source};
+        const struct import_source source = {.file = d->source,
+                                             .progress = &progress};
+        char path[HOST_PATH_BYTES], why[PATH_MAX + 512];
+        struct import_content content;
+        int rv;
+
+        host_database(&d->hosts, d->hosts.list, path);
+        rv = import_source_read(&source, path, why, sizeof why);
+        rv = rv != 0 ? rv : import_validate(path, 0, &content, why, sizeof why);
+        progress_end(&progress);
+        _exit(rv == 0 ? 0 : cli_fail("%s %s", d->source, why));
+    }
+    return child_succeeds(pid);
+}
+
+static int remove_entry(const char *path, const struct stat *st, int type,
+                        struct FTW *walk)
+{
+    (void)st;
+    (void)type;
+    (void)walk;
+    (void)remove(path);
+    return 0;
+}
+
+static void remove_directory(const char *directory)
+{
+    (void)nftw(directory, remove_entry, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+    if (access(directory, F_OK) == 0) {
+        cli_fail("cannot remove %s. Delete it yourself", directory);
+    }
+}
+
+/* ---- ports --------------------------------------------------------------- */
+
+/* Takes the port that a flag has asked for, or else the first free one from
+ * *port on. Returns its socket, or -1 after a message. */
+static int choose_port(uint64_t asked, unsigned *port, const char *flag)
+{
+    int fd = -EADDRINUSE;
+
+    *port = asked != NOT_ASKED ? (unsigned)asked : *port;
+    for (unsigned tries = asked != NOT_ASKED ? 1 : PORTS_TRIED; tries > 0;
+         tries--) {
+        fd = child_reserve_port(port);
+        if (fd != -EADDRINUSE || tries == 1) {
+            break;
+        }
+        ++*port;
+    }
+    if (fd < 0) {
+        cli_fail("cannot use port %u: %s. Choose another one with %s", *port,
+                 err_str(fd), flag);
+    }
+    return fd < 0 ? -1 : fd;
+}
+
+/* The nodes' ports stay reserved until the process exits, because a host can
+ * be down for any time. The program may bind without SO_REUSEADDR. */
+static bool choose_ports(struct dev *d)
+{
+    unsigned next = PROGRAM_PORT;
+    uint64_t asked = d->program_port;
+
+    for (unsigned i = 0; i < HOSTS; i++) {
+        struct host *h = &d->hosts.list[i];
+        int rv = child_reserve_port(&h->peer_port);
+
+        rv = rv < 0 ? rv : child_reserve_port(&h->pane_port);
+        if (rv < 0) {
+            return cli_fail("cannot find a free port: %s", err_str(rv)) == 0;
+        }
+        if (d->hosts.program != NULL) {
+            h->program_port = next;
+            rv = choose_port(asked, &h->program_port, "-port");
+            if (rv < 0) {
+                return false;
+            }
+            close(rv);
+            next = h->program_port + 1;
+            asked = asked == 0 || asked == NOT_ASKED ? asked : next;
+        }
+    }
+    return true;
+}
+
+static bool start_dashboard(struct dev *d)
+{
+    unsigned panes[HOSTS];
+    int fd;
+
+    d->dashboard_at = DASHBOARD_PORT;
+    fd = choose_port(d->dashboard_port, &d->dashboard_at, "-dashboard");
+    if (fd < 0) {
+        return false;
+    }
+    for (unsigned i = 0; i < HOSTS; i++) {
+        panes[i] = d->hosts.list[i].pane_port;
+    }
+    d->dashboard =
+        listen(fd, SOMAXCONN) == 0 ? dashboard_start(fd, panes, HOSTS) : -1;
+    if (d->dashboard < 0) {
+        cli_fail("cannot start the dashboard: %s", strerror(errno));
+    }
+    close(fd);
+    return d->dashboard > 0;
+}
+
+/* ---- the run ------------------------------------------------------------- */
+
+static bool start_nodes(struct hosts *all, bool with_database)
+{
+    for (struct host *h = all->list; h < all->list + HOSTS; h++) {
+        if (!host_start_node(all, h)) {
+            return false;
+        }
+    }
+    for (unsigned i = 0; i < HOSTS; i++) {
+        if (!host_wait_healthy(all, &all->list[i], with_database)) {
+            if (!child_interrupted()) {
+                console_print_log(all, i);
+            }
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool uses_port(char *const *program)
+{
+    while (program != NULL && *program != NULL &&
+           strstr(*program, "{port}") == NULL) {
+        program++;
+    }
+    return program != NULL && *program != NULL;
+}
+
+static void introduce(const struct dev *d)
+{
+    const struct hosts *all = &d->hosts;
+    char path[HOST_PATH_BYTES];
+
+    if (d->source != NULL) {
+        printf("Three nodes run on a copy of %s.\n", d->source);
+    } else {
+        puts("Three nodes run with an empty database.");
+    }
+    for (const struct host *h = all->list; h < all->list + HOSTS; h++) {
+        host_database(all, h, path);
+        printf("%c  ", h->name);
+        if (uses_port(all->program)) {
+            printf("http://localhost:%u  ", h->program_port);
+        }
+        puts(path);
+    }
+    printf("Dashboard: http://localhost:%u\n", d->dashboard_at);
+    puts(
+        "Try \"sql a SELECT 1\", \"kill a\" and \"start a\", or \"help\". "
+        "Ctrl-C ends the run, and deletes these files.");
+}
+
+static bool start(struct dev *d)
+{
+    struct hosts *all = &d->hosts;
+
+    if (!make_directories(all) || (d->source != NULL && !copy_source(d)) ||
+        !choose_ports(d) || !start_dashboard(d) ||
+        !start_nodes(all, d->source != NULL)) {
+        return false;
+    }
+    introduce(d);
+    for (struct host *h = all->list; h < all->list + HOSTS; h++) {
+        if (!host_start_program(all, h)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void finish(struct dev *d)
+{
+    if (d->dashboard > 0) {
+        kill(-d->dashboard, SIGKILL);
+        (void)child_succeeds(d->dashboard);
+    }
+    for (unsigned i = 0; i < HOSTS; i++) {
+        host_kill(&d->hosts.list[i]);
+    }
+    if (d->hosts.directory[0] != '\0') {
+        remove_directory(d->hosts.directory);
+    }
+}
+
+int dev_run(int argc, char **argv)
+{
+    struct dev d = {.program_port = NOT_ASKED, .dashboard_port = NOT_ASKED};
+    int status = parse(&d, argc, argv);
+
+    if (status != 0) {
+        return status < 0 ? 0 : status;
+    }
+    for (unsigned i = 0; i < HOSTS; i++) {
+        d.hosts.list[i] = (struct host){.name = (char)('a' + i), .output = -1};
+    }
+    unsetenv("AUTH_KEY"); /* It belongs to another node. */
+    child_catch_signals();
+    status = start(&d) && console_run(&d.hosts) ? 0 : 1;
+    finish(&d);
+    return status;
+}

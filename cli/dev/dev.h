@@ -1,0 +1,14 @@
+/* marmot dev: three hosts in one terminal, for trying an application.
+ *
+ *   dev.c        the arguments, the temporary directory, and the end
+ *   console.c    the commands that the user types
+ *   hosts.c      the node and the program of each host
+ *   dashboard.c  one address for the dashboard of any running node
+ *   child.c      processes, ports and signals */
+#ifndef CLI_DEV_DEV_H
+#define CLI_DEV_DEV_H
+
+/* argv[0] is "dev". Returns the exit status. */
+int dev_run(int argc, char **argv);
+
+#endif

@@ -1,0 +1,362 @@
+#include "cli/dev/hosts.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/out_of_memory.h"
+#include "cli/dev/child.h"
+#include "cli/internal.h"
+
+#define HEALTHY_MS 60000u
+#define PROGRESS_MS 5000u
+#define STOP_MS 10000u
+#define STEP_MS 20
+
+void host_path(const struct hosts *all, const struct host *h, const char *file,
+               char out[HOST_PATH_BYTES])
+{
+    snprintf(out, HOST_PATH_BYTES, "%s/%c/%s", all->directory, h->name, file);
+}
+
+void host_database(const struct hosts *all, const struct host *h,
+                   char out[HOST_PATH_BYTES])
+{
+    snprintf(out, HOST_PATH_BYTES, "%s/%c/data/%s", all->directory, h->name,
+             all->database);
+}
+
+void host_pane(const struct host *h, char out[32])
+{
+    snprintf(out, 32, "127.0.0.1:%u", h->pane_port);
+}
+
+unsigned hosts_running(const struct hosts *all)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < HOSTS; i++) {
+        count += all->list[i].node != 0;
+    }
+    return count;
+}
+
+/* ---- starting ------------------------------------------------------------ */
+
+/* A variable such as MARMOT_ARCHIVE would tie these nodes to a real cluster. */
+static void clear_node_variables(void)
+{
+    for (char **at = environ; *at != NULL;) {
+        char name[128];
+
+        snprintf(name, sizeof name, "%.*s", (int)strcspn(*at, "="), *at);
+        if (strncmp(name, "MARMOT_", 7) == 0 && getenv(name) != NULL) {
+            unsetenv(name);
+            at = environ;
+        } else {
+            at++;
+        }
+    }
+    unsetenv("NOTIFY_SOCKET");
+}
+
+static _Noreturn void exec_node(const struct hosts *all, const struct host *h)
+{
+    unsigned index = (unsigned)(h - all->list);
+    unsigned next = (index + 1) % HOSTS, last = (index + 2) % HOSTS;
+    char id[8], bind[32], pane[32], peers[80];
+    char data[HOST_PATH_BYTES], raft[HOST_PATH_BYTES], secret[HOST_PATH_BYTES];
+
+    snprintf(id, sizeof id, "%u", index + 1);
+    snprintf(bind, sizeof bind, "127.0.0.1:%u", h->peer_port);
+    snprintf(peers, sizeof peers, "%u@127.0.0.1:%u,%u@127.0.0.1:%u", next + 1,
+             all->list[next].peer_port, last + 1, all->list[last].peer_port);
+    snprintf(secret, sizeof secret, "%s/secret", all->directory);
+    host_pane(h, pane);
+    host_path(all, h, "data", data);
+    host_path(all, h, "raft", raft);
+    clear_node_variables();
+    child_exec_self((const char *[]){
+        NULL, "-node-id", id, "-bind", bind, "-bootstrap", peers, "-bind-pane",
+        pane, "-secret-file", secret, "-db-dir", data, "-raft-path", raft,
+        "-db-subdirs", "-file-changes=explicit", "-read-your-writes=always",
+        NULL});
+}
+
+bool host_start_node(struct hosts *all, struct host *h)
+{
+    char path[HOST_PATH_BYTES];
+    pid_t pid;
+    int log;
+
+    if (h->node != 0) {
+        return true;
+    }
+    host_path(all, h, "log", path);
+    log = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    pid = log < 0 ? -1 : child_fork(log);
+    if (pid == 0) {
+        exec_node(all, h);
+    }
+    if (pid < 0) {
+        cli_fail("cannot start the node of %c: %s", h->name, strerror(errno));
+    }
+    if (log >= 0) {
+        close(log);
+    }
+    h->node = pid > 0 ? pid : 0;
+    return pid > 0;
+}
+
+/* Returns `word` with its placeholders replaced, in memory of its own. */
+static char *expand(const struct hosts *all, const struct host *h,
+                    const char *word)
+{
+    static const char *const keys[] = {"{db}", "{dir}", "{port}"};
+    char values[3][HOST_PATH_BYTES];
+    char *out = must_alloc((strlen(word) / 4 + 1) * HOST_PATH_BYTES),
+         *end = out;
+
+    host_database(all, h, values[0]);
+    host_path(all, h, "data", values[1]);
+    snprintf(values[2], sizeof values[2], "%u", h->program_port);
+    while (*word != '\0') {
+        size_t k = 0;
+
+        while (k < 3 && strncmp(word, keys[k], strlen(keys[k])) != 0) {
+            k++;
+        }
+        if (k < 3) {
+            end = stpcpy(end, values[k]);
+            word += strlen(keys[k]);
+        } else {
+            *end++ = *word++;
+        }
+    }
+    *end = '\0';
+    return out;
+}
+
+static _Noreturn void exec_program(const struct hosts *all,
+                                   const struct host *h)
+{
+    size_t count = 0, used = 1;
+    const char **argv;
+    char pane[32];
+
+    while (all->program[count] != NULL) {
+        count++;
+    }
+    argv = (const char **)must_alloc((count + 6) * sizeof *argv);
+    argv[used++] = "run";
+    if (all->singleton) {
+        argv[used++] = "-singleton";
+        argv[used++] = expand(all, h, "{db}");
+    }
+    argv[used++] = "--";
+    for (size_t i = 0; i < count; i++) {
+        argv[used++] = expand(all, h, all->program[i]);
+    }
+    argv[used] = NULL;
+    host_pane(h, pane);
+    setenv("MARMOT_PANE", pane, 1);
+    child_exec_self(argv);
+}
+
+static void close_output(struct host *h)
+{
+    if (h->output >= 0) {
+        close(h->output);
+    }
+    h->output = -1;
+}
+
+bool host_start_program(struct hosts *all, struct host *h)
+{
+    int ends[2];
+    pid_t pid;
+
+    if (all->program == NULL || h->program != 0) {
+        return true;
+    }
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return cli_fail("cannot create a pipe: %s", strerror(errno)) == 0;
+    }
+    pid = child_fork(ends[1]);
+    if (pid == 0) {
+        exec_program(all, h);
+    }
+    if (pid < 0) {
+        cli_fail("cannot start the program of %c: %s", h->name,
+                 strerror(errno));
+    }
+    close(ends[1]);
+    close_output(h);
+    h->output = ends[0];
+    h->program = pid > 0 ? pid : 0;
+    return pid > 0;
+}
+
+static bool is_healthy(const struct host *h)
+{
+    char pane[32];
+    const struct call call = {.pane = pane, .quiet = true, .timeout_s = 2};
+    json_t *answer;
+
+    host_pane(h, pane);
+    answer = http_get(&call, "/health?age=0", false);
+    json_decref(answer);
+    return answer != NULL;
+}
+
+static bool has_database(const struct hosts *all, const struct host *h)
+{
+    char path[HOST_PATH_BYTES];
+    struct stat st;
+
+    host_database(all, h, path);
+    return stat(path, &st) == 0 && st.st_size > 0;
+}
+
+bool host_wait_healthy(struct hosts *all, struct host *h, bool with_database)
+{
+    uint64_t began_ms = clock_ms(), progress_ms = PROGRESS_MS;
+
+    while (h->node != 0 && !child_interrupted()) {
+        uint64_t waited_ms = clock_ms() - began_ms;
+
+        if ((!with_database || has_database(all, h)) && is_healthy(h)) {
+            return true;
+        }
+        if (waited_ms >= HEALTHY_MS) {
+            cli_fail(
+                "%c is not healthy after a minute. See \"status %c\" and "
+                "\"log %c\"",
+                h->name, h->name, h->name);
+            break;
+        }
+        if (waited_ms >= progress_ms) {
+            printf("Waiting for %c to catch up.\n", h->name);
+            progress_ms += PROGRESS_MS;
+        }
+        (void)hosts_attend(all, -1, STEP_MS);
+    }
+    return false;
+}
+
+/* ---- output and exits ---------------------------------------------------- */
+
+static void show_output(struct host *h)
+{
+    char bytes[16384];
+    ssize_t len = read(h->output, bytes, sizeof bytes);
+
+    for (ssize_t i = 0; i < len; i++) {
+        if (!h->in_line) {
+            printf("%c| ", h->name);
+        }
+        putchar(bytes[i]);
+        h->in_line = bytes[i] != '\n';
+    }
+    if (len <= 0) {
+        close_output(h);
+    }
+}
+
+/* Ends the process and its descendants, and returns its status. A zombie keeps
+ * its number, so the signal cannot reach an unrelated group. */
+static int end_group(pid_t *pid)
+{
+    int status = 0;
+
+    if (*pid != 0) {
+        kill(-*pid, SIGKILL);
+        while (waitpid(*pid, &status, 0) < 0 && errno == EINTR) {
+        }
+    }
+    *pid = 0;
+    return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+}
+
+static bool has_exited(pid_t pid)
+{
+    siginfo_t info = {0};
+
+    return pid != 0 &&
+           waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+           info.si_pid != 0;
+}
+
+static void report_exit(const struct host *h, const char *what, pid_t *pid)
+{
+    if (has_exited(*pid)) {
+        printf(
+            "The %s of %c has exited with status %d. \"start %c\" starts it "
+            "again.\n",
+            what, h->name, end_group(pid), h->name);
+    }
+}
+
+static bool relay_output(struct hosts *all, int fd, int ms)
+{
+    struct pollfd fds[HOSTS + 1] = {[HOSTS] = {fd, POLLIN, 0}};
+
+    for (unsigned i = 0; i < HOSTS; i++) {
+        fds[i] = (struct pollfd){all->list[i].output, POLLIN, 0};
+    }
+    fflush(stdout);
+    (void)poll(fds, HOSTS + 1, ms);
+    for (unsigned i = 0; i < HOSTS; i++) {
+        if (fds[i].revents != 0) {
+            show_output(&all->list[i]);
+        }
+    }
+    return fds[HOSTS].revents != 0;
+}
+
+bool hosts_attend(struct hosts *all, int fd, int ms)
+{
+    bool has_input = relay_output(all, fd, ms);
+
+    for (struct host *h = all->list; h < all->list + HOSTS; h++) {
+        report_exit(h, "program", &h->program);
+        report_exit(h, "node", &h->node);
+    }
+    return has_input;
+}
+
+/* ---- stopping ------------------------------------------------------------ */
+
+void host_kill(struct host *h)
+{
+    (void)end_group(&h->program);
+    (void)end_group(&h->node);
+}
+
+static void terminate(struct hosts *all, pid_t *pid)
+{
+    uint64_t end_ms = clock_ms() + STOP_MS;
+
+    if (*pid == 0) {
+        return;
+    }
+    kill(-*pid, SIGTERM);
+    while (!has_exited(*pid) && clock_ms() < end_ms && !child_interrupted()) {
+        (void)relay_output(all, -1, STEP_MS);
+    }
+    (void)end_group(pid);
+}
+
+void host_stop(struct hosts *all, struct host *h)
+{
+    terminate(all, &h->program);
+    terminate(all, &h->node);
+}
