@@ -105,6 +105,22 @@ static bool backs_up_to_stdout(int argc, char **argv)
     return false;
 }
 
+static int run_command_line(int argc, char **argv)
+{
+    if (strcmp(argv[1], "recover") == 0) {
+        return recover_run(argc - 1, argv + 1);
+    }
+    if (argc == 2 && strcmp(argv[1], "secret") == 0) {
+        return print_secret();
+    }
+    process_open_unsupervised();
+    if (strcmp(argv[1], "dev") == 0) {
+        return dev_run(argc - 1, argv + 1);
+    }
+    process_allow_plain_files();
+    return cli_main(argc, argv, node_flag_texts());
+}
+
 int main(int argc, char **argv)
 {
     struct options options = {0};
@@ -116,8 +132,11 @@ int main(int argc, char **argv)
     }
     cli_move_command_first(argc, argv);
     if (argc > 1 && strcmp(argv[1], "run") == 0) {
-        /* The program inherits the process unchanged. */
-        return cli_main(argc, argv, node_flag_texts());
+        /* The program inherits the process unchanged. The library would take
+         * the supervisor's writes for those of a program. */
+        return process_leave_library(argv) != 0
+                   ? 1
+                   : cli_main(argc, argv, node_flag_texts());
     }
     if (backs_up_to_stdout(argc, argv) && fcntl(STDOUT_FILENO, F_GETFD) < 0) {
         fputs(
@@ -132,24 +151,12 @@ int main(int argc, char **argv)
     signal(SIGPIPE, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN); /* The write fails with EFBIG instead. */
     cut_file_survive();
-    if (argc > 1 && strcmp(argv[1], "recover") == 0) {
-        return recover_run(argc - 1, argv + 1);
-    }
-    if (argc > 1 && strcmp(argv[1], "dev") == 0) {
-        process_open_unsupervised();
-        return dev_run(argc - 1, argv + 1);
-    }
-    if (argc == 2 && strcmp(argv[1], "secret") == 0) {
-        return print_secret();
-    }
     if (argc == 2 && (strcmp(argv[1], "--version") == 0 ||
                       strcmp(argv[1], "-version") == 0)) {
         argv[1] = (char *)"version"; /* no flag: -v is -verbose */
     }
     if (argc > 1 && argv[1][0] != '-') {
-        process_allow_plain_files();
-        process_open_unsupervised();
-        return cli_main(argc, argv, node_flag_texts());
+        return run_command_line(argc, argv);
     }
     options_hide_secrets(argc, argv);
     if (options_parse(&options, argc, argv, why, sizeof why) != 0) {

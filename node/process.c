@@ -76,7 +76,7 @@ static int take_out(const char *preload, char *rest, size_t size)
 
 /* The node's own files must not go through the library: its log would be a
  * database that no node manages, and its databases would wait for itself. */
-static int start_without_library(char **argv)
+int process_leave_library(char **argv)
 {
     const char *preload = getenv("LD_PRELOAD");
     size_t size = preload == NULL ? 0 : strlen(preload) + 1;
@@ -102,7 +102,7 @@ static int start_without_library(char **argv)
 
 int process_prepare(char **argv)
 {
-    return open_standard_descriptors() != 0 ? -1 : start_without_library(argv);
+    return open_standard_descriptors() != 0 ? -1 : process_leave_library(argv);
 }
 
 void process_allow_plain_files(void)
