@@ -64,7 +64,8 @@ static bool is_abandoned(const struct database *db,
                          enum file_operation operation, uint32_t result)
 {
     if (result == FILE_LOCAL && file_is_stuck(db)) {
-        return operation != FILE_CHECK_RENAME;
+        return operation == FILE_DROP || operation == FILE_DELETE ||
+               operation == FILE_MOVE_OUT;
     }
     if (operation == FILE_DROP) {
         return result == FILE_LOCAL && probe_path(db->path) == ERR_NOT_FOUND;

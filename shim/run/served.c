@@ -402,8 +402,6 @@ struct use *served_open(pid_t pid, const char *path, int file,
                   : find_for_sidecar(pid, path, caller);
     if (u != NULL) {
         u->busy++;
-    }
-    if (u != NULL && file >= 0) {
         follow_rename(u);
     }
     pthread_mutex_unlock(&mutex);

@@ -368,6 +368,7 @@ bool files_has_database(const char *path)
 
     pthread_once(&once, install);
     pthread_mutex_lock(&mutex);
+    follow_rename(path);
     for (d = doors; d != NULL && !syscall_db_is(d->door, path, NULL);) {
         d = d->next;
     }

@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/err.h"
 #include "shim/syscall/syscall_db_file.h"
 #include "shim/syscall/syscall_db_main.h"
 #include "shim/syscall/syscall_db_state.h"
@@ -382,8 +383,10 @@ static int admit(struct syscall_db *d, int fd)
         if (!enter(d, true)) {
             return -EAGAIN;
         }
-        if (!guest_db_look(d->db)) {
-            (void)guest_folder_open(d->db, true);
+        if (!guest_db_look(d->db) &&
+            guest_folder_open(d->db, true) == ERR_READONLY) {
+            guest_log(SQLITE_READONLY, "%s cannot be written: %s", d->db->path,
+                      d->db->refusal);
         }
         if (!guest_db_is_classified(d->db)) {
             guest_log(SQLITE_IOERR, "%s: %s", d->db->path, d->db->refusal);

@@ -5,8 +5,8 @@ import pathlib
 import time
 
 import marmot
-from methods import METHODS, session_with
-from test_file_calls import EXPLICIT, DirectoryCase, count, plain_file
+from methods import METHODS, SUPERVISED, session_with
+from test_file_calls import EXPLICIT, PRELUDE, DirectoryCase, count, plain_file
 
 ID = "01234567-89ab-cdef-0123-456789abcdef"
 LARGE = "CREATE TABLE t(a);" + "INSERT INTO t VALUES(randomblob(3000));" * 100
@@ -52,7 +52,7 @@ class OldConnections(DirectoryCase):
         old = "a.db"
         for rows, method in enumerate(METHODS, 6):
             new = f"{method}.db"
-            session = session_with(self, self.nodes, method, self.path(old, 2), busy_ms=10000)
+            session = session_with(self, method, self.path(old, 2), busy_ms=10000)
             self.assertEqual(session.value("SELECT count(*) FROM t"), rows - 1)
             self.program(f"os.rename('{old}', '{new}')")
             self.assertBecomes(self.path(f"{new}-marmot", 2).exists, True)
@@ -60,6 +60,20 @@ class OldConnections(DirectoryCase):
             self.assertRows(new, rows)
             session.close()
             old = new
+
+    def test_a_database_gets_its_name_back(self):
+        """SQLite reuses the descriptor of the closed connection, and opens only the -wal."""
+        self.start(*EXPLICIT)
+        program = f"""{PRELUDE}
+old = build("a.db", 1)
+os.rename("a.db", "b.db")
+other = build("b.db", 1)
+old.close()
+os.rename("b.db", "a.db")
+build("a.db", 1)"""
+        done = marmot.run([*SUPERVISED, marmot.PYTHON, "-c", program, self.path("")])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertRows("a.db", 8)
 
 
 class TemporaryNames(DirectoryCase):

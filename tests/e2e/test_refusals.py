@@ -135,7 +135,8 @@ class Refusals(Case):
     def assertLogged(self, way, script, path, reason):
         said = self.assertPasses(way, "print(os.getpid(), flush=True)\n" + script, path)
         pid = said.split()[0]
-        if "run" in way:
+        # The supervisor reports a refused mode after the program and its pipe have ended.
+        if "run" in way and not reason.endswith("_mode"):
             self.assertRegex(said, f"marmot: .*{reason}")
         self.node.wait_log(rf'write_refused path={path} why="python3 \(pid {pid}\): .*{reason}')
 

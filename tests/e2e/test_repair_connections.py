@@ -44,7 +44,7 @@ class OpenConnections(Case):
         """No connection may go on to show the rows from before the repair."""
         cluster = self.rows_cluster(3)
         node = cluster[3]
-        readers = {name: session_with(self, cluster, name, node.path()) for name in METHODS}
+        readers = {name: session_with(self, name, node.path()) for name in METHODS}
         for reader in readers.values():
             self.assertEqual(reader.value(COUNT), 0)
         damage(node)
@@ -54,7 +54,7 @@ class OpenConnections(Case):
         for name, reader in readers.items():
             with self.subTest(name):
                 self.assertRefused(reader, COUNT, "SQLITE_CANTOPEN")
-                self.assertEqual(session_with(self, cluster, name, node.path()).value(COUNT), 1)
+                self.assertEqual(session_with(self, name, node.path()).value(COUNT), 1)
 
     def test_a_deleted_file(self):
         self.check_repair(lambda node: os.unlink(node.path()))

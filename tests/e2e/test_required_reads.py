@@ -1,6 +1,7 @@
 """A read that cannot be checked fails, and marmot run explains each refusal."""
 
 import marmot
+import tenants
 from methods import METHODS, SUPERVISED, session_with
 from test_reads import COUNT, INSERT, ReadsCase
 
@@ -9,11 +10,11 @@ WRITE = "import sqlite3, sys; sqlite3.connect(sys.argv[1], timeout=0.2).executes
 
 
 class RequiredReads(ReadsCase):
-    def check_every_method(self, cluster, path, check):
+    def check_every_method(self, path, check):
         for method in METHODS:
             for name in path, f"file:{path}?mode=ro":
                 with self.subTest(method=method, name=name):
-                    check(session_with(self, cluster, method, name, STRICT, busy_ms=100))
+                    check(session_with(self, method, name, STRICT, busy_ms=100))
 
     def assertUnreadable(self, session):
         self.assertRaises(marmot.SqlError, session.sql, COUNT)
@@ -22,20 +23,20 @@ class RequiredReads(ReadsCase):
     def test_a_read_needs_the_node(self):
         cluster = self.rows_cluster(1)
         path = cluster[1].path()
-        self.check_every_method(cluster, path, lambda s: self.assertEqual(s.value(COUNT), 0))
+        self.check_every_method(path, lambda s: self.assertEqual(s.value(COUNT), 0))
         cluster[1].stop()
-        self.check_every_method(cluster, path, self.assertUnreadable)
+        self.check_every_method(path, self.assertUnreadable)
 
     def test_a_file_without_a_node_is_not_read(self):
         cluster = self.cluster(1, start=False)
         marmot.make_database(cluster[1].path(), "CREATE TABLE rows(a)")
-        self.check_every_method(cluster, cluster[1].path(), self.assertUnreadable)
+        self.check_every_method(cluster[1].path(), self.assertUnreadable)
 
     def test_only_a_shared_sqlite_may_have_a_second_connection(self):
         cluster = self.rows_cluster(1)
         for method in METHODS:
             with self.subTest(method):
-                session = session_with(self, cluster, method, cluster[1].path(), STRICT)
+                session = session_with(self, method, cluster[1].path(), STRICT)
                 self.assertEqual(session.value(COUNT), 0)
                 if method == "shared":
                     session.call("open_idle")
@@ -67,3 +68,18 @@ class Reasons(ReadsCase):
         path = self.cluster(1, start=False)[1].path()
         marmot.make_database(path, "CREATE TABLE rows(a, b)")
         self.assertExplains(path, "MARMOT_REQUIRE", MARMOT_REQUIRE="1")
+
+    def test_a_saved_copy(self):
+        cluster = tenants.cluster(1)
+        self.addCleanup(cluster.close)
+        cluster.start()
+        path = tenants.path(cluster[1], "a") + ".dropped-1700000000"
+        marmot.make_database(path, "CREATE TABLE rows(a, b)", journal="delete")
+        self.assertExplains(path, "saved copy")
+
+    def test_an_inherited_library_refuses_nothing(self):
+        cluster = self.cluster(1)
+        script = "PRAGMA busy_timeout=9000; CREATE TABLE t(a); INSERT INTO t VALUES(1)"
+        command = [*SUPERVISED, marmot.PYTHON, "-c", WRITE, cluster[1].path(), script]
+        done = marmot.run(command, preload=True)
+        self.assertEqual((done.returncode, done.stdout), (0, ""))

@@ -10,10 +10,15 @@ Thousands are started, and json and the package around _sqlite3 would take
 longer to import than most of them live.
 """
 
-import _sqlite3 as sqlite3
 import marshal
+import posix
 import sys
 import time
+
+if b"CHILD_APSW" in posix.environ:
+    import apsw_sqlite3 as sqlite3
+else:
+    import _sqlite3 as sqlite3
 
 BURST = 10
 

@@ -7,11 +7,13 @@ SUPERVISED = [marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD"]
 METHODS = "shared", "compiled-in", "supervised"
 
 
-def session_with(case, cluster, method, path, env=(), **options):
+def session_with(case, method, path, env=(), **options):
     """Returns a Session that is closed when the test `case` ends."""
     env = dict(env)
     if method == "compiled-in":
-        env["LD_PRELOAD"] = marmot.alone(marmot.PRELOAD, cluster.folder)
+        if not marmot.MODULES.exists():
+            case.skipTest("run scripts/python-modules")
+        env.update(CHILD_APSW=1, PYTHONPATH=marmot.MODULES, PYTHONDONTWRITEBYTECODE=1)
     if method == "supervised":
         options.update(via=SUPERVISED, preload=False)
     return case.enterContext(marmot.Session(path, env=env, **options))
