@@ -132,9 +132,8 @@ int main(int argc, char **argv)
     }
     cli_move_command_first(argc, argv);
     if (argc > 1 && strcmp(argv[1], "run") == 0) {
-        /* The program inherits the process unchanged. The library would take
-         * the supervisor's writes for those of a program. */
-        return process_leave_library(argv) != 0
+        /* The program inherits the process unchanged. */
+        return process_prepare_run(argv) != 0
                    ? 1
                    : cli_main(argc, argv, node_flag_texts());
     }

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/unsupervised.h"
 
+#define HIDDEN_PRELOAD "MARMOT_RUN_LD_PRELOAD"
 #define LIBRARY "libmarmot-preload.so"
 
 /* Into a pipe that nobody has to read: its first 64 KiB can be, as
@@ -76,7 +77,7 @@ static int take_out(const char *preload, char *rest, size_t size)
 
 /* The node's own files must not go through the library: its log would be a
  * database that no node manages, and its databases would wait for itself. */
-int process_leave_library(char **argv)
+static int start_without_library(char **argv)
 {
     const char *preload = getenv("LD_PRELOAD");
     size_t size = preload == NULL ? 0 : strlen(preload) + 1;
@@ -102,7 +103,23 @@ int process_leave_library(char **argv)
 
 int process_prepare(char **argv)
 {
-    return open_standard_descriptors() != 0 ? -1 : process_leave_library(argv);
+    return open_standard_descriptors() != 0 ? -1 : start_without_library(argv);
+}
+
+int process_prepare_run(char **argv)
+{
+    const char *hidden = getenv(HIDDEN_PRELOAD),
+               *preload = getenv("LD_PRELOAD");
+    int rv = 0;
+
+    if (hidden != NULL) {
+        setenv("LD_PRELOAD", hidden, 1);
+    } else if (preload != NULL) {
+        setenv(HIDDEN_PRELOAD, preload, 1);
+        rv = start_without_library(argv);
+    }
+    unsetenv(HIDDEN_PRELOAD);
+    return rv;
 }
 
 void process_allow_plain_files(void)

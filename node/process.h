@@ -12,8 +12,9 @@
  * stderr. */
 int process_prepare(char **argv);
 
-/* Does only the part about LD_PRELOAD, and returns the same. */
-int process_leave_library(char **argv);
+/* The same for `marmot run`, whose supervisor must not have the library loaded.
+ * LD_PRELOAD keeps its value for the program. */
+int process_prepare_run(char **argv);
 
 /* Unsets MARMOT_REQUIRE, which is meant for applications. */
 void process_allow_plain_files(void);
