@@ -23,7 +23,7 @@
 #include "node/node.h"
 
 /* Events expire after this long if -saved-keep is not set. */
-#define EVENTS_KEEP_S (7 * 24 * 3600)
+#define EVENTS_KEEP_S ((time_t)7 * 24 * 3600)
 #define INTERVAL_S_MAX 3600
 /* A stop waits for the job, so it ends after this long and continues later. */
 #define BUDGET_MS 2000u
