@@ -129,7 +129,8 @@ class FullDisk(DirectoryCase):
         libraries = marmot.PRELOAD, marmot.alone(marmot.PRELOAD, self.nodes.folder)
         for k, amount in enumerate(amounts):
             self.check_round(k, limit(amount), libraries[k % 2], restart)
-        self.assertBecomes(lambda: self.health(3)["status"] in ("ok", "leader"), True)
+        healthy = marmot.eventually(lambda: self.health(3)["status"] in ("ok", "leader"))
+        self.assertTrue(healthy, self.health(3))
         self.assertEqual(count(self.path("a.db", 3)), 5)
         self.assertNotRegex(self.nodes[3].log(whole=True), "files_changed")
         self.assertEqual(list(self.path("", 3).glob("*.replaced-*")), [])
