@@ -18,6 +18,52 @@ const struct command commands[] = {
      "start, status, log and quit from the terminal or a pipe. The exit "
      "status is 1 if a command from a pipe has failed.",
      NULL, -1},
+    {"init",
+     "[-user USER] [-archive URL] [-archive-keys FILE] [-advertise HOST] "
+     "[-timeout SECONDS] [-dry-run] HOST...",
+     "install and start the first node of a cluster",
+     "Run it as root on one of the hosts, from the tarball or the package. It "
+     "writes the recommended settings, and prints a token for marmot join. The "
+     "node runs as USER, which should be the application's user; the default "
+     "is "
+     "marmot. An S3 archive takes its keys from FILE or the environment. With "
+     "-dry-run, the command only says what it would do.",
+     NULL, -1},
+    {"join", "[-advertise HOST] [-timeout SECONDS] [-dry-run] [FILE]",
+     "install and start another node of a cluster",
+     "Run it as root. It reads the token from FILE, the terminal or a pipe, "
+     "and waits until it has reached the other hosts that are running.",
+     NULL, -1},
+    {"token", "", "print the token for marmot join",
+     "The token has the shared settings of this host and the cluster's secret.",
+     NULL, 0},
+    {"connect",
+     "[-singleton] [-keep cluster|local] [-timeout SECONDS] [-dry-run] UNIT "
+     "[NAME=]PATH",
+     "replicate the database of a systemd service",
+     "Run it as root on every host. PATH is a database or a directory of "
+     "databases. The command stops the service, imports the database or takes "
+     "the cluster's, writes a drop-in, makes a test commit as that service, "
+     "and starts it. If this host's rows differ from the cluster's, -keep "
+     "chooses between them, and the others are saved. With -singleton, the "
+     "program runs on one host at a time.",
+     NULL, -1},
+    {"disconnect", "[-timeout SECONDS] [-dry-run] UNIT",
+     "undo marmot connect on this host",
+     "The service stays stopped, and its databases become ordinary SQLite "
+     "files. The node keeps its own copies.",
+     NULL, -1},
+    {"upgrade", "[-yes] [-timeout SECONDS] [-dry-run]",
+     "install this tarball, and restart the node",
+     "Run it as root from the new tarball, on one host at a time. If the "
+     "restart would cost the majority because another host is down, it needs "
+     "-yes.",
+     NULL, -1},
+    {"uninstall", "[-timeout SECONDS] [-dry-run]",
+     "remove Marmot from this host, and keep its databases",
+     "The connected services stay stopped, and all databases become ordinary "
+     "SQLite files.",
+     NULL, -1},
     {"status", "[TEXT]", "show the state of the cluster and its databases",
      "The first line is the verdict: healthy, degraded or unhealthy. The "
      "tables list up to 20 databases, those with a problem first, or all of "

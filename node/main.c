@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "cli/cli.h"
 #include "cli/dev/dev.h"
+#include "cli/setup/setup.h"
 #include "consensus/transport/secrets.h"
 #include "node/archive/container_lease.h"
 #include "node/archive/overlap.h"
@@ -112,6 +113,9 @@ static int run_command_line(int argc, char **argv)
     }
     if (argc == 2 && strcmp(argv[1], "secret") == 0) {
         return print_secret();
+    }
+    if (setup_is_command(argv[1])) {
+        return setup_run(argc - 1, argv + 1);
     }
     process_open_unsupervised();
     if (strcmp(argv[1], "dev") == 0) {

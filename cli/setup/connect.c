@@ -1,0 +1,441 @@
+/* marmot connect. The order of the steps keeps every row if the command dies:
+ *
+ *   1. The service stops, and gets its drop-in. From then on it cannot write to
+ *      a database that is not replicated.
+ *   2. The node stops. Local databases that the cluster replaces are saved.
+ *   3. The configuration gets the path. A repetition continues from here.
+ *   4. The node's copies move to the path, and the node starts. It imports the
+ *      databases that the cluster lacks.
+ *   5. A test commit is made, and the service starts. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "cli/config.h"
+#include "cli/internal.h"
+#include "cli/setup/commands.h"
+#include "cli/setup/connection.h"
+#include "cli/setup/disconnect.h"
+#include "cli/setup/drop_in.h"
+#include "cli/setup/install.h"
+#include "cli/setup/node_service.h"
+#include "cli/setup/placement.h"
+#include "cli/setup/proof.h"
+#include "cli/setup/settings.h"
+#include "vfs/file/folder_names.h"
+#include "vfs/shared/path.h"
+
+/* A directory's singleton has its role in this database, which stays empty. */
+#define ROLE_FILE "app.role"
+
+struct connect {
+    const struct setup_call *call;
+    struct connection connection;
+    struct placement placement;
+    struct account user; /* The service runs as this user. */
+    char *settings, *drop_in;
+    bool supervised;
+
+    /* A failure returns the host to this state. */
+    struct connection former;
+    char *former_drop_in; /* It is NULL if the unit was not connected. */
+    bool was_running, was_hosted, cluster_had_it;
+    bool has_switched; /* This command has begun step 2. */
+};
+
+/* ---- checks -------------------------------------------------------------- */
+
+static bool is_directory(const char *word, const char *path)
+{
+    struct stat st;
+
+    return stat(path, &st) == 0 ? S_ISDIR(st.st_mode)
+                                : word[strlen(word) - 1] == '/';
+}
+
+static bool is_below(const char *path, const char *top)
+{
+    size_t len = strlen(top);
+
+    return strncmp(path, top, len) == 0 &&
+           (path[len] == '/' || path[len] == '\0');
+}
+
+static bool take_name(struct connection *c, const char *word, size_t len)
+{
+    const char *file = strrchr(c->path, '/') + 1;
+
+    if (len > 0) {
+        snprintf(c->name, sizeof c->name, "%.*s", (int)len, word);
+    } else if (folder_names_classify(file) == FOLDER_FILE_DATABASE) {
+        folder_names_encode(file, c->name);
+    }
+    return database_name_valid(c->name) ||
+           system_fail("%s has no valid name for a database. Write NAME=PATH",
+                       word);
+}
+
+/* `word` is PATH or NAME=PATH. */
+static bool take_path(struct connection *c, const char *word)
+{
+    size_t name_len = strcspn(word, "=/");
+    const char *given = word[name_len] == '=' ? word + name_len + 1 : word;
+    char *path = given[0] != '\0' ? path_resolve(given) : NULL;
+
+    snprintf(c->path, sizeof c->path, "%s", path != NULL ? path : "");
+    free(path);
+    for (size_t len = strlen(c->path); len > 0 && c->path[len - 1] == '/';) {
+        c->path[--len] = '\0';
+    }
+    if (!system_is_plain(c->path) || c->path[0] != '/') {
+        return system_fail(
+            "%s: give the absolute path of a database or a directory, without "
+            "spaces, "
+            "quotes or any of #$%%;\\",
+            word);
+    }
+    if (is_below(c->path, "/tmp") || is_below(c->path, "/var/tmp")) {
+        return system_fail(
+            "the node cannot see %s, because it has a private /tmp. Move the "
+            "database to /srv or /var/lib",
+            c->path);
+    }
+    if (is_directory(given, c->path)) {
+        return given == word || system_fail("a directory takes no NAME=");
+    }
+    return take_name(c, word, given == word ? 0 : name_len);
+}
+
+static bool check_settings(const struct connect *k)
+{
+    const struct connection *c = &k->connection;
+    char *prefix = system_format("%s=", c->name);
+    char *named = settings_get(k->settings, "db-path", prefix);
+    char *top = settings_get(k->settings, "db-dir", "");
+    bool fits = true;
+
+    if (k->was_hosted) {
+        /* Nothing in the configuration changes. */
+    } else if (top == NULL) {
+        fits = system_fail(CONFIG_PATH
+                           " needs the line: db-dir " SETTINGS_DATABASES);
+    } else if (!connection_is_directory(c) && named != NULL) {
+        fits = system_fail(
+            "this host already has the database %s. Give this one another "
+            "name on every host, as in NAME=%s",
+            named, c->path);
+    } else if (connection_is_directory(c) &&
+               strcmp(top, SETTINGS_DATABASES) != 0) {
+        fits = system_fail(
+            "a node has one directory of databases, and this one has %s. "
+            "Connect a single file, or a directory below that one",
+            top);
+    }
+    free(top);
+    free(named);
+    free(prefix);
+    return fits;
+}
+
+static bool check_former(struct connect *k)
+{
+    const struct connection *c = &k->connection;
+
+    k->former_drop_in = system_read(c->unit.drop_in);
+    if (k->former_drop_in != NULL &&
+        strncmp(k->former_drop_in, DROP_IN_MARK, strlen(DROP_IN_MARK)) != 0) {
+        return system_fail("marmot connect did not write %s. Move it away",
+                           c->unit.drop_in);
+    }
+    return !connection_read(&c->unit, &k->former) ||
+           (strcmp(k->former.path, c->path) == 0 &&
+            strcmp(k->former.name, c->name) == 0) ||
+           system_fail(
+               "%1$s is connected to %2$s. Run marmot disconnect %1$s "
+               "first",
+               c->unit.name, k->former.path);
+}
+
+static const char *role_name(const struct connection *c)
+{
+    return connection_is_directory(c) ? ROLE_FILE : c->name;
+}
+
+static bool cluster_has_role(const struct connection *c)
+{
+    json_t *status = node_service_status();
+    const json_t *roles = json_object_get(status, "singletons");
+    bool has = false;
+    char room[32];
+
+    for (size_t i = 0; i < json_array_size(roles); i++) {
+        has = has || strcmp(show_text(json_array_get(roles, i), "name", room),
+                            role_name(c)) == 0;
+    }
+    json_decref(status);
+    return has;
+}
+
+static bool check_role(const struct connection *c)
+{
+    struct connection other;
+
+    if (connection_find_sibling(c, &other)) {
+        return !(c->singleton && other.singleton) ||
+               system_fail(
+                   "%s is already the singleton of %s, and only one of the two "
+                   "services would run. Start both programs from one service",
+                   other.unit.name, c->path);
+    }
+    return c->singleton || !cluster_has_role(c) ||
+           system_fail(
+               "the cluster runs this application as a singleton. Add "
+               "-singleton, or end that with marmot retire %s",
+               role_name(c));
+}
+
+static bool check_users(struct connect *k)
+{
+    const struct account *node = &k->placement.user;
+    char directory[PATH_MAX];
+
+    connection_directory(&k->connection, directory);
+    if (!placement_is_writable(&k->placement)) {
+        return system_fail(
+            "the node's user %1$s cannot write %2$s or its directory. It is "
+            "simplest to set up the hosts with marmot init -user %3$s. "
+            "Otherwise run: chgrp -R %4$u %5$s; chmod -R g+rwX %5$s; chmod g+s "
+            "%5$s",
+            node->name, k->connection.path, k->user.name, (unsigned)node->gid,
+            directory);
+    }
+    if (k->user.uid != node->uid) {
+        printf(
+            "Note: the node runs as %s, and the service as %s. On other "
+            "hosts the node owns the files, so the application cannot chmod "
+            "them. It cannot use private directories or PrivateUsers "
+            "either.\n",
+            node->name, k->user.name);
+    }
+    return true;
+}
+
+static bool check_rows(struct connect *k)
+{
+    const char *keep = k->call->keep;
+    struct placement *p = &k->placement;
+
+    k->cluster_had_it = placement_has_parked(p);
+    p->imports =
+        !k->cluster_had_it || (keep != NULL && strcmp(keep, "local") == 0);
+    if (!k->cluster_had_it && !placement_has_local(p)) {
+        return system_fail(
+            "there is no SQLite database at %s, and none for it in the "
+            "cluster. Check the path, and end that of a directory with a "
+            "slash. If the application is new, start it once "
+            "so that it creates its database",
+            p->local);
+    }
+    return keep != NULL || !k->cluster_had_it || placement_agrees(p) ||
+           system_fail(
+               "nothing was changed. To use the cluster's rows, repeat the "
+               "command with -keep cluster. To replace them on all hosts with "
+               "this host's rows, use -keep local. The other version is saved");
+}
+
+static bool compose_drop_in(struct connect *k)
+{
+    const struct connection *c = &k->connection;
+    char library[PATH_MAX], group[16], *lines = unit_lines(&c->unit);
+    char *role = system_format("%s%s", c->path,
+                               connection_is_directory(c) ? "/" ROLE_FILE : "");
+    bool done = install_library(library);
+
+    snprintf(group, sizeof group, "%u", (unsigned)k->placement.user.gid);
+    k->supervised =
+        c->singleton || !unit_needs_only_library(&c->unit, &k->user);
+    if (done) {
+        k->drop_in = drop_in_text(&(struct drop_in){
+            .lines = lines,
+            .library = library,
+            .program = k->supervised ? install_program() : NULL,
+            .singleton = c->singleton ? role : NULL,
+            .group = k->user.uid != k->placement.user.uid ? group : NULL});
+        done = k->drop_in != NULL ||
+               system_fail(
+                   "a command of %s has the prefix @ or |, which "
+                   "marmot run cannot pass on. Remove the prefix",
+                   c->unit.name);
+    }
+    free(role);
+    free(lines);
+    return done;
+}
+
+/* An interrupted command may have left the node stopped. */
+static bool prepare(struct connect *k)
+{
+    struct connection *c = &k->connection;
+    const char *keep = k->call->keep;
+    struct account node;
+
+    if (keep != NULL && strcmp(keep, "local") != 0 &&
+        strcmp(keep, "cluster") != 0) {
+        return system_fail("-keep %s: must be cluster or local", keep);
+    }
+    c->singleton = k->call->singleton;
+    k->settings = node_service_settings();
+    if (k->settings == NULL || !unit_init(&c->unit, k->call->argv[0]) ||
+        !node_service_user(&node) || !take_path(c, k->call->argv[1]) ||
+        !system_remove(c->unit.proof_drop_in) ||
+        !system_reload_units(c->unit.name) ||
+        !unit_check(&c->unit, c->singleton, &k->user)) {
+        return false;
+    }
+    k->was_hosted = connection_is_in(c, k->settings);
+    k->was_running = unit_property_is(&c->unit, "ActiveState", "active");
+    placement_init(&k->placement, c, k->settings, &node);
+    return check_former(k) && check_settings(k) && check_users(k) &&
+           (k->was_hosted || (node_service_start() &&
+                              node_service_wait_current() && check_rows(k))) &&
+           check_role(c) && compose_drop_in(k);
+}
+
+/* ---- changes ------------------------------------------------------------- */
+
+static bool make_directory(const struct connect *k)
+{
+    const struct account owner = {.uid = k->user.uid,
+                                  .gid = k->placement.user.gid};
+    char directory[PATH_MAX];
+
+    connection_directory(&k->connection, directory);
+    return system_exists(directory) ||
+           system_make_directory(
+               directory, &owner,
+               k->user.uid == k->placement.user.uid ? 0750 : 02770);
+}
+
+static bool switch_path(struct connect *k)
+{
+    struct placement *p = &k->placement;
+    char *settings;
+    bool done;
+
+    if (!placement_check_unused(p) ||
+        (k->cluster_had_it && p->imports && !placement_restore_local(p)) ||
+        !node_service_stop()) {
+        return false;
+    }
+    k->has_switched = true;
+    settings = connection_add_to(&k->connection, k->settings);
+    done = placement_save_local(p) && system_write(CONFIG_PATH, settings);
+    free(settings);
+    return done;
+}
+
+static bool host_path(struct connect *k)
+{
+    struct placement *p = &k->placement;
+
+    if (!make_directory(k) || (!k->was_hosted && !switch_path(k))) {
+        return false;
+    }
+    if (!connection_is_below_top(&k->connection, k->settings) &&
+        placement_has_parked(p) &&
+        ((k->was_hosted && !node_service_stop()) || !placement_unpark(p))) {
+        return false;
+    }
+    return node_service_start() && node_service_wait_current();
+}
+
+static bool start_service(const struct connect *k)
+{
+    const struct unit *u = &k->connection.unit;
+
+    if (!unit_start(u) || !unit_stays_up(u, !k->supervised)) {
+        node_service_print_journal(u->name);
+        return false;
+    }
+    return true;
+}
+
+static bool change(struct connect *k)
+{
+    const struct connection *c = &k->connection;
+
+    return unit_stop(&c->unit) && connection_write(c) &&
+           system_write(c->unit.drop_in, k->drop_in) && host_path(k) &&
+           proof_run(c, k->supervised) && start_service(k);
+}
+
+static bool undo_switch(struct connect *k)
+{
+    struct placement *p = &k->placement;
+
+    return disconnect_release(&k->connection, p) &&
+           (!k->cluster_had_it ||
+            (placement_delete_local(p) && placement_unsave_local(p)));
+}
+
+static void undo(struct connect *k)
+{
+    const struct connection *c = &k->connection;
+    bool undone;
+
+    puts("Undoing the changes.");
+    undone = unit_stop(&c->unit) && (!k->has_switched || undo_switch(k)) &&
+             unit_remove_drop_ins(&c->unit) &&
+             (k->former_drop_in != NULL && k->was_hosted
+                  ? system_write(c->unit.drop_in, k->former_drop_in) &&
+                        connection_write(&k->former)
+                  : connection_remove(c)) &&
+             node_service_start() && (!k->was_running || unit_start(&c->unit));
+    if (!undone) {
+        system_fail(
+            "%1$s is stopped. Fix the cause, and repeat the command, "
+            "or run marmot disconnect %1$s",
+            c->unit.name);
+    } else if (k->has_switched && !k->cluster_had_it) {
+        system_fail(
+            "%s is as before. The cluster keeps a copy of its rows, so "
+            "add -keep local when you try again",
+            c->unit.name);
+    } else {
+        system_fail("%s is as before", c->unit.name);
+    }
+}
+
+static void report(const struct connect *k)
+{
+    const struct connection *c = &k->connection;
+
+    printf("%s is connected to %s through %s.\n", c->unit.name, c->path,
+           c->singleton    ? "marmot run -singleton"
+           : k->supervised ? "marmot run"
+                           : "LD_PRELOAD");
+    printf("A load balancer can check port 6011 with /health%s%s.\n",
+           c->singleton ? "?singleton=" : "", c->singleton ? role_name(c) : "");
+    if (unit_property_is(&c->unit, "UnitFileState", "disabled")) {
+        printf("To start it at boot, run: systemctl enable %s\n", c->unit.name);
+    }
+}
+
+bool setup_connect(const struct setup_call *c)
+{
+    struct connect k = {.call = c};
+    bool prepared = prepare(&k), done = prepared && change(&k);
+
+    if (prepared && !system_is_dry_run()) {
+        if (done) {
+            report(&k);
+        } else {
+            undo(&k);
+        }
+    }
+    free(k.former_drop_in);
+    free(k.drop_in);
+    free(k.settings);
+    return done;
+}

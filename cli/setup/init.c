@@ -1,0 +1,443 @@
+/* marmot init, join and token. */
+#include <errno.h>
+#include <glob.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <termios.h>
+#include <unistd.h>
+
+#include "cli/config.h"
+#include "cli/setup/commands.h"
+#include "cli/setup/install.h"
+#include "cli/setup/node_service.h"
+#include "cli/setup/peers.h"
+#include "cli/setup/settings.h"
+#include "cli/setup/system.h"
+#include "cli/setup/token.h"
+
+#define PACKAGE_TEMPLATE "/usr/share/marmot/marmot.conf"
+#define RAFT_LOG SETTINGS_RAFT "/store.db"
+
+/* ---- the token of this host ---------------------------------------------- */
+
+static char *read_setting_file(const char *settings, const char *name)
+{
+    char *path = settings_get(settings, name, "");
+    char *text = path != NULL ? system_read(path) : NULL;
+
+    free(path);
+    return text;
+}
+
+static bool read_own(const char *settings, struct token_content *t)
+{
+    struct account user;
+
+    if (!node_service_user(&user)) {
+        return false;
+    }
+    *t = (struct token_content){
+        .settings = settings_shared(settings),
+        .secret = read_setting_file(settings, "secret-file"),
+        .user = system_format("%s", user.name),
+        .archive_keys = read_setting_file(settings, "archive-keys")};
+    return t->secret != NULL ||
+           system_fail("cannot read the secret-file of " CONFIG_PATH);
+}
+
+bool setup_token(const struct setup_call *c)
+{
+    char *settings = node_service_settings(), *token = NULL;
+    struct token_content t = {0};
+    bool done = settings != NULL && read_own(settings, &t);
+
+    (void)c;
+    if (done) {
+        token = token_encode(&t);
+        done = token != NULL ? puts(token) >= 0
+                             : system_fail(CONFIG_PATH " is not UTF-8 text");
+    }
+    free(token);
+    token_content_close(&t);
+    free(settings);
+    return done;
+}
+
+/* ---- what is already there ----------------------------------------------- */
+
+static bool is_package_template(const char *settings)
+{
+    char *template = system_read(PACKAGE_TEMPLATE);
+    bool same = template != NULL && strcmp(template, settings) == 0;
+
+    free(template);
+    return same;
+}
+
+static bool is_same_setting(const char *a, const char *b, const char *name)
+{
+    char *one = settings_get(a, name, ""), *other = settings_get(b, name, "");
+    bool same =
+        one == NULL || other == NULL ? one == other : strcmp(one, other) == 0;
+
+    free(one);
+    free(other);
+    return same;
+}
+
+/* A join token may be newer than the configuration, and list other hosts. */
+static bool check_same_cluster(const char *settings,
+                               const struct token_content *t, bool creates)
+{
+    struct token_content own = {0};
+    bool same = read_own(settings, &own);
+
+    if (same &&
+        (strcmp(own.secret, t->secret) != 0 ||
+         (creates && !is_same_setting(settings, t->settings, "peers")))) {
+        same = system_fail(
+            "this host already belongs to another cluster. To leave that "
+            "cluster, run marmot uninstall first");
+    } else if (same && (strcmp(own.user, t->user) != 0 ||
+                        (creates &&
+                         !is_same_setting(settings, t->settings, "archive")))) {
+        same = system_fail(
+            "this host is already set up, with the user %s and the archive "
+            "that " CONFIG_PATH
+            " names. Edit that file, or run marmot uninstall first",
+            own.user);
+    }
+    token_content_close(&own);
+    return same;
+}
+
+/* The node would import them, although the cluster may have dropped them. */
+static bool has_databases(void)
+{
+    glob_t found = {0};
+    bool has = glob(SETTINGS_DATABASES "/*", GLOB_NOSORT, NULL, &found) == 0;
+
+    globfree(&found);
+    return has;
+}
+
+/* Sets *keeps if the present configuration stays. A node that has no cluster
+ * yet may get another one. */
+static bool check_present(const struct token_content *t, bool creates,
+                          bool *keeps)
+{
+    char *settings = system_read(CONFIG_PATH);
+    bool ours = settings != NULL && settings_are_ours(settings), fits = true;
+
+    *keeps = ours && system_exists(RAFT_LOG);
+    if (*keeps) {
+        fits = check_same_cluster(settings, t, creates);
+    } else if (settings != NULL && !ours && !is_package_template(settings)) {
+        fits = system_fail(CONFIG_PATH
+                           " exists, and marmot init or join did not write it. "
+                           "If no node uses it, move it away and try again");
+    } else if (system_exists(RAFT_LOG) || (!ours && has_databases())) {
+        fits = system_fail(
+            SETTINGS_STATE
+            " has the log or the databases of an earlier node. Restore its "
+            "configuration, or move that directory away and try again");
+    }
+    free(settings);
+    return fits;
+}
+
+/* ---- setting up ---------------------------------------------------------- */
+
+static bool find_user(const char *name, struct account *out)
+{
+    if (system_find_account(name, out)) {
+        return true;
+    }
+    if (strcmp(name, NODE_DEFAULT_USER) != 0) {
+        return system_fail(
+            "/etc/passwd has no user %s, as which the node should run. Install "
+            "the application on this host first, or run: useradd -r %s",
+            name, name);
+    }
+    *out = (struct account){.name = NODE_DEFAULT_USER};
+    return system_run(NULL, WORDS("useradd", "-r", "-U", "-d", SETTINGS_STATE,
+                                  "-s", "/usr/sbin/nologin", name)) &&
+           (system_is_dry_run() || system_find_account(name, out));
+}
+
+/* Returns the configuration, or NULL after a message. */
+static char *compose(const struct setup_call *c, const struct token_content *t,
+                     bool creates)
+{
+    char *peers = settings_get(t->settings, "peers", "");
+    char own[ADDRESS_MAX] = "", bind[ADDRESS_MAX];
+    unsigned count = peers != NULL ? peers_find_own(peers, own) : 0;
+    const char *advertise = c->advertise != NULL ? c->advertise
+                            : count == 1         ? own
+                                                 : NULL;
+    bool valid =
+        advertise != NULL ? system_is_plain(advertise) : !creates && count == 0;
+
+    if (!valid) {
+        system_fail(
+            "cannot tell which of %s is this host. Run the command on one of "
+            "them, or say how the others reach this host with -advertise HOST",
+            peers != NULL ? peers : "the hosts");
+    }
+    free(peers);
+    peers_bind_for(advertise != NULL ? advertise : "0.0.0.0", bind);
+    return valid ? settings_compose(t->settings, bind, advertise,
+                                    t->archive_keys != NULL)
+                 : NULL;
+}
+
+/* The node reads its configuration only when it starts. */
+static bool write_settings(const char *settings, const struct token_content *t,
+                           const struct account *user)
+{
+    char *archive = settings_get(t->settings, "archive", "/");
+    bool done =
+        (!node_service_has_systemd() ||
+         (system_reload_units(NODE_SERVICE) &&
+          system_run(NULL, WORDS("systemctl", "stop", NODE_SERVICE)))) &&
+        node_service_set_user(user, archive) &&
+        system_write_secret(SETTINGS_SECRET, t->secret, user->gid) &&
+        (t->archive_keys == NULL ||
+         system_write_secret(SETTINGS_ARCHIVE_KEYS, t->archive_keys,
+                             user->gid)) &&
+        system_run(NULL, WORDS("chown", "-RhP", user->name, SETTINGS_STATE)) &&
+        system_write(CONFIG_PATH, settings);
+
+    free(archive);
+    return done;
+}
+
+static bool start(const struct account *user)
+{
+    if (node_service_has_systemd()) {
+        return system_run(NULL,
+                          WORDS("systemctl", "-q", "enable", NODE_SERVICE)) &&
+               node_service_start();
+    }
+    printf(
+        "This host has no systemd. Start the node with:\n"
+        "setpriv --reuid %s --regid %u --init-groups %s -config " CONFIG_PATH
+        "\n",
+        user->name, (unsigned)user->gid, install_program());
+    return system_run(
+        user, WORDS(install_program(), "-claim", "-config", CONFIG_PATH));
+}
+
+static bool set_up(const struct setup_call *c, const struct token_content *t,
+                   bool creates)
+{
+    struct release release;
+    struct account user;
+    char *settings = NULL;
+    bool keeps = false;
+    bool done =
+        install_find_release(&release) && check_present(t, creates, &keeps) &&
+        (keeps || (settings = compose(c, t, creates)) != NULL) &&
+        find_user(t->user, &user) &&
+        (keeps ||
+         (install_files(&release) && write_settings(settings, t, &user))) &&
+        start(&user);
+
+    free(settings);
+    return done;
+}
+
+/* ---- init ---------------------------------------------------------------- */
+
+static char *keys_from_environment(void)
+{
+    char *keys = NULL;
+
+    for (char **at = environ; *at != NULL; at++) {
+        if (strncmp(*at, "AWS_", 4) == 0) {
+            char *more = system_format("%s%s\n", keys != NULL ? keys : "", *at);
+
+            free(keys);
+            keys = more;
+        }
+    }
+    return keys;
+}
+
+static bool take_archive(const struct setup_call *c, struct token_content *t)
+{
+    if (c->archive == NULL) {
+        return c->archive_keys == NULL ||
+               system_fail("-archive-keys needs -archive");
+    }
+    if (!system_is_plain(c->archive) ||
+        (c->archive[0] != '/' && strncmp(c->archive, "s3://", 5) != 0)) {
+        return system_fail(
+            "-archive %s: give s3://BUCKET/PREFIX, or the absolute path of a "
+            "directory that all hosts share",
+            c->archive);
+    }
+    if (c->archive[0] == '/') {
+        return system_exists(c->archive) ||
+               system_fail("%s does not exist. Create or mount it first",
+                           c->archive);
+    }
+    t->archive_keys = c->archive_keys != NULL ? system_read(c->archive_keys)
+                                              : keys_from_environment();
+    return (t->archive_keys != NULL &&
+            strcasestr(t->archive_keys, "access") != NULL) ||
+           system_fail(
+               "the archive needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. "
+               "Export them, or name a readable file with -archive-keys");
+}
+
+/* A repeated init must keep the secret that other hosts may already have. */
+static char *choose_secret(void)
+{
+    char *secret = system_read(SETTINGS_SECRET), *made;
+
+    if (secret != NULL) {
+        return secret;
+    }
+    made = system_ask(NULL, WORDS("/proc/self/exe", "secret"));
+    if (made != NULL && made[0] != '\0') {
+        secret = system_format("%s\n", made);
+    }
+    free(made);
+    return secret;
+}
+
+static bool check_hosts(const struct setup_call *c)
+{
+    for (int i = 0; i < c->argc; i++) {
+        if (!system_is_plain(c->argv[i]) || strchr(c->argv[i], ',') != NULL) {
+            return system_fail("%s: give each host as a word of its own",
+                               c->argv[i]);
+        }
+        for (int k = 0; k < i; k++) {
+            if (strcmp(c->argv[i], c->argv[k]) == 0) {
+                return system_fail("%s is listed twice", c->argv[i]);
+            }
+        }
+        if (!peers_check_name(c->argv[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool finish_init(const struct setup_call *c)
+{
+    enum node_wait result = node_service_has_systemd()
+                                ? node_service_wait((unsigned)c->argc)
+                                : NODE_WAIT_FOR_HOSTS;
+
+    if (result == NODE_WAIT_FAILED || system_is_dry_run()) {
+        return result != NODE_WAIT_FAILED;
+    }
+    if (result == NODE_WAIT_CURRENT) {
+        node_service_print_summary();
+    }
+    if (c->archive == NULL) {
+        puts(
+            "There are no backups yet. The manual's page ARCHIVE.md shows how "
+            "to add them.");
+    }
+    puts(
+        "On the other hosts, run marmot join and paste this token. Keep it "
+        "secret.");
+    return setup_token(c);
+}
+
+bool setup_init(const struct setup_call *c)
+{
+    struct token_content t = {
+        .settings = settings_recommended(c->argv, c->argc, c->archive),
+        .user =
+            system_format("%s", c->user != NULL ? c->user : NODE_DEFAULT_USER)};
+    bool done = check_hosts(c) && take_archive(c, &t) &&
+                (t.secret = choose_secret()) != NULL && set_up(c, &t, true) &&
+                finish_init(c);
+
+    token_content_close(&t);
+    return done;
+}
+
+/* ---- join ---------------------------------------------------------------- */
+
+/* The terminal does not show the secret. */
+static char *ask_for_token(void)
+{
+    struct termios normal, silent;
+    char *line = NULL;
+    size_t size = 0;
+
+    fputs("Paste the token, and press Enter: ", stderr);
+    (void)tcgetattr(STDIN_FILENO, &normal);
+    silent = normal;
+    silent.c_lflag = (silent.c_lflag & ~(tcflag_t)ECHO) | ECHONL;
+    (void)tcsetattr(STDIN_FILENO, TCSANOW, &silent);
+    if (getline(&line, &size, stdin) < 0) {
+        free(line);
+        line = system_format("%s", "");
+    }
+    /* The shell must not get the rest of a token that had line breaks. */
+    (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &normal);
+    return line;
+}
+
+static bool read_token(const struct setup_call *c, struct token_content *t)
+{
+    const char *file = c->argc > 0 ? c->argv[0] : "-", *defect;
+    char *text;
+
+    if (token_decode(file, t) == NULL) {
+        return system_fail(
+            "other users can see a token on the command line. Run marmot join "
+            "without it, and paste it or pipe it in");
+    }
+    text = strcmp(file, "-") == 0 && isatty(STDIN_FILENO) ? ask_for_token()
+                                                          : system_read(file);
+    if (text == NULL) {
+        return system_fail("cannot read the token from %.200s: %s", file,
+                           strerror(errno));
+    }
+    defect = token_decode(text, t);
+    free(text);
+    return defect == NULL || system_fail("%s", defect);
+}
+
+/* The node must reach at least one other host. */
+static unsigned missing_max(const struct token_content *t)
+{
+    char *peers = settings_get(t->settings, "peers", "");
+    unsigned commas = 0;
+
+    for (const char *at = peers; at != NULL && *at != '\0'; at++) {
+        commas += *at == ',';
+    }
+    free(peers);
+    return commas > 0 ? commas - 1 : 0;
+}
+
+bool setup_join(const struct setup_call *c)
+{
+    struct token_content t = {0};
+    bool done = read_token(c, &t) && set_up(c, &t, false);
+
+    if (done && node_service_has_systemd()) {
+        enum node_wait result = node_service_wait(missing_max(&t));
+
+        if (result == NODE_WAIT_FOR_HOSTS) {
+            puts(
+                "This host is ready. The cluster starts when all hosts have "
+                "joined.");
+        } else if (result == NODE_WAIT_CURRENT) {
+            node_service_print_summary();
+        }
+        done = result != NODE_WAIT_FAILED;
+    }
+    token_content_close(&t);
+    return done;
+}

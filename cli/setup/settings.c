@@ -1,0 +1,184 @@
+#include "cli/setup/settings.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/out_of_memory.h"
+#include "base/text.h"
+#include "cli/setup/system.h"
+
+#define MARK "# marmot init or marmot join wrote this file."
+
+struct line {
+    const char *start, *end; /* `end` is the start of the next line. */
+    char *copy;              /* It holds the two texts below. */
+    const char *name;        /* It is "" for a comment. */
+    const char *value;
+};
+
+/* Advances a line that began as {.end = text}. It is freed at the end. */
+static bool next_line(struct line *l)
+{
+    size_t len = strcspn(l->end, "\n");
+    char *setting = NULL, *value = NULL;
+    struct text text;
+
+    free(l->copy);
+    l->copy = NULL;
+    if (l->end[0] == '\0') {
+        return false;
+    }
+    l->start = l->end;
+    l->end += len + (l->end[len] == '\n');
+    l->copy = system_format("%.*s", (int)len, l->start);
+    if (text_open(&text, l->copy, len) == 0) {
+        setting = text_next(&text);
+    }
+    l->name = setting != NULL ? text_setting(setting, &value) : "";
+    l->value = value != NULL ? value : "";
+    return true;
+}
+
+static bool matches(const struct line *l, const char *name, const char *prefix)
+{
+    return strcmp(l->name, name) == 0 &&
+           strncmp(l->value, prefix, strlen(prefix)) == 0;
+}
+
+/* Takes `text`, and returns it with a line appended. */
+static char *append(char *text, const char *name, const char *value)
+{
+    size_t len = strlen(text);
+    char *longer = system_format("%s%s%s%s%s\n", text,
+                                 len > 0 && text[len - 1] != '\n' ? "\n" : "",
+                                 name, value[0] != '\0' ? " " : "", value);
+
+    free(text);
+    return longer;
+}
+
+char *settings_recommended(char *const hosts[], int count, const char *archive)
+{
+    char *text = system_format("peers %s", hosts[0]);
+    char expect[16];
+
+    for (int i = 1; i < count; i++) {
+        char *longer = system_format("%s, %s", text, hosts[i]);
+
+        free(text);
+        text = longer;
+    }
+    snprintf(expect, sizeof expect, "%d", count);
+    text = append(text, "expect", expect);
+    text = append(text, "file-changes", "explicit");
+    text = append(text, "db-subdirs", "");
+    text = append(text, "read-your-writes", "always");
+    text = append(text, "bind-monitor", "0.0.0.0:6011");
+    text = append(text, "stop-delay", "3s");
+    return archive != NULL ? append(text, "archive", archive) : text;
+}
+
+char *settings_compose(const char *shared, const char *bind,
+                       const char *advertise, bool has_archive_keys)
+{
+    char *text = system_format(
+        MARK
+        " You may edit it, and\n"
+        "# then run: systemctl restart marmot. See marmot.conf(5).\n\n"
+        "# All hosts have these settings. marmot token passes them on.\n%s\n"
+        "# These settings belong to this host.\n",
+        shared);
+
+    text = append(text, "bind", bind);
+    if (advertise != NULL) {
+        text = append(text, "advertise", advertise);
+    }
+    text = append(text, "secret-file", SETTINGS_SECRET);
+    if (has_archive_keys) {
+        text = append(text, "archive-keys", SETTINGS_ARCHIVE_KEYS);
+    }
+    text = append(text, "raft-path", SETTINGS_RAFT);
+    return append(text, "db-dir", SETTINGS_DATABASES);
+}
+
+bool settings_are_ours(const char *text)
+{
+    return strstr(text, MARK) != NULL;
+}
+
+static bool is_shared(const char *name)
+{
+    static const char *const of_host[] = {"",
+                                          "accept-cluster-copy",
+                                          "advertise",
+                                          "archive-keys",
+                                          "bind",
+                                          "bind-pane",
+                                          "bootstrap",
+                                          "db-dir",
+                                          "db-path",
+                                          "join",
+                                          "never-lead",
+                                          "node-id",
+                                          "raft-path",
+                                          "role",
+                                          "secret-file",
+                                          "socket-dir",
+                                          "write-through"};
+
+    for (size_t i = 0; i < sizeof of_host / sizeof *of_host; i++) {
+        if (strcmp(name, of_host[i]) == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+char *settings_shared(const char *text)
+{
+    struct line l = {.end = text};
+    char *shared = must_alloc(1);
+
+    while (next_line(&l)) {
+        if (is_shared(l.name)) {
+            shared = append(shared, l.name, l.value);
+        }
+    }
+    return shared;
+}
+
+char *settings_get(const char *text, const char *name, const char *prefix)
+{
+    struct line l = {.end = text};
+    char *value = NULL;
+
+    while (next_line(&l)) {
+        if (value == NULL && matches(&l, name, prefix)) {
+            value = system_format("%s", l.value);
+        }
+    }
+    return value;
+}
+
+char *settings_set(const char *text, const char *name, const char *prefix,
+                   const char *value)
+{
+    const char *start = text + strlen(text), *end = start;
+    struct line l = {.end = text};
+    char *before, *all;
+
+    while (next_line(&l)) {
+        if (start == end && matches(&l, name, prefix)) {
+            start = l.start;
+            end = l.end;
+        }
+    }
+    before = system_format("%.*s", (int)(start - text), text);
+    if (value != NULL) {
+        before = append(before, name, value);
+    }
+    all = system_format("%s%s", before, end);
+    free(before);
+    return all;
+}

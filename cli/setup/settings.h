@@ -1,0 +1,38 @@
+/* The text of the configuration that marmot init and join write. The functions
+ * return texts that the caller frees. */
+#ifndef CLI_SETUP_SETTINGS_H
+#define CLI_SETUP_SETTINGS_H
+
+#include <stdbool.h>
+
+#define SETTINGS_STATE "/var/lib/marmot"
+#define SETTINGS_RAFT SETTINGS_STATE "/raft"
+/* This is -db-dir, unless a unit is connected with a directory. It holds this
+ * host's copy of each database that has no other path here. */
+#define SETTINGS_DATABASES SETTINGS_STATE "/databases"
+#define SETTINGS_SECRET "/etc/marmot/secret"
+#define SETTINGS_ARCHIVE_KEYS "/etc/marmot/archive-keys"
+
+/* Returns the lines that all hosts of a new cluster share. `archive` may be
+ * NULL. */
+char *settings_recommended(char *const hosts[], int count, const char *archive);
+
+/* Returns a whole configuration. `advertise` may be NULL. */
+char *settings_compose(const char *shared, const char *bind,
+                       const char *advertise, bool has_archive_keys);
+
+/* Returns true if settings_compose() has written `text`, edited or not. */
+bool settings_are_ours(const char *text);
+
+/* Returns the lines of `text` that do not belong to one host. */
+char *settings_shared(const char *text);
+
+/* Returns the first value of `name` that begins with `prefix`, or NULL. */
+char *settings_get(const char *text, const char *name, const char *prefix);
+
+/* Returns `text` with `value` in place of the first such value, or in a new
+ * line. A NULL `value` removes the line. */
+char *settings_set(const char *text, const char *name, const char *prefix,
+                   const char *value);
+
+#endif

@@ -1,0 +1,32 @@
+/* The commands that set up a host. They write ordinary files and call
+ * systemctl.
+ *
+ *   init.c          init, join, token
+ *   connect.c       connect
+ *   disconnect.c    disconnect
+ *   upgrade.c       upgrade, uninstall
+ *   token.c         what a new host needs to know
+ *   peers.c         the listed hosts, and which of them this one is
+ *   settings.c      the text of the node's configuration
+ *   install.c       the files of a release
+ *   node_service.c  the node's unit, and waiting for the node
+ *   unit.c          an application's unit
+ *   drop_in.c       the text that connects such a unit
+ *   connection.c    the record of a connected unit
+ *   placement.c     comparing and moving database files
+ *   proof.c         a test commit from within a unit
+ *   system.c        files, programs and users
+ *
+ * A command keeps no journal. Each step is atomic and does nothing if its
+ * result exists, so repeating an interrupted command completes it. */
+#ifndef CLI_SETUP_SETUP_H
+#define CLI_SETUP_SETUP_H
+
+#include <stdbool.h>
+
+bool setup_is_command(const char *word);
+
+/* argv[0] is the command. Returns the exit status. */
+int setup_run(int argc, char **argv);
+
+#endif

@@ -1,0 +1,192 @@
+/* marmot upgrade and uninstall. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/version.h"
+#include "cli/config.h"
+#include "cli/internal.h"
+#include "cli/setup/commands.h"
+#include "cli/setup/connection.h"
+#include "cli/setup/install.h"
+#include "cli/setup/node_service.h"
+#include "cli/setup/settings.h"
+
+/* ---- upgrade ------------------------------------------------------------- */
+
+/* Returns the release in the output of `program version`, or NULL. */
+static char *release_of(const char *program)
+{
+    char *text = system_ask(NULL, WORDS(program, "version")), *release = NULL;
+    const char *number = text != NULL ? strpbrk(text, "0123456789") : NULL;
+
+    if (number != NULL) {
+        release =
+            system_format("%.*s", (int)strspn(number, "0123456789."), number);
+    }
+    free(text);
+    return release;
+}
+
+static bool check_versions(void)
+{
+    char *installed = release_of(install_program());
+    char *own = release_of("/proc/self/exe");
+    bool fits = installed == NULL || own == NULL ||
+                strverscmp(own, installed) >= 0 ||
+                system_fail(
+                    "version %s is installed, and %s may not read its data. "
+                    "Run the command from the newer tarball",
+                    installed, own);
+
+    free(own);
+    free(installed);
+    return fits;
+}
+
+/* With one or two voters, every restart pauses the writes. */
+static bool check_others(void)
+{
+    json_t *status = node_service_status();
+    const json_t *overview = json_object_get(status, "overview");
+    const json_t *peers = json_object_get(status, "peers");
+    bool is_needed = json_is_true(json_object_get(overview, "majority")) &&
+                     show_number(overview, "may_lose") == 0;
+    bool fits = true;
+    char room[32];
+
+    for (size_t i = 0; is_needed && fits && i < json_array_size(peers); i++) {
+        const json_t *peer = json_array_get(peers, i);
+
+        fits = !json_is_false(json_object_get(peer, "connected")) ||
+               system_fail(
+                   "%s is down, so a restart of this node would stop all "
+                   "writes. Start that host first, or pass -yes",
+                   show_text(peer, "address", room));
+    }
+    json_decref(status);
+    return fits;
+}
+
+bool setup_upgrade(const struct setup_call *c)
+{
+    struct release release;
+
+    if (!install_find_release(&release)) {
+        return false;
+    }
+    if (release.is_package) {
+        return system_fail(
+            "upgrade the Debian package with: apt install ./marmot_*.deb");
+    }
+    if (!system_exists(install_program())) {
+        return system_fail("Marmot is not installed in " INSTALL_PREFIX
+                           ". Use marmot init or marmot join");
+    }
+    if (!check_versions() || !(c->yes || check_others()) ||
+        !install_files(&release)) {
+        return false;
+    }
+    if (!node_service_has_systemd()) {
+        puts("Restart the node to complete the upgrade.");
+        return true;
+    }
+    if (!node_service_stop() || !node_service_start() ||
+        !node_service_wait_current()) {
+        return false;
+    }
+    if (!system_is_dry_run()) {
+        printf(
+            "This host runs version %s. Applications load the new library "
+            "at their next start.\n",
+            version_text);
+        node_service_print_summary();
+    }
+    return true;
+}
+
+/* ---- uninstall ----------------------------------------------------------- */
+
+static bool stop_all(const struct connection *all, unsigned count)
+{
+    if (!node_service_has_systemd()) {
+        return true;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (!unit_stop(&all[i].unit)) {
+            return false;
+        }
+    }
+    node_service_try_to_catch_up();
+    return node_service_stop() &&
+           system_run(NULL, WORDS("systemctl", "-q", "disable", NODE_SERVICE));
+}
+
+/* -cleanup refuses if a file lacks a commit of this node's log. */
+static bool release_all(const struct connection *all, unsigned count)
+{
+    struct account user;
+
+    if (!node_service_user(&user) ||
+        !system_run(&user, WORDS(install_program(), "-cleanup", "-config",
+                                 CONFIG_PATH))) {
+        return system_fail(
+            "the node and its services are stopped, and nothing was removed. "
+            "To go back, run: systemctl enable --now marmot");
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (!unit_remove_drop_ins(&all[i].unit) ||
+            !connection_remove(&all[i])) {
+            return false;
+        }
+        printf("%s is stopped. If you start it, it uses only this host's %s.\n",
+               all[i].unit.name, all[i].path);
+    }
+    return true;
+}
+
+/* Without a configuration, an earlier attempt has released the databases. */
+static bool release_databases(void)
+{
+    char *settings;
+    struct connection *all;
+    unsigned count;
+    bool done;
+
+    if (!system_exists(CONFIG_PATH)) {
+        return true;
+    }
+    settings = node_service_settings();
+    all = connection_list(&count);
+    done = settings != NULL && stop_all(all, count) &&
+           release_all(all, count) && system_remove(CONFIG_PATH);
+    free(all);
+    free(settings);
+    return done;
+}
+
+bool setup_uninstall(const struct setup_call *c)
+{
+    bool has_package = install_has_package();
+
+    (void)c;
+    if (!release_databases() || !system_remove(SETTINGS_SECRET) ||
+        !system_remove(SETTINGS_ARCHIVE_KEYS) ||
+        !system_remove("/etc/marmot") || !node_service_unset_user()) {
+        return false;
+    }
+    if (!install_remove() ||
+        (node_service_has_systemd() && !system_reload_units(NODE_SERVICE))) {
+        return false;
+    }
+    if (!system_is_dry_run()) {
+        printf(
+            "The databases are ordinary SQLite files. Those without a "
+            "service remain in " SETTINGS_DATABASES
+            ".\nIf the cluster continues, run marmot remove for this host "
+            "on another one.\n%s",
+            has_package ? "To remove the program, run: apt remove marmot\n"
+                        : "");
+    }
+    return true;
+}

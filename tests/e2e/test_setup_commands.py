@@ -1,0 +1,78 @@
+"""init, join and uninstall on a machine without systemd. tests/hosts covers systemd."""
+
+import os
+import re
+import unittest
+
+import marmot
+import test_manual
+
+RELEASE = """
+rm /usr/local/bin/marmot && mkdir -p /mnt/release/systemd /mnt/release/bin /mnt/release/lib &&
+cp /mnt/build/marmot /mnt/release/bin && cp /mnt/build/libmarmot*.so /mnt/release/lib &&
+echo '[Service]' > /mnt/release/systemd/marmot.service && useradd -r shop"""
+INIT = "/mnt/release/bin/marmot init -user shop"
+PASTE = """
+import os, pty, sys
+pid, terminal = pty.fork()
+if pid == 0:
+    os.execv("/mnt/release/bin/marmot", ["marmot", "join"])
+said = os.read(terminal, 100)
+os.write(terminal, open("token", "rb").read())
+try:
+    while more := os.read(terminal, 1000):
+        said += more
+except OSError:
+    pass
+print(said.decode())
+sys.exit(os.wait()[1])
+"""
+
+
+@unittest.skipUnless(os.geteuid() == 0, "a machine of its own needs root")
+class WithoutSystemd(unittest.TestCase):
+    def setUp(self):
+        test_manual.Typed.setUp(self)
+        self.type(RELEASE)
+
+    def test_the_printed_command_runs_a_node_and_uninstall_keeps_its_rows(self):
+        said = self.type(f"{INIT} localhost")
+        for path in "/etc/marmot/marmot.conf", "/etc/marmot/secret", "/usr/local/bin/marmot":
+            self.assertIn(f"Wrote {path}\n", said)
+        node = self.reader.start(re.search(r"setpriv .*", said)[0])
+        node.wait_for(r"\bready node=")
+        path = "/var/lib/marmot/databases/a.db"
+        sql = "'CREATE TABLE t(a); INSERT INTO t VALUES(7)'"
+        self.type(f"runuser -u shop -- marmot run -- sqlite3 {path} {sql}")
+
+        self.assertNotIn("Wrote", again := self.type(f"{INIT} localhost"))
+        self.assertEqual(again.split()[-1], said.split()[-1])
+        self.assertIn("another cluster", self.type(f"! {INIT} 127.0.0.1"))
+        self.assertIn("stop it first", self.type("! marmot uninstall"))
+        node.terminate()
+        self.assertTrue(marmot.eventually(lambda: " stopped " in node.said()))
+        self.type("marmot uninstall && ! ls -d /opt/marmot && ! ls -d /etc/marmot")
+        self.assertEqual(self.type(f"sqlite3 {path} 'UPDATE t SET a = a + 1 RETURNING a'"), "8\n")
+        self.assertIn("databases of an earlier node", self.type(f"! {INIT} localhost"))
+
+    def test_join_takes_the_settings_from_a_terminal_that_does_not_show_them(self):
+        archive = "-archive s3://bucket/shop"
+        keys = "AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=key"
+        self.type(f"{keys} {INIT} {archive} localhost:8620 192.0.2.1 && marmot token > token")
+        self.type("cp -a /etc/marmot before && marmot uninstall")
+        self.assertIn("command line", self.type("! release/bin/marmot join $(cat token)"))
+        said = self.type(f"python3 -c '{PASTE}'")
+        self.assertRegex(said, "^Paste the token")
+        self.assertNotIn("marmot-token", said)
+        self.type("diff -r before /etc/marmot && grep -x 'bind 0.0.0.0:8620' before/marmot.conf")
+        modes = self.type("cd /etc/marmot && stat -c '%a %G' secret archive-keys")
+        self.assertEqual(modes, "640 shop\n" * 2)
+
+    def test_another_configuration_is_never_overwritten(self):
+        self.type("mkdir /etc/marmot && echo 'node-id 1' > /etc/marmot/marmot.conf")
+        self.assertIn("did not write it", self.type(f"! {INIT} localhost"))
+        self.assertIn("not set up with", self.type("! release/bin/marmot uninstall"))
+        self.assertEqual(self.type("cat /etc/marmot/*; ! test -e /opt/marmot"), "node-id 1\n")
+
+    def test_an_ordinary_user_is_refused(self):
+        self.assertIn("needs root", self.type(f"! runuser -u shop -- {INIT} localhost"))

@@ -1,0 +1,179 @@
+/* The token, the configuration and the drop-in of the setup commands. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/setup/drop_in.h"
+#include "cli/setup/settings.h"
+#include "cli/setup/system.h"
+#include "cli/setup/token.h"
+
+/* Takes `actual`. */
+static void assert_text(char *actual, const char *expected)
+{
+    assert_non_null(actual);
+    assert_string_equal(actual, expected);
+    free(actual);
+}
+
+static char *make_token(void)
+{
+    return token_encode(&(struct token_content){
+        (char *)"peers a, b\n", (char *)"s3cret\n", (char *)"shop", NULL});
+}
+
+static void a_token_survives_wrapping_and_surrounding_text(void **state)
+{
+    char *token = make_token();
+    char *pasted =
+        system_format("Keep it secret.\n %.40s\r\n%s\n$ ", token, token + 40);
+    struct token_content t;
+
+    (void)state;
+    assert_null(token_decode(pasted, &t));
+    assert_string_equal(t.settings, "peers a, b\n");
+    assert_string_equal(t.secret, "s3cret\n");
+    assert_string_equal(t.user, "shop");
+    assert_null(t.archive_keys);
+    token_content_close(&t);
+    free(pasted);
+    free(token);
+}
+
+static void every_changed_or_missing_character_is_noticed(void **state)
+{
+    char *token = make_token();
+    struct token_content t;
+
+    (void)state;
+    for (char *at = token; *at != '\0'; at++) {
+        char own = *at;
+
+        *at = own == 'A' ? 'B' : 'A';
+        assert_non_null(token_decode(token, &t));
+        *at = '\0';
+        assert_non_null(token_decode(token, &t));
+        *at = own;
+    }
+    assert_non_null(strstr(token_decode("marmot-token-2.e30=.0", &t), "newer"));
+    free(token);
+}
+
+static void a_token_passes_on_only_the_shared_settings(void **state)
+{
+    char *own =
+        settings_compose("peers a, b\ndb-subdirs\n", "0.0.0.0:1", "a", true);
+    char *edited = system_format(
+        "%sdb-path x=/x\n-saved-keep=7d # a note\r\n#role replica\nnode-id 4",
+        own);
+
+    (void)state;
+    assert_true(settings_are_ours(edited));
+    assert_false(settings_are_ours("peers a, b\n"));
+    assert_text(settings_shared(edited),
+                "peers a, b\ndb-subdirs\nsaved-keep 7d\n");
+    free(edited);
+    free(own);
+}
+
+static void a_change_keeps_all_other_lines(void **state)
+{
+    static const char text[] =
+        "# db-path b=/0\ndb-path a=/1\ndb-path b=/2\nx  1";
+
+    (void)state;
+    assert_text(settings_get(text, "db-path", "b="), "b=/2");
+    assert_null(settings_get(text, "db-path", "c="));
+    assert_text(settings_set(text, "db-path", "a=", NULL),
+                "# db-path b=/0\ndb-path b=/2\nx  1");
+    assert_text(settings_set(text, "db-path", "b=", "b=/3"),
+                "# db-path b=/0\ndb-path a=/1\ndb-path b=/3\nx  1");
+    assert_text(settings_set("x 1", "db-path", "c=", "c=/4"),
+                "x 1\ndb-path c=/4\n");
+}
+
+static void a_later_file_can_reset_a_command(void **state)
+{
+    char *first = drop_in_collect(
+        "",
+        "[Unit]\nExecStart=no\n[Service]\nExecStartPre=/a\nExecStart=/old\n"
+        "[Install]\nExecStart=no\n");
+    char *both = drop_in_collect(
+        first,
+        "[Service]\nExecStart=\n ExecStart = /new \\\n# no\n  'a b'\r\n"
+        ";ExecStartPre=\nExecStartPre=-/b");
+
+    (void)state;
+    assert_text(drop_in_values(both, "ExecStart"), "/new  'a b'\n");
+    assert_text(drop_in_values(both, "ExecStartPre"), "/a\n-/b\n");
+    free(both);
+    free(first);
+}
+
+static void assert_has(const char *text, const char *part, bool expected)
+{
+    if ((strstr(text, part) != NULL) != expected) {
+        fail_msg("%s %s in:\n%s", part, expected ? "is not" : "is", text);
+    }
+}
+
+static void only_the_main_command_becomes_a_singleton(void **state)
+{
+    char *text = drop_in_text(&(struct drop_in){
+        .lines = "ExecStartPre=-+/migrate\nExecStart=/app $X\n"
+                 "SystemCallFilter=@system-service\n",
+        .library = "/l.so",
+        .program = "/m",
+        .singleton = "/a.db"});
+
+    (void)state;
+    assert_has(text, "ExecStartPre=\nExecStartPre=-+/m run -- /migrate\n",
+               true);
+    assert_has(text,
+               "ExecStart=\nExecStart=/m run -singleton /a.db -- /app $X\n",
+               true);
+    assert_has(text, "SystemCallFilter=seccomp", true);
+    assert_has(text, "RestrictAddressFamilies", false);
+    assert_has(text, "ExecStartPost", false);
+    free(text);
+    assert_null(
+        drop_in_text(&(struct drop_in){.lines = "ExecStart=@/app name\n",
+                                       .library = "/l.so",
+                                       .program = "/m"}));
+}
+
+static void the_service_keeps_its_own_variables(void **state)
+{
+    char *text = drop_in_text(&(struct drop_in){
+        .lines = "Environment=\"LD_PRELOAD=/j.so:libmarmot-preload.so\" A=1\n"
+                 "Environment=MARMOT_REQUIRE=0\nExecStart=/app\n"
+                 "RestrictAddressFamilies=AF_INET\n",
+        .library = "/l.so"});
+
+    (void)state;
+    assert_has(text, "Environment=LD_PRELOAD=/l.so:/j.so\n", true);
+    assert_has(text, "MARMOT_REQUIRE", false);
+    assert_has(text, "MARMOT_BEGIN=immediate", true);
+    assert_has(text, "RestrictAddressFamilies=AF_UNIX", true);
+    assert_has(text, "ExecStart", false);
+    free(text);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_token_survives_wrapping_and_surrounding_text),
+        cmocka_unit_test(every_changed_or_missing_character_is_noticed),
+        cmocka_unit_test(a_token_passes_on_only_the_shared_settings),
+        cmocka_unit_test(a_change_keeps_all_other_lines),
+        cmocka_unit_test(a_later_file_can_reset_a_command),
+        cmocka_unit_test(only_the_main_command_becomes_a_singleton),
+        cmocka_unit_test(the_service_keeps_its_own_variables),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
