@@ -14,7 +14,8 @@ static bool cannot_enroll(const struct database *db)
 bool database_is_refused(const struct database *db)
 {
     return db->copy.state == DB_REFUSED ||
-           db->copy.blocked == BLOCKED_PERMISSION || cannot_enroll(db);
+           db->copy.blocked == BLOCKED_PERMISSION ||
+           db->copy.blocked == BLOCKED_SYSTEM || cannot_enroll(db);
 }
 
 bool database_awaits_archive(const struct database *db, char *why, size_t size)

@@ -308,6 +308,27 @@ static void report_forbidden(struct database *db)
     }
 }
 
+/* These errors say nothing about the file's content. For example, SQLite gives
+ * ERR_IO if it cannot create the -wal on a disk without free inodes. */
+static bool is_system_error(int rv)
+{
+    return rv == ERR_IO || rv == -EIO || rv == -EDQUOT || rv == -ENOMEM ||
+           rv == -EMFILE || rv == -ENFILE;
+}
+
+static void report_system_error(struct database *db, int rv)
+{
+    char why[PATH_MAX + 256];
+
+    snprintf(why, sizeof why,
+             "cannot open %s: %s. Check the disk, its free space and its "
+             "inodes. The node tries again every second",
+             db->path, err_str(rv));
+    if (copy_open_failed(db, BLOCKED_SYSTEM, why)) {
+        log_error("refused", "db=%s why=\"%s\"", db->name, why);
+    }
+}
+
 static void report_unreadable(const struct open_job *o)
 {
     struct database *db = o->job.db;
@@ -361,7 +382,11 @@ static void open_failed(struct open_job *o)
         if (db->copy.state != DB_RESTORING) {
             applier_release(db); /* The next attempt opens the path. */
         }
-        report_unreadable(o);
+        if (is_system_error(rv)) {
+            report_system_error(db, rv);
+        } else {
+            report_unreadable(o);
+        }
     }
 }
 

@@ -148,13 +148,13 @@ bool copy_open_failed(struct database *db, enum blocked reason,
         copy_job_failed(db, CHMOD_US);
         return false;
     }
-    if (reason == BLOCKED_UNREADABLE && early) {
+    if ((reason == BLOCKED_SYSTEM || reason == BLOCKED_UNREADABLE) && early) {
         c->open_failures++;
         copy_job_failed(db, OPEN_AGAIN_US);
         copy_become(db, DB_OPENING);
         return false;
     }
-    if (reason == BLOCKED_PERMISSION) {
+    if (reason == BLOCKED_PERMISSION || reason == BLOCKED_SYSTEM) {
         copy_become(db, DB_OPENING);
     } else if (reason == BLOCKED_UNREADABLE) {
         copy_become(db, DB_REFUSED);

@@ -51,7 +51,8 @@ enum blocked {
     BLOCKED_PERMISSION,   /* The node may not write the file. */
     BLOCKED_LOCKED,       /* A program holds a lock on the file. */
     BLOCKED_DISK_FULL,    /* The file's disk is full. */
-    BLOCKED_UNREADABLE,   /* The file cannot be opened, or is no database. */
+    BLOCKED_SYSTEM,       /* The system has failed to open the file. */
+    BLOCKED_UNREADABLE,   /* The file is no database, or is malformed. */
     BLOCKED_DIFFERS,      /* The file holds another database. */
     BLOCKED_NOT_ENROLLED, /* This node cannot enroll the database. */
     BLOCKED_ALIAS,        /* Other nodes know the file under another name. */

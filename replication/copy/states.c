@@ -35,6 +35,7 @@ static const struct {
     [BLOCKED_DISK_FULL] = {STATE(OPENING) | STATE(PLACING) | STATE(FETCHING) |
                                STATE(READY),
                            1000000},
+    [BLOCKED_SYSTEM] = {STATE(OPENING), 1000000},
     [BLOCKED_UNREADABLE] = {STATE(REFUSED), 0},
     [BLOCKED_DIFFERS] = {STATE(REFUSED), 0},
     [BLOCKED_NOT_ENROLLED] = {STATE(PLACING) | STATE(ENROLLING), 0},

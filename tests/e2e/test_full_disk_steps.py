@@ -147,6 +147,17 @@ class FullDisk(DirectoryCase):
     def test_few_inodes(self):
         self.check(self.inodes_left, (0, 3))
 
+    def test_the_node_keeps_trying_to_create_a_wal(self):
+        self.start_on_small_disk(with_log=False)
+        node, wal = self.nodes[3], self.path("a.db-wal", 3)
+        node.stop()
+        wal.unlink(missing_ok=True)
+        wal.symlink_to("missing/wal")  # SQLite fails as it does without a free inode.
+        node.start().wait_log("refused db=a.db")
+        self.assertIn("input/output error", self.health(3)["why"])
+        wal.unlink()
+        node.wait_log("ready db=a.db")
+
     @marmot.expensive
     def test_each_number_of_pages(self):
         self.check(self.pages_left, [n // 2 for n in range(100)])

@@ -72,6 +72,19 @@ static void a_file_is_refused_at_the_fourth_failure_to_read_it(void **state)
     assert_int_equal(db->copy.blocked, BLOCKED_NONE);
 }
 
+static void a_system_error_never_ends_the_attempts(void **state)
+{
+    struct database *db = &((struct world *)*state)->db;
+
+    for (int i = 0; i < 10; i++) {
+        assert_int_equal(copy_open_failed(db, BLOCKED_SYSTEM, "I/O"), i == 3);
+        assert_int_equal(db->copy.state, DB_OPENING);
+    }
+    assert_true(database_is_refused(db));
+    reopen(db);
+    assert_false(database_is_refused(db));
+}
+
 static void a_late_failure_does_not_hide_that_the_files_changed(void **state)
 {
     struct database *db = &((struct world *)*state)->db;
@@ -363,6 +376,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_permission_complaint_ends_when_the_file_opens),
         T(a_file_is_refused_at_the_fourth_failure_to_read_it),
+        T(a_system_error_never_ends_the_attempts),
         T(a_late_failure_does_not_hide_that_the_files_changed),
         T(each_change_needs_its_own_saved_copy),
         T(a_corrupt_only_copy_stays_reported_after_reopening),
