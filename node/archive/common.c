@@ -123,10 +123,22 @@ void archiver_notice(struct archiver *a, enum archive_notice kind,
     }
 }
 
+/* After a rename, the local file can still have its old path, for example on a
+ * full disk. The history of the new name must get the catalog's path. */
+static const char *file_of(const struct archiver *a, const struct tracked *t)
+{
+    const struct database *db = t->db;
+
+    return db->m != NULL && strcmp(t->name, db->m->name) == 0 &&
+                   location_is_outdated(a->node, db)
+               ? db->m->path
+               : location_relative(a->node, db->path);
+}
+
 void tracked_describe(const struct archiver *a, const struct tracked *t,
                       struct history *out)
 {
-    const char *file = location_relative(a->node, t->db->path);
+    const char *file = file_of(a, t);
     struct uuid cluster = groups_cluster(a->node->groups);
 
     *out = (struct history){.began_ms = t->began_ms};

@@ -411,6 +411,23 @@ class Restores(RecoveryCase):
         self.assert_values(node, "a.db", "c")
         self.assert_values(node, "b.db", "ab")
 
+    def test_the_archive_has_the_new_path_before_the_file_does(self):
+        cluster = self.site(3, "-shards", 1)
+        self.write(cluster[1], "a")
+        archiving = cluster[pane.placed_leaders(cluster[1])[0]]
+        other = cluster[archiving.id % 3 + 1]
+        obstacle, data = archiving.folder / "data/b.db", other.folder / "data"
+        for node in other, archiving:
+            self.assert_values(node, "a.db", "a")
+        obstacle.mkdir()
+        marmot.run(["mv", data / "a.db", data / "b.db"], preload=True)
+        archiving.wait_log("not_renamed")
+        self.assertTrue(eventually(lambda: [*pathlib.Path(self.url).glob("b.db/*/about.json")]))
+        obstacle.rmdir()
+        self.write(other, "b", "b.db")
+        self.command("restore", "-all", "-o", self.folder / "all", self.url)
+        self.assertEqual([path.name for path in self.folder.glob("all/*.db")], ["b.db"])
+
     def test_files_from_a_bucket_are_continued_in_a_directory(self):
         cluster = self.site(1)
         early = self.write(cluster[1], "a")
