@@ -373,11 +373,11 @@ static char *ask_for_token(void)
     char *line = NULL;
     size_t size = 0;
 
-    fputs("Paste the token, and press Enter: ", stderr);
     (void)tcgetattr(STDIN_FILENO, &normal);
     silent = normal;
     silent.c_lflag = (silent.c_lflag & ~(tcflag_t)ECHO) | ECHONL;
     (void)tcsetattr(STDIN_FILENO, TCSANOW, &silent);
+    fputs("Paste the token, and press Enter: ", stderr);
     if (getline(&line, &size, stdin) < 0) {
         free(line);
         line = system_format("%s", "");

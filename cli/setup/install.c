@@ -208,6 +208,20 @@ static int remove_entry(const char *path, const struct stat *st, int type,
     return 0;
 }
 
+/* Files that the user has put beside the tarball's entries stay. */
+static void remove_entries(void)
+{
+    static const char *const entries[] = {
+        "bin",  "lib",       "share",        "systemd",   "licenses",
+        "docs", "container", "CHANGELOG.md", "README.md", "LICENSE"};
+    char path[PATH_MAX];
+
+    for (size_t i = 0; i < sizeof entries / sizeof *entries; i++) {
+        snprintf(path, sizeof path, INSTALL_PREFIX "/%s", entries[i]);
+        (void)nftw(path, remove_entry, OPEN_DIRECTORIES, FTW_PHYS | FTW_DEPTH);
+    }
+}
+
 /* The program goes last, so that an interrupted removal can be repeated. */
 bool install_remove(void)
 {
@@ -220,8 +234,7 @@ bool install_remove(void)
         return false;
     }
     if (!system_is_dry_run()) {
-        (void)nftw(INSTALL_PREFIX, remove_entry, OPEN_DIRECTORIES,
-                   FTW_PHYS | FTW_DEPTH | FTW_MOUNT);
+        remove_entries();
     }
     (void)!readlink(PROGRAM_LINK, target, sizeof target - 1);
     return (strcmp(target, PROGRAM) != 0 || system_remove(PROGRAM_LINK)) &&
