@@ -142,7 +142,7 @@ static bool check_former(struct connect *k)
 {
     const struct connection *c = &k->connection;
 
-    k->former_drop_in = system_read(c->unit.drop_in);
+    k->former_drop_in = system_read_text(c->unit.drop_in);
     if (k->former_drop_in != NULL &&
         strncmp(k->former_drop_in, DROP_IN_MARK, strlen(DROP_IN_MARK)) != 0) {
         return system_fail("marmot connect did not write %s. Move it away",

@@ -43,7 +43,7 @@ bool connection_read(const struct unit *unit, struct connection *out)
     char path[PATH_MAX], *text;
 
     record_path(unit, path);
-    text = system_read(path);
+    text = system_read_text(path);
     if (text == NULL) {
         return false;
     }

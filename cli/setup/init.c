@@ -24,7 +24,7 @@
 static char *read_setting_file(const char *settings, const char *name)
 {
     char *path = settings_get(settings, name, "");
-    char *text = path != NULL ? system_read(path) : NULL;
+    char *text = path != NULL ? system_read_text(path) : NULL;
 
     free(path);
     return text;
@@ -68,7 +68,7 @@ bool setup_token(const struct setup_call *c)
 
 static bool is_package_template(const char *settings)
 {
-    char *template = system_read(PACKAGE_TEMPLATE);
+    char *template = system_read_text(PACKAGE_TEMPLATE);
     bool same = template != NULL && strcmp(template, settings) == 0;
 
     free(template);
@@ -127,7 +127,7 @@ static bool has_databases(void)
 static bool check_present(const struct token_content *t, bool creates,
                           bool *keeps)
 {
-    char *settings = system_read(CONFIG_PATH);
+    char *settings = system_read_text(CONFIG_PATH);
     bool ours = settings != NULL && settings_are_ours(settings), fits = true;
 
     *keeps = ours && system_exists(RAFT_LOG);
@@ -283,8 +283,9 @@ static bool take_archive(const struct setup_call *c, struct token_content *t)
                system_fail("%s does not exist. Create or mount it first",
                            c->archive);
     }
-    t->archive_keys = c->archive_keys != NULL ? system_read(c->archive_keys)
-                                              : keys_from_environment();
+    t->archive_keys = c->archive_keys != NULL
+                          ? system_read_text(c->archive_keys)
+                          : keys_from_environment();
     return (t->archive_keys != NULL &&
             strcasestr(t->archive_keys, "access") != NULL) ||
            system_fail(
@@ -295,7 +296,7 @@ static bool take_archive(const struct setup_call *c, struct token_content *t)
 /* A repeated init must keep the secret that other hosts may already have. */
 static char *choose_secret(void)
 {
-    char *secret = system_read(SETTINGS_SECRET), *made;
+    char *secret = system_read_text(SETTINGS_SECRET), *made;
 
     if (secret != NULL) {
         return secret;
@@ -397,8 +398,9 @@ static bool read_token(const struct setup_call *c, struct token_content *t)
             "other users can see a token on the command line. Run marmot join "
             "without it, and paste it or pipe it in");
     }
-    text = strcmp(file, "-") == 0 && isatty(STDIN_FILENO) ? ask_for_token()
-                                                          : system_read(file);
+    text = strcmp(file, "-") == 0 && isatty(STDIN_FILENO)
+               ? ask_for_token()
+               : system_read_text(file);
     if (text == NULL) {
         return system_fail("cannot read the token from %.200s: %s", file,
                            strerror(errno));

@@ -163,8 +163,8 @@ static void link_program(void)
 static bool write_unit(const struct release *r)
 {
     char *path = system_format("%s" UNIT_IN_TARBALL, r->top);
-    char *shipped = system_read(path), *present = system_read(UNIT);
-    char *former = system_read(INSTALL_PREFIX UNIT_IN_TARBALL);
+    char *shipped = system_read_text(path), *present = system_read_text(UNIT);
+    char *former = system_read_text(INSTALL_PREFIX UNIT_IN_TARBALL);
     bool done = true;
 
     if (shipped == NULL) {

@@ -37,7 +37,7 @@ bool node_service_has_systemd(void)
 
 char *node_service_settings(void)
 {
-    char *text = system_read(CONFIG_PATH);
+    char *text = system_read_text(CONFIG_PATH);
 
     if (text != NULL && settings_are_ours(text)) {
         return text;
@@ -77,7 +77,7 @@ bool node_service_set_user(const struct account *user, const char *archive)
 
 bool node_service_user(struct account *out)
 {
-    char *text = system_read(USER_DROP_IN);
+    char *text = system_read_text(USER_DROP_IN);
     char *name = text != NULL ? settings_get(text, "User", "") : NULL;
     bool found = name != NULL && system_find_account(name, out);
 

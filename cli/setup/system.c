@@ -109,7 +109,7 @@ static char *read_all(int fd)
     return must_grow(text, len + 1);
 }
 
-char *system_read(const char *path)
+char *system_read_text(const char *path)
 {
     int fd = strcmp(path, "-") == 0 ? dup(STDIN_FILENO)
                                     : open(path, O_RDONLY | O_CLOEXEC);
@@ -161,7 +161,7 @@ static int replace(const char *path, const char *text, mode_t mode, gid_t group)
 static bool write_file(const char *path, const char *text, mode_t mode,
                        gid_t group)
 {
-    char *old = system_read(path);
+    char *old = system_read_text(path);
     struct stat st;
     bool same = old != NULL && strcmp(old, text) == 0 && stat(path, &st) == 0 &&
                 st.st_gid == group;

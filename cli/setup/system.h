@@ -34,7 +34,7 @@ bool system_exists(const char *path);
 
 /* Returns the content, which the caller frees, or NULL with errno. The path "-"
  * is the standard input. */
-char *system_read(const char *path);
+char *system_read_text(const char *path);
 
 /* Replaces the file atomically unless it has this content, and creates its
  * directory. Only root and `group` can read a secret file. */

@@ -116,7 +116,7 @@ char *unit_lines(const struct unit *u)
     for (const char *path; (path = strsep(&rest, " ")) != NULL;) {
         char *text =
             strcmp(path, u->drop_in) != 0 && strcmp(path, u->proof_drop_in) != 0
-                ? system_read(path)
+                ? system_read_text(path)
                 : NULL;
 
         if (text != NULL) {
