@@ -10,8 +10,8 @@ import manual
 from hosts import do, eventually
 from node_process import problems
 
-PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
-PACKAGES = "systemd dbus openssh-server adduser curl nftables haproxy"
+PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+PACKAGES = "systemd dbus openssh-server procps adduser curl nftables haproxy"
 
 
 def make_base(plain):

@@ -1,11 +1,14 @@
 """Three hosts in an afternoon, in a few minutes: run.py [-package FILE]
-[-old FILE] [-base FOLDER] [PATTERN...]
+[-old FILE] [-base FOLDER] [-route] [PATTERN...]
 
 Packages are installed on hosts that are made for it (hosts.py). -package is the
 one that is tested; without it `make deb` makes it. -old is the package that
 clusters are upgraded from; without it the commit RELEASED is built. -base is a folder with a Debian, which is made
 when it is missing and kept for the next time. Needs root, and what
 `scripts/install-deps hosts` brings.
+
+The tests of the setup commands build the tarball, and use it on Debian 13. With
+-route, only they run, and no package is built.
 """
 
 import argparse
@@ -18,6 +21,7 @@ import sys
 import unittest
 
 import booted
+import route
 import test_singleton
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -32,6 +36,7 @@ def options():
     parser.add_argument("-package")
     parser.add_argument("-old")
     parser.add_argument("-base", default=f"/var/cache/marmot/hosts-{DEBIAN}")
+    parser.add_argument("-route", action="store_true")
     parser.add_argument("patterns", nargs="*")
     return parser.parse_args()
 
@@ -88,15 +93,20 @@ def make_base(base, package):
     made.touch()
 
 
+def prepare_packages(given):
+    package = given.package or make_package()
+    make_base(given.base, package)
+    booted.make_base(given.base)
+    return package, given.old or make_released_package(given.base)
+
+
 def main():
     given = options()
     if INSIDE not in os.environ:
-        package = given.package or make_package()
-        make_base(given.base, package)
-        booted.make_base(given.base)
+        route.make_base()
+        subprocess.run(["make", "-s", "-C", ROOT, "tarball"], check=True)
         test_singleton.build_pocketbase()
-        old = given.old or make_released_package(given.base)
-        os.environ[INSIDE] = os.pathsep.join([package, old])
+        os.environ[INSIDE] = os.pathsep.join(("", "") if given.route else prepare_packages(given))
         os.execvp(
             "unshare",
             [
@@ -118,15 +128,18 @@ def main():
     import test_hosts
     import test_kubernetes
     import test_package
+    import test_route
+    import test_route_steps
     import test_steps
 
     test_hosts.package, test_hosts.old = os.environ[INSIDE].split(os.pathsep)
     test_hosts.base = given.base
     tests = unittest.defaultTestLoader
     tests.testNamePatterns = [f"*{p}*" for p in given.patterns] or None
-    suite = tests.loadTestsFromModule(test_hosts)
-    for module in test_package, test_steps, test_singleton, test_kubernetes:
-        suite.addTests(tests.loadTestsFromModule(module))
+    modules = [test_route, test_route_steps]
+    if not given.route:
+        modules += [test_hosts, test_package, test_steps, test_singleton, test_kubernetes]
+    suite = unittest.TestSuite(map(tests.loadTestsFromModule, modules))
     result = unittest.TextTestRunner(verbosity=2, stream=sys.stdout).run(suite)
     # These tests run as root on hosts made for them, so no skip is expected.
     bad = result.failures + result.errors + result.skipped

@@ -47,10 +47,10 @@ class Booted(test_hosts.Case):
         return host
 
     def install(self, package, released=False):
-        install, copy, start, status = manual.steps("GETTING-STARTED.md#three-hosts")
+        install, copy, start, status = manual.steps("MANUAL-SETUP.md#three-hosts")
         three = [self.boot(package) for _ in range(3)]
         install.on(*three)
-        (config,) = manual.blocks("conf")["GETTING-STARTED.md#three-hosts"]
+        (config,) = manual.blocks("conf")["MANUAL-SETUP.md#three-hosts"]
         # The old release takes no blanks in a list, and starts all hosts at once.
         if released:
             config = config.replace(", ", ",").replace("file-changes explicit\n", "")
@@ -123,9 +123,9 @@ class Steps(Booted):
 
     def connect(self, *these):
         group, doctor, restart = manual.steps(
-            "GETTING-STARTED.md#connect-an-application"
+            "MANUAL-SETUP.md#connect-an-application"
         )
-        (unit,) = manual.blocks("ini")["GETTING-STARTED.md#connect-an-application"]
+        (unit,) = manual.blocks("ini")["MANUAL-SETUP.md#connect-an-application"]
         for host in these:
             group.on(host)
             host.path("/etc/systemd/system/shop.service.d").mkdir()
@@ -139,7 +139,7 @@ class Steps(Booted):
 
     def import_orders(self, db1, db2, db3):
         db2.type(f'mkdir /srv/shop && sqlite3 /srv/shop/shop.db "{ORDERS}"')
-        bring, check = manual.steps("GETTING-STARTED.md#import-an-existing-database")
+        bring, check = manual.steps("MANUAL-SETUP.md#import-an-existing-database")
         bring.on(db2)
         check.on(db1, db3)
         for host in db1, db2, db3:

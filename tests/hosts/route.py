@@ -1,0 +1,171 @@
+"""Fresh Debian 13 hosts that follow GETTING-STARTED.md with the tarball."""
+
+import itertools
+import json
+import pathlib
+import re
+import shutil
+import threading
+import time
+import unittest
+
+import booted
+import hosts
+import manual
+from hosts import do, eventually
+from test_hosts import say
+
+BASE = "/var/cache/marmot/route-13"
+PACKAGES = "python3 sqlite3 iproute2 strace python3-django gunicorn"
+TOKEN = re.compile(r"^marmot-token-\S+$", re.MULTILINE)
+PAUSE_SECONDS_MAX = 30
+
+
+def make_base():
+    made = pathlib.Path(f"{BASE}.made")
+    if not made.exists() or made.read_text("utf-8") != PACKAGES:
+        do("rm", "-rf", "--one-file-system", BASE, f"{BASE}-booted.made")
+        do(hosts.ROOT / "scripts/debian-root", 13, BASE)
+        script = f"apt-get update -q && apt-get install -yq --no-install-recommends {PACKAGES}"
+        do("chroot", BASE, "env", "DEBIAN_FRONTEND=noninteractive", "sh", "-ec", script)
+        made.write_text(PACKAGES, "utf-8")
+    booted.make_base(BASE)
+
+
+def tarball():
+    (path,) = (hosts.ROOT / "build/dist").glob("marmot-*-linux-amd64.tar.gz")
+    return path
+
+
+class Client(threading.Thread):
+    """Calls write(name) until it is stopped, and keeps the acknowledged names."""
+
+    def __init__(self, write):
+        super().__init__(daemon=True)
+        self.write, self.acknowledged, self.ending = write, [], threading.Event()
+        self.start()
+
+    def run(self):
+        while not self.ending.wait(0.05):
+            name = f"row{time.monotonic_ns()}"
+            if self.write(name):
+                self.acknowledged.append((name, time.monotonic()))
+
+    def stop(self):
+        self.ending.set()
+        self.join()
+
+
+class Route(unittest.TestCase):
+    def setUp(self):
+        self.network = hosts.Lan(f"{BASE}-booted")
+        self.addCleanup(self.network.close)
+        self.balancer = self.client = self.token = None
+
+    def install_application(self, host):
+        """A subclass adds its files to a host that has not booted yet."""
+
+    def boot(self, number):
+        host = booted.Host(self.network, number)
+        self.network.hosts.append(host)
+        names = "".join(f"10.77.0.{n} db{n}.example db{n}\n" for n in range(1, 6))
+        host.write("/etc/hosts", f"127.0.0.1 localhost\n{names}")
+        shutil.copy(tarball(), host.path("/root"))
+        do("chroot", host.root, "useradd", "-r", "shop")
+        self.install_application(host)
+        host.boot()
+        return host
+
+    def discard(self, host):
+        host.pull_the_plug()
+        self.network.hosts.remove(host)
+        self.assertEqual(host.close(), [])
+        shutil.rmtree(host.folder)
+
+    # ---- the manual
+
+    def init(self, host):
+        step, _, _ = manual.steps("GETTING-STARTED.md#three-hosts")
+        self.token = TOKEN.search(step.on(host))[0]
+
+    def join(self, host):
+        _, step, _ = manual.steps("GETTING-STARTED.md#three-hosts")
+        unpack, join = step.commands
+        host.type(unpack)
+        host.write("/root/token", self.token)
+        return host.type(f"{join} < token")  # This stands for pasting it.
+
+    def three_hosts(self):
+        three = [self.boot(number) for number in (1, 2, 3)]
+        self.init(three[0])
+        self.assertIn("db3 has no node on port 8610 yet", self.join(three[1]))
+        self.assertIn("The cluster has 3 voters, and 1 host may fail", self.join(three[2]))
+        return three
+
+    def upgrade(self, three):
+        """The next version is this one with a higher number."""
+        (step,) = manual.steps("GETTING-STARTED.md#upgrade-the-hosts")
+        folder = self.network.folder / "next"
+        folder.mkdir()
+        do("tar", "xf", tarball(), "-C", folder)
+        (program,) = folder.glob("*/bin/marmot")
+        old = re.search(r"\d\S*", do(program, "version").stdout)[0]
+        new = f"9{old[1:]}"
+        program.write_bytes(program.read_bytes().replace(old.encode(), new.encode()))
+        packed = self.network.folder / f"marmot-{new}-linux-amd64.tar.gz"
+        do("tar", "czf", packed, "-C", folder, program.parts[-3])
+        for host in three:
+            host.type("mkdir /root/next && cd /root/next")
+            shutil.copy(packed, host.path("/root/next"))
+            step.on(host)
+            self.assertEqual(self.status(host)["node"]["version"], new)
+        self.assertIn("newer tarball", three[0].type("! ../marmot-*/bin/marmot upgrade"))
+
+    def reboot(self, three):
+        for host in three:
+            host.shut_down()
+        for host in three:
+            host.boot()
+
+    def start_balancer(self, check="/health"):
+        (text,) = manual.blocks("haproxy")["GETTING-STARTED.md#add-a-load-balancer"]
+        self.balancer = self.boot(5)
+        text = text.replace("uri /health", f"uri {check}") + "    server db4 db4:8000\n"
+        self.balancer.write("/etc/haproxy/haproxy.cfg", text)
+        self.balancer.type("systemctl restart haproxy")
+
+    # ---- observing
+
+    def status(self, host):
+        return json.loads(host.type("marmot status -json"))
+
+    def request(self, path, *options, server="localhost:8080"):
+        """Returns the answer, or None after an error."""
+        done = self.balancer.run("curl", "-fsm", 3, *options, f"http://{server}{path}", check=False)
+        return json.loads(done.stdout) if done.returncode == 0 else None
+
+    def start_client(self, write):
+        self.client = Client(write)
+        self.addCleanup(self.client.stop)
+        self.assertWrites("the start")
+
+    def assertWrites(self, event):
+        """Requires 20 more rows, and reports the longest pause since the last call."""
+        rows = self.client.acknowledged
+        goal, first = len(rows) + 20, getattr(self, "checked", 0)
+        self.assertTrue(eventually(lambda: len(rows) >= goal, 2 * PAUSE_SECONDS_MAX), event)
+        times = [at for _, at in rows[first:]]
+        pause = max(later - earlier for earlier, later in itertools.pairwise(times))
+        say(f"{event}: {len(rows)} rows, longest pause {pause:.1f} s")
+        self.checked = len(rows) - 1
+        return pause
+
+    def assertHasEveryRow(self, three, path, query, more=()):
+        self.client.stop()
+        expected = {name for name, _ in self.client.acknowledged} | set(more)
+        for host in three:
+
+            def missing(host=host):
+                return expected - set(host.type(f"sqlite3 {path} '{query}'").split())
+
+            self.assertTrue(eventually(lambda: not missing()), missing())

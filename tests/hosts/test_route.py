@@ -1,0 +1,192 @@
+"""Two existing services go to three hosts by the manual, and survive there."""
+
+import json
+import shutil
+
+import hosts
+import manual
+import route
+from hosts import eventually
+from test_singleton import MAIL, PASSWORD, RECORDS, build_pocketbase
+
+SHOP = "/srv/shop/shop.db"
+NAMES = "SELECT name FROM auth_group"
+DJANGO = """\
+[Service]
+User=shop
+WorkingDirectory=/srv/shop
+ExecStartPre=/usr/bin/python3 shop.py migrate
+ExecStart=/usr/bin/gunicorn --workers 2 --bind 0.0.0.0:8000 shop
+Restart=on-failure
+
+[Install]
+WantedBy=multi-user.target
+"""
+POCKETBASE = """\
+[Service]
+User=shop
+StateDirectory=pocketbase
+ExecStart=/usr/bin/pocketbase serve --dir /var/lib/pocketbase \\
+    --http 0.0.0.0:8000
+ProtectSystem=strict
+ProtectHome=yes
+SystemCallFilter=@system-service
+SystemCallFilter=~@privileged
+RestrictAddressFamilies=AF_INET AF_INET6
+CapabilityBoundingSet=
+PrivateUsers=yes
+PrivateTmp=yes
+NoNewPrivileges=yes
+UMask=0077
+
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+class Django(route.Route):
+    def install_application(self, host):
+        host.path("/srv/shop").mkdir()
+        shutil.copy(hosts.ROOT / "tests/hosts/shop.py", host.path("/srv/shop"))
+        hosts.do("chroot", host.root, "chown", "-R", "shop:", "/srv/shop")
+        host.write("/etc/systemd/system/shop.service", DJANGO)
+
+    def add(self, name, server="localhost:8080"):
+        return self.request("/groups", "-d", f"name={name}", server=server)
+
+    def run_alone(self, host, row):
+        host.type("systemctl enable --now shop")
+        self.assertTrue(eventually(lambda: self.add(row, f"{host.name}:8000")))
+
+    def connect(self, host):
+        *_, step = manual.steps("GETTING-STARTED.md#three-hosts")
+        host.type("systemctl enable shop")
+        self.assertIn("through LD_PRELOAD", step.on(host))
+
+    def test_django_survives(self):
+        self.start_balancer()
+        db1, db2, db3 = self.three_hosts()
+        self.run_alone(db1, "old")
+        for host in db1, db2, db3:
+            self.connect(host)
+        self.start_client(self.add)
+
+        self.discard(db3)
+        self.assertLess(self.assertWrites("a lost host"), route.PAUSE_SECONDS_MAX)
+        (step,) = manual.steps("GETTING-STARTED.md#replace-a-lost-host")
+        self.token = route.TOKEN.search(step.on(db1))[0]
+        db4 = self.boot(4)
+        self.assertIn("This host is a voter", self.join(db4))
+        self.connect(db4)
+        self.assertTrue(eventually(lambda: self.add("new", "db4:8000")))
+        self.assertWrites("its replacement")
+
+        three = [db1, db2, db4]
+        self.reboot(three)
+        self.assertWrites("a reboot of all hosts")
+        self.upgrade(three)
+        self.assertLess(self.assertWrites("an upgrade"), route.PAUSE_SECONDS_MAX)
+        self.assertHasEveryRow(three, SHOP, NAMES, ["old", "new"])
+
+        disconnect, uninstall = manual.steps("GETTING-STARTED.md#disconnect-or-uninstall")
+        disconnect.on(db1)
+        self.assertEqual(self.status(db1)["overview"]["may_lose"], 1)
+        uninstall.on(db1, db2, db4)
+        self.assertHasEveryRow(three, SHOP, NAMES, ["old", "new"])
+        for host in three:
+            self.run_alone(host, "plain")
+            left = "/opt/marmot /etc/marmot /usr/local/bin/marmot /srv/shop/*marmot*"
+            self.assertEqual(host.type(f"ls -d {left} /etc/*/*/*marmot* 2>/dev/null; :"), "")
+
+    def test_a_host_with_other_rows_must_choose(self):
+        self.start_balancer()
+        three = db1, db2, db3 = self.three_hosts()
+        for host in three:
+            self.run_alone(host, host.name)
+        self.connect(db1)
+        command = f"marmot connect shop {SHOP}"
+        self.assertRegex(db2.type(f"! {command}"), r"(?s)differs.*-keep cluster.*-keep local")
+        self.assertEqual(self.request("/groups", server="db2:8000"), {"names": ["db2"]})
+        self.assertIn("Would rename", db2.type(f"{command} -keep cluster -dry-run"))
+        self.assertEqual(self.request("/groups", server="db2:8000"), {"names": ["db2"]})
+        for host, keep, row in (db2, "cluster", "db1"), (db3, "local", "db3"):
+            host.type(f"{command} -keep {keep}")
+            for server in "db1:8000", f"{host.name}:8000":
+                self.assertEqual(self.request("/groups", server=server), {"names": [row]})
+        saved = "for f in $(find /srv/shop /var/lib/marmot -name '*.before-marmot-*[0-9]')"
+        for host, row in (db2, "db2"), (db3, "db1"):
+            self.assertIn(row, host.type(f"{saved}; do sqlite3 $f '{NAMES}'; done").split())
+
+    def test_a_service_runs_as_before_after_a_failure(self):
+        self.start_balancer()
+        db1, db2, _ = self.three_hosts()
+        # The service cannot see the program that makes the test commit.
+        hidden = "[Service]\nInaccessiblePaths=/opt\n"
+        for host, flags in (db1, ""), (db2, "-keep cluster"):
+            host.type("mkdir /etc/systemd/system/shop.service.d")
+            host.write("/etc/systemd/system/shop.service.d/hidden.conf", hidden)
+            self.run_alone(host, host.name)
+            said = host.type(f"! marmot connect {flags} shop {SHOP}")
+            self.assertRegex(said, r"(?s)test commit .* has failed.*shop.service is as before")
+            self.run_alone(host, "later")
+            names = self.request("/groups", server=f"{host.name}:8000")["names"]
+            self.assertEqual(sorted(names), [host.name, "later"])
+            self.assertNotIn("marmot", host.type("systemctl cat shop; ls /srv/shop"))
+            self.assertTrue(eventually(lambda h=host: self.status(h)["overview"]["may_lose"] == 1))
+        db1.type("rm /etc/systemd/system/shop.service.d/hidden.conf")
+        db1.type(f"marmot connect -keep local shop {SHOP}")
+        self.assertEqual(sorted(db1.type(f"sqlite3 {SHOP} '{NAMES}'").split()), ["db1", "later"])
+
+
+class PocketBase(route.Route):
+    def install_application(self, host):
+        shutil.copy(build_pocketbase(), host.path("/usr/bin/pocketbase"))
+        host.write("/etc/systemd/system/pocketbase.service", POCKETBASE)
+
+    def api(self, path, server="localhost:8080", **fields):
+        options = "-H", f"Authorization: {self.session}", "--json", json.dumps(fields)
+        return self.request(f"/api/{path}", *options, server=server)
+
+    def create_notes(self, host):
+        self.session, server = "", f"{host.name}:8000"
+        host.type("systemctl enable --now pocketbase")
+        self.assertTrue(eventually(lambda: self.request("/api/health", server=server)))
+        upsert = f"pocketbase superuser upsert {MAIL} {PASSWORD} --dir /var/lib/pocketbase"
+        host.type(f"(cd / && runuser -u shop -- {upsert})")
+        login = "collections/_superusers/auth-with-password"
+        self.session = self.api(login, server, identity=MAIL, password=PASSWORD)["token"]
+        fields = [{"name": "text", "type": "text"}]
+        self.assertTrue(self.api("collections", server, name="notes", fields=fields))
+        self.assertTrue(self.api(RECORDS, server, text="old"))
+
+    def connect(self, host):
+        (step,) = manual.steps("GETTING-STARTED.md#a-directory-or-one-active-instance")
+        host.type("systemctl enable pocketbase")
+        step.on(host)
+
+    def test_pocketbase_survives_as_a_singleton_in_a_hardened_unit(self):
+        self.start_balancer("/health?singleton=app.role")
+        db1, db2, db3 = self.three_hosts()
+        self.create_notes(db1)
+        self.connect(db1)
+        self.assertIn("Add -singleton", db2.type("! marmot connect pocketbase /var/lib/pocketbase/"))
+        self.connect(db2)
+        self.connect(db3)
+        self.start_client(lambda name: self.api(RECORDS, text=name))
+
+        self.token = db2.type("marmot token")
+        self.discard(db1)
+        self.assertLess(self.assertWrites("a lost host"), route.PAUSE_SECONDS_MAX)
+        db1 = self.boot(1)
+        self.assertIn("This host is a voter", self.join(db1))
+        self.connect(db1)
+        db1.type(f"marmot switchover app.role {self.status(db1)['node']['id']}")
+        self.assertWrites("its replacement")
+
+        three = [db1, db2, db3]
+        self.reboot(three)
+        self.assertWrites("a reboot of all hosts")
+        self.upgrade(three)
+        self.assertLess(self.assertWrites("an upgrade"), route.PAUSE_SECONDS_MAX)
+        self.assertHasEveryRow(three, "/var/lib/pocketbase/data.db", "SELECT text FROM notes", ["old"])
+        self.assertEqual(sum(host.type("pgrep -cx pocketbase; :") == "1\n" for host in three), 1)

@@ -1,0 +1,144 @@
+"""The setup commands after a kill at each step, and after common mistakes."""
+
+import itertools
+
+import route
+from hosts import eventually
+from test_hosts import say
+
+MARMOT = "/root/marmot-*/bin/marmot"
+IDLE = "[Service]\nUser={user}\nExecStart=/usr/bin/python3 -c 'import time; time.sleep(9999)'\n"
+
+
+def killed_at(host, step, command):
+    """Returns false if the command has fewer steps. It reports each step in one line."""
+    inject = f"-e trace=write -e inject=write:signal=KILL:when={step} -P /root/said"
+    said = host.type(f": > said; strace -o /dev/null {inject} {command} >> said 2>&1; echo $?")
+    status = int(said.split()[-1])
+    if status not in (0, 137):
+        raise AssertionError(f"{command}: status {status}\n{host.type('cat said')}")
+    return status != 0
+
+
+def make_service(host, name, row=None, user="shop"):
+    host.write(f"/etc/systemd/system/{name}.service", IDLE.format(user=user))
+    host.type(f"install -d -o {user} /srv/{name} && systemctl daemon-reload")
+    if row is not None:  # The row stays in the -wal, as after a crash.
+        sql = f"PRAGMA journal_mode=wal; CREATE TABLE t(a); INSERT INTO t VALUES('{row}')"
+        shell = f'sqlite3 /srv/{name}/{name}.db ".dbconfig no_ckpt_on_close on" "{sql}"'
+        host.type(f"(cd / && runuser -u {user} -- {shell})")
+
+
+def rows(host, pattern):
+    return host.type(f"for f in {pattern}; do sqlite3 $f 'SELECT a FROM t'; done").split()
+
+
+class Kills(route.Route):
+    def test_init_and_join(self):
+        three = db1, db2, db3 = [self.boot(number) for number in (1, 2, 3)]
+        for host in three:
+            host.type("tar xf marmot-*.tar.gz")
+        init, join = f"{MARMOT} init -user shop db1 db2 db3", f"{MARMOT} join token"
+        for step in itertools.count(1):
+            killed = killed_at(db1, step, init)
+            token = route.TOKEN.search(db1.type(init))[0]
+            for host in db2, db3:
+                host.write("/root/token", token)
+                killed |= killed_at(host, step, join)
+                said = host.type(join)
+            self.assertIn("3 voters, and 1 host may fail", said)
+            if not killed:
+                break
+            for host in three:
+                host.type("marmot uninstall")
+        say(f"{step - 1} steps")
+        self.assertGreater(step, 8)
+
+    def test_connect_and_disconnect(self):
+        db1, db2, _ = self.three_hosts()
+        for step in itertools.count(1):
+            name, killed = f"app{step}", False
+            path = f"/srv/{name}/{name}.db"
+            for host, flags in (db1, ""), (db2, "-keep cluster"):
+                make_service(host, name, host.name)
+                killed |= killed_at(host, step, f"marmot connect {flags} {name} {path}")
+                self.assertIn("reached 3 hosts", host.type(f"marmot connect {flags} {name} {path}"))
+                self.assertEqual(rows(host, path), ["db1"])
+            self.assertIn("db2", rows(db2, f"{path}.before-marmot-*[0-9]"))
+            killed |= killed_at(db2, step, f"marmot disconnect {name}")
+            db2.type(f"marmot disconnect {name}")
+            db2.type(f"sqlite3 {path} \"INSERT INTO t VALUES('plain')\"")
+            self.assertEqual(rows(db2, path), ["db1", "plain"])
+            self.assertEqual(rows(db2, f"/var/lib/marmot/databases/{name}.db"), ["db1"])
+            if not killed:
+                break
+        say(f"{step - 1} steps")
+        self.assertGreater(step, 8)
+        self.assertTrue(eventually(lambda: db2.type("marmot status").startswith("healthy")))
+
+
+class Mistakes(route.Route):
+    def test_hosts_and_tokens(self):
+        db1, db2 = self.boot(1), self.boot(2)
+        for host in db1, db2:
+            host.type("tar xf marmot-*.tar.gz")
+        for words, message in (
+            ("-user shop db1 db2 bd3", "cannot resolve bd3"),
+            ("-user shop db2 db3 db4", "cannot tell which of db2, db3, db4 is this host"),
+            ("-user sohp db1 db2 db3", "no user sohp"),
+            ("-archive s3://bucket/shop db1 db2 db3", "AWS_ACCESS_KEY_ID"),
+        ):
+            self.assertIn(message, db1.type(f"! {MARMOT} init {words}"))
+        said = db1.type(f"{MARMOT} init -dry-run db1 db2 db3")
+        self.assertIn("Would write /etc/marmot/marmot.conf", said)
+        db1.type("! test -e /opt/marmot -o -e /etc/marmot && ! id marmot")
+
+        self.init(db1)
+        db2.write("/root/token", self.token[:-30])
+        self.assertIn("incomplete or damaged", db2.type(f"! {MARMOT} join token"))
+        db2.type(f"{MARMOT} init db1 db2 db3")  # This should have been join.
+        db2.write("/root/token", self.token)
+        db1.type("nft add table inet f && nft add chain inet f i '{ type filter hook input priority 0; }'")
+        db1.type("nft add rule inet f i tcp dport 8610 drop")
+        said = db2.type(f"! {MARMOT} join -timeout 6 token")
+        self.assertIn("db1 is unreachable on TCP port 8610", said)
+        db1.type("nft delete table inet f")
+        db2.type(f"{MARMOT} join token")
+        self.assertIn("3 voters", self.join(self.boot(3)))
+        self.assertIn("another cluster", db2.type(f"! {MARMOT} init -user shop db2 db4"))
+
+    def test_services(self):
+        db1, _, db3 = self.three_hosts()
+        make_service(db1, "app", "row")
+        make_service(db1, "other", "row", user="www-data")
+        db1.write("/etc/systemd/system/dynamic.service", "[Service]\nDynamicUser=yes\nExecStart=true\n")
+        for words, message in (
+            ("ap /srv/app/app.db", "systemd cannot load ap.service"),
+            ("app /srv/app/ap.db", "no SQLite database at /srv/app/ap.db"),
+            ("dynamic /srv/app/app.db", "set DynamicUser=no"),
+            ("other /srv/other/other.db", "chgrp"),
+        ):
+            said = db1.type(f"! marmot connect {words}")
+            self.assertIn(message, said)
+        db1.type(said.split("Otherwise run: ")[1])
+        self.assertIn("cannot chmod", db1.type("marmot connect other /srv/other/other.db"))
+
+        db1.type("exec 9< /srv/app/app.db")
+        self.assertRegex(db1.type("! marmot connect app /srv/app/app.db 9<&-"), r"process \d+ has")
+        db1.type("exec 9<&-; marmot connect app /srv/app/app.db")
+        db3.type("systemctl stop marmot")
+        self.assertIn("would stop all writes", db1.type(f"! {MARMOT} upgrade"))
+
+    def test_the_archive_reaches_every_host(self):
+        db1, db2 = self.boot(1), self.boot(2)
+        for host in db1, db2:
+            host.type("mkdir /mnt/archive && chown shop /mnt/archive")
+        db1.type("tar xf marmot-*.tar.gz")
+        said = db1.type(f"{MARMOT} init -user shop -archive /mnt/archive db1 db2")
+        self.token = route.TOKEN.search(said)[0]
+        self.join(db2)
+        self.assertEqual(self.status(db2)["archive"]["url"], "/mnt/archive")
+        make_service(db1, "app", "row")
+        db1.type("marmot connect app /srv/app/app.db")
+        files = "find /mnt/archive -name '*.ltx'"
+        self.assertTrue(eventually(lambda: db1.type(files) + db2.type(files)))
