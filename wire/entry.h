@@ -48,6 +48,10 @@ enum members_action {
     MEMBERS_ALONE      /* one is all there is (marmot recover) */
 };
 
+/* As the `group` of MEMBERS_LEAVE: the remaining voters are all that the
+ * cluster should have. */
+#define MEMBERS_NO_VACANCY 1u
+
 struct entry_cluster {
     struct uuid cluster;
     uint32_t shards;
@@ -82,7 +86,7 @@ struct entry_txn {
 
 struct entry_members {
     enum members_action action;
-    uint32_t group;     /* MEMBERS_LEFT */
+    uint32_t group;     /* MEMBERS_LEFT, or MEMBERS_NO_VACANCY */
     uint32_t n;         /* members in the list; MEMBERS_LEAVE and MEMBERS_LEFT
                            look at the id only */
     struct unpack list; /* decoder: for member_unpack, n times */

@@ -47,6 +47,9 @@
  * the generations of its singleton role. */
 #define FEATURE_SINGLETON_HOSTS (UINT64_C(1) << 14)
 
+/* The node counts vacant votes, and reads snapshots of version 6. */
+#define FEATURE_VACANCIES (UINT64_C(1) << 15)
+
 /* The other bits of the hello's field have other meanings (wire/hello.h). */
 #define FEATURES_IN_HELLO UINT64_C(0xff8)
 

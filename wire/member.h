@@ -39,6 +39,9 @@ struct registry {
     struct registered members[NODES_MAX];
     unsigned n_departed;
     struct departed departed[NODES_MAX]; /* the last ones, oldest first */
+    /* The cluster should have this many more voters. A snapshot stores the
+     * number apart from registry_pack(). */
+    unsigned vacancies;
 };
 
 /* Is it one that may be written? Address: "host:port", printable. */

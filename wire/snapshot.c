@@ -16,16 +16,18 @@ enum {
 };
 
 /* Elements of the outer array, by version. */
-static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
-                                       [SNAPSHOT_VERSION_MOVES] = 7,
-                                       [SNAPSHOT_VERSION_CATALOG] = 9,
-                                       [SNAPSHOT_VERSION_EXTENDED] = 9,
-                                       [SNAPSHOT_VERSION_PATHS] = 10};
+static const uint32_t head_fields[] = {
+    [SNAPSHOT_VERSION] = 6,         [SNAPSHOT_VERSION_MOVES] = 7,
+    [SNAPSHOT_VERSION_CATALOG] = 9, [SNAPSHOT_VERSION_EXTENDED] = 9,
+    [SNAPSHOT_VERSION_PATHS] = 10,  [SNAPSHOT_VERSION_VACANCIES] = 11};
 
 /* ---- encoding ------------------------------------------------------------ */
 
 static unsigned version_for(const struct snapshot_head *h)
 {
+    if (h->registry.vacancies > 0) {
+        return SNAPSHOT_VERSION_VACANCIES;
+    }
     if (h->paths || h->moves.file.path[0] != '\0') {
         return SNAPSHOT_VERSION_PATHS;
     }
@@ -57,6 +59,9 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
     }
     if (version >= SNAPSHOT_VERSION_PATHS) {
         rename_file_pack(out, &h->moves.file);
+    }
+    if (version >= SNAPSHOT_VERSION_VACANCIES) {
+        pack_uint(out, h->registry.vacancies);
     }
     pack_array(out, h->n_dbs);
     return out->err;
@@ -109,7 +114,7 @@ static uint64_t read_version(struct unpack *u)
     uint32_t fields = unpack_array(u);
     uint64_t version = unpack_uint(u, UINT32_MAX);
 
-    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_PATHS) {
+    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_VACANCIES) {
         unpack_fail(u, ERR_VERSION);
     } else if (fields != head_fields[version]) {
         unpack_fail(u, ERR_CORRUPT);
@@ -157,6 +162,9 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
     h->paths = version >= SNAPSHOT_VERSION_PATHS;
     if (h->paths) {
         rename_file_unpack(u, &h->moves.file);
+    }
+    if (version >= SNAPSHOT_VERSION_VACANCIES) {
+        h->registry.vacancies = (unsigned)unpack_uint(u, NODES_MAX);
     }
     h->n_dbs = unpack_array(u);
     if (h->n_dbs > GROUP_DATABASES_MAX) {

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "consensus/view.h"
 #include "node/cluster/membership.h"
+#include "replication/fsm/registry.h"
 #include "wire/packet.h"
 
 #define SILENT_MS 10000u
@@ -107,16 +108,12 @@ static uint64_t next_id(const struct registry *r)
 }
 
 /* Returns true if the node joins as a replica. Unless it asks for a role, it
- * does so once the cluster has as many voters as its -expect. */
+ * does so if no vote is vacant and the cluster has its -expect voters. */
 static bool joins_as_replica(const struct registry *r, const struct meet *who)
 {
-    unsigned voters = 0;
-
-    for (unsigned i = 0; i < r->n; i++) {
-        voters += !r->members[i].leaving && !r->members[i].info.replica;
-    }
     return who->role == MEET_REPLICA ||
-           (who->role == MEET_ANY && voters >= who->expect);
+           (who->role == MEET_ANY && r->vacancies == 0 &&
+            registry_voters(r) >= who->expect);
 }
 
 /* Sets the id and role in `m` from the member that has this Raft directory, or

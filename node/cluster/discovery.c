@@ -139,7 +139,7 @@ void discovery_join(struct asker *a, const struct join_answer *answer)
     if (self->replica && a->role == MEET_ANY) {
         log_info("follows",
                  "why=\"this node joins as a replica, because the cluster has "
-                 "-expect voters already. To make it a voter, run marmot "
+                 "all its voters. To make it a voter, run marmot "
                  "promote %" PRIu64 "\"",
                  self->id);
     }

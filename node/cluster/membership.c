@@ -190,6 +190,14 @@ int membership_check_majority(struct node *n, uint64_t id, char *why,
     return rv != 0 && still_learns(n) ? ERR_BUSY : rv;
 }
 
+/* An even number of voters is a step in moving a vote or in shrinking the
+ * cluster. A removal that ends it is final, unless it is that of a lost node.
+ */
+static bool leaves_no_vacancy(const struct node *n, uint64_t id)
+{
+    return registry_voters(registry_of(n)) % 2 == 0 && member_reached(n, id);
+}
+
 int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
 {
     const struct registered *m = registry_find(registry_of(n), id);
@@ -225,7 +233,9 @@ int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
     if (rv != 0) {
         return rv;
     }
-    rv = propose(n, MEMBERS_LEAVE, 0, &m->info, 1);
+    rv =
+        propose(n, MEMBERS_LEAVE,
+                leaves_no_vacancy(n, id) ? MEMBERS_NO_VACANCY : 0, &m->info, 1);
     if (rv != 0) {
         snprintf(why, size, "%s; ask again when shard 0 has a leader",
                  err_str(rv));

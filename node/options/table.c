@@ -119,7 +119,8 @@ const struct node_flag node_flags[] = {
     {{"expect", "N", "3 with -peers",
       "the number of voters in a cluster that -peers creates",
       "The cluster is created when N voters are running. Nodes that join later "
-      "become read-only replicas unless they have -role voter."},
+      "become read-only replicas, unless they replace a voter or have -role "
+      "voter."},
      NUMBER(expect, 1, NODES_MAX)},
     {{"role", "voter|replica|witness", "voter",
       "a replica does not vote, and a witness hosts no database",

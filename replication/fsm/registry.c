@@ -31,6 +31,16 @@ bool registry_is_gone(const struct registry *r, uint64_t id,
     return false;
 }
 
+unsigned registry_voters(const struct registry *r)
+{
+    unsigned voters = 0;
+
+    for (unsigned i = 0; i < r->n; i++) {
+        voters += !r->members[i].leaving && !r->members[i].info.replica;
+    }
+    return voters;
+}
+
 /* ---- changes ------------------------------------------------------------- */
 
 static bool add(struct registry *r, const struct member_info *m)
@@ -160,8 +170,8 @@ static bool alone(struct registry *r, const struct member_info *m)
     return add(r, m);
 }
 
-bool registry_apply(struct registry *r, const struct entry_members *e,
-                    unsigned shards)
+static bool change(struct registry *r, const struct entry_members *e,
+                   unsigned shards)
 {
     struct unpack list = e->list;
     struct member_info m;
@@ -186,6 +196,19 @@ bool registry_apply(struct registry *r, const struct entry_members *e,
         }
     }
     return true;
+}
+
+bool registry_apply(struct registry *r, const struct entry_members *e,
+                    unsigned shards)
+{
+    unsigned before = registry_voters(r), wanted = before + r->vacancies;
+    bool changed = change(r, e, shards);
+    unsigned after = registry_voters(r);
+    bool shrinks = after < before &&
+                   (e->action == MEMBERS_SET || e->group == MEMBERS_NO_VACANCY);
+
+    r->vacancies = shrinks || after > wanted ? 0 : wanted - after;
+    return changed;
 }
 
 bool registry_may_leave(const struct registry *r, uint64_t id, char *why,

@@ -7,6 +7,9 @@
  *
  * ALONE, written by marmot recover: all others are gone at once.
  *
+ * A voter that leaves makes its vote vacant, and each new voter fills one
+ * vacancy. After a demotion, or a LEAVE with MEMBERS_NO_VACANCY, none is left.
+ *
  * What was said of a member with one store does not count for one with another
  * that has the same number, so an entry that comes late does no harm.
  *
@@ -27,6 +30,9 @@ const struct registered *registry_find(const struct registry *r, uint64_t id);
 
 bool registry_is_gone(const struct registry *r, uint64_t id,
                       const struct uuid *store);
+
+/* Counts the voters that are not leaving. */
+unsigned registry_voters(const struct registry *r);
 
 /* Is it leaving, and in no group any more but group 0? */
 bool registry_only_group_0(const struct registered *m, unsigned shards);

@@ -11,6 +11,7 @@
 #include "base/out_of_memory.h"
 #include "replication/fsm/registry.h"
 #include "replication/fsm/state_machine_internal.h"
+#include "wire/features.h"
 #include "wire/page.h"
 
 void machine_init(struct machine *m, const struct machine_events *events)
@@ -129,7 +130,13 @@ void machine_apply_cluster(struct machine *m, const struct entry_cluster *e)
 
 static void apply_members(struct machine *m, const struct entry_members *e)
 {
-    if (registry_apply(&m->registry, e, m->shards)) {
+    bool changed = registry_apply(&m->registry, e, m->shards);
+
+    /* The snapshots of an earlier release would lose the number. */
+    if ((m->features & FEATURE_VACANCIES) == 0) {
+        m->registry.vacancies = 0;
+    }
+    if (changed) {
         m->events->members(m->events->data);
     } else {
         m->ignored++;

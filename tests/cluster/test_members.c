@@ -480,6 +480,39 @@ static void an_empty_store_joins_once_the_lost_one_is_gone(void **state)
     sim_free(s);
 }
 
+static void assert_vacancies(struct sim *s, unsigned node, unsigned expected)
+{
+    assert_int_equal(s->nodes[node].node.group[0].machine.registry.vacancies,
+                     expected);
+}
+
+static void a_vacancy_survives_compaction_and_a_restart(void **state)
+{
+    struct sim *s = begin(3, MUTANT_NONE);
+
+    (void)state;
+    start_all(s);
+    node_kill(&s->nodes[C], false);
+    pass(s, 10 * SECOND);
+    ask_removal(s, A, C);
+    pass(s, LONG_US);
+    put_many(s, 0, 4 * KEEP);
+    assert_true(disk_snapshot_index(&s->nodes[B], 0) > KEEP);
+    node_kill(&s->nodes[B], false);
+    node_start(&s->nodes[B]);
+    pass(s, LONG_US);
+    assert_vacancies(s, B, 1);
+    join(s, D);
+    assert_vacancies(s, D, 0);
+    ask_removal(s, A, D);
+    pass(s, LONG_US);
+    assert_vacancies(s, B, 1);
+    ask_removal(s, A, B);
+    pass(s, LONG_US);
+    assert_vacancies(s, A, 0);
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -496,6 +529,7 @@ int main(void)
         cmocka_unit_test(nobody_is_let_go_with_what_only_it_has),
         cmocka_unit_test(an_empty_store_is_not_listened_to),
         cmocka_unit_test(an_empty_store_joins_once_the_lost_one_is_gone),
+        cmocka_unit_test(a_vacancy_survives_compaction_and_a_restart),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -252,6 +252,59 @@ static void alone_all_others_are_gone(void **state)
     assert_true(say(MEMBERS_SET, member(1, 11, false)));
 }
 
+/* ---- vacant votes -------------------------------------------------------- */
+
+static void add_voters(uint8_t first, uint8_t last)
+{
+    for (uint8_t id = first; id <= last; id++) {
+        assert_true(say(MEMBERS_SET, member(id, id, false)));
+    }
+}
+
+static void only_a_voter_leaves_and_fills_a_vacancy(void **state)
+{
+    (void)state;
+    add_voters(4, 6);
+    take_out(member(3, 3, true));
+    assert_int_equal(r.vacancies, 0);
+    take_out(member(4, 4, false));
+    assert_true(say(MEMBERS_LEAVE, member(5, 5, false)));
+    assert_false(say(MEMBERS_LEAVE, member(5, 5, false)));
+    assert_true(say(MEMBERS_SET, member(7, 7, true)));
+    assert_true(say(MEMBERS_SET, member(1, 1, false)));
+    assert_int_equal(r.vacancies, 2);
+    add_voters(7, 7);
+    assert_int_equal(r.vacancies, 1);
+    add_voters(8, 9);
+    assert_int_equal(r.vacancies, 0);
+}
+
+static void a_demotion_or_a_final_removal_ends_all_vacancies(void **state)
+{
+    struct member_info last = member(7, 7, false);
+
+    (void)state;
+    add_voters(4, 7);
+    take_out(member(4, 4, false));
+    assert_true(say(MEMBERS_SET, member(5, 5, true)));
+    assert_int_equal(r.vacancies, 0);
+    take_out(member(6, 6, false));
+    assert_true(say_list(MEMBERS_LEAVE, MEMBERS_NO_VACANCY, &last, 1));
+    assert_int_equal(r.vacancies, 0);
+    take_out(member(2, 2, false));
+    assert_false(say_list(MEMBERS_LEAVE, MEMBERS_NO_VACANCY, &last, 1));
+    assert_int_equal(r.vacancies, 1);
+}
+
+static void a_recovery_keeps_the_number_of_voters(void **state)
+{
+    (void)state;
+    add_voters(4, 6);
+    take_out(member(6, 6, false));
+    assert_true(say(MEMBERS_ALONE, member(3, 3, false)));
+    assert_int_equal(r.vacancies, 4);
+}
+
 #define founded(test) cmocka_unit_test_setup(test, found)
 
 int main(void)
@@ -272,6 +325,9 @@ int main(void)
         founded(the_last_voter_does_not_become_a_replica),
         founded(the_last_ones_that_left_are_remembered),
         founded(alone_all_others_are_gone),
+        founded(only_a_voter_leaves_and_fills_a_vacancy),
+        founded(a_demotion_or_a_final_removal_ends_all_vacancies),
+        founded(a_recovery_keeps_the_number_of_voters),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

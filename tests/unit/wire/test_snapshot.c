@@ -116,6 +116,56 @@ static void what_was_written_is_read(void **state)
     buf_close(&out);
 }
 
+/* Release 0.9.0 has written these bytes. */
+static void version_5_is_read_and_written_unchanged(void **state)
+{
+    static const char bytes[] =
+        "\x9a\x05\xc4\x10\x07\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
+        "\x00\x00\x00\x04\x91\x93\x94\x01\xc4\x10\x01\x00\x00\x00\x00\x00\x00"
+        "\x00\x00\x00\x00\x00\x00\x00\x00\x00\xa8\x64\x62\x31\x3a\x38\x36\x31"
+        "\x30\xc2\xc2\xc4\x00\x91\x92\x02\xc4\x10\x02\x00\x00\x00\x00\x00\x00"
+        "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x95\x00\x90\x90\x90\x94\x00\x00"
+        "\x00\xc4\x00\xcd\x5f\xf8\x94\xc2\x00\x90\xdc\x00\x3d\x00\x00\x00\x00"
+        "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
+        "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
+        "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
+        "\x00\x00\x00\x00\x00\x00\x92\xa0\xc2\x91\x9e\xa4\x73\x68\x6f\x70\xc4"
+        "\x10\x09\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
+        "\x00\x00\x00\x00\x00\x01\xc3\x90\x90\x97\x00\x00\x00\x00\x00\x00\x00"
+        "\x92\x00\xa0\xaa\x65\x75\x2f\x73\x68\x6f\x70\x2e\x64\x62";
+    struct snapshot_head h;
+    struct snapshot_db db;
+    struct unpack u;
+    struct buf out;
+
+    (void)state;
+    assert_int_equal(snapshot_check(bytes, sizeof bytes - 1), 0);
+    snapshot_begin(&u, bytes, sizeof bytes - 1, &h);
+    snapshot_next(&u, &db);
+    assert_int_equal(h.registry.n_departed, 1);
+    assert_int_equal(h.registry.vacancies, 0);
+    assert_string_equal(db.path, "eu/shop.db");
+    encode(&out, h, &db);
+    assert_int_equal(out.len, sizeof bytes - 1);
+    assert_memory_equal(out.data, bytes, out.len);
+    buf_close(&out);
+}
+
+static void vacancies_are_limited(void **state)
+{
+    struct snapshot_head h = {.registry.vacancies = NODES_MAX};
+    struct buf out;
+
+    (void)state;
+    encode(&out, h, NULL);
+    assert_int_equal(snapshot_check(out.data, out.len), 0);
+    buf_close(&out);
+    h.registry.vacancies++;
+    encode(&out, h, NULL);
+    assert_int_not_equal(snapshot_check(out.data, out.len), 0);
+    buf_close(&out);
+}
+
 static void a_group_without_anything_has_a_snapshot(void **state)
 {
     struct snapshot_head h = {.n_dbs = 0}, got;
@@ -167,7 +217,7 @@ static void a_newer_version_is_told_from_damage(void **state)
     (void)state;
     encode(&out, h, NULL);
     assert_int_equal(out.data[1], SNAPSHOT_VERSION);
-    out.data[1] = SNAPSHOT_VERSION_PATHS + 1;
+    out.data[1] = SNAPSHOT_VERSION_VACANCIES + 1;
     assert_int_equal(snapshot_check(out.data, out.len), ERR_VERSION);
     buf_close(&out);
 }
@@ -320,6 +370,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_was_written_is_read),
+        cmocka_unit_test(version_5_is_read_and_written_unchanged),
+        cmocka_unit_test(vacancies_are_limited),
         cmocka_unit_test(a_group_without_anything_has_a_snapshot),
         cmocka_unit_test(the_largest_one_fits_into_a_packet),
         cmocka_unit_test(a_newer_version_is_told_from_damage),
