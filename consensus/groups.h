@@ -122,6 +122,9 @@ struct groups_options {
     /* The same without a number: see transport_options.meet. May be NULL. */
     uint8_t (*meet)(struct node *n, const struct meet *who, struct buf *out,
                     char *why, size_t size);
+    /* Takes an answer to groups_identify(). */
+    void (*identified)(struct node *n, const char *address,
+                       const struct meet *who, const struct uuid *wanted);
     /* At the end of each turn of the loop, before what was proposed and sent in
      * it leaves; again after writes were completed. May be NULL. */
     void (*turn)(struct node *n);
@@ -268,6 +271,10 @@ void groups_add_member(struct groups *g, const struct groups_member *member);
  * date, so the member's own address is still tried in turn. */
 void groups_try_address(struct groups *g, const struct groups_member *member,
                         const char *address);
+
+/* See transport_identify(). */
+void groups_identify(struct groups *g, const char *address,
+                     const struct uuid *wanted);
 
 /* Ask that leadership moves to `peer`; best effort. It stays there until the
  * preferred leader of the group has gone and come back.

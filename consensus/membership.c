@@ -174,6 +174,14 @@ void groups_try_address(struct groups *g, const struct groups_member *member,
     }
 }
 
+void groups_identify(struct groups *g, const char *address,
+                     const struct uuid *wanted)
+{
+    if (g->state == GROUPS_RUNNING) {
+        transport_identify(g->transport, address, wanted);
+    }
+}
+
 /* ---- one group ----------------------------------------------------------- */
 
 static bool is_departed(const struct groups *g, uint64_t id)

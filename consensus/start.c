@@ -107,6 +107,16 @@ static uint8_t on_meet(void *data, const struct meet *who, struct buf *out,
     return g->options.meet(g->options.node, who, out, why, size);
 }
 
+static void on_identified(void *data, const char *address,
+                          const struct meet *who, const struct uuid *wanted)
+{
+    struct groups *g = data;
+
+    if (g->state == GROUPS_RUNNING && g->booted) {
+        g->options.identified(g->options.node, address, who, wanted);
+    }
+}
+
 static int open_secrets(struct groups *g, char *why, size_t why_size)
 {
     const struct secrets_options *o = &g->options.secrets;
@@ -128,6 +138,7 @@ static int start_transport(struct groups *g, char *why, size_t why_size)
         .stranger = members_stranger,
         .join = g->options.join == NULL ? NULL : on_join,
         .meet = g->options.meet == NULL ? NULL : on_meet,
+        .identified = on_identified,
         .say = unanimous_say,
         .told = unanimous_told,
         .refused = members_refused,

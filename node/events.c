@@ -465,6 +465,15 @@ static void on_peer(struct node *n, uint64_t peer, bool up)
     }
 }
 
+static void on_identified(struct node *n, const char *address,
+                          const struct meet *who, const struct uuid *wanted)
+{
+    (void)address;
+    if (uuid_equal(&who->store, wanted)) {
+        admission_reached(n, who);
+    }
+}
+
 static void on_again(struct node *n)
 {
     n->exit_status = NODE_AGAIN;
@@ -520,6 +529,7 @@ void events_fill(struct node *n, struct groups_options *o)
     o->may_append = catalog_may_append;
     o->join = membership_join;
     o->meet = admission_answer;
+    o->identified = on_identified;
     o->turn = node_turn;
     o->fatal = node_fatal;
     o->again = on_again;

@@ -73,6 +73,19 @@ int meet_encode(const struct meet *m, struct buf *out)
     return out->err;
 }
 
+int meet_encode_question(struct buf *out)
+{
+    /* No release counts a replica with an id among the initial members. */
+    static const struct meet nobody = {.id = UINT64_MAX,
+                                       .store = {{1}},
+                                       .address = "unknown:0",
+                                       .role = MEET_REPLICA,
+                                       .expect = 1,
+                                       .shards = 1};
+
+    return meet_encode(&nobody, out);
+}
+
 static void unpack_set(struct unpack *u, struct store_set *s)
 {
     uint32_t n = unpack_array(u);

@@ -49,6 +49,9 @@ bool store_set_equal(const struct store_set *a, const struct store_set *b);
 /* Encoding returns 0 or out->err. Decoding returns 0, or leaves *m untouched
  * and returns ERR_CORRUPT, ERR_TOO_BIG or ERR_VERSION. */
 int meet_encode(const struct meet *m, struct buf *out);
+/* Appends a message that only asks its receiver to identify itself. It names no
+ * cluster, because a node that is creating its own would ask to join that. */
+int meet_encode_question(struct buf *out);
 int meet_decode(const void *bytes, size_t len, struct meet *m);
 
 #endif

@@ -88,12 +88,23 @@ static void on_closed(uv_handle_t *handle)
 
 /* ---- what connections report --------------------------------------------- */
 
+static void on_connected(struct conn *conn)
+{
+    if (identify_owns(conn)) {
+        identify_connected(conn);
+    } else {
+        handshake_begin(conn);
+    }
+}
+
 static void on_packet(struct conn *conn, const struct packet *packet)
 {
     struct transport *t = conn->set->data;
     struct peer *p = conn->user;
 
-    if (conn->state != CONN_UP) {
+    if (identify_owns(conn)) {
+        identify_packet(conn, packet);
+    } else if (conn->state != CONN_UP) {
         handshake_packet(conn, packet);
     } else if (packet->kind == PACKET_HELLO || packet->kind == PACKET_REFUSED) {
         conn_fail(conn, ERR_CORRUPT, "bad packet: a second hello or refusal");
@@ -128,6 +139,10 @@ static void on_lost(struct conn *conn, int code, const char *why)
     bool theirs = code == ERR_CORRUPT || code == ERR_VERSION ||
                   code == ERR_TOO_BIG || code == ERR_MISMATCH;
 
+    if (identify_owns(conn)) {
+        identify_lost(conn);
+        return;
+    }
     if (p == NULL) {
         if (theirs && may_tell_of(t, conn->remote)) {
             log_warn("stranger_dropped", "address=%s why=\"%s\"", conn->remote,
@@ -147,7 +162,7 @@ static void on_lost(struct conn *conn, int code, const char *why)
 }
 
 static const struct conn_events events = {
-    .connected = handshake_begin,
+    .connected = on_connected,
     .packet = on_packet,
     .lost = on_lost,
 };
@@ -414,6 +429,9 @@ void transport_stop(struct transport *t, unsigned linger_ms,
     t->stopping = true;
     t->stopped = stopped;
     t->stopped_data = data;
+    if (t->lookup != NULL) {
+        detached_forget(t->lookup);
+    }
     uv_close((uv_handle_t *)&t->flush, on_closed);
     uv_close((uv_handle_t *)&t->conns.awake, on_closed);
     for (unsigned i = 0; i < t->n_listeners; i++) {

@@ -61,6 +61,9 @@ struct transport_options {
      * reason in `why`. NULL: nobody may. */
     uint8_t (*meet)(void *data, const struct meet *who, struct buf *out,
                     char *why, size_t size);
+    /* Takes an answer to transport_identify(). `address` is numeric. */
+    void (*identified)(void *data, const char *address, const struct meet *who,
+                       const struct uuid *wanted);
     /* Append what this peer is to know before our hello or refusal (wire/
      * standing.h), if anything; and what a member has said so. May be NULL. */
     void (*say)(void *data, uint64_t peer, struct buf *out);
@@ -88,6 +91,12 @@ int transport_start(const struct transport_options *options,
  * An existing peer takes `other` only if it has no second address yet.
  * Returns 0, -EINVAL or -ENOMEM, or ERR_FULL when there are NODES_MAX. */
 int transport_add(struct transport *t, const struct transport_peer *peer);
+
+/* Asks the node at `address` who it is, on a connection of its own. An answer
+ * goes to `identified`, together with `wanted`. Failures are not reported, and
+ * only one name is looked up at a time, so the caller repeats the question. */
+void transport_identify(struct transport *t, const char *address,
+                        const struct uuid *wanted);
 
 /* Close its connection and forget it; `down` is not called. */
 void transport_remove(struct transport *t, uint64_t id);

@@ -3,6 +3,7 @@
  *   transport.c   the contract, listeners, start and stop
  *   peer.c        one peer: dialling, backoff, which connection is its one
  *   handshake.c   hello, refusals, and which of two connections survives
+ *   identify.c    asking who is at an address
  *   conn.c        one TCP connection (knows none of the above) */
 #ifndef CONSENSUS_TRANSPORT_TRANSPORT_INTERNAL_H
 #define CONSENSUS_TRANSPORT_TRANSPORT_INTERNAL_H
@@ -67,6 +68,8 @@ struct transport {
     struct quiet strangers, crowds;
     char stranger[ADDRESS_MAX]; /* who was said to be dropped last, and when */
     uint64_t stranger_ms;
+    struct detached *lookup; /* identify.c has it under way, or it is NULL. */
+    struct uuid lookup_wanted;
     bool stopping;
     void (*stopped)(void *data);
     void *stopped_data;
@@ -113,6 +116,19 @@ void peer_up(struct peer *p, struct conn *conn);
 
 /* One of its connections broke or was given up. */
 void peer_lost(struct peer *p, struct conn *conn, const char *why);
+
+/* ---- identify.c ---- */
+
+/* Every other dialled connection belongs to a peer. */
+static inline bool identify_owns(const struct conn *conn)
+{
+    return conn->dialled && conn->user == NULL;
+}
+
+/* These take the events of such a connection. */
+void identify_connected(struct conn *conn);
+void identify_packet(struct conn *conn, const struct packet *packet);
+void identify_lost(struct conn *conn);
 
 /* ---- handshake.c ---- */
 

@@ -4,7 +4,8 @@
  *
  * A host that lost its disk returns with a new Raft directory and its old
  * address. The former member at that address is removed first, as if an
- * operator had removed it. */
+ * operator had removed it. A copied configuration advertises that address too,
+ * so the removal begins only when the newcomer has answered there. */
 #include "node/cluster/admission.h"
 
 #include <inttypes.h>
@@ -15,6 +16,7 @@
 #include "base/log.h"
 #include "consensus/view.h"
 #include "node/cluster/membership.h"
+#include "node/core/members.h"
 #include "replication/fsm/registry.h"
 #include "wire/packet.h"
 
@@ -53,45 +55,73 @@ static uint64_t silent_ms(const struct node *n, uint64_t id)
                         : (clock_us() - n->started_us) / 1000u;
 }
 
-static bool replace(struct node *n, uint64_t id, const char *address, char *why,
-                    size_t size)
-{
-    if (membership_remove(n, id, why, size) != 0) {
-        return false;
-    }
-    log_warn("replacing",
-             "node=%" PRIu64
-             " address=%s why=\"its host returned with a new Raft directory\"",
-             id, address);
-    return true;
-}
-
-/* Returns true if no member has `address`. Otherwise `why` names the member and
- * says what happens next. A member that has long been silent is removed. */
-static bool is_free(struct node *n, const char *address, char *why, size_t size)
+static const struct registered *member_at(const struct node *n,
+                                          const char *address)
 {
     const struct registry *r = &n->group[0].machine.registry;
 
     for (unsigned i = 0; i < r->n; i++) {
-        const struct registered *m = &r->members[i];
-        uint64_t id = m->info.id;
-        if (strcmp(m->info.address, address) != 0) {
-            continue;
+        if (strcmp(r->members[i].info.address, address) == 0) {
+            return &r->members[i];
         }
-        if (silent_ms(n, id) < SILENT_MS) {
-            snprintf(why, size,
-                     "%s belongs to node %" PRIu64
-                     ", which was running a moment ago. It can be replaced "
-                     "after %u s of silence",
-                     address, id, SILENT_MS / 1000);
-        } else if (m->leaving || replace(n, id, address, why, size)) {
-            snprintf(why, size,
-                     "node %" PRIu64 ", which was at %s, is being removed", id,
-                     address);
-        }
-        return false;
     }
-    return true;
+    return NULL;
+}
+
+void admission_reached(struct node *n, const struct meet *who)
+{
+    const struct registered *m = member_at(n, who->address);
+    char why[TEXT_MAX];
+
+    if (m == NULL || m->leaving || who->id != 0 ||
+        silent_ms(n, m->info.id) < SILENT_MS ||
+        membership_remove(n, m->info.id, why, sizeof why) != 0) {
+        return;
+    }
+    log_warn("replacing",
+             "node=%" PRIu64
+             " address=%s why=\"its host returned with a new Raft directory\"",
+             m->info.id, who->address);
+}
+
+/* Returns true if no member has the newcomer's address. Otherwise `why` names
+ * the member and says what happens next. */
+static bool is_free(struct node *n, const struct meet *who, char *why,
+                    size_t size)
+{
+    const struct registered *m = member_at(n, who->address);
+    uint64_t id;
+
+    if (m == NULL) {
+        return true;
+    }
+    id = m->info.id;
+    if (m->leaving) {
+        snprintf(why, size,
+                 "node %" PRIu64 ", which was at %s, is being removed", id,
+                 who->address);
+    } else if (member_reached(n, id)) {
+        snprintf(why, size,
+                 "%s belongs to node %" PRIu64
+                 ", which is running. Give this host its own address in "
+                 "-advertise",
+                 who->address, id);
+    } else if (silent_ms(n, id) < SILENT_MS) {
+        snprintf(why, size,
+                 "%s belongs to node %" PRIu64
+                 ", which was running a moment ago. It can be replaced "
+                 "after %u s of silence",
+                 who->address, id, SILENT_MS / 1000);
+    } else if (membership_check_majority(n, id, why, size) == 0) {
+        groups_identify(n->groups, who->address, &who->store);
+        snprintf(why, size,
+                 "%s belongs to node %" PRIu64
+                 ", which is replaced once the cluster has reached this node "
+                 "there. If this takes long, check -advertise, DNS and the "
+                 "firewall",
+                 who->address, id);
+    }
+    return false;
 }
 
 static uint64_t next_id(const struct registry *r)
@@ -150,7 +180,7 @@ static bool assign_member(struct node *n, const struct meet *who,
                  INT64_MAX);
         return false;
     }
-    return is_free(n, who->address, why, size);
+    return is_free(n, who, why, size);
 }
 
 uint8_t admission_answer(struct node *n, const struct meet *who,

@@ -9,4 +9,8 @@
 uint8_t admission_answer(struct node *n, const struct meet *who,
                          struct buf *out, char *why, size_t size);
 
+/* Call it when a node that has asked to join answers at the address that it
+ * advertises. It replaces a silent member with that address. */
+void admission_reached(struct node *n, const struct meet *who);
+
 #endif

@@ -76,6 +76,12 @@ uint8_t admission_answer(struct node *n, const struct meet *who,
     return PACKET_REFUSED;
 }
 
+void admission_reached(struct node *n, const struct meet *who)
+{
+    (void)n;
+    (void)who;
+}
+
 int roster_read_promise(const char *raft_path, struct roster *r, char *why,
                         size_t size)
 {

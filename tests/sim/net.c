@@ -596,6 +596,15 @@ int transport_add(struct transport *t, const struct transport_peer *peer)
     return 0;
 }
 
+/* Only nodes with -peers ask. */
+void transport_identify(struct transport *t, const char *address,
+                        const struct uuid *wanted)
+{
+    (void)t;
+    (void)address;
+    (void)wanted;
+}
+
 /* Its end is not told. */
 void transport_drop(struct transport *t, uint64_t id)
 {
