@@ -27,6 +27,7 @@ struct groups_member {
     char address[ADDRESS_MAX];
     char other[ADDRESS_MAX]; /* at the start: see struct transport_peer */
     struct uuid store;       /* none: whichever it comes with first */
+    bool withheld;           /* `address` must not be dialled. */
     bool replica;
     bool leaving; /* to be taken out of all groups */
     bool last;    /* all but group 0 have done so, which is to be the last: in
@@ -186,6 +187,9 @@ uint64_t groups_members_age_us(const struct groups *g, unsigned group);
 bool groups_term_is_stored(const struct groups *g, unsigned group);
 /* Is there a connection to this member, or is it this node? */
 bool groups_is_connected(const struct groups *g, uint64_t id);
+/* Returns true if a peer is connected, and has advertised `address`. */
+bool groups_is_connected_at(const struct groups *g, uint64_t id,
+                            const char *address);
 /* Returns how long a connected peer has been silent, and 0 for any other. */
 uint64_t groups_silent_ms(const struct groups *g, uint64_t id);
 /* The FEATURE_* bits that a member has announced; 0 if it is not connected. */
@@ -271,6 +275,9 @@ void groups_add_member(struct groups *g, const struct groups_member *member);
  * date, so the member's own address is still tried in turn. */
 void groups_try_address(struct groups *g, const struct groups_member *member,
                         const char *address);
+
+/* See transport_found(). */
+void groups_found(struct groups *g, uint64_t id, const char *address);
 
 /* See transport_identify(). */
 void groups_identify(struct groups *g, const char *address,

@@ -60,6 +60,7 @@ struct member {
     uint64_t outcome_ms;   /* The commit of its last proposal was sent then. */
     bool ready;            /* up, and its store is recorded: it counts */
     struct store_peer now; /* who is at the other end of it */
+    char advertised[ADDRESS_MAX]; /* Its last hello had this address. */
     uint64_t sent_ms;
     char refused[256]; /* why it refuses us, or empty */
     uint64_t old_ms;   /* when one of us refused an old copy; 0: never */

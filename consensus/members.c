@@ -68,6 +68,14 @@ void members_ping(struct groups *g)
     }
 }
 
+bool groups_is_connected_at(const struct groups *g, uint64_t id,
+                            const char *address)
+{
+    const struct member *m = groups_peek_member(g, id);
+
+    return m != NULL && m->ready && strcmp(m->advertised, address) == 0;
+}
+
 uint64_t groups_features(const struct groups *g, uint64_t id)
 {
     for (unsigned i = 0; i < g->n_members; i++) {
@@ -390,6 +398,7 @@ void members_up(void *data, uint64_t peer, const struct hello *hello)
         return;
     }
     m->up = true;
+    memcpy(m->advertised, hello->advertise, sizeof m->advertised);
     m->features = hello->features & FEATURES_IN_HELLO;
     m->never_leads = (hello->features & HELLO_NEVER_LEADS) != 0;
     m->write_through = (hello->features & HELLO_WRITE_THROUGH) != 0;

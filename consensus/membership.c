@@ -46,7 +46,7 @@ static void set_store(struct member *m, const struct uuid *store)
 
 static void dial(struct groups *g, const struct groups_member *from)
 {
-    struct transport_peer peer = {.id = from->id};
+    struct transport_peer peer = {.id = from->id, .withheld = from->withheld};
 
     memcpy(peer.address, from->address, sizeof peer.address);
     if (transport_add(g->transport, &peer) != 0) {
@@ -167,10 +167,19 @@ void groups_try_address(struct groups *g, const struct groups_member *member,
         return;
     }
     snprintf(peer.address, sizeof peer.address, "%s", address);
-    memcpy(peer.other, member->address, sizeof peer.other);
+    if (!member->withheld) {
+        memcpy(peer.other, member->address, sizeof peer.other);
+    }
     if (transport_add(g->transport, &peer) != 0) {
         log_error("bad_address", "node=%" PRIu64 " address=%s", peer.id,
                   address);
+    }
+}
+
+void groups_found(struct groups *g, uint64_t id, const char *address)
+{
+    if (g->state == GROUPS_RUNNING) {
+        transport_found(g->transport, id, address);
     }
 }
 

@@ -154,6 +154,7 @@ static int start_transport(struct groups *g, char *why, size_t why_size)
         const struct groups_member *m = &g->options.members[i];
         if (m->id != g->options.node_id) {
             peers[n].id = m->id;
+            peers[n].withheld = m->withheld;
             memcpy(peers[n].address, m->address, sizeof peers[n].address);
             memcpy(peers[n].other, m->other, sizeof peers[n].other);
             n++;

@@ -468,8 +468,9 @@ static void on_peer(struct node *n, uint64_t peer, bool up)
 static void on_identified(struct node *n, const char *address,
                           const struct meet *who, const struct uuid *wanted)
 {
-    (void)address;
-    if (uuid_equal(&who->store, wanted)) {
+    if (uuid_is_none(wanted)) {
+        locator_identified(n, address, who);
+    } else if (uuid_equal(&who->store, wanted)) {
         admission_reached(n, who);
     }
 }

@@ -120,6 +120,7 @@ static int start_all(struct node *n, char *why, size_t size)
         rv = start_groups_with_room(n, why, size);
     }
     if (rv == 0) {
+        locator_tick(n);
         (void)attached_list_write(
             n); /* also an empty one: it can be looked at */
     }
@@ -149,6 +150,7 @@ static int find_members(struct node *n, char *why, size_t size)
     }
     if (rv == 0) {
         address_cache_open(n);
+        locator_open(n);
     } else {
         stop_panes(n);
         uv_run(n->loop, UV_RUN_DEFAULT);
@@ -169,6 +171,7 @@ static void close_handles(struct node *n)
 {
     archiver_close(n);
     publish_close(n);
+    locator_close(n);
     wake_close(n);
     folder_close(n);
     file_watch_close(n);

@@ -11,6 +11,7 @@
 #include "node/catalog/descriptors.h"
 #include "node/changes/problems.h"
 #include "node/cluster/in_step.h"
+#include "node/cluster/locator.h"
 #include "node/cluster/roster.h"
 #include "node/copy/member_paths.h"
 #include "node/copy/readers.h"
@@ -68,6 +69,7 @@ struct node {
     struct roster roster;       /* as it was at the start */
     struct roster written;      /* as this start has written it; or empty */
     bool founds;                /* with a store that the roster names */
+    struct locator locator;
     struct groups *groups;
     struct uuid last_cluster;  /* its id, for when they have stopped */
     struct group_state *group; /* [SHARDS_MAX], of which options->shards */

@@ -209,6 +209,7 @@ void node_second(struct node *n)
     descriptors_tick(n);
     pace_tick(n);
     features_tick(n);
+    locator_tick(n);
     in_step_tick(n);
     roles_tick(n);
     leases_tick(n);

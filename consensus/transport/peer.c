@@ -115,7 +115,7 @@ static void take_next_address(struct peer *p)
             hand_over_other(p, t->peers[i]);
         }
     }
-    p->at_other = !p->at_other && p->other[0] != '\0';
+    p->at_other = (!p->at_other || p->withheld) && p->other[0] != '\0';
     address_parse(peer_address(p), &p->address);
 }
 
@@ -191,6 +191,9 @@ static void on_redial(uv_timer_t *timer)
         return;
     }
     take_next_address(p);
+    if (p->withheld && !p->at_other) {
+        return; /* transport_add() and transport_found() resume the dials. */
+    }
     if (address_literal(&p->address, &p->found[0]) == 0) {
         p->n_found = 1;
         p->next_found = 0;
@@ -341,7 +344,10 @@ void transport_traffic(const struct transport *t, uint64_t peer, uint64_t *sent,
 void peer_start(struct peer *p, struct transport *t,
                 const struct transport_peer *config)
 {
-    *p = (struct peer){.transport = t, .id = config->id, .at_other = true};
+    *p = (struct peer){.transport = t,
+                       .id = config->id,
+                       .withheld = config->withheld,
+                       .at_other = true};
     snprintf(p->text, sizeof p->text, "%s", config->address);
     snprintf(p->other, sizeof p->other, "%s", config->other);
     uv_timer_init(t->conns.loop, &p->redial);

@@ -357,6 +357,10 @@ int transport_add(struct transport *t, const struct transport_peer *peer)
             (p->other[0] == '\0' || strcmp(p->other, p->text) == 0)) {
             memcpy(p->other, peer->other, sizeof p->other);
         }
+        if (p->withheld != peer->withheld) {
+            p->withheld = peer->withheld;
+            peer_next(p);
+        }
         return 0;
     }
     if (t->n_peers == NODES_MAX) {
@@ -369,6 +373,16 @@ int transport_add(struct transport *t, const struct transport_peer *peer)
     t->peers[t->n_peers++] = p;
     peer_start(p, t, peer);
     return 0;
+}
+
+void transport_found(struct transport *t, uint64_t id, const char *address)
+{
+    struct peer *p = transport_find(t, id);
+
+    if (p != NULL && p->conn == NULL) {
+        snprintf(p->other, sizeof p->other, "%s", address);
+        peer_next(p);
+    }
 }
 
 void transport_remove(struct transport *t, uint64_t id)

@@ -29,6 +29,7 @@ struct transport_peer {
     /* Tried in turn with that one, as long as it is not reached; empty: there
      * is none. It may be that of another peer, which is then known for it. */
     char other[ADDRESS_MAX];
+    bool withheld; /* `address` must not be dialled. */
 };
 
 struct transport_options {
@@ -91,6 +92,9 @@ int transport_start(const struct transport_options *options,
  * An existing peer takes `other` only if it has no second address yet.
  * Returns 0, -EINVAL or -ENOMEM, or ERR_FULL when there are NODES_MAX. */
 int transport_add(struct transport *t, const struct transport_peer *peer);
+
+/* Makes `address` the other address of a peer that has answered there. */
+void transport_found(struct transport *t, uint64_t id, const char *address);
 
 /* Asks the node at `address` who it is, on a connection of its own. An answer
  * goes to `identified`, together with `wanted`. Failures are not reported, and

@@ -30,6 +30,7 @@ struct peer {
     uint64_t id;
     char text[ADDRESS_MAX]; /* its address as configured */
     char other[ADDRESS_MAX];
+    bool withheld;          /* `text` must not be dialled. */
     bool at_other;          /* that one is being tried */
     struct address address; /* that is being tried */
 

@@ -181,6 +181,23 @@ static void look_at_refusals(const struct node *n, const struct teller *t)
     }
 }
 
+static void look_at_withheld(const struct node *n, const struct teller *t)
+{
+    char label[NODE_LABEL_BYTES];
+
+    for (unsigned i = 0; i < n->n_members; i++) {
+        const struct groups_member *m = &n->members[i];
+        if (m->withheld && !member_reached(n, m->id)) {
+            tell(t,
+                 "this node's address has changed, so it looks for %s only at "
+                 "the addresses in -peers. Start that node and list its "
+                 "current address there, or run marmot remove %" PRIu64,
+                 member_label(n, m->id, label), m->id);
+            return;
+        }
+    }
+}
+
 /* ---- databases ----------------------------------------------------------- */
 
 /* What has not lasted for long: an illness is told as such. */
@@ -298,6 +315,7 @@ void warnings_list(struct node *n, warning_told each, void *arg)
     }
     look_at_majority(n, &t);
     look_at_refusals(n, &t);
+    look_at_withheld(n, &t);
     look_at_copies(n, &t);
     look_at_single_copies(n, &t);
 }

@@ -15,6 +15,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "node/cluster/address_cache.h"
+#include "node/cluster/locator.h"
 #include "node/cluster/singleton_commands.h"
 #include "node/core/members.h"
 #include "node/directory/aliases.h"
@@ -283,6 +284,7 @@ static void list_told(struct node *n)
         m->replica = from.replica;
         m->told = true;
         memcpy(m->address, from.address, sizeof m->address);
+        m->withheld = locator_withholds(n, m);
         n->told[kept++] = from;
     }
     n->n_told = kept;
@@ -304,6 +306,7 @@ static void list_members(struct node *n)
         m->told = false;
         m->last = registry_only_group_0(from, n->options->shards);
         memcpy(m->address, from->info.address, sizeof m->address);
+        m->withheld = locator_withholds(n, m);
         if (!m->replica && !m->leaving) {
             n->voter_ids[n->env.voters++] = m->id;
         }
@@ -326,6 +329,7 @@ static void write_roster(struct node *n)
         m->store = n->members[i].store;
         m->replica = n->members[i].replica;
         memcpy(m->address, n->members[i].address, sizeof m->address);
+        r.withheld |= (uint64_t)n->members[i].withheld << i;
     }
     if (memcmp(&r, &n->written, sizeof r) == 0) {
         return;
@@ -363,6 +367,18 @@ static void look_at_self(struct node *n)
     if (self != NULL) {
         n->env.replica = self->info.replica;
     }
+}
+
+void membership_release(struct node *n)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        struct groups_member *m = &n->members[i];
+        if (m->withheld && !locator_withholds(n, m)) {
+            m->withheld = false;
+            groups_add_member(n->groups, m);
+        }
+    }
+    membership_changed(n);
 }
 
 void membership_changed(struct node *n)

@@ -8,6 +8,8 @@
 int membership_find(struct node *n, char *why, size_t size);
 /* The registry has changed, or can be believed from now on. */
 void membership_changed(struct node *n);
+/* Dials the addresses that locator.c has stopped withholding. */
+void membership_release(struct node *n);
 /* A connection to `peer` is ready here. */
 void membership_meet(struct node *n, uint64_t peer);
 /* Who belongs to the cluster, to a peer, and from one. */

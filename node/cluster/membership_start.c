@@ -11,8 +11,6 @@
 #include "node/cluster/join.h"
 #include "node/cluster/membership.h"
 #include "node/core/members.h"
-#include "node/core/peer_addresses.h"
-#include "node/options/network.h"
 
 /* Where the flags say that others are: what is known here is old when all have
  * moved meanwhile. -join does not say who is where: the transport finds out. */
@@ -173,10 +171,6 @@ int membership_find(struct node *n, char *why, size_t size)
         }
     }
     n->founds = is_founder(o, &n->roster);
-    if (o->peers[0] != '\0' && !options_is_wildcard(o->bind)) {
-        /* As after -join: hosts whose numbers have all changed. */
-        peer_addresses_numeric(o->peers, o->advertise, o->join, sizeof o->join);
-    }
     take_members(n);
     return 0;
 }

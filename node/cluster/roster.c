@@ -25,15 +25,16 @@ static void path_of(const char *raft_path, const char *file, char *out)
 static bool read_node(const char *line, struct roster *r)
 {
     struct member_info *m = &r->members[r->n];
-    char role[16], store[UUID_TEXT_BYTES];
+    char role[16], mark[16] = "", store[UUID_TEXT_BYTES];
 
     if (r->n == NODES_MAX ||
-        sscanf(line, "node %" SCNu64 " %15s %36s %255s", &m->id, role, store,
-               m->address) != 4 ||
+        sscanf(line, "node %" SCNu64 " %15s %36s %255s %15s", &m->id, role,
+               store, m->address, mark) < 4 ||
         !uuid_parse(store, &m->store) || !member_valid(m)) {
         return false;
     }
     m->replica = strcmp(role, "replica") == 0;
+    r->withheld |= (uint64_t)(strcmp(mark, "withheld") == 0) << r->n;
     r->n++;
     return m->replica || strcmp(role, "voter") == 0;
 }
@@ -120,8 +121,9 @@ static void print(FILE *f, const struct roster *r)
     for (unsigned i = 0; i < r->n; i++) {
         const struct member_info *m = &r->members[i];
         uuid_text(&m->store, text);
-        fprintf(f, "node %" PRIu64 " %s %s %s\n", m->id,
-                m->replica ? "replica" : "voter", text, m->address);
+        fprintf(f, "node %" PRIu64 " %s %s %s%s\n", m->id,
+                m->replica ? "replica" : "voter", text, m->address,
+                (r->withheld >> i & 1) != 0 ? " withheld" : "");
     }
 }
 

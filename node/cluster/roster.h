@@ -16,6 +16,8 @@ struct roster {
     bool joining; /* it asked to join, and may not have a store yet */
     unsigned n;
     struct member_info members[NODES_MAX];
+    /* Bit i is set if the address of members[i] is withheld (locator.h). */
+    uint64_t withheld;
 };
 
 /* Returns 0, ERR_NOT_FOUND, or < 0 with one line in `why`. */

@@ -47,26 +47,18 @@ bool peer_addresses_valid(const char *list, char *wrong, size_t size)
     return n > 0;
 }
 
-void peer_addresses_numeric(const char *list, const char *self, char *out,
-                            size_t size)
+bool peer_addresses_has(const char *list, const char *address)
 {
-    char copy[PEER_LIST_BYTES], text[64], *rest = copy, *one;
-    struct sockaddr_storage at;
-    struct address a;
-    size_t len = 0;
+    char copy[PEER_LIST_BYTES], with_port[ADDRESS_MAX], *rest = copy, *one;
 
-    out[0] = '\0';
     snprintf(copy, sizeof copy, "%s", list);
     while ((one = strsep(&rest, ",")) != NULL) {
-        if (is_service(one) || !parse(one, &a) || address_literal(&a, &at)) {
-            continue;
-        }
-        address_text(&at, text, sizeof text);
-        if (strcmp(text, self) != 0 && len + strlen(text) + 2 < size) {
-            len += (size_t)snprintf(out + len, size - len, "%s%s",
-                                    len > 0 ? "," : "", text);
+        if (address_with_port(one, PEER_PORT, with_port) &&
+            strcasecmp(with_port, address) == 0) {
+            return true;
         }
     }
+    return false;
 }
 
 /* ---- looking up ---------------------------------------------------------- */
@@ -196,6 +188,19 @@ void peer_addresses_find(const char *list, const struct sockaddr_in *dns,
             find_addresses(&a, out);
         }
     }
+}
+
+bool peer_addresses_overlap(const struct peer_addresses *a,
+                            const struct peer_addresses *b)
+{
+    for (unsigned i = 0; i < a->n; i++) {
+        for (unsigned k = 0; k < b->n; k++) {
+            if (memcmp(&a->at[i], &b->at[k], sizeof a->at[i]) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
 void peer_addresses_missing(const struct peer_addresses *p, uint64_t answered,

@@ -33,14 +33,17 @@ struct peer_addresses {
  * element. */
 bool peer_addresses_valid(const char *list, char *wrong, size_t size);
 
-/* Writes the list's numeric addresses, except `self`, as "address:port,...". */
-void peer_addresses_numeric(const char *list, const char *self, char *out,
-                            size_t size);
+/* Returns true if the list spells out `address`, apart from a default port. */
+bool peer_addresses_has(const char *list, const char *address);
 
 /* Resolves all names. It blocks, so call it from a worker thread. `dns` is the
  * server for SRV queries, or NULL for the system's resolver. */
 void peer_addresses_find(const char *list, const struct sockaddr_in *dns,
                          struct peer_addresses *out);
+
+/* Returns true if the two results have an address in common. */
+bool peer_addresses_overlap(const struct peer_addresses *a,
+                            const struct peer_addresses *b);
 
 /* Lists, with commas, the hosts that have no address in `answered`, whose bits
  * stand for p->at. */

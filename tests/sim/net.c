@@ -596,7 +596,14 @@ int transport_add(struct transport *t, const struct transport_peer *peer)
     return 0;
 }
 
-/* Only nodes with -peers ask. */
+/* Only nodes with -peers call the next two. */
+void transport_found(struct transport *t, uint64_t id, const char *address)
+{
+    (void)t;
+    (void)id;
+    (void)address;
+}
+
 void transport_identify(struct transport *t, const char *address,
                         const struct uuid *wanted)
 {

@@ -174,6 +174,54 @@ static void a_second_address_of_a_known_peer_is_tried(void **state)
     stop_pair(&a, &b);
 }
 
+static void a_withheld_address_is_dialled_only_after_its_release(void **state)
+{
+    struct node a = node_at(*state, 1, "127.0.0.1");
+    struct node original = node_at(*state, 2, "127.0.0.1");
+    struct node copy = node_at(*state, 2, "127.0.0.1");
+    struct transport_peer p = peer_at(2, original.address);
+
+    node_start(&original, 1, "127.0.0.1:9", quick());
+    node_start(&copy, 1, "127.0.0.1:9", quick());
+    p.withheld = a.running = true;
+    assert_int_equal(node_try(&a, &p, 1, quick()), 0);
+    run_for(*state, 200);
+    transport_found(a.transport, 2, copy.address);
+    assert_true(run_until(*state, both_up, &a, &copy));
+    node_stop(&copy);
+    run_for(*state, 500);
+    assert_int_equal(original.accepts, 0);
+    p.withheld = false;
+    assert_int_equal(transport_add(a.transport, &p), 0);
+    assert_true(run_until(*state, both_up, &a, &original));
+    stop_pair(&a, &original);
+}
+
+static bool has_identified(const void *a, const void *b)
+{
+    const struct node *asker = a, *other = b;
+
+    return asker->identified.id == other->id;
+}
+
+static void a_node_is_identified_by_name_without_a_hello(void **state)
+{
+    struct node a = node_at(*state, 1, "127.0.0.1");
+    struct node b = node_at(*state, 2, "localhost");
+    const struct uuid wanted = {{7}};
+
+    b.introduces = true;
+    node_start_alone(&a);
+    node_start_alone(&b);
+    transport_identify(a.transport, "127.0.0.1:9", &wanted);
+    transport_identify(a.transport, b.address, &wanted);
+    assert_true(run_until(*state, has_identified, &a, &b));
+    assert_true(uuid_equal(&a.wanted, &wanted));
+    assert_int_equal(b.accepts + b.ups, 0);
+    transport_identify(a.transport, b.address, &wanted);
+    stop_pair(&a, &b); /* The lookup is still under way. */
+}
+
 static void what_is_no_address_is_refused(void **state)
 {
     struct node a = node_at(*state, 1, "127.0.0.1");
@@ -376,6 +424,8 @@ int main(void)
         on_loop(peers_that_moved_are_found_at_each_others_other_address),
         on_loop(a_peer_moves_without_losing_its_connection),
         on_loop(a_second_address_of_a_known_peer_is_tried),
+        on_loop(a_withheld_address_is_dialled_only_after_its_release),
+        on_loop(a_node_is_identified_by_name_without_a_hello),
         on_loop(what_is_no_address_is_refused),
         on_loop(there_is_room_for_so_many_peers),
         on_loop(whoever_asks_is_answered),

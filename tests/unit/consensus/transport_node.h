@@ -45,8 +45,11 @@ struct node {
     size_t last_len;
     uint64_t last_sum;
     unsigned joins;
-    uint64_t asked_by; /* the last of them */
-    bool wrong;        /* a callback that must not come came */
+    uint64_t asked_by;      /* the last of them */
+    bool introduces;        /* It answers a MEET with its id. */
+    struct meet identified; /* This is the last answer to its questions. */
+    struct uuid wanted;
+    bool wrong; /* a callback that must not come came */
 };
 
 static UNUSED struct hello hello_of(uint64_t id)
@@ -124,10 +127,28 @@ static bool on_join(void *data, const struct member_info *who, struct buf *out,
 static uint8_t on_meet(void *data, const struct meet *who, struct buf *out,
                        char *why, size_t size)
 {
+    const struct node *n = data;
+    struct meet self = *who;
+
+    if (n->introduces) {
+        self.id = n->id;
+        return meet_encode(&self, out) == 0 ? PACKET_MEET : PACKET_REFUSED;
+    }
     return on_join(data, &(struct member_info){.id = who->expect}, out, why,
                    size)
                ? PACKET_MEET
                : PACKET_REFUSED;
+}
+
+static void on_identified(void *data, const char *address,
+                          const struct meet *who, const struct uuid *wanted)
+{
+    struct node *n = data;
+
+    (void)address;
+    n->wrong = n->wrong || !n->running;
+    n->identified = *who;
+    n->wanted = *wanted;
 }
 
 static void on_refused(void *data, uint64_t peer, const char *why)
@@ -294,6 +315,7 @@ static int node_try(struct node *n, const struct transport_peer *peers,
         .accept = on_accept,
         .join = on_join,
         .meet = on_meet,
+        .identified = on_identified,
         .refused = on_refused,
         .up = on_up,
         .down = on_down,

@@ -210,6 +210,25 @@ static void a_cluster_that_answers_is_entered_and_none_founded(void **state)
     assert_int_equal(hosts[1].next, BOOTSTRAP_PLAN_LOOK);
 }
 
+static void the_question_of_a_member_changes_no_decision(void **state)
+{
+    struct host hosts[3];
+    struct meet question;
+    struct buf bytes;
+
+    (void)state;
+    buf_init(&bytes, PACKET_BYTES_MAX);
+    assert_int_equal(meet_encode_question(&bytes), 0);
+    assert_int_equal(meet_decode(bytes.data, bytes.len, &question), 0);
+    buf_close(&bytes);
+    start(hosts, 3, 3);
+    bootstrap_plan_receive(&hosts[0].m, now, &question);
+    rounds(hosts, 2, 2);
+    says(&hosts[0], "2 of 3 hosts answer");
+    rounds(hosts, 3, 4);
+    assert_int_equal(hosts[0].next, BOOTSTRAP_PLAN_CREATE);
+}
+
 static void of_two_clusters_none_is_entered(void **state)
 {
     struct host hosts[3];
@@ -516,6 +535,7 @@ int main(void)
         cmocka_unit_test(more_hosts_than_expected_found_nothing),
         cmocka_unit_test(different_flags_found_nothing),
         cmocka_unit_test(a_cluster_that_answers_is_entered_and_none_founded),
+        cmocka_unit_test(the_question_of_a_member_changes_no_decision),
         cmocka_unit_test(of_two_clusters_none_is_entered),
         cmocka_unit_test(a_promise_to_a_store_that_is_gone_is_told),
         cmocka_unit_test(who_has_begun_speaks_for_all),

@@ -170,17 +170,28 @@ static void hosts_that_do_not_answer_are_listed(void **state)
     assert_string_equal(missing, "10.0.0.1,[::1]:7");
 }
 
-static void numeric_ones_are_told_apart(void **state)
+static void a_list_has_only_the_addresses_that_it_spells_out(void **state)
 {
-    char out[32];
+    static const char list[] = "db1,DB2.example:7,,10.0.0.1,_b._tcp.c";
 
     (void)state;
-    peer_addresses_numeric("a,_b._tcp.c,10.0.0.1,10.0.0.2:7,,[::1]:7",
-                           "10.0.0.2:7", out, sizeof out);
-    assert_string_equal(out, "10.0.0.1:8610,[::1]:7");
-    peer_addresses_numeric("10.0.0.1,10.0.0.2,10.0.0.3", "a:1", out,
-                           sizeof out);
-    assert_string_equal(out, "10.0.0.1:8610,10.0.0.2:8610");
+    assert_true(peer_addresses_has(list, "db1:8610"));
+    assert_true(peer_addresses_has(list, "db2.example:7"));
+    assert_true(peer_addresses_has(list, "10.0.0.1:8610"));
+    assert_false(peer_addresses_has(list, "db1.example:8610"));
+    assert_false(peer_addresses_has(list, "db2.example:8610"));
+}
+
+static void results_overlap_in_an_address_with_its_port(void **state)
+{
+    static struct peer_addresses a, b;
+
+    (void)state;
+    peer_addresses_find("10.0.0.1,[::1]:7", NULL, &a);
+    peer_addresses_find("10.0.0.1:7,10.0.0.2", NULL, &b);
+    assert_false(peer_addresses_overlap(&a, &b));
+    peer_addresses_find("10.0.0.2,[0::1]:7", NULL, &b);
+    assert_true(peer_addresses_overlap(&a, &b));
 }
 
 static void what_is_no_place_is_named(void **state)
@@ -212,7 +223,8 @@ int main(void)
         cmocka_unit_test(addresses_are_themselves_and_have_a_port),
         cmocka_unit_test(a_service_is_found_through_the_search_domains),
         cmocka_unit_test(hosts_that_do_not_answer_are_listed),
-        cmocka_unit_test(numeric_ones_are_told_apart),
+        cmocka_unit_test(a_list_has_only_the_addresses_that_it_spells_out),
+        cmocka_unit_test(results_overlap_in_an_address_with_its_port),
         cmocka_unit_test(what_is_no_place_is_named),
     };
 

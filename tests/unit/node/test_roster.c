@@ -66,6 +66,11 @@ static void what_was_written_is_read(void **state)
     assert_int_equal(roster_write(folder, &from), 0);
     assert_int_equal(read_back(), 0);
     assert_memory_equal(&to, &from, sizeof to);
+    from.withheld = 2;
+    assert_int_equal(roster_write(folder, &from), 0);
+    assert_int_equal(read_back(), 0);
+    assert_memory_equal(&to, &from, sizeof to);
+    from.withheld = 0;
     from.joining = true;
     from.n = 0;
     memset(from.members, 0, sizeof from.members);
