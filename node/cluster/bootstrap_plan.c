@@ -171,7 +171,9 @@ enum bootstrap_plan_next bootstrap_plan_step(struct bootstrap_plan *m,
 
     update_seen(m, now_us);
     if (n > 0) {
-        return n == 1 && m->asked ? BOOTSTRAP_PLAN_JOIN : BOOTSTRAP_PLAN_LOOK;
+        /* A lost host may have lost its name too, and counts as silent. */
+        return n == 1 && (m->asked || m->searched) ? BOOTSTRAP_PLAN_JOIN
+                                                   : BOOTSTRAP_PLAN_LOOK;
     }
     if (m->self.role == MEET_REPLICA) {
         return BOOTSTRAP_PLAN_LOOK;

@@ -39,6 +39,7 @@ struct met {
 
 struct bootstrap_plan {
     struct meet self; /* This node sends this to the others. */
+    bool searched;    /* All hosts whose names resolve have been queried. */
     bool asked;       /* All hosts of -peers have been queried. */
     /* This names a host that was reached but did not identify itself, with the
      * reason. It is empty if there is none. */

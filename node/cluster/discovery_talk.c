@@ -18,6 +18,7 @@ static void on_round_ended(struct survey *s)
     struct asker *a = s->data;
 
     memcpy(a->meeting.unclear, a->unclear, sizeof a->unclear);
+    a->meeting.searched = s->places.n > 0;
     a->meeting.asked = s->places.all && s->places.n > 0;
     discovery_step(a);
     if (!s->stopped) {

@@ -210,6 +210,23 @@ static void a_cluster_that_answers_is_entered_and_none_founded(void **state)
     assert_int_equal(hosts[1].next, BOOTSTRAP_PLAN_LOOK);
 }
 
+static void a_name_that_does_not_resolve_prevents_only_creation(void **state)
+{
+    struct host hosts[2];
+
+    (void)state;
+    start(hosts, 2, 1);
+    hosts[0].m.asked = false;
+    hosts[0].m.searched = true;
+    rounds(hosts, 1, 3);
+    assert_int_equal(hosts[0].next, BOOTSTRAP_PLAN_LOOK);
+    hosts[1].m.self.id = 1;
+    hosts[1].m.self.cluster = store_of(77);
+    talk(&hosts[0], &hosts[1]);
+    step(&hosts[0]);
+    assert_int_equal(hosts[0].next, BOOTSTRAP_PLAN_JOIN);
+}
+
 static void the_question_of_a_member_changes_no_decision(void **state)
 {
     struct host hosts[3];
@@ -536,6 +553,7 @@ int main(void)
         cmocka_unit_test(different_flags_found_nothing),
         cmocka_unit_test(a_cluster_that_answers_is_entered_and_none_founded),
         cmocka_unit_test(the_question_of_a_member_changes_no_decision),
+        cmocka_unit_test(a_name_that_does_not_resolve_prevents_only_creation),
         cmocka_unit_test(of_two_clusters_none_is_entered),
         cmocka_unit_test(a_promise_to_a_store_that_is_gone_is_told),
         cmocka_unit_test(who_has_begun_speaks_for_all),
