@@ -285,7 +285,8 @@ void group_recv(struct group *g, struct raft_message *m)
         raft_message_close(m);
         return;
     }
-    if (!unanimous_lets_in(g, m) || members_doubt_store(g->all)) {
+    if (!unanimous_lets_in(g, m) || members_doubt_store(g->all) ||
+        !founders_let_in(g->all, m)) {
         raft_message_close(m);
         return;
     }
@@ -321,7 +322,8 @@ static void hasten(struct group *g)
     if (g->had_leader || core_role(g->core, o->node_id) != RAFT_VOTER) {
         return;
     }
-    if (!quorum_is_connected(g) || members_doubt_store(g->all)) {
+    if (!quorum_is_connected(g) || members_doubt_store(g->all) ||
+        groups_awaited_founder(g->all) != 0) {
         core_hold_back(g->core);
     } else if (g->preferred == o->node_id && core_follows(g->core)) {
         core_hasten(g->core, o->election_ms / 10, o->election_ms / 5);

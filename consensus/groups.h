@@ -262,6 +262,22 @@ struct uuid groups_store(const struct groups *g);
 /* Was that this cluster's id before it went on with old copies? */
 bool groups_was_cluster(const struct groups *g, const struct uuid *cluster);
 
+/* While `await` is set, this node helps to create a cluster only together with
+ * all initial members. It still follows a cluster that others have created. */
+void groups_await_founders(struct groups *g, bool await);
+/* Returns a member for which this node therefore waits, or 0. */
+uint64_t groups_awaited_founder(const struct groups *g);
+
+/* What the last refused hello of a member has shown, until it connects. */
+enum groups_conflict {
+    CONFLICT_NONE,
+    /* It has another Raft directory, and is not part of this cluster. */
+    CONFLICT_LOST_STORE,
+    /* It has another cluster, and this cluster has never met it. */
+    CONFLICT_EARLIER_CLUSTER
+};
+enum groups_conflict groups_conflict(const struct groups *g, uint64_t id);
+
 /* The members as the registry has them now, and those that it has no longer:
  * connections, and the members of the groups that this node leads, follow. */
 void groups_set_members(struct groups *g, const struct groups_member *members,

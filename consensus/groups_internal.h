@@ -6,6 +6,7 @@
  *   packets.c        what goes to the peers and comes from them
  *   membership.c     the members of the groups follow the registry
  *   members.c        who may connect, and from which store
+ *   founders.c       initial members that belong to an earlier cluster
  *   duplicates.c     clones of a running member
  *   group.c          one group: proposals, what it tells node/
  *   early_commit.c   the leader announces what is on its disk
@@ -69,6 +70,8 @@ struct member {
     bool eager;        /* See groups_set_eager(). */
     uint64_t refused_ms;
     bool knows_other_store; /* It has met another store under our node id. */
+    enum groups_conflict conflict;
+    bool in_cluster; /* Its last accepted hello had a cluster id. */
     bool never_leads, write_through; /* Its last hello said so. */
     struct link link;
     struct duplicate_peer duplicate;
@@ -149,8 +152,9 @@ struct groups {
     uint64_t boot_ms; /* This is when the groups were started. */
     struct member members[NODES_MAX]; /* at first sorted by id */
     unsigned n_members, self;
-    bool registered;    /* the members were the registry's at the start */
-    bool registry_read; /* and are as it is now */
+    bool registered;      /* the members were the registry's at the start */
+    bool registry_read;   /* and are as it is now */
+    bool awaits_founders; /* See groups_await_founders(). */
     struct departed departed[NODES_MAX];
     unsigned n_departed;
     uint64_t voters[NODES_MAX]; /* sorted; that should be */
@@ -267,6 +271,13 @@ void members_stranger(void *data, const struct hello *peer, char *why,
 void members_refused(void *data, uint64_t peer, const char *why);
 void members_up(void *data, uint64_t peer, const struct hello *hello);
 void members_down(void *data, uint64_t peer);
+
+/* ---- founders.c ---- */
+
+/* Records the conflict that a hello of `m` shows, if any. */
+void founders_note_hello(struct member *m, const struct hello *peer);
+/* Returns false for a request to vote while this node awaits a founder. */
+bool founders_let_in(const struct groups *g, const struct raft_message *m);
 
 /* ---- packets.c ---- */
 

@@ -288,6 +288,7 @@ bool members_accept(void *data, const struct hello *peer, char *why,
     if (!duplicates_accept(m, peer, why, size)) {
         return false;
     }
+    founders_note_hello(m, peer);
     m->compares = (peer->features & HELLO_STANDING) != 0;
     return same_beginning(m, peer, why, size) &&
            same_plan(g, peer, why, size) && same_store(g, m, peer, why, size);
@@ -346,6 +347,7 @@ static void become_ready(struct member *m)
 
     m->ready = true;
     m->knows_other_store = false;
+    m->conflict = CONFLICT_NONE;
     m->old_ms = 0;
     m->refused[0] = '\0';
     for (unsigned i = 0; i < g->options.shards; i++) {
@@ -398,6 +400,7 @@ void members_up(void *data, uint64_t peer, const struct hello *hello)
         return;
     }
     m->up = true;
+    m->in_cluster = !uuid_is_none(&hello->cluster);
     memcpy(m->advertised, hello->advertise, sizeof m->advertised);
     m->features = hello->features & FEATURES_IN_HELLO;
     m->never_leads = (hello->features & HELLO_NEVER_LEADS) != 0;

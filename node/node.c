@@ -20,6 +20,7 @@
 #include "node/changes/changes.h"
 #include "node/changes/publish.h"
 #include "node/cluster/address_cache.h"
+#include "node/cluster/founders.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
 #include "node/cluster/waiting.h"
@@ -120,6 +121,7 @@ static int start_all(struct node *n, char *why, size_t size)
         rv = start_groups_with_room(n, why, size);
     }
     if (rv == 0) {
+        founders_open(n);
         locator_tick(n);
         (void)attached_list_write(
             n); /* also an empty one: it can be looked at */
@@ -169,6 +171,7 @@ static void init_handles(struct node *n)
 
 static void close_handles(struct node *n)
 {
+    founders_close();
     archiver_close(n);
     publish_close(n);
     locator_close(n);

@@ -11,6 +11,7 @@
 #include "node/catalog/detach.h"
 #include "node/catalog/rename.h"
 #include "node/changes/changes.h"
+#include "node/cluster/founders.h"
 #include "node/cluster/leases.h"
 #include "node/cluster/lock_delay.h"
 #include "node/copy/applier.h"
@@ -209,6 +210,7 @@ void node_second(struct node *n)
     descriptors_tick(n);
     pace_tick(n);
     features_tick(n);
+    founders_tick(n);
     locator_tick(n);
     in_step_tick(n);
     roles_tick(n);

@@ -64,7 +64,7 @@ const char *document_health_word(enum pane_health health)
         [PANE_LAGGING] = "lagging",       [PANE_LOCKED] = "locked",
         [PANE_NO_QUORUM] = "no-quorum",   [PANE_DISK_FULL] = "disk-full",
         [PANE_DISK_HANGS] = "disk-hangs", [PANE_LOG_CORRUPT] = "log-corrupt",
-        [PANE_STOPPING] = "stopping"};
+        [PANE_SPLIT] = "split",           [PANE_STOPPING] = "stopping"};
 
     return words[health];
 }

@@ -34,6 +34,7 @@ enum pane_health {
     PANE_DISK_FULL,
     PANE_DISK_HANGS,  /* that of the log does not answer */
     PANE_LOG_CORRUPT, /* The Raft log awaits repair. */
+    PANE_SPLIT,       /* An initial member has an earlier cluster. */
     PANE_STOPPING
 };
 

@@ -164,6 +164,8 @@ static const char *node_problem(enum pane_health health)
         return "the disk of the Raft log does not respond";
     case PANE_LOG_CORRUPT:
         return "the Raft log is corrupt and awaits repair";
+    case PANE_SPLIT:
+        return "a member has an earlier cluster, so data may be missing here";
     case PANE_STOPPING:
         return "this node is stopping";
     default:

@@ -13,6 +13,7 @@
 #include "node/catalog/attached_list.h"
 #include "node/changes/follow.h"
 #include "node/changes/publish.h"
+#include "node/cluster/founders.h"
 #include "node/core/activity.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
@@ -266,9 +267,14 @@ enum pane_health watch_health(struct node *n, char *why, size_t size)
     }
     shard = without_quorum(n, now, HEALTH_PATIENCE_US);
     if (shard < n->options->shards) {
-        groups_why_no_quorum(n->groups, shard, why, size);
-        say_way_out(n, shard, why, size);
+        if (!founders_explain(n, why, size)) {
+            groups_why_no_quorum(n->groups, shard, why, size);
+            say_way_out(n, shard, why, size);
+        }
         return PANE_NO_QUORUM;
+    }
+    if (founders_are_split(n, why, size)) {
+        return PANE_SPLIT;
     }
     if (attached_list_missing(n, why, size) || folder_waits(n, why, size)) {
         return PANE_LOCKED;
