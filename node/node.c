@@ -233,7 +233,7 @@ static void start_notes(const struct node *n)
 int node_run(const struct options *options)
 {
     static struct node n;
-    uv_loop_t loop;
+    static uv_loop_t loop;
     char why[TEXT_MAX + 512];
 
     recent_events_start();
