@@ -27,6 +27,7 @@ struct groups_member {
     char address[ADDRESS_MAX];
     char other[ADDRESS_MAX]; /* at the start: see struct transport_peer */
     struct uuid store;       /* none: whichever it comes with first */
+    bool withheld;           /* `address` must not be dialled. */
     bool replica;
     bool leaving; /* to be taken out of all groups */
     bool last;    /* all but group 0 have done so, which is to be the last: in
@@ -122,6 +123,9 @@ struct groups_options {
     /* The same without a number: see transport_options.meet. May be NULL. */
     uint8_t (*meet)(struct node *n, const struct meet *who, struct buf *out,
                     char *why, size_t size);
+    /* Takes an answer to groups_identify(). */
+    void (*identified)(struct node *n, const char *address,
+                       const struct meet *who, const struct uuid *wanted);
     /* At the end of each turn of the loop, before what was proposed and sent in
      * it leaves; again after writes were completed. May be NULL. */
     void (*turn)(struct node *n);
@@ -183,6 +187,9 @@ uint64_t groups_members_age_us(const struct groups *g, unsigned group);
 bool groups_term_is_stored(const struct groups *g, unsigned group);
 /* Is there a connection to this member, or is it this node? */
 bool groups_is_connected(const struct groups *g, uint64_t id);
+/* Returns true if a peer is connected, and has advertised `address`. */
+bool groups_is_connected_at(const struct groups *g, uint64_t id,
+                            const char *address);
 /* Returns how long a connected peer has been silent, and 0 for any other. */
 uint64_t groups_silent_ms(const struct groups *g, uint64_t id);
 /* The FEATURE_* bits that a member has announced; 0 if it is not connected. */
@@ -255,6 +262,22 @@ struct uuid groups_store(const struct groups *g);
 /* Was that this cluster's id before it went on with old copies? */
 bool groups_was_cluster(const struct groups *g, const struct uuid *cluster);
 
+/* While `await` is set, this node helps to create a cluster only together with
+ * all initial members. It still follows a cluster that others have created. */
+void groups_await_founders(struct groups *g, bool await);
+/* Returns a member for which this node therefore waits, or 0. */
+uint64_t groups_awaited_founder(const struct groups *g);
+
+/* What the last refused hello of a member has shown, until it connects. */
+enum groups_conflict {
+    CONFLICT_NONE,
+    /* It has another Raft directory, and is not part of this cluster. */
+    CONFLICT_LOST_STORE,
+    /* It has another cluster, and this cluster has never met it. */
+    CONFLICT_EARLIER_CLUSTER
+};
+enum groups_conflict groups_conflict(const struct groups *g, uint64_t id);
+
 /* The members as the registry has them now, and those that it has no longer:
  * connections, and the members of the groups that this node leads, follow. */
 void groups_set_members(struct groups *g, const struct groups_member *members,
@@ -268,6 +291,13 @@ void groups_add_member(struct groups *g, const struct groups_member *member);
  * date, so the member's own address is still tried in turn. */
 void groups_try_address(struct groups *g, const struct groups_member *member,
                         const char *address);
+
+/* See transport_found(). */
+void groups_found(struct groups *g, uint64_t id, const char *address);
+
+/* See transport_identify(). */
+void groups_identify(struct groups *g, const char *address,
+                     const struct uuid *wanted);
 
 /* Ask that leadership moves to `peer`; best effort. It stays there until the
  * preferred leader of the group has gone and come back.

@@ -20,6 +20,7 @@
 #include "node/changes/changes.h"
 #include "node/changes/publish.h"
 #include "node/cluster/address_cache.h"
+#include "node/cluster/founders.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
 #include "node/cluster/waiting.h"
@@ -120,6 +121,8 @@ static int start_all(struct node *n, char *why, size_t size)
         rv = start_groups_with_room(n, why, size);
     }
     if (rv == 0) {
+        founders_open(n);
+        locator_tick(n);
         (void)attached_list_write(
             n); /* also an empty one: it can be looked at */
     }
@@ -149,6 +152,7 @@ static int find_members(struct node *n, char *why, size_t size)
     }
     if (rv == 0) {
         address_cache_open(n);
+        locator_open(n);
     } else {
         stop_panes(n);
         uv_run(n->loop, UV_RUN_DEFAULT);
@@ -167,8 +171,10 @@ static void init_handles(struct node *n)
 
 static void close_handles(struct node *n)
 {
+    founders_close();
     archiver_close(n);
     publish_close(n);
+    locator_close(n);
     wake_close(n);
     folder_close(n);
     file_watch_close(n);
@@ -227,7 +233,7 @@ static void start_notes(const struct node *n)
 int node_run(const struct options *options)
 {
     static struct node n;
-    uv_loop_t loop;
+    static uv_loop_t loop;
     char why[TEXT_MAX + 512];
 
     recent_events_start();

@@ -15,6 +15,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "node/cluster/address_cache.h"
+#include "node/cluster/locator.h"
 #include "node/cluster/singleton_commands.h"
 #include "node/core/members.h"
 #include "node/directory/aliases.h"
@@ -190,6 +191,14 @@ int membership_check_majority(struct node *n, uint64_t id, char *why,
     return rv != 0 && still_learns(n) ? ERR_BUSY : rv;
 }
 
+/* An even number of voters is a step in moving a vote or in shrinking the
+ * cluster. A removal that ends it is final, unless it is that of a lost node.
+ */
+static bool leaves_no_vacancy(const struct node *n, uint64_t id)
+{
+    return registry_voters(registry_of(n)) % 2 == 0 && member_reached(n, id);
+}
+
 int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
 {
     const struct registered *m = registry_find(registry_of(n), id);
@@ -225,7 +234,9 @@ int membership_remove(struct node *n, uint64_t id, char *why, size_t size)
     if (rv != 0) {
         return rv;
     }
-    rv = propose(n, MEMBERS_LEAVE, 0, &m->info, 1);
+    rv =
+        propose(n, MEMBERS_LEAVE,
+                leaves_no_vacancy(n, id) ? MEMBERS_NO_VACANCY : 0, &m->info, 1);
     if (rv != 0) {
         snprintf(why, size, "%s; ask again when shard 0 has a leader",
                  err_str(rv));
@@ -273,6 +284,7 @@ static void list_told(struct node *n)
         m->replica = from.replica;
         m->told = true;
         memcpy(m->address, from.address, sizeof m->address);
+        m->withheld = locator_withholds(n, m);
         n->told[kept++] = from;
     }
     n->n_told = kept;
@@ -294,6 +306,7 @@ static void list_members(struct node *n)
         m->told = false;
         m->last = registry_only_group_0(from, n->options->shards);
         memcpy(m->address, from->info.address, sizeof m->address);
+        m->withheld = locator_withholds(n, m);
         if (!m->replica && !m->leaving) {
             n->voter_ids[n->env.voters++] = m->id;
         }
@@ -316,6 +329,7 @@ static void write_roster(struct node *n)
         m->store = n->members[i].store;
         m->replica = n->members[i].replica;
         memcpy(m->address, n->members[i].address, sizeof m->address);
+        r.withheld |= (uint64_t)n->members[i].withheld << i;
     }
     if (memcmp(&r, &n->written, sizeof r) == 0) {
         return;
@@ -353,6 +367,18 @@ static void look_at_self(struct node *n)
     if (self != NULL) {
         n->env.replica = self->info.replica;
     }
+}
+
+void membership_release(struct node *n)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        struct groups_member *m = &n->members[i];
+        if (m->withheld && !locator_withholds(n, m)) {
+            m->withheld = false;
+            groups_add_member(n->groups, m);
+        }
+    }
+    membership_changed(n);
 }
 
 void membership_changed(struct node *n)
