@@ -146,6 +146,8 @@ struct db_enrollment {
     uint64_t drop_sent_us;  /* It last proposed RECREATE or REPLACE then. */
     uint64_t unknown_us;    /* A replica has waited since then for ENROLL. */
     uint64_t releases; /* NAME.enrolling has this count; 0 without that file. */
+    /* The empty file is private, and the cluster does not know that yet. */
+    bool permissions_pending;
 };
 
 /* What monitoring has already reported (node/admin/). */

@@ -58,7 +58,8 @@ static bool file_is_current(const struct database *db)
     return list_empty(&db->copy.pending) && db->m != NULL && !db->m->frozen &&
            position_equal(&db->copy.at.position, &db->m->position) &&
            content_majority_holds(db) && !db->forgetting.writes_refused &&
-           !restore_is_running(db->restore) && !database_path_is_outdated(db);
+           !restore_is_running(db->restore) && !database_path_is_outdated(db) &&
+           !db->enrollment.permissions_pending;
 }
 
 static bool may_grant(struct database *db)
@@ -164,7 +165,8 @@ static void ask_for_patience(struct database *db)
 {
     const struct db_env *env = db->env;
     bool arriving = db->m == NULL || db->copy.state == DB_RESTORING ||
-                    !content_majority_holds(db);
+                    !content_majority_holds(db) ||
+                    db->enrollment.permissions_pending;
 
     if (arriving && session_first_waiting(db) != NULL &&
         env->quorum_fresh(env->data, db->group)) {

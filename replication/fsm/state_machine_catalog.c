@@ -2,7 +2,8 @@
  * so each one names the state that it was based on:
  *
  * - ENROLL is accepted only if its name has not been released since. A late
- *   copy therefore cannot bring back a dropped or renamed database.
+ *   copy therefore cannot bring back a dropped or renamed database. With the id
+ *   of an empty database, it adds the permissions that were not known before.
  * - RECREATE and REPLACE are accepted only at the position at which the file
  *   changed, so they never discard a commit that was made afterwards.
  * - DROP and RENAME are accepted only if the name still means that database.
@@ -83,7 +84,12 @@ static void enroll(struct machine *m, const struct entry_change *e)
                                   .pages = e->pages,
                                   .checksum = e->checksum,
                                   .access = e->access};
+    struct machine_db *db = machine_find_uuid(m, &e->token);
 
+    /* Earlier releases ignore this entry. No verdict depends on `access`. */
+    if (db != NULL && db->page_size == 0 && db->access.mode == 0) {
+        db->access = e->access;
+    }
     memcpy(enroll.name, e->name, sizeof enroll.name);
     machine_enroll(m, &enroll, e->file.path);
 }

@@ -28,6 +28,7 @@
 
 #define RECORD_AGAIN_US 1000000u
 #define AGAIN_US 1000000u /* An entry that is not seen by then is repeated. */
+#define PERMISSIONS_POLL_US 10000u
 #define FEATURES_WAIT_US 2000000u
 #define PATH_EXTRA_WAIT_US 8000000u /* FEATURE_FILES is enabled later. */
 #define REPLICA_US 10000000u /* A voter has this long to enroll a database. */
@@ -188,8 +189,31 @@ void catch_up_import_file(struct node *n, struct database *db)
     import_initial(n, db);
 }
 
+/* A singleton's database is enrolled before its program creates the file. The
+ * other nodes create theirs at the first commit, so that commit waits until the
+ * log has the permissions. Returns true while it must wait. */
+static bool enroll_permissions(struct node *n, struct database *db)
+{
+    struct entry_change e = {.action = CHANGE_ENROLL, .token = db->m->uuid};
+
+    if (db->m->page_size != 0 || machine_access(db->m).mode != 0 ||
+        !features_enabled(n, FEATURE_APPLICATIONS)) {
+        return false;
+    }
+    restricted_read(db->path, &e.access);
+    if (e.access.mode == 0) {
+        return false;
+    }
+    if (resend_wait_us(db) == 0) {
+        memcpy(e.name, db->m->name, sizeof e.name);
+        note_proposed(db, catalog_propose(n, db->group, &e));
+    }
+    db_wake_after(db, PERMISSIONS_POLL_US);
+    return true;
+}
+
 /* Tells the cluster that this node holds the content. */
-void catch_up_serve(struct node *n, struct database *db)
+static void report_holding(struct node *n, struct database *db)
 {
     struct entry_holds e = {.db = db->m->uuid, .node = n->env.node_id};
     struct buf out;
@@ -206,6 +230,13 @@ void catch_up_serve(struct node *n, struct database *db)
     buf_init(&out, PACKET_BYTES_MAX);
     (void)entry_encode_holds(&e, &out);
     note_proposed(db, propose_entry(db->env, db->group, &out));
+}
+
+void catch_up_serve(struct node *n, struct database *db)
+{
+    db->enrollment.permissions_pending =
+        !list_empty(&db->waiters) && enroll_permissions(n, db);
+    report_holding(n, db);
 }
 
 /* Without its member file, a copy would look like a program's own file after a

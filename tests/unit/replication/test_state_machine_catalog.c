@@ -70,6 +70,20 @@ static void a_replacement_never_discards_a_later_commit(void **state)
     assert_int_equal(w->machine.n_dbs, 0);
 }
 
+static void an_empty_database_gets_its_permissions_once(void **state)
+{
+    struct world *w = *state;
+    struct entry_change again = change_of(CHANGE_ENROLL, 1);
+
+    submit(w, again);
+    again.access.mode = 0600;
+    submit(w, again);
+    again.access.mode = 0660;
+    submit(w, again);
+    assert_int_equal(w->machine.n_dbs, 1);
+    assert_int_equal(machine_find(&w->machine, "a")->access.mode, 0600);
+}
+
 static void a_late_enrollment_does_not_revive_a_name(void **state)
 {
     struct world *w = *state, other;
@@ -160,6 +174,7 @@ int main(void)
         TEST(a_drop_by_a_former_name_is_rejected),
         TEST(a_replacement_never_discards_a_later_commit),
         TEST(a_rename_replaces_only_if_asked_and_records_the_path),
+        TEST(an_empty_database_gets_its_permissions_once),
         TEST(a_late_enrollment_does_not_revive_a_name),
         TEST(a_command_is_decided_once_even_after_its_verdict_is_gone),
     };
