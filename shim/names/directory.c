@@ -136,7 +136,7 @@ static int remove_emptied(const char *path)
 static int make_like(const char *from, const char *to)
 {
     struct stat st;
-    int rv = remove_emptied(to);
+    int rv = remove_emptied(to), fd;
 
     if (rv != 0 && rv != -ENOENT) {
         return rv;
@@ -144,10 +144,16 @@ static int make_like(const char *from, const char *to)
     if (stat(from, &st) != 0 || mkdir(to, 0700) != 0) {
         return -errno;
     }
-    if (lchown(to, st.st_uid, st.st_gid) != 0) {
-        (void)!lchown(to, (uid_t)-1, st.st_gid);
+    fd = open(to, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) {
+        return -errno;
     }
-    return chmod(to, st.st_mode & 07777) == 0 ? 0 : -errno;
+    rv = guest_private_assign(fd, st.st_uid, st.st_gid, st.st_mode & 07777) ||
+                 chmod(to, st.st_mode & 07777) == 0
+             ? 0
+             : -errno;
+    close(fd);
+    return rv;
 }
 
 int directory_rename(const char *from, const char *to, unsigned flags)

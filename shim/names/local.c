@@ -13,10 +13,10 @@
 #include "shim/filter.h"
 #include "shim/names/internal.h"
 #include "shim/syscall/unlocked.h"
+#include "vfs/client/guest_private.h"
 #include "vfs/shared/leftovers.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
-#include "vfs/shared/rights.h"
 
 int local_unlink(const char *path, int flags)
 {
@@ -54,7 +54,7 @@ int local_copy(const char *from, const char *to, const char *database)
     out = open(to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     rv = out < 0 ? -errno : copy_content(in, out);
     if (out >= 0) {
-        (void)rights_copy(out, database, RIGHTS_SAME);
+        guest_private_copy(out, database);
         close(out);
     }
     close(in);

@@ -254,10 +254,12 @@ static bool set_credentials(const struct caller *c, bool set_groups)
            set_capabilities(c->capabilities);
 }
 
-/* Threads share their root directory until they call unshare. */
+/* Threads share their root directory until they call unshare. A unit's filter
+ * may kill a process that tries chroot without the capability. */
 static bool set_root(int root)
 {
-    return unshare(CLONE_FS) == 0 && fchdir(root) == 0 && chroot(".") == 0;
+    return (self.capabilities & (1u << CAP_SYS_CHROOT)) != 0 &&
+           unshare(CLONE_FS) == 0 && fchdir(root) == 0 && chroot(".") == 0;
 }
 
 bool caller_enter(const struct caller *c)

@@ -1,7 +1,9 @@
 #include "shim/run/name_call.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
 
 #include "shim/names/names.h"
@@ -12,6 +14,7 @@
 #include "shim/run/run.h"
 #include "shim/syscall/syscall_db.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_private.h"
 
 struct name {
     int directory;
@@ -122,10 +125,13 @@ bool name_call_answer(const struct seccomp_notif *call)
     if (!decode(&call->data, &r)) {
         return false;
     }
-    reply_with(call,
-               r.to.at == 0 && r.flags == GUEST_LOG_FLAGS
-                   ? print_notice(call, r.from.at)
-                   : decide(call, &r),
-               0);
+    if (r.to.at == 0 && r.flags == GUEST_LOG_FLAGS) {
+        reply_with(call, print_notice(call, r.from.at), 0);
+    } else if (r.to.at == 0 && r.flags == GUEST_FILTER_FLAGS) {
+        /* The program has inherited every filter of the supervisor. */
+        reply_with(call, prctl(PR_GET_SECCOMP) == 0 ? SYSCALL_DONE : -EPERM, 0);
+    } else {
+        reply_with(call, decide(call, &r), 0);
+    }
     return true;
 }

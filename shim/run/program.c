@@ -19,7 +19,9 @@
 
 /* Without CAP_SYS_PTRACE, which containers lack, even root can inspect a
  * process only with that process's user and group. Call this after an access
- * has failed. If it returns true, repeat the access and call drop_owner(). */
+ * has failed. If it returns true, repeat the access and call drop_owner().
+ * A unit's filter may forbid the change, so it is made only if the ids differ.
+ */
 static bool become_owner(pid_t tid)
 {
     char name[NAME_BYTES];
@@ -29,7 +31,8 @@ static bool become_owner(pid_t tid)
         return false;
     }
     snprintf(name, sizeof name, "/proc/%d", tid);
-    if (stat(name, &st) != 0) {
+    if (stat(name, &st) != 0 ||
+        (st.st_uid == geteuid() && st.st_gid == getegid())) {
         return false;
     }
     (void)setfsgid(st.st_gid);

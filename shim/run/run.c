@@ -96,8 +96,9 @@ static const char *why_not(int err)
     switch (err) {
     case EPERM:
         return "its system calls or memory cannot be inspected here (seccomp, "
-               "process_vm_readv). Use LD_PRELOAD instead, which supports "
-               "every program that calls libc";
+               "process_vm_readv). In a systemd unit, add "
+               "SystemCallFilter=seccomp. Otherwise use LD_PRELOAD instead, "
+               "which supports every program that calls libc";
     case EBUSY:
         return "it would run under another supervisor of system calls "
                "(seccomp), and only one is allowed. If that is marmot run or "
@@ -196,6 +197,9 @@ static _Noreturn void begin(char *const argv[], int news,
     if (listener < 0) {
         status = CANNOT_RUN << 8;
         waitpid(program, &status, 0);
+        if (WIFSIGNALED(status) && WTERMSIG(status) == SIGSYS) {
+            status = complain(argv[0], why_not(EPERM)) << 8;
+        }
         notify_front(news, NEWS_ENDED, status);
         _exit(0);
     }

@@ -225,6 +225,10 @@ int guest_db_grant(struct guest_db *db, struct position *position)
     struct session_hello hello = hello_of(db);
     int err = guest_client_lock(&db->client, &hello, position);
 
+    /* The program may have made the file private before the node opened it. */
+    if (err == ERR_READONLY && guest_private_admit_node(db->path)) {
+        err = guest_client_lock(&db->client, &hello, position);
+    }
     /* The socket goes with its file, so waiting for a node cannot help. An
      * empty file is reopened at the next attempt. */
     if (err == ERR_NOT_FOUND && !db->maybe_empty && guest_db_has_moved(db)) {

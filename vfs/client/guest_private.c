@@ -4,6 +4,8 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/sidecar.h"
@@ -13,6 +15,39 @@
 
 #define NAME_BYTES (PATH_MAX + 16)
 
+/* Root's filter must allow chown, because SQLite itself then calls it. */
+static bool may_chown(void)
+{
+    return geteuid() == 0 || prctl(PR_GET_SECCOMP) <= 0 ||
+           syscall(SYS_unlinkat, -1, "", GUEST_FILTER_FLAGS, 0, 0, 0) == 0;
+}
+
+void guest_private_copy(int fd, const char *path)
+{
+    (void)rights_copy(fd, path,
+                      may_chown() ? RIGHTS_SAME : RIGHTS_WITHOUT_CHOWN);
+}
+
+bool guest_private_assign(int fd, uid_t owner, gid_t group, mode_t mode)
+{
+    struct stat st;
+    char name[32];
+
+    if (fstat(fd, &st) != 0) {
+        return false;
+    }
+    if (st.st_uid != owner && geteuid() == 0) {
+        (void)!fchownat(fd, "", owner, (gid_t)-1, AT_EMPTY_PATH);
+    }
+    if (st.st_gid != group && !may_chown()) {
+        return rights_share_group(fd, group, mode) == 0;
+    }
+    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
+    return (st.st_gid == group ||
+            fchownat(fd, "", (uid_t)-1, group, AT_EMPTY_PATH) == 0) &&
+           chmod(name, mode) == 0;
+}
+
 static bool belongs_to(const char *path, uid_t user)
 {
     struct stat st;
@@ -20,26 +55,25 @@ static bool belongs_to(const char *path, uid_t user)
     return lstat(path, &st) == 0 && st.st_uid == user;
 }
 
-/* Finds the owner of the directory, if that user's node has left a marker. */
-static bool find_node_user(const char *path, uid_t *out)
+/* Examines the node's directory. Returns true if the node of the directory's
+ * owner has left a marker. */
+static bool find_node_directory(const char *path, struct stat *out)
 {
     size_t claimed = managed_claim_find(path);
     int len =
         (int)(claimed > 0 ? claimed : (size_t)(strrchr(path, '/') - path + 1));
     char name[NAME_BYTES];
-    struct stat directory;
 
     snprintf(name, sizeof name, "%.*s", len, path);
-    if (stat(name, &directory) != 0) {
+    if (stat(name, out) != 0) {
         return false;
     }
-    *out = directory.st_uid;
     sidecar_path(name, sizeof name, path, SIDECAR_SOCKET);
-    if (belongs_to(name, *out)) {
+    if (belongs_to(name, out->st_uid)) {
         return true;
     }
     snprintf(name, sizeof name, "%.*s" FOLDER_SOCKET, len, path);
-    return claimed > 0 && belongs_to(name, *out);
+    return claimed > 0 && belongs_to(name, out->st_uid);
 }
 
 /* Returns a descriptor of the regular file, or -1 if this process cannot change
@@ -68,7 +102,7 @@ static void copy_permissions(const char *path, const char *suffix)
     int fd = open_own(path, suffix);
 
     if (fd >= 0) {
-        (void)rights_copy(fd, path, RIGHTS_SAME);
+        guest_private_copy(fd, path);
         close(fd);
     }
 }
@@ -77,28 +111,25 @@ static void inherit_permissions(int fd, const struct stat *st,
                                 const struct stat *parent)
 {
     mode_t mode = st->st_mode & 07777;
-    char name[32];
 
     if (st->st_gid != parent->st_gid &&
-        ((mode & S_IROTH) == 0 || (parent->st_mode & S_IWGRP) == 0 ||
-         fchownat(fd, "", (uid_t)-1, parent->st_gid, AT_EMPTY_PATH) != 0)) {
+        ((mode & S_IROTH) == 0 || (parent->st_mode & S_IWGRP) == 0)) {
         return;
     }
     mode |= S_ISDIR(st->st_mode) ? parent->st_mode & S_ISGID : 0;
-    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
-    (void)chmod(name, rights_of_new(parent->st_mode, mode));
+    (void)guest_private_assign(fd, st->st_uid, parent->st_gid,
+                               rights_of_new(parent->st_mode, mode));
 }
 
 void guest_private_share(const char *path)
 {
     char directory[NAME_BYTES];
-    struct stat st, parent;
-    uid_t node;
+    struct stat st, parent, node;
     int fd;
 
     snprintf(directory, sizeof directory, "%.*s/",
              (int)(strrchr(path, '/') - path), path);
-    if (!find_node_user(path, &node) || node == 0 ||
+    if (!find_node_directory(path, &node) || node.st_uid == 0 ||
         stat(directory, &parent) != 0) {
         return;
     }
@@ -106,10 +137,11 @@ void guest_private_share(const char *path)
     if (fd < 0) {
         return;
     }
-    if (fstat(fd, &st) == 0 && st.st_uid != node &&
+    if (fstat(fd, &st) == 0 && st.st_uid != node.st_uid &&
         (st.st_mode & S_IWUSR) != 0 &&
         (S_ISDIR(st.st_mode) || (S_ISREG(st.st_mode) && st.st_nlink == 1))) {
-        inherit_permissions(fd, &st, &parent);
+        /* Without chown, the parent may have the group only in its list. */
+        inherit_permissions(fd, &st, may_chown() ? &parent : &node);
         if (S_ISREG(st.st_mode)) {
             copy_permissions(path, SIDECAR_WAL);
             copy_permissions(path, SIDECAR_SHM);
@@ -118,26 +150,28 @@ void guest_private_share(const char *path)
     close(fd);
 }
 
-void guest_private_admit_node(const char *path)
+bool guest_private_admit_node(const char *path)
 {
-    struct stat st;
-    uid_t node, owner;
+    bool admitted = false;
+    struct stat st, node;
+    uid_t owner;
     mode_t mode;
     int fd;
 
     if (path[0] != '/' || stat(path, &st) != 0 || (st.st_mode & S_IRWXO) != 0 ||
         rights_mode(path, &owner, &mode) != 0 || mode != 0600 ||
-        !find_node_user(path, &node) || node == 0) {
-        return;
+        !find_node_directory(path, &node) || node.st_uid == 0) {
+        return false;
     }
     if ((st.st_mode & S_IRWXG) == 0) {
-        fd = node == owner ? -1 : open_own(path, "");
+        fd = node.st_uid == owner ? -1 : open_own(path, "");
         if (fd < 0) {
-            return;
+            return false;
         }
-        (void)rights_share_private(fd, node);
+        admitted = rights_share_private(fd, node.st_uid) == 0;
         close(fd);
     }
     copy_permissions(path, SIDECAR_WAL);
     copy_permissions(path, SIDECAR_SHM);
+    return admitted;
 }

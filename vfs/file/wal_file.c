@@ -9,6 +9,7 @@
 
 #include "base/err.h"
 #include "vfs/file/file_pin.h"
+#include "vfs/shared/rights.h"
 #include "vfs/shared/sqlite_code.h"
 
 struct wal_file {
@@ -36,10 +37,18 @@ static void close_real(struct wal_file *w)
     }
 }
 
+/* The VFS gives an empty -wal the mode of its database. With mode 600, that
+ * disables the access control list through which the database's owner reaches
+ * the node's -wal. It opens a super-journal alike, but keeps its mode. */
+static int type_of(const char *name)
+{
+    return rights_has_list(name) ? SQLITE_OPEN_SUPER_JOURNAL : SQLITE_OPEN_WAL;
+}
+
 /* The VFS syncs the directory only for a file that it was asked to create. */
 static int open_real(struct wal_file *w)
 {
-    int wanted = SQLITE_OPEN_READWRITE | SQLITE_OPEN_WAL |
+    int wanted = SQLITE_OPEN_READWRITE | type_of(w->name) |
                  (w->synced ? 0 : SQLITE_OPEN_CREATE);
     int flags = 0, rc = w->vfs->xOpen(w->vfs, w->name, w->real, wanted, &flags);
 

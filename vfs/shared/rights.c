@@ -208,7 +208,7 @@ static bool has_already(int fd, const struct access *a)
            (errno == ENODATA || errno == ENOTSUP);
 }
 
-static int give(int fd, const struct access *a)
+static int give(int fd, const struct access *a, bool may_chown)
 {
     unsigned owner = may_of(a, THE_OWNER), others = may_of(a, OTHERS), group;
     struct access named;
@@ -220,7 +220,7 @@ static int give(int fd, const struct access *a)
         return 0;
     }
     /* Only root can give files away; a member can give them to a group. */
-    if (fchownat(fd, "", a->uid, a->gid, AT_EMPTY_PATH) != 0) {
+    if (may_chown && fchownat(fd, "", a->uid, a->gid, AT_EMPTY_PATH) != 0) {
         (void)!fchownat(fd, "", (uid_t)-1, a->gid, AT_EMPTY_PATH);
     }
     if (fstat(fd, &own) != 0) {
@@ -247,7 +247,7 @@ int rights_give(int fd, const struct stat *like, mode_t mode)
     struct access a;
 
     from_mode(&a, like, mode);
-    return give(fd, &a);
+    return give(fd, &a, true);
 }
 
 static unsigned becomes(unsigned may, enum rights_as as)
@@ -270,7 +270,7 @@ int rights_copy(int fd, const char *path, enum rights_as as)
     for (unsigned i = 0; rv == 0 && i < a.n; i++) {
         a.list.entries[i].may = (uint16_t)becomes(a.list.entries[i].may, as);
     }
-    return rv == 0 ? give(fd, &a) : rv;
+    return rv == 0 ? give(fd, &a, as != RIGHTS_WITHOUT_CHOWN) : rv;
 }
 
 int rights_share_private(int fd, uid_t user)
@@ -288,6 +288,29 @@ int rights_share_private(int fd, uid_t user)
                     sizeof(uint32_t) + a.n * sizeof(struct entry), 0) == 0
                ? 0
                : -errno;
+}
+
+int rights_share_group(int fd, gid_t group, mode_t mode)
+{
+    const uint16_t shared = (mode >> 3) & 7, others = mode & 7;
+    const struct {
+        uint32_t version;
+        struct entry entries[5];
+    } list = {2,
+              {{THE_OWNER, (mode >> 6) & 7, NOBODY_NAMED},
+               {THE_GROUP, others, NOBODY_NAMED},
+               {A_GROUP, shared, group},
+               {THE_MASK, shared, NOBODY_NAMED},
+               {OTHERS, others, NOBODY_NAMED}}};
+    char path[32];
+
+    path_of(fd, path);
+    return setxattr(path, ACCESS_LIST, &list, sizeof list, 0) == 0 ? 0 : -errno;
+}
+
+bool rights_has_list(const char *path)
+{
+    return getxattr(path, ACCESS_LIST, NULL, 0) > 0;
 }
 
 int rights_mode(const char *path, uid_t *owner, mode_t *mode)

@@ -25,7 +25,8 @@ mode_t rights_of_new(mode_t folder, mode_t mode);
 
 /* What a right to the database becomes. */
 enum rights_as {
-    RIGHTS_SAME,       /* the same: another copy, its -wal and -shm */
+    RIGHTS_SAME,          /* the same: another copy, its -wal and -shm */
+    RIGHTS_WITHOUT_CHOWN, /* The same, but the file keeps owner and group. */
     RIGHTS_OF_READERS, /* who may read it has this one to itself: the socket */
     RIGHTS_OF_WRITERS  /* who may write it has, others nothing: the slot word */
 };
@@ -44,6 +45,13 @@ int rights_give(int fd, const struct stat *like, mode_t mode);
 
 /* Lets only the file's owner and `user` read and write it. */
 int rights_share_private(int fd, uid_t user);
+
+/* Sets `mode` on a file or directory, but gives the group's part of it to
+ * `group`. The file's own group gets what others get. */
+int rights_share_group(int fd, gid_t group, mode_t mode);
+
+/* Returns true if the file has an access control list. */
+bool rights_has_list(const char *path);
 
 /* Finds the owner of the file at `path`, and what its owner, its group and
  * others may do. With an access list, st_mode does not tell what the group may.
