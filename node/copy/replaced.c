@@ -18,6 +18,7 @@ static const char *const words[REPLACED_KINDS] = {
     [REPLACED_REJECTED] = "rejected",
     [REPLACED_ACCEPTED] = "accepted",
     [REPLACED_LATE_LOG] = "late-log",
+    [REPLACED_UNKNOWN] = "unknown",
 };
 
 static enum replaced_kind kind_of(const char *line)
@@ -30,9 +31,9 @@ static enum replaced_kind kind_of(const char *line)
     return REPLACED_REJECTED;
 }
 
-static void record_path(const struct node *n, char out[LINE_BYTES])
+static void record_path(const char *raft_path, char out[LINE_BYTES])
 {
-    snprintf(out, LINE_BYTES, "%s/replaced", n->options->raft_path);
+    snprintf(out, LINE_BYTES, "%s/replaced", raft_path);
 }
 
 static void describe(const char *name, const char *saved,
@@ -45,7 +46,7 @@ static void describe(const char *name, const char *saved,
                  "commits or be corrupt. Run marmot restore with the original "
                  "file. The log is saved with the main file as %s, which is "
                  "valid only if that file is unchanged from the same copy. "
-                 "Move or delete both to clear this warning",
+                 "Move both elsewhere to clear this warning",
                  name, saved);
     } else if (kind == REPLACED_ACCEPTED) {
         snprintf(out, TEXT_BYTES,
@@ -55,13 +56,22 @@ static void describe(const char *name, const char *saved,
                  "run marmot restore with that file. Move or delete the file "
                  "to clear this warning",
                  name, saved);
+    } else if (kind == REPLACED_UNKNOWN) {
+        snprintf(out, TEXT_BYTES,
+                 "COMMITS NOT REPLICATED: the saved copy %s may hold commits "
+                 "that the cluster lacks. It was the file of %s on this host, "
+                 "and was changed without Marmot or is corrupt. Copy any "
+                 "missing rows into the database, or run marmot restore with "
+                 "that file to replace all rows. Then move the file elsewhere "
+                 "to clear this warning",
+                 saved, name);
     } else {
         snprintf(out, TEXT_BYTES,
                  "REPLACEMENT REJECTED: a file was put in the place of %s on "
                  "this host, but the cluster has newer commits and keeps its "
-                 "content. The file is saved as %s. To use it anyway, run "
-                 "marmot restore with that file. Move or delete the file to "
-                 "clear this warning",
+                 "content. The file is saved as %s, and may hold commits that "
+                 "the cluster lacks. To use it anyway, run marmot restore with "
+                 "that file. Move the file elsewhere to clear this warning",
                  name, saved);
     }
 }
@@ -72,9 +82,12 @@ void replaced_record(const struct node *n, const char *name, const char *saved,
     char path[LINE_BYTES], text[TEXT_BYTES];
     FILE *f;
 
+    if (saved[0] == '\0') {
+        return;
+    }
     describe(name, saved, kind, text);
     log_error("replaced", "db=%s path=%s why=\"%s\"", name, saved, text);
-    record_path(n, path);
+    record_path(n->options->raft_path, path);
     f = fopen(path, "ae");
     if (f != NULL) {
         fprintf(f, "%s %s %s\n", words[kind], name, saved);
@@ -85,6 +98,33 @@ void replaced_record(const struct node *n, const char *name, const char *saved,
                  "replacement\"",
                  path);
     }
+}
+
+struct search {
+    const char *file; /* This is the name of the copy, with its slash. */
+    bool found;
+};
+
+/* A directory can have several paths, so only the file names are compared. */
+static bool search_line(void *arg, const char *line)
+{
+    struct search *s = arg;
+    const char *file = strrchr(line, '/');
+
+    s->found = s->found || (file != NULL && strcmp(file, s->file) == 0 &&
+                            kind_of(line) != REPLACED_ACCEPTED);
+    return true;
+}
+
+bool replaced_must_keep(const char *raft_path, const char *saved)
+{
+    struct search s = {strrchr(saved, '/'), false};
+    char path[LINE_BYTES];
+    int rv;
+
+    record_path(raft_path, path);
+    rv = state_file_read(path, search_line, &s);
+    return s.found || (rv != 0 && rv != ERR_NOT_FOUND);
 }
 
 struct warnings {
@@ -101,13 +141,12 @@ static bool warn_of_line(void *arg, const char *line)
     const char *space = strchr(line, ' ');
     const char *saved = space == NULL ? NULL : strchr(space + 1, ' ');
 
-    if (saved != NULL && w->count < WARNINGS_MAX &&
-        probe_path(saved + 1) != ERR_NOT_FOUND) {
+    if (saved != NULL && w->count <= WARNINGS_MAX &&
+        probe_path(saved + 1) != ERR_NOT_FOUND && ++w->count <= WARNINGS_MAX) {
         snprintf(name, sizeof name, "%.*s", (int)(saved - space - 1),
                  space + 1);
         describe(name, saved + 1, kind_of(line), text);
         w->each(w->arg, text);
-        w->count++;
     }
     return true;
 }
@@ -119,10 +158,16 @@ void replaced_warnings(const struct node *n,
     struct warnings w = {each, arg, 0};
     int rv;
 
-    record_path(n, path);
+    record_path(n->options->raft_path, path);
     rv = state_file_read(path, warn_of_line, &w);
     if (rv == 0 && w.count == 0) {
         unlink(path);
+    } else if (w.count > WARNINGS_MAX) {
+        snprintf(why, sizeof why,
+                 "more saved copies may hold commits that the cluster lacks. "
+                 "%s lists them",
+                 path);
+        each(arg, why);
     } else if (rv != 0 && rv != ERR_NOT_FOUND) {
         state_file_explain(rv, path, "remove it", why, sizeof why);
         each(arg, why);

@@ -80,8 +80,8 @@ const char *folder_name_refusal(const struct folder *f, const char *file)
             "SQLite reserves names that end in -wal, -shm or -journal. Rename "
             "the file",
         [FOLDER_FILE_SAVED] =
-            "it is a saved copy of a replaced or dropped database. Move or "
-            "delete it when you no longer need it",
+            "it is a saved copy of a replaced or dropped database. Move it "
+            "elsewhere to clear this warning",
         [FOLDER_FILE_TOO_LONG] =
             "its name is longer than 220 bytes, or its relative path is longer "
             "than 1023. Rename the file",

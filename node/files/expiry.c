@@ -16,6 +16,7 @@
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "node/changes/event_log.h"
+#include "node/copy/replaced.h"
 #include "node/core/catalog.h"
 #include "node/core/work.h"
 #include "node/directory/folder_walk.h"
@@ -81,7 +82,8 @@ static void expire_copy(struct sweep *e, const char *copy)
     char name[NAME_BYTES];
     bool deleted = false;
 
-    if (!has_expired(e, copy)) {
+    if (!has_expired(e, copy) ||
+        replaced_must_keep(e->options->raft_path, copy)) {
         return;
     }
     for (size_t i = 0; i < PARTS; i++) {

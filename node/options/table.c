@@ -178,7 +178,8 @@ const struct node_flag node_flags[] = {
     {{"saved-keep", "DURATION", "",
       "delete the saved copies of dropped and replaced databases at this age",
       "The value needs a unit. Without it, the node never deletes a saved "
-      "copy, and keeps the change events of a dropped database for 7 days."},
+      "copy, and keeps the change events of a dropped database for 7 days. A "
+      "copy that may hold commits that the cluster lacks is always kept."},
      DURATION(saved_keep_s, SECOND, 0, SECOND, 36500 * DAY)},
     {{"idle-seconds", "N", "20",
       "how long an idle write transaction may block other nodes; 0 is "

@@ -17,6 +17,7 @@
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "node/copy/member_file.h"
+#include "node/copy/replaced.h"
 #include "node/copy/writeback.h"
 #include "node/core/job.h"
 #include "node/transfer/image_fetch.h"
@@ -208,6 +209,7 @@ struct install_job {
     char aside[PATH_MAX];
     char other[PATH_MAX + 16];
     bool differs;
+    bool same_rows; /* The file at the path has the cluster's rows. */
 };
 
 static int commit_patch(struct database *db)
@@ -253,6 +255,7 @@ static void run_install(struct job *job)
         job->rv =
             image_same_content(db->path, i->other, job->text, sizeof job->text);
         i->differs = job->rv == ERR_MISMATCH;
+        i->same_rows = job->rv == 0;
         if (job->rv != 0 &&
             !(i->differs &&
               (job->node->options->accept_cluster_copy || db->copy.foreign ||
@@ -391,6 +394,9 @@ static void install_done(struct job *job)
 {
     struct install_job *i = LIST_ENTRY(job, struct install_job, job);
 
+    if (!i->same_rows && !job->db->copy.located && !copy_is_blank(job->db)) {
+        replaced_record(job->node, job->db->name, i->aside, REPLACED_UNKNOWN);
+    }
     if (job->rv == 0 || i->unsynced) {
         installed(job->node, job->db, i->aside);
         if (i->unsynced) {

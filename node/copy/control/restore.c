@@ -64,13 +64,11 @@ static void try_later(struct database *db, int rv)
     copy_job_failed(db, AGAIN_US);
 }
 
-static void report_saved(const struct restore_job *r)
+static void report_saved(const struct restore_job *r, enum replaced_kind kind)
 {
     image_report_saved(r->job.db->name, r->aside);
-    if (r->aside[0] != '\0' && r->late_log) {
-        replaced_record(r->job.node, r->job.db->name, r->aside,
-                        REPLACED_LATE_LOG);
-    }
+    replaced_record(r->job.node, r->job.db->name, r->aside,
+                    r->late_log ? REPLACED_LATE_LOG : kind);
 }
 
 /* What is open goes to a new file. */
@@ -104,11 +102,7 @@ static void restore_done(struct job *job)
     struct restore_job *r = LIST_ENTRY(job, struct restore_job, job);
     struct database *db = job->db;
 
-    report_saved(r);
-    if (r->aside[0] != '\0' && !r->late_log && is_outdated(db)) {
-        replaced_record(job->node, db->name, r->aside, REPLACED_REJECTED);
-    }
-
+    report_saved(r, is_outdated(db) ? REPLACED_REJECTED : REPLACED_UNKNOWN);
     if (job->rv == ERR_MISMATCH || job->rv == ERR_CORRUPT) {
         copy_content_checked(db, false);
     } else if (job->rv != 0) {
@@ -141,6 +135,7 @@ void restore_at_stop(struct database *db)
     }
     rv = rescue_restore(db->apply, db->copy.at.checksum, aside);
     image_report_saved(db->name, aside);
+    replaced_record(db->env->data, db->name, aside, REPLACED_UNKNOWN);
     if (rv != 0) {
         log_error("restore_failed", "db=%s path=%s why=\"%s\"", db->name,
                   db->path, err_str(rv));
@@ -231,7 +226,7 @@ static void let_go_done(struct job *job)
     struct restore_job *r = LIST_ENTRY(job, struct restore_job, job);
     struct database *db = job->db;
 
-    report_saved(r);
+    report_saved(r, REPLACED_UNKNOWN);
     if (job->rv != 0) {
         try_later(db, job->rv);
     } else if (job->node->n_members > 1) {
