@@ -6,6 +6,10 @@
 
 #define ENVIRONMENT_NAME_BYTES 128
 
+/* Commands remove the library from LD_PRELOAD at their start. `marmot doctor`
+ * finds the former value in this variable. */
+#define ENVIRONMENT_FORMER_PRELOAD "MARMOT_DOCTOR_PRELOAD"
+
 /* Writes the variable of a node flag, such as MARMOT_DB_DIR for "db-dir". */
 void environment_name(const char *flag, char out[ENVIRONMENT_NAME_BYTES]);
 

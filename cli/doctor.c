@@ -9,7 +9,8 @@
 
 static enum finding verdict(const struct doctor *d)
 {
-    if (d->denied || (d->call->run && d->count[FINDING_NOT] > 0)) {
+    if (d->denied || d->unloadable ||
+        (d->call->run && d->count[FINDING_NOT] > 0)) {
         return FINDING_NOT;
     }
     if (d->count[FINDING_WORKS] > 0 && d->count[FINDING_NOT] == 0 &&
@@ -45,6 +46,10 @@ static void conclude(const struct doctor *d, const char *library)
     const char *command = d->call->argv[0];
     enum finding is = verdict(d);
 
+    if (d->unloadable) {
+        printf("\n%s will not be replicated with this LD_PRELOAD.\n", command);
+        return;
+    }
     if (is == FINDING_NOT) {
         printf(d->denied ? "\n%s cannot write the databases as this user.\n"
                : d->call->run
@@ -113,6 +118,7 @@ int doctor_command(const struct call *c)
         doctor_say(&d, FINDING_NOTE, library, "make install",
                    "is neither beside this program nor in ../lib");
     }
+    doctor_preload(&d, library);
     if (c->run) {
         d.needs_run = doctor_lacks_glibc(c);
         doctor_trace(&d);
@@ -122,6 +128,7 @@ int doctor_command(const struct call *c)
     if (!c->run || verdict(&d) == FINDING_UNKNOWN) {
         doctor_node(&d);
     }
+    doctor_users(&d);
     status = report(&d, library);
     json_decref(d.findings);
     json_decref(d.databases);

@@ -5,6 +5,7 @@
  *   doctor_program.c  which file is run, and what it and its libraries are
  *   doctor_modules.c  what an interpreter loads only later
  *   doctor_trace.c    what the program does when it runs
+ *   doctor_setup.c    LD_PRELOAD and the user of the caller
  *   doctor_node.c     the node, its databases, permissions */
 #ifndef CLI_DOCTOR_H
 #define CLI_DOCTOR_H
@@ -28,8 +29,9 @@ struct doctor {
     json_t *findings;
     json_t *databases; /* With -run, it maps paths to what was seen; or NULL. */
     unsigned count[FINDING_NOTE + 1];
-    bool denied;    /* The user lacks permission to write a database. */
-    bool needs_run; /* LD_PRELOAD does not reach it, `marmot run` does */
+    bool denied;     /* The user lacks permission to write a database. */
+    bool unloadable; /* The loader rejects the library in LD_PRELOAD. */
+    bool needs_run;  /* LD_PRELOAD does not reach it, `marmot run` does */
 };
 
 /* ---- doctor_common.c ---- */
@@ -77,6 +79,14 @@ void doctor_settings_interpreter(struct doctor *d, const char *name);
 
 /* Runs the program until it exits, and fills d->program and d->databases. */
 void doctor_trace(struct doctor *d);
+
+/* ---- doctor_setup.c ---- */
+
+/* Fails if LD_PRELOAD names a library of Marmot that cannot be loaded. The
+ * remedy names `library`. */
+void doctor_preload(struct doctor *d, const char *library);
+/* Names the limits of separate users, if the node has another user. */
+void doctor_users(struct doctor *d);
 
 /* ---- doctor_node.c ---- */
 void doctor_node(struct doctor *d);

@@ -12,6 +12,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/environment.h"
 #include "base/log.h"
 #include "base/unsupervised.h"
 
@@ -86,6 +87,9 @@ static int start_without_library(char **argv)
     if (rest == NULL || !take_out(preload, rest, size)) {
         free(rest);
         return 0;
+    }
+    if (argv[1] != NULL && strcmp(argv[1], "doctor") == 0) {
+        setenv(ENVIRONMENT_FORMER_PRELOAD, preload, 1);
     }
     if (*rest == '\0') {
         unsetenv("LD_PRELOAD");

@@ -195,6 +195,16 @@ class Doctor(Case):
         self.assertSays([odd], "cannot tell", "neither a program")
         self.assertSays(["/bin/true"], "cannot tell", "no SQLite was found")
 
+    def test_a_library_that_the_loader_cannot_find(self):
+        name, command = marmot.PRELOAD.name, ["/usr/bin/sqlite3"]
+        missing = {"LD_PRELOAD": f"libm.so.6:{self.folder}/{name}"}
+        for words in command, ["-run", "true"]:
+            said = self.assertSays(words, "not replicated", "loader cannot find", env=missing)
+            self.assertIn(f"LD_PRELOAD={marmot.PRELOAD}", said["findings"][0]["do"])
+        by_name = {"LD_PRELOAD": name, "LD_LIBRARY_PATH": str(marmot.BUILD)}
+        for env in by_name, {"LD_PRELOAD": str(marmot.PRELOAD)}:
+            self.assertSays(command, "works", "a shared SQLite", env=env)
+
     def test_usage_and_words(self):
         none = subprocess.run([marmot.MARMOT, "doctor"], capture_output=True,
                               text=True, check=False)
