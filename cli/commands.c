@@ -67,7 +67,8 @@ const struct command commands[] = {
     {"status", "[TEXT]", "show the state of the cluster and its databases",
      "The first line is the verdict: healthy, degraded or unhealthy. The "
      "tables list up to 20 databases, those with a problem first, or all of "
-     "them with -all. TEXT selects the databases whose names contain it.",
+     "them with -all. TEXT selects the databases whose names contain it. "
+     "Another table lists the programs that use them on this host.",
      show_status, -1},
     {"info", "", "show this node's id, role and addresses", "", show_info, 0},
     {"list", "[TEXT]", "list the databases on this node",

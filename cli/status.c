@@ -8,6 +8,7 @@
 #include "cli/table.h"
 
 #define DATABASES_SHOWN 20u
+#define PIDS_SHOWN 4u
 
 static void add(struct table *t, const json_t *object, const char *key)
 {
@@ -298,6 +299,72 @@ static void print_databases(const json_t *databases, const json_t *groups)
     table_print(&t, stdout);
 }
 
+static bool is_same_program(const json_t *a, const json_t *b)
+{
+    return json_equal(json_object_get(a, "name"), json_object_get(b, "name")) &&
+           json_equal(json_object_get(a, "method"),
+                      json_object_get(b, "method"));
+}
+
+/* The processes of one program share the row of the first one. */
+static void add_program(struct table *t, const json_t *database, size_t first)
+{
+    const json_t *programs = json_object_get(database, "programs");
+    const json_t *program = json_array_get(programs, first), *other;
+    char pids[PIDS_SHOWN * 16 + 32], room[32];
+    size_t i, count = 0, used = 0;
+
+    json_array_foreach(programs, i, other)
+    {
+        if (!is_same_program(program, other)) {
+            continue;
+        }
+        if (i < first) {
+            return;
+        }
+        if (++count <= PIDS_SHOWN) {
+            used += (size_t)snprintf(pids + used, sizeof pids - used, "%s%.10s",
+                                     count > 1 ? " " : "",
+                                     show_text(other, "pid", room));
+        }
+    }
+    if (count == 0) {
+        return;
+    }
+    if (count > PIDS_SHOWN) {
+        snprintf(pids + used, sizeof pids - used, " and %zu more",
+                 count - PIDS_SHOWN);
+    }
+    add(t, program, "name");
+    add(t, database, "name");
+    table_add(t, strcmp(show_text(program, "method", room), "none") == 0
+                     ? "none (cannot write)"
+                     : show_text(program, "method", room));
+    table_add(t, pids);
+}
+
+static void print_programs(const json_t *databases)
+{
+    struct table t;
+    json_t *d;
+    size_t i;
+
+    table_init(&t, "PROGRAM DATABASE METHOD PIDS");
+    json_array_foreach(databases, i, d)
+    {
+        for (size_t k = 0; k < json_array_size(json_object_get(d, "programs"));
+             k++) {
+            add_program(&t, d, k);
+        }
+    }
+    if (t.n > t.columns) {
+        putchar('\n');
+        table_print(&t, stdout);
+    } else {
+        table_free(&t);
+    }
+}
+
 static void print_omitted(const json_t *document)
 {
     const json_t *totals =
@@ -353,6 +420,7 @@ int show_status(const struct call *c)
         print_databases(json_object_get(document, "databases"),
                         json_object_get(document, "groups"));
         print_omitted(document);
+        print_programs(json_object_get(document, "databases"));
         putchar('\n');
         print_peers(json_object_get(document, "peers"));
         overview_events(document);

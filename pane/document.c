@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/addresses.h"
 #include "base/version.h"
@@ -12,6 +13,7 @@
 
 /* The parts of the status document, while the node reports them. */
 struct status {
+    const struct pane_source *source;
     struct summary summary;
     struct listing databases, sinks;
     json_t *peers, *groups;
@@ -104,7 +106,7 @@ static json_t *node_of(const struct pane_node *n)
 {
     return json_pack(
         "{s:{s:o, s:o}, s:o, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-        "s:o, s:b, s:o, s:o, s:b, s:o}",
+        "s:o, s:b, s:o, s:o, s:b, s:o, s:o}",
         "tls", "peers_expire", time_or_null(n->peers_expire), "pane_expires",
         time_or_null(n->pane_expires), "id", integer(n->id), "role",
         n->replica ? "replica" : "voter", "version", version_text, "cluster",
@@ -116,7 +118,8 @@ static json_t *node_of(const struct pane_node *n)
         integer(n->log_bytes_max), "adding_shards", n->growing,
         "databases_to_move", integer(n->to_move), "db_dir",
         string_or_null(n->db_dir), "staged_restore", n->staged_restore,
-        "cluster_databases", integer(n->cluster_databases));
+        "cluster_databases", integer(n->cluster_databases), "uid",
+        integer(geteuid()));
 }
 
 /* A member that is not connected cannot report for how long it has lagged. */
@@ -269,6 +272,33 @@ static json_t *restore_of(const struct pane_database *d)
                            integer(d->restore.done));
 }
 
+struct programs {
+    json_t *list;
+    uint32_t user;
+};
+
+static void add_program(void *arg, const struct pane_program *p)
+{
+    const struct programs *programs = arg;
+
+    if (programs->user == SELECTION_EVERY_USER || programs->user == p->user) {
+        json_array_append_new(
+            programs->list,
+            json_pack("{s:o, s:o, s:o}", "name", string_or_null(p->name), "pid",
+                      p->pid == 0 ? json_null() : integer(p->pid), "method",
+                      string_or_null(p->method)));
+    }
+}
+
+static json_t *programs_of(const struct status *status, const char *name)
+{
+    struct programs programs = {json_array(),
+                                status->databases.selection->user};
+
+    status->source->programs(status->source->of, name, add_program, &programs);
+    return programs.list;
+}
+
 static void list_database(void *arg, const struct pane_database *d)
 {
     struct status *status = arg;
@@ -282,7 +312,7 @@ static void list_database(void *arg, const struct pane_database *d)
         rows,
         json_pack(
             "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-            "s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o, s:o}",
+            "s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o}",
             "name", answer_string(d->name), "health",
             health_of(d->health, d->health_why), "path", answer_string(d->path),
             "shard", integer(d->group), "uuid", string_or_null(d->uuid),
@@ -296,7 +326,8 @@ static void list_database(void *arg, const struct pane_database *d)
             writing_of(d), "counts", counts_of(d), "verifying", verifying_of(d),
             "single_copy", d->single_copy, "changes", changes_of(d), "restore",
             restore_of(d), "singleton", singleton_json(&d->singleton),
-            "archive", archive_database_document(&d->archived)));
+            "archive", archive_database_document(&d->archived), "programs",
+            programs_of(status, d->name)));
 }
 
 static void add_database(void *arg, const struct pane_database *d)
@@ -419,7 +450,8 @@ static json_t *overview_of(const struct pane_source *s,
 json_t *document_status(const struct pane_source *s,
                         const struct selection *selection)
 {
-    struct status status = {.peers = json_array(), .groups = json_array()};
+    struct status status = {
+        .source = s, .peers = json_array(), .groups = json_array()};
     struct pane_node n = {.id = 0};
     json_t *singletons = singletons_json(s, &status.summary);
 

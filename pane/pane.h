@@ -177,6 +177,14 @@ struct pane_database {
     struct pane_singleton singleton;
 };
 
+/* A process of this host that uses a database. */
+struct pane_program {
+    const char *name;   /* It is NULL if the node cannot see the process. */
+    const char *method; /* It is NULL if the node cannot tell. */
+    uint32_t pid;       /* It is 0 in another process namespace. */
+    uint32_t user;
+};
+
 #define PANE_SINK_TEXT 300u /* bytes of a text about one */
 
 /* Who gets the rows that change, of one database. */
@@ -303,6 +311,10 @@ struct pane_source {
     void (*databases)(struct node *n, const char *name,
                       void (*each)(void *arg, const struct pane_database *db),
                       void *arg);
+    /* Calls `each` for the programs that use database `name`. */
+    void (*programs)(struct node *n, const char *name,
+                     void (*each)(void *arg, const struct pane_program *p),
+                     void *arg);
     /* Fills the totals over all databases, and calls `each` for at most `limit`
      * whose names contain `match`, those with a problem first. Returns how many
      * names contain `match`. */

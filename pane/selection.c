@@ -33,8 +33,8 @@ const char *selection_parse(struct MHD_Connection *c, struct selection *out)
 
 bool selection_equal(const struct selection *a, const struct selection *b)
 {
-    return a->limit == b->limit && strcmp(a->name, b->name) == 0 &&
-           strcmp(a->match, b->match) == 0;
+    return a->limit == b->limit && a->user == b->user &&
+           strcmp(a->name, b->name) == 0 && strcmp(a->match, b->match) == 0;
 }
 
 void listing_init(struct listing *l, const struct selection *selection)

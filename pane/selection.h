@@ -9,14 +9,17 @@
 #include "pane/summary.h"
 
 #define SELECTION_ALL UINT32_MAX
+#define SELECTION_EVERY_USER 0u
 
 struct selection {
     char name[DB_NAME_MAX + 1];  /* If set, no other database is looked at. */
     char match[DB_NAME_MAX + 1]; /* Names contain this text, in either case. */
     uint32_t limit;              /* Problems come first unless SELECTION_ALL. */
+    uint32_t user; /* Only the programs of this user are listed. */
 };
 
-/* Reads the query. Returns NULL, or what is wrong with it. */
+/* Reads the query, which does not set `user`. Returns NULL, or what is wrong
+ * with it. */
 const char *selection_parse(struct MHD_Connection *c, struct selection *out);
 bool selection_equal(const struct selection *a, const struct selection *b);
 

@@ -77,6 +77,33 @@ static enum MHD_Result health(struct pane *p, struct MHD_Connection *c,
     return health_age_serve(p, c, status, json, &request->age_check);
 }
 
+/* Returns the local user who has connected, or (uid_t)-1. */
+static uid_t user_of(struct MHD_Connection *c)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(c, MHD_CONNECTION_INFO_CONNECTION_FD);
+    uid_t user;
+
+    return info != NULL && peer_user(info->connect_fd, &user) == 0 ? user
+                                                                   : (uid_t)-1;
+}
+
+/* Root, or the user that this node runs as. */
+static bool is_administrator(uid_t user)
+{
+    return user == 0 || user == geteuid();
+}
+
+/* /proc can hide the processes of other users, and always hides their
+ * libraries. If the node has a key, the client has sent it. */
+static uint32_t whose_programs(const struct pane *p, struct MHD_Connection *c)
+{
+    const char *key = p->access.auth_key;
+    uid_t user = key != NULL && key[0] != '\0' ? 0 : user_of(c);
+
+    return is_administrator(user) ? SELECTION_EVERY_USER : user;
+}
+
 static enum MHD_Result serve_status(struct pane *p, struct MHD_Connection *c,
                                     bool stream)
 {
@@ -86,6 +113,7 @@ static enum MHD_Result serve_status(struct pane *p, struct MHD_Connection *c,
     if (why != NULL) {
         return answer_error(c, MHD_HTTP_BAD_REQUEST, why);
     }
+    selection.user = whose_programs(p, c);
     return stream ? stream_open(p, c, &selection)
                   : answer_json(c, MHD_HTTP_OK,
                                 document_status(p->options.source, &selection));
@@ -197,17 +225,6 @@ static bool is_read(const char *method)
            strcmp(method, MHD_HTTP_METHOD_HEAD) == 0;
 }
 
-/* Root, or the user that this node runs as. */
-static bool is_administrator(struct MHD_Connection *c)
-{
-    const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(c, MHD_CONNECTION_INFO_CONNECTION_FD);
-    uid_t user;
-
-    return info != NULL && peer_user(info->connect_fd, &user) == 0 &&
-           (user == 0 || user == geteuid());
-}
-
 static enum access_verdict verdict(struct pane *p, struct MHD_Connection *c,
                                    const struct route *route,
                                    const char *method)
@@ -228,7 +245,7 @@ static enum access_verdict verdict(struct pane *p, struct MHD_Connection *c,
     r.guarded = r.changes || route_is_guarded(route);
     v = access_check(&p->access, &r);
     if (v == ACCESS_OTHER_USER) { /* the kernel is asked only when it matters */
-        r.administrator = is_administrator(c);
+        r.administrator = is_administrator(user_of(c));
         v = access_check(&p->access, &r);
     }
     return v;

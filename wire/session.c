@@ -21,6 +21,7 @@ enum {
     RESUME_BYTES = 48,
     TEXT_HEAD_BYTES = 4,
     TICKET_BYTES = 8,
+    METHOD_BYTES = 4,
     LINK_BYTES = 64,
     CHAIN_BYTES = LINK_BYTES + 28,
     FIXED_MAX = SESSION_SUPERVISOR_BYTES
@@ -63,6 +64,7 @@ static const struct shape {
     [SESSION_FILE] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_FILE_RESULT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_REPORT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
+    [SESSION_METHOD] = {true, METHOD_BYTES, 0},
     [SESSION_WELCOME] = {true, WELCOME_BYTES, 0},
     [SESSION_REFUSED] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_GRANT] = {true, POSITION_BYTES, 0},
@@ -189,6 +191,9 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
     case SESSION_TURN:
         put_le64(p, m->ticket);
         break;
+    case SESSION_METHOD:
+        put_le32(p, m->method);
+        break;
     case SESSION_SINGLETON:
     case SESSION_SINGLETON_STATE:
     case SESSION_GENERATION:
@@ -307,6 +312,7 @@ static int get_hello(const uint8_t *p, struct session_hello *h)
     h->dev = get_le64(p);
     h->inode = get_le64(p + 8);
     h->pid = get_le32(p + 16);
+    h->method = METHOD_UNKNOWN;
     return get_flag(p + 20, &h->empty);
 }
 
@@ -434,6 +440,9 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
         return get_chain(p, tail, &m->chain);
     case SESSION_TURN:
         m->ticket = get_le64(p);
+        return 0;
+    case SESSION_METHOD:
+        m->method = get_le32(p);
         return 0;
     case SESSION_SINGLETON:
     case SESSION_SINGLETON_STATE:

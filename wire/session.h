@@ -72,6 +72,10 @@
  *
  *   REPORT                        (no answer) a text for the node's log
  *
+ * After WELCOME, where the slot file says so:
+ *
+ *   METHOD                        (no answer) the integration method
+ *
  * On the socket, the node sends CONFLICT as FAILED or REFUSED
  * (session_failure.h). Nodes of releases b3ea596 and 7e8d81b send it unchanged.
  */
@@ -115,6 +119,7 @@ enum session_kind {
     SESSION_SUPERVISOR,
     SESSION_FILE = 30,
     SESSION_REPORT = 32,
+    SESSION_METHOD,
     SESSION_WELCOME = 64,
     SESSION_REFUSED,
     SESSION_GRANT,
@@ -142,10 +147,20 @@ enum session_reason {
     REASON_IO        /* the node cannot use the database; see its log */
 };
 
+/* How a program reaches the library. Only status depends on it. */
+enum session_method {
+    METHOD_UNKNOWN,
+    METHOD_VFS,
+    METHOD_LIBC,      /* LD_PRELOAD sees the calls of a compiled-in SQLite. */
+    METHOD_RUN,       /* marmot run sees its system calls. */
+    METHOD_NO_PROGRAM /* marmot run uses the session before a program starts. */
+};
+
 struct session_hello {
     uint64_t dev, inode; /* of the database file that the session opened */
     uint32_t pid;
-    bool empty; /* the file has no page 1 yet */
+    bool empty;      /* the file has no page 1 yet */
+    uint32_t method; /* HELLO has no field for it, so METHOD carries it. */
 };
 
 struct session_welcome {
@@ -311,6 +326,7 @@ struct session_message {
         struct session_link link; /* OUTCOME */
         struct session_chain chain;
         uint64_t ticket; /* TURN */
+        uint32_t method; /* A later version may send other values. */
         struct session_text text;
         struct session_file file;
         struct session_singleton singleton;

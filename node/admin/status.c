@@ -34,6 +34,7 @@
 #include "node/import/staging.h"
 #include "node/node.h"
 #include "node/sessions/freshness.h"
+#include "node/sessions/program_list.h"
 #include "node/transfer/backup.h"
 #include "wire/features.h"
 
@@ -213,6 +214,7 @@ static void fill_source(struct node *n)
         .peers = see_peers,
         .groups = see_groups,
         .databases = see_databases,
+        .programs = program_list_see,
         .overview = overview_see,
         .sinks = publish_status,
         .archive = archiver_see,

@@ -282,27 +282,15 @@ static int on_file_call(struct session *s, const struct session_file *m)
     return 0;
 }
 
-int request(struct session *s, const struct session_message *m)
+/* Handles HELLO, and the messages that must follow it. */
+static int session_request(struct session *s, const struct session_message *m)
 {
-    if (m->kind == SESSION_SUPERVISOR || m->kind == SESSION_SINGLETON ||
-        m->kind == SESSION_GENERATION) {
-        on_singleton(s, m);
-        return 0;
-    }
-    if (m->kind == SESSION_REPORT) {
-        refusal_log_add(&conn_of(s)->server->refusals, s->db->path,
-                        m->text.text, m->text.len);
-        return 0;
-    }
-    if (m->kind == SESSION_FILE) {
-        return on_file_call(s, &m->file);
-    }
-    if (!s->welcomed && m->kind != SESSION_HELLO) {
-        return ERR_CORRUPT;
-    }
     switch (m->kind) {
     case SESSION_HELLO:
         on_hello(s, &m->hello);
+        return 0;
+    case SESSION_METHOD:
+        conn_of(s)->method = m->method;
         return 0;
     case SESSION_LOCK:
         on_lock(s, slot_lock);
@@ -350,6 +338,27 @@ int request(struct session *s, const struct session_message *m)
     default:
         return ERR_CORRUPT;
     }
+}
+
+int request(struct session *s, const struct session_message *m)
+{
+    if (m->kind == SESSION_SUPERVISOR || m->kind == SESSION_SINGLETON ||
+        m->kind == SESSION_GENERATION) {
+        on_singleton(s, m);
+        return 0;
+    }
+    if (m->kind == SESSION_REPORT) {
+        refusal_log_add(&conn_of(s)->server->refusals, s->db->path,
+                        m->text.text, m->text.len);
+        return 0;
+    }
+    if (m->kind == SESSION_FILE) {
+        return on_file_call(s, &m->file);
+    }
+    if (!s->welcomed && m->kind != SESSION_HELLO) {
+        return ERR_CORRUPT;
+    }
+    return session_request(s, m);
 }
 
 bool request_is_heard(struct session *s)

@@ -78,6 +78,7 @@ static void conn_close(struct conn *c)
     node_of(c)->n_sessions--;
     c->server->connections--;
     visitor_leave(c->visitor);
+    program_list_add(&c->session);
     slot_gone(&c->session);
     list_remove(&c->session.link);
     db_wake(c->session.db); /* It may rest now. */
@@ -500,5 +501,6 @@ void server_stop(struct database *db)
     }
     db->server = NULL;
     close_sessions(db);
+    program_list_close(&server->programs);
     uv_close((uv_handle_t *)&server->pipe, on_server_closed);
 }

@@ -11,6 +11,7 @@
 #include <uv.h>
 
 #include "base/buf.h"
+#include "node/sessions/program_list.h"
 #include "node/sessions/refusal_log.h"
 #include "node/sessions/server.h"
 #include "node/sessions/visitors.h"
@@ -24,6 +25,7 @@ struct server {
     bool wal_wake_due; /* A program connected during an exclusive job. */
     struct complaints complaints;
     struct refusal_log refusals;
+    struct program_list programs;
     struct {
         const void *apply; /* the open file */
         uid_t uid;
@@ -38,7 +40,8 @@ struct conn {
     struct server *server;
     uv_pipe_t pipe;
     struct peer peer;
-    int statistics; /* program.c reads this /proc/PID/stat; it may be -1. */
+    int statistics;  /* program.c reads this /proc/PID/stat; it may be -1. */
+    uint32_t method; /* This is the enum session_method that it has sent. */
     struct visitor *visitor;
     struct buf in; /* of a message that is not all here yet */
     size_t skip;   /* bytes to come of one that nobody is going to hear */

@@ -126,7 +126,8 @@ static int wait_for_lock(struct guest_client *c, const struct stat *st)
     struct session_hello hello = {.dev = st->st_dev,
                                   .inode = st->st_ino,
                                   .pid = (uint32_t)getpid(),
-                                  .empty = st->st_size == 0};
+                                  .empty = st->st_size == 0,
+                                  .method = METHOD_NO_PROGRAM};
     struct position position;
     int rv = guest_client_lock(c, &hello, &position);
 

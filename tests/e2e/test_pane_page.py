@@ -87,6 +87,16 @@ class Page(Case):
             f".includes({json.dumps(text)})"),
             page.value(f"document.getElementById('{element}').innerText"))
 
+    def test_it_shows_the_programs_of_a_database(self):
+        cluster = self.rows_cluster(1)
+        page = self.open(cluster[1])
+        cluster.session(1, preload=False).sql("SELECT * FROM rows")
+        for _ in range(2):
+            self.writes(cluster.session(1), "INSERT INTO rows VALUES('page', 1)")
+        self.assertShows(page, "databases", "2 \u00d7 python3 (vfs)")
+        self.assertShows(page, "databases", "python3 (without Marmot)")
+        self.screenshot(page, "programs")
+
     def test_what_is_wrong_is_told_to_a_stranger(self):
         """In words, on top and at the database: one that cannot be written, a
         single copy, a node that is gone."""

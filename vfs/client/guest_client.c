@@ -139,6 +139,17 @@ static int measure_clocks(struct guest_client *c)
     return 0;
 }
 
+/* The message leaves with the next request, and so costs no system call. */
+static void queue_method(struct guest_client *c)
+{
+    struct session_message m = {.kind = SESSION_METHOD,
+                                .method = c->hello.method};
+
+    if (c->slot != NULL && slot_takes_method(c->slot, c->token.start)) {
+        (void)guest_talk_add(c, &m); /* An error stays in c->out. */
+    }
+}
+
 static int establish(struct guest_client *c, const struct session_hello *hello)
 {
     struct session_welcome welcome;
@@ -157,6 +168,7 @@ static int establish(struct guest_client *c, const struct session_hello *hello)
         c->token = (struct token){.node = welcome.node,
                                   .start = welcome.start,
                                   .session = welcome.session};
+        queue_method(c);
         rc = measure_clocks(c);
     }
     return rc;

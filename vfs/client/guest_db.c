@@ -184,7 +184,10 @@ struct session_hello guest_db_hello(const struct guest_db *db)
         .dev = db->dev,
         .inode = db->inode,
         .pid = (uint32_t)(db->program != 0 ? db->program : db->pid),
-        .empty = db->maybe_empty};
+        .empty = db->maybe_empty,
+        .method = db->program != 0  ? METHOD_RUN
+                  : db->compiled_in ? METHOD_LIBC
+                                    : METHOD_VFS};
 }
 
 static struct session_hello hello_of(struct guest_db *db)

@@ -418,12 +418,23 @@ bool db_handle_has_others(sqlite3_file *file)
            find_lock(handle_of(file)->fd, SHARED_FIRST).l_type != F_UNLCK;
 }
 
+static uint32_t find_holder(int fd, off_t at)
+{
+    struct flock lock = find_lock(fd, at);
+
+    return lock.l_type != F_UNLCK && lock.l_pid > 0 ? (uint32_t)lock.l_pid : 0;
+}
+
+uint32_t db_handle_holder(sqlite3_file *file)
+{
+    return file->pMethods == &methods
+               ? find_holder(handle_of(file)->fd, SHARED_FIRST)
+               : 0;
+}
+
 uint32_t db_handle_shm_holder(sqlite3_file *file, int slot)
 {
-    struct flock lock = {.l_type = F_UNLCK};
-
-    if (file->pMethods == &methods) {
-        lock = find_lock(handle_of(file)->shm_fd, SHM_LOCKS_AT + slot);
-    }
-    return lock.l_type != F_UNLCK && lock.l_pid > 0 ? (uint32_t)lock.l_pid : 0;
+    return file->pMethods == &methods
+               ? find_holder(handle_of(file)->shm_fd, SHM_LOCKS_AT + slot)
+               : 0;
 }

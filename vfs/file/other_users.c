@@ -16,6 +16,11 @@ bool other_users_connected(const struct apply *a)
     return db_handle_has_others(a->files.db);
 }
 
+uint32_t other_users_first_connected(const struct apply *a)
+{
+    return db_handle_holder(a->files.db);
+}
+
 bool other_users_need_recovery(const struct apply *a)
 {
     struct wal_index_header h;

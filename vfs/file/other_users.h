@@ -10,6 +10,10 @@ struct apply;
 /* Returns true if the database has another connection. */
 bool other_users_connected(const struct apply *a);
 
+/* Returns the process of the oldest such connection, or 0 if none is visible.
+ */
+uint32_t other_users_first_connected(const struct apply *a);
+
 /* Returns true if such a connection would find the WAL index invalid. It cannot
  * rebuild the index, because the node holds the locks for that. */
 bool other_users_need_recovery(const struct apply *a);

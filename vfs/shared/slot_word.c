@@ -311,6 +311,7 @@ void slot_reset(struct slot_page *page, uint64_t start)
     slot_set_fresh(page, 0);
     slot_set_paused(page, 0);
     __atomic_store_n(&page->checkpoint_start, start, __ATOMIC_SEQ_CST);
+    __atomic_store_n(&page->method_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->turn, 0, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->turn_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->fresh_start, start, __ATOMIC_SEQ_CST);
@@ -436,6 +437,11 @@ bool slot_take_too_large(struct slot_page *page)
 bool slot_checkpoints(const struct slot_page *page, uint64_t start)
 {
     return __atomic_load_n(&page->checkpoint_start, __ATOMIC_SEQ_CST) == start;
+}
+
+bool slot_takes_method(const struct slot_page *page, uint64_t start)
+{
+    return __atomic_load_n(&page->method_start, __ATOMIC_SEQ_CST) == start;
 }
 
 bool slot_is_paused(const struct slot_page *page, uint64_t offset_us)

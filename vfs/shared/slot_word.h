@@ -98,6 +98,8 @@ struct slot_page {
     uint64_t sleeper;
     /* The node last heard then that a program on another node is writing. */
     uint64_t remote_write_us;
+    /* Equals `start` if the running node takes SESSION_METHOD. */
+    uint64_t method_start;
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
@@ -151,6 +153,8 @@ bool slot_leave(struct slot_page *page, uint32_t s, bool keep);
 
 /* Does this start of the node take SESSION_CONFIRM? */
 bool slot_confirms(const struct slot_page *page, uint64_t start);
+/* Returns true if this start of the node takes SESSION_METHOD. */
+bool slot_takes_method(const struct slot_page *page, uint64_t start);
 
 /* ---- node ---------------------------------------------------------------- */
 

@@ -379,6 +379,7 @@ static inline void fake_message(struct fake_node *f, int i,
         fake_wait(f, i, &m->wait);
         break;
     case SESSION_REPORT:
+    case SESSION_METHOD:
         break;
     default:
         assert(!"a message that no session sends");

@@ -1,0 +1,181 @@
+#include "node/sessions/program_list.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/out_of_memory.h"
+#include "node/core/catalog.h"
+#include "node/sessions/process_facts.h"
+#include "node/sessions/server_internal.h"
+#include "vfs/file/other_users.h"
+
+struct known_program {
+    pid_t pid;
+    uint32_t method;
+    /* A process that has started after this time only reuses the pid. */
+    uint64_t seen_boot_us;
+};
+
+/* ---- remembering --------------------------------------------------------- */
+
+void program_list_close(struct program_list *l)
+{
+    free(l->known);
+    *l = (struct program_list){0};
+}
+
+static void forget_exited(struct program_list *l)
+{
+    unsigned kept = 0;
+
+    for (unsigned i = 0; i < l->count; i++) {
+        if (kill(l->known[i].pid, 0) == 0 || errno != ESRCH) {
+            l->known[kept++] = l->known[i];
+        }
+    }
+    l->count = kept;
+}
+
+static void remember(struct program_list *l, pid_t pid, uint32_t method)
+{
+    struct known_program now = {pid, method, clock_boot_us()};
+
+    for (unsigned i = 0; i < l->count; i++) {
+        if (l->known[i].pid == pid) {
+            now.method = method != METHOD_UNKNOWN ? method : l->known[i].method;
+            l->known[i] = now;
+            return;
+        }
+    }
+    forget_exited(l);
+    if (l->count == PROGRAMS_LISTED_MAX) {
+        memmove(l->known, l->known + 1, --l->count * sizeof *l->known);
+    }
+    l->known = must_grow(l->known, (l->count + 1) * sizeof *l->known);
+    l->known[l->count++] = now;
+}
+
+static bool is_of_program(const struct conn *c)
+{
+    return c->session.welcomed && c->method != METHOD_NO_PROGRAM;
+}
+
+/* A released library names no method, but only a supervisor connects for
+ * another process. */
+static uint32_t method_of(const struct conn *c)
+{
+    return c->method == METHOD_UNKNOWN &&
+                   c->session.seen_pid != (uint32_t)c->peer.pid
+               ? METHOD_RUN
+               : c->method;
+}
+
+void program_list_add(struct session *s)
+{
+    const struct conn *c = conn_of(s);
+
+    if (is_of_program(c) && s->seen_pid != 0) {
+        remember(&c->server->programs, (pid_t)s->seen_pid, method_of(c));
+    }
+}
+
+/* ---- listing ------------------------------------------------------------- */
+
+struct listing {
+    void (*each)(void *arg, const struct pane_program *p);
+    void *arg;
+    /* A process of another namespace has the negative of its own pid here. */
+    int64_t listed[PROGRAMS_LISTED_MAX];
+    unsigned count;
+};
+
+/* Returns true if the process is new to the listing, and fits into it. */
+static bool admit(struct listing *l, int64_t process)
+{
+    if (l->count == PROGRAMS_LISTED_MAX) {
+        return false;
+    }
+    for (unsigned i = 0; i < l->count; i++) {
+        if (l->listed[i] == process) {
+            return false;
+        }
+    }
+    l->listed[l->count++] = process;
+    return true;
+}
+
+static const char *method_name(uint32_t method)
+{
+    static const char *const names[] = {
+        [METHOD_VFS] = "vfs", [METHOD_LIBC] = "libc", [METHOD_RUN] = "run"};
+
+    return method < sizeof names / sizeof *names ? names[method] : NULL;
+}
+
+static void list_session(struct listing *l, const struct conn *c)
+{
+    const struct session *s = &c->session;
+    struct pane_program p = {.pid = s->seen_pid,
+                             .user = c->peer.uid,
+                             .method = method_name(method_of(c))};
+    struct process_facts facts;
+
+    if (!is_of_program(c) ||
+        !admit(l, p.pid != 0 ? (int64_t)p.pid : -(int64_t)s->pid)) {
+        return;
+    }
+    if (p.pid != 0 ? process_facts_get((pid_t)p.pid, &facts)
+                   : process_facts_read(c->statistics, &facts)) {
+        p.name = facts.name;
+    }
+    l->each(l->arg, &p);
+}
+
+static void list_known(struct listing *l, const struct known_program *k)
+{
+    struct process_facts facts;
+    struct pane_program p = {.name = facts.name,
+                             .pid = (uint32_t)k->pid,
+                             .method = method_name(k->method)};
+
+    if (!process_facts_get(k->pid, &facts) ||
+        facts.started_us > k->seen_boot_us || !admit(l, k->pid)) {
+        return;
+    }
+    p.user = facts.user;
+    if (k->method == METHOD_UNKNOWN && process_facts_lacks_marmot(k->pid)) {
+        p.method = "none";
+    }
+    l->each(l->arg, &p);
+}
+
+void program_list_see(struct node *n, const char *name,
+                      void (*each)(void *arg, const struct pane_program *p),
+                      void *arg)
+{
+    struct database *db = catalog_find(n, name);
+    struct listing l = {.each = each, .arg = arg};
+    struct program_list *programs;
+    uint32_t holder;
+
+    if (db == NULL || db->server == NULL) {
+        return;
+    }
+    programs = &((struct server *)db->server)->programs;
+    /* The holder is remembered, because a job often has the file. */
+    holder = !copy_is_busy(db) && db->apply != NULL
+                 ? other_users_first_connected(db->apply)
+                 : 0;
+    if (holder != 0) {
+        remember(programs, (pid_t)holder, METHOD_UNKNOWN);
+    }
+    for (struct list *s = db->sessions.next; s != &db->sessions; s = s->next) {
+        list_session(&l, conn_of(LIST_ENTRY(s, struct session, link)));
+    }
+    for (unsigned i = 0; i < programs->count; i++) {
+        list_known(&l, &programs->known[i]);
+    }
+}
