@@ -184,7 +184,10 @@ struct session_hello guest_db_hello(const struct guest_db *db)
         .dev = db->dev,
         .inode = db->inode,
         .pid = (uint32_t)(db->program != 0 ? db->program : db->pid),
-        .empty = db->maybe_empty};
+        .empty = db->maybe_empty,
+        .method = db->program != 0  ? METHOD_RUN
+                  : db->compiled_in ? METHOD_LIBC
+                                    : METHOD_VFS};
 }
 
 static struct session_hello hello_of(struct guest_db *db)
@@ -225,6 +228,10 @@ int guest_db_grant(struct guest_db *db, struct position *position)
     struct session_hello hello = hello_of(db);
     int err = guest_client_lock(&db->client, &hello, position);
 
+    /* The program may have made the file private before the node opened it. */
+    if (err == ERR_READONLY && guest_private_admit_node(db->path)) {
+        err = guest_client_lock(&db->client, &hello, position);
+    }
     /* The socket goes with its file, so waiting for a node cannot help. An
      * empty file is reopened at the next attempt. */
     if (err == ERR_NOT_FOUND && !db->maybe_empty && guest_db_has_moved(db)) {
