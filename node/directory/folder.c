@@ -330,7 +330,8 @@ static void on_request(void *arg, const char *file, int reply)
     struct folder *f = arg;
 
     if (f->node->stopping) {
-        folder_news_answer(reply, "");
+        /* A program that asks for a file waits, and then asks again. */
+        folder_news_answer(reply, file[0] == '/' ? "the node is stopping" : "");
     } else if (file[0] == '/') {
         location_directory_removed(f->node, file + 1);
         folder_news_answer(reply, "");

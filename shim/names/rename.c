@@ -211,6 +211,14 @@ static int undo_import(const char *temporary, const char *from, int error)
     return rv == 0 ? error : -EIO;
 }
 
+/* A node that stops or dies during a request gives an empty answer, so only the
+ * socket shows that it has agreed. It is not asked about an excluded name. */
+static bool lacks_node(const char *temporary, const char *to)
+{
+    return !local_has_node(temporary) && guest_folder_is_visible(to) &&
+           (guest_folder_is_visible(temporary) || !guest_folder_has_node(to));
+}
+
 static int import_through(const char *temporary, const struct import *in,
                           const char *to, unsigned flags)
 {
@@ -221,7 +229,8 @@ static int import_through(const char *temporary, const struct import *in,
     if (rv == ERR_READONLY) {
         return refuse(EACCES, from, to, why);
     }
-    if (rv == ERR_NOT_FOUND && guest_folder_is_visible(to)) {
+    if ((rv == ERR_NOT_FOUND && guest_folder_is_visible(to)) ||
+        lacks_node(temporary, to)) {
         return FILE_NO_NODE;
     }
     rv = rv == 0 && local_has_node(temporary)

@@ -34,6 +34,22 @@ class StoppedNode(DirectoryCase):
     def test_calls_fail_if_changes_are_inferred(self):
         self.check_refusals()
 
+    def test_a_node_that_stops_during_the_request_has_not_agreed(self):
+        self.start(*EXPLICIT)
+        plain_file(self.path("../new.db", 3), 1)
+        self.nodes[3].stop()
+        self.path(".marmot", 3).unlink(missing_ok=True)
+        call = """
+import socket, threading
+node = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+node.bind(".marmot")
+def discard_requests():
+    while node.recv(4096):
+        pass
+threading.Thread(target=discard_requests, daemon=True).start()
+print(error_of(os.rename, "../new.db", "new.db"))"""
+        self.assertEqual(self.program(call, 3), ["EBUSY"])
+
     def test_other_files_can_be_moved_in(self):
         self.start("-db-subdirs")
         self.nodes[3].stop()
