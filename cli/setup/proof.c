@@ -76,6 +76,7 @@ int proof_commit(const char *vfs, const char *path)
 struct copies {
     char path[PATH_MAX];
     uint64_t txid;     /* This is the newest commit. */
+    unsigned hosts;    /* This counts all hosts. */
     unsigned coming;   /* These connected hosts have no copy yet. */
     unsigned ready;    /* These have one. */
     unsigned have_all; /* These have the commit that the caller names. */
@@ -95,7 +96,8 @@ static void count_copies(const json_t *database, uint64_t txid,
     const json_t *copies = json_object_get(database, "copies");
     char room[32];
 
-    *out = (struct copies){.txid = txid_of(database)};
+    *out = (struct copies){.txid = txid_of(database),
+                           .hosts = (unsigned)json_array_size(copies)};
     snprintf(out->path, sizeof out->path, "%s",
              show_text(database, "path", room));
     for (size_t i = 0; i < json_array_size(copies); i++) {
@@ -134,6 +136,8 @@ static bool find_copies(const char *path, uint64_t txid, struct copies *out)
     return found;
 }
 
+/* A host needs a moment to learn of a database, or to reconnect to this node.
+ */
 static bool wait_for_copies(const char *path, struct copies *out)
 {
     uint64_t began_ms = clock_ms(), progress_ms = began_ms + PROGRESS_MS;
@@ -141,7 +145,8 @@ static bool wait_for_copies(const char *path, struct copies *out)
     for (;; usleep(STEP_US)) {
         bool found = find_copies(path, 0, out);
 
-        if (found && out->coming == 0) {
+        if (found && out->coming == 0 &&
+            (out->ready == out->hosts || clock_ms() - began_ms > ARRIVAL_MS)) {
             return true;
         }
         if (!found && clock_ms() - began_ms > SCAN_MS) {
@@ -175,6 +180,10 @@ static void report(const struct connection *c, const struct copies *before)
             "A test commit with the user and restrictions of %s reached %u "
             "host%s.\n",
             c->unit.name, after.have_all, after.have_all == 1 ? "" : "s");
+    }
+    if (after.ready < after.hosts) {
+        printf("Only %u of %u hosts have a copy now. See marmot status.\n",
+               after.ready, after.hosts);
     }
 }
 
