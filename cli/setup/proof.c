@@ -104,7 +104,9 @@ static void count_copies(const json_t *database, uint64_t txid,
         const json_t *copy = json_array_get(copies, i);
         const char *state = show_text(copy, "state", room);
         bool connected = json_is_true(json_object_get(copy, "connected"));
-        bool ready = connected && strcmp(state, "ready") == 0;
+        /* A copy is "held" until its host has reported to a restarted node. */
+        bool ready = connected && (strcmp(state, "ready") == 0 ||
+                                   strcmp(state, "held") == 0);
 
         out->coming += connected && strcmp(state, "coming") == 0;
         out->ready += ready;
