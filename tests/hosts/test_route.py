@@ -42,6 +42,30 @@ UMask=0077
 [Install]
 WantedBy=multi-user.target
 """
+PRIVATE_UNIT = """\
+[Service]
+User=shop
+StateDirectory=private-app
+StateDirectoryMode=0700
+ExecStart=/usr/bin/python3 /srv/private.py
+PrivateUsers=yes
+UMask=0077
+"""
+PRIVATE_PROGRAM = """\
+import os, socket, sqlite3, time
+def write(path):
+    db = sqlite3.connect(path, timeout=20, isolation_level=None)
+    db.execute("CREATE TABLE IF NOT EXISTS t(host)")
+    os.chmod(path, 0o600)
+    db.execute("INSERT INTO t VALUES(?)", [socket.gethostname()])
+os.chdir("/var/lib/private-app")
+for mode in 0o777, 0o755, 0o700:
+    tenant = f"{time.time_ns()}-{mode:o}"
+    os.mkdir(tenant, mode)
+    write(f"{tenant}/tenant.db")
+write("app.db")
+time.sleep(9999)
+"""
 
 
 class Django(route.Route):
@@ -190,3 +214,31 @@ class PocketBase(route.Route):
         self.assertLess(self.assertWrites("an upgrade"), route.PAUSE_SECONDS_MAX)
         self.assertHasEveryRow(three, "/var/lib/pocketbase/data.db", "SELECT text FROM notes", ["old"])
         self.assertEqual(sum(host.type("pgrep -cx pocketbase; :") == "1\n" for host in three), 1)
+
+
+class PrivateFiles(route.Route):
+    """With separate users, this program fails in three ways."""
+
+    def install_application(self, host):
+        host.write("/srv/private.py", PRIVATE_PROGRAM)
+        host.write("/etc/systemd/system/private.service", PRIVATE_UNIT)
+
+    def assertRows(self, host, pattern, expected):
+        query = "runuser -u shop -- sqlite3 -readonly $f 'SELECT host FROM t' 2>&1"
+        command = f"for f in /var/lib/private-app/{pattern}; do {query}; done; :"
+        eventually(lambda: host.type(command).split() == expected)
+        self.assertEqual(host.type(command).split(), expected)
+
+    def test_a_program_sets_modes_and_creates_private_directories(self):
+        three = db1, db2, db3 = self.three_hosts()
+        db1.type("systemctl start private")
+        self.assertRows(db1, "app.db", ["db1"])
+        for host in three:
+            host.type("marmot connect -singleton private /var/lib/private-app/")
+        self.assertRows(db2, "app.db", ["db1", "db1"])
+        db3.type("systemctl stop private")
+        self.discard(db1)
+        for host in db2, db3:
+            self.assertRows(host, "app.db", ["db1", "db1", "db2"])
+            self.assertRows(host, "*/tenant.db", ["db1"] * 6 + ["db2"] * 3)
+            self.assertEqual(host.type("stat -c %a /var/lib/private-app/app.db"), "600\n")
