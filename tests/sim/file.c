@@ -117,7 +117,11 @@ static void scan(struct frames *f, const struct inode *wal, uint32_t count)
             wal->bytes + wal_frame_offset(SIM_PAGE, ++f->count);
         uint32_t page = get_be32(header);
 
-        assert(page >= 1 && page <= SIM_PAGES_MAX);
+        if (page == 0) {
+            continue; /* A program has appended to a -wal that a fault emptied.
+                       */
+        }
+        assert(page <= SIM_PAGES_MAX);
         f->newest[page - 1] = f->count;
         f->db_pages = get_be32(header + 4);
     }
