@@ -36,6 +36,7 @@ struct connect {
     struct account user; /* The service runs as this user. */
     char *settings, *drop_in;
     bool supervised;
+    bool is_named; /* The user has written NAME=PATH. */
 
     /* A failure returns the host to this state. */
     struct connection former;
@@ -62,23 +63,50 @@ static bool is_below(const char *path, const char *top)
            (path[len] == '/' || path[len] == '\0');
 }
 
-static bool take_name(struct connection *c, const char *word, size_t len)
+/* The default name has the whole path, because unrelated applications often use
+ * the same file name. The node names the files below its -db-dir itself. */
+static void derive_name(struct connection *c, const char *settings)
 {
-    const char *file = strrchr(c->path, '/') + 1;
+    char *top = settings_get(settings, "db-dir", "");
+    char file[PATH_MAX];
 
-    if (len > 0) {
-        snprintf(c->name, sizeof c->name, "%.*s", (int)len, word);
-    } else if (folder_names_classify(file) == FOLDER_FILE_DATABASE) {
+    if (top != NULL && is_below(c->path, top)) {
+        snprintf(file, sizeof file, "%s", c->path + strlen(top) + 1);
+    } else {
+        snprintf(file, sizeof file, "%s", c->path + 1);
+        for (char *at = file; (at = strchr(at, '/')) != NULL;) {
+            *at = '-';
+        }
+    }
+    if (folder_names_classify(file) == FOLDER_FILE_DATABASE) {
         folder_names_encode(file, c->name);
     }
-    return database_name_valid(c->name) ||
+    free(top);
+}
+
+static bool take_name(struct connect *k, const char *word, size_t len)
+{
+    struct connection *c = &k->connection, other;
+
+    k->is_named = len > 0;
+    if (k->is_named) {
+        snprintf(c->name, sizeof c->name, "%.*s", (int)len, word);
+    } else if (connection_find_sibling(c, &other) ||
+               (connection_read(&c->unit, &other) &&
+                strcmp(other.path, c->path) == 0)) {
+        memcpy(c->name, other.name, sizeof c->name);
+    } else {
+        derive_name(c, k->settings);
+    }
+    return (database_name_valid(c->name) && !folder_names_is_hashed(c->name)) ||
            system_fail("%s has no valid name for a database. Write NAME=PATH",
                        word);
 }
 
 /* `word` is PATH or NAME=PATH. */
-static bool take_path(struct connection *c, const char *word)
+static bool take_path(struct connect *k, const char *word)
 {
+    struct connection *c = &k->connection;
     size_t name_len = strcspn(word, "=/");
     const char *given = word[name_len] == '=' ? word + name_len + 1 : word;
     char *path = given[0] != '\0' ? path_resolve(given) : NULL;
@@ -104,7 +132,7 @@ static bool take_path(struct connection *c, const char *word)
     if (is_directory(given, c->path)) {
         return given == word || system_fail("a directory takes no NAME=");
     }
-    return take_name(c, word, given == word ? 0 : name_len);
+    return take_name(k, word, given == word ? 0 : name_len);
 }
 
 static bool check_settings(const struct connect *k)
@@ -221,6 +249,21 @@ static bool check_users(struct connect *k)
     return true;
 }
 
+/* Another host may have this application's database at another path. */
+static bool check_namesake(const struct connect *k)
+{
+    const struct connection *c = &k->connection;
+    char other[DB_NAME_MAX + 1];
+
+    return k->is_named || connection_is_directory(c) ||
+           !placement_find_namesake(&k->placement, other) ||
+           system_fail(
+               "the cluster has no database for %1$s, but it has %2$s. If that "
+               "is this application's database, write %2$s=%1$s in place of "
+               "the path. To add a separate database, write %3$s=%1$s",
+               c->path, other, c->name);
+}
+
 static bool check_rows(struct connect *k)
 {
     const char *keep = k->call->keep;
@@ -229,12 +272,15 @@ static bool check_rows(struct connect *k)
     k->cluster_had_it = placement_has_parked(p);
     p->imports =
         !k->cluster_had_it || (keep != NULL && strcmp(keep, "local") == 0);
+    if (!k->cluster_had_it && !check_namesake(k)) {
+        return false;
+    }
     if (!k->cluster_had_it && !placement_has_local(p)) {
         return system_fail(
             "there is no SQLite database at %s, and none for it in the "
-            "cluster. Check the path, and end that of a directory with a "
-            "slash. If the application is new, start it once "
-            "so that it creates its database",
+            "cluster. Connect the host that has the rows first. Check the "
+            "path, and end that of a directory with a slash. If the "
+            "application is new, start it once so that it creates its database",
             p->local);
     }
     return keep != NULL || !k->cluster_had_it || placement_agrees(p) ||
@@ -287,7 +333,7 @@ static bool prepare(struct connect *k)
     c->singleton = k->call->singleton;
     k->settings = node_service_settings();
     if (k->settings == NULL || !unit_init(&c->unit, k->call->argv[0]) ||
-        !node_service_user(&node) || !take_path(c, k->call->argv[1]) ||
+        !node_service_user(&node) || !take_path(k, k->call->argv[1]) ||
         !system_remove(c->unit.proof_drop_in) ||
         !system_reload_units(c->unit.name) ||
         !unit_check(&c->unit, c->singleton, &k->user)) {

@@ -45,13 +45,14 @@ static void report(const struct connection *c, bool released)
 {
     if (released) {
         printf(
-            "%1$s is disconnected and stopped, and %2$s is no longer "
+            "%1$s is disconnected, stopped and disabled, and %2$s is no longer "
             "replicated.\nIf you start it now, it uses only this host's "
             "rows. The cluster keeps its own copy.\n",
             c->unit.name, c->path);
     } else {
         printf(
-            "%s is disconnected and stopped. %s is still replicated, so it "
+            "%s is disconnected, stopped and disabled. %s is still replicated, "
+            "so it "
             "cannot write there.\n",
             c->unit.name, c->path);
     }
@@ -70,7 +71,8 @@ bool setup_disconnect(const struct setup_call *call)
     } else if (done) {
         releases = !connection_is_below_top(&c, settings) &&
                    !connection_find_sibling(&c, &other);
-        done = unit_stop(&unit) && (!releases || release(&c, settings)) &&
+        done = unit_disable(&unit) && unit_stop(&unit) &&
+               (!releases || release(&c, settings)) &&
                unit_remove_drop_ins(&unit) && system_reload_units(unit.name) &&
                connection_remove(&c) && system_reload_units(NODE_SERVICE);
         if (done && !system_is_dry_run()) {

@@ -105,7 +105,8 @@ bool node_service_stop(void)
     if (!system_is_dry_run()) {
         puts("Stopping the node.");
     }
-    return system_run(NULL, WORDS("systemctl", "stop", NODE_SERVICE));
+    return system_reload_units(NODE_SERVICE) &&
+           system_run(NULL, WORDS("systemctl", "stop", NODE_SERVICE));
 }
 
 void node_service_print_journal(const char *unit)

@@ -144,6 +144,25 @@ bool placement_has_parked(struct placement *p)
     return strcmp(p->local, p->parked) != 0 && !each(p, p->parked, end_walk);
 }
 
+bool placement_find_namesake(const struct placement *p,
+                             char name[DB_NAME_MAX + 1])
+{
+    char *pattern =
+        system_format("%.*s/*-%s", (int)(strrchr(p->parked, '/') - p->parked),
+                      p->parked, strrchr(p->local, '/') + 1);
+    glob_t found = {0};
+    bool has = false;
+
+    (void)glob(pattern, 0, NULL, &found);
+    for (size_t i = 0; !has && i < found.gl_pathc; i++) {
+        has = is_database(found.gl_pathv[i]);
+        folder_names_encode(strrchr(found.gl_pathv[i], '/') + 1, name);
+    }
+    globfree(&found);
+    free(pattern);
+    return has;
+}
+
 static bool may_write(const struct placement *p, const char *local,
                       const char *parked)
 {

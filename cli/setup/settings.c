@@ -98,6 +98,7 @@ char *settings_compose(const char *shared, const char *bind,
     if (has_archive_keys) {
         text = append(text, "archive-keys", SETTINGS_ARCHIVE_KEYS);
     }
+    text = append(text, "write-through", ""); /* It may become a replica. */
     text = append(text, "raft-path", SETTINGS_RAFT);
     return append(text, "db-dir", SETTINGS_DATABASES);
 }

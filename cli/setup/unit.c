@@ -16,15 +16,24 @@
 /* A program that cannot use its database usually exits within this time. */
 #define SETTLE_S 2u
 
+static bool ends_with(const char *word, const char *suffix)
+{
+    const char *dot = strrchr(word, '.');
+
+    return dot != NULL && strcmp(dot, suffix) == 0;
+}
+
 bool unit_init(struct unit *u, const char *word)
 {
     size_t len = strlen(word);
-    bool has_suffix = len > strlen(SUFFIX) &&
-                      strcmp(word + len - strlen(SUFFIX), SUFFIX) == 0;
+    bool has_suffix = ends_with(word, SUFFIX);
 
     if (!system_is_plain(word) || strpbrk(word, "/*?[") != NULL ||
         len + sizeof SUFFIX > sizeof u->name) {
         return system_fail("%s is not the name of a systemd service", word);
+    }
+    if (ends_with(word, ".timer") || ends_with(word, ".socket")) {
+        return system_fail("name the service that %s starts", word);
     }
     snprintf(u->name, sizeof u->name, "%s%s", word, has_suffix ? "" : SUFFIX);
     snprintf(u->drop_in, sizeof u->drop_in,
@@ -194,6 +203,24 @@ bool unit_stop(const struct unit *u)
     }
     return tell_triggers(u, "stop") &&
            system_run(NULL, WORDS("systemctl", "stop", u->name));
+}
+
+bool unit_disable(const struct unit *u)
+{
+    char *triggers = unit_property(u, "TriggeredBy");
+    char *all = system_format("%s %s", triggers, u->name), *rest = all;
+    bool done = true;
+
+    for (const char *one; done && (one = strsep(&rest, " ")) != NULL;) {
+        if (one[0] != '\0' && is_enabled(one)) {
+            printf("%s %s.\n",
+                   system_is_dry_run() ? "Would disable" : "Disabling", one);
+            done = system_run(NULL, WORDS("systemctl", "-q", "disable", one));
+        }
+    }
+    free(all);
+    free(triggers);
+    return done;
 }
 
 bool unit_start(const struct unit *u)

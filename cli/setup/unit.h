@@ -38,6 +38,9 @@ bool unit_needs_only_library(const struct unit *u, const struct account *user);
 bool unit_stop(const struct unit *u);
 bool unit_start(const struct unit *u);
 
+/* Keeps the service and its triggers from starting at the next boot. */
+bool unit_disable(const struct unit *u);
+
 /* Checks that the service keeps running, and with `has_library`, that its main
  * process has loaded the library. */
 bool unit_stays_up(const struct unit *u, bool has_library);

@@ -135,12 +135,15 @@ static bool release_all(const struct connection *all, unsigned count)
             "To go back, run: systemctl enable --now marmot");
     }
     for (unsigned i = 0; i < count; i++) {
-        if (!unit_remove_drop_ins(&all[i].unit) ||
+        if (!unit_disable(&all[i].unit) ||
+            !unit_remove_drop_ins(&all[i].unit) ||
             !connection_remove(&all[i])) {
             return false;
         }
-        printf("%s is stopped. If you start it, it uses only this host's %s.\n",
-               all[i].unit.name, all[i].path);
+        printf(
+            "%s is stopped and disabled. If you start it, it uses only this "
+            "host's %s.\n",
+            all[i].unit.name, all[i].path);
     }
     return true;
 }

@@ -7,7 +7,14 @@ from hosts import eventually
 from test_hosts import say
 
 MARMOT = "/root/marmot-*/bin/marmot"
-IDLE = "[Service]\nUser={user}\nExecStart=/usr/bin/python3 -c 'import time; time.sleep(9999)'\n"
+IDLE = """\
+[Service]
+User={user}
+ExecStart=/usr/bin/python3 -c 'import time; time.sleep(9999)'
+
+[Install]
+WantedBy=multi-user.target
+"""
 
 
 def killed_at(host, step, command):
@@ -69,7 +76,7 @@ class Kills(route.Route):
             db2.type(f"marmot disconnect {name}")
             db2.type(f"sqlite3 {path} \"INSERT INTO t VALUES('plain')\"")
             self.assertEqual(rows(db2, path), ["db1", "plain"])
-            self.assertEqual(rows(db2, f"/var/lib/marmot/databases/{name}.db"), ["db1"])
+            self.assertEqual(rows(db2, f"/var/lib/marmot/databases/srv-{name}-{name}.db"), ["db1"])
             if not killed:
                 break
         say(f"{step - 1} steps")
@@ -128,6 +135,33 @@ class Mistakes(route.Route):
         db1.type("exec 9<&-; marmot connect app /srv/app/app.db")
         db3.type("systemctl stop marmot")
         self.assertIn("would stop all writes", db1.type(f"! {MARMOT} upgrade"))
+
+    def test_two_applications_with_one_file_name(self):
+        db1, db2, _ = self.three_hosts()
+        make_service(db1, "blog", "blog")
+        db1.type("marmot connect blog /srv/blog/blog.db")
+        make_service(db2, "wiki")
+        said = db2.type("! marmot connect wiki /srv/wiki/blog.db")
+        self.assertRegex(said, "srv-blog-blog.db=/srv/wiki/blog.db.*srv-wiki-blog.db=")
+        db2.type("marmot connect wiki srv-blog-blog.db=/srv/wiki/blog.db")
+        self.assertEqual(rows(db2, "/srv/wiki/blog.db"), ["blog"])
+
+    def test_a_fourth_host_writes_and_stays_off_after_it_is_disconnected(self):
+        db1, *_ = self.three_hosts()
+        db4 = self.boot(4)
+        self.assertIn("This host is a replica", self.join(db4))
+        for host, row in (db1, "row"), (db4, None):
+            make_service(host, "app", row)
+            host.type("systemctl enable app")
+            said = host.type("marmot connect app /srv/app/app.db")
+            self.assertIn("reached 4 hosts", said)
+            self.assertNotIn("Warning", said)
+        db4.type("marmot disconnect app")
+        db1.type("marmot uninstall")
+        self.reboot([db1, db4])
+        for host in db1, db4:
+            self.assertEqual(host.type("systemctl is-enabled app; :"), "disabled\n")
+            self.assertEqual(host.type("systemctl is-active app; :"), "inactive\n")
 
     def test_the_archive_reaches_every_host(self):
         db1, db2 = self.boot(1), self.boot(2)
