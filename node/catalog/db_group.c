@@ -120,7 +120,11 @@ static void change_group(struct group_state *g, struct database *db,
     log_info("moved", "db=%s name=%s from=%u to=%u txid=%" PRIu64, db->name,
              m->name, db->group, g->group, m->position.txid);
     forgetting_gone(n, db);
-    db->catalog.old_base = db->copy.base;
+    /* A file that was locked during earlier moves needs the older base. */
+    db_group_place(n, db);
+    if (db->copy.scanned || db->catalog.old_base.position.txid == 0) {
+        db->catalog.old_base = db->copy.base;
+    }
     /* The new shard's state may be far ahead of the file. */
     db_group_place(n, db);
     database_bind(db, g->group, db->m);
