@@ -130,6 +130,7 @@ void check_apply(struct sim_node *n, unsigned group, uint64_t index,
     } else if (a->hash == 0) {
         a->hash = hash;
         c->logs[group].last = index;
+        c->index = index;
         model_apply(n->sim, group, bytes, len);
         a->dbs = model_hash_group(c, group);
         n->sim->report.entries++;
@@ -204,7 +205,7 @@ bool check_is_a_state(struct sim *s, unsigned db, const struct file_state *f)
 
 /* What the log has forgotten is in the file, also after a power cut. A snapshot
  * that a peer sent is newer than the file. */
-static void check_file_kept(struct sim_node *n, unsigned group,
+static void check_file_kept(struct sim_node *n, unsigned group, uint64_t index,
                             const struct snapshot_db *d, bool received)
 {
     const struct model_db *m = model_find(n->sim->check, &d->db);
@@ -215,7 +216,7 @@ static void check_file_kept(struct sim_node *n, unsigned group,
 
     /* What has left the group is where it went, in the files of a majority. */
     f->excused = received || !m->in[group].here || m->in[group].frozen ||
-                 txid < m->in[group].arrived ||
+                 index < m->in[group].arrived ||
                  (f->excused && db == NULL); /* See files_note_unlink(). */
     if (f->excused != received || db == NULL || db->m == NULL ||
         !uuid_equal(&n->kept[group][m->place], &d->db) ||
@@ -271,7 +272,7 @@ void check_snapshot(struct sim_node *n, unsigned group,
         snapshot_next(&u, &d);
         hash += model_hash(d.name, &d.db, &d.position, d.checksum, d.pages,
                            h.moves.active && uuid_equal(&h.moves.db, &d.db));
-        check_file_kept(n, group, &d, received);
+        check_file_kept(n, group, s->index, &d, received);
         check_disks_compacted(n, &d.db, d.position.txid);
     }
     if (hash != applied_at(c, group, last)->dbs) {
@@ -287,11 +288,15 @@ void check_snapshot(struct sim_node *n, unsigned group,
  * an older connection may tell a node that it has read all when it has not. */
 void check_aside(struct sim_node *n, unsigned db)
 {
-    trace(n->sim, n->number + 1, "aside", db, n->files[db].excused, 0);
+    struct file *f = &n->files[db];
+    uint64_t sum = file_now(f)->sum;
+
+    trace(n->sim, n->number + 1, "aside", db, f->excused, 0);
     n->sim->report.asides++;
-    if (!n->files[db].excused && !n->files[db].tampered &&
-        !n->files[db].left_unsynced && n->sim->net.orderly &&
-        n->sim->plan.mutant != MUTANT_NO_NOTE) {
+    if (f->excused || f->excused_sum == sum) {
+        f->excused_sum = sum; /* A restart can interrupt the fetch. */
+    } else if (!f->tampered && !f->left_unsynced && n->sim->net.orderly &&
+               n->sim->plan.mutant != MUTANT_NO_NOTE) {
         violation(n->sim,
                   "node %u db %u: its file holds what its log does not know",
                   n->number + 1, db);

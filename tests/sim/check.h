@@ -26,7 +26,7 @@ struct model_in {
     bool here, frozen;
     char name[DB_NAME_MAX + 1];
     struct position position;
-    uint64_t arrived; /* The group last adopted it at this txid. */
+    uint64_t arrived; /* The entry with this index last adopted it. */
 };
 
 /* What was enrolled once, under whatever name. */
@@ -86,6 +86,7 @@ struct log_seen {
 };
 
 struct check {
+    uint64_t index; /* This is the entry that the model is applying. */
     struct log_seen seen[SIM_NODES_MAX][SIM_SHARDS];
     struct map leaders;  /* of a group's term: node id */
     struct map written;  /* of a group's index and term: hash of the entry */

@@ -45,10 +45,11 @@ struct file {
     uint64_t withdrawn_sum; /* The operator then changed the flag's name. */
     /* A fault has changed the file, and the node has not repaired it yet. */
     bool tampered;
-    uint64_t tamperings; /* This counts such faults. */
-    bool deleted;        /* One of them has deleted the database file. */
-    bool left_unsynced;  /* The last sync failed. */
-    bool excused;        /* The node's log may not know its state. */
+    uint64_t tamperings;  /* This counts such faults. */
+    bool deleted;         /* One of them has deleted the database file. */
+    bool left_unsynced;   /* The last sync failed. */
+    bool excused;         /* The node's log may not know its state. */
+    uint64_t excused_sum; /* A fetch has begun to replace this content. */
 };
 
 /* A program opens its database at one of these, whatever the cluster calls it.

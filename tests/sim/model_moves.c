@@ -64,7 +64,7 @@ static void adopt(struct sim *s, unsigned group, const struct entry_move *e)
     }
     m->in[group].here = true;
     m->in[group].position = d.position;
-    m->in[group].arrived = d.position.txid;
+    m->in[group].arrived = s->check->index;
     memcpy(m->in[group].name, d.name, sizeof m->in[group].name);
     s->report.renames++;
     trace(s, 0, "adopted", m->place, group, d.position.txid);
