@@ -10,9 +10,11 @@ import sqlite3
 import booted
 import hosts
 import manual
+import route
 import test_hosts
 from hosts import SHOP, eventually, notes_of
 from test_hosts import say
+from test_route_steps import make_service, rows
 
 # The application knows nothing about Marmot. Each start has its own notes.
 SERVICE = f"""\
@@ -70,6 +72,28 @@ class Booted(test_hosts.Case):
             status.on(*three)
         say("installed " + three[0].type("marmot version").strip())
         return three
+
+
+class SetupCommands(Booted):
+    def test_the_package_has_the_same_route_as_the_tarball(self):
+        three = db1, db2, db3 = [self.boot(test_hosts.package) for _ in range(3)]
+        for host in three:
+            host.type("useradd -r shop && apt install ./marmot_*.deb")
+            make_service(host, "app", "row" if host is db1 else None)
+        token = route.TOKEN.search(db1.type("marmot init -user shop db1 db2 db3"))[0]
+        for host in db2, db3:
+            host.write("/root/token", token)
+            host.type("marmot join token")
+        for host in three:
+            self.assertIn("reached 3 hosts", host.type("marmot connect app /srv/app/app.db"))
+        db2.type("apt reinstall ./marmot_*.deb")
+        db2.shut_down()
+        db2.boot()
+        insert = "sqlite3 -cmd '.timeout 20000' /srv/app/app.db \"INSERT INTO t VALUES('later')\""
+        self.assertTrue(eventually(lambda: db2.type("marmot status; :").startswith("healthy")))
+        db2.type(f"(cd / && runuser -u shop -- marmot run -- {insert})")
+        db3.type("marmot uninstall && apt purge marmot")
+        self.assertEqual(rows(db3, "/srv/app/app.db"), ["row", "later"])
 
 
 class Steps(Booted):
