@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/environment.h"
 #include "base/flags.h"
 #include "base/limits.h"
 #include "cli/commands.h"
@@ -136,6 +137,7 @@ static bool is_alone(void)
 
 int setup_run(int argc, char **argv)
 {
+    char variable[ENVIRONMENT_NAME_BYTES];
     const struct setup_command *s = find(argv[0]);
     struct setup_call c = {0};
     int status;
@@ -154,7 +156,8 @@ int setup_run(int argc, char **argv)
     setvbuf(stdout, NULL, _IOLBF, 0);
     /* They would send the commands that we start to another node. */
     unsetenv("MARMOT_PANE");
-    unsetenv("MARMOT_CONFIG");
+    environment_name("config", variable);
+    unsetenv(variable);
     unsetenv("MARMOT_REQUIRE");
     return (s->run == setup_token || is_alone()) && s->run(&c) ? 0 : 1;
 }
