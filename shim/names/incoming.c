@@ -82,7 +82,7 @@ static bool has_writer(const char *database)
 }
 
 /* A copy of -db-dir that consists of hard links shares the claim file. */
-static bool is_claimed(const char *database)
+bool incoming_is_claimed(const char *database)
 {
     int top = (int)managed_claim_find(database);
     char claim[PATH_MAX + sizeof CLAIM_FILE];
@@ -95,7 +95,7 @@ static bool is_claimed(const char *database)
 
 static bool is_managed(const char *database)
 {
-    return is_claimed(database) || local_has_node(database);
+    return incoming_is_claimed(database) || local_has_node(database);
 }
 
 /* `source` and `target` are the databases that `from` and `to` belong to. */

@@ -69,6 +69,9 @@ char *incoming_completed_database(const char *from, const char *to);
 /* Returns -errno if the rename would bring only a part of a database into a
  * managed path, and otherwise 0. */
 int incoming_check(const char *from, const char *to, unsigned flags);
+/* Returns true if `database` is in a -db-dir, and not in a linked copy of one.
+ */
+bool incoming_is_claimed(const char *database);
 
 /* ---- ask.c --------------------------------------------------------------- */
 

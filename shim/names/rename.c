@@ -216,6 +216,7 @@ static int undo_import(const char *temporary, const char *from, int error)
 static bool lacks_node(const char *temporary, const char *to)
 {
     return !local_has_node(temporary) && guest_folder_is_visible(to) &&
+           incoming_is_claimed(to) &&
            (guest_folder_is_visible(temporary) || !guest_folder_has_node(to));
 }
 
