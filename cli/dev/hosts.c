@@ -171,8 +171,17 @@ static _Noreturn void exec_program(const struct hosts *all,
     child_exec_self(argv);
 }
 
+static void show_line(struct host *h)
+{
+    printf("%c| %.*s\n", h->name, (int)h->line_len, h->line);
+    h->line_len = 0;
+}
+
 static void close_output(struct host *h)
 {
+    if (h->line_len > 0) {
+        show_line(h);
+    }
     if (h->output >= 0) {
         close(h->output);
     }
@@ -260,11 +269,12 @@ static void show_output(struct host *h)
     ssize_t len = read(h->output, bytes, sizeof bytes);
 
     for (ssize_t i = 0; i < len; i++) {
-        if (!h->in_line) {
-            printf("%c| ", h->name);
+        if (bytes[i] != '\n') {
+            h->line[h->line_len++] = bytes[i];
         }
-        putchar(bytes[i]);
-        h->in_line = bytes[i] != '\n';
+        if (bytes[i] == '\n' || h->line_len == sizeof h->line) {
+            show_line(h);
+        }
     }
     if (len <= 0) {
         close_output(h);

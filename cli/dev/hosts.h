@@ -17,7 +17,8 @@ struct host {
     unsigned peer_port, pane_port, program_port;
     pid_t node, program; /* Each leads a process group, or is 0. */
     int output;          /* This pipe has the program's output; or -1. */
-    bool in_line;        /* The output that was shown ends within a line. */
+    char line[4096]; /* Only whole lines are shown, so that they never mix. */
+    size_t line_len;
 };
 
 struct hosts {

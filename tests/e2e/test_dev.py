@@ -11,6 +11,7 @@ import signal
 import socket
 import subprocess
 import tempfile
+import threading
 import time
 import urllib.request
 
@@ -64,6 +65,9 @@ class Dev(Case):
         )
         self.enterContext(self.dev)
         self.addCleanup(self.dev.terminate)
+        watchdog = threading.Timer(300, self.dev.terminate)  # It ends a wait for output.
+        watchdog.start()
+        self.addCleanup(watchdog.cancel)
         return self.dev
 
     def expect(self, pattern, count=1):
