@@ -77,7 +77,7 @@ static enum MHD_Result health(struct pane *p, struct MHD_Connection *c,
     return health_age_serve(p, c, status, json, &request->age_check);
 }
 
-/* Returns the local user who has connected, or (uid_t)-1. */
+/* Returns the user id of a local client, or (uid_t)-1. */
 static uid_t user_of(struct MHD_Connection *c)
 {
     const union MHD_ConnectionInfo *info =
