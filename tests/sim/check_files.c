@@ -77,7 +77,10 @@ static void on_look(struct sim *s, void *data)
 
     if (is_repaired(f)) {
         trace(s, f->node->number + 1, "fault_over", f->place, 0, 0);
-        f->tampered = f->deleted = false;
+        f->tampered = false;
+        /* A missing file is a correct copy of an empty database, but the node
+         * may still act on its deletion. */
+        f->deleted = f->deleted && file_inode(f, FILE_PART_DB) == NULL;
     } else {
         after(f, LOOK_US, on_look);
     }
