@@ -95,14 +95,17 @@ static void empty(struct sim_node *n, bool files)
     trace(n->sim, n->number + 1, "empty", files, 0, 0);
 }
 
+/* A node that has lost its store cannot serve its files until it has been
+ * removed and has joined again, so the operator confirms that with -yes. */
 static void ask_removal(struct sim *s, unsigned k)
 {
     struct sim_node *via = any_node(s);
+    bool yes = (s->wiped & 1u << k) != 0;
     char why[512];
 
     if (!via->alive || via->mute || via->node.groups == NULL ||
         via->number == k ||
-        redundancy_only_on(&via->node, k + 1, why, sizeof why)) {
+        (!yes && redundancy_only_on(&via->node, k + 1, why, sizeof why))) {
         return;
     }
     if (membership_remove(&via->node, k + 1, why, sizeof why) == 0) {
