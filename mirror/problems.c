@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/disk.h"
 #include "mirror/state.h"
 
 /* An election or a restart of the node causes shorter failures. */
@@ -107,8 +108,27 @@ static void report_lagging(struct mirror *m, char *text)
     }
 }
 
+/* A program that cannot write its files causes no failure in the mirror. */
+static void report_disk(struct mirror *m, struct mirror_report *report)
+{
+    struct statvfs fs;
+    int rv = statvfs(m->root->path, &fs) == 0 ? disk_error(&fs) : 0;
+
+    if (rv == 0) {
+        m->full_ms = 0;
+    } else if (m->full_ms == 0) {
+        m->full_ms = m->now_ms;
+    } else if (m->now_ms - m->full_ms >= FAILED_MS) {
+        report->lacks_space = true;
+        describe(report->failed, "the disk of %s is %s", m->root->path,
+                 rv == -ENOSPC ? "full. Free some disk space"
+                               : "read-only. Check the disk and its mount");
+    }
+}
+
 void mirror_report_problems(struct mirror *m, struct mirror_report *report)
 {
+    report_disk(m, report);
     if (!m->failure.set) {
         report_skipped(m, report->skipped);
         report_lagging(m, report->lagging);

@@ -31,7 +31,8 @@ struct mirror {
     struct {
         int32_t pid;
         int64_t since_ms;
-    } dying;                           /* scan.c has seen this program exit. */
+    } dying;         /* scan.c has seen this program exit. */
+    int64_t full_ms; /* problems.c has found the disk full since then; or 0. */
     uint8_t chunk[MIRROR_CHUNK_BYTES]; /* Any step may use this buffer. */
 
     /* mirror.c owns the remaining fields. */

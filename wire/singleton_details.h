@@ -30,8 +30,10 @@ struct singleton_details {
     bool starting; /* The program has not accepted a connection yet. */
     /* In the answer: the holder should renew with a short lease. */
     bool short_lease;
-    uint8_t directories; /* The supervisor has this many -files, at most 31. */
-    uint64_t failed;     /* The start of this generation has failed; or 0. */
+    /* The supervisor has this many -files, at most 31. In the answer, it needs
+     * this many to take the role. */
+    uint8_t directories;
+    uint64_t failed; /* The start of this generation has failed; or 0. */
     char failure[SINGLETON_FAILURE_BYTES]; /* "exited with status 1 ..." */
     /* The last instance on this host left these unreplicated files. */
     char local_files[SINGLETON_PROBLEM_BYTES];

@@ -159,11 +159,30 @@ static bool advises_short_lease(const struct node *n, const struct role *r)
     return !n->stopping && others > count / 2 && role_standbys(n, r) > 0;
 }
 
+/* The expired report of the last holder counts, because its successor needs the
+ * same files. An unfit host may have a directory that was never mirrored. */
+static uint8_t required_directories(const struct node *n, const struct role *r)
+{
+    uint8_t most = 0;
+
+    for (const struct role_host *h = r->hosts; h < r->hosts + NODES_MAX; h++) {
+        bool is_fit =
+            role_report_of(n, r, h->node) != NULL && h->report.unfit[0] == '\0';
+
+        if ((is_fit || h->node == r->state.node) &&
+            h->report.details.directories > most) {
+            most = h->report.details.directories;
+        }
+    }
+    return most;
+}
+
 static void append_details(const struct node *n, struct role *r,
                            struct session_singleton *answer, struct buf *text)
 {
     struct singleton_details details = {
         .forward = role_forward_target(n, r),
+        .directories = required_directories(n, r),
         .short_lease = advises_short_lease(n, r)};
 
     r->local.short_lease = details.short_lease || singleton_is_short(&r->state);

@@ -102,7 +102,7 @@ static bool decide_as_holder(const struct candidate *c, uint64_t now_us,
         return true;
     }
     if (next->phase == SINGLETON_HELD && c->seen.has_standby &&
-        (c->seen.unfit || is_start_overdue(c, now_us))) {
+        (c->seen.unfit || c->lacks_space || is_start_overdue(c, now_us))) {
         next->phase = SINGLETON_REQUESTED;
         return true;
     }
@@ -153,7 +153,8 @@ static bool decide_as_standby(const struct candidate *c, uint64_t now_us,
     }
     if (next->phase != SINGLETON_REQUESTED || next->node == node ||
         (next->successor != 0 && next->successor != node) || !c->seen.current ||
-        c->lacks_program || candidate_has_stalled(c, now_us)) {
+        c->lacks_program || c->lacks_space ||
+        candidate_has_stalled(c, now_us)) {
         return false;
     }
     next->phase = SINGLETON_LEAVING;

@@ -6,9 +6,9 @@
  *      +--------holder releases-----------+                        | accepts
  *      +--------holder releases------------------ LEAVING <--------+
  *
- * Only a fit host takes or accepts the role. A holder that is unfit, or whose
- * program does not start in time, requests a switchover itself. It therefore
- * keeps the role if no other host can do better.
+ * Only a fit host takes or accepts the role. A holder requests a switchover
+ * itself if it is unfit, lacks space for its files, or cannot start the program
+ * in time. It therefore keeps the role if no other host can do better.
  *
  * The holder counts its lease from the time at which it asked for a renewal.
  * A standby counts from the later time at which it saw that renewal, and takes
@@ -38,6 +38,7 @@ struct candidate {
     bool started;          /* Its program no longer waits for the write lock. */
     bool lacks_program;    /* This host could not execute the program. */
     bool lacks_files;      /* The directories of -files are not current. */
+    bool lacks_space;      /* The disk of one of them takes no writes. */
     uint64_t taken_us;     /* When the present generation was first seen. */
     uint64_t stalled_until_us; /* A start on this host has taken too long. */
     bool exiting;              /* The supervisor wants the role no longer. */

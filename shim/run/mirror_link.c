@@ -209,7 +209,7 @@ bool mirror_link_warn_at_exit(const struct mirror_link *l, int messages)
 
 bool mirror_link_lacks_files(const struct mirror_link *l, uint64_t now_us)
 {
-    if (l->argv == NULL) {
+    if (l->argv == NULL || l->lacks_flag) {
         return l->lacks_flag;
     }
     return l->request.phase <= MIRROR_STARTING &&
@@ -265,12 +265,12 @@ static uint8_t count_directories(char *const *argv)
 
 static const char *failure(const struct mirror_link *l, uint64_t now_us)
 {
+    if (l->lacks_flag) {
+        return "this host lacks -files for a directory that the application "
+               "mirrors. Add that flag, or see \"Stop mirroring\" in FILES.md";
+    }
     if (l->argv == NULL) {
-        return l->lacks_flag
-                   ? "the application has mirrored files, but this host lacks "
-                     "-files. Add that flag. To stop mirroring instead, run "
-                     "marmot drop DB" MIRROR_DB_SUFFIX
-                   : "";
+        return "";
     }
     if (l->gave_up) {
         return "the program was stopped before all its files were mirrored. "
@@ -287,15 +287,16 @@ static const char *failure(const struct mirror_link *l, uint64_t now_us)
 void mirror_link_update(struct mirror_link *l, const struct candidate *c,
                         uint64_t now_us, struct singleton_details *details)
 {
+    details->directories = l->argv != NULL ? count_directories(l->argv) : 0;
+    l->lacks_flag = !candidate_holds(c) && details->directories < l->required;
     if (l->argv == NULL) {
-        l->lacks_flag = has_files_database(l->database);
+        l->lacks_flag |= has_files_database(l->database);
         set_problem(details, SINGLETON_PROBLEM_FILES_FAILED,
                     failure(l, now_us));
         return;
     }
     /* Once another host has the role, this host saves what the mirror lacks. */
     l->incomplete &= c->exiting || c->seen.role.generation == c->generation;
-    details->directories = count_directories(l->argv);
     while (recv(l->fd, &l->report, sizeof l->report, MSG_DONTWAIT) > 0) {
         l->heard_us = now_us;
     }

@@ -19,9 +19,10 @@ struct mirror_link {
     _Atomic pid_t
         *program; /* The program writes its pid to this shared memory. */
     const char *database;
-    bool lacks_flag; /* The database has a mirror, but there is no -files. */
-    bool incomplete; /* The mirror may lack files of the last run. */
-    bool gave_up;    /* The cause was a failure of the mirror. */
+    uint8_t required; /* The supervisor copies this count from its node. */
+    bool lacks_flag;  /* The application has more -files than this host. */
+    bool incomplete;  /* The mirror may lack files of the last run. */
+    bool gave_up;     /* The cause was a failure of the mirror. */
     pthread_t keeper;
     _Atomic pid_t pid; /* The keeper sets it, and resets it to 0. */
     struct mirror_request request, sent;

@@ -134,6 +134,9 @@ static const char *obstacle(const struct supervisor *s, uint64_t now)
     if (c->lacks_program) {
         return "the program is missing or not executable";
     }
+    if (c->lacks_space && !c->running) {
+        return "the disk of -files is full or read-only";
+    }
     if (c->lacks_files) {
         return "the mirrored files are not current on this host";
     }
@@ -156,6 +159,7 @@ static void ask(struct supervisor *s, uint64_t now)
 
     c->lacks_program = !c->running && !host_check_program(s->options.argv[0]);
     c->lacks_files = mirror_link_lacks_files(&s->mirror, now);
+    c->lacks_space = s->mirror.report.lacks_space;
     request.why = obstacle(s, now);
     request.why_len = strlen(request.why);
     request.generation = c->running ? c->generation : 0;
@@ -249,6 +253,7 @@ static void receive(struct supervisor *s)
     candidate_observe(c, &answer, clock_boot_us());
     c->wants_short = details.short_lease;
     s->routing.remote = details.forward;
+    s->mirror.required = details.directories;
     list_local_files(s);
     report_role(s);
 }
@@ -289,6 +294,10 @@ static const char *reason_to_stop(const struct candidate *c, uint64_t now)
     }
     if (c->seen.role.successor == SINGLETON_FOR_PAUSE) {
         return "a database is about to be restored";
+    }
+    if (c->lacks_space) {
+        return "a standby takes over, because the disk of -files is full or "
+               "read-only";
     }
     if (c->lacks_files) {
         return "a standby takes over, because the mirrored files are not "

@@ -9,6 +9,7 @@ import signal
 import marmot
 import singleton
 from mirrored_files import PROGRAM, FilesCase, start_node
+from small_disk import SmallDisk
 
 
 def contents(found):
@@ -116,6 +117,38 @@ class Files(FilesCase):
         app.supervisors[cluster[1]].process.terminate()
         app.supervisors[cluster[1]].process.wait(marmot.DEADLINE)
         app.start(cluster[3]).wait_for_start()
+        self.assertEqual((app.generation, app.active.id), (2, 3))
+
+    def test_a_forgotten_flag_is_refused_with_another_files_database(self):
+        cluster = self.hosts()
+        app = self.application(cluster)
+
+        def start(node):
+            app.flags = ["-files-db", node.folder / "db/other"]
+            app.start(node).wait_for_start()
+
+        start(cluster[1])
+        app.start(cluster[2], files=False)
+        self.assertVerdict(cluster[2], "degraded", "fewer directories")
+        app.supervisors[cluster[1]].process.terminate()
+        self.assertVerdict(cluster[2], "degraded", "runs nowhere")
+        start(cluster[3])
+        self.assertEqual((app.generation, app.active.id), (2, 3))
+
+    def test_the_role_leaves_a_full_disk_only_for_a_host_with_space(self):
+        cluster = self.hosts()
+        app = self.application(cluster, directory="disk/app")
+        disks = [SmallDisk(cluster[i].folder / "disk", "8m") for i in (1, 2)]
+        for disk in disks:
+            self.addCleanup(disk.close)
+        app.start(cluster[1]).wait_for_start()
+        (app.directory() / "key").write_text("1")
+        self.assertArrives(app.start(cluster[2]), cluster[2])
+        for disk in reversed(disks):
+            disk.fill()
+            self.assertVerdict(cluster[1], "degraded", f"{disk.folder}/app is full")
+        self.assertEqual(singleton.role(cluster[1], app.name)["code"], 200)
+        self.assertEqual(contents(app.start(cluster[3]).wait_for_start()), {"key": b"1"})
         self.assertEqual((app.generation, app.active.id), (2, 3))
 
     def test_an_entrypoint_starts_before_the_node_and_keeps_its_logger(self):
