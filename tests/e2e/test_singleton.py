@@ -5,6 +5,7 @@ import os
 import re
 import select
 import signal
+import time
 import unittest
 
 import marmot
@@ -90,7 +91,9 @@ class Singleton(Case):
 
         self.supervise(cluster[3])
         self.assertRole(cluster[3], here="standby")
+        began = time.monotonic()
         done = pane.command("switchover", "main", "3", node=cluster[1])
+        self.assertGreater(time.monotonic() - began, 5)  # It watches the program.
         node = f"node 3 ({cluster[3].address()})"
         self.assertIn(f"main: {node} has the role, generation 3\n", done.stdout)
         self.assertSees(cluster[1], [(1, 1), (2, 2), (3, 3)], GENERATIONS)
@@ -267,7 +270,9 @@ class Singleton(Case):
         self.supervise(cluster[1], "sleep", 600)
         self.assertRole(cluster[1], code=200)
         self.supervise(cluster[2], "no-such-program")
-        self.supervise(cluster[3], "sh", "-c", "sleep 3; exit 1")
+        self.supervise(cluster[3], "sh", "-c", "sleep 0.3; exit 1")
+        self.assertBecomes(lambda: "program is missing" in str(role(cluster[1])), True)
+        self.assertRole(cluster[1], standbys=1)
         self.fails(cluster[1], "switchover", "main", 2, saying="program is missing")
         self.assertRole(cluster[1], code=200, generation=1)
         self.fails(cluster[1], "switchover", "main", 3, saying="not running|not keep")
