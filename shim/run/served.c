@@ -13,34 +13,17 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/clock.h"
+#include "shim/run/fd_table.h"
 #include "shim/run/program.h"
 
-/* close() is not intercepted, so the descriptors are examined this often. */
-#define SWEEP_MS 2000
-
-/* This mutex protects all variables below. */
+/* This mutex protects all variables below, and those of fd_table.c. */
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct use *uses;
 static struct served *all;
-static struct regions regions;
 static int news;
-
-/* Records a descriptor that a process has received or inherited, and its file.
- * A liveness descriptor stays in the process after its use has ended. Its
- * record then has no use, and the next session takes over the number. */
-static struct given {
-    struct use *use;
-    pid_t pid;
-    struct file_id file;
-    struct given *next;
-} * given[NUMBERS_MAX];
-static unsigned n_given;
-static uint64_t swept_us;
 
 /* Each thread caches its last lookup, because a program often reads many rows
  * in succession. */
-static unsigned age = 1; /* An entry with an older age is stale. */
 static _Thread_local struct {
     unsigned age;
     pid_t tid;
@@ -52,7 +35,7 @@ static _Thread_local struct {
 
 void served_begin(struct served *served, const struct regions *r)
 {
-    regions = *r;
+    fd_table_begin(r, served_changed);
     all = served;
     news = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 }
@@ -207,7 +190,7 @@ struct use *served_find_again(pid_t tid, int fd)
     struct use *u = NULL;
 
     pthread_mutex_lock(&mutex);
-    if (last.age == age && last.tid == tid && last.fd == fd) {
+    if (last.age == fd_table_age() && last.tid == tid && last.fd == fd) {
         u = last.use;
         u->busy++;
     }
@@ -242,143 +225,21 @@ void served_replace(struct use *u, struct own_file *own, int fd)
 
 /* ---- by descriptor ------------------------------------------------------- */
 
-static bool is_life(int fd)
-{
-    return fd >= filter_band_of(&regions, fd)[REGION_LIFE];
-}
-
-static struct given **record_of(pid_t pid, int fd)
-{
-    struct given **at = &given[fd];
-
-    while (*at != NULL && (*at)->pid != pid) {
-        at = &(*at)->next;
-    }
-    return at;
-}
-
-static void forget(struct given **at, int fd)
-{
-    struct given *g = *at;
-
-    if (!is_life(fd) && --g->use->given == 0) {
-        served_changed();
-    }
-    *at = g->next;
-    free(g);
-    n_given--;
-    age++;
-}
-
-static void record(struct use *u, int fd, struct file_id file)
-{
-    int span = fd + 1 - filter_band_of(&regions, fd)[REGION_WAL];
-    struct given **at = record_of(u->pid, fd);
-    struct given *g = malloc(sizeof *g);
-
-    if (!is_life(fd)) {
-        u->given += g != NULL;
-        u->wal_span = span > u->wal_span ? span : u->wal_span;
-    }
-    if (*at != NULL) {
-        forget(at, fd);
-    }
-    if (g != NULL) {
-        *g = (struct given){u, u->pid, file, given[fd]};
-        given[fd] = g;
-        n_given++;
-    }
-    age++;
-}
-
 void served_give(struct use *u, int fd, const struct stat *file)
 {
     pthread_mutex_lock(&mutex);
-    record(u, fd, file_id_of(file));
+    fd_table_record(u, fd, file_id_of(file));
     pthread_mutex_unlock(&mutex);
-}
-
-static bool is_still_open(const struct given *g, pid_t tid, int fd)
-{
-    struct file_id file;
-
-    return program_file(tid, fd, &file) && file_id_equal(g->file, file);
-}
-
-/* The program may have closed the descriptor, and used the number itself. */
-static int claim_life_in(struct use *u, const int *first, pid_t tid)
-{
-    for (int fd = first[REGION_LIFE]; fd < first[REGIONS]; fd++) {
-        struct given *g = *record_of(u->pid, fd);
-
-        if (g != NULL && (g->use == NULL || g->use == u) &&
-            is_still_open(g, tid, fd)) {
-            g->use = u;
-            return fd;
-        }
-    }
-    return -1;
 }
 
 int served_claim_life(struct use *u, pid_t tid)
 {
-    int fd = -1;
+    int fd;
 
     pthread_mutex_lock(&mutex);
-    for (int band = 0; band < BANDS && fd < 0; band++) {
-        fd = claim_life_in(u, regions.first[band], tid);
-    }
+    fd = fd_table_claim_life(u, tid);
     pthread_mutex_unlock(&mutex);
     return fd;
-}
-
-/* Calls `visit` for each record. It may remove or add records of that number.
- */
-static void each_record(void (*visit)(struct given **at, int fd, void *arg),
-                        void *arg)
-{
-    for (int fd = 0; fd < NUMBERS_MAX; fd++) {
-        for (struct given *g = given[fd], *next; g != NULL; g = next) {
-            next = g->next;
-            visit(record_of(g->pid, fd), fd, arg);
-        }
-    }
-}
-
-static void take_back(struct given **at, int fd, void *use)
-{
-    if ((*at)->use == use && is_life(fd)) {
-        (*at)->use = NULL;
-    } else if ((*at)->use == use) {
-        forget(at, fd);
-    }
-}
-
-struct heritage {
-    const struct use *parent;
-    struct use *child;
-};
-
-/* The child gets all records at once. If the parent ended its use in between,
- * the child could take the write lock and then write the WAL unnoticed. */
-static void inherit(struct given **at, int fd, void *arg)
-{
-    const struct heritage *h = arg;
-    const struct given *g = *at;
-
-    if (g->use == h->parent && !is_life(fd) &&
-        *record_of(h->child->pid, fd) == NULL) {
-        record(h->child, fd, g->file);
-    }
-}
-
-static void hand_over(struct given **at, int fd, void *arg)
-{
-    const struct heritage *h = arg;
-
-    if ((*at)->use == h->parent && !is_life(fd)) {
-        record(h->child, fd, (*at)->file);
-    }
 }
 
 static bool was_renamed(const struct use *old, const struct use *u)
@@ -400,7 +261,7 @@ static void follow_rename(struct use *u)
 {
     for (const struct use *old = uses; old != NULL; old = old->next) {
         if (was_renamed(old, u)) {
-            each_record(hand_over, &(struct heritage){old, u});
+            fd_table_hand_over(old, u);
         }
     }
 }
@@ -421,23 +282,6 @@ struct use *served_open(pid_t pid, const char *path, int file,
     return u;
 }
 
-/* Under the mutex. A child has its parent's descriptors. */
-static struct use *use_of(pid_t pid, int fd, struct file_id file)
-{
-    const struct given *found = NULL;
-
-    for (const struct given *g = given[fd]; g != NULL; g = g->next) {
-        if (g->use == NULL || !file_id_equal(g->file, file)) {
-            continue;
-        }
-        if (g->pid == pid) {
-            return g->use;
-        }
-        found = g;
-    }
-    return found == NULL ? NULL : found->use;
-}
-
 static struct use *examine(pid_t tid, int fd, bool *ours, struct file_id *file)
 {
     pid_t pid = program_of(tid);
@@ -445,31 +289,29 @@ static struct use *examine(pid_t tid, int fd, bool *ours, struct file_id *file)
 
     if (pid <= 0 || !program_file(tid, fd, file)) {
         /* The descriptor of a hidden process may be any that we have given. */
-        *ours = (pid <= 0 || errno != ENOENT) &&
-                __atomic_load_n(&given[fd], __ATOMIC_RELAXED) != NULL;
+        *ours = (pid <= 0 || errno != ENOENT) && fd_table_has_number(fd);
         return NULL;
     }
     pthread_mutex_lock(&mutex);
-    u = use_of(pid, fd, *file);
+    u = fd_table_find(pid, fd, *file);
     *ours = u != NULL;
     if (u != NULL && u->pid != pid) {
         parent = u;
         u = find_or_make(pid, syscall_db_path(parent->door), parent->pin,
                          &parent->caller);
         if (u != NULL) {
-            record(u, fd, *file);
-            each_record(inherit, &(struct heritage){parent, u});
+            fd_table_record(u, fd, *file);
+            fd_table_inherit(parent, u);
         }
     }
     if (u != NULL) {
         u->busy++;
-        last.age = age;
+        last.age = fd_table_age();
         last.tid = tid;
         last.fd = fd;
         last.use = u;
         last.file = *file;
-        last.transaction =
-            fd >= filter_band_of(&regions, fd)[REGION_WAL] ? u->transaction : 0;
+        last.transaction = fd_table_is_wal(fd) ? u->transaction : 0;
     }
     pthread_mutex_unlock(&mutex);
     return u;
@@ -497,33 +339,14 @@ void served_done(struct use *u)
     pthread_mutex_unlock(&mutex);
 }
 
-static int count_in(const struct use *u, enum band band)
-{
-    const int *first = regions.first[band];
-    int n = 0;
-
-    for (int fd = first[REGION_WAL];
-         n < 2 && fd < first[REGION_WAL] + u->wal_span &&
-         fd < first[REGION_LIFE];
-         fd++) {
-        for (const struct given *g = given[fd]; g != NULL; g = g->next) {
-            n += g->use == u && is_still_open(g, u->pid, fd);
-        }
-    }
-    return n;
-}
-
 int served_count(const struct use *u)
 {
     int n;
 
     pthread_mutex_lock(&mutex);
-    n = count_in(u, BAND_HIGH);
-    if (regions.first[BAND_LOW][0] != regions.first[BAND_HIGH][0]) {
-        n += count_in(u, BAND_LOW);
-    }
+    n = fd_table_count_wals(u);
     pthread_mutex_unlock(&mutex);
-    return n < 2 ? n : 2;
+    return n;
 }
 
 static bool has_ended(const struct use *u)
@@ -539,41 +362,10 @@ static bool is_closed(const struct use *u)
     return u->given == 0 && !syscall_db_is_held(u->door);
 }
 
-/* One open descriptor keeps a use, so its other descriptors are not examined.
- */
-static void forget_if_closed(struct given **at, int fd, void *unused)
-{
-    const struct given *g = *at;
-    struct use *u = g->use;
-
-    (void)unused;
-    if (u != NULL && (u->busy > 0 || u->open_us == swept_us || is_life(fd))) {
-        return;
-    }
-    if (program_has_closed(g->pid, fd, g->file)) {
-        forget(at, fd);
-    } else if (u != NULL) {
-        u->open_us = swept_us;
-    }
-}
-
 static void lower_timeout(int *timeout_ms, int ms)
 {
     if (ms >= 0 && (*timeout_ms < 0 || ms < *timeout_ms)) {
         *timeout_ms = ms;
-    }
-}
-
-static void sweep_if_due(int *timeout_ms)
-{
-    uint64_t now = clock_us();
-
-    if (now - swept_us >= SWEEP_MS * UINT64_C(1000)) {
-        swept_us = now;
-        each_record(forget_if_closed, NULL);
-    }
-    if (n_given > 0 || uses != NULL) {
-        lower_timeout(timeout_ms, SWEEP_MS - (int)((now - swept_us) / 1000));
     }
 }
 
@@ -596,15 +388,17 @@ static int hold(struct use *u)
 int served_look(struct pollfd *p, int max, int *timeout_ms)
 {
     struct use **at = &uses, *u;
-    int n = 0;
+    int n = 0, sweep_ms;
 
     pthread_mutex_lock(&mutex);
-    sweep_if_due(timeout_ms);
+    sweep_ms = fd_table_sweep();
+    if (fd_table_has_records() || uses != NULL) {
+        lower_timeout(timeout_ms, sweep_ms);
+    }
     while ((u = *at) != NULL) {
         if (u->busy == 0 && (is_closed(u) || has_ended(u))) {
             *at = u->next;
-            age++;
-            each_record(take_back, u);
+            fd_table_take_back(u);
             close_use(u);
             continue;
         }
