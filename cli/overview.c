@@ -12,6 +12,15 @@
 #define EVENTS_SHOWN 8u
 #define BARS 30u
 
+/* The verdict decides when a wait has become an outage. */
+static bool is_serving(const json_t *overview)
+{
+    const char *state = json_string_value(
+        json_object_get(json_object_get(overview, "verdict"), "state"));
+
+    return state != NULL && strcmp(state, "unhealthy") != 0;
+}
+
 static void print_safety(const json_t *overview, const json_t *peers)
 {
     json_int_t n = json_integer_value(json_object_get(overview, "may_lose"));
@@ -23,12 +32,16 @@ static void print_safety(const json_t *overview, const json_t *peers)
         here += json_is_true(json_object_get(p, "connected"));
     }
     printf("nodes: %zu of %zu connected; ", here, json_array_size(peers));
-    if (!json_is_true(json_object_get(overview, "majority"))) {
+    if (json_is_true(json_object_get(overview, "majority"))) {
+        printf("failures tolerated: %" JSON_INTEGER_FORMAT "\n", n);
+    } else if (is_serving(overview)) {
+        puts(
+            "writes may wait for an election or a slow node; check again in 5 "
+            "s");
+    } else {
         printf("%s: writes fail, and reads may be out of date\n",
                here > json_array_size(peers) / 2 ? "a shard is unavailable"
                                                  : "no majority");
-    } else {
-        printf("failures tolerated: %" JSON_INTEGER_FORMAT "\n", n);
     }
 }
 

@@ -48,6 +48,15 @@ class Commands(Case):
         done = marmot.run([marmot.MARMOT, "remove", "db3", "-pane", pane.address])
         return done, pane.asked[4:]
 
+    def test_status_reports_an_outage_only_if_the_verdict_does(self):
+        for state in "healthy", "degraded", "unhealthy":
+            overview = {"verdict": {"state": state, "text": "3 nodes"}, "majority": False}
+            peers = [{"id": n, "connected": True} for n in (1, 2, 3)]
+            pane = Answers(self, *[(200, {}, {"overview": overview, "peers": peers})] * 2)
+            said = marmot.run([marmot.MARMOT, "status", "-pane", pane.address]).stdout
+            self.assertEqual("writes fail" in said, state == "unhealthy", said)
+            self.assertEqual("writes may wait" in said, state != "unhealthy", said)
+
     def test_a_removal_is_not_awaited_on_a_removed_node(self):
         for own in [{"id": 1, "self": True, "leaving": True}], []:
             status = {"peers": [*own, {"id": 3, "leaving": True}]}
