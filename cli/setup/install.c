@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/err.h"
+#include "base/probe.h"
 #include "cli/library.h"
 #include "cli/setup/system.h"
 
@@ -104,7 +106,7 @@ static int copy_link(const char *from, const char *draft)
 }
 
 /* nftw() passes no argument to its function. */
-static size_t top_len;
+static const char *release_top;
 
 static int copy_entry(const char *from, const struct stat *st, int type,
                       struct FTW *walk)
@@ -113,7 +115,7 @@ static int copy_entry(const char *from, const struct stat *st, int type,
     int rv;
 
     (void)walk;
-    snprintf(to, sizeof to, INSTALL_PREFIX "%s", from + top_len);
+    snprintf(to, sizeof to, INSTALL_PREFIX "%s", from + strlen(release_top));
     snprintf(draft, sizeof draft, "%s.new", to);
     if (type == FTW_D) {
         rv = mkdir(to, 0755) == 0 || errno == EEXIST ? 0 : -errno;
@@ -127,12 +129,37 @@ static int copy_entry(const char *from, const struct stat *st, int type,
            !system_fail("cannot copy %s to %s: %s", from, to, strerror(-rv));
 }
 
+static int remove_if_obsolete(const char *path, const struct stat *st, int type,
+                              struct FTW *walk)
+{
+    char *shipped =
+        system_format("%s%s", release_top, path + strlen(INSTALL_PREFIX));
+
+    (void)st;
+    (void)type;
+    (void)walk;
+    if (probe_path(shipped) == ERR_NOT_FOUND) {
+        (void)system_remove(path);
+    }
+    free(shipped);
+    return 0;
+}
+
+/* Other obsolete files stay, because a unit or the user may still need them. */
+static void remove_obsolete_pages(void)
+{
+    (void)nftw(INSTALL_PREFIX "/docs", remove_if_obsolete, OPEN_DIRECTORIES,
+               FTW_PHYS | FTW_DEPTH);
+    (void)nftw(INSTALL_PREFIX "/share/man", remove_if_obsolete,
+               OPEN_DIRECTORIES, FTW_PHYS | FTW_DEPTH);
+}
+
 static bool copy_tree(const char *top)
 {
     if (strcmp(top, INSTALL_PREFIX) == 0) {
         return true;
     }
-    top_len = strlen(top);
+    release_top = top;
     if (!system_is_dry_run() &&
         ((mkdir("/opt", 0755) != 0 && errno != EEXIST) ||
          nftw(top, copy_entry, OPEN_DIRECTORIES, FTW_PHYS) != 0)) {
@@ -140,6 +167,7 @@ static bool copy_tree(const char *top)
     }
     printf("%s %s to " INSTALL_PREFIX "\n",
            system_is_dry_run() ? "Would copy" : "Copied", top);
+    remove_obsolete_pages();
     return true;
 }
 

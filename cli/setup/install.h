@@ -19,7 +19,8 @@ bool install_has_package(void);
 bool install_find_release(struct release *out);
 
 /* Installs a tarball's files and its unit. Each file is replaced atomically, so
- * running programs keep their libraries. */
+ * running programs keep their libraries. Pages of the manual that the tarball
+ * lacks are removed. */
 bool install_files(const struct release *r);
 
 /* Removes what install_files() has written. */

@@ -65,6 +65,14 @@ class WithoutSystemd(MachineCase):
         modes = self.type("cd /etc/marmot && stat -c '%a %G' secret archive-keys")
         self.assertEqual(modes, "640 shop\n" * 2)
 
+    def test_an_upgrade_removes_the_pages_that_have_moved(self):
+        self.type("mkdir -p release/{docs/old,share/man}")
+        self.type(f"touch release/{{docs/A.md,docs/old/B.md,share/man/c.1}} && {INIT} localhost")
+        self.type("mv release/docs/{old,new} && rm release/share/man/c.1")
+        self.type("touch /opt/marmot/notes && release/bin/marmot upgrade -dry-run")
+        self.type("ls /opt/marmot/docs/old/B.md && release/bin/marmot upgrade")
+        self.assertEqual(self.type("! diff -r release /opt/marmot"), "Only in /opt/marmot: notes\n")
+
     def test_another_configuration_is_never_overwritten(self):
         self.type("mkdir /etc/marmot && echo 'node-id 1' > /etc/marmot/marmot.conf")
         self.assertIn("did not write it", self.type(f"! {INIT} localhost"))
