@@ -35,19 +35,56 @@ bool local_files_is_mirrored(const char *path)
     return false;
 }
 
+static bool matches_any(const char *text, const char *const *patterns)
+{
+    while (*patterns != NULL && fnmatch(*patterns, text, 0) != 0) {
+        patterns++;
+    }
+    return *patterns != NULL;
+}
+
+/* The user installs these files and directories on every host. */
+static bool is_code(const char *path)
+{
+    static const char *const patterns[] = {"*.py",
+                                           "*.pyc",
+                                           "*.rb",
+                                           "*.php",
+                                           "*.js",
+                                           "*.[cm]js",
+                                           "*.ts",
+                                           "*.go",
+                                           "*.sh",
+                                           "*.jar",
+                                           "*.so",
+                                           "*.dll",
+                                           ".git",
+                                           ".gitignore",
+                                           "node_modules",
+                                           "vendor",
+                                           "package.json",
+                                           "package-lock.json",
+                                           "requirements.txt",
+                                           "pyproject.toml",
+                                           "Gemfile",
+                                           "composer.json",
+                                           "go.mod",
+                                           "go.sum",
+                                           NULL};
+
+    return matches_any(strrchr(path, '/') + 1, patterns) ||
+           exists_with(path, strlen(path), "/pyvenv.cfg");
+}
+
 static bool is_ignored(const char *path)
 {
     static const char *const patterns[] = {
-        "*-wal",         "*-shm",          "*-journal",      "*-marmot",
-        "*-marmot-slot", "*.marmot-image", "*/.marmot*",     "*.tmp",
-        "*.pid",         "*.lock",         "*/__pycache__/*"};
+        "*-wal",         "*-shm",          "*-journal",       "*-marmot",
+        "*-marmot-slot", "*.marmot-image", "*/.marmot*",      "*.tmp",
+        "*.pid",         "*.lock",         "*/__pycache__/*", NULL};
 
-    for (size_t i = 0; i < sizeof patterns / sizeof *patterns; i++) {
-        if (fnmatch(patterns[i], path, 0) == 0) {
-            return true;
-        }
-    }
-    return saved_file_matches(strrchr(path, '/') + 1);
+    return matches_any(path, patterns) ||
+           saved_file_matches(strrchr(path, '/') + 1);
 }
 
 /* A replicated database has a socket beside it. */
@@ -67,7 +104,8 @@ struct search {
     bool incomplete;
 };
 
-/* Appends the next name in `dir` to the first `len` bytes of s->path. */
+/* Appends the next name in `dir` to the first `len` bytes of s->path, and skips
+ * program code. */
 static bool next_path(struct search *s, DIR *dir, size_t len)
 {
     const struct dirent *e;
@@ -76,7 +114,8 @@ static bool next_path(struct search *s, DIR *dir, size_t len)
         s->incomplete = clock_ms() >= s->until_ms;
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
             (size_t)snprintf(s->path + len, sizeof s->path - len, "/%s",
-                             e->d_name) < sizeof s->path - len) {
+                             e->d_name) < sizeof s->path - len &&
+            !is_code(s->path)) {
             return true;
         }
     }

@@ -20,7 +20,8 @@ bool local_files_includes(const char *path);
 
 /* Lists such files in and below `directory`, as in "key, uploads/", or writes
  * "". The search stops after `time_ms`, and an incomplete list ends with "...".
- * `size` is at least 8. */
+ * Program code is omitted if its name shows what it is. `size` is at least 8.
+ */
 void local_files_list(const char *directory, unsigned time_ms, char *out,
                       size_t size);
 

@@ -489,7 +489,8 @@ static void report_local_files(const struct connection *c)
     if (names[0] != '\0') {
         printf(
             "Note: %s has files that other hosts do not get: "
-            "%s. " LOCAL_FILES_REMEDY ".\n",
+            "%s. " LOCAL_FILES_REMEDY
+            ". Ignore files that you install on every host.\n",
             directory, names);
     }
 }

@@ -57,6 +57,9 @@ class LocalFiles(Case):
             (data / directory).mkdir(parents=True)
         for file in ".key", "uploads/2027/a", "mirrored/a":
             (data / file).touch()
+        for code in "app.py", "shop/views.py", "node_modules/a/LICENSE", "env/pyvenv.cfg":
+            (data / code).parent.mkdir(parents=True, exist_ok=True)
+            (data / code).touch()
         cluster.start()
         for node in cluster.nodes:
             self.addCleanup(Supervisor(node).kill)
