@@ -22,6 +22,7 @@
 #include "vfs/file/folder_names.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/db_header.h"
+#include "vfs/shared/rights.h"
 
 #define NAME_BYTES (2 * PATH_MAX + 128)
 /* The node ignores a file with this suffix. */
@@ -358,15 +359,28 @@ bool placement_unsave_local(struct placement *p)
                           &(struct walk){p, p->local, p->saved, unsave});
 }
 
-static void make_parents(const char *path)
+/* A new directory inherits its mode. Returns the mode of the last directory. */
+static mode_t make_parents(const char *path)
 {
     char parent[NAME_BYTES];
+    mode_t mode = 0755;
+    struct stat st;
 
     umask(002);
     for (const char *at = path + 1; (at = strchr(at, '/')) != NULL; at++) {
         snprintf(parent, sizeof parent, "%.*s", (int)(at - path), path);
-        (void)mkdir(parent, 0775);
+        (void)mkdir(parent, S_IRWXU | (mode & 0777));
+        mode = stat(parent, &st) == 0 ? st.st_mode : mode;
     }
+    return mode;
+}
+
+/* Unless a database is private, its copy got write permissions from the former
+ * directory. It keeps only those that `directory` would also give. */
+static mode_t mode_in(mode_t directory, mode_t mode)
+{
+    return (mode & S_IROTH) == 0 ? mode & 0777
+                                 : mode & rights_of_new(directory, 0755);
 }
 
 /* Replaces `to` atomically with one file that has all commits of `from`. */
@@ -378,11 +392,11 @@ static bool copy(const char *from, const char *to)
                                     .to = draft,
                                     .fd = open(from, O_RDONLY | O_CLOEXEC),
                                     .progress = &progress};
+    mode_t directory = make_parents(to);
     const char *why;
     struct stat st;
 
     snprintf(draft, sizeof draft, "%s" DRAFT_SUFFIX, to);
-    make_parents(to);
     why = c.fd >= 0 && fstat(c.fd, &st) == 0 ? copy_database(&c)
                                              : strerror(errno);
     progress_end(&progress);
@@ -392,8 +406,9 @@ static bool copy(const char *from, const char *to)
         for (size_t i = 1; i < PARTS; i++) {
             (void)unlink(sidecar_path(log, sizeof log, to, parts[i]));
         }
-        if (fd < 0 || fchmod(fd, st.st_mode & 0777) != 0 || fsync(fd) != 0 ||
-            rename(draft, to) != 0 || folder_sync_of(to) != 0) {
+        if (fd < 0 || fchmod(fd, mode_in(directory, st.st_mode)) != 0 ||
+            fsync(fd) != 0 || rename(draft, to) != 0 ||
+            folder_sync_of(to) != 0) {
             why = strerror(errno);
         }
         close(fd);

@@ -89,6 +89,7 @@ CMOCKA_TESTS = {
     "every_answer_was_given_in_some_run": [fewer_runs],
     "the_access_list_goes_along": [no_access_lists],
     "the_file_says_what_its_users_may": [not_root],
+    "the_new_directory_decides_whether_the_group_writes": [not_root],
     "the_access_list_counts": [not_root, no_access_lists],
     "any_list_means_what_the_kernel_makes_of_it": [not_root, no_access_lists],
     "without_a_file_the_folder_counts": [not_root],

@@ -1,0 +1,52 @@
+/* A database does not take the permissions of the node's directory with it. */
+#include <sqlite3.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cli/setup/placement.h"
+#include "tests/unit/folder.h"
+
+/* Returns the mode of a parked database after its move below a directory. */
+static mode_t unparked(mode_t mode, mode_t directory)
+{
+    struct placement p = {.user = {"root", 0, 0}};
+    char top[FOLDER_MAX];
+    struct stat st;
+    sqlite3 *db;
+
+    make_folder(top);
+    snprintf(p.parked, sizeof p.parked, "%s/parked.db", top);
+    snprintf(p.local, sizeof p.local, "%s/tenant/a.db", top);
+    assert_int_equal(sqlite3_open(p.parked, &db), SQLITE_OK);
+    assert_int_equal(sqlite3_exec(db, "CREATE TABLE t(a)", NULL, NULL, NULL),
+                     SQLITE_OK);
+    sqlite3_close(db);
+    assert_int_equal(chmod(p.parked, mode), 0);
+    assert_int_equal(chmod(top, directory), 0);
+    assert_true(placement_unpark(&p));
+    assert_int_equal(stat(p.local, &st), 0);
+    drop_folder(top);
+    return st.st_mode & 0777;
+}
+
+static void the_new_directory_decides_whether_the_group_writes(void **state)
+{
+    (void)state;
+    if (geteuid() != 0) {
+        skip(); /* Only root can become the node's user. */
+    }
+    assert_int_equal(unparked(0664, 0755), 0644);
+    assert_int_equal(unparked(0664, 02770), 0664);
+    assert_int_equal(unparked(0644, 0777), 0644);
+    assert_int_equal(unparked(0600, 02770), 0600);
+    assert_int_equal(unparked(0660, 0755), 0660);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_new_directory_decides_whether_the_group_writes),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
