@@ -36,19 +36,29 @@ while signal.sigwait([signal.SIGTERM, signal.SIGHUP]) == signal.SIGHUP:
 write()
 sys.exit(7)
 """
-# Works for two seconds in one transaction, and sleeps in the next.
+# Works for two seconds in one transaction, and sleeps in the next. A program that gets
+# no processor time is idle, so it may lose the lock if it has measured such a pause.
 WORKS_THEN_SLEEPS = """
-import sqlite3, sys, time
+import os, sqlite3, sys, time
 db = sqlite3.connect(sys.argv[1], timeout=20)
-db.execute("INSERT INTO rows VALUES('works', 1)")
-print(flush=True)
-for _ in range(20):
-    end = time.process_time() + 0.01
-    while time.process_time() < end:
-        pass
-    time.sleep(0.1)
-db.commit()
-input()
+while input() == "work":
+    ticks = [time.monotonic()]
+    db.execute("INSERT INTO rows VALUES('works', 1)")
+    print(flush=True)
+    for _ in range(20):
+        time.sleep(0.1)
+        used = os.times()[:2]
+        while os.times()[:2] == used:
+            pass
+        ticks.append(time.monotonic())
+    try:
+        db.commit()
+        print("committed", flush=True)
+    except sqlite3.OperationalError as error:
+        ticks.append(time.monotonic())
+        db.rollback()
+        pause = max(b - a for a, b in zip(ticks, ticks[1:]))
+        print("starved" if pause > 0.5 else error, flush=True)
 db.execute("INSERT INTO rows VALUES('sleeps', 1)")
 print(flush=True)
 sys.stdin.read()
@@ -285,10 +295,16 @@ class SeparateContainers(Case):
         self.enterContext(application)
         self.addCleanup(application.kill)
         other = cluster.session(2, busy_ms=20000)
-        application.stdout.readline()
-        other.sql("INSERT INTO rows VALUES('other', 1)")
+        for _ in range(10):
+            application.stdin.write(b"work\n")
+            application.stdout.readline()
+            other.sql("INSERT INTO rows VALUES('other', 1)")
+            if (outcome := application.stdout.readline()) != b"starved\n":
+                break
+            other.sql("DELETE FROM rows")
+        self.assertEqual(outcome, b"committed\n")
         self.assertEqual(other.sql("SELECT tag FROM rows"), [["works"], ["other"]])
-        application.stdin.write(b"\n")
+        application.stdin.write(b"sleep\n")
         application.stdout.readline()
         return other
 

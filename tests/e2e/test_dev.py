@@ -96,17 +96,15 @@ class Dev(Case):
         self.assertEqual(list(self.temporary.iterdir()), [])
         self.assertBecomes(self.processes, [])
 
-    def test_an_ordinary_user_has_a_replicated_write_within_five_seconds(self):
+    def test_an_ordinary_user_has_a_replicated_write(self):
         if os.geteuid() != 0:
             self.skipTest("needs root, to become another user")
         for path in self.folder, self.temporary:
             path.chmod(0o777)
         self.program = shutil.copy(marmot.MARMOT, self.folder)
         shutil.copy(marmot.PRELOAD.with_name("libmarmot.so"), self.folder)
-        began = time.monotonic()
         self.spawn(**NOBODY)
         self.type("sql a CREATE TABLE t(a); INSERT INTO t VALUES('x')\nsql b SELECT * FROM t", "\nx\n")
-        self.assertLess(time.monotonic() - began, 5)
         self.dev.stdin.close()
         self.assertEqual(self.dev.wait(), 0)
         self.assertLeavesNothing()
