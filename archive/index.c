@@ -98,9 +98,9 @@ struct index_row *index_find_name(const struct index *x, const char *name)
     return found;
 }
 
-uint32_t index_writer_of(const struct index_header *h)
+uint32_t index_writer_of(const struct uuid *cluster)
 {
-    return MAX(get_le32(h->cluster.b), 1);
+    return MAX(get_le32(cluster->b), 1);
 }
 
 const char *index_id_text(uint64_t id, char out[INDEX_ID_BYTES])

@@ -163,8 +163,8 @@ struct index_row *index_find_history(const struct index *x, uint64_t history);
  * that name. */
 struct index_row *index_find_name(const struct index *x, const char *name);
 
-/* Returns the number that stands for the record's cluster in its LTX files. */
-uint32_t index_writer_of(const struct index_header *h);
+/* Returns the number that stands for a cluster in its LTX files. */
+uint32_t index_writer_of(const struct uuid *cluster);
 
 /* Writes and returns the 16 hex digits of an id. */
 const char *index_id_text(uint64_t id, char out[INDEX_ID_BYTES]);

@@ -130,7 +130,8 @@ int prune_all(const struct ltx_chain *c, uint64_t *deleted)
     return delete_before(c, UINT64_MAX, deleted);
 }
 
-int prune_strays(struct ltx_chain *c, uint32_t writer)
+int prune_strays(struct ltx_chain *c, uint32_t writer, int64_t before_ms,
+                 uint64_t *deleted)
 {
     char key[STORAGE_KEY_BYTES];
     int rv;
@@ -142,9 +143,10 @@ int prune_strays(struct ltx_chain *c, uint32_t writer)
         struct ltx_header header = {0};
 
         rv = ltx_chain_read_header(c, &c->files[i], &header);
-        if (rv == 0 && header.writer != writer) {
+        if (rv == 0 && header.writer != writer && header.time_ms <= before_ms) {
             ltx_chain_key(c, &c->files[i], key);
             rv = storage_delete(c->storage, key);
+            *deleted += rv == 0;
         }
     }
     ltx_chain_close(c);

@@ -14,8 +14,10 @@ int prune_replaced(struct ltx_chain *c, uint32_t writer, int64_t before_ms,
                    uint64_t *deleted);
 int prune_all(const struct ltx_chain *c, uint64_t *deleted);
 
-/* Deletes the files beyond the chain's known end that are not from `writer`. An
- * earlier cluster has uploaded them, and was lost before it recorded them. */
-int prune_strays(struct ltx_chain *c, uint32_t writer);
+/* Deletes the files beyond the chain's known end that are not from `writer`,
+ * and not later than `before_ms`. An earlier cluster has uploaded them, and was
+ * lost before it recorded them. */
+int prune_strays(struct ltx_chain *c, uint32_t writer, int64_t before_ms,
+                 uint64_t *deleted);
 
 #endif

@@ -42,8 +42,18 @@ static bool needs_pruning(const struct index *x, const struct index_row *row,
 /* Returns true if an unrecorded full file may be older than the window. */
 static bool is_stalled(const struct index_row *row, const struct retention *r)
 {
-    return r->needs_space && row->state == ROW_CURRENT &&
+    return r->needs_space && r->writer != 0 && row->state == ROW_CURRENT &&
            row->missing_ms != 0 && row->missing_ms <= r->before_ms;
+}
+
+/* Returns true if an earlier cluster's unrecorded files may have expired. */
+static bool may_have_strays(const struct index *x, const struct index_row *row,
+                            const struct retention *r)
+{
+    return r->needs_space && row->state != ROW_RENAMED &&
+           row->timeline == x->header.timeline &&
+           row->progress.writer != r->writer &&
+           MAX(row->progress.time_ms, x->header.began_ms) <= r->before_ms;
 }
 
 static bool rejected_have_expired(const struct index *x, int64_t before_ms)
@@ -63,7 +73,7 @@ bool retention_has_work(const struct index *x, const struct retention *r)
 
     for_each_row (row, x) {
         if (is_obsolete(x, row, before_ms) || is_stalled(row, r) ||
-            needs_pruning(x, row, before_ms)) {
+            may_have_strays(x, row, r) || needs_pruning(x, row, before_ms)) {
             return true;
         }
     }
@@ -127,6 +137,26 @@ static bool has_newest_record(const struct sweep *w)
     return false;
 }
 
+/* If the recorded files are gone, an unrecorded copy is the only one. */
+static int sweep_strays(const struct sweep *w, const struct index_row *row)
+{
+    struct retention *r = w->retention;
+    enum ltx_presence presence = LTX_PRESENT;
+    struct ltx_chain c;
+    int rv = 0;
+
+    if (!may_have_strays(w->own, row, r) || !has_newest_record(w)) {
+        return 0;
+    }
+    index_chain_init(w->storage, row, &c);
+    if (row->progress.point != 0) {
+        rv = ltx_chain_find_file(&c, index_newest_file(row), &presence);
+    }
+    return rv == 0 && presence != LTX_MISSING
+               ? prune_strays(&c, r->writer, r->before_ms, &r->deleted)
+               : rv;
+}
+
 static int sweep_row(const struct sweep *w, const struct index_row *row)
 {
     struct retention *r = w->retention;
@@ -141,8 +171,7 @@ static int sweep_row(const struct sweep *w, const struct index_row *row)
         return 0;
     }
     index_chain_init(w->storage, row, &c);
-    return stalled ? prune_replaced(&c, index_writer_of(&w->own->header),
-                                    r->before_ms, &r->deleted)
+    return stalled ? prune_replaced(&c, r->writer, r->before_ms, &r->deleted)
                    : prune_expired(&c, r->before_ms, &r->deleted);
 }
 
@@ -170,6 +199,7 @@ int retention_run(struct storage *s, const struct index *x, struct retention *r)
     r->number = x->header.number;
     for (size_t i = 0; rv == 0 && i < x->count; i++) {
         rv = sweep_row(&w, &x->rows[i]);
+        rv = rv == 0 ? sweep_strays(&w, &x->rows[i]) : rv;
     }
     for (size_t i = 0; rv == 0 && i < w.all.count; i++) {
         if (is_discarded(&w, &w.all.list[i])) {

@@ -3,7 +3,8 @@
  *
  * A full copy can take the space that its own record needs. If that copy is
  * older than the window, it replaces the recorded files without a record, and
- * ltx_chain_load_native() finds it. */
+ * ltx_chain_load_native() finds it. A later cluster has continued from the
+ * recorded files, so it deletes that copy instead. */
 #ifndef ARCHIVE_RETENTION_H
 #define ARCHIVE_RETENTION_H
 
@@ -13,6 +14,7 @@ struct retention {
     int64_t before_ms; /* No restore needs a state from before this time. */
     bool has_released_peer; /* A member still writes the released layout. */
     bool needs_space;       /* A write has failed, so old records go too. */
+    uint32_t writer; /* This is the caller's cluster, or 0 if it has none. */
 
     /* retention_run() sets the remaining fields. */
     uint64_t number;  /* It has used this record. */

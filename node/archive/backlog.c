@@ -77,7 +77,7 @@ static uint64_t note_progress(struct archiver *a, struct tracked *t)
 {
     struct archive_progress p = {0};
     uint64_t as_of_us = archiver_now_us(a);
-    bool is_own = false;
+    bool is_own = false, is_present = false;
 
     if (t->row != NULL) {
         p = t->row->progress;
@@ -86,12 +86,15 @@ static uint64_t note_progress(struct archiver *a, struct tracked *t)
         (t->row == NULL || !schedule_is_further(&t->stored->row, t->row))) {
         as_of_us = t->stored->read_us;
         is_own = true;
+        /* A successor may have deleted a file whose record had failed. */
+        is_present = !t->stored->is_shared;
         free(t->stored);
         t->stored = NULL;
     }
     if (p.point > t->reviewed_point && progress_has_txid(&p)) {
         states_forget_before(&t->states, progress_txid(&p));
-        t->is_confirmed = is_own || (t->is_confirmed && t->reviewed_point == 0);
+        t->is_confirmed =
+            is_present || (t->is_confirmed && t->reviewed_point == 0);
         if (archiver_now_us(a) - t->failed_us >= FAILURE_MEMORY_US) {
             t->failed_us = 0;
         }

@@ -229,15 +229,16 @@ static bool ends_wait(int *rv)
 
 /* Without conditional writes, several containers can take a free lease, and the
  * next poll shows which of them wrote last. Returns 0 or a logged error. */
-static int wait_for_lease(bool has_data)
+static int wait_for_lease(const struct archive_options *o, bool has_data)
 {
     struct lease_record seen = {0}, now = {0};
-    uint64_t free_ms = 0, generation = 1;
+    uint64_t free_ms = 0, reclaim_ms = 0, generation = 1;
 
     for (unsigned waits = 0;; usleep(POLL_US)) {
         uint64_t asked_ms = clock_ms();
         int rv = read_record(lease.storage, &now);
         bool is_own = strcmp(now.volume, lease.volume) == 0;
+        bool needs_space = false;
 
         if (now.duration_ms != 0 && strcmp(now.token, lease.written) == 0) {
             return 0;
@@ -258,6 +259,7 @@ static int wait_for_lease(bool has_data)
             if (ends_wait(&rv)) {
                 return rv;
             }
+            needs_space = rv != 0 && rv != ERR_CONFLICT && rv != ERR_BUSY;
         }
         /* The winner may crash before it has written the record. */
         if (rv == ERR_CONFLICT) {
@@ -266,6 +268,9 @@ static int wait_for_lease(bool has_data)
         }
         if ((rv != 0 || asked_ms < free_ms) && waits++ % LOG_EVERY_POLLS == 0) {
             log_wait(rv == ERR_CONFLICT || rv == ERR_BUSY ? 0 : rv);
+        }
+        if (needs_space && asked_ms >= reclaim_ms) {
+            reclaim_ms = asked_ms + upkeep_reclaim(lease.storage, o);
         }
     }
 }
@@ -425,7 +430,7 @@ int archiver_acquire_lease(const struct options *o)
     snprintf(store, sizeof store, "%s/store.db", o->raft_path);
     lease.is_required = a->requires_lease;
     if (lease.is_required || probe_path(store) != 0) {
-        error = wait_for_lease(probe_path(store) == 0);
+        error = wait_for_lease(a, probe_path(store) == 0);
         if (error != 0) {
             storage_close(lease.storage);
             return error;

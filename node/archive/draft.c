@@ -67,8 +67,8 @@ static void begin_history(const struct draft *d, struct index_row *row)
     memcpy(row->directory, row->name, sizeof row->directory);
     row->history = archiver_random_id();
     row->timeline = d->index->header.timeline;
-    row->progress =
-        (struct archive_progress){.writer = index_writer_of(&d->index->header)};
+    row->progress = (struct archive_progress){
+        .writer = index_writer_of(&d->index->header.cluster)};
 }
 
 /* Ends the row, and returns a new one that continues it. */

@@ -476,6 +476,10 @@ void turns_dispatch(struct archiver *a);
 
 void upkeep_init(struct archiver *a);
 void upkeep_dispatch(struct archiver *a);
+/* Deletes expired files before the node runs, because a full archive has no
+ * space for a lease. It blocks, and returns the pause before the next attempt
+ * in milliseconds. */
+uint64_t upkeep_reclaim(struct storage *s, const struct archive_options *o);
 
 /* ---- drain.c ---- */
 

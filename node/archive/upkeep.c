@@ -35,6 +35,35 @@ void upkeep_init(struct archiver *a)
 
 /* ---- the sweep ----------------------------------------------------------- */
 
+static int64_t window_start_ms(const struct archive_options *o)
+{
+    return timestamp_now() - (int64_t)(o->keep_ms + MIN(o->keep_ms, GRACE_MS));
+}
+
+static void log_pruned(const struct retention *r)
+{
+    if (r->deleted > 0) {
+        log_info("archive_pruned", "db=- files=%" PRIu64, r->deleted);
+    }
+}
+
+uint64_t upkeep_reclaim(struct storage *s, const struct archive_options *o)
+{
+    struct retention r = {.before_ms = window_start_ms(o), .needs_space = true};
+    struct timeline_io io = {.storage = s};
+    struct index *head = NULL;
+    struct timelines all;
+
+    if (timelines_load(&io, &all) == 0 &&
+        timelines_choose(s, &all, "", "", &head) == 0 && head != NULL) {
+        (void)retention_run(s, head, &r);
+        log_pruned(&r);
+    }
+    timelines_close(&all);
+    timeline_io_close(&io);
+    return MIN(o->keep_ms, SWEEP_RETRY_MS);
+}
+
 static int run_sweep(struct task *task)
 {
     struct upkeep *k = LIST_ENTRY(task, struct upkeep, sweep);
@@ -47,9 +76,7 @@ static void on_swept(struct task *task)
     struct archiver *a = LIST_ENTRY(task, struct archiver, upkeep.sweep);
     struct upkeep *k = &a->upkeep;
 
-    if (k->retention.deleted > 0) {
-        log_info("archive_pruned", "db=- files=%" PRIu64, k->retention.deleted);
-    }
+    log_pruned(&k->retention);
     if (task->rv == 0) {
         (void)archiver_set_text(&k->problem, NULL);
         k->swept = k->retention;
@@ -89,9 +116,8 @@ static void dispatch_sweep(struct archiver *a)
     const struct index *table = &a->indexer.table;
     struct upkeep *k = &a->upkeep;
     uint64_t now = archiver_now_us(a);
-    int64_t before_ms =
-        timestamp_now() -
-        (int64_t)(a->options->keep_ms + at_most_keep_ms(a, GRACE_MS));
+    struct uuid cluster = groups_cluster(a->node->groups);
+    int64_t before_ms = window_start_ms(a->options);
     bool reclaims = k->needs_space && now >= k->reclaim_us, is_due = false;
 
     k->needs_space = false;
@@ -111,7 +137,8 @@ static void dispatch_sweep(struct archiver *a)
     k->retention =
         (struct retention){.before_ms = before_ms,
                            .has_released_peer = peers_any_released(a),
-                           .needs_space = reclaims};
+                           .needs_space = reclaims,
+                           .writer = index_writer_of(&cluster)};
     copy_table(a, &k->sweeping);
     if (retention_has_work(&k->sweeping, &k->retention)) {
         k->reclaim_us = reclaims ? after_ms(a, SWEEP_RETRY_MS) : k->reclaim_us;

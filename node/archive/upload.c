@@ -407,7 +407,7 @@ static int run_check(struct task *task)
     const struct index_row *row = &u->result.row;
     struct storage *s = task->storage;
     struct ltx_chain c;
-    uint64_t checksum;
+    uint64_t checksum, deleted = 0;
     /* Nothing may be written to a mount point that has lost its mount. */
     int rv = storage_is_bucket(s) ? 0
                                   : timeline_read_checksum(
@@ -419,7 +419,7 @@ static int run_check(struct task *task)
     }
     /* The cluster that creates a row enters itself as the writer. */
     return rv == 0 && row->progress.writer != u->writer
-               ? prune_strays(&c, u->writer)
+               ? prune_strays(&c, u->writer, INT64_MAX, &deleted)
                : rv;
 }
 
@@ -457,7 +457,7 @@ void upload_begin(struct upload *u, struct tracked *t)
     t->upload = u;
     u->result = (struct stored_file){.row = *t->row};
     u->record = a->indexer.table.header.number;
-    u->writer = index_writer_of(&a->indexer.table.header);
+    u->writer = index_writer_of(&a->indexer.table.header.cluster);
     u->confirms = !t->is_confirmed || archiver_has_directory(a);
     u->presence = LTX_PRESENT;
     u->overwrites =

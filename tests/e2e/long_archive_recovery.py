@@ -6,12 +6,14 @@ import time
 
 import marmot
 from archive_recovery import RecoveryCase
+from deployments import DeploymentCase
 from marmot import eventually
 from takeover import TakeoverCase
 
 import pane
 from archive import FAST, Minio, state
 
+FULL = 403, b"<Error><Code>QuotaExceeded</Code></Error>"
 LARGE = "CREATE TABLE large AS SELECT randomblob(70000000)"
 
 
@@ -68,15 +70,14 @@ class Servers(RecoveryCase):
         self.assertEqual(len(completions), 1)
 
 
-class FullBucket(RecoveryCase):
+class FullBucket(RecoveryCase, DeploymentCase):
     """The bucket refuses every upload while it has two full copies."""
 
     def copies(self):
         return {*glob.glob(f"{self.s3.bucket}/*/a.db/*/0009/*.ltx")}
 
     def refuse_uploads_if(self, is_full):
-        full = 403, b"<Error><Code>QuotaExceeded</Code></Error>"
-        self.s3.fault = lambda kind, _: full if kind == "PUT" and is_full() else None
+        self.s3.fault = lambda kind, _: FULL if kind == "PUT" and is_full() else None
 
     def setUp(self):
         super().setUp()
@@ -122,9 +123,44 @@ class FullBucket(RecoveryCase):
         self.node.wait_log("archive_pruned")
         self.node.kill()
         self.assertEqual(self.text(), "ab")
+        node = self.site(1, "-archive-restore", "-archive-keep", "1s")[1]
+        self.add(node, "a.db", "c")
+        self.assertBecomes(lambda: pane.status(node)["archive"]["failures"] > 3, True)
+        self.assertEqual(self.text(), "ab")
         self.refuse_uploads_if(lambda: False)
-        self.write(self.site(1, "-archive-restore")[1], "c")
+        self.flush(node, "a.db")
         self.assertEqual(self.text(), "abc")
+
+    def test_a_new_container_deletes_that_copy_when_it_has_expired(self):
+        self.leave_a_copy_unrecorded()
+        self.node.kill()
+        self.write(self.deploy(*FAST, "-archive-keep", "1s"), "c")
+        self.assertEqual(self.text(), "ac")
+
+
+class FullBucketWithLease(RecoveryCase, DeploymentCase):
+    def test_a_container_makes_space_for_a_required_lease(self):
+        s3 = self.use_s3(Minio, relayed=True)
+        old = self.site(1, "-archive-every", "1h")[1]
+        self.write(old, "a")
+        self.add(old, "a.db", "b")
+        copies = []
+
+        def refuse_after_a_copy(kind, path):
+            if kind == "PUT" and copies:
+                return FULL
+            if kind == "PUT" and "/0009/" in path:
+                copies.append(path)
+            if kind == "DELETE" and path in copies:
+                s3.fault = lambda kind, path: None
+            return None
+
+        s3.fault = refuse_after_a_copy
+        pane.ask(old, "/archive/a.db?full=1", "POST")
+        self.assert_warns(old, "QuotaExceeded")
+        old.kill()
+        self.write(self.deploy("-archive-lease=required", "-archive-keep=1s"), "c")
+        self.assertEqual(self.text(), "ac")
 
 
 class InterruptedRefill(RecoveryCase):
