@@ -20,6 +20,7 @@ struct restore_request {
     /* If the node has no database `name`, this path below -db-dir is used, and
      * created if necessary. It may be NULL. */
     const char *relative_path;
+    uint32_t mode; /* A created file gets this mode, or the default for 0. */
     /* This is the directory of backups if all of it is restored, or NULL. */
     const char *backups;
     const char *file; /* This is a source as in cli/import_source.h. */

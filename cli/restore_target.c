@@ -249,7 +249,7 @@ static bool create_empty(struct restore *r)
     }
     mode = 0600 | (owner.st_mode & 0060);
     mode |= stat(r->request.file, &source) == 0 ? source.st_mode & 0004 : 0;
-    give_to_node(fd, &owner, mode);
+    give_to_node(fd, &owner, r->request.mode != 0 ? r->request.mode : mode);
     /* A path that the node already hosts is not removed after a failure. */
     r->created = r->name[0] == '\0';
     return true;

@@ -198,6 +198,7 @@ int archive_find_files(struct selection *s, const struct index *x,
     int64_t next_ms = 0;
 
     memcpy(s->history.file, row->file, sizeof s->history.file);
+    s->history.access = row->access;
     s->had_begun = false;
     for (size_t i = x->count; !s->had_begun && i-- > 0;) {
         const struct index_row *r = &x->rows[i];

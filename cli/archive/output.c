@@ -245,6 +245,9 @@ int archive_replace_live(const struct call *c, struct source *s,
                          const char *beside, const char *relative_path)
 {
     char label[STORAGE_URL_BYTES + 128];
+    const struct file_access *access = &s->from.history.access;
+    /* Another owner than the node needs the access of the group. */
+    uint32_t mode = access->owner[0] == '\0' ? access->mode : 0;
     int64_t undo;
     json_t *more;
     int rv = rebuild_beside(s, beside, false);
@@ -262,6 +265,7 @@ int archive_replace_live(const struct call *c, struct source *s,
     rv =
         restore_run(c, &(struct restore_request){.name = s->name,
                                                  .relative_path = relative_path,
+                                                 .mode = mode,
                                                  .file = s->temporary,
                                                  .is_scratch = true,
                                                  .label = label,

@@ -52,6 +52,8 @@ void archiver_find_cluster(struct node *n, archiver_cluster_cb cb);
 
 /* Call it in every step of a database, also of one that is leaving. */
 void archiver_step(struct node *n, struct database *db);
+/* The mode or the owner of the database's file may have changed. */
+void archiver_permissions_changed(struct node *n, const struct database *db);
 
 /* These are the events of a shard's state machine, for hosted and other
  * databases. The first is for an enrollment, a rename, a move and a snapshot.

@@ -119,6 +119,7 @@ void backlog_review(struct archiver *a, struct tracked *t)
         t->offer = offer;
         peers_report(a, t, before == OFFER_NONE, 0);
     }
+    permissions_review(a, t);
     if (!t->is_hosted || t->pages == 0 ||
         !(t->wants_full || t->stored != NULL ||
           tracked_archived(t).next_txid <= t->txid)) {

@@ -152,19 +152,17 @@ static void describe(struct draft *d, const struct machine_db *m,
 {
     const struct node *n = d->archiver->node;
     const struct database *db = catalog_find_uuid(n, &m->uuid);
-    struct file_access access = machine_access(m);
+    const struct tracked *t = tracked_find(d->archiver, &m->uuid);
     const char *file = m->path[0] != '\0' ? m->path : NULL;
 
     if (file == NULL && row->file[0] == '\0' && db != NULL) {
         file = location_relative(n, db->path);
     }
-    if ((file != NULL && strcmp(file, row->file) != 0) ||
-        (access.mode & 0777) != row->access.mode ||
-        strcmp(access.owner, row->access.owner) != 0) {
+    if ((t != NULL && permissions_apply(t, &row->access)) ||
+        (file != NULL && strcmp(file, row->file) != 0)) {
         if (file != NULL) {
             snprintf(row->file, sizeof row->file, "%s", file);
         }
-        row->access = access;
         index_touch(d->index, row);
         d->result.has_changes |=
             d->archiver->indexer.standing == STANDING_OWNER;
@@ -254,6 +252,7 @@ static void add_database(struct draft *d, struct tracked *t)
         return;
     }
     memcpy(row.name, m->name, sizeof row.name);
+    row.access = machine_access(m);
     row.began = bounds_of(d, t->began);
     row.began.ms = MAX(row.began.ms, t->renamed_ms);
     row.missing_ms = row.began.earliest_ms;

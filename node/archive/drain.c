@@ -69,6 +69,7 @@ static void begin(struct archiver *a)
     a->fewest_missing = UINT_MAX;
     atomic_store(&a->expects_stop, true);
     for_each_tracked (t, a) {
+        t->permissions.is_current = false; /* Its event may still be unread. */
         backlog_review(a, t);
         if (has_application(a) ? t->offer != OFFER_NONE
                                : backlog_is_mine(a, t)) {

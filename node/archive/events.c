@@ -100,6 +100,18 @@ void archiver_step(struct node *n, struct database *db)
     }
 }
 
+void archiver_permissions_changed(struct node *n, const struct database *db)
+{
+    struct archiver *a = writer_of(n);
+    struct tracked *t =
+        a != NULL && db->m != NULL ? tracked_find(a, &db->m->uuid) : NULL;
+
+    if (t != NULL) {
+        t->permissions.is_current = false;
+        backlog_review(a, t);
+    }
+}
+
 /* ---- the peers ----------------------------------------------------------- */
 
 /* Returns NULL if no entry has that id. */

@@ -3,6 +3,7 @@
  *   common.c        the timer, problems and warnings
  *   tracked.c       what the logs say about each database of the cluster
  *   peers.c         offers, and which node archives a database
+ *   permissions.c   changes of the local files' permissions
  *   backlog.c       the databases that the archive lacks commits of
  *   rows.c          which row of the index belongs to which database
  *   draft.c         the next record of the index
@@ -50,6 +51,18 @@ struct lost_name {
     int64_t earliest_ms;
 };
 
+/* permissions.c keeps this state of a database's local file. */
+struct permissions {
+    enum {
+        PERMISSIONS_UNKNOWN,
+        PERMISSIONS_RECORDED, /* The index needs nothing from this node. */
+        PERMISSIONS_FOUND,    /* The node has not seen them change. */
+        PERMISSIONS_CHANGED
+    } state;
+    struct file_access seen;
+    bool is_current; /* Clear it to have the file examined again. */
+};
+
 /* One database of the cluster, whether this node hosts it or not. */
 struct tracked {
     struct list link;
@@ -80,6 +93,7 @@ struct tracked {
 
     /* rows.c points it to the current row in indexer.table, or to NULL. */
     struct index_row *row;
+    struct permissions permissions;
 
     /* Bit i of `offering` is set if archiver.peers[i] offers to archive this
      * database. Bit i of `good` is set if that offer is OFFER_GOOD. */
@@ -393,6 +407,13 @@ void peers_report(struct archiver *a, const struct tracked *t, bool asks,
                   uint64_t overdue);
 void peers_send(struct archiver *a);
 
+/* ---- permissions.c ---- */
+
+/* Asks for a record if the index lacks a change. t->offer must be current. */
+void permissions_review(struct archiver *a, struct tracked *t);
+/* Returns true if it has changed `recorded`. */
+bool permissions_apply(const struct tracked *t, struct file_access *recorded);
+
 /* ---- backlog.c ---- */
 
 /* Brings the offer and the backlog up to date after any change. */
@@ -415,7 +436,8 @@ void rows_inherit(const struct archiver *a, struct index *x);
 /* Sets t->row for one new database, or for all after the table has changed. */
 void rows_find(struct archiver *a, struct tracked *t);
 void rows_renew(struct archiver *a);
-/* Returns true if the table lacks a file of this node, a rename or a drop. */
+/* Returns true if the table lacks a file of this node, a rename, a drop or
+ * a chmod. */
 bool rows_are_outdated(const struct archiver *a);
 
 /* ---- draft.c ---- */

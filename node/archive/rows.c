@@ -167,9 +167,11 @@ bool rows_are_outdated(const struct archiver *a)
 {
     for_each_row (row, &a->indexer.table) {
         const struct tracked *t = tracked_find(a, &row->uuid);
+        struct file_access access = row->access;
 
         if (row->state == ROW_CURRENT &&
             (t == NULL || t->dropped.ms != 0 || t->stored != NULL ||
+             permissions_apply(t, &access) ||
              strcmp(t->name, row->name) != 0)) {
             return true;
         }

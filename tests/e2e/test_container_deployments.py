@@ -138,6 +138,40 @@ class Histories(HistoryCase):
         self.assertEqual(self.restored_all(), {"a.db": tuple("axyz")})
 
 
+class Permissions(DeploymentCase):
+    def modes(self, node):
+        files = sorted(node.folder.glob("data/*.db"))
+        return [file.stat().st_mode & 0o777 for file in files]
+
+    def test_a_later_chmod_survives_a_deployment_and_the_undo_of_a_drop(self):
+        node = self.deploy()
+        for file, before, after in ("a.db", 0o644, 0o600), ("b.db", 0o600, 0o660):
+            (node.folder / "data" / file).touch(before)
+            self.add(node, file, "a")
+            self.flush(node, file)
+            (node.folder / "data" / file).chmod(after)
+        self.retire(node)
+        node = self.deploy()
+        self.assertEqual(self.modes(node), [0o600, 0o660])
+        early = datetime.datetime.now(datetime.UTC).isoformat()
+        self.command("drop", "a.db", "-yes", node=node)
+        self.command("restore", "-all", "-yes", self.url, "-at", early, node=node)
+        self.assertEqual(self.modes(node), [0o600, 0o660])
+
+    def test_the_records_of_other_hosts_do_not_undo_a_chmod(self):
+        cluster = self.site(2)
+        self.add(cluster[2], "a.db", "a")
+        self.flush(cluster[2], "a.db")
+        (cluster[2].folder / "data/a.db").chmod(0o600)
+        self.assertBecomes(lambda: '"mode"' in self.records()[-1].read_text(), True)
+        cluster[1].stop()
+        cluster[1].start("-db-dir", cluster[1].folder / "data").wait_ready()
+        self.add(cluster[1], "a.db", "b")
+        self.flush(cluster[1], "a.db")
+        self.erase(cluster)
+        self.assertEqual(self.modes(self.deploy()), [0o600])
+
+
 class WrongData(HistoryCase):
     def assert_does_not_start(self, node, message):
         self.launch(node).wait_log(f"archive_restore_failed.*{message}")

@@ -13,7 +13,7 @@
 
 #define PASSWD_BYTES 4096
 
-void restricted_read(const char *path, struct file_access *out)
+bool restricted_read(const char *path, struct file_access *out)
 {
     char texts[PASSWD_BYTES];
     struct passwd entry, *found = NULL;
@@ -21,12 +21,15 @@ void restricted_read(const char *path, struct file_access *out)
     uid_t owner;
 
     *out = (struct file_access){0};
-    if (rights_mode(path, &owner, &mode) != 0 || (mode & S_IROTH) != 0) {
-        return;
+    if (rights_mode(path, &owner, &mode) != 0) {
+        return false;
+    }
+    if ((mode & S_IROTH) != 0) {
+        return true;
     }
     out->mode = (mode & 0060) | 0600;
     if (owner == geteuid()) {
-        return;
+        return true;
     }
     (void)getpwuid_r(owner, &entry, texts, sizeof texts, &found);
     if (found != NULL && strlen(found->pw_name) < sizeof out->owner) {
@@ -34,6 +37,7 @@ void restricted_read(const char *path, struct file_access *out)
     } else {
         snprintf(out->owner, sizeof out->owner, "%u", (unsigned)owner);
     }
+    return true;
 }
 
 static uid_t find_user(const char *name, uid_t otherwise)

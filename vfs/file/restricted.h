@@ -8,9 +8,9 @@
 
 #include "wire/file_access.h"
 
-/* Describes the file at `path`. out->mode is 0 if the file is missing, or if
- * everyone may read it. */
-void restricted_read(const char *path, struct file_access *out);
+/* Describes the file at `path`. out->mode is 0 if everyone may read it. If the
+ * file cannot be examined, the mode is 0 too, and the result is false. */
+bool restricted_read(const char *path, struct file_access *out);
 
 /* Gives these permissions to the new file `fd`, whose directory has the status
  * `directory`. If the owner does not exist on this host, the file belongs to

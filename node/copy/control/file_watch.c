@@ -22,6 +22,7 @@
 #include "base/out_of_memory.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "node/archive/archiver.h"
 #include "node/catalog/descriptors.h"
 #include "node/catalog/detach.h"
 #include "node/copy/changed.h"
@@ -381,6 +382,9 @@ static void on_name(struct node *n, const struct directory *d,
                                       : catalog_find_path(n, path);
     if (db != NULL) {
         check_soon(n, db);
+        if ((e->mask & IN_ATTRIB) != 0) {
+            archiver_permissions_changed(n, db);
+        }
     } else if ((e->mask & IN_ATTRIB) != 0) {
         folder_file_appeared(n, path);
     } else if ((e->mask & IN_CLOSE_WRITE) != 0) {
