@@ -371,6 +371,11 @@ enum pane_health watch_conditions(struct node *n, struct conditions *found)
     if (folder_waits(n, why, sizeof why)) {
         conditions_add(found, CONDITION_LOCKED, "%s", why);
     }
+    if (archiver_write_refusal() != NULL) {
+        conditions_add(found, CONDITION_LOCKED,
+                       "writes are refused, because the lease in the archive "
+                       "is not renewed. Check the archive");
+    }
     databases_settled = check_databases(n, found);
     if (!n->watch.settled && conditions_failing(found) == CONDITIONS) {
         check_start(n, databases_settled, found);

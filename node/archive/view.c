@@ -137,11 +137,6 @@ void archiver_conditions(const struct node *n, struct conditions *found)
                        "-archive-restore is waiting: %s",
                        a->auto_restores.problem);
     }
-    if (archiver_write_refusal() != NULL) {
-        conditions_add(found, CONDITION_ARCHIVE_FAILING,
-                       "writes are refused, because the lease in the archive "
-                       "is not renewed. Check the archive");
-    }
     if (failure_of(a) != NULL) {
         conditions_add(found, CONDITION_ARCHIVE_FAILING,
                        "this node cannot archive %s", failure_of(a));

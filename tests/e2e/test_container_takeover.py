@@ -53,6 +53,8 @@ class RequiredLease(DeploymentCase):
         app = old.cluster.session(1, "data/a", busy_ms=100)
         self.assertRefused(app, "INSERT INTO t VALUES('lost')")
         self.assertIn("writes are refused", pane.command("status", node=old).stdout)
+        self.assertEqual(pane.ask(old, "/health").status, 503)
+        self.assertEqual(pane.ask(old, "/health?check=reads").status, 200)
         self.add(new, "a.db", "b")
         mount.symlink_to(archive)
         self.assertEqual(old.wait_exit(), 1)
