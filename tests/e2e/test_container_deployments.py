@@ -84,7 +84,9 @@ class Outages(DeploymentCase):
         saved = file.rename(self.folder / "saved")
         node = self.launch(self.volume())
         node.wait_log("ready db=a.db")
-        self.assertEqual(node.stop(), 0)
+        node.wait_log("archive_restore_failed db=b.db")
+        node.process.exit_expected = True
+        self.assertEqual(node.stop(), 1)
         away = pathlib.Path(self.url).rename(self.folder / "away")
         self.launch(node).wait_log("exec_waiting.*has failed|application runs")
         self.assertNotIn("exec_started", node.log())
@@ -175,7 +177,8 @@ class Permissions(DeploymentCase):
 class WrongData(HistoryCase):
     def assert_does_not_start(self, node, message):
         self.launch(node).wait_log(f"archive_restore_failed.*{message}")
-        self.assertEqual(node.stop(), 0)
+        node.process.exit_expected = True
+        self.assertEqual(node.stop(), 1)
         self.assertNotIn("exec_started", node.log())
 
     def test_a_seeded_file_does_not_replace_the_archived_database(self):
