@@ -371,7 +371,7 @@ static void on_surveyed(struct task *task)
     }
     if (rv == 0) {
         if (v->adoption.warning[0] != '\0') {
-            archiver_notice(a, NOTICE_NOTHING_RESTORED, "-", "%s",
+            archiver_notice(a, NOTICE_INCOMPLETE, "-", "%s",
                             v->adoption.warning);
         }
         wanted_load(a, &v->head);

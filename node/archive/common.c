@@ -115,6 +115,7 @@ void archiver_notice(struct archiver *a, enum archive_notice kind,
         [NOTICE_OTHER_DIRECTORY] = "archive_directory_changed",
         [NOTICE_NEW_HISTORY] = "archive_new_history",
         [NOTICE_OTHER_WRITER] = "archive_other_writer",
+        [NOTICE_INCOMPLETE] = "archive_nothing_restored",
         [NOTICE_NOTHING_RESTORED] = "archive_nothing_restored"};
     char text[TEXT_MAX];
     va_list args;
@@ -134,15 +135,12 @@ void archiver_notice(struct archiver *a, enum archive_notice kind,
 void archiver_expire_notices(struct archiver *a)
 {
     uint64_t lifetime_us = 1000 * MIN(a->options->keep_ms, NOT_RESTORED_MS);
+    uint64_t end_us = a->noticed_us[NOTICE_NOTHING_RESTORED] + lifetime_us;
 
-    for (unsigned i = NOTICE_NEW_HISTORY; i < NOTICES; i++) {
-        uint64_t end_us = a->noticed_us[i] + lifetime_us;
-
-        if (archiver_now_us(a) >= end_us) {
-            (void)archiver_set_text(&a->notices[i], NULL);
-        } else if (a->notices[i] != NULL) {
-            archiver_wake_at(a, end_us);
-        }
+    if (archiver_now_us(a) >= end_us) {
+        (void)archiver_set_text(&a->notices[NOTICE_NOTHING_RESTORED], NULL);
+    } else if (a->notices[NOTICE_NOTHING_RESTORED] != NULL) {
+        archiver_wake_at(a, end_us);
     }
 }
 

@@ -207,6 +207,7 @@ static void displace_unrestored(struct draft *d, const struct index_row *by)
         }
         index_end_row(d->index, row, ROW_DROPPED, by->began);
         row->stands_in = true;
+        d->archiver->replaced_history = row->history;
         archiver_notice(
             d->archiver, NOTICE_NEW_HISTORY, row->name,
             "database %s replaces one in the archive that was not restored. If "

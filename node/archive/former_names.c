@@ -61,7 +61,7 @@ bool former_names_report_doubt(struct archiver *a, const char *name)
             0) {
         return false;
     }
-    archiver_notice(a, NOTICE_NOTHING_RESTORED, name,
+    archiver_notice(a, NOTICE_INCOMPLETE, name,
                     "%s was not restored, because the cluster may have dropped "
                     "or renamed it before this node joined. If you need it, "
                     "use marmot restore",

@@ -233,6 +233,10 @@ static void report_rivals(struct archiver *a)
 {
     if (!a->indexer.has_rivals) {
         (void)archiver_set_text(&a->notices[NOTICE_OTHER_WRITER], NULL);
+        if (index_find_history(&a->indexer.table, a->replaced_history) ==
+            NULL) {
+            (void)archiver_set_text(&a->notices[NOTICE_NEW_HISTORY], NULL);
+        }
         return;
     }
     archiver_notice(

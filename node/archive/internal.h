@@ -244,13 +244,15 @@ struct auto_restores {
     struct auto_restore slots[AUTO_RESTORES_MAX];
 };
 
-/* The first three warnings end with their cause. The others report that data
- * was not restored, which only the operator can judge, so they expire. */
+/* The first four warnings end with their cause. Data that a recovery lacked
+ * stays missing, so that warning lasts as long as the process. No event shows
+ * whether an empty archive was expected, so the last warning expires. */
 enum archive_notice {
     NOTICE_NOT_SHARED,
     NOTICE_OTHER_WRITER,
     NOTICE_OTHER_DIRECTORY,
     NOTICE_NEW_HISTORY,
+    NOTICE_INCOMPLETE,
     NOTICE_NOTHING_RESTORED,
     NOTICES
 };
@@ -299,6 +301,7 @@ struct archiver {
     uint64_t logged_us;
     char *notices[NOTICES];       /* Each is owned, or NULL. */
     uint64_t noticed_us[NOTICES]; /* Each last occurred at this time. */
+    uint64_t replaced_history;    /* NOTICE_NEW_HISTORY last named it; or 0. */
     uint64_t files, bytes, failures;
 
     uv_signal_t stop_signal; /* It receives NOTIFY_STOP_SIGNAL. */

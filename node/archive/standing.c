@@ -302,8 +302,7 @@ void standing_take_survey(struct archiver *a)
         archiver_notice_loss(a);
     }
     if (v->adoption.warning[0] != '\0') {
-        archiver_notice(a, NOTICE_NOTHING_RESTORED, "-", "%s",
-                        v->adoption.warning);
+        archiver_notice(a, NOTICE_INCOMPLETE, "-", "%s", v->adoption.warning);
     }
     if (v->result == SURVEY_OWN || v->result == SURVEY_TAKEN) {
         index_move(&k->found, &v->head);

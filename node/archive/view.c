@@ -126,6 +126,7 @@ void archiver_conditions(const struct node *n, struct conditions *found)
         [NOTICE_OTHER_DIRECTORY] = CONDITION_ARCHIVE_CHANGED,
         [NOTICE_NEW_HISTORY] = CONDITION_ARCHIVE_NOT_RESTORED,
         [NOTICE_OTHER_WRITER] = CONDITION_ARCHIVE_CONFLICT,
+        [NOTICE_INCOMPLETE] = CONDITION_ARCHIVE_NOT_RESTORED,
         [NOTICE_NOTHING_RESTORED] = CONDITION_ARCHIVE_NOT_RESTORED};
     const struct archiver *a = n->archiver;
 

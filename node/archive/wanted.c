@@ -151,7 +151,7 @@ static void warn_if_incomplete(struct archiver *a, const struct index *x,
 
     if (row->missing_ms != 0 && (was_lost || row->state == ROW_UNRESTORED)) {
         archiver_notice(
-            a, NOTICE_NOTHING_RESTORED, row->name,
+            a, NOTICE_INCOMPLETE, row->name,
             "the archive lacks the commits of %s from %s on, because "
             "their upload did not finish. If a disk of the earlier "
             "cluster survives, import the file from there",

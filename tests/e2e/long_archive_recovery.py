@@ -163,6 +163,22 @@ class FullBucketWithLease(RecoveryCase, DeploymentCase):
         self.assertEqual(self.text(), "ac")
 
 
+class UnrestoredData(RecoveryCase):
+    def test_the_warning_lasts_while_the_archive_has_the_data(self):
+        old = self.site(1)[1]
+        self.write(old, "a")
+        old.stop()
+        node = self.site(1, "-archive-keep", "1s")[1]
+        self.write(node, "x", "gone.db")
+        self.command("drop", "gone.db", "-yes", node=node)
+        node.wait_log("archive_pruned")
+        self.assert_warns(node, "were not restored")
+        shutil.rmtree(f"{self.url}/@index/{self.timeline(old)}")
+        self.assertTrue(
+            eventually(lambda: "not restored" not in str(pane.status(node)), 120)
+        )
+
+
 class InterruptedRefill(RecoveryCase):
     def interrupt_a_refill(self):
         """Node 1 is dead, and the bucket has its index but lacks one database."""
