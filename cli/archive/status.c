@@ -102,14 +102,19 @@ static int find_row(struct storage *s, const char *name, const char *id,
     struct timeline_io io = {.storage = s};
     const struct index_row *row = NULL;
     struct index *head = NULL;
-    char remedy[256];
+    char remedy[256], timeline[INDEX_ID_BYTES] = "ID";
     struct timelines all;
     int rv = timelines_load(&io, &all);
 
+    for (size_t i = 0; i < all.count; i++) {
+        if (timeline_is_named(&all.list[i], id)) {
+            index_id_text(all.list[i].header.timeline, timeline);
+        }
+    }
     snprintf(remedy, sizeof remedy,
              "To keep this cluster's data, stop the other cluster, and restart "
              "one node with -archive-restore=%s",
-             id);
+             timeline);
     rv = rv == 0 ? timelines_choose(s, &all, "", remedy, &head) : rv;
     if (head != NULL) {
         row = index_find_history(head, history);

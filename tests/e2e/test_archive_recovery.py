@@ -152,7 +152,9 @@ class OtherClusters(RecoveryCase):
         # Production is idle, and the spare must still not pass for its successor.
         self.assert_warns(node, "also writes to the archive")
         self.assertIn(other, self.refused("a.db"))
-        self.assertIn(other, self.command("verify", "-archive", node=node, status=1))
+        said = self.command("verify", "-archive", node=node, status=1)
+        self.assertIn(other, said)
+        self.assertIn(f"-archive-restore={self.timeline(node)}", said)
         self.assertEqual([spare.stop(), node.stop()], [0, 0])
         cluster.flags += [f"-archive-restore={self.timeline(node)}"]
         self.write(self.start_site(cluster)[1], "b")
