@@ -1,6 +1,7 @@
 #include "pane/archive.h"
 
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -71,22 +72,28 @@ static void put_one(struct buf *out, const char *name, const char *type,
                     const char *help, double number)
 {
     head(out, name, type, help);
-    put(out, "%s %.15g\n", name, number);
+    if (isnan(number)) {
+        put(out, "%s NaN\n", name);
+    } else {
+        put(out, "%s %.15g\n", name, number);
+    }
 }
 
 void archive_metrics(const struct pane_source *s, struct buf *out)
 {
     struct pane_archive a;
+    bool is_known;
 
     if (!see(s, &a)) {
         return;
     }
+    is_known = a.waiting != ARCHIVE_WAITING_UNKNOWN;
     put_one(out, "marmot_archive_behind_seconds", "gauge",
             "Age of the oldest commit that the archive lacks.",
-            (double)a.behind_ms / 1000);
+            is_known ? (double)a.behind_ms / 1000 : NAN);
     put_one(out, "marmot_archive_waiting_databases", "gauge",
             "Databases with commits that the archive lacks.",
-            count_waiting(&a));
+            is_known ? (double)a.waiting : NAN);
     put_one(out, "marmot_archive_restoring_databases", "gauge",
             "Databases that wait for -archive-restore.", a.restoring);
     put_one(out, "marmot_archive_files_total", "counter",
