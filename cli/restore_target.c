@@ -294,7 +294,12 @@ static bool check_node(struct restore *r)
     snprintf(name, sizeof name, " db=%s ", r->name);
     ours =
         strncmp(said, start, strlen(start)) == 0 && strstr(said, name) != NULL;
-    if (!ours) {
+    if (strncmp(said, "node=", strlen("node=")) != 0) {
+        restore_fail(r,
+                     "cannot reach the node through %s (%s). Check marmot "
+                     "status, and repeat the command on the node's host",
+                     r->path, said);
+    } else if (!ours) {
         restore_fail(r,
                      "%s on this host does not belong to the node that was "
                      "asked (%s). Run the command on that node's host",

@@ -17,10 +17,10 @@ COMMITS = ("node.committed", 1), ("restore.publish", 35)
 
 
 class Results(FailCase, RestoreCase):
-    def begin(self, node, *words):
+    def begin(self, node, *words, stdin=None):
         process = subprocess.Popen(
             ["env", "--default-signal=INT", marmot.MARMOT, *words, "-json",
-             "-pane", f"127.0.0.1:{node.pane}"],
+             "-pane", f"127.0.0.1:{node.pane}"], stdin=stdin,
             stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.addCleanup(process.communicate)
         self.addCleanup(process.kill)
@@ -56,6 +56,17 @@ class Results(FailCase, RestoreCase):
             self.assertDies(node.process, point)
             saved = self.finish(restore, "unknown", "completely or not at all")
             self.assertEqual(marmot.read_plain(saved, TABLES), [("rows",)])
+
+    def test_a_node_that_does_not_answer_is_not_taken_for_another(self):
+        cluster = self.cluster(1)
+        cluster.session(1).sql("CREATE TABLE t(a)")
+        file = make_large(cluster.folder / "new.db", "new", 2)
+        restore = self.begin(cluster[1], "restore", "main", "-", stdin=subprocess.PIPE)
+        with open(file, "rb") as source:
+            restore.stdin.buffer.write(source.read())  # It has asked the pane by now.
+        cluster[1].kill()
+        self.finish(restore, "not_done", "cannot reach the node through")
+        restore.stdin = None
 
     def test_ctrl_c_during_the_commit_is_too_late(self):
         for point, megabytes in COMMITS:
