@@ -226,6 +226,12 @@ static const struct condition_info table[CONDITIONS] = {
         {"archive-not-expiring", "expired files remain in the archive",
          "Check that the node may list and delete files there",
          .severity = SEVERITY_WARNING},
+    [CONDITION_DROP_UNACKNOWLEDGED] =
+        {"drop-unacknowledged",
+         "a receiver of -publish lacks only the gap of a dropped database",
+         "Check that the receiver runs, and accepts a gap for a missing "
+         "database",
+         .severity = SEVERITY_WARNING},
     [CONDITION_FEW_VOTERS] = {"few-voters",
                               "the cluster has fewer than three voters",
                               "Add nodes", .severity = SEVERITY_WARNING,

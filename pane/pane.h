@@ -204,6 +204,7 @@ struct pane_sink {
     uint64_t behind, behind_ms; /* transactions; for so long */
     uint64_t lost;   /* transactions that were not kept until they were sent */
     const char *why; /* it does not go on, or "" */
+    bool lacks_only_drop; /* It has all rows, but not the gap of a drop. */
 };
 
 #define PANE_SLICES_MAX 60u

@@ -197,7 +197,15 @@ static void check_copies(struct node *n, struct conditions *found)
 
 static void check_receiver(void *found, const struct pane_sink *sink)
 {
-    if (sink->behind_ms >= PUBLISHER_STALLED_MS) {
+    if (sink->behind_ms < PUBLISHER_STALLED_MS) {
+        return;
+    }
+    if (sink->lacks_only_drop) {
+        conditions_add(
+            found, CONDITION_DROP_UNACKNOWLEDGED,
+            "receiver %s has not acknowledged the drop of database %s",
+            sink->url, sink->db);
+    } else {
         conditions_add(
             found, CONDITION_PUBLISHER_STALLED,
             "receiver %s lacks events of database %s%s%s", sink->url, sink->db,

@@ -242,6 +242,11 @@ uint64_t follow_missing(const struct pane_lines *l)
     return hole != 0 && hole == l->reader.missing ? hole : 0;
 }
 
+bool follow_hole_is_common(const struct pane_lines *l)
+{
+    return follow_hole(l) != 0 && l->reader.hole == l->reader.common;
+}
+
 static struct lines_shown end_of(const struct pane_lines *l)
 {
     return l->frozen ? l->end : shown_of(l);

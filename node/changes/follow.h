@@ -20,6 +20,8 @@ uint64_t follow_hole(const struct pane_lines *l);
 void follow_pass(struct pane_lines *l, uint64_t txid);
 /* Like follow_hole(), but only for a deleted or truncated file. */
 uint64_t follow_missing(const struct pane_lines *l);
+/* Returns true at a hole that every node has, as after a table's rename. */
+bool follow_hole_is_common(const struct pane_lines *l);
 /* Switches a raw reader to row events only, before its first read. */
 void follow_strict(struct pane_lines *l);
 /* Returns the txid up to which a strict reader has nothing for a receiver that

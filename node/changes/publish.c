@@ -50,10 +50,12 @@ static void decide(struct publisher *p, uint64_t oldest)
     }
     publish_step_handover(p);
     alone = p->peer_us == 0 || publish_is_at_drop(p) ||
+            (p->sink != NULL && sink_hole_is_common(p->sink)) ||
             now - p->peer_us > HOLE_WAIT_US;
     p->hole = alone ? 0 : hole;
     if (publish_first_in_line(p) != p) {
         p->lower_us = now; /* The peers are waiting too, and do not offer. */
+        publish_hurry_first_in_line(p);
     }
     if (p->hole != 0 || p->handover.declines || publish_first_in_line(p) != p ||
         now < p->held_until_us) {
@@ -67,7 +69,9 @@ static void decide(struct publisher *p, uint64_t oldest)
         publish_keep_awake(p);
     }
     publish_request(p);
-    if (p->sink != NULL && alone && (hole != 0 || sink_hole(p->sink) != 0)) {
+    /* A receiver may refuse the gap of a drop, so no rows share its batch. */
+    if (p->sink != NULL && alone &&
+        (hole != 0 || (p->backlog == NULL && sink_hole(p->sink) != 0))) {
         p->passed = hole != 0 ? hole : sink_hole(p->sink);
         publish_pass(p, p->passed);
     }

@@ -103,6 +103,7 @@ struct publisher {
     struct uuid db;
     struct backlog *backlog; /* It is NULL unless the database was dropped. */
     uint64_t end_us; /* A delivered backlog is reported until this time. */
+    bool is_awaited; /* Events of a later database wait for this backlog. */
     uint64_t held_until_us; /* A peer has an earlier backlog of this name. */
     const char *url;
     char shown[PANE_SINK_TEXT]; /* the URL without secrets */
@@ -167,6 +168,9 @@ void publish_is_safe(struct publisher *p, uint64_t txid);
 /* Returns true if this node has events that the receiver has not acknowledged.
  */
 bool publish_has_events(const struct publisher *p);
+/* Returns true if only the gap of a drop is undelivered, and no events wait for
+ * it. A receiver that takes a copy after each gap may never accept this one. */
+bool publish_lacks_only_drop(const struct publisher *p);
 struct lines_shown publish_stored(const struct publisher *p);
 void publish_keep_awake(struct publisher *p);
 void publish_save_later(struct publisher *p);
@@ -182,6 +186,8 @@ void publish_leave_backlog(struct publisher *p);
 /* Returns the publisher of the oldest undelivered backlog that `p` must wait
  * for, or else `p`. */
 const struct publisher *publish_first_in_line(const struct publisher *p);
+/* Ends the pause of that backlog when `p` first has events. */
+void publish_hurry_first_in_line(const struct publisher *p);
 
 /* ---- publish_drain.c ---- */
 

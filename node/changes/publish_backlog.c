@@ -72,3 +72,14 @@ const struct publisher *publish_first_in_line(const struct publisher *p)
     }
     return first;
 }
+
+void publish_hurry_first_in_line(const struct publisher *p)
+{
+    struct publisher *first =
+        publish_find(p->node, &publish_first_in_line(p)->db, p->hash);
+
+    if (publish_has_events(p) && !first->is_awaited) {
+        first->is_awaited = true;
+        first->not_before_us = first->delay_us = 0;
+    }
+}

@@ -12,6 +12,8 @@
 
 #define DELAY_MIN_US 1000000u
 #define DELAY_MAX_US 60000000u
+/* Refused gaps of dropped databases must leave the slots to the others. */
+#define DROP_DELAY_MAX_US 600000000u
 /* A program may be silent for this long once its next events are deleted. */
 #define AWAY_US 10000000u
 #define PATIENCE_MAX_US 3600000000u
@@ -56,9 +58,11 @@ static void on_attempt(void *data, bool failed)
 
 void publish_back_off(struct publisher *p)
 {
-    p->delay_us = p->delay_us == 0
-                      ? DELAY_MIN_US
-                      : backoff_delay(1, p->delay_us, DELAY_MAX_US);
+    uint64_t max_us =
+        publish_lacks_only_drop(p) ? DROP_DELAY_MAX_US : DELAY_MAX_US;
+
+    p->delay_us =
+        p->delay_us == 0 ? DELAY_MIN_US : backoff_delay(1, p->delay_us, max_us);
     p->not_before_us = p->node->env.now_us(p->node) + p->delay_us;
 }
 

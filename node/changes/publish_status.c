@@ -28,6 +28,7 @@ static bool describe(const struct publisher *p, struct pane_sink *s)
                             .known = p->begun,
                             .txid = p->safe,
                             .lost = p->lost,
+                            .lacks_only_drop = publish_lacks_only_drop(p),
                             .why = p->why};
     if (p->leads) {
         s->node = n->env.node_id;

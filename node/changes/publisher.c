@@ -42,6 +42,12 @@ bool publish_has_events(const struct publisher *p)
     return publish_stored(p).last > p->safe;
 }
 
+bool publish_lacks_only_drop(const struct publisher *p)
+{
+    return p->backlog != NULL && !p->is_awaited &&
+           p->safe + 1 == p->backlog->shown.last;
+}
+
 void publish_is_safe(struct publisher *p, uint64_t txid)
 {
     if (!p->begun || txid > p->safe) {

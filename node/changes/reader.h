@@ -47,6 +47,7 @@ struct lines_reader {
      * and sets `hole` to its txid. By default it never stops. */
     uint64_t pass_upto, hole;
     uint64_t missing; /* This is the last `hole` that a lost file caused. */
+    uint64_t common;  /* This is the last `hole` that every node has. */
     /* An older file of `checked` bytes has `complete` bytes of whole
      * transactions. */
     uint64_t checked, complete;

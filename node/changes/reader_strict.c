@@ -14,7 +14,7 @@ struct event {
     const char *text;
     size_t len; /* without the newline */
     struct rows_place place;
-    bool is_row, is_gap;
+    bool is_row, is_gap, is_rename;
 };
 
 static int read_event(const char *bytes, uint64_t at, uint64_t size,
@@ -33,9 +33,9 @@ static int read_event(const char *bytes, uint64_t at, uint64_t size,
         return ERR_CORRUPT;
     }
     e->is_row = op[1] == '"' && !origin.several;
-    e->is_gap =
-        origin.several || strncmp(op, "gap\"", 4) == 0 ||
-        (!e->is_row && memmem(text, e->len, RENAMED, strlen(RENAMED)) != NULL);
+    e->is_gap = origin.several || strncmp(op, "gap\"", 4) == 0;
+    e->is_rename = !e->is_row && !e->is_gap &&
+                   memmem(text, e->len, RENAMED, strlen(RENAMED)) != NULL;
     return 0;
 }
 
@@ -52,8 +52,9 @@ static int begin_transaction(struct lines_reader *r, const char *bytes,
             return ERR_CORRUPT;
         }
         r->strict.rows += e.is_row;
-        if (e.is_gap && e.place.txid > r->pass_upto) {
+        if ((e.is_gap || e.is_rename) && e.place.txid > r->pass_upto) {
             r->hole = e.place.txid;
+            r->common = e.is_rename ? r->hole : 0;
         }
         at += e.len + 1;
     } while (r->hole == 0 && e.place.row + 1 < e.place.rows);

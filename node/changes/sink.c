@@ -260,6 +260,11 @@ uint64_t sink_hole(const struct sink *s)
     return s->gap_pending ? 0 : follow_hole(s->lines);
 }
 
+bool sink_hole_is_common(const struct sink *s)
+{
+    return follow_hole_is_common(s->lines);
+}
+
 void sink_pass(struct sink *s, uint64_t txid)
 {
     follow_pass(s->lines, txid);

@@ -50,6 +50,8 @@ uint64_t sink_given(const struct sink *s);
 uint64_t sink_hole(const struct sink *s);
 /* Like sink_hole(), but only for a deleted or truncated file. */
 uint64_t sink_missing(const struct sink *s);
+/* Returns true at a hole that no other node can fill. */
+bool sink_hole_is_common(const struct sink *s);
 /* Sends the holes up to `txid` as gaps. */
 void sink_pass(struct sink *s, uint64_t txid);
 /* Gives the program no events beyond those that exist now. */

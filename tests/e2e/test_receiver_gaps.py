@@ -4,9 +4,17 @@ import json
 import urllib.request
 
 import marmot
-from receivers import ReceiverCase
+from receivers import PROGRAM, ReceiverCase, story
+
+import pane
 
 ROW = "CREATE TABLE t(a); INSERT INTO t VALUES('{}')"
+
+# Like a receiver that takes a copy after a gap, this one needs the database.
+NEEDS_DATABASE = PROGRAM.replace(
+    "out.write(line)", """assert '"gap"' not in line or os.stat(sys.argv[2]).st_size
+        out.write(line)"""
+)
 
 
 class Drops(ReceiverCase):
@@ -62,6 +70,28 @@ class Drops(ReceiverCase):
         self.host(cluster[1], hook.url).wait_log("publishing db=a.db")
         hook.answer = lambda _: (204, {})
         self.assertBecomes(hook.story, ["first", *range(60), "gap 62-63"])
+
+    @marmot.expensive
+    def test_a_receiver_that_fails_on_the_gap_of_a_drop_is_not_stalled(self):
+        node = self.hosts(1)[1]
+        program, out = node.folder / "receiver.py", node.folder / "out"
+        program.write_text(NEEDS_DATABASE)
+        out.touch()
+        url = f"exec:{marmot.PYTHON} {program} {out} {node.folder}/dbs/$MARMOT_DB"
+        self.write(self.host(node, url).wait_ready(), ROW.format("old"))
+        self.program(node, "rm a.db")
+        node.wait_log("again_in_s=32", 90)
+        health = str(pane.status(node)["health"])
+        self.assertNotIn("publisher-stalled", health)
+        self.assertIn("drop-unacknowledged", health)
+        self.write(node, ROW.format("other"), "b.db")
+        self.assertBecomes(lambda: "other" in out.read_text(), True)
+        self.write(node, ROW.format("new"))
+        self.assertBecomes(
+            lambda: story(map(json.loads, out.read_text().splitlines())),
+            ["old", "other", "gap 2-3", "new"],
+        )
+        self.assertNotIn("drop-unacknowledged", str(pane.status(node)["health"]))
 
     def wait_finished(self, node):
         self.assertBecomes(lambda: len(list(node.folder.glob("changes/*/ended"))), 1)
@@ -128,6 +158,18 @@ class Routes(ReceiverCase):
         self.write(cluster[1], "INSERT INTO u VALUES('second')")
         marmot.eventually(lambda: "second" in working.story(), 90)
         self.assertEqual(working.story()[-2:], ["gap 2-3", "second"])
+
+    @marmot.expensive
+    def test_the_gap_of_a_renamed_table_is_not_left_to_the_peers(self):
+        cluster, hooks = self.routes(204, 204, 204, prefix="debezium+")
+        self.assertBecomes(hooks[0].story, ["first"])
+        for old, new in "tu", "uv", "vt":
+            self.write(cluster[1], f"ALTER TABLE {old} RENAME TO {new}")
+        self.write(cluster[1], "INSERT INTO t VALUES('last')")
+        marmot.eventually(lambda: any("last" in hook.story() for hook in hooks), 90)
+        gaps = "gap 2-3", "gap 3-4", "gap 4-5"
+        self.assertEqual(hooks[0].story(), ["first", *gaps, "last"])
+        self.assertNotIn("publishing db=", cluster[3].log())
 
     @marmot.expensive
     def test_many_databases_move_together(self):
