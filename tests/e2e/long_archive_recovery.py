@@ -174,9 +174,11 @@ class UnrestoredData(RecoveryCase):
         node.wait_log("archive_pruned")
         self.assert_warns(node, "were not restored")
         shutil.rmtree(f"{self.url}/@index/{self.timeline(old)}")
-        self.assertTrue(
-            eventually(lambda: "not restored" not in str(pane.status(node)), 120)
-        )
+
+        def has_ended():
+            return "not restored" not in str(pane.status(node)["health"])
+
+        self.assertTrue(eventually(has_ended, 120, every=0.5))
 
 
 class InterruptedRefill(RecoveryCase):
