@@ -1,6 +1,8 @@
 #include "wire/session_failure.h"
 
-static const char conflict_text[] = "another transaction came first";
+static const char conflict_text[] =
+    "the write lock was lost in a failure, or after -idle-seconds without "
+    "activity. Repeat the transaction";
 
 static bool is_part_of_commit(uint8_t request)
 {

@@ -115,6 +115,7 @@ class LongTransactions(Case):
         self.assertGreater(time.monotonic() - self.idle_since, 1.5)
         failed = self.assertRefused(holder, "COMMIT", "SQLITE_ABORT_ROLLBACK")
         self.assertNotIn("locked", str(failed))
+        self.assertIn("-idle-seconds", holder.value("PRAGMA marmot_status"))
         self.writes(holder, "INSERT INTO rows VALUES('again', 1)")
         for node in cluster.nodes:
             self.assertSees(node, [("again",), ("other",)],
