@@ -21,7 +21,6 @@
 #include "consensus/store/store_paths.h"
 #include "node/archive/archiver.h"
 #include "node/catalog/attached_list.h"
-#include "node/catalog/next_name.h"
 #include "node/copy/member_file.h"
 #include "node/copy/member_record.h"
 #include "node/copy/socket_path.h"
@@ -417,7 +416,6 @@ static void remove_store(struct options *o)
     char path[PATH_MAX + 32];
 
     (void)member_record_each(o->raft_path, forget_member, o);
-    next_name_remove_all(o->raft_path);
     archiver_remove_state(o->raft_path);
     (void)store_paths_delete(o->raft_path);
     for (unsigned i = 0; i < sizeof files / sizeof files[0]; i++) {

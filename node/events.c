@@ -40,6 +40,7 @@
 #include "replication/copy/file_position.h"
 #include "replication/copy/log_tail.h"
 #include "replication/lease/lease.h"
+#include "wire/features.h"
 
 /* Logs that are so many times what they should be. */
 #define PRESSING 4u
@@ -198,7 +199,6 @@ static void on_drop_entry(void *data, struct machine_db *m)
     const struct group_state *g = data;
 
     changes_dropped(g->node, &m->uuid, m->position.txid);
-    dropped_note_entry(g->node, m);
     on_dropped(data, m);
 }
 
@@ -323,6 +323,8 @@ static int on_snapshot(struct node *n, unsigned group, struct buf *out)
     if (!forgetting_may_take(n, group)) {
         return ERR_BUSY;
     }
+    n->group[group].machine.stores_drops =
+        features_enabled(n, FEATURE_VACANCIES);
     rv = machine_snapshot(&n->group[group].machine, out);
     if (rv == ERR_BUSY) {
         fence_abandoned(&n->env, group, &n->group[group].machine,

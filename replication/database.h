@@ -121,6 +121,7 @@ struct db_catalog {
     /* This was the name's release count when the database was bound. Unless it
      * is 0, a former database may have had the name. */
     uint64_t releases;
+    struct uuid stem;   /* The path's next database inherits it; or none. */
     bool replaced;      /* The cluster dropped it for a swapped file. */
     bool predates_join; /* A node had hosted the file before this one joined. */
     struct log_once name_clash_log;
@@ -368,6 +369,15 @@ static inline bool database_has_proposed(const struct database *db,
 {
     return !uuid_is_none(&db->files.proposed) &&
            memcmp(db->files.proposed.b, id->b, UUID_STEM_BYTES) == 0;
+}
+
+/* Returns true if `files.proposed` is only the stem of a deleted database. */
+static inline bool database_awaits_successor(const struct database *db)
+{
+    struct uuid tail = db->files.proposed;
+
+    memset(tail.b, 0, UUID_STEM_BYTES);
+    return !uuid_is_none(&db->files.proposed) && uuid_is_none(&tail);
 }
 
 /* ---- database.c ---- */

@@ -18,6 +18,8 @@
 
 /* A shard remembers the verdicts of this many recent commands. */
 #define CATALOG_VERDICTS HISTORY_LENGTH(64u)
+/* A shard remembers this many drops that no successor has followed. */
+#define CATALOG_DROPS HISTORY_LENGTH(64u)
 /* A prime, so that the names of one shard spread over all buckets. */
 #define CATALOG_BUCKETS HISTORY_LENGTH(61u)
 
@@ -50,7 +52,7 @@ struct entry_change {
     char name[DB_NAME_MAX + 1];
     struct uuid db;
     struct position position;       /* RECREATE and REPLACE. */
-    char new_name[DB_NAME_MAX + 1]; /* RENAME. */
+    char new_name[DB_NAME_MAX + 1]; /* RENAME; a DROP leaves it to the paths. */
     uint32_t from, to;         /* Shard counts; for RENAME `to` is a shard. */
     uint32_t page_size, pages; /* ENROLL, like the next field. */
     uint64_t checksum;
@@ -63,12 +65,20 @@ struct catalog_verdict {
     enum change_verdict verdict;
 };
 
+struct catalog_drop {
+    struct uuid db;
+    char name[DB_NAME_MAX + 1]; /* The database's paths keep it; or "". */
+};
+
 struct catalog_state {
     bool active;      /* The shard has applied an ENTRY_CHANGE. */
     uint64_t decided; /* Command i has its verdict at i % CATALOG_VERDICTS. */
     struct catalog_verdict verdicts[CATALOG_VERDICTS];
     /* Counts, by hash bucket, how often a name in use has become free. */
     uint64_t releases[CATALOG_BUCKETS];
+    /* The oldest is first. No verdict depends on them, so nodes may differ. */
+    struct catalog_drop drops[CATALOG_DROPS];
+    unsigned n_drops;
 };
 
 /* Appends the entry to `out`. Returns 0 or the error that is in out->err. */

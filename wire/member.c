@@ -101,26 +101,16 @@ static void unpack_registered(struct unpack *u, struct registered *m)
 }
 
 /* A count that fits into our arrays. */
-static unsigned unpack_count(struct unpack *u)
-{
-    uint32_t n = unpack_array(u);
-
-    if (n > NODES_MAX) {
-        unpack_fail(u, ERR_TOO_BIG);
-        return 0;
-    }
-    return n;
-}
 
 void registry_unpack(struct unpack *u, struct registry *r)
 {
     memset(r, 0, sizeof *r);
-    r->n = unpack_count(u);
+    r->n = unpack_count(u, 1, NODES_MAX);
     for (unsigned i = 0; i < r->n; i++) {
         unpack_registered(u, &r->members[i]);
     }
     unpack_leave(u);
-    r->n_departed = unpack_count(u);
+    r->n_departed = unpack_count(u, 1, NODES_MAX);
     for (unsigned i = 0; i < r->n_departed; i++) {
         struct departed *d = &r->departed[i];
         unpack_array_of(u, DEPARTED_FIELDS);
@@ -183,7 +173,7 @@ int join_answer_decode(const void *bytes, size_t len, struct join_answer *a)
     check_version(&u);
     unpack_bin_exact(&u, a->cluster.b, sizeof a->cluster.b);
     a->shards = (uint32_t)unpack_uint(&u, SHARDS_MAX);
-    a->n = unpack_count(&u);
+    a->n = unpack_count(&u, 1, NODES_MAX);
     for (unsigned i = 0; i < a->n; i++) {
         member_unpack(&u, &a->members[i]);
     }

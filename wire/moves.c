@@ -63,16 +63,6 @@ void moves_pack(struct buf *out, const struct moves *m)
 /* ---- decoding ------------------------------------------------------------ */
 
 /* A count of so many elements each that fits into our arrays. */
-static unsigned unpack_count(struct unpack *u, unsigned fields, unsigned max)
-{
-    uint32_t n = unpack_array(u);
-
-    if (n % fields != 0 || n / fields > max) {
-        unpack_fail(u, n % fields != 0 ? ERR_CORRUPT : ERR_TOO_BIG);
-        return 0;
-    }
-    return n / fields;
-}
 
 static void unpack_active(struct unpack *u, struct moves *m)
 {

@@ -19,13 +19,13 @@ enum {
 static const uint32_t head_fields[] = {
     [SNAPSHOT_VERSION] = 6,         [SNAPSHOT_VERSION_MOVES] = 7,
     [SNAPSHOT_VERSION_CATALOG] = 9, [SNAPSHOT_VERSION_EXTENDED] = 9,
-    [SNAPSHOT_VERSION_PATHS] = 10,  [SNAPSHOT_VERSION_VACANCIES] = 11};
+    [SNAPSHOT_VERSION_PATHS] = 10,  [SNAPSHOT_VERSION_VACANCIES] = 12};
 
 /* ---- encoding ------------------------------------------------------------ */
 
 static unsigned version_for(const struct snapshot_head *h)
 {
-    if (h->registry.vacancies > 0) {
+    if (h->registry.vacancies > 0 || h->catalog.n_drops > 0) {
         return SNAPSHOT_VERSION_VACANCIES;
     }
     if (h->paths || h->moves.file.path[0] != '\0') {
@@ -62,6 +62,11 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
     }
     if (version >= SNAPSHOT_VERSION_VACANCIES) {
         pack_uint(out, h->registry.vacancies);
+        pack_array(out, 2 * h->catalog.n_drops);
+        for (unsigned i = 0; i < h->catalog.n_drops; i++) {
+            pack_bin(out, h->catalog.drops[i].db.b, sizeof(struct uuid));
+            pack_str(out, h->catalog.drops[i].name);
+        }
     }
     pack_array(out, h->n_dbs);
     return out->err;
@@ -131,6 +136,19 @@ static void read_catalog(struct unpack *u, struct snapshot_head *h)
     catalog_state_unpack(u, &h->catalog);
 }
 
+static void read_drops(struct unpack *u, struct catalog_state *c)
+{
+    c->n_drops = unpack_count(u, 2, CATALOG_DROPS);
+    for (struct catalog_drop *d = c->drops; d < c->drops + c->n_drops; d++) {
+        unpack_bin_exact(u, d->db.b, sizeof d->db.b);
+        unpack_str(u, d->name, sizeof d->name);
+        if (d->name[0] != '\0' && !db_name_valid(d->name)) {
+            unpack_fail(u, ERR_CORRUPT);
+        }
+    }
+    unpack_leave(u);
+}
+
 void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
                     struct snapshot_head *h)
 {
@@ -165,6 +183,7 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
     }
     if (version >= SNAPSHOT_VERSION_VACANCIES) {
         h->registry.vacancies = (unsigned)unpack_uint(u, NODES_MAX);
+        read_drops(u, &h->catalog);
     }
     h->n_dbs = unpack_array(u);
     if (h->n_dbs > GROUP_DATABASES_MAX) {

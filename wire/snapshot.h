@@ -20,8 +20,8 @@
 
 /* Version 2 adds `moves`, version 3 adds `features` and `catalog`, version
  * 4 allows extended database records, version 5 adds paths, and version 6 adds
- * vacant votes. The encoder writes the lowest version that holds the state, so
- * that older nodes can read it. */
+ * vacant votes and drops. The encoder writes the lowest version that holds the
+ * state, so that older nodes can read it. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3

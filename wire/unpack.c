@@ -91,6 +91,17 @@ uint32_t unpack_array(struct unpack *u)
     return (uint32_t)count;
 }
 
+unsigned unpack_count(struct unpack *u, unsigned fields, unsigned max)
+{
+    uint32_t n = unpack_array(u);
+
+    if (n % fields != 0 || n / fields > max) {
+        unpack_fail(u, n % fields != 0 ? ERR_CORRUPT : ERR_TOO_BIG);
+        return 0;
+    }
+    return n / fields;
+}
+
 void unpack_array_of(struct unpack *u, uint32_t count)
 {
     if (unpack_array(u) != count) {

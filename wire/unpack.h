@@ -21,6 +21,8 @@ void unpack_init(struct unpack *u, const void *bytes, size_t len);
 
 /* Enter an array; returns its count. */
 uint32_t unpack_array(struct unpack *u);
+/* Enters a flat array of at most `max` records, and returns their number. */
+unsigned unpack_count(struct unpack *u, unsigned fields, unsigned max);
 /* Enter an array that must have exactly `count` elements. */
 void unpack_array_of(struct unpack *u, uint32_t count);
 /* Leave the innermost array. */

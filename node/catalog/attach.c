@@ -16,7 +16,6 @@
 #include "base/new_file.h"
 #include "node/catalog/allowed_file.h"
 #include "node/catalog/binding.h"
-#include "node/catalog/next_name.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog.h"
 #include "node/directory/location.h"
@@ -125,23 +124,6 @@ static const char *flag_of(const struct node *n, const char *path,
     return NULL;
 }
 
-/* At a start, a flag or the list of attached databases may have an old name. In
- * -db-dir, the member files have supplied the names. */
-static int load_identity(const struct node *n, struct database *db, char *why,
-                         size_t size)
-{
-    bool starting = n->groups == NULL;
-    bool outside = location_relative(n, db->path) == NULL;
-    int rv = starting && (outside || db->flag != NULL)
-                 ? next_name_read(n, db, db->name, why, size)
-                 : ERR_NOT_FOUND;
-
-    if (rv != 0 && rv != ERR_NOT_FOUND) {
-        return rv;
-    }
-    return member_file_load(n, db, rv == 0 || (starting && outside), why, size);
-}
-
 int attach_file(struct node *n, const char *name, const char *path,
                 struct database **out, char *why, size_t size)
 {
@@ -164,7 +146,10 @@ int attach_file(struct node *n, const char *name, const char *path,
     rv = look_at_file(n, db, path, why, size);
     if (rv == 0) {
         db->flag = flag_of(n, db->path, name);
-        rv = load_identity(n, db, why, size);
+        /* In -db-dir, the member files have supplied the names. */
+        rv = member_file_load(
+            n, db, n->groups == NULL && location_relative(n, db->path) == NULL,
+            why, size);
     }
     if (rv == 0) {
         rv = import_load(n, db->name, &pending, why, size);

@@ -72,6 +72,8 @@ bool binding_offer(struct group_state *g, struct machine_db *m)
         }
         /* The shard rejects a proposal once another database has the name. */
         member_file_withdraw(n, db);
+    } else if (database_awaits_successor(db) && !g->caught_up) {
+        return false; /* The predecessors have the same stem. */
     }
     if (!copy_is_leaving(db)) {
         db_group_attach(g, db, m);
@@ -127,7 +129,8 @@ void binding_skip_entries(struct group_state *g)
 
 bool binding_propose(struct node *n, struct database *db, const struct uuid *id)
 {
-    if (!copy_has_content(&db->copy) || database_has_proposed(db, id)) {
+    if (!copy_has_content(&db->copy) ||
+        (database_has_proposed(db, id) && !database_awaits_successor(db))) {
         return true;
     }
     if (!member_file_propose(n, db, id)) {
@@ -146,11 +149,12 @@ bool binding_waits(struct node *n, struct database *db)
     if (!is_in(db, TO(SOUGHT) | TO(UNDECIDED))) {
         return false;
     }
-    if (!db_group_absence_is_certain(n)) {
+    if (!db_group_absence_is_certain(n) || dropped_missed_name(n, db) != NULL) {
         db_wake_after(db, DB_GROUP_SEEK_US);
         return true;
     }
     if (is_in(db, TO(UNDECIDED))) {
+        db_group_place_by_name(n, db);
         become(n, db, BINDING_PROPOSED);
         search(n, db);
     } else if (db->import != NULL ? import_facts_of(db).installed

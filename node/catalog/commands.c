@@ -10,7 +10,6 @@
 #include "node/catalog/attached_list.h"
 #include "node/catalog/detach.h"
 #include "node/core/catalog.h"
-#include "node/core/drop_cause.h"
 
 int commands_attach(struct node *n, const char *name, const char *path,
                     char *why, size_t size)
@@ -75,7 +74,8 @@ int commands_detach(struct node *n, const char *name, char *why, size_t size)
     }
     /* The cluster could accept the import later, and never get its content. */
     if (db->m == NULL && !uuid_is_none(&db->files.proposed) &&
-        db->copy.blocked == BLOCKED_NONE && !copy_is_leaving(db)) {
+        !database_awaits_successor(db) && db->copy.blocked == BLOCKED_NONE &&
+        !copy_is_leaving(db)) {
         snprintf(why, size,
                  "cannot detach %s yet: shard %u has not decided its import. "
                  "Try again; if this persists, check with marmot status that "
@@ -129,7 +129,6 @@ int commands_drop(struct node *n, const char *name,
         return ERR_BUSY;
     }
     e = catalog_change_of(CHANGE_DROP, m);
-    drop_cause_set(&e, DROP_CAUSE_COMMAND);
     catalog_request_begin(n, g->group, &e, out);
     return 0;
 }

@@ -18,7 +18,6 @@
 #include "base/invariant.h"
 #include "base/log.h"
 #include "base/new_file.h"
-#include "node/catalog/next_name.h"
 #include "node/changes/changes.h"
 #include "node/copy/applier.h"
 #include "node/copy/before_forgetting.h"
@@ -88,11 +87,8 @@ static void forget_files(const struct database *db)
  * dropped would come back as a new database. */
 static void forget_member(struct node *n, struct database *db)
 {
-    if (db->copy.successor == NULL && db->flag == NULL) {
-        next_name_remove(n, db);
-    }
     if (copy_is_dropped(&db->copy)) {
-        member_file_forget(n->options, db->name);
+        member_file_dropped(n, db);
     } else if (db->m != NULL && db->copy.located) {
         (void)member_file_note(n, db); /* should it be attached again */
     } else if (db->catalog.binding == BINDING_PROPOSED) {
@@ -102,8 +98,7 @@ static void forget_member(struct node *n, struct database *db)
 
 /* ---- all of it ----------------------------------------------------------- */
 
-static void remember(const struct node *n, const struct database *db,
-                     struct former *out)
+static void remember(const struct database *db, struct former *out)
 {
     *out = (struct former){.origin = db->origin,
                            .flag = db->flag,
@@ -111,9 +106,6 @@ static void remember(const struct node *n, const struct database *db,
                            .drop = copy_is_dropped(&db->copy)};
     snprintf(out->name, sizeof out->name, "%s",
              db->copy.successor != NULL ? db->copy.successor : db->name);
-    if (out->again && !database_is_of_directory(db)) {
-        (void)next_name_read(n, db, out->name, NULL, 0);
-    }
     out->renamed = strcmp(out->name, db->name) != 0;
     snprintf(out->path, sizeof out->path, "%s", db->path);
 }
@@ -150,7 +142,7 @@ static void close_and_free(struct node *n, struct database *db, bool stays,
 
 void detach_finish(struct node *n, struct database *db, struct former *left)
 {
-    remember(n, db, left);
+    remember(db, left);
     close_and_free(n, db, false, left->saved);
 }
 

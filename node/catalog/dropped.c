@@ -23,11 +23,9 @@
 #include "node/catalog/binding.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
-#include "node/catalog/next_name.h"
 #include "node/copy/member_file.h"
 #include "node/copy/replaced.h"
 #include "node/core/catalog.h"
-#include "node/core/drop_cause.h"
 #include "node/import/pending.h"
 #include "vfs/shared/managed.h"
 
@@ -45,59 +43,46 @@ bool dropped_is_its(const struct database *db)
            database_has_proposed(db, &db->m->uuid);
 }
 
-/* Returns true if a path of -db-path or marmot attach keeps its name after the
- * drop of `id`. If the node has `missed` the entry and cannot tell the cause,
- * an attached path stays managed, because commits there would otherwise be
- * local. */
-static bool path_keeps_name(const struct node *n, const struct database *db,
-                            const struct uuid *id, bool missed)
+/* Returns the drop that the path of `id` has had last, if a shard knows it. */
+static const struct catalog_drop *find_drop(const struct node *n,
+                                            const struct uuid *id)
 {
-    enum drop_cause cause;
+    const struct catalog_drop *drop = NULL;
 
-    if (database_is_of_directory(db) || db->copy.removal == REMOVAL_DETACH) {
-        return false;
+    for (unsigned i = 0; drop == NULL && i < n->options->shards; i++) {
+        drop = machine_find_drop(&n->group[i].machine, id);
     }
-    cause = drop_cause_find(n, id);
-    if (cause == DROP_CAUSE_UNKNOWN && missed) {
-        return db->flag == NULL || catalog_lookup(n, db->name) != NULL;
-    }
-    return cause == DROP_CAUSE_PROGRAM;
-}
-
-static bool flag_is_outdated(const struct database *db)
-{
-    return !database_is_of_directory(db) && db->flag != NULL &&
-           strcmp(db->flag, db->name) != 0;
-}
-
-void dropped_note_entry(struct node *n, const struct machine_db *m)
-{
-    const struct database *db = catalog_find_uuid(n, &m->uuid);
-
-    if (db != NULL && !database_is_of_directory(db) && dropped_is_its(db) &&
-        (flag_is_outdated(db) || strcmp(db->name, m->name) != 0) &&
-        (m->made_anew || path_keeps_name(n, db, &m->uuid, false))) {
-        next_name_write(n, db, m->name);
-    }
+    return drop;
 }
 
 /* If `again` is true, the path keeps the name for its next database. */
-static void let_go(const struct node *n, struct database *db,
-                   enum removal removal, bool again)
+static void let_go(struct database *db, enum removal removal, bool again)
 {
-    const struct uuid *id = db->m != NULL ? &db->m->uuid : &db->follows;
-    char name[DB_NAME_MAX + 1];
-
-    if (!again && drop_cause_find(n, id) == DROP_CAUSE_COMMAND) {
-        next_name_remove(n, db);
-    } else if (again && flag_is_outdated(db) &&
-               next_name_read(n, db, name, NULL, 0) == ERR_NOT_FOUND) {
-        next_name_write(n, db, db->name);
-    }
     log_warn("dropped", "db=%s path=%s why=\"the cluster has dropped it\"",
              db->name, db->path);
     detach_begin(db, removal, again ? db->name : db->flag);
     database_bind(db, db->group, NULL);
+}
+
+/* Passes the stem of `id` to the next database at a path of -db-path or marmot
+ * attach, unless marmot drop has ended it. Returns true if the path keeps its
+ * name. If no shard remembers a `missed` drop, a flag regains its name, as it
+ * would after marmot drop; any successor is still found by its stem. */
+static bool expect_successor(const struct node *n, struct database *db,
+                             const struct uuid *id, bool missed)
+{
+    const struct catalog_drop *drop =
+        missed ? find_drop(n, id)
+               : machine_find_drop(&n->group[db->group].machine, id);
+
+    if (database_is_of_directory(db) || db->copy.removal == REMOVAL_DETACH ||
+        (drop != NULL && drop->name[0] == '\0')) {
+        return false;
+    }
+    memcpy(db->catalog.stem.b, id->b, UUID_STEM_BYTES);
+    return drop != NULL || db->flag == NULL ||
+           catalog_lookup(n, db->name) != NULL ||
+           catalog_find(n, db->flag) != NULL;
 }
 
 /* Before the start, an install over a foreign file was announced, but not made.
@@ -137,8 +122,8 @@ void dropped_now(struct node *n, struct database *db)
     }
     /* A file that was being compared with it stays, and so does its place in a
      * folder that is kept. */
-    let_go(n, db, foreign ? REMOVAL_DROP_FOREIGN : REMOVAL_DROP,
-           db->m->made_anew || path_keeps_name(n, db, &db->m->uuid, missed) ||
+    let_go(db, foreign ? REMOVAL_DROP_FOREIGN : REMOVAL_DROP,
+           expect_successor(n, db, &db->m->uuid, missed) || db->m->made_anew ||
                (foreign && database_is_of_directory(db) &&
                 probe_path(db->path) != ERR_NOT_FOUND));
 }
@@ -150,7 +135,7 @@ void dropped_without_file(struct node *n, const char *name)
     if (db != NULL && db->import != NULL && !copy_is_leaving(db) &&
         db->catalog.binding == BINDING_SOUGHT &&
         db_group_absence_is_certain(n)) {
-        let_go(n, db, REMOVAL_DROP, false);
+        let_go(db, REMOVAL_DROP, false);
     }
 }
 
@@ -214,9 +199,21 @@ bool dropped_meanwhile(struct node *n, struct database *db)
         return false;
     }
     let_go(
-        n, db,
+        db,
         member_file_was_not_replaced(db) ? REMOVAL_DROP_FOREIGN : REMOVAL_DROP,
-        catalog_group(n, db->name) != NULL ||
-            path_keeps_name(n, db, &db->follows, true));
+        expect_successor(n, db, &db->follows, true) ||
+            catalog_group(n, db->name) != NULL);
     return true;
+}
+
+const char *dropped_missed_name(struct node *n, const struct database *db)
+{
+    const struct catalog_drop *drop =
+        db->catalog.binding == BINDING_UNDECIDED && db->import == NULL &&
+                database_awaits_successor(db) && db_group_absence_is_certain(n)
+            ? find_drop(n, &db->files.proposed)
+            : NULL;
+
+    return drop != NULL && catalog_find(n, drop->name) == NULL ? drop->name
+                                                               : NULL;
 }

@@ -4,9 +4,6 @@
 
 #include "node/node.h"
 
-/* Call this first for each drop in a log. The entry has the database's last
- * name, which a node that is catching up has not given to its file yet. */
-void dropped_note_entry(struct node *n, const struct machine_db *m);
 /* Call this when the shard of a hosted database drops it. */
 void dropped_now(struct node *n, struct database *db);
 /* Call this for any other drop. It cancels a pending import under that name. */
@@ -16,6 +13,9 @@ void dropped_without_file(struct node *n, const char *name);
  * the file followed. Returns true if it was dropped while the node was down;
  * its detach has then begun. */
 bool dropped_meanwhile(struct node *n, struct database *db);
+/* Returns the name that a path must take while it awaits a successor, "" if
+ * marmot drop has ended that successor, or NULL. */
+const char *dropped_missed_name(struct node *n, const struct database *db);
 
 /* Returns true if the file has the content of `db->m`, has supplied it, or is
  * fetching it. Otherwise the two only share a name. */

@@ -28,7 +28,8 @@ static bool is_due(const struct database *db)
 
 static bool set_name(struct node *n, struct database *db, const char *name)
 {
-    if (database_is_of_directory(db) && db->m->path[0] != '\0') {
+    if (database_is_of_directory(db) && db->m != NULL &&
+        db->m->path[0] != '\0') {
         log_info("renamed", "db=%s to=%s path=%s", db->name, name, db->path);
     } else {
         log_warn(
@@ -75,6 +76,13 @@ static bool free_name(struct node *n, struct database *db,
 
 void rename_step(struct node *n, struct database *db)
 {
+    const char *missed = copy_is_busy(db) ? NULL : dropped_missed_name(n, db);
+
+    if (missed != NULL && missed[0] != '\0') {
+        (void)set_name(n, db, missed);
+    } else if (missed != NULL) {
+        detach_begin(db, REMOVAL_DROP_FOREIGN, db->flag);
+    }
     if (name_differs(db) && !dropped_is_its(db)) {
         const struct machine_db *m = db->m;
 

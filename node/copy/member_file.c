@@ -32,7 +32,8 @@ static int read_file(const struct options *o, const char *name,
 static uint64_t replaced_checksum(const struct database *db,
                                   const struct copy_record *r)
 {
-    return !r->member && db->copy.fetch.installed_us == 0 &&
+    return !r->member && !copy_is_leaving(db) &&
+                   db->copy.fetch.installed_us == 0 &&
                    copy_has_content(&db->copy)
                ? db->checksum.sum
                : 0;
@@ -58,14 +59,17 @@ void member_file_print(FILE *f, const struct node *n, const struct database *db,
                        const struct copy_record *r, const char *path)
 {
     char cluster[UUID_TEXT_BYTES], uuid[UUID_TEXT_BYTES];
-    struct uuid of = cluster_of(n);
+    /* Version 0.9.0 would take a stem of its own cluster for a dropped id. */
+    struct uuid of = db->m == NULL && database_awaits_successor(db)
+                         ? db->files.proposed
+                         : cluster_of(n);
 
     uuid_text(&of, cluster);
     uuid_text(db->m != NULL ? &db->m->uuid : &db->files.proposed, uuid);
     fprintf(f, "cluster %s\n%s %s\npath %s\n%s", cluster,
             r->member ? "database" : "expects", uuid, path,
             db->m != NULL ? "" : "proposed\n");
-    if (db->copy.page_size != 0) {
+    if (db->copy.page_size != 0 && !copy_is_dropped(&db->copy)) {
         fprintf(f, "page_size %" PRIu32 "\n", db->copy.page_size);
     }
     print_state(f, "state", &r->noted);
@@ -153,6 +157,21 @@ void member_file_forget(const struct options *o, const char *name)
 {
     remove_file(o, name);
     import_remove(o->raft_path, name);
+}
+
+void member_file_dropped(struct node *n, struct database *db)
+{
+    char from[MEMBER_PATH_BYTES], to[MEMBER_PATH_BYTES];
+
+    if (uuid_is_none(&db->catalog.stem) ||
+        !member_file_propose(n, db, &db->catalog.stem)) {
+        remove_file(n->options, db->name);
+    } else if (catalog_find(n, db->copy.successor) == NULL) {
+        member_record_path(n->options->raft_path, db->name, from);
+        member_record_path(n->options->raft_path, db->copy.successor, to);
+        (void)rename(from, to);
+    }
+    import_remove(n->options->raft_path, db->name);
 }
 
 void member_file_withdraw(const struct node *n, struct database *db)

@@ -26,6 +26,8 @@ bool member_file_expect(struct node *n, struct database *db,
 bool member_file_was_at(const struct options *o, const struct database *db,
                         char old[PATH_MAX]);
 void member_file_forget(const struct options *o, const char *name);
+/* Removes the records of a dropped database, apart from `catalog.stem`. */
+void member_file_dropped(struct node *n, struct database *db);
 /* Reads the member file into a database that is being attached. With
  * `name_may_be_old`, the path decides, which can change the name. Returns 0, or
  * an error with a line in `why`. */

@@ -193,6 +193,19 @@ struct database *catalog_find_follower(const struct node *n,
     return NULL;
 }
 
+bool catalog_is_awaited(const struct node *n, const struct uuid *uuid)
+{
+    for_each_hashed (l, &n->catalog.by_uuid, hash_uuid(uuid)) {
+        struct database *db = LIST_ENTRY(l, struct database, entry.by_uuid);
+        if (!database_is_of_directory(db) &&
+            (db->m == NULL ||
+             memcmp(db->m->uuid.b, uuid->b, UUID_STEM_BYTES) == 0)) {
+            return true;
+        }
+    }
+    return catalog_find_uuid(n, uuid) != NULL;
+}
+
 void catalog_set_inode(struct node *n, struct database *db, uint64_t inode)
 {
     hash_table_put(&n->catalog.by_inode, &db->entry.by_inode,

@@ -41,6 +41,8 @@ struct database *catalog_find_uuid(const struct node *n,
 /* Finds a database that no shard knows yet, by the uuid in its member file. */
 struct database *catalog_find_follower(const struct node *n,
                                        const struct uuid *uuid);
+/* Returns true if the database has a path here, or is about to inherit one. */
+bool catalog_is_awaited(const struct node *n, const struct uuid *uuid);
 /* Finds the database whose path names this file now. */
 struct database *catalog_find_inode(const struct node *n, uint64_t device,
                                     uint64_t inode);

@@ -11,7 +11,6 @@
 #include "base/invariant.h"
 #include "base/out_of_memory.h"
 #include "node/core/catalog.h"
-#include "node/core/drop_cause.h"
 #include "node/core/features.h"
 #include "node/node.h"
 #include "wire/features.h"
@@ -295,7 +294,7 @@ static void check(struct catalog_request *r)
     }
 }
 
-/* Releases up to 6c5132bc, which lack FEATURE_VACANCIES, ignore the cause of a
+/* Releases up to 6c5132bc, which lack FEATURE_VACANCIES, ignore `new_name` in a
  * drop, and keep a path's name only after a RECREATE. That entry fails if a
  * commit comes first, so the drop still follows it. */
 static void send_recreate(struct catalog_request *r)
@@ -314,7 +313,7 @@ static void send_recreate(struct catalog_request *r)
 
 static void send_request(struct catalog_request *r)
 {
-    if (drop_cause_of(&r->change.token, &r->change.db) == DROP_CAUSE_PROGRAM) {
+    if (r->change.action == CHANGE_DROP && r->change.new_name[0] != '\0') {
         send_recreate(r);
     }
     if (catalog_propose(r->node, r->group, &r->change) == 0 &&

@@ -53,8 +53,8 @@ static bool host(struct folder *f, const char *name)
         return m == NULL || !copy_is_leaving(m->local);
     }
     /* The database may be moving between shards, or be dropped further on. */
-    if (catalog_find_uuid(n, &m->uuid) != NULL ||
-        catalog_find(n, name) != NULL || !catalog_group(n, name)->caught_up) {
+    if (catalog_is_awaited(n, &m->uuid) || catalog_find(n, name) != NULL ||
+        !catalog_group(n, name)->caught_up) {
         return false;
     }
     known = m->path[0] != '\0' ? m->path : aliases_file_of(n, m);

@@ -12,7 +12,6 @@
 #include "node/copy/found_file.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
-#include "node/core/drop_cause.h"
 #include "node/core/features.h"
 #include "node/core/roles.h"
 #include "node/directory/location.h"
@@ -238,7 +237,7 @@ static void check_delete(struct node *n, struct database *db,
     } else if (check_source(n, db, v) &&
                (operation != FILE_MOVE_OUT || check_content(db, v))) {
         v->change = catalog_change_of(CHANGE_DROP, db->m);
-        drop_cause_set(&v->change, DROP_CAUSE_PROGRAM);
+        memcpy(v->change.new_name, db->m->name, sizeof db->m->name);
     }
 }
 

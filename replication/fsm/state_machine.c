@@ -196,6 +196,7 @@ void machine_enroll(struct machine *m, const struct entry_enroll *e,
         m->ignored++;
         return;
     }
+    machine_forget_drop(m, &e->db);
     db = machine_new_db(m, &e->db);
     machine_set_name(m, db, e->name);
     db->page_size = e->page_size;
@@ -230,12 +231,6 @@ void machine_forget(struct machine *m, struct machine_db *db)
     hash_table_remove(&m->by_path, &db->by_path);
     hash_table_remove(&m->by_uuid, &db->by_uuid);
     free(db);
-}
-
-void machine_drop_db(struct machine *m, struct machine_db *db)
-{
-    m->events->dropped(m->events->data, db);
-    machine_forget(m, db);
 }
 
 static void apply_drop(struct machine *m, const struct entry_holds *e)

@@ -58,6 +58,7 @@ struct machine_db {
     bool restored;       /* while a snapshot is taken over */
     bool frozen;         /* it is on its way to another group */
     bool made_anew;      /* dropped, and another one of that name follows */
+    bool deleted;        /* It was dropped by a call of a program. */
     bool replaced;       /* It was dropped because its file was swapped. */
     void *local;         /* for the receiver of the events */
     struct {
@@ -138,6 +139,7 @@ struct machine {
     uint32_t group;           /* its own number */
     struct moves moves;
     struct catalog_state catalog;
+    bool stores_drops; /* All members can read snapshots with catalog.drops. */
     const struct machine_events *events;
     uint64_t ignored; /* entries that were no-ops: unknown, malformed */
 };
@@ -162,9 +164,12 @@ struct machine_db *machine_find(struct machine *m, const char *name);
 /* Finds only a database whose path a rename has recorded. */
 struct machine_db *machine_find_path(struct machine *m, const char *path);
 struct machine_db *machine_find_uuid(struct machine *m, const struct uuid *u);
-/* The ids of all attempts to enroll one file begin with the same stem. */
+/* The ids of all attempts to enroll one file begin with the same stem, as do
+ * those of its successors at a path of -db-path or marmot attach. */
 #define UUID_STEM_BYTES 10u
 struct machine_db *machine_find_stem(struct machine *m, const struct uuid *u);
+/* Finds the drop of the last database with the stem of `u`. */
+struct catalog_drop *machine_find_drop(struct machine *m, const struct uuid *u);
 
 /* Who took the database to `txid`, and the position's hash there. False when
  * that is too long ago, or not yet. */

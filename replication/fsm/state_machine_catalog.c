@@ -28,6 +28,44 @@ void machine_release_name(struct machine *m, const char *name)
     }
 }
 
+struct catalog_drop *machine_find_drop(struct machine *m, const struct uuid *u)
+{
+    for (unsigned i = m->catalog.n_drops; i-- > 0;) {
+        if (memcmp(m->catalog.drops[i].db.b, u->b, UUID_STEM_BYTES) == 0) {
+            return &m->catalog.drops[i];
+        }
+    }
+    return NULL;
+}
+
+void machine_forget_drop(struct machine *m, const struct uuid *stem)
+{
+    struct catalog_drop *d = machine_find_drop(m, stem);
+
+    if (d != NULL) {
+        const struct catalog_drop *last =
+            &m->catalog.drops[--m->catalog.n_drops];
+        memmove(d, d + 1, (size_t)(last - d) * sizeof *d);
+    }
+}
+
+void machine_drop_db(struct machine *m, struct machine_db *db)
+{
+    struct catalog_state *c = &m->catalog;
+    struct catalog_drop drop = {.db = db->uuid};
+
+    if (db->made_anew || db->deleted) {
+        memcpy(drop.name, db->name, sizeof drop.name);
+    }
+    machine_forget_drop(m, &db->uuid);
+    if (c->n_drops == CATALOG_DROPS) {
+        machine_forget_drop(m, &c->drops[0].db);
+    }
+    c->drops[c->n_drops++] = drop;
+    m->events->dropped(m->events->data, db);
+    machine_forget(m, db);
+}
+
 void machine_rename_ended(struct machine *m, bool adopted)
 {
     for (unsigned i = 0; i < CATALOG_VERDICTS; i++) {
@@ -111,6 +149,7 @@ static void carry_out(struct machine *m, const struct entry_change *e)
         machine_move_file(m, &move, &e->file);
     } else {
         db->made_anew = e->action != CHANGE_DROP;
+        db->deleted = e->new_name[0] != '\0';
         db->replaced = e->action == CHANGE_REPLACE;
         machine_release_name(m, db->name);
         machine_drop_db(m, db);

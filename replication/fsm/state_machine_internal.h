@@ -13,12 +13,13 @@ void machine_add_holder(struct machine_db *db, uint64_t node);
 void machine_apply_cluster(struct machine *m, const struct entry_cluster *e);
 /* Free it; nobody is told. */
 void machine_forget(struct machine *m, struct machine_db *db);
-void machine_drop_db(struct machine *m, struct machine_db *db);
 void machine_enroll(struct machine *m, const struct entry_enroll *e,
                     const char *path);
 
 /* ---- state_machine_catalog.c ---- */
 void machine_change(struct machine *m, const struct entry_change *e);
+void machine_drop_db(struct machine *m, struct machine_db *db);
+void machine_forget_drop(struct machine *m, const struct uuid *stem);
 /* Records that no database of this shard has `name` any more. */
 void machine_release_name(struct machine *m, const char *name);
 /* Completes the verdict of a rename that moved a database to another shard. */

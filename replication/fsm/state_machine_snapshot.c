@@ -55,6 +55,7 @@ int machine_snapshot(const struct machine *m, struct buf *out)
         h.paths = h.paths || db->path[0] != '\0';
         h.n_dbs++;
     }
+    h.catalog.n_drops = m->stores_drops ? h.catalog.n_drops : 0;
     snapshot_encode_head(&h, out);
     for (l = m->dbs.next; l != &m->dbs; l = l->next) {
         machine_describe(LIST_ENTRY(l, struct machine_db, link), &d);

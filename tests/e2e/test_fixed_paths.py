@@ -48,7 +48,8 @@ class FixedPaths(Case):
 
     def assertRows(self, file, rows):
         for node in self.hosts.nodes:
-            self.assertBecomes(lambda node=node: count(node.path(file)), rows)
+            if node.running():
+                self.assertBecomes(lambda node=node: count(node.path(file)), rows)
 
     def assertEmptyPaths(self, *expected):
         for file in "main", "extra":
@@ -74,6 +75,14 @@ class FixedPaths(Case):
         subprocess.run([marmot.ROOT / "scripts/build-release", COMMIT], check=True)
         self.start("-shards", "2", third=marmot.ROOT / f"build/release-{COMMIT}/marmot")
         self.replace_and_recreate()
+        # A node goes back to that release while its paths are empty.
+        self.delete()
+        self.assertEmptyPaths("extra", "shop")
+        self.hosts[2].stop()
+        self.hosts[2].program = self.hosts[3].program
+        self.hosts[2].start().wait_ready()
+        self.assertEmptyPaths("extra", "shop")
+        self.create(2)
 
     def test_the_names_survive_an_outage_and_a_restart(self):
         self.start("-shards", "4")
@@ -88,8 +97,20 @@ class FixedPaths(Case):
         self.assertEmptyPaths("alpha", "beta")
         self.create(3)
 
+    def await_features(self):
+        """A rename in -db-dir waits for the features that snapshots with drops need."""
+        directory = self.hosts[3].folder / "others"
+        directory.mkdir()
+        self.hosts[3].stop()
+        self.hosts[3].start("-db-dir", directory).wait_ready()
+        with marmot.Session(str(directory / "a"), busy_ms=30000) as session:
+            session.sql("CREATE TABLE t(a)")
+        self.call("mv", directory / "a", directory / "b")
+        self.call("rm", directory / "b")
+
     def miss_in_snapshot(self, action):
         self.start("-shards", "1", "-max-log-entries", "16")
+        self.await_features()
         self.rename("main", "shop")
         self.hosts[3].stop()
         action()
@@ -103,9 +124,69 @@ class FixedPaths(Case):
         self.hosts[3].start()
 
     def test_a_snapshot_shows_that_a_program_deleted_the_files(self):
-        self.miss_in_snapshot(self.delete)
-        self.assertEmptyPaths("extra", "shop")
+        def rename_and_delete():
+            self.rename("shop", "store")
+            self.delete()
+
+        self.miss_in_snapshot(rename_and_delete)
+        self.assertEmptyPaths("extra", "store")
         self.create(3)
+
+    def recreate_and_rename(self, main):
+        self.delete()
+        self.create(1)
+        self.rename(main, "alpha")
+        self.rename("extra", "beta")
+
+    def assertFollowsSuccessors(self):
+        self.assertBecomes(lambda: names(self.hosts[3]), ["alpha", "beta"])
+        for file in "main", "extra":
+            with marmot.Session(self.hosts[3].path(file), busy_ms=30000) as session:
+                self.writes(session, "INSERT INTO t VALUES(2)")
+            self.assertRows(file, 2)
+
+    def test_a_host_follows_a_successor_that_was_renamed_while_it_was_down(self):
+        self.start("-shards", "4")
+        self.hosts[3].stop()
+        self.recreate_and_rename("main")
+        directory = self.hosts[3].folder / "others"  # It must not get the successors.
+        directory.mkdir()
+        self.hosts[3].start("-db-dir", directory)
+        self.assertFollowsSuccessors()
+
+    @marmot.expensive
+    def test_a_snapshot_shows_a_renamed_successor(self):
+        self.miss_in_snapshot(lambda: self.recreate_and_rename("shop"))
+        self.assertFollowsSuccessors()
+
+    @marmot.expensive
+    def test_the_hosts_share_a_successor_after_the_drop_is_forgotten(self):
+        def delete_many():
+            self.rename("extra", "beta")
+            self.delete()
+            for i in range(64):
+                path = plain_file(self.hosts.folder / f"x{i}", 1)
+                self.ask("attach", f"x{i}={path}")
+                self.hosts[1].wait_log(f"ready db=x{i} ")
+                self.ask("drop", f"x{i}", "-yes")
+
+        self.miss_in_snapshot(delete_many)
+        for file in "main", "extra":
+            self.assertRows(file, None)
+        self.create(3)
+
+    @marmot.expensive
+    def test_an_empty_path_learns_of_the_drop_command(self):
+        self.start("-shards", "2")
+        self.rename("main", "shop")
+        self.delete()
+        self.assertEmptyPaths("extra", "shop")
+        self.hosts[3].stop()
+        self.create(1)
+        for name in "shop", "extra":
+            self.ask("drop", name, "-yes")
+        self.hosts[3].start()
+        self.assertEmptyPaths("main")
 
     @marmot.expensive
     def test_the_drop_command_ends_an_attachment_and_restores_the_flag(self):

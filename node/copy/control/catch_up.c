@@ -9,7 +9,6 @@
 #include "base/log.h"
 #include "node/catalog/binding.h"
 #include "node/catalog/db_group.h"
-#include "node/catalog/next_name.h"
 #include "node/copy/changed.h"
 #include "node/copy/control/file_watch.h"
 #include "node/copy/member_file.h"
@@ -130,6 +129,9 @@ static bool add_permissions(struct node *n, struct database *db,
                             struct entry_change *e)
 {
     restricted_read(db->path, &e->access);
+    if (file_access_of(&e->access, &e->token).mode != e->access.mode) {
+        e->token.b[0] = 0; /* The stem has marked an earlier file as private. */
+    }
     if (e->access.mode == 0 || features_enabled(n, FEATURE_APPLICATIONS)) {
         return true;
     }
@@ -273,7 +275,6 @@ void catch_up_follow(struct node *n, struct database *db)
     if (db->origin == ORIGIN_COMMAND && !db->since_start) {
         member_file_claim_path(n, db);
     }
-    next_name_remove(n, db); /* The member file has the name now. */
     file_watch_add(n, db);
     image_forget(db->path);
     managed_mark(db->path);

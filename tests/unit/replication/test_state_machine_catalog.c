@@ -166,6 +166,46 @@ static void a_rename_replaces_only_if_asked_and_records_the_path(void **state)
     machine_close(&newer.machine);
 }
 
+static void a_drop_is_remembered_until_a_successor_follows(void **state)
+{
+    struct world *w = *state, other;
+    struct entry_change drop = change_of(CHANGE_DROP, 2);
+    struct entry_change next = change_of(CHANGE_ENROLL, 1);
+
+    submit(w, next);
+    submit(w, drop);
+    world_init(&other);
+    assert_int_equal(copy_by_snapshot(w, &other), SNAPSHOT_VERSION_CATALOG);
+    assert_null(machine_find_drop(&other.machine, &drop.db));
+    w->machine.stores_drops = true;
+    assert_int_equal(copy_by_snapshot(w, &other), SNAPSHOT_VERSION_VACANCIES);
+    assert_string_equal(machine_find_drop(&other.machine, &drop.db)->name, "a");
+    next.token.b[UUID_STEM_BYTES]++;
+    next.base = 1;
+    submit(&other, next);
+    assert_null(machine_find_drop(&other.machine, &drop.db));
+    machine_close(&other.machine);
+}
+
+static void a_shard_forgets_its_oldest_drop(void **state)
+{
+    struct world *w = *state;
+    const struct uuid first = uuid_of(1), second = uuid_of(2);
+
+    for (uint8_t i = 1; i <= CATALOG_DROPS + 1; i++) {
+        struct entry_change e = change_of(CHANGE_ENROLL, i);
+
+        e.base = i - 1u;
+        e.db = e.token;
+        e.new_name[0] = '\0';
+        submit(w, e);
+        e.action = CHANGE_DROP;
+        assert_int_equal(submit(w, e), CHANGE_ACCEPTED);
+    }
+    assert_null(machine_find_drop(&w->machine, &first));
+    assert_string_equal(machine_find_drop(&w->machine, &second)->name, "");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -175,6 +215,8 @@ int main(void)
         TEST(a_replacement_never_discards_a_later_commit),
         TEST(a_rename_replaces_only_if_asked_and_records_the_path),
         TEST(an_empty_database_gets_its_permissions_once),
+        TEST(a_drop_is_remembered_until_a_successor_follows),
+        TEST(a_shard_forgets_its_oldest_drop),
         TEST(a_late_enrollment_does_not_revive_a_name),
         TEST(a_command_is_decided_once_even_after_its_verdict_is_gone),
     };
