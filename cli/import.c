@@ -45,9 +45,7 @@ static int restore_as(const struct call *c, const char *file, const char *name,
         return cli_fail("cannot read %s/.%s.path: %s", directory, name,
                         err_str(rv));
     }
-    if (!database_name_valid(name) &&
-        folder_names_classify(path) == FOLDER_FILE_DATABASE) {
-        folder_names_encode(path, encoded);
+    if (!database_name_valid(name) && folder_names_encode(path, encoded)) {
         request.name = encoded;
     }
     return restore_run(c, &request);

@@ -158,7 +158,7 @@ static void step_awake(struct node *n, struct list *queue)
         in_step_database(n, db);
         if (copy_is_leaving(db) && copy_step(n, db) &&
             !relocate_replace(n, db)) {
-            detach_finish(n, db, &former);
+            detach_finish(n, db, false, &former);
             file_requests_detached(n, &former);
             attached_list_reattach(n, &former);
         }

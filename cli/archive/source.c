@@ -30,12 +30,9 @@ bool archive_name_of(const char *text, char name[DB_NAME_MAX + 1])
 {
     if (db_name_valid(text)) {
         snprintf(name, DB_NAME_MAX + 1, "%.*s", DB_NAME_MAX, text);
-    } else if (folder_names_classify(text) == FOLDER_FILE_DATABASE) {
-        folder_names_encode(text, name);
-    } else {
-        return false;
+        return true;
     }
-    return true;
+    return folder_names_encode(text, name);
 }
 
 /* A corrupt index counts, so that the caller goes on to report it. */

@@ -156,8 +156,8 @@ bool placement_find_namesake(const struct placement *p,
 
     (void)glob(pattern, 0, NULL, &found);
     for (size_t i = 0; !has && i < found.gl_pathc; i++) {
-        has = is_database(found.gl_pathv[i]);
-        folder_names_encode(strrchr(found.gl_pathv[i], '/') + 1, name);
+        has = is_database(found.gl_pathv[i]) &&
+              folder_names_encode(strrchr(found.gl_pathv[i], '/') + 1, name);
     }
     globfree(&found);
     free(pattern);

@@ -55,15 +55,9 @@ static struct wanted *find_file(const struct archiver *a, const char *file)
     return NULL;
 }
 
-static const char *file_of(const struct archiver *a, const struct database *db)
-{
-    return database_is_of_directory(db) ? location_relative(a->node, db->path)
-                                        : NULL;
-}
-
 struct wanted *wanted_for(const struct archiver *a, const struct database *db)
 {
-    const char *file = file_of(a, db);
+    const char *file = location_of(a->node, db);
     struct wanted *found = file != NULL ? find_file(a, file) : NULL;
 
     found = found != NULL ? found : wanted_find(a, db->name);
@@ -81,7 +75,7 @@ struct wanted *wanted_for(const struct archiver *a, const struct database *db)
 bool wanted_fits_path(const struct archiver *a, const struct wanted *w,
                       const struct database *db)
 {
-    const char *file = file_of(a, db);
+    const char *file = location_of(a->node, db);
 
     return file == NULL || w->row.file[0] == '\0' ||
            strcmp(file, w->row.file) == 0;

@@ -23,7 +23,6 @@
 #include "node/node.h"
 #include "node/sessions/server.h"
 #include "vfs/file/image/image.h"
-#include "vfs/file/locked_files.h"
 #include "vfs/shared/path.h"
 #include "vfs/shared/slot_word.h"
 
@@ -45,15 +44,6 @@ int attach_path(const char *path, char out[PATH_MAX])
     }
     free(real);
     return rv;
-}
-
-bool attach_keeps_file(const struct node *n, const char *path)
-{
-    char real[PATH_MAX];
-
-    return attach_path(path, real) == 0 &&
-           (catalog_find_path(n, real) != NULL || locked_file_is(real) ||
-            allowed_is_store(n, real));
 }
 
 /* ---- adding -------------------------------------------------------------- */
@@ -182,15 +172,4 @@ int attach_file(struct node *n, const char *name, const char *path,
         *out = db;
     }
     return 0;
-}
-
-int attach_in_directory(struct node *n, const char *name, const char *path,
-                        struct database **out, char *why, size_t size)
-{
-    int rv = attach_file(n, name, path, out, why, size);
-
-    if (rv == 0) {
-        (*out)->origin = ORIGIN_DIRECTORY;
-    }
-    return rv;
 }

@@ -11,14 +11,9 @@
 /* Starts hosting the database. Returns 0, or < 0 with a message in `why`. */
 int attach_file(struct node *n, const char *name, const char *path,
                 struct database **out, char *why, size_t size);
-/* Like attach_file(), for a file in -db-dir. */
-int attach_in_directory(struct node *n, const char *name, const char *path,
-                        struct database **out, char *why, size_t size);
 /* Resolves the symbolic links in `path`, which gives the form that the catalog
  * stores. The directory must exist, but the file need not. Returns 0 or
  * -errno. */
 int attach_path(const char *path, char out[PATH_MAX]);
-/* Returns true if this node already uses the file at `path`, under any name. */
-bool attach_keeps_file(const struct node *n, const char *path);
 
 #endif

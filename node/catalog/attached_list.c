@@ -40,12 +40,9 @@ static int add(struct node *n, struct former *f)
  * the file. */
 static void name_after_file(const struct node *n, struct former *f)
 {
-    const char *file = location_relative(n, f->path);
-
-    if (f->origin == ORIGIN_DIRECTORY && !f->renamed && file != NULL &&
-        features_enabled(n, FEATURE_FILES) &&
-        folder_names_classify(file) == FOLDER_FILE_DATABASE) {
-        folder_names_encode(file, f->name);
+    if (f->origin == ORIGIN_DIRECTORY && !f->renamed &&
+        features_enabled(n, FEATURE_FILES)) {
+        (void)folder_names_encode(location_relative(n, f->path), f->name);
     }
 }
 

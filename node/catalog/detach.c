@@ -110,19 +110,20 @@ static void remember(const struct database *db, struct former *out)
     snprintf(out->path, sizeof out->path, "%s", db->path);
 }
 
-static void close_and_free(struct node *n, struct database *db, bool stays,
-                           char saved[PATH_MAX])
+void detach_finish(struct node *n, struct database *db, bool stays,
+                   struct former *left)
 {
     bool ours = detach_has_file(db);
 
     ASSERT(gate_is_idle(&db->copy.gate) && list_empty(&db->sessions));
+    remember(db, left);
     staging_detach(db);
     image_fetch_cancel(db);
     applier_close(db);
     forget_files(db);
     FAILPOINT_IF(copy_is_dropped(&db->copy), "drop.closed");
     if (db->copy.removal == REMOVAL_DROP && ours) {
-        save_dropped(n, db, stays, saved);
+        save_dropped(n, db, stays, left->saved);
     }
     FAILPOINT_IF(copy_is_dropped(&db->copy), "drop.aside");
     forget_member(n, db);
@@ -138,18 +139,4 @@ static void close_and_free(struct node *n, struct database *db, bool stays,
     changes_close(db);
     database_close(db);
     free(db);
-}
-
-void detach_finish(struct node *n, struct database *db, struct former *left)
-{
-    remember(db, left);
-    close_and_free(n, db, false, left->saved);
-}
-
-bool detach_replaced(struct node *n, struct database *db)
-{
-    char saved[PATH_MAX] = "";
-
-    close_and_free(n, db, true, saved);
-    return saved[0] != '\0';
 }

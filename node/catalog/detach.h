@@ -23,12 +23,10 @@ void detach_begin(struct database *db, enum removal removal,
                   const char *successor);
 /* Returns true if the file at the path is still the database's. */
 bool detach_has_file(const struct database *db);
-/* Carries out ACTION_CLOSE, describes the database in *left, and frees it. */
-void detach_finish(struct node *n, struct database *db, struct former *left);
-
-/* The same, but the file keeps its path, because the caller renames another one
- * over it. Returns true if the file has been saved. */
-bool detach_replaced(struct node *n, struct database *db);
+/* Carries out ACTION_CLOSE, describes the database in *left, and frees it. If
+ * the file `stays`, the caller renames another one over it. */
+void detach_finish(struct node *n, struct database *db, bool stays,
+                   struct former *left);
 /* Detaches `db` unless it is, or was, a copy of a database of the cluster. */
 void detach_if_unknown(struct database *db);
 

@@ -75,9 +75,9 @@ static void keep_path(const struct node *n, const char *name,
     char decoded[FOLDER_FILE_BYTES];
     const char *file = NULL;
 
-    if (db != NULL && database_is_of_directory(db)) {
-        file = location_relative(n, db->path);
-    } else if (db == NULL && folder_names_decode(name, decoded)) {
+    if (db != NULL) {
+        file = location_of(n, db);
+    } else if (folder_names_decode(name, decoded)) {
         file = decoded;
     }
     if (file != NULL && m->path[0] == '\0' && strlen(file) < sizeof out->path &&

@@ -37,10 +37,7 @@ static const char *flag_of(const struct database *db)
  * no flag names the file. */
 static const char *file_of(const struct node *n, const struct database *db)
 {
-    if (db->flag != NULL) {
-        return strrchr(db->path, '/') + 1;
-    }
-    return database_is_of_directory(db) ? location_relative(n, db->path) : NULL;
+    return db->flag != NULL ? strrchr(db->path, '/') + 1 : location_of(n, db);
 }
 
 /* ---- exchanging ---------------------------------------------------------- */
@@ -52,12 +49,8 @@ static bool has_alias(const struct database *db, const char *file)
     if (db->flag != NULL) {
         return strcmp(db->flag, db->name) != 0;
     }
-    if ((db->m != NULL && db->m->path[0] != '\0') ||
-        folder_names_classify(file) != FOLDER_FILE_DATABASE) {
-        return false;
-    }
-    folder_names_encode(file, name);
-    return strcmp(name, db->name) != 0;
+    return (db->m == NULL || db->m->path[0] == '\0') &&
+           folder_names_encode(file, name) && strcmp(name, db->name) != 0;
 }
 
 void aliases_meet(struct node *n, uint64_t peer)

@@ -115,11 +115,8 @@ static bool is_unhosted(const struct folder *f, const char *file)
 {
     char name[DB_NAME_MAX + 1];
 
-    if (folder_names_classify(file) != FOLDER_FILE_DATABASE) {
-        return false;
-    }
-    folder_names_encode(file, name);
-    return folder_queue_find(&f->unhosted, name) != NULL;
+    return folder_names_encode(file, name) &&
+           folder_queue_find(&f->unhosted, name) != NULL;
 }
 
 static bool examine(void *arg, const char *file)

@@ -22,9 +22,6 @@ void folder_file_appeared(struct node *n, const char *path);
  * directories. */
 void folder_scan_now(struct node *n);
 
-/* Attaches a path, relative to the directory, whose file is still to come. */
-void folder_host(struct node *n, const char *file);
-
 /* Handles a MESSAGE_FILE_NAME. */
 void folder_heard(struct node *n, uint64_t peer, const void *payload,
                   size_t len);

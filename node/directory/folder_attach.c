@@ -8,6 +8,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/catalog/allowed_file.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
@@ -18,6 +19,7 @@
 #include "node/directory/folder_walk.h"
 #include "node/directory/location.h"
 #include "vfs/file/image/image.h"
+#include "vfs/file/locked_files.h"
 #include "vfs/shared/db_header.h"
 
 #define LOOK_US 1000u /* how long the loop waits for a locked file */
@@ -257,13 +259,13 @@ static int attach(struct folder *f, const char *file, const char *name,
         return ERR_BUSY;
     }
     location_make_parents(f->node, path);
-    if (attach_in_directory(f->node, name, path, &db, why, FOLDER_WHY_BYTES) !=
-        0) {
+    if (attach_file(f->node, name, path, &db, why, FOLDER_WHY_BYTES) != 0) {
         if (!was_hosted && content == FOLDER_CONTENT_NONE) {
             detach_remove_socket(path);
         }
         return ERR_MISMATCH;
     }
+    db->origin = ORIGIN_DIRECTORY;
     dropped_note_attach(f->node, db, was_hosted);
     log_info("attached", "db=%s path=%s", db->name, path);
     return 0;
@@ -276,10 +278,9 @@ struct database *folder_database_of(const struct folder *f, const char *file)
 
     folder_path_of(f, file, path);
     db = catalog_find_path(f->node, path);
-    if (db != NULL || folder_names_classify(file) != FOLDER_FILE_DATABASE) {
+    if (db != NULL || !folder_names_encode(file, name)) {
         return db;
     }
-    folder_names_encode(file, name);
     db = catalog_find(f->node, name);
     return db != NULL && attach_path(path, real) == 0 &&
                    strcmp(real, db->path) == 0
@@ -291,11 +292,13 @@ struct database *folder_database_of(const struct folder *f, const char *file)
  */
 static bool is_hosted(const struct folder *f, const char *file)
 {
-    char path[FOLDER_PATH_BYTES];
+    char path[FOLDER_PATH_BYTES], real[PATH_MAX];
 
     folder_path_of(f, file, path);
     return catalog_find_path(f->node, path) != NULL ||
-           attach_keeps_file(f->node, path);
+           (attach_path(path, real) == 0 &&
+            (catalog_find_path(f->node, real) != NULL || locked_file_is(real) ||
+             allowed_is_store(f->node, real)));
 }
 
 static int record(struct folder *f, const char *file, int rv, const char *why)

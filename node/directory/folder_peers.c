@@ -50,11 +50,9 @@ static const char *file_of(const struct node *n, const char *name)
 
     for (const char *slash = db == NULL ? NULL : strchr(db->path, '/');
          slash != NULL; slash = strchr(slash + 1, '/')) {
-        if (folder_names_classify(slash + 1) == FOLDER_FILE_DATABASE) {
-            folder_names_encode(slash + 1, encoded);
-            if (strcmp(encoded, name) == 0) {
-                return slash + 1;
-            }
+        if (folder_names_encode(slash + 1, encoded) &&
+            strcmp(encoded, name) == 0) {
+            return slash + 1;
         }
     }
     return "";

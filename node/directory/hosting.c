@@ -42,7 +42,8 @@ static bool host_at(struct folder *f, const char *name, const char *file)
            catalog_lookup(f->node, name)->local != NULL;
 }
 
-static bool host(struct folder *f, const char *name)
+/* `heard` is the file of a hashed name, if a peer has just sent it. */
+static bool host(struct folder *f, const char *name, const char *heard)
 {
     struct node *n = f->node;
     const struct machine_db *m = catalog_lookup(n, name);
@@ -58,6 +59,7 @@ static bool host(struct folder *f, const char *name)
         return false;
     }
     known = m->path[0] != '\0' ? m->path : aliases_file_of(n, m);
+    known = known != NULL ? known : heard;
     if (known != NULL || folder_names_decode(name, file)) {
         return host_at(f, name, known != NULL ? known : file);
     }
@@ -70,7 +72,7 @@ static bool host(struct folder *f, const char *name)
 
 void folder_enrolled(struct node *n, const char *name)
 {
-    if (n->folder != NULL && !host(n->folder, name)) {
+    if (n->folder != NULL && !host(n->folder, name, NULL)) {
         (void)folder_queue_add(&n->folder->unhosted, name);
     }
 }
@@ -82,7 +84,7 @@ void folder_host_waiting(struct folder *f, unsigned most)
     for (unsigned i = 0; i < count && i < most; i++) {
         struct queued_name *next = folder_queue_rotate(&f->unhosted);
 
-        if (host(f, next->name)) {
+        if (host(f, next->name, NULL)) {
             folder_queue_remove(&f->unhosted, next);
         }
     }
@@ -141,30 +143,14 @@ int folder_host_recorded(struct node *n, char *why, size_t size)
                : state_file_explain(rv, n->options->raft_path, "", why, size);
 }
 
-void folder_host(struct node *n, const char *file)
-{
-    char name[DB_NAME_MAX + 1];
-
-    location_expect(n, file);
-    if (n->folder != NULL && folder_name_refusal(n->folder, file) == NULL) {
-        folder_names_encode(file, name);
-        if (catalog_find(n, name) == NULL) {
-            (void)folder_attach_known(n->folder, file, name);
-        }
-    }
-}
-
 void folder_heard(struct node *n, uint64_t peer, const void *payload,
                   size_t len)
 {
     char file[FOLDER_FILE_BYTES], name[DB_NAME_MAX + 1];
 
     aliases_heard(n, peer, payload, len);
-    if (folder_peers_heard(n, peer, payload, len, file) &&
-        folder_names_classify(file) == FOLDER_FILE_DATABASE) {
-        folder_names_encode(file, name);
-        if (catalog_lookup(n, name) != NULL) {
-            folder_host(n, file);
-        }
+    if (folder_peers_heard(n, peer, payload, len, file) && n->folder != NULL &&
+        folder_names_encode(file, name)) {
+        (void)host(n->folder, name, file);
     }
 }

@@ -29,6 +29,11 @@ const char *location_relative(const struct node *n, const char *path)
                : NULL;
 }
 
+const char *location_of(const struct node *n, const struct database *db)
+{
+    return database_is_of_directory(db) ? location_relative(n, db->path) : NULL;
+}
+
 const struct machine_db *location_owner(const struct node *n, const char *path)
 {
     const char *file = location_relative(n, path);

@@ -8,6 +8,8 @@
 
 /* Returns the part of the resolved `path` below -db-dir, or NULL. */
 const char *location_relative(const struct node *n, const char *path);
+/* The same for the file of `db`, but NULL if it was attached by name. */
+const char *location_of(const struct node *n, const struct database *db);
 
 /* Returns the database for which a rename has recorded the resolved `path`, or
  * NULL. After marmot rename, its name is not the file's. */

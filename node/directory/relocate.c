@@ -48,6 +48,7 @@ static bool claim(const struct node *n, struct database *db)
 static void move(struct node *n, struct database *db, const char *to,
                  struct database *replaced)
 {
+    struct former former = {.saved = ""};
     struct move_journal journal;
     char why[TEXT_MAX];
     int rv;
@@ -62,8 +63,10 @@ static void move(struct node *n, struct database *db, const char *to,
     server_stop(db);
     server_rest(db);
     applier_close(db);
-    rv = move_journal_finish(n, &journal,
-                             replaced != NULL && detach_replaced(n, replaced));
+    if (replaced != NULL) {
+        detach_finish(n, replaced, true, &former);
+    }
+    rv = move_journal_finish(n, &journal, former.saved[0] != '\0');
     if (rv == 0) {
         log_info("file_renamed", "db=%s from=%s path=%s", db->name, db->path,
                  to);

@@ -19,18 +19,14 @@
 /* `marmot rename` can give such a database a lasting name. */
 static bool has_temporary_name(const struct node *n, const struct database *db)
 {
-    const char *base = strrchr(db->path, '/') + 1, *file;
+    const char *base = strrchr(db->path, '/') + 1;
     char name[DB_NAME_MAX + 1];
 
-    if (strncmp(base, FILE_INCOMING_PREFIX, strlen(FILE_INCOMING_PREFIX)) !=
-            0 ||
-        strlen(base) != strlen(FILE_INCOMING_PREFIX) + UUID_TEXT_BYTES - 1 ||
-        !database_is_of_directory(db) ||
-        (file = location_relative(n, db->path)) == NULL) {
-        return false;
-    }
-    folder_names_encode(file, name);
-    return strcmp(name, db->m != NULL ? db->m->name : db->name) == 0;
+    return strncmp(base, FILE_INCOMING_PREFIX, strlen(FILE_INCOMING_PREFIX)) ==
+               0 &&
+           strlen(base) == strlen(FILE_INCOMING_PREFIX) + UUID_TEXT_BYTES - 1 &&
+           folder_names_encode(location_of(n, db), name) &&
+           strcmp(name, db->m != NULL ? db->m->name : db->name) == 0;
 }
 
 /* Only the importer's node knows whether the program is still waiting. */

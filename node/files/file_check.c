@@ -124,8 +124,7 @@ static bool name_target(struct node *n, const struct database *db,
     const char *file = location_relative(n, target);
     struct entry_change *e = &v->change;
 
-    if (file == NULL || !database_is_of_directory(db) ||
-        location_relative(n, db->path) == NULL ||
+    if (file == NULL || location_of(n, db) == NULL ||
         (old != NULL ? !database_is_of_directory(old)
                      : is_left_alone(n, file))) {
         return stop(v, FILE_OUTSIDE, "");
@@ -136,7 +135,7 @@ static bool name_target(struct node *n, const struct database *db,
             v, ENAMETOOLONG,
             "the new name may have 220 bytes, and its path below -db-dir 255");
     }
-    if (folder_names_classify(file) != FOLDER_FILE_DATABASE) {
+    if (!folder_names_encode(file, e->new_name)) {
         return stop(
             v, EINVAL,
             "SQLite or Marmot reserves the new name. Choose another one");
@@ -147,7 +146,6 @@ static bool name_target(struct node *n, const struct database *db,
                     "user write access");
     }
     memcpy(e->file.path, file, strlen(file) + 1);
-    folder_names_encode(file, e->new_name);
     /* A rename before FEATURE_FILES has recorded no path. */
     if (owner == NULL && old != NULL && old->m != NULL &&
         old->m->path[0] == '\0') {

@@ -117,14 +117,17 @@ static bool escape(const char *file, char *name, size_t max)
     return *at == '\0';
 }
 
-void folder_names_encode(const char *file, char name[DB_NAME_MAX + 1])
+bool folder_names_encode(const char *file, char name[DB_NAME_MAX + 1])
 {
     unsigned char hash[SHA256_DIGEST_LENGTH];
     char *end;
 
+    if (file == NULL || folder_names_classify(file) != FOLDER_FILE_DATABASE) {
+        return false;
+    }
     if (is_plain(file)) {
         memcpy(name, file, strlen(file) + 1);
-        return;
+        return true;
     }
     if (escape(file, name, DB_NAME_MAX - strlen(ESCAPED))) {
         end = name + strlen(name);
@@ -137,6 +140,7 @@ void folder_names_encode(const char *file, char name[DB_NAME_MAX + 1])
         }
     }
     memcpy(end, ESCAPED, sizeof ESCAPED);
+    return true;
 }
 
 bool folder_names_is_hashed(const char *name)
@@ -173,9 +177,5 @@ bool folder_names_decode(const char *name, char file[FOLDER_FILE_BYTES])
     } else {
         snprintf(file, FOLDER_FILE_BYTES, "%s", name);
     }
-    if (folder_names_classify(file) != FOLDER_FILE_DATABASE) {
-        return false;
-    }
-    folder_names_encode(file, again);
-    return strcmp(name, again) == 0;
+    return folder_names_encode(file, again) && strcmp(name, again) == 0;
 }

@@ -23,8 +23,9 @@ enum folder_file {
 
 enum folder_file folder_names_classify(const char *file);
 
-/* `file` must be a FOLDER_FILE_DATABASE. */
-void folder_names_encode(const char *file, char name[DB_NAME_MAX + 1]);
+/* Returns false, and leaves `name`, unless `file` is a FOLDER_FILE_DATABASE.
+ * `file` may be NULL. */
+bool folder_names_encode(const char *file, char name[DB_NAME_MAX + 1]);
 
 /* Returns false if no file has this name, or if the name is hashed. */
 bool folder_names_decode(const char *name, char file[FOLDER_FILE_BYTES]);

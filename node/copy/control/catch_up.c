@@ -105,16 +105,11 @@ static bool awaits_features(struct database *db, uint64_t extra_us)
 static bool add_path(struct node *n, struct database *db,
                      struct entry_change *e)
 {
-    const char *file =
-        database_is_of_directory(db) ? location_relative(n, db->path) : NULL;
+    const char *file = location_of(n, db);
     char name[DB_NAME_MAX + 1];
 
-    if (file == NULL || strlen(file) >= sizeof e->file.path ||
-        folder_names_classify(file) != FOLDER_FILE_DATABASE) {
-        return true;
-    }
-    folder_names_encode(file, name);
-    if (strcmp(name, db->name) == 0) {
+    if (!folder_names_encode(file, name) ||
+        strlen(file) >= sizeof e->file.path || strcmp(name, db->name) == 0) {
         return true;
     }
     if (!features_enabled(n, FEATURE_FILES)) {
