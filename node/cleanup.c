@@ -219,8 +219,8 @@ static int add_unnamed(struct found *f, const struct options *o)
     if (rv != 0) {
         return refuse(o->raft_path, err_str(rv));
     }
-    rv = attached_list_read(o->raft_path, add_attached, f);
-    if (attached_list_explain(rv, o->raft_path, why, sizeof why) != 0) {
+    if (attached_list_read(o->raft_path, add_attached, f, why, sizeof why) !=
+        0) {
         return refuse(o->raft_path, why);
     }
     if (o->db_dir[0] != '\0') {

@@ -29,6 +29,7 @@
 #include "node/core/roles.h"
 #include "node/directory/aliases.h"
 #include "node/directory/folder.h"
+#include "node/directory/location.h"
 #include "node/files/file_session.h"
 #include "node/import/pending.h"
 #include "node/messages.h"
@@ -204,10 +205,10 @@ static void on_drop_entry(void *data, struct machine_db *m)
 
 void events_find_shard(struct node *n, struct database *db)
 {
-    if (db_group_step(n, db)) {
-        /* The drop may bind `db` to a successor. */
-        struct machine_db *last = db_group_take_limbo(db);
+    /* The drop may bind `db` to a successor. */
+    struct machine_db *last = db_group_step(n, db);
 
+    if (last != NULL) {
         on_dropped(&n->group[db->group], last);
         free(last);
     }
@@ -412,11 +413,11 @@ static bool all_scanned(const struct node *n)
     return true;
 }
 
-/* Who follows what is in none of them must not wait any longer. */
+/* These files have waited for the logs to give their database or their path. */
 static void for_waiting(struct node *n)
 {
     for_each_database (db, n) {
-        if (db->m == NULL) {
+        if (db->m == NULL || location_is_outdated(n, db)) {
             node_wake(n, db);
         }
     }
@@ -450,8 +451,8 @@ static void on_caught_up(struct node *n, unsigned group)
     place_files(n);
     for_group(n, group, db_group_caught_up);
     if (db_group_all_read(n)) {
-        for_waiting(n);
         folder_logs_read(n);
+        for_waiting(n);
     }
     move_wake(n);
     if (group == 0) {

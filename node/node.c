@@ -106,8 +106,7 @@ static int start_all(struct node *n, char *why, size_t size)
         rv = attach_file(n, o->dbs[i].name, o->dbs[i].path, NULL, why, size);
     }
     if (rv == 0) {
-        rv = attached_list_explain(attached_list_load(n), o->raft_path, why,
-                                   size);
+        rv = attached_list_load(n, why, size);
     }
     if (rv == 0) {
         file_watch_init(n);

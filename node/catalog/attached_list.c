@@ -96,22 +96,9 @@ void attached_list_retry(struct node *n)
     }
 }
 
-bool attached_list_give_up(struct node *n, const char *name)
+bool attached_list_give_up(struct node *n, const char *name, const char *path)
 {
-    for (struct list *l = n->watch.missing.next; l != &n->watch.missing;
-         l = l->next) {
-        struct former *f = LIST_ENTRY(l, struct former, link);
-        if (strcmp(f->name, name) == 0) {
-            list_remove(l);
-            free(f);
-            return true;
-        }
-    }
-    return false;
-}
-
-void attached_list_give_up_path(struct node *n, const char *path)
-{
+    bool found = false;
     struct list *next;
 
     for (struct list *l = n->watch.missing.next; l != &n->watch.missing;
@@ -119,12 +106,16 @@ void attached_list_give_up_path(struct node *n, const char *path)
         struct former *f = LIST_ENTRY(l, struct former, link);
 
         next = l->next;
-        if (strcmp(f->path, path) == 0) {
+        if (strcmp(f->name, name) == 0 || strcmp(f->path, path) == 0) {
             list_remove(l);
             free(f);
-            n->watch.list_outdated = true;
+            found = true;
         }
     }
+    if (found) {
+        (void)attached_list_write(n);
+    }
+    return found;
 }
 
 bool attached_list_missing(const struct node *n, char *why, size_t size)
@@ -223,24 +214,16 @@ static bool parse_line(void *arg, const char *line)
 }
 
 int attached_list_read(const char *directory, attached_list_visit *visit,
-                       void *arg)
+                       void *arg, char *why, size_t size)
 {
     char path[LIST_PATH_BYTES];
     int rv;
 
     list_path(directory, path);
     rv = state_file_read(path, parse_line, &(struct reader){visit, arg});
-    return rv == ERR_NOT_FOUND ? 0 : rv;
-}
-
-int attached_list_explain(int rv, const char *directory, char *why, size_t size)
-{
-    char path[LIST_PATH_BYTES];
-
-    list_path(directory, path);
     return state_file_explain(
-        rv, path, "give it one line NAME PATH for each attached database", why,
-        size);
+        rv == ERR_NOT_FOUND ? 0 : rv, path,
+        "give it one line NAME PATH for each attached database", why, size);
 }
 
 /* A database that cannot be attached does not stop the others. */
@@ -256,9 +239,9 @@ static void add_listed(void *n, const char *name, const char *path)
     }
 }
 
-int attached_list_load(struct node *n)
+int attached_list_load(struct node *n, char *why, size_t size)
 {
-    return attached_list_read(n->options->raft_path, add_listed, n);
+    return attached_list_read(n->options->raft_path, add_listed, n, why, size);
 }
 
 void attached_list_reattach(struct node *n, const struct former *f)

@@ -8,15 +8,11 @@
 typedef void attached_list_visit(void *arg, const char *name, const char *path);
 
 /* Visits the list of attached databases in a Raft directory. Returns 0, also if
- * there is no list, or ERR_CORRUPT or -errno. */
+ * there is no list, or ERR_CORRUPT or -errno with a line in `why`. */
 int attached_list_read(const char *directory, attached_list_visit *visit,
-                       void *arg);
+                       void *arg, char *why, size_t size);
 /* Attaches the listed databases. Returns the result of attached_list_read. */
-int attached_list_load(struct node *n);
-/* Returns `rv`, a result of attached_list_read(), and describes it in `why` if
- * it is an error. */
-int attached_list_explain(int rv, const char *directory, char *why,
-                          size_t size);
+int attached_list_load(struct node *n, char *why, size_t size);
 /* Writes the list of attached databases. After a failure, which is logged,
  * attached_list_retry repeats the write. */
 int attached_list_write(struct node *n);
@@ -29,10 +25,9 @@ void attached_list_retry(struct node *n);
 /* Returns true, with the reason in `why`, if a database could not be
  * attached. */
 bool attached_list_missing(const struct node *n, char *why, size_t size);
-/* Stops retrying to attach `name`. Returns true if a retry was pending. */
-bool attached_list_give_up(struct node *n, const char *name);
-/* The same for all databases that wait for `path`. */
-void attached_list_give_up_path(struct node *n, const char *path);
+/* Stops the retries for `name` and for `path`. Returns true if there was one.
+ */
+bool attached_list_give_up(struct node *n, const char *name, const char *path);
 void attached_list_forget(struct node *n);
 
 #endif

@@ -64,8 +64,7 @@ int commands_detach(struct node *n, const char *name, char *why, size_t size)
 {
     struct database *db = catalog_find(n, name);
 
-    if (db == NULL && attached_list_give_up(n, name)) {
-        (void)attached_list_write(n);
+    if (db == NULL && attached_list_give_up(n, name, "")) {
         return 0;
     }
     if (db == NULL) {
@@ -84,7 +83,7 @@ int commands_detach(struct node *n, const char *name, char *why, size_t size)
         return ERR_BUSY;
     }
     /* Another name that waits for the path would import the detached file. */
-    attached_list_give_up_path(n, db->path);
+    (void)attached_list_give_up(n, name, db->path);
     if (!copy_is_leaving(db)) {
         log_info("detaching", "db=%s path=%s", name, db->path);
         detach_begin(db, REMOVAL_DETACH, NULL);

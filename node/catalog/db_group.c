@@ -31,17 +31,12 @@ static bool is_later(const struct machine_db *a, const struct machine_db *b)
            (a->position.txid == b->position.txid && b->frozen && !a->frozen);
 }
 
-struct machine_db *db_group_take_limbo(struct database *db)
+static struct machine_db *take_limbo(struct database *db)
 {
     struct machine_db *last = db->limbo;
 
     db->limbo = NULL;
     return last;
-}
-
-void db_group_end_limbo(struct database *db)
-{
-    free(db_group_take_limbo(db));
 }
 
 /* Binds a database that had no shard yet. */
@@ -106,7 +101,7 @@ static void change_group(struct group_state *g, struct database *db,
     database_bind(db, g->group, db->m);
     file_position_switched(db, m);
     catalog_reindex(n, db);
-    db_group_end_limbo(db);
+    free(take_limbo(db));
     lease_moved(db);
     proposal_judge(db);
     proposal_send_again(db);
@@ -209,7 +204,7 @@ void db_group_left(struct group_state *g, struct machine_db *m)
     list_init(&copy->link);
     list_init(&copy->parts);
     m->local = NULL;
-    db_group_end_limbo(db);
+    free(take_limbo(db));
     db->limbo = copy;
     database_bind(db, db->group, copy);
     log_debug("left", "db=%s from=%u", db->name, g->group);
@@ -217,19 +212,19 @@ void db_group_left(struct group_state *g, struct machine_db *m)
     node_wake(g->node, db);
 }
 
-bool db_group_step(struct node *n, struct database *db)
+struct machine_db *db_group_step(struct node *n, struct database *db)
 {
     if (db->limbo != NULL) {
         seek(n, db, &db->limbo->uuid);
     }
     if (db->limbo == NULL) {
-        return false;
+        return NULL;
     }
     if (was_dropped(n, &db->limbo->uuid)) {
-        return true;
+        return take_limbo(db);
     }
     db_wake_after(db, DB_GROUP_SEEK_US);
-    return false;
+    return NULL;
 }
 
 void db_group_moved(struct node *n, const struct uuid *uuid)

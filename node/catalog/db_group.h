@@ -30,12 +30,9 @@ bool db_group_all_read(const struct node *n);
 bool db_group_absence_is_certain(struct node *n);
 /* Looks up the position of a scanned file in this node's logs of all shards. */
 void db_group_place(struct node *n, struct database *db);
-/* Advances a database whose shard is unknown. Returns true if it was dropped.
- * The caller then reports the drop, and calls db_group_end_limbo(). */
-bool db_group_step(struct node *n, struct database *db);
-void db_group_end_limbo(struct database *db);
-/* The same, but the caller frees the returned state. */
-struct machine_db *db_group_take_limbo(struct database *db);
+/* Advances a database whose shard is unknown. If it was dropped, this returns
+ * its last state, which the caller reports and frees; otherwise NULL. */
+struct machine_db *db_group_step(struct node *n, struct database *db);
 
 /* Puts a database that no shard knows into the shard of its name. */
 void db_group_place_by_name(struct node *n, struct database *db);

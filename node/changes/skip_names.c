@@ -167,10 +167,8 @@ int changes_skip_open(const struct node *n, const struct database *db)
 
     uuid_text(&db->m->uuid, uuid);
     rv = skip_open(skip, o->changes, uuid);
-    for (unsigned i = 0; rv == 0 && i < o->n_dbs; i++) {
-        if (strcmp(o->dbs[i].path, db->path) == 0) {
-            rv = add_name(n, skip, o->dbs[i].name);
-        }
+    if (rv == 0 && db->flag != NULL) {
+        rv = add_name(n, skip, db->flag);
     }
     return rv != 0 ? rv : add_name(n, skip, db->name);
 }

@@ -376,16 +376,8 @@ void folder_path_released(struct node *n)
 
 void folder_logs_read(struct node *n)
 {
-    char path[PATH_MAX];
-
-    if (n->folder == NULL) {
-        return;
-    }
-    folder_host_waiting(n->folder, UINT_MAX);
-    for_each_database (db, n) {
-        if (location_differs(n, db, path)) {
-            node_wake(n, db);
-        }
+    if (n->folder != NULL) {
+        folder_host_waiting(n->folder, UINT_MAX);
     }
 }
 

@@ -480,7 +480,7 @@ static void start_databases(struct sim_node *n)
         rv = attach_file(&n->node, o->dbs[i].name, o->dbs[i].path, NULL, why,
                          sizeof why);
     }
-    attached_list_load(&n->node);
+    attached_list_load(&n->node, why, sizeof why);
     file_watch_init(&n->node);
     if (rv != 0 && !n->mute) {
         violation(n->sim, "node %u does not start: %s", n->number + 1, why);
