@@ -1,11 +1,41 @@
 #include "node/archive/former_names.h"
 
+#include <errno.h>
+#include <inttypes.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "base/err.h"
 #include "base/log.h"
-#include "node/archive/used_names.h"
+#include "base/new_file.h"
+#include "base/probe.h"
 #include "node/core/catalog.h"
+
+#define PATH_BYTES (PATH_MAX + 32)
+/* A record of this name means that the node was in its cluster before the first
+ * drop or rename. */
+#define FROM_START ""
+
+/* Returns 0 if the name has a record at `path`, ERR_NOT_FOUND, or -errno. */
+static int find_record(const struct archiver *a, const char *name,
+                       char path[PATH_BYTES])
+{
+    snprintf(path, PATH_BYTES, "%s/%016" PRIx64 ".used",
+             a->node->options->raft_path, XXH3_64bits(name, strlen(name)));
+    return probe_path(path);
+}
+
+static int add_record(const struct archiver *a, const char *name)
+{
+    char path[PATH_BYTES];
+    FILE *f;
+
+    if (find_record(a, name, path) == 0) {
+        return 0;
+    }
+    f = new_file_begin(path);
+    return f == NULL ? -errno : new_file_end(f, path);
+}
 
 static bool applies(const struct archiver *a)
 {
@@ -14,7 +44,7 @@ static bool applies(const struct archiver *a)
 
 void former_names_add(const struct archiver *a, const char *name)
 {
-    int rv = applies(a) ? used_names_add(a->node->options->raft_path, name) : 0;
+    int rv = applies(a) ? add_record(a, name) : 0;
 
     if (rv != 0) {
         log_warn("archive_failed",
@@ -27,38 +57,34 @@ void former_names_add(const struct archiver *a, const char *name)
 
 void former_names_note_start(struct archiver *a)
 {
-    if (!applies(a) || a->auto_restores.from_start) {
+    if (!applies(a) || a->auto_restores.from_start ||
+        catalog_has_release(a->node, NULL)) {
         return;
-    }
-    for (unsigned bucket = 0; bucket < CATALOG_BUCKETS; bucket++) {
-        if (catalog_has_release(a->node, bucket)) {
-            return;
-        }
     }
     a->auto_restores.from_start = true;
     /* After a failure, the next process acts like a node that joined later. */
-    (void)used_names_add(a->node->options->raft_path, USED_NAMES_FROM_START);
+    (void)add_record(a, FROM_START);
 }
 
 int former_names_find(const struct archiver *a, const char *name)
 {
-    const char *raft_path = a->node->options->raft_path;
+    char path[PATH_BYTES];
     int rv;
 
     if (!applies(a)) {
         return ERR_NOT_FOUND;
     }
-    rv = used_names_find(raft_path, USED_NAMES_FROM_START);
-    return rv == 0 || rv == ERR_NOT_FOUND ? used_names_find(raft_path, name)
-                                          : rv;
+    rv = find_record(a, FROM_START, path);
+    return rv == 0 || rv == ERR_NOT_FOUND ? find_record(a, name, path) : rv;
 }
 
 bool former_names_report_doubt(struct archiver *a, const char *name)
 {
+    char path[PATH_BYTES];
+
     if (!applies(a) || a->auto_restores.from_start ||
-        !catalog_has_release(a->node, catalog_bucket(name)) ||
-        used_names_find(a->node->options->raft_path, USED_NAMES_FROM_START) ==
-            0) {
+        !catalog_has_release(a->node, name) ||
+        find_record(a, FROM_START, path) == 0) {
         return false;
     }
     archiver_notice(a, NOTICE_INCOMPLETE, name,

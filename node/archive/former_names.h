@@ -1,9 +1,10 @@
 /* Keeps -archive-restore-from from restoring a dropped or renamed name.
  *
- * A node records the names that it sees (node/archive/used_names.h). A node
- * that joins later has only the shards' counts of released names, by hash
- * bucket. A count of 0 proves that a name was not released. The node leaves all
- * other names to the earlier nodes. */
+ * A cluster cannot record a drop or a rename in that archive, so each node
+ * records the names that it sees in its Raft directory. A node that joins later
+ * has only the shards' counts of released names, by hash bucket. A count of 0
+ * proves that a name was not released. The node leaves all other names to the
+ * earlier nodes. */
 #ifndef NODE_ARCHIVE_FORMER_NAMES_H
 #define NODE_ARCHIVE_FORMER_NAMES_H
 

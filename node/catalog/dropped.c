@@ -151,16 +151,6 @@ void dropped_note_attach(const struct node *n, struct database *db,
     }
 }
 
-static bool has_released_a_name(const struct node *n)
-{
-    bool released = false;
-
-    for (unsigned bucket = 0; bucket < CATALOG_BUCKETS; bucket++) {
-        released |= catalog_has_release(n, bucket);
-    }
-    return released;
-}
-
 bool dropped_before_join(struct node *n, struct database *db)
 {
     struct uuid cluster;
@@ -177,7 +167,7 @@ bool dropped_before_join(struct node *n, struct database *db)
     db->catalog.predates_join = false;
     known = managed_get_cluster(db->path, &cluster);
     if (known ? !uuid_equal(&cluster, &n->group[0].machine.cluster)
-              : !has_released_a_name(n)) {
+              : !catalog_has_release(n, NULL)) {
         return false;
     }
     log_warn("dropped",

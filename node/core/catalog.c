@@ -228,11 +228,16 @@ struct database *catalog_find_inode(const struct node *n, uint64_t device,
 }
 
 /* All shards count, because adding shards changes the shard of a name. */
-bool catalog_has_release(const struct node *n, unsigned bucket)
+bool catalog_has_release(const struct node *n, const char *name)
 {
+    unsigned first = name != NULL ? catalog_bucket(name) : 0;
+    unsigned end = name != NULL ? first + 1 : CATALOG_BUCKETS;
+
     for (unsigned i = 0; i < n->options->shards; i++) {
-        if (n->group[i].machine.catalog.releases[bucket] != 0) {
-            return true;
+        for (unsigned bucket = first; bucket < end; bucket++) {
+            if (n->group[i].machine.catalog.releases[bucket] != 0) {
+                return true;
+            }
         }
     }
     return false;

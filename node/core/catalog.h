@@ -54,8 +54,8 @@ struct machine_db *catalog_lookup(const struct node *n, const char *name);
  * ERR_NOT_FOUND, or ERR_BUSY if the node has not read the name's shard yet. */
 int catalog_report_unknown(const struct node *n, const char *holder,
                            const char *name, char *why, size_t size);
-/* Returns true if a name of this catalog_bucket() was dropped or renamed. */
-bool catalog_has_release(const struct node *n, unsigned bucket);
+/* Returns true if `name`, or with NULL any name, may have been released. */
+bool catalog_has_release(const struct node *n, const char *name);
 
 /* Cursors go round all databases. catalog_peek returns the database that
  * catalog_next will return and pass. Both return NULL if there is none. */
