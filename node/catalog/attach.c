@@ -23,6 +23,7 @@
 #include "node/node.h"
 #include "node/sessions/server.h"
 #include "vfs/file/image/image.h"
+#include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
 #include "vfs/shared/slot_word.h"
 
@@ -172,4 +173,17 @@ int attach_file(struct node *n, const char *name, const char *path,
         *out = db;
     }
     return 0;
+}
+
+void attach_to_directory(const struct node *n, struct database *db,
+                         bool was_hosted)
+{
+    db->origin = ORIGIN_DIRECTORY;
+    db->catalog.predates_join = db->since_start && n->roster.joining &&
+                                db->catalog.binding == BINDING_NEW;
+    if (db->catalog.predates_join && !was_hosted) {
+        /* After another start, the file will have a socket. */
+        managed_set_cluster(db->path, &(struct uuid){{0}});
+        db->catalog.predates_join = false;
+    }
 }

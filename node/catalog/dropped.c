@@ -139,18 +139,6 @@ void dropped_without_file(struct node *n, const char *name)
     }
 }
 
-void dropped_note_attach(const struct node *n, struct database *db,
-                         bool was_hosted)
-{
-    db->catalog.predates_join = db->since_start && n->roster.joining &&
-                                db->catalog.binding == BINDING_NEW;
-    if (db->catalog.predates_join && !was_hosted) {
-        /* After another start, the file will have a socket. */
-        managed_set_cluster(db->path, &(struct uuid){{0}});
-        db->catalog.predates_join = false;
-    }
-}
-
 bool dropped_before_join(struct node *n, struct database *db)
 {
     struct uuid cluster;

@@ -21,10 +21,6 @@ const char *dropped_missed_name(struct node *n, const struct database *db);
  * fetching it. Otherwise the two only share a name. */
 bool dropped_is_its(const struct database *db);
 
-/* `was_hosted` is true if the file had a socket before it was attached. */
-void dropped_note_attach(const struct node *n, struct database *db,
-                         bool was_hosted);
-
 /* A node that joins with the files of a former member has no member files. It
  * saves this cluster's copies whose names are gone, instead of enrolling them.
  * Returns true while the file must not be enrolled. */

@@ -12,7 +12,6 @@
 #include "node/catalog/attach.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
-#include "node/catalog/dropped.h"
 #include "node/copy/found_file.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
@@ -265,8 +264,7 @@ static int attach(struct folder *f, const char *file, const char *name,
         }
         return ERR_MISMATCH;
     }
-    db->origin = ORIGIN_DIRECTORY;
-    dropped_note_attach(f->node, db, was_hosted);
+    attach_to_directory(f->node, db, was_hosted);
     log_info("attached", "db=%s path=%s", db->name, path);
     return 0;
 }
