@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -105,8 +106,20 @@ static int start_without_library(char **argv)
     return -1;
 }
 
+/* A start through /proc/self/exe names the process "exe". Users and
+ * process_facts.c recognize it by its name. */
+static void restore_name(void)
+{
+    char name[16] = "";
+
+    if (prctl(PR_GET_NAME, name) == 0 && strcmp(name, "exe") == 0) {
+        prctl(PR_SET_NAME, "marmot");
+    }
+}
+
 int process_prepare(char **argv)
 {
+    restore_name();
     return open_standard_descriptors() != 0 ? -1 : start_without_library(argv);
 }
 
@@ -116,6 +129,7 @@ int process_prepare_run(char **argv)
                *preload = getenv("LD_PRELOAD");
     int rv = 0;
 
+    restore_name();
     if (hidden != NULL) {
         setenv("LD_PRELOAD", hidden, 1);
     } else if (preload != NULL) {

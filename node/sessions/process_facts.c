@@ -118,7 +118,8 @@ static bool lacks_supervisor(pid_t pid)
 
     for (int i = 0; i < ANCESTORS_MAX && pid > 0; i++) {
         if (!process_facts_get(pid, &facts) ||
-            strcmp(facts.name, "marmot") == 0) {
+            strcmp(facts.name, "marmot") == 0 ||
+            strcmp(facts.name, "marmot-run") == 0) {
             return false;
         }
         pid = facts.parent;

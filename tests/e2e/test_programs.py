@@ -8,7 +8,7 @@ import unittest
 import guest
 import marmot
 from case import ROWS, Case
-from methods import session_with
+from methods import SUPERVISED, session_with
 from service_user import OTHER, SERVICE, WEB, ServiceUserCase, as_user
 
 import pane
@@ -70,6 +70,12 @@ class Programs(Case):
             session.sql(READ)
             self.assertNotIn("none", methods(self.node).values())
             session.close()
+
+    def test_a_supervisor_that_started_with_the_library_is_recognized(self):
+        session = self.enterContext(marmot.Session(self.node.path(), via=SUPERVISED))
+        session.sql(READ)
+        self.assertBecomes(lambda: len(programs(self.node)), 1)
+        self.assertNotIn("none", methods(self.node).values())
 
     def test_a_released_library_has_no_method(self):
         library = {"LD_PRELOAD": marmot.RELEASE / marmot.PRELOAD.name}
