@@ -52,6 +52,12 @@ static struct problem problem_of(const struct node *n, const struct role *r)
                                 CONDITION_SINGLETON_DOWN,
                                 "It starts again afterwards"};
     }
+    /* This node cannot see the renewals of a holder in the majority. */
+    if (!held && n->groups != NULL &&
+        !groups_quorum_fresh(n->groups, r->shard)) {
+        return (struct problem){"is not known to run", CONDITION_SINGLETON_DOWN,
+                                "Run marmot status on a host in the majority"};
+    }
     if (!held) {
         return (struct problem){
             "runs nowhere", CONDITION_SINGLETON_DOWN,

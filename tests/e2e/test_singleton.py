@@ -304,6 +304,14 @@ class Singleton(Case):
         self.succeeds(cluster[3], "retire", "main")
         shows("healthy: 3 nodes, 1 database")
 
+    def test_a_node_without_a_majority_does_not_advise_retiring_the_role(self):
+        cluster = self.rows_cluster(2)
+        self.supervise(cluster[1], "sleep", 600)
+        self.assertRole(cluster[2], running=True)
+        cluster[1].kill()
+        self.assertRole(cluster[2], problem="is not known to run")
+        self.assertNotIn("retire", pane.command("status", node=cluster[2]).stdout)
+
     def test_every_node_reports_a_crash_loop(self):
         cluster = self.rows_cluster(3)
         for number in 1, 2, 1:
