@@ -354,9 +354,9 @@ int switchover_command(const struct call *c)
     from = role.node;
     if (from == 0) {
         return cli_fail(
-            "%s has no active instance. Start one with marmot run "
-            "-singleton %s -- PROGRAM",
-            c->argv[0], c->argv[0]);
+            "%s has no active instance. Use a singleton's name from marmot "
+            "status, and check that its service is running",
+            c->argv[0]);
     }
     if (from != to && move_role(c, to, &role) != 0) {
         return 1;

@@ -314,8 +314,8 @@ int guest_talk_connect(struct guest_client *c, uint64_t wait_ms,
     }
     if (rc != 0) {
         snprintf(c->text, sizeof c->text,
-                 "no node is running for %.*s (%s): start marmot with this "
-                 "database as -db-path. If it is a backup copy, run marmot "
+                 "no node is running for %.*s (%s): start this host's Marmot "
+                 "node. If it is a backup copy, run marmot "
                  "-cleanup -db-path on the copy. If the database was dropped "
                  "or moved, close this connection",
                  (int)(strlen(c->path) - strlen(SIDECAR_SOCKET)), c->path,
