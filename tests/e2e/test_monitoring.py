@@ -96,7 +96,7 @@ class Monitoring(Case):
         self.assertIn("t24", reads.json()["why"])
 
     def test_the_alert_rules_name_real_metrics_and_conditions(self):
-        rules = (marmot.ROOT / "dist/prometheus-alerts.yaml").read_text()
+        rules = (marmot.ROOT / "container/chart/prometheus-alerts.yaml").read_text()
         manual = (marmot.ROOT / "docs/reference/MONITORING.md").read_text()
         metrics = ask(self.rows_cluster(1)[1], "/metrics").body.decode()
         names = set(re.findall(r"\bmarmot_\w+", rules)) - set(re.findall(r"\w+", metrics))

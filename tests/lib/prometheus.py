@@ -9,7 +9,7 @@ import marmot
 
 import pane
 
-RULES = marmot.ROOT / "dist" / "prometheus-alerts.yaml"
+RULES = marmot.ROOT / "container/chart/prometheus-alerts.yaml"
 
 
 def program(name):

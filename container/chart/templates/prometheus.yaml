@@ -13,5 +13,5 @@ kind: PrometheusRule
 metadata:
   name: {{ include "marmot.name" . }}
   labels: {{ toJson .Values.prometheus.labels }}
-spec: {{- .Files.Get "prometheus-alerts.yaml" | required "the chart lacks prometheus-alerts.yaml. Copy the chart with cp -rL" | nindent 2 }}
+spec: {{- .Files.Get "prometheus-alerts.yaml" | nindent 2 }}
 {{- end }}
