@@ -126,9 +126,21 @@ static void report_disk(struct mirror *m, struct mirror_report *report)
     }
 }
 
+static void report_saved(const struct mirror *m, char *text)
+{
+    if (faccessat(m->tree.state_fd, "saved", F_OK, 0) == 0) {
+        describe(text,
+                 "%s/" MIRROR_STATE
+                 "/saved has files that the mirror lacks. Copy those that you "
+                 "need to the active host, and delete that directory",
+                 m->root->path);
+    }
+}
+
 void mirror_report_problems(struct mirror *m, struct mirror_report *report)
 {
     report_disk(m, report);
+    report_saved(m, report->saved);
     if (!m->failure.set) {
         report_skipped(m, report->skipped);
         report_lagging(m, report->lagging);

@@ -198,6 +198,12 @@ static const struct condition_info table[CONDITIONS] = {
          "Copy the rows that you need, and move the file elsewhere; the file "
          "'replaced' in -raft-path lists all copies",
          .severity = SEVERITY_WARNING, .own_advice = true},
+    [CONDITION_FILES_SAVED] = {"files-saved",
+                               "a host has saved files that the mirror lacks",
+                               "Copy those that you need to the active host, "
+                               "and delete the directory",
+                               .severity = SEVERITY_WARNING,
+                               .own_advice = true},
     [CONDITION_NOT_REPLICATED] =
         {"not-replicated",
          "a file in -db-dir may be a database, but is not replicated",

@@ -46,6 +46,7 @@ struct mirror_report {
     char skipped[MIRROR_TEXT_BYTES];
     char failed[MIRROR_TEXT_BYTES];
     char lagging[MIRROR_TEXT_BYTES];
+    char saved[MIRROR_TEXT_BYTES];
 };
 
 #endif

@@ -310,5 +310,6 @@ void mirror_link_update(struct mirror_link *l, const struct candidate *c,
     send_request(l, now_us);
     set_problem(details, SINGLETON_PROBLEM_FILES_SKIPPED, l->report.skipped);
     set_problem(details, SINGLETON_PROBLEM_FILES_LAGGING, l->report.lagging);
+    set_problem(details, SINGLETON_PROBLEM_FILES_SAVED, l->report.saved);
     set_problem(details, SINGLETON_PROBLEM_FILES_FAILED, failure(l, now_us));
 }

@@ -186,7 +186,7 @@ static bool is_request_due(struct supervisor *s, uint64_t now)
 static const char *first_problem(const struct singleton_details *d)
 {
     for (int i = 0; i < SINGLETON_PROBLEMS; i++) {
-        if (d->problems[i][0] != '\0') {
+        if (i != SINGLETON_PROBLEM_FILES_SAVED && d->problems[i][0] != '\0') {
             return d->problems[i];
         }
     }

@@ -56,6 +56,13 @@ class Files(FilesCase):
         self.assertBecomes((app.directory() / "x").read_text, "half\n")
         os.kill(app.supervisors[cluster[1]].program(), signal.SIGKILL)
         self.assertEqual(contents(app.wait_for_start()), {"x": b"whole"})
+        app.supervisors[cluster[1]].process.wait(marmot.DEADLINE)
+        saved = app.start(cluster[1]).directory(cluster[1]) / ".marmot-files/saved"
+        self.assertVerdict(cluster[3], "healthy", f"{saved} has files")
+        shutil.rmtree(saved)
+        self.assertBecomes(
+            lambda: str(saved) in self.command("status", node=cluster[3]), False
+        )
 
     def test_a_restore_to_a_time_and_a_backup_include_the_files(self):
         archive = self.cluster(0, start=False).folder / "archive"
