@@ -106,8 +106,8 @@ int changes_start(struct node *n, char *why, size_t size)
 void changes_tick(struct node *n)
 {
     if (n->changes != NULL) {
+        publish_tick(n); /* It reopens the readers of renamed databases. */
         follow_tick(n);
-        publish_tick(n);
     }
 }
 

@@ -26,7 +26,8 @@ struct pane_lines {
     char name[DB_NAME_MAX + 1];
     const struct backlog *backlog; /* It is NULL for a hosted database. */
     char *tables;                  /* NULL selects all tables. */
-    /* The client is resuming this history; "" accepts any. */
+    /* The name may pass to another database, so the reader keeps to this
+     * history. It is "" until the first database has events. */
     char history[ROWS_HISTORY_BYTES];
     void (*wake)(void *arg);
     void *arg;
@@ -51,7 +52,11 @@ static struct lines_shown shown_of(const struct pane_lines *l)
     if (l->backlog != NULL) {
         return l->backlog->shown;
     }
-    return db == NULL || db->capture == NULL ? none : db->capture->shown;
+    /* After a rename, the directory may still have another database's files. */
+    return db == NULL || db->capture == NULL ||
+                   strcmp(db->capture->name, l->name) != 0
+               ? none
+               : db->capture->shown;
 }
 
 static int check(struct node *n, const char *name, char *why, size_t size)
@@ -81,14 +86,20 @@ static unsigned count_listeners(const struct node *n)
     return count;
 }
 
-/* Returns true if the client's txids belong to another history. */
-static bool history_differs(const struct pane_lines *l)
+/* Returns true if the client's txids belong to another history. A reader
+ * without a history takes the first that it sees. */
+static bool history_differs(struct pane_lines *l)
 {
     const struct database *db = catalog_find(l->node, l->name);
 
-    return l->history[0] != '\0' && db != NULL && db->capture != NULL &&
-           db->capture->open &&
-           strcmp(l->history, db->capture->lines.history) != 0;
+    if (l->backlog != NULL || db == NULL || db->capture == NULL ||
+        !db->capture->open) {
+        return false;
+    }
+    if (l->history[0] == '\0') {
+        memcpy(l->history, db->capture->lines.history, sizeof l->history);
+    }
+    return strcmp(l->history, db->capture->lines.history) != 0;
 }
 
 static int open_reader(struct pane_lines *l, uint64_t after, uint64_t last,
@@ -174,10 +185,7 @@ int follow_open_raw(struct node *n, const struct pane_lines_wanted *wanted,
  * first event still continues from the right place. */
 static void begin_events(struct pane_lines *l)
 {
-    const struct database *db = catalog_find(l->node, l->name);
-    const char *history = db->capture != NULL && db->capture->open
-                              ? db->capture->lines.history
-                              : l->history;
+    const char *history = l->history;
     char id[64];
 
     snprintf(id, sizeof id, "id: %s%s%" PRIu64 "\n\n", history,
@@ -217,7 +225,7 @@ void follow_strict(struct pane_lines *l)
 
 uint64_t follow_skipped(const struct pane_lines *l, uint64_t acknowledged)
 {
-    return !l->working && l->reader.strict.on &&
+    return !l->working && l->rv == 0 && l->reader.strict.on &&
                    l->reader.strict.delivered <= acknowledged
                ? l->reader.after
                : 0;
@@ -285,6 +293,10 @@ static void on_done(uv_work_t *w, int status)
 
     (void)status;
     l->working = false;
+    if (!l->closed && history_differs(l)) {
+        buf_reset(&l->reader.out); /* The fill may have read the wrong files. */
+        l->rv = ERR_MISMATCH;
+    }
     if (db != NULL) {
         node_wake(l->node, db); /* changes_step() checks the files. */
     }

@@ -123,7 +123,11 @@ static void ensure_publisher(struct node *n, const struct database *db,
     bool is_new = p == NULL;
 
     p = is_new ? new_publisher(r, &db->m->uuid, db->capture->lines.history) : p;
-    snprintf(p->name, sizeof p->name, "%s", db->name);
+    if (strcmp(p->name, db->capture->name) != 0) {
+        publish_close_sink(p);
+        publish_keep_awake(p);
+        memcpy(p->name, db->capture->name, sizeof p->name);
+    }
     if (is_new) {
         publish_read_safe(p);
     }

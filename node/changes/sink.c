@@ -366,8 +366,10 @@ static int open_lines(struct sink *s, const struct sink_wanted *wanted,
                                       .wake = pump,
                                       .arg = s};
     struct pane_lines_head head;
-    int rv = follow_open_raw(s->node, &lines, &s->lines, &head, why, size);
+    int rv;
 
+    snprintf(lines.history, sizeof lines.history, "%s", wanted->history);
+    rv = follow_open_raw(s->node, &lines, &s->lines, &head, why, size);
     *lost = 0;
     if (rv == ERR_MISMATCH) {
         lines.after = PANE_LINES_OLDEST;

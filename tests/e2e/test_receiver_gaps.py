@@ -98,6 +98,23 @@ class Drops(ReceiverCase):
 
 
 class Renames(ReceiverCase):
+    def test_a_publisher_follows_its_database_if_the_name_is_reused_at_once(self):
+        hook = self.hook()
+        node = self.host(self.hosts(1)[1], hook.url).wait_ready()
+        rows = ["old", *"12345"]
+        self.write(node, "CREATE TABLE t(a)")
+        self.write(node, ";".join(f"INSERT INTO t VALUES('{v}')" for v in rows))
+        self.assertBecomes(hook.story, rows)
+        self.program(node, "mv a.db b.db")
+        self.write(node, ROW.format("new"))
+        self.write(node, "INSERT INTO t VALUES('renamed')", "b.db")
+        rows += "new", "renamed"
+        self.assertBecomes(lambda: set(hook.story()), set(rows))
+        self.program(node, "mv a.db c.db && mv b.db a.db && mv c.db b.db")
+        for name in "a.db", "b.db":
+            self.write(node, f"INSERT INTO t VALUES('{name}')", name)
+        self.assertBecomes(lambda: set(hook.story()), {*rows, "a.db", "b.db"})
+
     def test_a_rename_into_or_out_of_a_filter_is_a_gap(self):
         plain, filtered = self.hook(), self.hook()
         node = self.host(self.hosts(1)[1], plain.url, f"{filtered.url}?tables=in*")
