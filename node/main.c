@@ -88,7 +88,7 @@ static int run(struct options *options)
         return 1;
     }
     status = node_run(options);
-    if (status != NODE_AGAIN && archiver_release_lease() != 0) {
+    if (status != NODE_AGAIN && archiver_release_lease(status == 0) != 0) {
         status = 1;
     }
     owner_give_files(options->raft_path);

@@ -111,6 +111,13 @@ static void on_members(struct node *n, const struct message *m)
     }
 }
 
+static void on_publishers(struct node *n, uint64_t peer, const void *payload,
+                          size_t len)
+{
+    archiver_heard_publisher(n);
+    changes_heard(n, peer, payload, len);
+}
+
 static void on_prefer(struct node *n, const struct message *m)
 {
     struct prefer_message prefer;
@@ -150,7 +157,7 @@ static const struct route kinds[] = {
     [MESSAGE_FILE_NAME] = {.receive = folder_heard},
     [MESSAGE_VERSION] = {.receive = recent_heard_version},
     [MESSAGE_ARCHIVED] = {.receive = archiver_heard_released},
-    [MESSAGE_PUBLISHERS] = {.receive = changes_heard},
+    [MESSAGE_PUBLISHERS] = {.receive = on_publishers},
     [MESSAGE_MEMBERS] = {.handle = on_members},
     [MESSAGE_MEMBERS_ONCE] = {.handle = on_members},
     [MESSAGE_PREFER] = {.handle = on_prefer},

@@ -16,8 +16,9 @@ int archiver_check_directory(const struct options *o);
  * renews its lease. Returns 0, or a logged error that forbids the start. */
 int archiver_acquire_lease(const struct options *o);
 /* Returns 0, or ERR_MISMATCH if another container has taken the lease. After a
- * few seconds it gives up, and the lease expires instead. */
-int archiver_release_lease(void);
+ * few seconds it gives up, and the lease expires instead. `is_clean` tells the
+ * successor that no commit and no change event is missing. */
+int archiver_release_lease(bool is_clean);
 /* Returns NULL, or the reason why -archive-lease required forbids writes now.
  */
 const char *archiver_write_refusal(void);
@@ -72,6 +73,8 @@ void archiver_heard(struct node *n, uint64_t peer, const void *body,
                     size_t len);
 void archiver_heard_released(struct node *n, uint64_t peer, const void *payload,
                              size_t len);
+/* A peer has reported that it runs with -publish. */
+void archiver_heard_publisher(struct node *n);
 
 /* ---- -archive-restore ---- */
 

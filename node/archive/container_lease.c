@@ -48,6 +48,7 @@ struct lease_record {
     char volume[UUID_TEXT_BYTES]; /* This is the current or last holder. */
     uint64_t duration_ms;         /* It is 0 if the lease is free. */
     uint64_t generation;          /* Each new holder increments it. */
+    bool is_clean; /* The last holder has exited with status 0. */
 };
 
 enum start { START_UNDECIDED, START_ALLOWED, START_REFUSED };
@@ -61,11 +62,11 @@ static struct {
     uint64_t generation;
     uint64_t renew_ms;
     pthread_t thread;
-    bool running, is_required;
+    bool running, is_required, follows_clean_stop;
     enum storage_condition condition;
     /* No other container can hold the lease before this clock_boot_us(). */
     _Atomic uint64_t safe_until_us;
-    atomic_bool ending, lost;
+    atomic_bool ending, lost, is_clean;
 } lease;
 
 static bool parse_volume(void *id, const char *line)
@@ -109,6 +110,7 @@ static int read_record(struct storage *s, struct lease_record *out)
              document_text(document, "volume"));
     out->generation =
         (uint64_t)json_integer_value(json_object_get(document, "generation"));
+    out->is_clean = json_is_true(json_object_get(document, "clean"));
     json_decref(document);
     if (rv == ERR_CORRUPT) {
         *out = (struct lease_record){
@@ -129,6 +131,11 @@ int container_lease_is_own(struct storage *s, bool *out)
     return rv;
 }
 
+bool container_lease_follows_clean_stop(void)
+{
+    return lease.follows_clean_stop;
+}
+
 static int write_record(uint64_t duration_ms)
 {
     struct uuid token;
@@ -139,9 +146,10 @@ static int write_record(uint64_t duration_ms)
     uuid_text(&token, lease.written);
     return document_write(
         lease.storage, KEY,
-        json_pack("{s:s, s:s, s:I, s:I}", "token", lease.written, "volume",
+        json_pack("{s:s, s:s, s:I, s:I, s:b}", "token", lease.written, "volume",
                   lease.volume, "duration_ms", (json_int_t)duration_ms,
-                  "generation", (json_int_t)lease.generation));
+                  "generation", (json_int_t)lease.generation, "clean",
+                  atomic_load(&lease.is_clean)));
 }
 
 static const char *claim_key(uint64_t generation, char key[STORAGE_KEY_BYTES])
@@ -163,6 +171,7 @@ static int take_over(const struct lease_record *last, uint64_t generation)
         lease.condition = storage_probe_condition(lease.storage, "@probe");
     }
     lease.generation = generation;
+    lease.follows_clean_stop = last->is_clean;
     if (lease.condition == STORAGE_CONDITION_ENFORCED) {
         rv = storage_create_text(lease.storage, claim_key(generation, key),
                                  lease.volume);
@@ -315,7 +324,7 @@ static int await_volume_check(const char *url)
     if (decide_start(START_ALLOWED) == START_ALLOWED) {
         return 0;
     }
-    (void)archiver_release_lease();
+    (void)archiver_release_lease(false);
     return refuse_old_volume(url);
 }
 
@@ -450,11 +459,12 @@ int archiver_acquire_lease(const struct options *o)
     return await_volume_check(a->url);
 }
 
-int archiver_release_lease(void)
+int archiver_release_lease(bool is_clean)
 {
     const struct timespec deadline = {.tv_sec = time(NULL) + RELEASE_S};
 
     if (lease.running) {
+        atomic_store(&lease.is_clean, is_clean);
         atomic_store(&lease.ending, true);
         (void)pthread_timedjoin_np(lease.thread, NULL, &deadline);
     }

@@ -3,6 +3,8 @@
 
 #include "node/archive/former_names.h"
 #include "node/archive/wanted.h"
+#include "node/core/catalog.h"
+#include "replication/commit/slot.h"
 
 /* Returns NULL if the node does not write an archive. */
 static struct archiver *writer_of(const struct node *n)
@@ -78,6 +80,16 @@ void archiver_dropped(const struct group_state *g, const struct machine_db *m)
     note_catalog_change(a);
 }
 
+/* A receiver of change events may have rows that the recovery has lost. The
+ * first transaction sends it a gap, so an idle database needs an empty one. */
+static bool owes_gap(const struct archiver *a, const struct database *db)
+{
+    return db->m != NULL && db->m->position.txid == 0 && db->m->pages > 1 &&
+           db->copy.state == DB_READY && db->caught_up && !a->node->stopping &&
+           (a->node->options->publish.n > 0 || a->has_publishing_peer) &&
+           !container_lease_follows_clean_stop();
+}
+
 void archiver_step(struct node *n, struct database *db)
 {
     struct archiver *a = writer_of(n);
@@ -85,6 +97,8 @@ void archiver_step(struct node *n, struct database *db)
 
     if (n->archiver != NULL && n->archiver->options->restore) {
         auto_restore_step(n->archiver, db);
+        slot_commit_empty(db,
+                          !copy_is_leaving(db) && owes_gap(n->archiver, db));
     }
     if (a == NULL) {
         return;
@@ -216,6 +230,20 @@ void archiver_heard(struct node *n, uint64_t peer, const void *body, size_t len)
          archived_decode((const uint8_t *)body + at, &report) == 0;
          at += ARCHIVED_BYTES) {
         take_report(a, UINT64_C(1) << (p - a->peers), &report);
+    }
+}
+
+void archiver_heard_publisher(struct node *n)
+{
+    struct archiver *a = n->archiver;
+
+    if (a != NULL && a->options->restore && !a->has_publishing_peer) {
+        a->has_publishing_peer = true;
+        for_each_database (db, n) {
+            if (owes_gap(a, db)) {
+                db_wake(db);
+            }
+        }
     }
 }
 

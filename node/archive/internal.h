@@ -284,6 +284,7 @@ struct archiver {
     uint64_t saturated_us;
 
     struct archive_peer peers[NODES_MAX];
+    bool has_publishing_peer;
     struct archive_place announced;
     struct buf reports; /* The next tick sends them to all peers. */
 
@@ -515,6 +516,8 @@ void drain_finish(struct archiver *a);
 
 /* Sets *out to false if another container has taken the lease. It blocks. */
 int container_lease_is_own(struct storage *s, bool *out);
+/* Returns true if the previous container is known to have lost nothing. */
+bool container_lease_follows_clean_stop(void);
 
 /* ---- complete_volume.c ---- */
 

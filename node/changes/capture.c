@@ -149,7 +149,7 @@ static int emit_initial_gap(struct capture *c, struct telling *t)
 
     source.several = true;
     t->source.row++;
-    return rows_json_gap(&source, "the database is older than its lines",
+    return rows_json_gap(&source, "the database was imported or restored",
                          &c->lines.out);
 }
 

@@ -197,6 +197,16 @@ static void ask_for_patience(struct database *db)
     }
 }
 
+void slot_commit_empty(struct database *db, bool is_wanted)
+{
+    handover_request(db, is_wanted && !lock_is_refused(db));
+    if (handover_is_requested(db) && slot_claim(db) && may_grant(db)) {
+        /* The next may_grant() proposes the fence that this doubt requires. */
+        handover_begin(db, DOUBT_UNBOUNDED);
+        db_wake(db);
+    }
+}
+
 void slot_step(struct database *db)
 {
     struct session *s;

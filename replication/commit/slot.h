@@ -18,6 +18,9 @@ void slot_confirm(struct session *s);
 void slot_unlock(struct session *s, const struct session_unlock *u);
 /* The session's socket is closed. */
 void slot_gone(struct session *s);
+/* Commits an empty transaction under the write lock, so that no writer fails.
+ * Call it before each slot_step(), with `is_wanted` until the txid advances. */
+void slot_commit_empty(struct database *db, bool is_wanted);
 /* Performs the grants, offers, requests and releases that are due. */
 void slot_step(struct database *db);
 /* Grants or refuses the slot at once, without a lease, so that a checkpoint can

@@ -10,6 +10,7 @@ void handover_begin(struct database *db, uint64_t doubt)
     struct handover *h = &db->handover;
 
     *h = (struct handover){.in_doubt = true,
+                           .is_requested = h->is_requested,
                            .bounded = doubt > DOUBT_UNBOUNDED,
                            .awaited_txid = h->awaited_txid,
                            .awaited_until_us = h->awaited_until_us};
@@ -17,6 +18,16 @@ void handover_begin(struct database *db, uint64_t doubt)
         h->awaited_txid = doubt - 1;
         h->awaited_until_us = db_now(db) + AWAIT_US;
     }
+}
+
+void handover_request(struct database *db, bool is_requested)
+{
+    db->handover.is_requested = is_requested;
+}
+
+bool handover_is_requested(const struct database *db)
+{
+    return db->handover.is_requested;
 }
 
 uint64_t handover_doubt(const struct database *db)

@@ -28,7 +28,8 @@ struct database;
 /* Only handover.c uses these fields. */
 struct handover {
     bool in_doubt;
-    bool bounded; /* The doubt ends at `awaited_txid`. */
+    bool is_requested; /* The node wants the lease only for a fence. */
+    bool bounded;      /* The doubt ends at `awaited_txid`. */
     /* No fence is sent before that txid or before `awaited_until_us`. */
     uint64_t awaited_txid, awaited_until_us;
     /* The log has been read up to the grant, and the database was at `txid`. */
@@ -42,6 +43,10 @@ struct handover {
 /* Records that the node has received a grant that is in doubt. `doubt` is the
  * grant's `in_doubt`. */
 void handover_begin(struct database *db, uint64_t doubt);
+
+/* While a fence is requested, the node asks for the lease as for a writer. */
+void handover_request(struct database *db, bool is_requested);
+bool handover_is_requested(const struct database *db);
 
 /* Returns the doubt that a release passes on, as in struct lease_message. */
 uint64_t handover_doubt(const struct database *db);

@@ -277,7 +277,7 @@ void lease_moved(struct database *db)
 static bool is_used(struct database *db)
 {
     if (db->owner != NULL || db->keeper != NULL || db->proposal != NULL ||
-        !chain_is_idle(db) || is_importing(db) ||
+        !chain_is_idle(db) || is_importing(db) || handover_is_requested(db) ||
         restore_is_running(db->restore) || !list_empty(&db->waiters)) {
         db->lease.used_us = now(db);
     }
@@ -502,6 +502,7 @@ static bool is_due(struct database *db)
          * the request gives a busy writer its next turn sooner. */
         return !list_empty(&db->waiters) || proposal_waits(db) ||
                is_importing(db) || restore_is_running(db->restore) ||
+               handover_is_requested(db) ||
                (writer != NULL && writer->confirm_us != 0);
     }
     if (!is_used(db)) {

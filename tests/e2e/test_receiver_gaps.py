@@ -136,6 +136,44 @@ class Renames(ReceiverCase):
             self.assertEqual([next(data) for _ in range(4)], filtered.events())
 
 
+class Recoveries(ReceiverCase):
+    def archive(self):
+        """Returns the flags that restore a.db."""
+        node = self.hosts(1)[1]
+        flags = "-archive", node.folder / "archive"
+        node.cluster.flags += flags
+        self.write(self.host(node).wait_ready(), ROW.format("archived"))
+        self.assertBecomes(
+            lambda: pane.ask(node, "/archive/a.db", "POST").json().get("done"), True
+        )
+        node.stop()
+        return *flags, "-archive-restore"
+
+    def test_an_idle_database_sends_its_gap_after_a_recovery(self):
+        hook = self.hook()
+        self.host(self.hosts(1, *self.archive())[1], hook.url)
+        self.assertBecomes(hook.story, ["gap 0-1"])
+
+    @marmot.expensive
+    def test_that_gap_also_reaches_a_publisher_without_the_archive(self):
+        hook, flags, cluster = self.hook(), self.archive(), self.hosts(3)
+        self.host(cluster[3], hook.url)
+        cluster.flags += flags
+        for i in 1, 2:
+            self.host(cluster[i])
+        self.assertBecomes(hook.story, ["gap 0-1"])
+        self.write(cluster[2], "INSERT INTO t VALUES('new')")
+        self.assertBecomes(hook.story, ["gap 0-1", "new"])
+
+    @marmot.expensive
+    def test_a_deployment_after_an_orderly_stop_commits_nothing(self):
+        flags = *self.archive(), "-exec", "true"
+        for expected in ["gap 0-1"], []:
+            hook = self.hook()
+            node = self.host(self.hosts(1, *flags)[1], hook.url)
+            self.assertEqual((node.wait_exit(), hook.story()), (0, expected))
+
+
 class Routes(ReceiverCase):
     def routes(self, *statuses, headers=(), prefix=""):
         """Each node reaches the receiver through its own proxy on loopback."""

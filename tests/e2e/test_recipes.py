@@ -79,7 +79,7 @@ class Recipes(Case):
         told = sorted((node.folder / "changes/main").glob("*.jsonl"))
         audit = (folder / "audit.jsonl").read_bytes()
         self.assertEqual(audit, b"".join(file.read_bytes() for file in told))
-        self.assertIn(b"older than its lines", audit.splitlines()[0])
+        self.assertIn(b"imported or restored", audit.splitlines()[0])
         self.assertEqual(pane.command("drop", "-yes", "main", node=node).returncode, 0)
         self.assertBecomes(lambda: self.found(cluster, "they"), [])
         self.assertBecomes(pages[2].exists, False)
