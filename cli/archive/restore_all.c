@@ -70,6 +70,32 @@ static bool is_same_database(const struct index *x, const json_t *database,
            (a != NULL && b != NULL && a->database == b->database);
 }
 
+/* The saved file of another database must not pass for the later rows. */
+static void warn_of_other(const struct index *x, const json_t *database,
+                          const struct source *s)
+{
+    const struct index_row *live =
+        index_find_history(x, strtoull(archive_history_in(database), NULL, 16));
+    const struct index_row *old =
+        index_find_history(x, strtoull(s->from.history.id, NULL, 16));
+    const char *name = NULL;
+
+    if (old == NULL || (live != NULL && live->database == old->database) ||
+        !s->from.has_live) {
+        return;
+    }
+    for_each_row (row, x) {
+        if (row->database == old->database && row->state == ROW_CURRENT) {
+            name = row->name;
+        }
+    }
+    cli_fail(
+        "warning: another database has taken the name %s, so the saved file "
+        "will have that database's rows. The database of that time %s%s",
+        s->name, name != NULL ? "is now " : "was dropped or replaced",
+        name != NULL ? name : "");
+}
+
 /* After marmot rename, the file is restored under its present name. A file that
  * a program has moved returns at its old path. */
 static int replace_or_create(const struct restore_all *r, struct source *s,
@@ -103,6 +129,7 @@ static int replace_or_create(const struct restore_all *r, struct source *s,
             s->name, file, show_text(database, "path", room));
     }
     if (database != NULL) {
+        warn_of_other(&r->index, database, s);
         return archive_replace_live(c, s, show_text(database, "path", room),
                                     NULL);
     }

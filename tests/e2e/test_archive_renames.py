@@ -153,6 +153,16 @@ class FasterThanUploads(RenameCase):
         self.recover()
         self.assert_warns(self.node, "lacks the commits of a.db")
 
+    def test_a_live_restore_says_that_another_database_has_the_name(self):
+        self.append("a.db")
+        at, then = max(self.moments.items())
+        self.move("a.db", "b.db")
+        self.append("a.db")
+        said = self.command("restore", "-all", self.url, "-at", at, node=self.node)
+        self.assertRegex(said, "another database has taken the name a.db.*is now b.db")
+        self.assertEqual(said.count("another database"), 1)
+        self.assert_values(self.node, "a.db", then["a.db"])
+
     def test_a_rename_uploads_no_file(self):
         files = self.objects("**/*.ltx")
         self.move("other.db", "a.db")
