@@ -277,8 +277,10 @@ static void add_row(struct table *t, const json_t *history, const json_t *range)
     char text[128], room[32];
     const char *timeline =
         json_string_value(json_object_get(history, "timeline"));
-    bool competes = timeline != NULL &&
-                    strcmp(show_text(history, "state", room), "ambiguous") == 0;
+    const char *state = show_text(history, "state", room);
+    /* Several timelines can list the same history. */
+    bool competes = timeline != NULL && (strcmp(state, "ambiguous") == 0 ||
+                                         strcmp(state, "superseded") == 0);
 
     table_add(t, show_text(history, "database", room));
     table_add(t, show_text(history, "history", room));

@@ -161,6 +161,7 @@ class OtherClusters(RecoveryCase):
         self.command("verify", "-archive", node=node)
         self.assertEqual([self.text(), self.text("-at", early)], ["ab", "a"])
         self.assertEqual(self.text("-history", other), "ax")
+        self.assertIn(f"superseded, timeline {other}", self.command("history", self.url))
         node.stop()
         cluster.flags += ["-archive-keep", "1s"]
         self.start_site(cluster)
