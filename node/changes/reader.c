@@ -232,8 +232,7 @@ static bool becomes_gap(const struct lines_reader *r, const char *bytes,
            strncmp(bytes, GAP, strlen(GAP)) != 0;
 }
 
-/* A gap that has rows after it only says that the database is older than its
- * events. Every node has that gap, so it is not a hole. */
+/* Every node has the initial gap, so it is not a hole. */
 static bool stops_at(const struct lines_reader *r, const char *bytes,
                      size_t len, struct rows_place *place)
 {
@@ -241,7 +240,7 @@ static bool stops_at(const struct lines_reader *r, const char *bytes,
 
     return r->raw && is_step(bytes, len, place, &since) &&
            place->txid > r->pass_upto &&
-           (place->rows == 1 || strncmp(bytes, GAP, strlen(GAP)) != 0);
+           !reader_is_initial_gap(bytes, len, place->txid);
 }
 
 static int pass_step(struct lines_reader *r, const char *bytes, uint64_t size)

@@ -17,6 +17,14 @@ struct event {
     bool is_row, is_gap, is_rename;
 };
 
+bool reader_is_initial_gap(const char *text, size_t len, uint64_t txid)
+{
+    static const char start[] = "{\"op\":\"gap\",\"why\"";
+
+    return txid == 1 && len >= sizeof start &&
+           memcmp(text, start, sizeof start - 1) == 0;
+}
+
 static int read_event(const char *bytes, uint64_t at, uint64_t size,
                       struct event *e)
 {
@@ -54,7 +62,10 @@ static int begin_transaction(struct lines_reader *r, const char *bytes,
         r->strict.rows += e.is_row;
         if ((e.is_gap || e.is_rename) && e.place.txid > r->pass_upto) {
             r->hole = e.place.txid;
-            r->common = e.is_rename ? r->hole : 0;
+            r->common =
+                e.is_rename || reader_is_initial_gap(e.text, e.len, r->hole)
+                    ? r->hole
+                    : 0;
         }
         at += e.len + 1;
     } while (r->hole == 0 && e.place.row + 1 < e.place.rows);

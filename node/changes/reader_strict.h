@@ -11,4 +11,8 @@
 int reader_strict_some(struct lines_reader *r, const char *bytes,
                        uint64_t size);
 
+/* Returns true if the first line at `text` is the gap for the rows from before
+ * the first transaction. The gap of a node that has missed it has no reason. */
+bool reader_is_initial_gap(const char *text, size_t len, uint64_t txid);
+
 #endif

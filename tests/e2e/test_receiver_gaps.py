@@ -166,6 +166,16 @@ class Recoveries(ReceiverCase):
         self.assertBecomes(hook.story, ["gap 0-1", "new"])
 
     @marmot.expensive
+    def test_that_gap_is_not_left_to_the_peers(self):
+        hooks = plain, strict = self.hook(), self.hook()
+        cluster = self.hosts(3, *self.archive())
+        for node in cluster.nodes:
+            self.host(node, plain.url, f"debezium+{strict.url}")
+        for hook in hooks:
+            self.assertBecomes(lambda hook=hook: hook.story()[:1], ["gap 0-1"])
+        self.assertFalse(all("publishing db=" in node.log() for node in cluster.nodes))
+
+    @marmot.expensive
     def test_a_deployment_after_an_orderly_stop_commits_nothing(self):
         flags = *self.archive(), "-exec", "true"
         for expected in ["gap 0-1"], []:
