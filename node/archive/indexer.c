@@ -134,9 +134,16 @@ static int count_rivals(struct indexer *k)
     int rv = timelines_load(&k->io, &all);
 
     k->has_rivals = false;
+    k->older_rival = 0;
     for (size_t i = 0; i < all.count; i++) {
-        k->has_rivals |= all.list[i].header.timeline != k->known.timeline &&
-                         !timelines_is_rejected(&all, &all.list[i]);
+        const struct index_header *h = &all.list[i].header;
+
+        if (h->timeline != k->known.timeline &&
+            !timelines_is_rejected(&all, &all.list[i])) {
+            k->has_rivals = true;
+            k->older_rival =
+                h->began_ms < k->known.began_ms ? h->timeline : k->older_rival;
+        }
     }
     timelines_close(&all);
     return rv;
@@ -237,6 +244,20 @@ static void report_rivals(struct archiver *a)
             NULL) {
             (void)archiver_set_text(&a->notices[NOTICE_NEW_HISTORY], NULL);
         }
+        return;
+    }
+    if (a->indexer.older_rival != 0) {
+        archiver_notice(
+            a, NOTICE_OTHER_WRITER, "-",
+            "this cluster began without the older data of another cluster in "
+            "the archive, so a recovery would need a choice. "
+            "To get the older data, recover on empty directories with "
+            "-archive-restore=%016" PRIx64
+            ". "
+            "To keep this cluster's data and let the older data expire, "
+            "restart this node with -archive-restore=%016" PRIx64
+            ". If the other cluster still runs, use another prefix instead",
+            a->indexer.older_rival, a->indexer.known.timeline);
         return;
     }
     archiver_notice(

@@ -187,6 +187,7 @@ struct indexer {
         rival; /* These released histories of another cluster go first. */
     struct index strays; /* The newest files of these rows are to be deleted. */
     bool counts_rivals, has_rivals, has_tried_append;
+    uint64_t older_rival; /* This cluster began beside this timeline; or 0. */
     /* This node is a single container, and had the lease after it read `found`.
      */
     bool has_lease;

@@ -235,6 +235,8 @@ class OtherClusters(RecoveryCase):
         pathlib.Path(self.url).rename(self.folder / "lost")
         disk.rename(self.url)
         self.write(first, "y")
+        advice = f"on empty directories with -archive-restore={self.timeline(old)}"
+        self.assert_warns(first, advice)
         restore = "restore", "a.db", self.url
         self.assertIn(cluster_id, self.command(*restore, node=first, status=1))
         own = state(first, "a.db")[0]["history"]
