@@ -1,5 +1,6 @@
 #include "cli/setup/setup.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -161,6 +162,9 @@ int setup_run(int argc, char **argv)
     if (geteuid() != 0) {
         return cli_fail("marmot %s needs root. Run it with sudo", s->name);
     }
+    /* A lost SSH connection must not leave the node or a service stopped. */
+    signal(SIGHUP, SIG_IGN);
+    signal(SIGPIPE, SIG_IGN);
     umask(022);
     setvbuf(stdout, NULL, _IOLBF, 0);
     /* They would send the commands that we start to another node. */

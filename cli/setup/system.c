@@ -260,7 +260,6 @@ static pid_t fork_as(const struct account *user)
         _exit(cli_fail("cannot become %s: %s", user->name, strerror(errno)));
     }
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-    signal(SIGPIPE, SIG_DFL);
     return 0;
 }
 
@@ -279,6 +278,7 @@ static _Noreturn void execute(const char *const argv[])
     int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
 
     (void)dup2(null, STDIN_FILENO);
+    signal(SIGPIPE, SIG_DFL);
     execvp(argv[0], (char *const *)argv);
     _exit(cli_fail("cannot run %s: %s", argv[0], strerror(errno)));
 }
