@@ -162,6 +162,12 @@ static void out_of_reach(const struct call *c, CURLcode rv)
         rv == CURLE_SSL_CACERT_BADFILE) {
         cli_fail("%s: %s. Pass the certificate of its CA with -ca FILE",
                  c->pane, curl_easy_strerror(rv));
+    } else if (rv == CURLE_OPERATION_TIMEDOUT) {
+        cli_fail(
+            "cannot reach the pane of a node at %s: %s. If the node is "
+            "running, its disk may be full or stalled. Read its log, for "
+            "example with journalctl -u marmot",
+            c->pane, curl_easy_strerror(rv));
     } else {
         cli_fail(
             "cannot reach the pane of a node at %s: %s; start the node, or "

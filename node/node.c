@@ -78,6 +78,7 @@ static int start_groups_with_room(struct node *n, char *why, size_t size)
     if (rv == ERR_FULL) {
         log_error("disk_full", "path=%s why=\"%s\"", n->options->raft_path,
                   why);
+        notify_status(why);
     }
     while (rv == ERR_FULL) {
         wait_for_room();
