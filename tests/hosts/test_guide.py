@@ -131,8 +131,9 @@ class Guide(ShopRoute):
         self.assertTrue(eventually(lambda: self.add("survivor", "db4:8000")))
         self.token = db4.type("marmot token")
         self.assertIn("This host is a voter", self.join(self.boot(1)))
-        for step in manual.steps("OPERATING.md#reset-a-node"):
+        for step in 2 * list(manual.steps("OPERATING.md#reset-a-node")):
             step.on(db5)
+        self.assertEqual(len(db5.type("ls /var/lib/marmot/old-*/shop.db").split()), 2)
         db5.type("systemctl start shop")
         self.assertTrue(eventually(lambda: self.add("reset", "db5:8000")))
         names = ["old", "replica", "survivor", "reset"]
