@@ -130,7 +130,7 @@ class Route(unittest.TestCase):
     def start_balancer(self, check="/health"):
         (text,) = manual.blocks("haproxy")["GETTING-STARTED.md#add-a-load-balancer"]
         self.balancer = self.boot(5)
-        text = text.replace("uri /health", f"uri {check}") + "    server db4 db4:8000\n"
+        text = text.replace("GET /health", f"GET {check}") + "    server db4 db4:8000\n"
         self.balancer.write("/etc/haproxy/haproxy.cfg", text)
         self.balancer.type("systemctl restart haproxy")
 
