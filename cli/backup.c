@@ -353,7 +353,10 @@ static int check_caught_up(const struct call *c, uint64_t age_ms)
     if (strcmp(state, "starting") == 0 || strcmp(state, "lagging") == 0) {
         rv = ERR_BUSY;
     } else {
-        rv = json_is_null(json_object_get(health, "why")) ? 0 : ERR_IO;
+        rv = json_is_null(json_object_get(health, "why")) ||
+                     strcmp(state, "not-connected") == 0
+                 ? 0
+                 : ERR_IO;
     }
     json_decref(health);
     return rv;

@@ -16,6 +16,7 @@
 #include "node/core/disks.h"
 #include "node/core/pace.h"
 #include "node/core/wake.h"
+#include "node/directory/unconnected.h"
 #include "node/options/options.h"
 #include "node/peers/reports.h"
 #include "node/sessions/read_index.h"
@@ -95,18 +96,19 @@ struct node {
     struct outcomes outcomes;
     struct in_step in_step;
     struct readers readers;
-    unsigned writing_back;        /* so many of them (copy/writeback.c) */
-    struct folder *folder;        /* directory/folder.c; NULL without -db-dir */
-    struct alias *aliases;        /* directory/aliases.c */
-    struct list other_names;      /* hard_links.h */
-    uv_timer_t move_timer;        /* while a database changes its group */
-    void (*turn)(struct node *n); /* wake.h */
-    struct list awake;            /* databases to look at */
-    struct list backlog;          /* the same, when a round has had no time */
-    struct list after_sync;       /* the same, when nobody waits for the log */
-    struct list letters;          /* messages to ourselves */
-    uv_idle_t idle;               /* runs while either is not empty */
-    uv_timer_t timer;             /* for databases that asked to be woken */
+    unsigned writing_back; /* so many of them (copy/writeback.c) */
+    struct folder *folder; /* directory/folder.c; NULL without -db-dir */
+    struct unconnected unconnected; /* directory/unconnected.c */
+    struct alias *aliases;          /* directory/aliases.c */
+    struct list other_names;        /* hard_links.h */
+    uv_timer_t move_timer;          /* while a database changes its group */
+    void (*turn)(struct node *n);   /* wake.h */
+    struct list awake;              /* databases to look at */
+    struct list backlog;            /* the same, when a round has had no time */
+    struct list after_sync; /* the same, when nobody waits for the log */
+    struct list letters;    /* messages to ourselves */
+    uv_idle_t idle;         /* runs while either is not empty */
+    uv_timer_t timer;       /* for databases that asked to be woken */
     uint64_t timer_at_us;
     struct deadlines wake_times;  /* of those databases */
     struct image_pace image_pace; /* of all images, both ways */

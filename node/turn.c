@@ -26,6 +26,7 @@
 #include "node/core/notify.h"
 #include "node/core/roles.h"
 #include "node/directory/relocate.h"
+#include "node/directory/unconnected.h"
 #include "node/events.h"
 #include "node/files/abandoned_import.h"
 #include "node/files/expiry.h"
@@ -221,4 +222,5 @@ void node_second(struct node *n)
     attached_list_retry(n);
     copies_tell(n);
     file_expiry_tick(n);
+    unconnected_tick(n);
 }

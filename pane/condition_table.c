@@ -66,6 +66,12 @@ static const struct condition_info table[CONDITIONS] = {
                             "Let it find its cluster and catch up",
                             .severity = SEVERITY_UNHEALTHY,
                             .status = PANE_STARTING, .own_advice = true},
+    [CONDITION_NOT_CONNECTED] =
+        {"not-connected",
+         "this host has a separate file at a path that another host replicates",
+         "Run marmot connect, or move the file away",
+         .severity = SEVERITY_UNHEALTHY, .status = PANE_NOT_CONNECTED,
+         .own_advice = true},
     [CONDITION_MAJORITY_DOWN] =
         {"majority-down",
          "no majority is connected, so writes fail and reads may be out of "

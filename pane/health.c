@@ -6,14 +6,20 @@
 
 const char *health_word(enum pane_health status)
 {
-    static const char *const words[] = {
-        [PANE_LEADER] = "leader",         [PANE_OK] = "ok",
-        [PANE_REPLICA] = "replica",       [PANE_STARTING] = "starting",
-        [PANE_LAGGING] = "lagging",       [PANE_LOCKED] = "locked",
-        [PANE_NO_QUORUM] = "no-quorum",   [PANE_DISK_FULL] = "disk-full",
-        [PANE_DISK_HANGS] = "disk-hangs", [PANE_LOG_CORRUPT] = "log-corrupt",
-        [PANE_SPLIT] = "split",           [PANE_REMOVED] = "removed",
-        [PANE_STOPPING] = "stopping"};
+    static const char *const words[] = {[PANE_LEADER] = "leader",
+                                        [PANE_OK] = "ok",
+                                        [PANE_REPLICA] = "replica",
+                                        [PANE_STARTING] = "starting",
+                                        [PANE_LAGGING] = "lagging",
+                                        [PANE_LOCKED] = "locked",
+                                        [PANE_NO_QUORUM] = "no-quorum",
+                                        [PANE_DISK_FULL] = "disk-full",
+                                        [PANE_DISK_HANGS] = "disk-hangs",
+                                        [PANE_LOG_CORRUPT] = "log-corrupt",
+                                        [PANE_SPLIT] = "split",
+                                        [PANE_NOT_CONNECTED] = "not-connected",
+                                        [PANE_REMOVED] = "removed",
+                                        [PANE_STOPPING] = "stopping"};
 
     return words[status];
 }

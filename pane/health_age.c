@@ -63,6 +63,15 @@ static bool is_age(const char *text)
            strspn(text, "0123456789") == len;
 }
 
+/* marmot connect needs to know whether an unconnected host has caught up. */
+static bool replicates(unsigned status, const json_t *health)
+{
+    const char *word = json_string_value(json_object_get(health, "status"));
+
+    return status == MHD_HTTP_OK ||
+           (word != NULL && strcmp(word, health_word(PANE_NOT_CONNECTED)) == 0);
+}
+
 enum MHD_Result health_age_serve(struct pane *p, struct MHD_Connection *c,
                                  unsigned status, json_t *health,
                                  struct age_check **state)
@@ -75,7 +84,7 @@ enum MHD_Result health_age_serve(struct pane *p, struct MHD_Connection *c,
         return answer_error(c, MHD_HTTP_BAD_REQUEST,
                             "/health?age=MS: MS is a number of milliseconds");
     }
-    if (age == NULL || status != MHD_HTTP_OK) {
+    if (age == NULL || !replicates(status, health)) {
         return answer_json(c, status, health);
     }
     if (*state == NULL) {

@@ -33,9 +33,10 @@ enum pane_health {
     PANE_LOCKED,   /* a database: it cannot be written */
     PANE_NO_QUORUM,
     PANE_DISK_FULL,
-    PANE_DISK_HANGS,  /* that of the log does not answer */
-    PANE_LOG_CORRUPT, /* The Raft log awaits repair. */
-    PANE_SPLIT,       /* An initial member has an earlier cluster. */
+    PANE_DISK_HANGS,    /* that of the log does not answer */
+    PANE_LOG_CORRUPT,   /* The Raft log awaits repair. */
+    PANE_SPLIT,         /* An initial member has an earlier cluster. */
+    PANE_NOT_CONNECTED, /* The node works, but programs use another file. */
     PANE_REMOVED,
     PANE_STOPPING
 };

@@ -14,8 +14,10 @@ enum file_message_kind {
     /* A program wants to create `path`. `db` is a random request id. The two
      * answers repeat the fields. */
     FILE_MESSAGE_LOOKUP,
-    FILE_MESSAGE_ABSENT,   /* The sender has no such file to import. */
-    FILE_MESSAGE_IMPORTING /* The sender is importing its file. */
+    FILE_MESSAGE_ABSENT,    /* The sender has no such file to import. */
+    FILE_MESSAGE_IMPORTING, /* The sender is importing its file. */
+    FILE_MESSAGE_LOCATE,  /* It asks where programs use the database `name`. */
+    FILE_MESSAGE_LOCATION /* The answer has an absolute `path`, or none. */
 };
 
 struct file_message {

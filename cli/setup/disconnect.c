@@ -8,6 +8,7 @@
 #include "cli/setup/connection.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/placement.h"
+#include "cli/setup/settings.h"
 
 /* The files are released only after the node has lost their path, because a
  * node would replace the commits that a program then makes. */
@@ -26,6 +27,21 @@ bool disconnect_release(const struct connection *c, struct placement *p)
     return done && placement_release(p);
 }
 
+/* The released files must not take this host's other services out of the load
+ * balancer. */
+static bool allow_separate_files(void)
+{
+    char *settings = node_service_settings();
+    char *rest = settings != NULL
+                     ? settings_set(settings, "unconnected-dir", "", NULL)
+                     : NULL;
+    bool done = rest != NULL && system_write(CONFIG_PATH, rest);
+
+    free(rest);
+    free(settings);
+    return done;
+}
+
 static bool release(const struct connection *c, const char *settings)
 {
     struct placement placement;
@@ -37,7 +53,7 @@ static bool release(const struct connection *c, const char *settings)
     }
     placement_init(&placement, c, settings, &user);
     node_service_try_to_catch_up();
-    done = disconnect_release(c, &placement);
+    done = disconnect_release(c, &placement) && allow_separate_files();
     return node_service_start() && done;
 }
 

@@ -159,10 +159,19 @@ static size_t count_copies(const json_t *status, const char *state)
     return count;
 }
 
+/* Only marmot connect ends this state, so no command waits for its end. */
+static bool is_unconnected(const json_t *health)
+{
+    char room[32];
+
+    return strcmp(show_text(health, "status", room), "not-connected") == 0;
+}
+
 static bool is_current(const json_t *status)
 {
     size_t all = json_array_size(json_object_get(status, "databases"));
     json_t *health;
+    bool current;
 
     if (status == NULL || json_object_get(status, "waiting") != NULL ||
         count_copies(status, "ready") + count_copies(status, "empty") < all ||
@@ -170,9 +179,11 @@ static bool is_current(const json_t *status)
             all) {
         return false;
     }
-    health = ask("/health?age=0", false);
+    health = ask("/health?age=0", true);
+    current =
+        json_is_null(json_object_get(health, "why")) || is_unconnected(health);
     json_decref(health);
-    return health != NULL;
+    return current;
 }
 
 static bool has_failed(void)
@@ -317,6 +328,9 @@ void node_service_print_summary(void)
         printf(
             "The cluster has %zu voter%s, and %" PRIu64 " host%s may fail.\n",
             voters, voters == 1 ? "" : "s", may_lose, may_lose == 1 ? "" : "s");
+    }
+    if (is_unconnected(json_object_get(status, "health"))) {
+        printf("Warning: %s.\n", reason_of(status));
     }
     json_decref(status);
 }

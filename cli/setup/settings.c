@@ -100,6 +100,7 @@ char *settings_compose(const char *shared, const char *bind,
     }
     text = append(text, "write-through", ""); /* It may become a replica. */
     text = append(text, "raft-path", SETTINGS_RAFT);
+    text = append(text, "unconnected-dir", SETTINGS_DATABASES);
     return append(text, "db-dir", SETTINGS_DATABASES);
 }
 
@@ -126,6 +127,7 @@ static bool is_shared(const char *name)
                                           "role",
                                           "secret-file",
                                           "socket-dir",
+                                          "unconnected-dir",
                                           "write-through"};
 
     for (size_t i = 0; i < sizeof of_host / sizeof *of_host; i++) {

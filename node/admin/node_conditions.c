@@ -16,6 +16,7 @@
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/directory/folder.h"
+#include "node/directory/unconnected.h"
 #include "node/node.h"
 #include "node/sessions/program.h"
 #include "node/transfer/copies.h"
@@ -230,6 +231,7 @@ static void check_links(const struct node *n, struct conditions *found)
 enum pane_health node_conditions(struct node *n, struct conditions *found)
 {
     enum pane_health status = watch_conditions(n, found);
+    char why[TEXT_MAX];
 
     replaced_conditions(n, found);
     /* A removed node's view of the cluster is out of date. */
@@ -241,6 +243,10 @@ enum pane_health node_conditions(struct node *n, struct conditions *found)
         return status;
     }
     member_conditions(n, found);
+    if (unconnected_has_file(n, why, sizeof why)) {
+        conditions_add(found, CONDITION_NOT_CONNECTED, "%s", why);
+        status = status < PANE_STARTING ? PANE_NOT_CONNECTED : status;
+    }
     check_refusals(n, found);
     if (n->n_members > 1) {
         check_redundancy(n, found);

@@ -20,6 +20,7 @@
 #include "node/core/members.h"
 #include "node/core/notify.h"
 #include "node/directory/folder.h"
+#include "node/directory/unconnected.h"
 #include "node/node.h"
 #include "node/transfer/copies.h"
 #include "pane/conditions.h"
@@ -415,7 +416,8 @@ bool watch_is_loading(const struct node *n)
 
 bool watch_reads_work(struct node *n, char *why, size_t size)
 {
-    if (why_out_of_service(n, why, size) != CONDITIONS) {
+    if (why_out_of_service(n, why, size) != CONDITIONS ||
+        unconnected_has_file(n, why, size)) {
         return false;
     }
     for_each_active (db, n) {

@@ -14,6 +14,7 @@
 #include "node/directory/folder_lookup.h"
 #include "node/directory/folder_peers.h"
 #include "node/directory/location.h"
+#include "node/directory/unconnected.h"
 #include "node/files/file_check.h"
 
 #define POLL_MS 5u
@@ -301,6 +302,8 @@ void file_requests_receive(struct node *n, uint64_t peer, const void *body,
         note_confirmation(n, peer, &m);
     } else if (m.kind == FILE_MESSAGE_RMDIR) {
         location_remove_directory(n, m.path);
+    } else if (m.kind >= FILE_MESSAGE_LOCATE) {
+        unconnected_receive(n, peer, &m);
     } else if (m.kind >= FILE_MESSAGE_LOOKUP) {
         folder_lookup_receive(n, peer, &m);
     } else if (is_in_catalog(n, &m) && is_applied(n, &m)) {

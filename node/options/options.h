@@ -47,7 +47,8 @@ enum read_your_writes {
 struct options {
     struct option_db *dbs; /* freed by options_close */
     unsigned n_dbs;
-    char db_dir[PATH_MAX];     /* empty: not given */
+    char db_dir[PATH_MAX];          /* empty: not given */
+    char unconnected_dir[PATH_MAX]; /* It has the same form as socket_dir. */
     char socket_dir[PATH_MAX]; /* An absolute path, or empty if not given. */
     bool db_subdirs;
     struct directory_rules rules; /* -db-exclude and -file-changes */

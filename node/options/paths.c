@@ -74,22 +74,31 @@ int options_take_db(struct parse *p, const char *text)
     return 0;
 }
 
-int options_take_socket_dir(struct parse *p, const char *text)
+static int take_directory(struct parse *p, const char *flag, const char *text,
+                          char out[PATH_MAX])
 {
-    struct options *o = p->o;
     char *path = *text == '\0' ? NULL : path_resolve(text);
-    bool usable = path != NULL && path[0] == '/' &&
-                  strlen(path) < sizeof o->socket_dir - 64;
+    bool usable =
+        path != NULL && path[0] == '/' && strlen(path) < PATH_MAX - 64;
 
     if (usable) {
-        snprintf(o->socket_dir, sizeof o->socket_dir, "%s", path);
+        snprintf(out, PATH_MAX, "%s", path);
     }
     free(path);
     return usable ? 0
-                  : options_bad(p,
-                                "-socket-dir %s: not a usable path. Give "
-                                "an absolute one",
-                                text);
+                  : options_bad(
+                        p, "%s %s: not a usable path. Give an absolute one",
+                        flag, text);
+}
+
+int options_take_socket_dir(struct parse *p, const char *text)
+{
+    return take_directory(p, "-socket-dir", text, p->o->socket_dir);
+}
+
+int options_take_unconnected_dir(struct parse *p, const char *text)
+{
+    return take_directory(p, "-unconnected-dir", text, p->o->unconnected_dir);
 }
 
 /* Compares the text of two paths, apart from trailing slashes. */

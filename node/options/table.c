@@ -72,6 +72,12 @@ const struct node_flag node_flags[] = {
       "applications need for their backups. Programs must reach DIR under the "
       "same path."},
      .take = options_take_socket_dir},
+    {{"unconnected-dir", "DIR", "none",
+      "where databases wait for marmot connect",
+      "If another host has one of these databases at a path where this host "
+      "has an unreplicated file, the node is unhealthy. marmot init and marmot "
+      "join set this flag."},
+     .take = options_take_unconnected_dir},
     {{"bind", "HOST:PORT", "127.0.0.1:8610",
       "the address to listen on for other nodes",
       "If other hosts can reach it, you need -secret-file, -tls-dir or "

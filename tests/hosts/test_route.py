@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import uuid
 
 import manual
 import route
@@ -106,6 +107,13 @@ class Django(ShopRoute):
         for host in three:
             self.run_alone(host, host.name)
         self.connect(db1)
+        for host in db2, db3:
+            host.type("until marmot status | grep 'not-connected.*marmot connect'; do sleep 1; done")
+
+        def only_db1_serves():
+            return all(self.request("/groups") == {"names": ["db1"]} for _ in range(6))
+
+        self.assertTrue(eventually(only_db1_serves))
         command = f"marmot connect shop {SHOP}"
         self.assertRegex(db2.type(f"! {command}"), r"(?s)differs.*-keep cluster.*-keep local")
         self.assertEqual(self.request("/groups", server="db2:8000"), {"names": ["db2"]})
@@ -118,6 +126,20 @@ class Django(ShopRoute):
         saved = "for f in $(find /srv/shop /var/lib/marmot -name '*.before-marmot-*[0-9]')"
         for host, row in (db2, "db2"), (db3, "db1"):
             self.assertIn(row, host.type(f"{saved}; do sqlite3 $f '{NAMES}'; done").split())
+
+    def test_connect_outlasts_a_hangup_and_the_balancer_a_busy_application(self):
+        self.start_balancer()
+        db1, db2, _ = self.three_hosts()
+        self.run_alone(db1, "old")
+        self.connect(db1)
+        hangup = "strace -o /dev/null -e trace=write -e inject=write:signal=HUP"
+        db2.type(f"{hangup} marmot connect shop {SHOP} | true")
+        self.assertEqual(db2.type(f"stat -c %a {SHOP}"), "644\n")
+        db1.type("marmot disconnect shop && ! grep unconnected-dir /etc/marmot/marmot.conf")
+        self.assertTrue(eventually(lambda: all(self.add(str(uuid.uuid4())) for _ in range(6))))
+        db2.type("systemctl kill -s STOP shop && sleep 3")
+        self.balancer.type("curl -sm 1 localhost:8080/groups; test $? = 28")  # It waits.
+        db2.type("systemctl kill -s CONT shop")
 
     def test_a_service_runs_as_before_after_a_failure(self):
         self.start_balancer()

@@ -1,0 +1,124 @@
+#include "node/directory/unconnected.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "base/probe.h"
+#include "base/sidecar.h"
+#include "node/core/catalog.h"
+#include "node/directory/folder_peers.h"
+#include "node/node.h"
+
+#define QUERIES_PER_TICK 64u
+
+static bool is_unconnected(const struct node *n, const struct database *db)
+{
+    const char *top = n->options->unconnected_dir;
+    size_t len = strlen(top);
+
+    return db != NULL && len > 0 && strncmp(db->path, top, len) == 0 &&
+           db->path[len] == '/';
+}
+
+/* A symbolic link does not count, because it may lead to the cluster's copy. */
+static bool is_unreplicated(const struct node *n, const struct file_message *m)
+{
+    const struct database *db = catalog_find(n, m->name);
+    char socket[PATH_MAX];
+    struct stat st;
+
+    sidecar_path(socket, sizeof socket, m->path, SIDECAR_SOCKET);
+    return is_unconnected(n, db) &&
+           strncmp(m->path, n->options->unconnected_dir,
+                   strlen(n->options->unconnected_dir)) != 0 &&
+           lstat(m->path, &st) == 0 && S_ISREG(st.st_mode) &&
+           probe_path(socket) == ERR_NOT_FOUND;
+}
+
+static bool has_found(const struct node *n)
+{
+    return n->unconnected.peer != 0 &&
+           is_unreplicated(n, &n->unconnected.found);
+}
+
+static void ask(struct node *n, const char *name)
+{
+    struct file_message m = {.kind = FILE_MESSAGE_LOCATE};
+
+    snprintf(m.name, sizeof m.name, "%s", name);
+    for (unsigned i = 0; i < n->n_members; i++) {
+        (void)folder_peers_send(n, n->members[i].id, &m);
+    }
+}
+
+void unconnected_tick(struct node *n)
+{
+    struct unconnected *u = &n->unconnected;
+    unsigned index = 0;
+
+    if (n->options->unconnected_dir[0] == '\0' || n->groups == NULL ||
+        n->stopping) {
+        return;
+    }
+    if (has_found(n)) {
+        ask(n, u->found.name);
+        return;
+    }
+    u->peer = 0;
+    for_each_database (db, n) {
+        if (index == u->next + QUERIES_PER_TICK) {
+            u->next = index;
+            return;
+        }
+        if (index++ >= u->next && is_unconnected(n, db)) {
+            ask(n, db->name);
+        }
+    }
+    u->next = 0;
+}
+
+static void answer(struct node *n, uint64_t peer,
+                   const struct file_message *query)
+{
+    const struct database *db = catalog_find(n, query->name);
+    struct file_message m = {.kind = FILE_MESSAGE_LOCATION};
+
+    memcpy(m.name, query->name, sizeof m.name);
+    if (db != NULL && !is_unconnected(n, db) &&
+        strlen(db->path) < sizeof m.path) {
+        memcpy(m.path, db->path, strlen(db->path) + 1);
+    }
+    (void)folder_peers_send(n, peer, &m);
+}
+
+void unconnected_receive(struct node *n, uint64_t peer,
+                         const struct file_message *m)
+{
+    struct unconnected *u = &n->unconnected;
+
+    if (m->kind == FILE_MESSAGE_LOCATE) {
+        answer(n, peer, m);
+    } else if (is_unreplicated(n, m)) {
+        u->peer = peer;
+        u->found = *m;
+    } else if (peer == u->peer && strcmp(m->name, u->found.name) == 0) {
+        u->peer = 0;
+    }
+}
+
+bool unconnected_has_file(const struct node *n, char *why, size_t size)
+{
+    const struct unconnected *u = &n->unconnected;
+
+    if (!has_found(n)) {
+        return false;
+    }
+    snprintf(why, size,
+             "%s is replicated on another host, but this host has a separate "
+             "file there. "
+             "Run marmot connect as on that host, or move the file away if no "
+             "program uses it",
+             u->found.path);
+    return true;
+}
