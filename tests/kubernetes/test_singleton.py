@@ -56,6 +56,24 @@ class Singleton(Deployment):
         with self.planned("drain"):
             self.drain(self.active_pod())
 
+    def test_a_rollout_stops_at_a_faulty_revision(self):
+        self.install_pocketbase()
+        pods = "kubectl get pod shop-0 shop-1 -o jsonpath={..metadata.uid}"
+        before = self.sh(pods)
+        with self.event("faulty rollout") as load:
+            self.sh(
+                "helm upgrade shop container/chart -f shop.yaml "
+                "--set 'command={pocketbase,migrate,--help,--dir=/pb_data}'"
+            )
+            self.wait_for(
+                lambda: "new revision has failed" in self.sh("kubectl get events"),
+                "the failure is not reported",
+            )
+            self.wait_steady(load)
+            self.assertEqual(self.ready_pods(), {"shop-0", "shop-1"})
+            self.sh("helm rollback shop --wait=legacy")
+        self.assertEqual(self.sh(pods), before)
+
     def test_scaling(self):
         self.install_pocketbase()
         with self.planned("3 to 5", 5):

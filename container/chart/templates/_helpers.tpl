@@ -66,6 +66,10 @@ capabilities: {drop: [ALL]}
 {{- fail "set image, command and port to those of your application" }}
 {{- else if not .marmot.image }}
 {{- fail "set marmot.image: run make image, and push the image to your registry" }}
+{{- else if not (has (int .replicas) (list 0 3 4 5 6 7 8 9)) }}
+{{- fail "replicas: set 3 to 9, or 0 to stop all pods. Fewer than 3 pods tolerate no failure; see \"One container\" in KUBERNETES.md" }}
+{{- else if eq (int64 .user) 0 }}
+{{- fail "user: the pods cannot run as root. Set another id, such as 1000, and let the application write only to dataDir or other volumes" }}
 {{- else if has (int .port) (list 6010 6011 8610 8611) }}
 {{- fail "port: Marmot uses 6010, 6011, 8610 and 8611 in each pod. Let the application listen on another port" }}
 {{- else if regexMatch "^/(bin|etc|opt|run|tmp|var|var/lib|var/lib/marmot(/raft)?|(etc/|opt/|run/)?marmot(/.*)?)$" (clean .dataDir) }}

@@ -117,6 +117,12 @@ spec:
         env:
         - name: NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+        {{- if .Values.singleton }}
+        - name: POD
+          valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        - name: REVISION
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['controller-revision-hash']"}}
+        {{- end }}
         resources: *small
         securityContext: *restricted
         # The application waits until the node votes and has all databases. On the
@@ -125,7 +131,17 @@ spec:
           httpGet: {path: /health, port: 6011}
           periodSeconds: 1
           failureThreshold: 86400  # The first copy can take hours.
-        {{- if and .Values.http (not (or .Values.singleton .Values.readinessPath)) }}
+        {{- if .Values.singleton }}
+        readinessProbe:
+          exec:
+            command:
+            - sh
+            - -c
+            - |
+              {{- .Files.Get "try-revision" | trim | nindent 14 }}
+          periodSeconds: 3
+          timeoutSeconds: 150  # A switchover waits for a stop and a start.
+        {{- else if and .Values.http (not .Values.readinessPath) }}
         # Many servers open their port before they load the application, so a new
         # pod also needs one answer. Unlike httpGet, this accepts every status.
         readinessProbe:
@@ -142,6 +158,9 @@ spec:
         {{- end }}
         volumeMounts:
         - {name: api, mountPath: /run/api, readOnly: true}
+        {{- if .Values.singleton }}
+        - {name: data, mountPath: /var/lib/marmot}
+        {{- end }}
         - {name: tmp, mountPath: /tmp}
       containers:
       - name: {{ has .Release.Name (list "launcher" "marmot" "scaler") | ternary "app" .Release.Name }}
