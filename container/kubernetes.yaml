@@ -11,7 +11,7 @@ spec:
   podSelector: {matchLabels: {app: shop}}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: 8000}]
+  - ports: [{port: app}]
   - from: [{podSelector: {matchLabels: {app: shop}}}]
   - ports: [{port: 6011}]
     from:
@@ -64,7 +64,7 @@ spec:
   ports:
   - name: app
     port: 80
-    targetPort: 8000
+    targetPort: app
 ---
 apiVersion: v1
 kind: Service

@@ -83,8 +83,17 @@ class Django(Deployment):
                 "the application has not failed",
             )
             self.assertEqual(self.ready_pods(), {"shop-0", "shop-1"})
-            self.sh("helm rollback shop; kubectl rollout status statefulset shop")
+            self.sh("helm rollback shop --wait=legacy")
         self.assertEqual(load.failures(), [])
+
+    def test_changing_the_port_and_naming_the_secret(self):
+        self.install_django()
+        with self.planned("new port"):
+            self.upgrade(
+                "'port=8080,command={gunicorn,--bind=:8080,--workers=2,shop},"
+                "marmot.existingSecret=shop-marmot'"
+            )
+        self.sh("kubectl get secret shop-marmot")
 
     def test_wrong_directory(self):
         self.write("shop.yaml", DJANGO)

@@ -16,6 +16,16 @@
 {{ if .Values.singleton }}8611{{ else }}{{ .Values.port }}{{ end }}
 {{- end }}
 
+{{/* A name keeps the old pods reachable while the port changes. Only the pods of
+the manifest of version 0.9.0 need the number, because they do not name the port. */}}
+{{- define "marmot.targetPort" -}}
+{{- $pod := lookup "v1" "Pod" .Release.Namespace (print .Release.Name "-0") }}
+{{- $account := dig "spec" "serviceAccountName" "" $pod }}
+{{- if and $pod (ne $account (include "marmot.name" .)) (not .Values.singleton) }}
+{{- .Values.port }}
+{{- else }}app{{ end }}
+{{- end }}
+
 {{- define "marmot.restricted" -}}
 allowPrivilegeEscalation: false
 capabilities: {drop: [ALL]}

@@ -8,7 +8,7 @@ spec:
   podSelector: {matchLabels: {{ include "marmot.labels" . }}}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: {{ include "marmot.servedPort" . }}}]
+  - ports: [{port: {{ include "marmot.targetPort" . }}}]
   - from: [{podSelector: {matchLabels: {{ include "marmot.labels" . }}}}]
   {{- with .Values.networkPolicy.monitoringFrom }}
   - ports: [{port: 6011}]

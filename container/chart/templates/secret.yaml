@@ -6,6 +6,7 @@ kind: Secret
 metadata:
   name: {{ $name }}
   labels: {{ include "marmot.labels" . }}
+  annotations: {helm.sh/resource-policy: keep}  # Pods need it after existingSecret is set.
 immutable: true  # A rendering without access to the cluster must not replace it.
 data:
   secret: {{ dig "data" "secret" (randAlphaNum 64 | b64enc) $existing }}

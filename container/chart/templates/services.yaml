@@ -9,8 +9,7 @@ spec:
   ports:
   - name: app
     port: {{ .Values.service.port }}
-    {{- /* A name selects only pods that forward the port. A number also covers adopted pods. */}}
-    targetPort: {{ if .Values.singleton }}app{{ else }}{{ .Values.port }}{{ end }}
+    targetPort: {{ include "marmot.targetPort" . }}
 ---
 apiVersion: v1
 kind: Service
