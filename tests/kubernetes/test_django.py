@@ -83,7 +83,7 @@ class Django(Deployment):
                 "the application has not failed",
             )
             self.assertEqual(self.ready_pods(), {"shop-0", "shop-1"})
-            self.sh("helm rollback shop --wait=legacy")
+            self.sh("helm rollback shop; kubectl rollout status statefulset shop")
         self.assertEqual(load.failures(), [])
 
     def test_changing_the_port_and_naming_the_secret(self):

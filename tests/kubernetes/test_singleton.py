@@ -71,7 +71,7 @@ class Singleton(Deployment):
             )
             self.wait_steady(load)
             self.assertEqual(self.ready_pods(), {"shop-0", "shop-1"})
-            self.sh("helm rollback shop --wait=legacy")
+            self.sh("helm rollback shop; kubectl rollout status statefulset shop")
         self.assertEqual(self.sh(pods), before)
 
     def test_scaling(self):

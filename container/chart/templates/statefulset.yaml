@@ -73,7 +73,9 @@ spec:
         - -raft-path=/var/lib/marmot/raft
         {{- with .Values.archive.url }}
         - {{ print "-archive=" . | quote }}
+        {{- if not (regexMatch "(?m)^--?archive-restore(=|$)" (join "\n" $.Values.marmot.flags)) }}
         - -archive-restore
+        {{- end }}
         {{- end }}
         {{- range .Values.marmot.flags }}
         - {{ quote . }}
