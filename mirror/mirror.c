@@ -73,7 +73,13 @@ static bool is_open(const struct sql *s, const struct stat *opened)
 /* A mount or a deletion can replace the directory at any time. */
 static bool open_directory(struct mirror *m)
 {
-    if (is_open(&m->index.sql, &m->index_file)) {
+    bool intact = is_open(&m->index.sql, &m->index_file);
+
+    if (!intact && swap_is_unfinished(m)) {
+        return false;
+    }
+    m->intact_ms = m->now_ms;
+    if (intact || is_open(&m->index.sql, &m->index_file)) {
         return true;
     }
     close_directory(m);

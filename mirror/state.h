@@ -46,6 +46,7 @@ struct mirror {
     bool caught_up;        /* The directory has been equal to the mirror. */
     int64_t import_ms;     /* The first content was queued then; or 0. */
     int64_t current_ms;    /* The directory last had all changes then. */
+    int64_t intact_ms;     /* The index was last seen at its path then. */
     int64_t scan_ms;       /* Without inotify, the next scan is due then. */
     int64_t retry_ms;      /* No step runs earlier, because one has failed. */
     int64_t failed_ms; /* All steps have failed since then, unless it is 0. */
@@ -98,6 +99,12 @@ void upload_cancel(struct mirror *m);
 
 /* Returns since when the oldest file has been queued, or INT64_MAX. */
 int64_t upload_oldest_ms(struct mirror *m);
+
+/* ---- swap.c ---- */
+
+/* Call this if the index has left its path. Returns true while the program is
+ * exchanging the directory's entries, and afterwards puts the index back. */
+bool swap_is_unfinished(struct mirror *m);
 
 /* ---- problems.c ---- */
 

@@ -360,6 +360,28 @@ static void a_corrupt_index_is_rebuilt(void **state)
     sh(SAME "a b && test ! -e b" SAVED);
 }
 
+static void a_program_can_swap_the_entries_of_its_directory(void **state)
+{
+    (void)state;
+    start(a);
+    change("mkdir a/d && echo 1 >a/d/x");
+    change("cp -r a backup && echo 2 | tee a/d/x >a/d/later");
+    change("mkdir a/old && mv a/.marmot-files a/d a/old");
+    change("mv -T backup/.marmot-files a/.marmot-files");
+    change("mv -T backup/d a/d && rm -r a/old");
+    sh(SAME "a b && grep -q 1 b/d/x && test ! -e b/d/later -a ! -e a" SAVED);
+}
+
+static void an_unfinished_swap_deletes_nothing(void **state)
+{
+    (void)state;
+    start(a);
+    change("echo 1 >a/x");
+    change("mkdir a/old && mv a/.marmot-files a/x a/old");
+    pass(30000);
+    sh(SAME "a b && grep -q 1 a/x");
+}
+
 static void a_restore_saves_the_newer_files(void **state)
 {
     (void)state;
@@ -450,6 +472,8 @@ int main(void)
         TEST(the_source_keeps_edits_made_while_it_was_stopped),
         TEST(a_file_that_a_power_cut_has_emptied_is_restored),
         TEST(a_corrupt_index_is_rebuilt),
+        TEST(a_program_can_swap_the_entries_of_its_directory),
+        TEST(an_unfinished_swap_deletes_nothing),
         TEST(a_restore_saves_the_newer_files),
         TEST(a_long_absent_host_learns_of_forgotten_deletions),
         TEST(an_overflow_of_inotify_loses_nothing),
