@@ -36,6 +36,8 @@ struct role {
     struct crash_loop crashes;
     /* node/sessions/singleton*.c own what concerns this host's supervisor. */
     struct role_local {
+        uint64_t
+            renaming_until_us; /* The program is not restarted before then. */
         struct uuid origin;  /* The program has this uuid in its environment. */
         uint64_t generation; /* The last program belongs to this generation. */
         uint64_t running_until_us;  /* Its supervisor speaks for the host. */

@@ -13,6 +13,7 @@
 #include "base/out_of_memory.h"
 #include "node/directory/location.h"
 #include "node/files/file_request.h"
+#include "node/sessions/singleton.h"
 #include "vfs/shared/path.h"
 #include "vfs/shared/rights.h"
 
@@ -103,6 +104,9 @@ static uint32_t admit(struct session *s, int socket,
     }
     if (rv != 0) {
         return (uint32_t)-rv;
+    }
+    if (renames) {
+        singleton_renames(s);
     }
     log_info("file_call", "db=%s call=%s pid=%d uid=%u", s->db->name,
              m->code < FILE_RENAME ? "delete" : "rename", (int)peer.pid,

@@ -13,6 +13,8 @@
 #define UNFIT_US 2000000u
 /* A supervisor repeats its request well within this time. */
 #define REQUEST_VALID_US 1000000u
+/* A program pauses at most this long within a series of renames. */
+#define RENAMING_US 3000000u
 /* A stopping node waits at most this long for long leases. */
 #define LENGTHEN_US 1000000u
 
@@ -72,6 +74,18 @@ static bool note_fitness(const struct database *db, struct role_local *l,
     return true;
 }
 
+/* Returns true while the program may be replacing its databases one by one. A
+ * restart would leave it with only some of them. */
+static bool note_renaming(const struct node *n, struct role_local *l)
+{
+    uint64_t now = lease_clock_us(&n->env);
+
+    if (now < l->renaming_until_us && !list_empty(&n->file_requests)) {
+        l->renaming_until_us = now + RENAMING_US;
+    }
+    return now < l->renaming_until_us;
+}
+
 static void report_host(struct node *n, struct role *r,
                         const struct session_singleton *asked,
                         const struct singleton_details *details,
@@ -110,6 +124,7 @@ static void assess_host(struct database *db, struct role *r,
     struct node *n = db->env->data;
     bool speaks_for_host = note_supervisor(n, r, asked, details);
     enum fitness fitness = singleton_fitness(db, r, asked, why);
+    bool renaming = note_renaming(n, &r->local);
 
     answer->ready = fitness == FITNESS_FIT;
     answer->current =
@@ -119,8 +134,8 @@ static void assess_host(struct database *db, struct role *r,
     answer->why_len = strlen(why);
     if (speaks_for_host) {
         answer->unfit = note_fitness(db, &r->local, fitness);
-        answer->restart =
-            answer->ready && asked->active_ms != 0 && r->local.read_only;
+        answer->restart = answer->ready && asked->active_ms != 0 &&
+                          r->local.read_only && !renaming;
         report_host(n, r, asked, details, answer);
     }
     /* Nodes of earlier releases do not report their standbys. */
@@ -308,6 +323,15 @@ void singleton_file_moved(const struct session *s)
 
     if (r != NULL && r->local.generation == s->singleton.generation) {
         r->local.read_only = true;
+    }
+}
+
+void singleton_renames(const struct session *s)
+{
+    struct role *r = role_of(s);
+
+    if (r != NULL) {
+        r->local.renaming_until_us = lease_clock_us(s->db->env) + RENAMING_US;
     }
 }
 

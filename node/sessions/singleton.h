@@ -23,6 +23,8 @@ bool singleton_is_deposed(void *data, const struct session *s);
  * because its user may not write the file. */
 void singleton_file_moved(const struct session *s);
 void singleton_write_denied(const struct session *s);
+/* Call this when any session begins to rename its database. */
+void singleton_renames(const struct session *s);
 
 /* Returns true if a role waits for `db` to be enrolled, even without a file. */
 bool singleton_awaits_database(const struct database *db);

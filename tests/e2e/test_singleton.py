@@ -19,6 +19,25 @@ import pane
 GENERATIONS = "SELECT DISTINCT generation, node FROM log ORDER BY rowid"
 # Ignores SIGTERM, and so does its child.
 STUBBORN = "trap '' TERM; sleep 600 & echo child $!; wait"
+# Replaces a database, fails to write to the old one, and then renames it for 2 s.
+SWAPS = """
+import contextlib, os, sqlite3, sys, time
+os.chdir(sys.argv[1])
+old, new = (sqlite3.connect(name, timeout=20) for name in "ab")
+for db in old, new:
+    db.executescript("CREATE TABLE IF NOT EXISTS t(a); INSERT INTO t VALUES(1)")
+new.close()
+os.rename("a", "old")
+os.rename("b", "a")
+with contextlib.suppress(sqlite3.Error):
+    old.execute("DROP TABLE t")
+end = time.monotonic() + 2
+while time.monotonic() < end:
+    os.rename("a", "b")
+    os.rename("b", "a")
+print("swapped", flush=True)
+time.sleep(600)
+"""
 # Deletes the database before it writes, with the old file still open.
 RECREATES = f"""
 import os, sqlite3, sys
@@ -51,6 +70,19 @@ def python(code, node):
 
 def verdict(node):
     return pane.command("status", node=node).stdout.splitlines()[0]
+
+
+class Renames(Case):
+    @marmot.expensive
+    def test_a_restart_waits_for_the_renames_of_the_program(self):
+        node = self.cluster(1, start=False)[1]
+        directory = node.folder / "dbs"
+        directory.mkdir()
+        node.start("-db-dir", directory).wait_ready()
+        supervisor = Supervisor(node, marmot.PYTHON, "-S", "-c", SWAPS, directory)
+        self.addCleanup(supervisor.kill)
+        eventually(lambda: "so it is restarted" in supervisor.log())
+        self.assertRegex(supervisor.log(), "(?s)swapped.*so it is restarted")
 
 
 class Singleton(Case):
