@@ -259,7 +259,8 @@ static void say_way_out(const struct node *n, unsigned shard, char *why,
                 : ". Check the network first: the other voters may be working "
                   "without this node. If all hosts were restored from backups, "
                   "start them all. If the others are lost permanently, stop "
-                  "this node and use marmot recover here");
+                  "this node and use marmot recover here (on Kubernetes, only "
+                  "run pod-recover)");
     }
 }
 

@@ -81,9 +81,9 @@ static bool refuses(const sqlite3_vfs *vfs, struct guest_db *db,
     }
     if (guest_settings_require()) {
         snprintf(why, UNOPENED_WHY_BYTES,
-                 "%s is not managed and MARMOT_REQUIRE=1: start marmot with "
-                 "this database as -db-path, or open a file that is not to be "
-                 "replicated with vfs=%s",
+                 "%s is not managed and MARMOT_REQUIRE=1: check the path, and "
+                 "the node's -db-dir (dataDir in the chart) or -db-path. Open "
+                 "a file that is not to be replicated with vfs=%s",
                  db->path, base->zName);
         return true;
     }
