@@ -1,5 +1,6 @@
 #include "shim/preload/begin.h"
 
+#include <fnmatch.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -79,6 +80,18 @@ static bool writes_replicated(const struct copy_begin *f, struct sqlite3 *db)
     return false;
 }
 
+/* VACUUM attaches its output, and prepares a BEGIN that must not write to it
+ * before the page size is set. Newer versions give the output a random name. */
+static bool is_vacuuming(const struct copy_begin *f, struct sqlite3 *db)
+{
+    for (int i = 2; f->db_name != NULL && f->db_name(db, i) != NULL; i++) {
+        if (fnmatch("vacuum_????????????????", f->db_name(db, i), 0) == 0) {
+            return true;
+        }
+    }
+    return f->db_filename(db, "vacuum_db") != NULL;
+}
+
 /* BEGIN IMMEDIATE fails on such a connection. */
 static bool is_query_only(const struct copy_calls *c, struct sqlite3 *db)
 {
@@ -99,8 +112,8 @@ char *begin_rewrite(const struct copy_calls *c, struct sqlite3 *db,
                      ? begin_text_rewrite(sql)
                      : NULL;
 
-    if (text != NULL &&
-        (!writes_replicated(&c->begin, db) || is_query_only(c, db))) {
+    if (text != NULL && (!writes_replicated(&c->begin, db) ||
+                         is_vacuuming(&c->begin, db) || is_query_only(c, db))) {
         free(text);
         return NULL;
     }

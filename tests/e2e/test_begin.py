@@ -138,6 +138,19 @@ class Begin(SharedCase):
             "2\n",
         )
 
+    def test_vacuum_keeps_its_own_transaction(self):
+        versions = sorted(marmot.ROOT.glob("build/sqlite-3.*"))
+        for number, library in enumerate(["", *versions]):
+            with self.subTest(library):
+                session = self.session(1, env={**IMMEDIATE, "LD_LIBRARY_PATH": library})
+                count = session.value("SELECT count(*) FROM rows")
+                copy = self.folder / f"copy{number}.db"
+                session.sql("VACUUM")
+                session.sql(f"VACUUM INTO '{copy}'")
+                self.assertEqual(
+                    self.output("sqlite3", copy, "SELECT count(*) FROM rows"), f"{count}\n"
+                )
+
     def test_a_query_only_connection_can_begin(self):
         reader = self.session(1, env=IMMEDIATE)
         reader.sql("PRAGMA query_only=1")
