@@ -13,6 +13,7 @@
 #include "wire/ids.h"
 
 #define INDEX_FILE_BYTES 1024
+#define INDEX_CONNECTED_BYTES 512
 #define INDEX_ID_BYTES 17
 #define TIMELINES_MAX 64u
 
@@ -73,6 +74,8 @@ struct index_row {
     bool stands_in;
     char name[DB_NAME_MAX + 1];
     char file[INDEX_FILE_BYTES]; /* It is relative to -db-dir; or "". */
+    /* A host has connected the database at this absolute path; or "". */
+    char connected[INDEX_CONNECTED_BYTES];
     struct file_access access;
     struct index_time began, ended;
 
@@ -115,6 +118,8 @@ struct index_header {
     uint64_t rejected[TIMELINES_MAX], rejected_upto[TIMELINES_MAX];
     size_t n_rejected;
     int64_t chosen_ms;
+    /* A host has connected this directory as its -db-dir; or "". */
+    char connected[INDEX_CONNECTED_BYTES];
 };
 
 /* A zeroed struct is empty. */

@@ -54,6 +54,7 @@ static const struct field header_fields[] = {
     {"rejected_upto", IDS, HEADER(rejected_upto),
      offsetof(struct index_header, n_rejected)},
     {"chosen", NUMBER, HEADER(chosen_ms), 0},
+    {"connected", TEXT, HEADER(connected), 0},
     {0}};
 
 static const struct field row_fields[] = {
@@ -61,6 +62,7 @@ static const struct field row_fields[] = {
     {"record", NUMBER, ROW(record), 0},
     {"name", TEXT, ROW(name), 0},
     {"file", TEXT, ROW(file), 0},
+    {"connected", TEXT, ROW(connected), 0},
     {"owner", TEXT, ROW(access.owner), 0},
     {"began", NUMBER, ROW(began.ms), 0},
     {"began_earliest", NUMBER, ROW(began.earliest_ms), 0},

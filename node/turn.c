@@ -222,5 +222,5 @@ void node_second(struct node *n)
     attached_list_retry(n);
     copies_tell(n);
     file_expiry_tick(n);
-    unconnected_tick(n);
+    unconnected_tick(n, archiver_locate);
 }

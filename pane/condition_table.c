@@ -68,7 +68,7 @@ static const struct condition_info table[CONDITIONS] = {
                             .status = PANE_STARTING, .own_advice = true},
     [CONDITION_NOT_CONNECTED] =
         {"not-connected",
-         "this host has a separate file at a path that another host replicates",
+         "this host has a separate file at the path of a replicated database",
          "Run marmot connect, or move the file away",
          .severity = SEVERITY_UNHEALTHY, .status = PANE_NOT_CONNECTED,
          .own_advice = true},

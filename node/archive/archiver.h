@@ -106,6 +106,9 @@ void archiver_note_restored(const struct node *n);
 bool archiver_see(struct node *n, struct pane_archive *out);
 void archiver_see_database(const struct node *n, const struct database *db,
                            struct pane_archived *out);
+/* Implements unconnected_locate_cb. */
+void archiver_locate(const struct node *n, const struct database *db,
+                     char *path, size_t size);
 void archiver_conditions(const struct node *n, struct conditions *found);
 /* Implements `archive_now` of struct pane_source. */
 int archiver_now(struct node *n, const char *name, struct pane_archive_now *now,

@@ -11,6 +11,7 @@
 #include "node/catalog/db_group.h"
 #include "node/core/catalog.h"
 #include "node/directory/location.h"
+#include "node/directory/unconnected.h"
 
 struct draft {
     struct archiver *archiver;
@@ -145,6 +146,27 @@ static bool catalog_is_settled(const struct draft *d)
     return true;
 }
 
+/* Hosts may use different paths, so a path that replaces another causes at most
+ * the first record of a process. */
+static void note_connection(struct draft *d, const struct database *db,
+                            struct index_row *row)
+{
+    const struct indexer *k = &d->archiver->indexer;
+    const char *file = location_of(d->archiver->node, db);
+    char *recorded = file != NULL ? d->index->header.connected : row->connected;
+    size_t len =
+        file != NULL ? (size_t)(file - 1 - db->path) : strlen(db->path);
+
+    if (len >= INDEX_CONNECTED_BYTES ||
+        (strncmp(recorded, db->path, len) == 0 && recorded[len] == '\0')) {
+        return;
+    }
+    d->result.has_changes |= k->standing == STANDING_OWNER &&
+                             (recorded[0] == '\0' || !k->has_claimed);
+    snprintf(recorded, INDEX_CONNECTED_BYTES, "%.*s", (int)len, db->path);
+    index_touch(d->index, row);
+}
+
 /* The catalog has a path only after a rename. Otherwise the first node that
  * knows the file supplies it. */
 static void describe(struct draft *d, const struct machine_db *m,
@@ -155,6 +177,10 @@ static void describe(struct draft *d, const struct machine_db *m,
     const struct tracked *t = tracked_find(d->archiver, &m->uuid);
     const char *file = m->path[0] != '\0' ? m->path : NULL;
 
+    if (n->options->unconnected_dir[0] != '\0' &&
+        unconnected_may_be_in_use(n, db)) {
+        note_connection(d, db, row);
+    }
     if (file == NULL && row->file[0] == '\0' && db != NULL) {
         file = location_relative(n, db->path);
     }

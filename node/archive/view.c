@@ -119,6 +119,23 @@ void archiver_see_database(const struct node *n, const struct database *db,
     out->time_ms = state.time_ms;
 }
 
+void archiver_locate(const struct node *n, const struct database *db,
+                     char *path, size_t size)
+{
+    const struct tracked *t = tracked_of(n->archiver, db);
+    const char *directory;
+
+    if (t == NULL || t->row == NULL) {
+        return;
+    }
+    directory = n->archiver->indexer.table.header.connected;
+    if (t->row->connected[0] != '\0') {
+        snprintf(path, size, "%s", t->row->connected);
+    } else if (directory[0] != '\0') {
+        snprintf(path, size, "%s/%s", directory, t->row->file);
+    }
+}
+
 void archiver_conditions(const struct node *n, struct conditions *found)
 {
     static const enum condition of_notice[NOTICES] = {

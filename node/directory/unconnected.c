@@ -8,17 +8,29 @@
 #include "base/sidecar.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder_peers.h"
+#include "node/directory/location.h"
 #include "node/node.h"
 
 #define QUERIES_PER_TICK 64u
 
-static bool is_unconnected(const struct node *n, const struct database *db)
+static bool is_parked(const struct node *n, const char *path)
 {
     const char *top = n->options->unconnected_dir;
     size_t len = strlen(top);
 
-    return db != NULL && len > 0 && strncmp(db->path, top, len) == 0 &&
-           db->path[len] == '/';
+    return len > 0 && strncmp(path, top, len) == 0 && path[len] == '/';
+}
+
+bool unconnected_may_be_in_use(const struct node *n, const struct database *db)
+{
+    return db != NULL && !is_parked(n, db->path);
+}
+
+/* A database without a flag of its own waits in -db-dir, even if that is the
+ * directory of another application. */
+static bool may_be_waiting(const struct database *db)
+{
+    return db != NULL && database_is_of_directory(db);
 }
 
 /* A symbolic link does not count, because it may lead to the cluster's copy. */
@@ -29,11 +41,9 @@ static bool is_unreplicated(const struct node *n, const struct file_message *m)
     struct stat st;
 
     sidecar_path(socket, sizeof socket, m->path, SIDECAR_SOCKET);
-    return is_unconnected(n, db) &&
-           strncmp(m->path, n->options->unconnected_dir,
-                   strlen(n->options->unconnected_dir)) != 0 &&
-           lstat(m->path, &st) == 0 && S_ISREG(st.st_mode) &&
-           probe_path(socket) == ERR_NOT_FOUND;
+    return may_be_waiting(db) && !is_parked(n, m->path) &&
+           location_relative(n, m->path) == NULL && lstat(m->path, &st) == 0 &&
+           S_ISREG(st.st_mode) && probe_path(socket) == ERR_NOT_FOUND;
 }
 
 static bool has_found(const struct node *n)
@@ -42,7 +52,8 @@ static bool has_found(const struct node *n)
            is_unreplicated(n, &n->unconnected.found);
 }
 
-static void ask(struct node *n, const char *name)
+static void ask(struct node *n, const char *name,
+                unconnected_locate_cb archived)
 {
     struct file_message m = {.kind = FILE_MESSAGE_LOCATE};
 
@@ -50,9 +61,12 @@ static void ask(struct node *n, const char *name)
     for (unsigned i = 0; i < n->n_members; i++) {
         (void)folder_peers_send(n, n->members[i].id, &m);
     }
+    m.kind = FILE_MESSAGE_LOCATION;
+    archived(n, catalog_find(n, name), m.path, sizeof m.path);
+    unconnected_receive(n, n->env.node_id, &m);
 }
 
-void unconnected_tick(struct node *n)
+void unconnected_tick(struct node *n, unconnected_locate_cb archived)
 {
     struct unconnected *u = &n->unconnected;
     unsigned index = 0;
@@ -62,7 +76,7 @@ void unconnected_tick(struct node *n)
         return;
     }
     if (has_found(n)) {
-        ask(n, u->found.name);
+        ask(n, u->found.name, archived);
         return;
     }
     u->peer = 0;
@@ -71,8 +85,8 @@ void unconnected_tick(struct node *n)
             u->next = index;
             return;
         }
-        if (index++ >= u->next && is_unconnected(n, db)) {
-            ask(n, db->name);
+        if (index++ >= u->next && may_be_waiting(db)) {
+            ask(n, db->name, archived);
         }
     }
     u->next = 0;
@@ -85,8 +99,7 @@ static void answer(struct node *n, uint64_t peer,
     struct file_message m = {.kind = FILE_MESSAGE_LOCATION};
 
     memcpy(m.name, query->name, sizeof m.name);
-    if (db != NULL && !is_unconnected(n, db) &&
-        strlen(db->path) < sizeof m.path) {
+    if (unconnected_may_be_in_use(n, db) && strlen(db->path) < sizeof m.path) {
         memcpy(m.path, db->path, strlen(db->path) + 1);
     }
     (void)folder_peers_send(n, peer, &m);
@@ -115,10 +128,9 @@ bool unconnected_has_file(const struct node *n, char *why, size_t size)
         return false;
     }
     snprintf(why, size,
-             "%s is replicated on another host, but this host has a separate "
-             "file there. "
-             "Run marmot connect as on that host, or move the file away if no "
-             "program uses it",
+             "%s is the path of a replicated database, but this host has a "
+             "separate file there. Run marmot connect, or move the file away "
+             "if no program uses it",
              u->found.path);
     return true;
 }

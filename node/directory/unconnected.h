@@ -1,8 +1,9 @@
 /* Finds a host where `marmot connect` was forgotten. Its application would use
- * a file of its own, while the cluster's copy waits in -unconnected-dir.
+ * a file of its own, while the cluster's copy waits in -db-dir.
  *
  * The node asks its peers where they have the databases of that directory, and
- * looks for an unreplicated file at the same path on this host. */
+ * looks for an unreplicated file at the same path on this host. It also asks
+ * the archive, because no peer is connected just after a recovery. */
 #ifndef NODE_DIRECTORY_UNCONNECTED_H
 #define NODE_DIRECTORY_UNCONNECTED_H
 
@@ -12,17 +13,28 @@
 
 #include "wire/file_message.h"
 
+struct database;
 struct node;
 
 /* Part of struct node. */
 struct unconnected {
     unsigned next; /* The next queries skip this many databases. */
-    uint64_t peer; /* It sent `found`, and is 0 if nothing was found. */
+    /* This node sent `found`; the own id stands for the archive. It is 0 if
+     * nothing was found. */
+    uint64_t peer;
     struct file_message found;
 };
 
+/* Writes the path where programs have used the database, if that is known. */
+typedef void (*unconnected_locate_cb)(const struct node *n,
+                                      const struct database *db, char *path,
+                                      size_t size);
+
 /* The node calls this once a second. */
-void unconnected_tick(struct node *n);
+void unconnected_tick(struct node *n, unconnected_locate_cb archived);
+
+/* Returns false if `db` is NULL or is in -unconnected-dir. */
+bool unconnected_may_be_in_use(const struct node *n, const struct database *db);
 
 /* Handles FILE_MESSAGE_LOCATE and FILE_MESSAGE_LOCATION. */
 void unconnected_receive(struct node *n, uint64_t peer,

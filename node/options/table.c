@@ -74,9 +74,9 @@ const struct node_flag node_flags[] = {
      .take = options_take_socket_dir},
     {{"unconnected-dir", "DIR", "none",
       "where databases wait for marmot connect",
-      "If another host has one of these databases at a path where this host "
-      "has an unreplicated file, the node is unhealthy. marmot init and marmot "
-      "join set this flag."},
+      "If this host has an unreplicated file where another host or the archive "
+      "has a database, the node is unhealthy. marmot init and marmot join set "
+      "this flag."},
      .take = options_take_unconnected_dir},
     {{"bind", "HOST:PORT", "127.0.0.1:8610",
       "the address to listen on for other nodes",
