@@ -125,6 +125,34 @@ bool files_db_has_other_writer(struct files_db *db, int64_t version,
                    "iii", db->directory, version, writer) != NULL;
 }
 
+/* ---- locations ----------------------------------------------------------- */
+
+void files_db_add_location(struct files_db *db, const char *path,
+                           const char *relative)
+{
+    sql_script(
+        &db->sql,
+        "CREATE TABLE IF NOT EXISTS locations(directory, path, relative, "
+        "PRIMARY KEY(directory, path, relative)) WITHOUT ROWID");
+    sql_run(&db->sql, "INSERT OR IGNORE INTO locations VALUES(?, ?, ?)", "itt",
+            db->directory, path, relative);
+}
+
+const char *files_db_other_location(struct files_db *db, const char *path,
+                                    const char *relative)
+{
+    sqlite3_stmt *row = sql_run(
+        &db->sql, "SELECT 1 FROM sqlite_schema WHERE name = 'locations'", "");
+
+    if (row != NULL) {
+        row = sql_run(&db->sql,
+                      "SELECT path = ? OR relative = ?, path FROM locations "
+                      "WHERE directory = ? ORDER BY 1 DESC",
+                      "tti", path, relative, db->directory);
+    }
+    return row != NULL && sql_integer(row, 0) == 0 ? sql_text(row, 1) : NULL;
+}
+
 /* ---- reading ------------------------------------------------------------- */
 
 static bool fail_entry(struct files_db *db, const char *path)

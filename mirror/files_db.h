@@ -41,6 +41,13 @@ bool files_db_has_commit(struct files_db *db, int64_t version, int64_t stamp);
 bool files_db_has_other_writer(struct files_db *db, int64_t version,
                                int64_t writer);
 
+void files_db_add_location(struct files_db *db, const char *path,
+                           const char *relative);
+/* Returns a recorded path if no location matches either argument, or else NULL.
+ * The result is valid until the next call on `db`. */
+const char *files_db_other_location(struct files_db *db, const char *path,
+                                    const char *relative);
+
 /* If nothing is at `path`, returns false and makes *e a deletion. */
 bool files_db_get(struct files_db *db, const char *path, struct file_entry *e);
 /* Returns the mode of `path`, or 0 if nothing is there. */

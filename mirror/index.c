@@ -155,6 +155,15 @@ bool index_oldest(struct file_index *x, enum index_state state,
                     row);
 }
 
+bool index_has_queued_below(struct file_index *x, const char *top)
+{
+    return sql_run(
+               &x->sql,
+               SELECT_ROW
+               "path > ?1 || '/' AND path < ?1 || '0' AND state IN (?2, ?3)",
+               "tii", top, (int64_t)INDEX_SMALL, (int64_t)INDEX_LARGE) != NULL;
+}
+
 void index_restart_clock(struct file_index *x, int64_t now_ms)
 {
     sql_run(&x->sql,

@@ -74,6 +74,9 @@ bool index_next_below(struct file_index *x, const char *top,
 bool index_oldest(struct file_index *x, enum index_state state,
                   struct index_row *row);
 
+/* Returns true if a file below `top` is queued to be stored. */
+bool index_has_queued_below(struct file_index *x, const char *top);
+
 /* Lets all changes count as waiting since `now_ms`. */
 void index_restart_clock(struct file_index *x, int64_t now_ms);
 

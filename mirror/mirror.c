@@ -152,8 +152,17 @@ static bool is_application_new(struct mirror *m)
 /* Fails unless this host may supply the first content. */
 static bool check_import(struct mirror *m)
 {
-    if (tree_has_marker(&m->tree, TREE_IMPORT) ||
-        (m->db.head.version == 0 && is_application_new(m))) {
+    if (tree_has_marker(&m->tree, TREE_IMPORT)) {
+        return true;
+    }
+    if (m->db.head.version == 0 && m->index.position.version != 0) {
+        return failure_set(&m->failure,
+                           "%s belongs to another mirror than %s. Check the "
+                           "database of -singleton. To begin a new mirror with "
+                           "this host's files, run: marmot files import %s",
+                           m->root->path, m->options->files_db, m->root->path);
+    }
+    if (m->db.head.version == 0 && is_application_new(m)) {
         return true;
     }
     return failure_set(
@@ -231,6 +240,7 @@ static void begin_reading(struct mirror *m)
         files_db_wait_current(&m->db);
         begin(m, false);
     }
+    location_check(m);
     check_source(m);
 }
 
@@ -345,6 +355,8 @@ static bool claim(struct mirror *m)
         m->index.position = (struct index_position){.is_source = true};
         m->watcher.needs_scan = true;
     }
+    location_check(m);
+    location_record(m);
     m->db.head.writer = m->index.id;
     m->db.head.generation = (int64_t)m->request.generation;
     files_db_commit(&m->db);

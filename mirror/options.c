@@ -81,6 +81,7 @@ static bool add_root(struct mirror_options *o, const char *value,
     name = is_named ? value : strrchr(r->path, '/') + 1;
     len = is_named ? len : strlen(name);
     snprintf(r->name, sizeof r->name, "%.*s", (int)len, name);
+    r->is_named = is_named;
     o->count++;
     return (len < sizeof r->name && file_path_is_valid(r->name)) ||
            failure_set(failure, "-files %s has no valid name. Write NAME=DIR",

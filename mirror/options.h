@@ -24,6 +24,7 @@ struct mirror_flags {
 struct mirror_root {
     char name[NAME_MAX + 1]; /* It is the same on all hosts. */
     char path[PATH_MAX];
+    bool is_named; /* The flag was NAME=DIR, so hosts may differ in DIR. */
 };
 
 struct mirror_options {

@@ -131,7 +131,8 @@ static void report_saved(const struct mirror *m, char *text)
     if (faccessat(m->tree.state_fd, "saved", F_OK, 0) == 0) {
         describe(text,
                  "%s/" MIRROR_STATE
-                 "/saved has files that the mirror lacks. Copy those that you "
+                 "/saved has files that the mirror lacks; some may be "
+                 "outdated. Copy those that you "
                  "need to the active host, and delete that directory",
                  m->root->path);
     }

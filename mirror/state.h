@@ -106,6 +106,21 @@ int64_t upload_oldest_ms(struct mirror *m);
  * exchanging the directory's entries, and afterwards puts the index back. */
 bool swap_is_unfinished(struct mirror *m);
 
+/* ---- git_order.c ---- */
+
+/* Returns true if the file, as it was before this call, is a Git reference that
+ * may need an object which the mirror lacks. */
+bool git_reference_must_wait(struct mirror *m, const char *path);
+
+/* ---- location.c ---- */
+
+/* Records in a write transaction where this host has the directory. */
+void location_record(struct mirror *m);
+
+/* Fails if a new copy without NAME= is at a path that no active host has had,
+ * neither absolutely nor relative to the singleton's database. */
+void location_check(struct mirror *m);
+
 /* ---- problems.c ---- */
 
 /* Fills those texts of `report` that are still empty. */

@@ -90,6 +90,10 @@ static int begin_file(struct mirror *m, struct upload *u)
         return tree_read_link(&m->tree, &u->entry) ? 0 : EAGAIN;
     }
     if (S_ISREG(f.st.st_mode)) {
+        if (m->db.head.complete && git_reference_must_wait(m, f.path)) {
+            u->row.since_ms = m->now_ms; /* It queues behind the objects. */
+            return EAGAIN;
+        }
         u->fd = tree_open_file(&m->tree, f.path);
         if (u->fd < 0) {
             return -u->fd;

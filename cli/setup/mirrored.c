@@ -56,7 +56,7 @@ bool mirrored_parse(struct mirrored *m, const struct mirror_flags *flags,
         if (strcmp(flags->list[i].name, MIRROR_FLAG_FILES) == 0) {
             snprintf(absolute, sizeof absolute, "%s=%s", root->name,
                      root->path);
-            value = absolute;
+            value = root->is_named ? absolute : root->path;
             root++;
         }
         done = append_flag(m, flags->list[i].name, value);

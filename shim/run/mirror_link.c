@@ -274,7 +274,8 @@ static const char *failure(const struct mirror_link *l, uint64_t now_us)
     }
     if (l->gave_up) {
         return "the program was stopped before all its files were mirrored. "
-               "Copy them from DIR/.marmot-files/saved to the active host, and "
+               "Copy them from .marmot-files/saved in the directory of -files "
+               "to the active host, and "
                "then restart marmot run on this host";
     }
     return now_us < l->heard_us + SILENT_US

@@ -57,7 +57,8 @@ static void describe_fault(const struct routing *r, bool active,
     } else if (active) {
         snprintf(out, size,
                  "the program does not listen on localhost:%u. If it has "
-                 "finished starting, correct the last port of -forward",
+                 "finished starting, correct the last port of -forward (port "
+                 "in the chart)",
                  (unsigned)r->ports.program);
     } else if (r->remote.port == 0 || remote_is_self(r)) {
         snprintf(out, size,

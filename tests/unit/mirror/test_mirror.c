@@ -90,6 +90,56 @@ static void a_large_file_does_not_hold_up_a_small_one(void **state)
     sh(SAME "a b");
 }
 
+static void git_references_never_precede_their_objects(void **state)
+{
+    (void)state;
+    start(a);
+    change("mkdir -p a/r/objects/pack a/r/refs && echo 1 >a/r/refs/main");
+    sh("truncate -s 16M a/r/objects/pack/p && "
+       "echo 2 | tee a/r/refs/main a/r/refs/new >a/other");
+    for (int i = 0; i < 10; i++, now_ms += STEP_MS) {
+        step(a);
+        step(b);
+    }
+    sh("test -e b/other -a ! -e b/r/objects/pack/p");
+    sh("grep -q 1 b/r/refs/main && test ! -e b/r/refs/new");
+    pass(1000);
+    sh(SAME "a b");
+    sh("cd a/r/refs && touch ../objects/o $(seq 300)");
+    stop(a);
+    start(b);
+    sh(SAME "a b");
+}
+
+static void a_new_copy_at_another_path_needs_a_name(void **state)
+{
+    (void)state;
+    a->options.roots->is_named = b->options.roots->is_named = false;
+    start(a);
+    sh("touch a/x b/own");
+    pass(4000);
+    assert_false(b->report.ready);
+    says(b->report.failed, "/a on another host");
+    sh("test -e c/x -a -e b/own -a ! -e b/x");
+    b->options.roots->is_named = true;
+    pass(2000);
+    sh(SAME "a b");
+}
+
+static void a_copy_does_not_begin_a_second_mirror_by_itself(void **state)
+{
+    (void)state;
+    start(a);
+    change("touch a/x");
+    boot(b);
+    strcpy(b->options.files_db, "wrong.db.files");
+    pass(4000);
+    assert_false(b->report.ready);
+    says(b->report.failed, "belongs to another mirror");
+    change("touch b/.marmot-import");
+    assert_true(b->report.ready);
+}
+
 static void databases_and_excluded_files_are_left_alone(void **state)
 {
     (void)state;
@@ -453,6 +503,9 @@ int main(void)
         TEST(standbys_get_content_modes_times_and_links),
         TEST(a_rename_reuses_chunks_and_a_deletion_frees_them),
         TEST(a_large_file_does_not_hold_up_a_small_one),
+        TEST(git_references_never_precede_their_objects),
+        TEST(a_new_copy_at_another_path_needs_a_name),
+        TEST(a_copy_does_not_begin_a_second_mirror_by_itself),
         TEST(databases_and_excluded_files_are_left_alone),
         TEST(a_removed_exclusion_brings_the_files),
         TEST(an_existing_application_waits_for_an_import),
