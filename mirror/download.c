@@ -114,7 +114,7 @@ static void write_file(struct mirror *m, const struct file_entry *e)
     int fd, rv;
 
     if (e->size > MIRROR_CHUNK_BYTES) {
-        tree_check_space(t, t->path, e->size);
+        tree_check_space(t->failure, t->path, e->size);
     }
     fd = tree_create_draft(t, e);
     if (fd >= 0) {

@@ -126,6 +126,29 @@ static void report_disk(struct mirror *m, struct mirror_report *report)
     }
 }
 
+/* Offers the role while a stop can still store everything. A large file could
+ * fill every host's disk at that stop. A run that began without space offers
+ * nothing, so the role does not circle among such hosts. */
+static void report_reserve(struct mirror *m, struct mirror_report *report)
+{
+    struct failure failure = m->failure, ignored = {0};
+    struct index_row row;
+
+    if (m->request.phase != MIRROR_RUNNING || m->index.sql.db == NULL) {
+        m->space_ms = 0;
+    } else if (tree_check_space(&ignored, m->options->files_db, 0)) {
+        m->space_ms = m->now_ms;
+    } else if (m->space_ms != 0 && m->now_ms - m->space_ms >= FAILED_MS &&
+               watcher_oldest_open(&m->watcher) == NULL) {
+        bool has_large;
+
+        m->failure.set = false; /* The pause must not suppress this query. */
+        has_large = index_oldest(&m->index, INDEX_LARGE, &row);
+        report->lacks_space |= sql_end(&m->index.sql) && !has_large;
+        m->failure = failure;
+    }
+}
+
 static void report_saved(const struct mirror *m, char *text)
 {
     if (faccessat(m->tree.state_fd, "saved", F_OK, 0) == 0) {
@@ -141,6 +164,7 @@ static void report_saved(const struct mirror *m, char *text)
 void mirror_report_problems(struct mirror *m, struct mirror_report *report)
 {
     report_disk(m, report);
+    report_reserve(m, report);
     report_saved(m, report->saved);
     if (!m->failure.set) {
         report_skipped(m, report->skipped);

@@ -33,6 +33,8 @@ struct mirror {
         int64_t since_ms;
     } dying;         /* scan.c has seen this program exit. */
     int64_t full_ms; /* problems.c has found the disk full since then; or 0. */
+    int64_t
+        space_ms; /* It last found space to mirror in this run then; or 0. */
     uint8_t chunk[MIRROR_CHUNK_BYTES]; /* Any step may use this buffer. */
 
     /* mirror.c owns the remaining fields. */

@@ -124,7 +124,7 @@ void tree_set_marker(struct tree *t, const char *marker, bool present)
     close_if_open(fd);
 }
 
-bool tree_check_space(struct tree *t, const char *path, int64_t bytes)
+bool tree_check_space(struct failure *failure, const char *path, int64_t bytes)
 {
     struct statvfs disk;
     uint64_t reserve;
@@ -135,8 +135,9 @@ bool tree_check_space(struct tree *t, const char *path, int64_t bytes)
     reserve = disk.f_blocks * disk.f_frsize / 10;
     reserve = reserve < RESERVE_BYTES ? reserve : RESERVE_BYTES;
     return disk.f_bavail * disk.f_frsize >= reserve + (uint64_t)bytes ||
-           failure_set(t->failure,
-                       "the disk of %s is almost full, and the last %" PRIu64
+           failure_set(failure,
+                       "the disk of %s is almost full, so mirroring has "
+                       "paused. The last %" PRIu64
                        " MiB are left to the application. Free some disk space",
                        path, reserve >> 20);
 }

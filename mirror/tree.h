@@ -69,7 +69,7 @@ bool tree_read_link(const struct tree *t, struct file_entry *e);
 
 /* Fails unless the disk of `path` can take `bytes`, and then still has a
  * reserve for the application. */
-bool tree_check_space(struct tree *t, const char *path, int64_t bytes);
+bool tree_check_space(struct failure *failure, const char *path, int64_t bytes);
 
 /* A draft is a file or link that atomically replaces `path` once it is whole.
  * tree_create_draft() returns a descriptor for a regular file, or else -1.

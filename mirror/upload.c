@@ -245,7 +245,7 @@ void upload_changes(struct mirror *m)
     /* A program that has exited needs its files more than the reserve. */
     if (m->request.phase != MIRROR_STOPPING &&
         upload_oldest_ms(m) != INT64_MAX) {
-        tree_check_space(&m->tree, m->options->files_db, 0);
+        tree_check_space(&m->failure, m->options->files_db, 0);
     }
     for (int i = 0; i < BATCH_FILES && bytes < BATCH_BYTES &&
                     index_oldest(&m->index, INDEX_SMALL, &u.row);

@@ -41,7 +41,7 @@ struct mirror_report {
     /* Depending on the phase, the host may take the role, start the program or
      * release the role. */
     bool ready;
-    bool lacks_space; /* A directory's disk has stayed full or read-only. */
+    bool lacks_space; /* The role should move to a host with more space. */
     /* Each text is empty, or has a problem and its remedy. */
     char skipped[MIRROR_TEXT_BYTES];
     char failed[MIRROR_TEXT_BYTES];

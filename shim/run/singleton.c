@@ -296,8 +296,8 @@ static const char *reason_to_stop(const struct candidate *c, uint64_t now)
         return "a database is about to be restored";
     }
     if (c->lacks_space) {
-        return "a standby takes over, because the disk of -files is full or "
-               "read-only";
+        return "a standby takes over, because a disk of the mirrored files is "
+               "short of space or read-only";
     }
     if (c->lacks_files) {
         return "a standby takes over, because the mirrored files are not "

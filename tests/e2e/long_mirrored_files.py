@@ -91,3 +91,19 @@ def add_test(first):
 
 for seed in range(1, SEEDS + 1, SEEDS_PER_CLUSTER):
     add_test(seed)
+
+
+class Reserve(FilesCase):
+    def test_the_role_moves_with_all_files_when_mirroring_pauses(self):
+        cluster = self.cluster(3, databases=(), start=False)
+        disk = SmallDisk(cluster[1].folder / "db", "40m")
+        self.addCleanup(disk.close)
+        for node in [start_node(node) for node in cluster.nodes]:
+            node.wait_ready()
+        app = self.running(cluster)
+        (app.directory() / "early").write_text("1")
+        self.assertArrives(app, cluster[2])
+        disk.fill(leave=3 << 20)
+        (app.directory() / "late").write_text("1")
+        self.assertEqual(set(app.wait_for_start()), {"early", "late"})
+        self.assertNotEqual(app.active.id, 1)
