@@ -2,42 +2,21 @@
 
 #include <assert.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 
-#define NICE 10 /* Commits come first. */
 #define STUCK_US 30000000u
 /* libcurl looks for a cancellation once a second. */
 #define CANCEL_US 1500000u
 #define POLL_US 1000u
 
-static void *run_at_low_priority(void *arg)
-{
-    struct task *t = arg;
-    id_t self = (id_t)gettid();
-
-    (void)setpriority(PRIO_PROCESS, self,
-                      getpriority(PRIO_PROCESS, self) + NICE);
-    t->rv = t->run(t);
-    return NULL;
-}
-
-/* The event loop joins this thread, so it must keep the loop's priority. The
- * work needs a second thread, since a thread cannot raise its priority again.
- */
+/* The thread keeps the node's priority, or a busy host would starve it. */
 static void *thread_main(void *arg)
 {
     struct task *t = arg;
-    pthread_t worker;
 
-    if (t->is_background &&
-        pthread_create(&worker, NULL, run_at_low_priority, t) == 0) {
-        pthread_join(worker, NULL);
-    } else {
-        t->rv = t->run(t);
-    }
+    t->rv = t->run(t);
     if (!atomic_exchange(&t->finished, true)) {
         uv_async_send(&t->all->finished);
     }

@@ -18,10 +18,6 @@ struct tasks {
 
 /* It is reused for one piece of work after another. */
 struct task {
-    /* The owner sets this for long work that should yield to commits. Other
-     * work keeps the node's priority, or a busy host would starve the archive.
-     */
-    bool is_background;
     struct storage *storage; /* Only the thread uses it while that runs. */
     atomic_bool cancelled;   /* The owner sets and clears it. */
     int rv;                  /* `run` returned this. */

@@ -54,7 +54,7 @@ static void end(struct upload *u)
     if (u->spool.file.fd >= 0) {
         work_close(a->node->loop, u->spool.file.fd);
     }
-    u->busy = u->large = u->task.is_background = false;
+    u->busy = u->large = false;
     u->tracked = NULL;
     if (t != NULL) {
         t->upload = NULL;
@@ -378,7 +378,6 @@ static bool on_granted(struct copy_request *request)
         return false;
     }
     u->large = large;
-    u->task.is_background = large && !atomic_load(&u->archiver->expects_stop);
     u->result.read_us = archiver_now_us(u->archiver);
     write_header(u, page_size);
     choose_pages(u);
