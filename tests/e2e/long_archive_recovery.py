@@ -223,6 +223,13 @@ class Clones(RecoveryCase):
         cluster = self.site(3)
         early = self.write(cluster[1], "a")
         base = state(cluster[1], "a.db")[0]["history"]
+
+        def saved_positions():
+            files = [node.raft / "archive.position" for node in cluster.nodes]
+            return {file.exists() and file.read_text().split()[2] for file in files}
+
+        # A timeline forks from the last record that its first writer has saved.
+        self.assertBecomes(lambda: len(saved_positions()), 1)
         cluster.stop()
         for node in cluster.nodes:
             original = node.folder.rename(f"{node.folder}-original")
