@@ -172,9 +172,11 @@ char *drop_in_text(const struct drop_in *d)
     FILE *out = open_text(&text, &size);
     bool possible;
 
+    /* With Wants=, a restarting service would start the node while a command
+     * moves its files. */
     fputs(DROP_IN_MARK
           ", and marmot disconnect removes it.\n"
-          "[Unit]\nWants=marmot.service\nAfter=marmot.service\n",
+          "[Unit]\nAfter=marmot.service\n",
           out);
     fputs(d->singleton != NULL ? "StartLimitIntervalSec=0\n" : "", out);
     fputs("\n[Service]\n", out);
