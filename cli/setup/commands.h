@@ -9,7 +9,7 @@
 /* A text is NULL if its flag is not given. */
 struct setup_call {
     const char *user, *archive, *archive_keys, *advertise, *keep, *forward;
-    bool singleton, yes;
+    bool singleton, add, yes;
     struct mirror_flags files;
     int argc; /* These are the words that are not flags. */
     char **argv;

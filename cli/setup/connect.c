@@ -42,11 +42,12 @@ struct connect {
     struct mirrored mirrored;
     char *settings, *drop_in;
     bool supervised;
-    bool is_named; /* The user has written NAME=PATH. */
+    bool is_named;           /* The user has written NAME=PATH. */
+    struct connection other; /* The unit also has this path, unless it is "". */
 
     /* A failure returns the host to this state. */
-    struct connection former;
-    char *former_drop_in; /* It is NULL if the unit was not connected. */
+    struct connection former; /* Its path is "" if the path is new here. */
+    char *former_drop_in;     /* It is NULL if the unit was not connected. */
     bool was_running, was_hosted, cluster_had_it;
     bool has_switched; /* This command has begun step 2. */
 };
@@ -90,6 +91,24 @@ static void derive_name(struct connection *c, const char *settings)
     free(top);
 }
 
+static void find_records(struct connect *k)
+{
+    struct connection *c = &k->connection;
+    unsigned count, next = 0;
+    struct connection *all = connection_list(&c->unit, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (strcmp(all[i].path, c->path) == 0) {
+            k->former = all[i];
+        } else {
+            k->other = all[i];
+        }
+        next = all[i].number >= next ? all[i].number + 1 : next;
+    }
+    c->number = k->former.path[0] != '\0' ? k->former.number : next;
+    free(all);
+}
+
 static bool take_name(struct connect *k, const char *word, size_t len)
 {
     struct connection *c = &k->connection, other;
@@ -97,10 +116,10 @@ static bool take_name(struct connect *k, const char *word, size_t len)
     k->is_named = len > 0;
     if (k->is_named) {
         snprintf(c->name, sizeof c->name, "%.*s", (int)len, word);
-    } else if (connection_find_sibling(c, &other) ||
-               (connection_read(&c->unit, &other) &&
-                strcmp(other.path, c->path) == 0)) {
+    } else if (connection_find_sibling(c, &other)) {
         memcpy(c->name, other.name, sizeof c->name);
+    } else if (k->former.path[0] != '\0') {
+        memcpy(c->name, k->former.name, sizeof c->name);
     } else {
         derive_name(c, k->settings);
     }
@@ -135,6 +154,7 @@ static bool take_path(struct connect *k, const char *word)
             "database to /srv or /var/lib",
             c->path);
     }
+    find_records(k);
     if (is_directory(given, c->path)) {
         return given == word || system_fail("a directory takes no NAME=");
     }
@@ -182,13 +202,34 @@ static bool check_former(struct connect *k)
         return system_fail("marmot connect did not write %s. Move it away",
                            c->unit.drop_in);
     }
-    return !connection_read(&c->unit, &k->former) ||
-           (strcmp(k->former.path, c->path) == 0 &&
-            strcmp(k->former.name, c->name) == 0) ||
+    return k->former.path[0] == '\0' || strcmp(k->former.name, c->name) == 0 ||
            system_fail(
-               "%1$s is connected to %2$s. Run marmot disconnect %1$s "
-               "first",
-               c->unit.name, k->former.path);
+               "%1$s is connected to %2$s under another name. Run marmot "
+               "disconnect %1$s first",
+               c->unit.name, c->path);
+}
+
+/* A new path may be a second database, or a wrong path to the first. */
+static bool check_other_path(const struct connect *k)
+{
+    const struct connection *c = &k->connection;
+
+    if (k->other.path[0] == '\0') {
+        return true;
+    }
+    if (c->singleton || k->other.singleton) {
+        return system_fail(
+            "%s is connected to %s, and a singleton has only one path. Check "
+            "the path and its symbolic links. A singleton with several "
+            "databases needs them below one connected directory",
+            c->unit.name, k->other.path);
+    }
+    return k->call->add || k->former.path[0] != '\0' ||
+           system_fail(
+               "%s is connected to %s. If %s should be the same database, "
+               "correct the application's path or symbolic link. If the "
+               "service uses both, repeat the command with -add",
+               c->unit.name, k->other.path, c->path);
 }
 
 static const char *role_name(const struct connection *c)
@@ -244,7 +285,7 @@ static bool check_users(struct connect *k)
             node->name, k->connection.path, k->user.name, (unsigned)node->gid,
             directory);
     }
-    if (k->user.uid != node->uid) {
+    if (k->user.uid != node->uid && k->user.uid != 0) {
         printf(
             "Note: the node runs as %s, and the service as %s. On other "
             "hosts the node owns the files, so the application cannot chmod "
@@ -256,13 +297,13 @@ static bool check_users(struct connect *k)
 }
 
 /* Another host may have this application's database at another path. */
-static bool check_namesake(const struct connect *k)
+static bool check_unconnected(const struct connect *k)
 {
     const struct connection *c = &k->connection;
     char other[DB_NAME_MAX + 1];
 
     return k->is_named || connection_is_directory(c) ||
-           !placement_find_namesake(&k->placement, other) ||
+           !placement_find_unconnected(&k->placement, other) ||
            system_fail(
                "the cluster has no database for %1$s, but it has %2$s. If that "
                "is this application's database, write %2$s=%1$s in place of "
@@ -278,7 +319,7 @@ static bool check_rows(struct connect *k)
     k->cluster_had_it = placement_has_parked(p);
     p->imports =
         !k->cluster_had_it || (keep != NULL && strcmp(keep, "local") == 0);
-    if (!k->cluster_had_it && !check_namesake(k)) {
+    if (!k->cluster_had_it && !check_unconnected(k)) {
         return false;
     }
     if (!k->cluster_had_it && !placement_has_local(p)) {
@@ -367,7 +408,8 @@ static bool prepare(struct connect *k)
     k->was_hosted = connection_is_in(c, k->settings);
     k->was_running = unit_property_is(&c->unit, "ActiveState", "active");
     placement_init(&k->placement, c, k->settings, &node);
-    return check_former(k) && check_settings(k) && check_users(k) &&
+    return check_former(k) && check_other_path(k) && check_settings(k) &&
+           check_users(k) &&
            (k->was_hosted || (node_service_start() &&
                               node_service_wait_current() && check_rows(k))) &&
            check_role(c) && compose_drop_in(k);
@@ -451,6 +493,19 @@ static bool undo_switch(struct connect *k)
             (placement_delete_local(p) && placement_unsave_local(p)));
 }
 
+static bool restore_records(const struct connect *k)
+{
+    const struct connection *c = &k->connection;
+    bool had_path =
+        k->former_drop_in != NULL && k->was_hosted && k->former.path[0] != '\0';
+    bool had_other = k->former_drop_in != NULL && k->other.path[0] != '\0';
+
+    return unit_remove_drop_ins(&c->unit) &&
+           (!(had_path || had_other) ||
+            system_write(c->unit.drop_in, k->former_drop_in)) &&
+           (had_path ? connection_write(&k->former) : connection_remove(c));
+}
+
 static void undo(struct connect *k)
 {
     const struct connection *c = &k->connection;
@@ -459,12 +514,8 @@ static void undo(struct connect *k)
     puts("Undoing the changes.");
     (void)mirrored_request(&k->mirrored, &k->user, false);
     undone = unit_stop(&c->unit) && (!k->has_switched || undo_switch(k)) &&
-             unit_remove_drop_ins(&c->unit) &&
-             (k->former_drop_in != NULL && k->was_hosted
-                  ? system_write(c->unit.drop_in, k->former_drop_in) &&
-                        connection_write(&k->former)
-                  : connection_remove(c)) &&
-             node_service_start() && (!k->was_running || unit_start(&c->unit));
+             restore_records(k) && node_service_start() &&
+             (!k->was_running || unit_start(&c->unit));
     if (!undone) {
         system_fail(
             "%1$s is stopped. Fix the cause, and repeat the command, "

@@ -24,9 +24,16 @@ void connection_directory(const struct connection *c, char out[PATH_MAX])
 
 /* ---- the record ---------------------------------------------------------- */
 
-static void record_path(const struct unit *unit, char out[PATH_MAX])
+/* A unit's name cannot contain a plus sign. */
+static void record_path(const struct connection *c, char out[PATH_MAX])
 {
-    snprintf(out, PATH_MAX, RECORD_PREFIX "%s" RECORD_SUFFIX, unit->name);
+    char number[16] = "";
+
+    if (c->number > 0) {
+        snprintf(number, sizeof number, "+%u", c->number);
+    }
+    snprintf(out, PATH_MAX, RECORD_PREFIX "%s%s" RECORD_SUFFIX, c->unit.name,
+             number);
 }
 
 static void take_value(const char *text, const char *key, char *out,
@@ -38,16 +45,16 @@ static void take_value(const char *text, const char *key, char *out,
     free(value);
 }
 
-bool connection_read(const struct unit *unit, struct connection *out)
+/* `out` has its unit and its number already. */
+static bool read_record(struct connection *out)
 {
     char path[PATH_MAX], *text;
 
-    record_path(unit, path);
+    record_path(out, path);
     text = system_read_text(path);
     if (text == NULL) {
         return false;
     }
-    out->unit = *unit;
     take_value(text, "X-MarmotPath", out->path, sizeof out->path);
     take_value(text, "X-MarmotName", out->name, sizeof out->name);
     out->singleton = strstr(text, "\nX-MarmotSingleton=yes") != NULL;
@@ -60,7 +67,7 @@ bool connection_write(const struct connection *c)
     char path[PATH_MAX], directory[PATH_MAX], *text;
     bool done;
 
-    record_path(&c->unit, path);
+    record_path(c, path);
     connection_directory(c, directory);
     text = system_format(
         DROP_IN_MARK
@@ -77,11 +84,17 @@ bool connection_remove(const struct connection *c)
 {
     char path[PATH_MAX];
 
-    record_path(&c->unit, path);
+    record_path(c, path);
     return system_remove(path);
 }
 
-struct connection *connection_list(unsigned *count)
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct connection *)a)->name,
+                  ((const struct connection *)b)->name);
+}
+
+struct connection *connection_list(const struct unit *unit, unsigned *count)
 {
     glob_t found = {0};
     struct connection *all;
@@ -90,21 +103,25 @@ struct connection *connection_list(unsigned *count)
     all = must_alloc((found.gl_pathc + 1) * sizeof *all);
     *count = 0;
     for (size_t i = 0; i < found.gl_pathc; i++) {
-        char *name = found.gl_pathv[i] + strlen(RECORD_PREFIX);
-        struct unit unit;
+        char *rest = found.gl_pathv[i] + strlen(RECORD_PREFIX);
+        struct connection *c = &all[*count];
+        const char *name;
 
-        name[strlen(name) - strlen(RECORD_SUFFIX)] = '\0';
-        *count +=
-            unit_init(&unit, name) && connection_read(&unit, &all[*count]);
+        rest[strlen(rest) - strlen(RECORD_SUFFIX)] = '\0';
+        name = strsep(&rest, "+");
+        c->number = rest != NULL ? (unsigned)strtoul(rest, NULL, 10) : 0;
+        *count += (unit == NULL || strcmp(name, unit->name) == 0) &&
+                  unit_init(&c->unit, name) && read_record(c);
     }
     globfree(&found);
+    qsort(all, *count, sizeof *all, by_name);
     return all;
 }
 
 bool connection_find_sibling(const struct connection *c, struct connection *out)
 {
     unsigned count;
-    struct connection *all = connection_list(&count);
+    struct connection *all = connection_list(NULL, &count);
     bool found = false;
 
     for (unsigned i = 0; i < count; i++) {

@@ -14,6 +14,7 @@ struct connection {
     char path[PATH_MAX];        /* The application uses this path. */
     char name[DB_NAME_MAX + 1]; /* It is "" if the path is a directory. */
     bool singleton;
+    unsigned number; /* It distinguishes the records of one unit. */
 };
 
 static inline bool connection_is_directory(const struct connection *c)
@@ -24,13 +25,12 @@ static inline bool connection_is_directory(const struct connection *c)
 /* Writes the path itself, or the directory of the database. */
 void connection_directory(const struct connection *c, char out[PATH_MAX]);
 
-/* Returns false if `unit` is not connected. */
-bool connection_read(const struct unit *unit, struct connection *out);
 bool connection_write(const struct connection *c);
 bool connection_remove(const struct connection *c);
 
-/* Returns all records, which the caller frees, and their number. */
-struct connection *connection_list(unsigned *count);
+/* Returns the records of `unit`, or of all units if it is NULL, and their
+ * number. Directories come first. The caller frees the records. */
+struct connection *connection_list(const struct unit *unit, unsigned *count);
 
 /* Finds another unit with the same path, preferably a singleton. */
 bool connection_find_sibling(const struct connection *c,

@@ -42,19 +42,22 @@ static bool allow_separate_files(void)
     return done;
 }
 
-static bool release(const struct connection *c, const char *settings)
+/* The node stays stopped, so that all paths of a unit need one restart. */
+static bool release(const struct connection *c, const char *settings,
+                    bool *has_stopped)
 {
     struct placement placement;
     struct account user;
-    bool done;
 
     if (!node_service_user(&user)) {
         return false;
     }
     placement_init(&placement, c, settings, &user);
-    node_service_try_to_catch_up();
-    done = disconnect_release(c, &placement) && allow_separate_files();
-    return node_service_start() && done;
+    if (!*has_stopped) {
+        node_service_try_to_catch_up();
+    }
+    *has_stopped = true;
+    return disconnect_release(c, &placement) && allow_separate_files();
 }
 
 static void report(const struct connection *c, bool released)
@@ -74,27 +77,72 @@ static void report(const struct connection *c, bool released)
     }
 }
 
-/* The record goes last, so that an interrupted command can be repeated. */
+void disconnect_warn_of_user(const struct connection *c)
+{
+    char *name = unit_property(&c->unit, "User");
+    struct account user, node;
+
+    if (name[0] != '\0' && system_find_account(name, &user) && user.uid != 0 &&
+        node_service_user(&node) && user.uid != node.uid) {
+        printf(
+            "%s no longer runs with the node's group. Before you start it, "
+            "run: chown -R %s %s%s\n",
+            c->unit.name, user.name, c->path,
+            connection_is_directory(c) ? "" : "*");
+    }
+    free(name);
+}
+
+static bool disconnect_path(const struct connection *c, bool *has_stopped)
+{
+    char *settings = node_service_settings();
+    struct connection other;
+    bool releases = settings != NULL && !connection_is_below_top(c, settings) &&
+                    !connection_find_sibling(c, &other);
+    bool done =
+        settings != NULL && (!releases || release(c, settings, has_stopped));
+
+    if (done && !system_is_dry_run()) {
+        report(c, releases);
+    }
+    if (done && releases) {
+        disconnect_warn_of_user(c);
+    }
+    free(settings);
+    return done;
+}
+
+/* The records go last, so that an interrupted command can be repeated. */
+static bool disconnect_all(const struct connection *all, unsigned count)
+{
+    const struct unit *unit = &all[0].unit;
+    bool done = unit_disable(unit) && unit_stop(unit), has_stopped = false;
+
+    for (unsigned i = 0; done && i < count; i++) {
+        done = disconnect_path(&all[i], &has_stopped);
+    }
+    done = (!has_stopped || node_service_start()) && done &&
+           unit_remove_drop_ins(unit) && system_reload_units(unit->name);
+    for (unsigned i = 0; done && i < count; i++) {
+        done = connection_remove(&all[i]);
+    }
+    return done && system_reload_units(NODE_SERVICE);
+}
+
 bool setup_disconnect(const struct setup_call *call)
 {
     char *settings = node_service_settings();
-    struct connection c, other;
     struct unit unit;
-    bool done = settings != NULL && unit_init(&unit, call->argv[0]), releases;
+    unsigned count = 0;
+    bool done = settings != NULL && unit_init(&unit, call->argv[0]);
+    struct connection *all = done ? connection_list(&unit, &count) : NULL;
 
-    if (done && !connection_read(&unit, &c)) {
+    if (done && count == 0) {
         printf("%s is not connected.\n", unit.name);
     } else if (done) {
-        releases = !connection_is_below_top(&c, settings) &&
-                   !connection_find_sibling(&c, &other);
-        done = unit_disable(&unit) && unit_stop(&unit) &&
-               (!releases || release(&c, settings)) &&
-               unit_remove_drop_ins(&unit) && system_reload_units(unit.name) &&
-               connection_remove(&c) && system_reload_units(NODE_SERVICE);
-        if (done && !system_is_dry_run()) {
-            report(&c, releases);
-        }
+        done = disconnect_all(all, count);
     }
+    free(all);
     free(settings);
     return done;
 }

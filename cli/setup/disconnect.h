@@ -11,4 +11,7 @@ struct placement;
  * from its configuration, and leaves ordinary files at that path. */
 bool disconnect_release(const struct connection *c, struct placement *p);
 
+/* Says how a service with its own user regains write access to its files. */
+void disconnect_warn_of_user(const struct connection *c);
+
 #endif

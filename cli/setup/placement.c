@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <fts.h>
 #include <glob.h>
 #include <sqlite3.h>
@@ -23,6 +24,7 @@
 #include "vfs/file/image/image.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/rights.h"
+#include "wire/mirror_control.h"
 
 #define NAME_BYTES (2 * PATH_MAX + 128)
 /* The node ignores a file with this suffix. */
@@ -145,22 +147,41 @@ bool placement_has_parked(struct placement *p)
     return strcmp(p->local, p->parked) != 0 && !each(p, p->parked, end_walk);
 }
 
-bool placement_find_namesake(const struct placement *p,
-                             char name[DB_NAME_MAX + 1])
+/* In an application's directory, only its name tells a parked database from the
+ * application's own: srv-shop-shop.db begins with a directory of the root. */
+static bool is_parked(const char *path)
 {
-    char *pattern =
-        system_format("%.*s/*-%s", (int)(strrchr(p->parked, '/') - p->parked),
-                      p->parked, strrchr(p->local, '/') + 1);
+    const char *file = strrchr(path, '/') + 1;
+    size_t len = strcspn(file, "-");
+    char first[PATH_MAX];
+
+    snprintf(first, sizeof first, "/%.*s", (int)len, file);
+    return fnmatch("*" MIRROR_DB_SUFFIX, file, 0) != 0 &&
+           (fnmatch(SETTINGS_DATABASES "/*", path, 0) == 0 ||
+            (file[len] == '-' && system_exists(first)));
+}
+
+bool placement_find_unconnected(const struct placement *p,
+                                char name[DB_NAME_MAX + 1])
+{
+    char *all = system_format(
+        "%.*s/*", (int)(strrchr(p->parked, '/') - p->parked), p->parked);
+    char *namesakes = system_format("%s-%s", all, strrchr(p->local, '/') + 1);
     glob_t found = {0};
     bool has = false;
 
-    (void)glob(pattern, 0, NULL, &found);
-    for (size_t i = 0; !has && i < found.gl_pathc; i++) {
-        has = is_database(found.gl_pathv[i]) &&
-              folder_names_encode(strrchr(found.gl_pathv[i], '/') + 1, name);
+    (void)glob(all, 0, NULL, &found);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        const char *path = found.gl_pathv[i];
+
+        if (fnmatch(namesakes, path, 0) == 0 || (!has && is_parked(path))) {
+            has |= is_database(path) &&
+                   folder_names_encode(strrchr(path, '/') + 1, name);
+        }
     }
     globfree(&found);
-    free(pattern);
+    free(namesakes);
+    free(all);
     return has;
 }
 
@@ -375,12 +396,13 @@ static mode_t make_parents(const char *path)
     return mode;
 }
 
-/* Unless a database is private, its copy got write permissions from the former
- * directory. It keeps only those that `directory` would also give. */
+/* Unless a database is private, its directory decides whether the group may
+ * write it, as for a copy that the node creates. */
 static mode_t mode_in(mode_t directory, mode_t mode)
 {
-    return (mode & S_IROTH) == 0 ? mode & 0777
-                                 : mode & rights_of_new(directory, 0755);
+    return (mode & S_IROTH) == 0
+               ? mode & 0777
+               : rights_of_new(directory & ~(mode_t)S_IWOTH, mode & 0755);
 }
 
 /* Replaces `to` atomically with one file that has all commits of `from`. */

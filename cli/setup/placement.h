@@ -31,10 +31,10 @@ bool placement_has_local(struct placement *p);
 bool placement_has_parked(struct placement *p);
 bool placement_is_writable(struct placement *p);
 
-/* Finds a parked database that another host has connected with the same file
- * name in another directory. */
-bool placement_find_namesake(const struct placement *p,
-                             char name[DB_NAME_MAX + 1]);
+/* Finds a parked database that could be the same as the local one, preferably
+ * one with the same file name. */
+bool placement_find_unconnected(const struct placement *p,
+                                char name[DB_NAME_MAX + 1]);
 
 /* Returns true if no local database has rows that differ from the cluster's. */
 bool placement_agrees(struct placement *p);

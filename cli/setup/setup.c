@@ -28,6 +28,7 @@ static const struct option known[] = {
     {"advertise", required_argument, NULL, 'v'},
     {"keep", required_argument, NULL, 'e'},
     {"singleton", no_argument, NULL, 's'},
+    {"add", no_argument, NULL, 'd'},
     {"forward", required_argument, NULL, 'f'},
     {"files", required_argument, NULL, 'm'},
     {"files-exclude", required_argument, NULL, 'x'},
@@ -46,7 +47,7 @@ static const struct setup_command {
 } setup_commands[] = {{"init", "uakvtn", 1, NODES_MAX, setup_init},
                       {"join", "vtn", 0, 1, setup_join},
                       {"token", "", 0, 0, setup_token},
-                      {"connect", "esfmxtn", 2, 2, setup_connect},
+                      {"connect", "desfmxtn", 2, 2, setup_connect},
                       {"disconnect", "tn", 1, 1, setup_disconnect},
                       {"upgrade", "ytn", 0, 0, setup_upgrade},
                       {"uninstall", "tn", 0, 0, setup_uninstall},
@@ -82,6 +83,7 @@ static bool take_flag(struct setup_call *c, int flag)
         *text = optarg;
     }
     c->singleton |= flag == 's';
+    c->add |= flag == 'd';
     c->yes |= flag == 'y';
     if (flag == 'm' || flag == 'x') {
         mirror_flags_add(&c->files,

@@ -8,6 +8,7 @@
 #include "cli/internal.h"
 #include "cli/setup/commands.h"
 #include "cli/setup/connection.h"
+#include "cli/setup/disconnect.h"
 #include "cli/setup/install.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/settings.h"
@@ -144,6 +145,7 @@ static bool release_all(const struct connection *all, unsigned count)
             "%s is stopped and disabled. If you start it, it uses only this "
             "host's %s.\n",
             all[i].unit.name, all[i].path);
+        disconnect_warn_of_user(&all[i]);
     }
     return true;
 }
@@ -160,9 +162,16 @@ static bool release_databases(void)
         return true;
     }
     settings = node_service_settings();
-    all = connection_list(&count);
+    all = connection_list(NULL, &count);
     done = settings != NULL && stop_all(all, count) &&
            release_all(all, count) && system_remove(CONFIG_PATH);
+    if (done && !system_is_dry_run()) {
+        char *top = settings_get(settings, "db-dir", "");
+
+        printf("Databases without a service remain in %s.\n",
+               top != NULL ? top : SETTINGS_DATABASES);
+        free(top);
+    }
     free(all);
     free(settings);
     return done;
@@ -184,9 +193,8 @@ bool setup_uninstall(const struct setup_call *c)
     }
     if (!system_is_dry_run()) {
         printf(
-            "The databases are ordinary SQLite files. Those without a "
-            "service remain in " SETTINGS_DATABASES
-            ".\nIf the cluster continues, run marmot remove for this host "
+            "The databases are ordinary SQLite files.\nIf the cluster "
+            "continues, run marmot remove for this host "
             "on another one.\n%s",
             has_package ? "To remove the program, run: apt remove marmot\n"
                         : "");

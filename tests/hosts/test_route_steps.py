@@ -126,6 +126,46 @@ class Mistakes(route.Route):
         db2.type("marmot connect wiki srv-blog-blog.db=/srv/wiki/blog.db")
         self.assertEqual(rows(db2, "/srv/wiki/blog.db"), ["blog"])
 
+    def test_a_wrong_path_does_not_become_a_second_database(self):
+        db1, *_ = self.three_hosts()
+        for name in "app", "stray":
+            make_service(db1, name, name)
+        db1.type("marmot connect app /srv/app/app.db")
+        wrong = "! marmot connect app /srv/stray/stray.db"
+        self.assertRegex(db1.type(wrong), "symbolic link.*-add")
+        db1.type("marmot disconnect app")
+        self.assertIn("but it has srv-app-app.db", db1.type(wrong))
+
+    def test_a_service_with_two_paths_beside_one_with_another_user(self):
+        db1, db2, _ = self.three_hosts()
+        paths = "/srv/wiki/wiki.db /srv/notes/notes.db"
+        add = "marmot connect -add wiki /srv/notes/notes.db"
+        for host, row in (db1, "row"), (db2, None):
+            for name, user in ("wiki", "shop"), ("notes", "shop"), ("other", "www-data"):
+                make_service(host, name, row, user)
+            host.type("marmot connect wiki /srv/wiki/")
+        db1.type("exec 9< /srv/notes/notes.db")
+        self.assertIn("is as before", db1.type(f"! {add} 9<&-"))
+        db1.type("exec 9<&-; systemctl cat wiki | grep LD_PRELOAD")
+        db1.type(add)
+        db2.type("chgrp shop /srv/other && chmod g+ws /srv/other")
+        other = "marmot connect other /srv/other/other.db"
+        self.assertIn("but it has srv-notes-notes.db", db2.type(f"! {other}"))
+        db1.type(db1.type(f"! {other}").split("Otherwise run: ")[1])
+        db1.type(other)
+        db2.type(f"{add} && {other} && marmot connect wiki /srv/wiki/")
+        insert = "INSERT INTO t VALUES(2)"
+        db2.type(f"for f in {paths}; do marmot run -- sqlite3 $f '{insert}'; done")
+        self.assertTrue(eventually(lambda: rows(db1, paths) == ["row", "2"] * 2))
+
+        db1.type("marmot disconnect wiki && ! ls /etc/systemd/system/*/connect-wiki*")
+        self.assertEqual(rows(db1, f"{paths} /var/lib/marmot/databases/*.db"), ["row", "2"] * 4)
+        db1.type("systemctl stop marmot && systemctl restart other && ! systemctl is-active marmot")
+        said = db2.type("marmot uninstall")
+        self.assertIn("remain in /srv/wiki.", said)
+        db2.type(said.split("start it, run: ")[1].splitlines()[0])
+        db2.type(f"cd / && runuser -u www-data -- sqlite3 /srv/other/other.db '{insert}'")
+
     def test_a_fourth_host_writes_and_stays_off_after_it_is_disconnected(self):
         db1, *_ = self.three_hosts()
         db4 = self.boot(4)

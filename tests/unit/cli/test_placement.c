@@ -37,7 +37,8 @@ static void the_new_directory_decides_whether_the_group_writes(void **state)
     }
     assert_int_equal(unparked(0664, 0755), 0644);
     assert_int_equal(unparked(0664, 02770), 0664);
-    assert_int_equal(unparked(0644, 0777), 0644);
+    assert_int_equal(unparked(0644, 0777), 0664);
+    assert_int_equal(unparked(0644, 02775), 0664);
     assert_int_equal(unparked(0600, 02770), 0600);
     assert_int_equal(unparked(0660, 0755), 0660);
 }
