@@ -46,7 +46,7 @@ const struct command commands[] = {
      NULL, 0},
     {"connect",
      "[-singleton] [-forward PORT:PORT] [-files DIR] [-keep cluster|local] "
-     "[-timeout "
+     "[-add] [-timeout "
      "SECONDS] [-dry-run] UNIT "
      "[NAME=]PATH",
      "replicate the database of a systemd service",
@@ -56,7 +56,7 @@ const struct command commands[] = {
      "and starts it. If this host's rows differ from the cluster's, -keep "
      "chooses between them, and the others are saved. With -singleton, the "
      "program runs on one host at a time. -forward, -files and -files-exclude "
-     "are passed to marmot run.",
+     "are passed to marmot run. -add gives a connected service a further PATH.",
      NULL, -1},
     {"disconnect", "[-timeout SECONDS] [-dry-run] UNIT",
      "undo marmot connect on this host",
