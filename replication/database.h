@@ -121,7 +121,10 @@ struct db_catalog {
     /* This was the name's release count when the database was bound. Unless it
      * is 0, a former database may have had the name. */
     uint64_t releases;
-    struct uuid stem;   /* The path's next database inherits it; or none. */
+    struct uuid stem; /* The path's next database inherits it; or none. */
+    /* Until then, the empty path waits for the file that replaces its last one.
+     */
+    uint64_t import_due_us;
     bool replaced;      /* The cluster dropped it for a swapped file. */
     bool predates_join; /* A node had hosted the file before this one joined. */
     struct log_once name_clash_log;
@@ -378,6 +381,13 @@ static inline bool database_awaits_successor(const struct database *db)
 
     memset(tail.b, 0, UUID_STEM_BYTES);
     return !uuid_is_none(&db->files.proposed) && uuid_is_none(&tail);
+}
+
+/* Returns true while a rename onto the path has only dropped the old database.
+ */
+static inline bool database_awaits_import(const struct database *db)
+{
+    return db->m == NULL && db_now(db) < db->catalog.import_due_us;
 }
 
 /* ---- database.c ---- */

@@ -41,6 +41,9 @@ enum change_verdict {
     CHANGE_NOT_ADOPTED /* The new shard refused a renamed database. */
 };
 
+/* In `to` of a DROP, this means that the proposer imports a successor next. */
+#define DROP_FOR_IMPORT 1u
+
 /* Fields that an action does not use are zero or empty. */
 struct entry_change {
     enum change_action action;

@@ -32,6 +32,7 @@ static int add(struct node *n, struct former *f)
     if (rv == 0) {
         db->flag = f->flag;
         db->origin = f->origin;
+        db->catalog.import_due_us = f->import_due_us;
     }
     return rv;
 }

@@ -102,6 +102,7 @@ static void remember(const struct database *db, struct former *out)
 {
     *out = (struct former){.origin = db->origin,
                            .flag = db->flag,
+                           .import_due_us = db->catalog.import_due_us,
                            .again = db->copy.successor != NULL,
                            .drop = copy_is_dropped(&db->copy)};
     snprintf(out->name, sizeof out->name, "%s",

@@ -12,6 +12,7 @@ struct former {
     char saved[PATH_MAX]; /* A dropped file has this path now; or "". */
     const char *flag;
     enum db_origin origin;
+    uint64_t import_due_us; /* See struct db_catalog. */
     bool again, drop;
     bool renamed; /* The path is to have another name than it had. */
     /* Reattaching failed for this reason; "" if it was not attempted. */

@@ -29,6 +29,9 @@
 #include "node/import/pending.h"
 #include "vfs/shared/managed.h"
 
+/* Programs wait this long for a file that is renamed onto their database. */
+#define IMPORT_US 10000000u
+
 /* Also when it has just come from another node and is not open yet. */
 static bool has_its_content(const struct database *db)
 {
@@ -116,6 +119,8 @@ void dropped_now(struct node *n, struct database *db)
         binding_release(n, db);
         return;
     }
+    db->catalog.import_due_us =
+        db->m->import_follows ? db_now(db) + IMPORT_US : 0;
     db->catalog.replaced = db->m->replaced;
     if (db->m->replaced && db->saved.before_swap != NULL) {
         replaced_record(n, db->name, db->saved.before_swap, REPLACED_ACCEPTED);

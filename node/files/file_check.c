@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/err.h"
 #include "base/probe.h"
@@ -239,6 +240,21 @@ static void check_delete(struct node *n, struct database *db,
     }
 }
 
+/* The program renames `file` onto the path after the drop. */
+static void check_replace(struct node *n, struct database *db, const char *file,
+                          struct file_verdict *v)
+{
+    if (access(file, R_OK | W_OK) != 0) {
+        (void)stop(
+            v, (uint32_t)errno,
+            "the node cannot read and write the new file. Give it the owner "
+            "and the permissions of the database, or use marmot restore");
+        return;
+    }
+    check_delete(n, db, FILE_DROP, v);
+    v->change.to = DROP_FOR_IMPORT;
+}
+
 void file_check(struct node *n, const struct file_call *call,
                 struct file_verdict *out)
 {
@@ -257,6 +273,8 @@ void file_check(struct node *n, const struct file_call *call,
         (void)stop(out, FILE_PENDING,
                    "the node has not reached a majority since its start. See "
                    "marmot status");
+    } else if (operation == FILE_DROP && call->target[0] != '\0') {
+        check_replace(n, db, call->target, out);
     } else if (deletes || operation == FILE_DROP) {
         check_delete(n, db, operation, out);
     } else if (operation == FILE_IMPORT) {

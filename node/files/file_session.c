@@ -105,6 +105,10 @@ static uint32_t admit(struct session *s, int socket,
     if (rv != 0) {
         return (uint32_t)-rv;
     }
+    if (m->code == FILE_DROP && m->len > 0 && m->text[0] != '\0' &&
+        !resolve_target(call, m)) {
+        return ENAMETOOLONG;
+    }
     if (renames) {
         singleton_renames(s);
     }

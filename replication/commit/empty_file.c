@@ -60,6 +60,10 @@ static void say_fetched(const struct database *db, char *why, size_t size)
 
 bool empty_file_refuses(const struct database *db, char *why, size_t size)
 {
+    if (database_awaits_import(db)) {
+        snprintf(why, size, "a program is replacing the database");
+        return true;
+    }
     if (is_new_name(db) && database_awaits_archive(db, why, size)) {
         return true;
     }

@@ -59,6 +59,7 @@ struct machine_db {
     bool frozen;         /* it is on its way to another group */
     bool made_anew;      /* dropped, and another one of that name follows */
     bool deleted;        /* It was dropped by a call of a program. */
+    bool import_follows; /* That call renames another file onto its path. */
     bool replaced;       /* It was dropped because its file was swapped. */
     void *local;         /* for the receiver of the events */
     struct {

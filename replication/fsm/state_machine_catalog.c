@@ -150,6 +150,7 @@ static void carry_out(struct machine *m, const struct entry_change *e)
     } else {
         db->made_anew = e->action != CHANGE_DROP;
         db->deleted = e->new_name[0] != '\0';
+        db->import_follows = db->deleted && e->to == DROP_FOR_IMPORT;
         db->replaced = e->action == CHANGE_REPLACE;
         machine_release_name(m, db->name);
         machine_drop_db(m, db);

@@ -245,8 +245,7 @@ static int import_through(const char *temporary, const struct import *in,
         release(temporary);
         return rv;
     }
-    guest_private_share(temporary);
-    guest_private_admit_node(temporary);
+    guest_private_prepare(temporary, temporary);
     rv = ask_node(temporary, operation_of(flags), to, NULL);
     if (rv > 0) {
         rv = refuse(EACCES, from, to,
@@ -269,18 +268,35 @@ static int import_into_directory(const struct import *in, const char *to,
     return rv;
 }
 
+/* Drops the database at `to`, if the node can use `file` instead. The node may
+ * not see the file's directory, so the file waits beside the database. */
+static int drop_for(const char *file, const char *to)
+{
+    char *staged = random_sibling(to, STAGED);
+    int rv = staged != NULL ? local_rename(file, staged, 0) : -ENOMEM;
+
+    if (rv == 0) {
+        guest_private_prepare(staged, to);
+        rv = ask_node(to, FILE_DROP, staged, NULL);
+        if (local_rename(staged, file, 0) != 0) {
+            rv = refuse(EIO, staged, file, "move the file back manually");
+        }
+    }
+    free(staged);
+    return rv;
+}
+
 /* Each host chooses the path of a -db-path, so the catalog cannot rename a file
  * onto it. The database is dropped, and its successor imports the file. */
 static int import_at_fixed_path(const struct import *in, const char *to)
 {
-    int rv = ask_node(to, FILE_DROP, NULL, NULL);
+    int rv = drop_for(in->file, to);
 
     if (rv < 0 || rv == FILE_NO_NODE) {
         return rv;
     }
     rv = place(in, to);
-    guest_private_share(to);
-    guest_private_admit_node(to);
+    guest_private_prepare(to, to);
     if (rv == 0) {
         (void)attach(to);
         rv = ask_node(to, FILE_IMPORT, NULL, NULL);

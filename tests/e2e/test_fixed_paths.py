@@ -1,6 +1,8 @@
 """A path of -db-path or marmot attach keeps its name when a program deletes or replaces its file."""
 
 import os
+import socket
+import struct
 import subprocess
 
 import marmot
@@ -83,6 +85,20 @@ class FixedPaths(Case):
         self.hosts[2].start().wait_ready()
         self.assertEmptyPaths("extra", "shop")
         self.create(2)
+
+    def test_programs_wait_between_the_steps_of_a_replacement(self):
+        self.start("-shards", "1")
+        new = plain_file(self.hosts[1].folder / "new", 3)
+        with socket.socket(socket.AF_UNIX) as line:
+            line.connect(self.hosts[1].path() + "-marmot")
+            line.sendall(struct.pack("<IBBHI", 7, 1, 30, 0, 3) + b"new")  # FILE_DROP
+            for node in self.hosts.nodes:
+                node.wait_log("detached db=main")
+        for sql in "SELECT * FROM t", "CREATE TABLE t(a)":
+            words = ["sqlite3", "-cmd", ".timeout 200", self.hosts[2].path(), sql]
+            self.assertIn("database is locked", marmot.run(words, preload=True).stdout)
+        os.rename(new, self.hosts[1].path())
+        self.assertRows("main", 3)
 
     def test_the_names_survive_an_outage_and_a_restart(self):
         self.start("-shards", "4")

@@ -67,6 +67,18 @@ class Users(Case):
         self.assertEqual(drop(OTHER, GROUP), (90, errno.EPERM))
         self.assertEqual(drop(WEB, GROUP), (90, 0))
 
+    def test_a_file_that_the_node_cannot_write_replaces_nothing(self):
+        node = self.packaged(1, mode=0o755)[1]
+        self.assertEqual(self.sql(SERVICE, node.path(), "CREATE TABLE t(a)").stdout, "")
+        new = node.folder / "new"
+        marmot.make_database(new, "CREATE TABLE rows(a)")
+        done = marmot.run(["mv", new, node.path()], preload=True)
+        self.assertIn("Permission denied", done.stdout)
+        self.assertEqual(self.sql(SERVICE, node.path(), "INSERT INTO t VALUES(1)").stdout, "")
+        os.chown(new, SERVICE, GROUP)
+        self.assertEqual(marmot.run(["mv", new, node.path()], preload=True).returncode, 0)
+        self.assertSees(node, [(0,)], COUNT)
+
     def sql(self, user, path, statement, umask="022", group=GROUP):
         return marmot.run(
             [*as_user(user, umask, group), "env",

@@ -121,7 +121,7 @@ static void inherit_permissions(int fd, const struct stat *st,
                                rights_of_new(parent->st_mode, mode));
 }
 
-void guest_private_share(const char *path)
+static void share(const char *path, const char *database)
 {
     char directory[NAME_BYTES];
     struct stat st, parent, node;
@@ -129,7 +129,7 @@ void guest_private_share(const char *path)
 
     snprintf(directory, sizeof directory, "%.*s/",
              (int)(strrchr(path, '/') - path), path);
-    if (!find_node_directory(path, &node) || node.st_uid == 0 ||
+    if (!find_node_directory(database, &node) || node.st_uid == 0 ||
         stat(directory, &parent) != 0) {
         return;
     }
@@ -150,7 +150,7 @@ void guest_private_share(const char *path)
     close(fd);
 }
 
-bool guest_private_admit_node(const char *path)
+static bool admit_node(const char *path, const char *database)
 {
     bool admitted = false;
     struct stat st, node;
@@ -160,7 +160,7 @@ bool guest_private_admit_node(const char *path)
 
     if (path[0] != '/' || stat(path, &st) != 0 || (st.st_mode & S_IRWXO) != 0 ||
         rights_mode(path, &owner, &mode) != 0 || mode != 0600 ||
-        !find_node_directory(path, &node) || node.st_uid == 0) {
+        !find_node_directory(database, &node) || node.st_uid == 0) {
         return false;
     }
     if ((st.st_mode & S_IRWXG) == 0) {
@@ -174,4 +174,20 @@ bool guest_private_admit_node(const char *path)
     copy_permissions(path, SIDECAR_WAL);
     copy_permissions(path, SIDECAR_SHM);
     return admitted;
+}
+
+void guest_private_share(const char *path)
+{
+    share(path, path);
+}
+
+bool guest_private_admit_node(const char *path)
+{
+    return admit_node(path, path);
+}
+
+void guest_private_prepare(const char *path, const char *database)
+{
+    share(path, database);
+    (void)admit_node(path, database);
 }

@@ -29,6 +29,9 @@ bool guest_private_admit_node(const char *path);
  * permissions of a new database there. No user gains read access. */
 void guest_private_share(const char *path);
 
+/* Does both for a file that is to become `database`, in the same directory. */
+void guest_private_prepare(const char *path, const char *database);
+
 /* Gives `fd` the permissions of the file at `path`, as far as possible. */
 void guest_private_copy(int fd, const char *path);
 

@@ -19,6 +19,7 @@
 #include "node/import/pending.h"
 #include "node/node.h"
 #include "node/sessions/server.h"
+#include "node/sessions/singleton.h"
 #include "node/transfer/images.h"
 #include "vfs/file/folder_names.h"
 #include "vfs/file/image/image.h"
@@ -85,6 +86,10 @@ uint64_t catch_up_entry_wait_us(const struct node *n, const struct database *db)
      * that has just arrived. */
     if (db->m == NULL && (!has_home(n, db->name) || may_be_renamed(n, db) ||
                           (!list_empty(&db->waiters) && file_has_come(db)))) {
+        return AGAIN_US / 5;
+    }
+    if (database_awaits_import(db) && !copy_has_content(&db->copy) &&
+        !singleton_awaits_database(db)) {
         return AGAIN_US / 5;
     }
     return resend_wait_us(db);
