@@ -14,6 +14,9 @@ replicas: 3
 
 # To run one instance at a time, name its main database, relative to dataDir.
 singleton: ""
+# In a rollout, an old pod takes over again if the new singleton has not opened
+# its port after about this long. Raise it before a long migration.
+startSeconds: 120
 # Directories whose other files follow the singleton, and patterns to leave out.
 files: []
 filesExclude: []

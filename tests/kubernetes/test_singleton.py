@@ -74,6 +74,21 @@ class Singleton(Deployment):
             self.sh("helm rollback shop; kubectl rollout status statefulset shop")
         self.assertEqual(self.sh(pods), before)
 
+    def test_a_wrong_name_is_refused_and_a_wrong_port_is_given_up(self):
+        self.install_pocketbase()
+        upgrade = "helm upgrade shop container/chart -f shop.yaml --set "
+        for values in "singleton=pb.db", "singleton= --set-json 'files=[]'":
+            self.assertIn("second instance", self.sh(upgrade + values, False))
+        with self.event("wrong port") as load:
+            self.sh(upgrade + "port=8080,startSeconds=30")
+            self.wait_for(
+                lambda: "is not listening" in self.sh("kubectl get events"),
+                "the failure is not reported",
+            )
+            self.wait_steady(load)
+            self.sh("helm rollback shop; kubectl rollout status statefulset shop")
+        self.sh(upgrade + "singleton=pb.db,replicas=0")
+
     def test_scaling(self):
         self.install_pocketbase()
         with self.planned("3 to 5", 5):

@@ -70,6 +70,18 @@ capabilities: {drop: [ALL]}
 {{- toJson $directories }}
 {{- end }}
 
+{{/* Each database has its own role, so old and new pods would both run the application. */}}
+{{- define "marmot.checkSingleton" }}
+{{- $spec := (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name).spec | default dict }}
+{{- if and .Values.replicas $spec.replicas }}
+{{- range (first $spec.template.spec.containers).command }}
+{{- if and (hasPrefix "-singleton=" .) (not (hasSuffix (print "/" $.Values.singleton) .)) }}
+{{- fail (printf "singleton: the pods run with %s, and a change would start a second instance. Restore the value, or first upgrade with --set replicas=0" .) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The checks for which the schema could give no advice. */}}
 {{- define "marmot.check" }}
 {{- if not (and .image .command .port) }}

@@ -1,4 +1,5 @@
 {{- include "marmot.check" .Values }}
+{{- include "marmot.checkSingleton" . }}
 {{- $labels := include "marmot.labels" . }}
 {{- $dataDir := clean .Values.dataDir }}
 {{- $inVolume := "/var/lib/marmot/databases" }}
@@ -120,6 +121,7 @@ spec:
         - name: NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
         {{- if .Values.singleton }}
+        - {name: START_SECONDS, value: "{{ int .Values.startSeconds }}"}
         - name: POD
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: REVISION
@@ -142,7 +144,7 @@ spec:
             - |
               {{- .Files.Get "try-revision" | trim | nindent 14 }}
           periodSeconds: 3
-          timeoutSeconds: 150  # A switchover waits for a stop and a start.
+          timeoutSeconds: {{ add 180 (mul 2 .Values.startSeconds) }}  # This covers two switchovers.
         {{- else if and .Values.http (not .Values.readinessPath) }}
         # Many servers open their port before they load the application, so a new
         # pod also needs one answer. Unlike httpGet, this accepts every status.
