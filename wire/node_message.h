@@ -1,6 +1,6 @@
 /* Packets between nodes that are opaque to consensus/: leases and images.
  *
- * Little-endian fixed layouts (docs/FORMATS.md). Pure. */
+ * Little-endian fixed layouts (docs/internals/FORMATS.md). Pure. */
 #ifndef WIRE_NODE_MESSAGE_H
 #define WIRE_NODE_MESSAGE_H
 
