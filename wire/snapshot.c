@@ -19,13 +19,17 @@ enum {
 static const uint32_t head_fields[] = {
     [SNAPSHOT_VERSION] = 6,         [SNAPSHOT_VERSION_MOVES] = 7,
     [SNAPSHOT_VERSION_CATALOG] = 9, [SNAPSHOT_VERSION_EXTENDED] = 9,
-    [SNAPSHOT_VERSION_PATHS] = 10,  [SNAPSHOT_VERSION_VACANCIES] = 12};
+    [SNAPSHOT_VERSION_PATHS] = 10,  [SNAPSHOT_VERSION_VACANCIES] = 11,
+    [SNAPSHOT_VERSION_DROPS] = 12};
 
 /* ---- encoding ------------------------------------------------------------ */
 
 static unsigned version_for(const struct snapshot_head *h)
 {
-    if (h->registry.vacancies > 0 || h->catalog.n_drops > 0) {
+    if (h->catalog.n_drops > 0) {
+        return SNAPSHOT_VERSION_DROPS;
+    }
+    if (h->registry.vacancies > 0) {
         return SNAPSHOT_VERSION_VACANCIES;
     }
     if (h->paths || h->moves.file.path[0] != '\0') {
@@ -62,6 +66,8 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
     }
     if (version >= SNAPSHOT_VERSION_VACANCIES) {
         pack_uint(out, h->registry.vacancies);
+    }
+    if (version >= SNAPSHOT_VERSION_DROPS) {
         pack_array(out, 2 * h->catalog.n_drops);
         for (unsigned i = 0; i < h->catalog.n_drops; i++) {
             pack_bin(out, h->catalog.drops[i].db.b, sizeof(struct uuid));
@@ -119,7 +125,7 @@ static uint64_t read_version(struct unpack *u)
     uint32_t fields = unpack_array(u);
     uint64_t version = unpack_uint(u, UINT32_MAX);
 
-    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_VACANCIES) {
+    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_DROPS) {
         unpack_fail(u, ERR_VERSION);
     } else if (fields != head_fields[version]) {
         unpack_fail(u, ERR_CORRUPT);
@@ -183,6 +189,8 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
     }
     if (version >= SNAPSHOT_VERSION_VACANCIES) {
         h->registry.vacancies = (unsigned)unpack_uint(u, NODES_MAX);
+    }
+    if (version >= SNAPSHOT_VERSION_DROPS) {
         read_drops(u, &h->catalog);
     }
     h->n_dbs = unpack_array(u);

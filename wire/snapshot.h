@@ -19,15 +19,16 @@
 #include "wire/unpack.h"
 
 /* Version 2 adds `moves`, version 3 adds `features` and `catalog`, version
- * 4 allows extended database records, version 5 adds paths, and version 6 adds
- * vacant votes and drops. The encoder writes the lowest version that holds the
- * state, so that older nodes can read it. */
+ * 4 allows extended database records, version 5 adds paths, version 6 adds
+ * vacant votes, and version 7 adds drops. The encoder writes the lowest version
+ * that holds the state, so that older nodes can read it. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3
 #define SNAPSHOT_VERSION_EXTENDED 4
 #define SNAPSHOT_VERSION_PATHS 5
 #define SNAPSHOT_VERSION_VACANCIES 6
+#define SNAPSHOT_VERSION_DROPS 7
 
 struct snapshot_head {
     struct uuid cluster; /* none: not named yet, or not group 0 */

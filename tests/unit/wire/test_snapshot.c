@@ -151,6 +151,30 @@ static void version_5_is_read_and_written_unchanged(void **state)
     buf_close(&out);
 }
 
+/* Commit 35adae37 wrote these bytes. */
+static void version_6_is_read_and_written_unchanged(void **state)
+{
+    static const char bytes[] =
+        "\x9b\x06\xc4\x00\x00\x90\x90\x95\x00\x90\x90\x90\x94\x00\x00\x00\xc4"
+        "\x00\x00\x94\xc2\x00\x90\xdc\x00\x3d\x00\x00\x00\x00\x00\x00\x00\x00"
+        "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
+        "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
+        "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
+        "\x00\x00\x92\xa0\xc2\x02\x90";
+    struct snapshot_head h;
+    struct unpack u;
+    struct buf out;
+
+    (void)state;
+    assert_int_equal(snapshot_check(bytes, sizeof bytes - 1), 0);
+    snapshot_begin(&u, bytes, sizeof bytes - 1, &h);
+    assert_int_equal(h.registry.vacancies, 2);
+    encode(&out, h, NULL);
+    assert_int_equal(out.len, sizeof bytes - 1);
+    assert_memory_equal(out.data, bytes, out.len);
+    buf_close(&out);
+}
+
 static void vacancies_are_limited(void **state)
 {
     struct snapshot_head h = {.registry.vacancies = NODES_MAX};
@@ -217,7 +241,7 @@ static void a_newer_version_is_told_from_damage(void **state)
     (void)state;
     encode(&out, h, NULL);
     assert_int_equal(out.data[1], SNAPSHOT_VERSION);
-    out.data[1] = SNAPSHOT_VERSION_VACANCIES + 1;
+    out.data[1] = SNAPSHOT_VERSION_DROPS + 1;
     assert_int_equal(snapshot_check(out.data, out.len), ERR_VERSION);
     buf_close(&out);
 }
@@ -371,6 +395,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_was_written_is_read),
         cmocka_unit_test(version_5_is_read_and_written_unchanged),
+        cmocka_unit_test(version_6_is_read_and_written_unchanged),
         cmocka_unit_test(vacancies_are_limited),
         cmocka_unit_test(a_group_without_anything_has_a_snapshot),
         cmocka_unit_test(the_largest_one_fits_into_a_packet),
