@@ -197,6 +197,47 @@ spec:
         volumeMounts:
         - {name: api, mountPath: /run/api, readOnly: true}
         - {name: tmp, mountPath: /tmp}
+      - name: one-instance
+        image: marmot
+        command:
+        - sh
+        - -c
+        - |
+          #!/bin/sh
+          # Keeps the application from starting beside the singleton of an earlier revision.
+          #
+          # Helm refuses that change only if it can see the cluster. The volume therefore
+          # records the value of singleton, which is empty if every pod runs the application.
+          record=/var/lib/marmot/singleton absent=0
+          former=$(cat $record 2>/dev/null)
+          trap 'exit 1' TERM
+          
+          former_has_stopped() {
+              databases=$(marmot list) && status=$(marmot status) || return 1
+              line=$(echo "$databases" | grep " ${DATA_DIR:?}/$former\$")
+              ! echo "$status" | grep -F "singleton ${line%% *}: " | grep -qv 'runs nowhere'
+          }
+          
+          # A role is also vacant for a moment during a takeover.
+          while [ -n "$former" ] && [ "$former" != "${SINGLETON?}" ] && [ $absent -lt 5 ]; do
+              if former_has_stopped; then
+                  absent=$((absent + 1))
+              else
+                  absent=0
+                  echo "the singleton $former may still run, so this pod would start a second" \
+                      "instance. Restore the value of singleton, or first deploy with replicas: 0"
+              fi
+              sleep 2
+          done
+          # A full volume must not prevent a start.
+          [ "$former" = "$SINGLETON" ] || echo "$SINGLETON" >$record || true
+        env:
+        - {name: SINGLETON, value: ""}
+        - {name: DATA_DIR, value: "/var/lib/marmot/databases"}
+        resources: *small
+        securityContext: *restricted
+        volumeMounts:
+        - {name: data, mountPath: /var/lib/marmot}
       containers:
       - name: shop
         image: shop

@@ -89,6 +89,26 @@ class Singleton(Deployment):
             self.sh("helm rollback shop; kubectl rollout status statefulset shop")
         self.sh(upgrade + "singleton=pb.db,replicas=0")
 
+    def test_a_rendered_chart_starts_no_second_instance(self):
+        self.install_pocketbase()
+        self.switch_to("shop-2")
+        render = "helm template shop container/chart -f shop.yaml -s templates/statefulset.yaml"
+        apply = " | kubectl replace -f -"
+        everywhere = " --set singleton= --set-json 'files=[]'"
+        with self.event("no singleton") as load:
+            self.sh(render + everywhere + apply)
+            self.wait_for(
+                lambda: "second instance" in self.sh("kubectl logs shop-2 -c one-instance", False),
+                "the change is not reported",
+            )
+            self.wait_steady(load)
+            self.assertEqual(self.ready_pods(), {"shop-0", "shop-1"})
+            self.sh(f"{render}{apply}; kubectl rollout status statefulset shop")
+        self.scale(0)
+        self.settle(0)
+        self.sh(render + everywhere + apply)
+        self.wait_for(lambda: len(self.ready_pods()) == 3, "the deliberate change does not start")
+
     def test_scaling(self):
         self.install_pocketbase()
         with self.planned("3 to 5", 5):

@@ -166,8 +166,22 @@ spec:
         - {name: data, mountPath: /var/lib/marmot}
         {{- end }}
         - {name: tmp, mountPath: /tmp}
+      - name: one-instance
+        image: {{ .Values.marmot.image }}
+        command:
+        - sh
+        - -c
+        - |
+          {{- .Files.Get "one-instance" | trim | nindent 10 }}
+        env:
+        - {name: SINGLETON, value: {{ .Values.singleton | default "" | quote }}}
+        - {name: DATA_DIR, value: {{ quote $dataDir }}}
+        resources: *small
+        securityContext: *restricted
+        volumeMounts:
+        - {name: data, mountPath: /var/lib/marmot}
       containers:
-      - name: {{ has .Release.Name (list "launcher" "marmot" "scaler") | ternary "app" .Release.Name }}
+      - name: {{ has .Release.Name (list "launcher" "marmot" "scaler" "one-instance") | ternary "app" .Release.Name }}
         image: {{ .Values.image }}
         command: [{{ include "marmot.command" . }}]
         env:
