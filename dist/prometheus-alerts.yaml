@@ -1,0 +1,1 @@
+../container/chart/prometheus-alerts.yaml
