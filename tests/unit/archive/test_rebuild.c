@@ -244,6 +244,7 @@ static void a_time_after_missed_commits_is_refused(void **state)
 static void only_unrecorded_files_of_another_cluster_are_strays(void **state)
 {
     struct world *w = *state;
+    uint64_t deleted = 0;
 
     w->next.writer = 7;
     put(w, 0, 11, 11, INTACT);
@@ -251,7 +252,10 @@ static void only_unrecorded_files_of_another_cluster_are_strays(void **state)
         .is_known = true, .point = 10, .checksum = checksum_at(10)};
     assert_int_equal(at_time(w, 99000), 10);
     ltx_chain_close(&w->chain);
-    assert_int_equal(prune_strays(&w->chain, 7), 0);
+    assert_int_equal(prune_strays(&w->chain, 7, 0, &deleted), 0);
+    assert_int_equal(deleted, 0);
+    assert_int_equal(prune_strays(&w->chain, 7, INT64_MAX, &deleted), 0);
+    assert_true(deleted > 0);
     assert_int_equal(at_time(w, 99000), 11);
 }
 
