@@ -59,10 +59,8 @@ void member_file_print(FILE *f, const struct node *n, const struct database *db,
                        const struct copy_record *r, const char *path)
 {
     char cluster[UUID_TEXT_BYTES], uuid[UUID_TEXT_BYTES];
-    /* Version 0.9.0 would take a stem of its own cluster for a dropped id. */
-    struct uuid of = db->m == NULL && database_awaits_successor(db)
-                         ? db->files.proposed
-                         : cluster_of(n);
+    /* Version 0.9.0 would take an unknown id of its own cluster for dropped. */
+    struct uuid of = db->m == NULL ? db->files.proposed : cluster_of(n);
 
     uuid_text(&of, cluster);
     uuid_text(db->m != NULL ? &db->m->uuid : &db->files.proposed, uuid);
@@ -306,8 +304,8 @@ int member_file_load(const struct node *n, struct database *db,
         db->files.proposed = r.database;
     } else {
         db->follows = r.database;
+        db->files.cluster = r.cluster;
     }
-    db->files.cluster = r.cluster;
     db->files.replaces = r.replaces;
     r.copy.noted.valid &= r.copy.member;
     copy_recorded(db, &r.copy);

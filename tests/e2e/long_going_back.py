@@ -86,7 +86,7 @@ class GoingBack(Case):
             for node in self.hosts.nodes:
                 self.assertTenant(node, *line)
 
-    def test_with_an_undecided_enrollment(self):
+    def go_back_during_an_enrollment(self):
         node, *others = self.hosts.nodes
         self.replace(node, NEW)
         tenants.make_files(node, 1)
@@ -98,7 +98,23 @@ class GoingBack(Case):
         node.stop()
         self.assertIn("\nproposed\n", (node.raft / "t1.db.member").read_text())
         node.program = OLD
+
+    def test_with_an_undecided_enrollment(self):
+        self.go_back_during_an_enrollment()
         self.hosts.start()
+        self.assertEnrolled()
+
+    def test_with_a_lost_enrollment(self):
+        self.go_back_during_an_enrollment()
+        node, *others = self.hosts.nodes
         for other in others:
+            other.start()
+        for other in others:
+            other.wait_ready()
+        node.start()
+        self.assertEnrolled()
+
+    def assertEnrolled(self):
+        for other in self.hosts.nodes[1:]:
             other.wait_log("ready db=t1.db")
             self.assertSees(other, [(0,)], "SELECT count(*) FROM t", "tenants/t1")
