@@ -1,7 +1,7 @@
 release-check:
 	scripts/release-check $(SUITES)
 
-# Rolling upgrades under load, from the previous release or from the commit FROM.
+# Rolling upgrades under load, from version 0.5.0 or from the commit FROM.
 upgrade: export MARMOT_BEFORE = build/release$(FROM:%=-%)
 upgrade: all
 	scripts/build-sqlite 3.40.0
