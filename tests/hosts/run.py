@@ -107,7 +107,7 @@ def main():
         route.make_base()
         subprocess.run(["make", "-s", "-C", ROOT, "tarball"], check=True)
         build_pocketbase()
-        hosts.do(ROOT / "scripts/get-archive-tools")
+        hosts.do(ROOT / "scripts/get-archive-tool", "minio")
         os.environ[INSIDE] = os.pathsep.join(("", "") if given.route else prepare_packages(given))
         os.execvp(
             "unshare",

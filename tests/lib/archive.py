@@ -198,8 +198,8 @@ class SiteCase(ArchiveCase):
 
 @functools.cache
 def tool(name):
-    script = marmot.ROOT / "scripts/get-archive-tools"
-    return pathlib.Path(subprocess.check_output([script], text=True).strip()) / name
+    script = marmot.ROOT / "scripts/get-archive-tool"
+    return pathlib.Path(subprocess.check_output([script, name], text=True).strip())
 
 
 def is_listening(port):

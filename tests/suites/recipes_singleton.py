@@ -73,8 +73,7 @@ MAX_RESPONSE_ITEMS = 100000
 def install_gitea() -> pathlib.Path:
     prefix = WORK / "gitea"
     if not (prefix / "bin" / "gitea").exists():
-        options = "-y", "-p", prefix, "-c", "conda-forge", "--no-deps"
-        need("micromamba", "create", *options, f"gitea={GITEA}")
+        need(marmot.ROOT / "scripts/conda-install", prefix, f"gitea =={GITEA}")
     return prefix / "bin" / "gitea"
 
 
