@@ -1,5 +1,5 @@
 """Three hosts in an afternoon, in a few minutes: run.py [-package FILE]
-[-old FILE] [-base FOLDER] [-route] [PATTERN...]
+[-old FILE] [-base FOLDER] [-route|-no-route] [PATTERN...]
 
 Packages are installed on hosts that are made for it (hosts.py). -package is the
 one that is tested; without it `make deb` makes it. -old is the package that
@@ -8,7 +8,7 @@ when it is missing and kept for the next time. Needs root, and what
 `scripts/install-deps hosts` brings.
 
 The tests of the setup commands build the tarball, and use it on Debian 13. With
--route, only they run, and no package is built.
+-route, only they run, and no package is built. -no-route runs all the others.
 """
 
 import argparse
@@ -37,7 +37,9 @@ def options():
     parser.add_argument("-package")
     parser.add_argument("-old")
     parser.add_argument("-base", default=f"/var/cache/marmot/hosts-{DEBIAN}")
-    parser.add_argument("-route", action="store_true")
+    part = parser.add_mutually_exclusive_group()
+    part.add_argument("-route", action="store_true")
+    part.add_argument("-no-route", action="store_true")
     parser.add_argument("patterns", nargs="*")
     return parser.parse_args()
 
@@ -101,13 +103,18 @@ def prepare_packages(given):
     return package, given.old or make_released_package(given.base)
 
 
+def prepare_route():
+    route.make_base()
+    subprocess.run(["make", "-s", "-C", ROOT, "tarball"], check=True)
+    hosts.do(ROOT / "scripts/get-archive-tool", "minio")
+
+
 def main():
     given = options()
     if INSIDE not in os.environ:
-        route.make_base()
-        subprocess.run(["make", "-s", "-C", ROOT, "tarball"], check=True)
         build_pocketbase()
-        hosts.do(ROOT / "scripts/get-archive-tool", "minio")
+        if not given.no_route:
+            prepare_route()
         os.environ[INSIDE] = os.pathsep.join(("", "") if given.route else prepare_packages(given))
         os.execvp(
             "unshare",
@@ -139,7 +146,7 @@ def main():
     hosts.base = given.base
     tests = unittest.defaultTestLoader
     tests.testNamePatterns = [f"*{p}*" for p in given.patterns] or None
-    modules = [test_route, test_route_steps, test_guide]
+    modules = [] if given.no_route else [test_route, test_route_steps, test_guide]
     if not given.route:
         modules += [test_hosts, test_package, test_steps, test_singleton]
     suite = unittest.TestSuite(map(tests.loadTestsFromModule, modules))
