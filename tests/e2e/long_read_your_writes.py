@@ -109,8 +109,8 @@ class Rounds(ReadsCase, FailCase):
             for step in (1, 2) if n % 2 else (2, 1):
                 stale += self.value(readers[(here + step) % 3],
                                     "SELECT n FROM rows;") != n
-        timeouts = sum(timeouts(node) for node in cluster.nodes)
-        self.assertEqual(stale, 0, f"{timeouts} waits ran out")
+        expired = sum(timeouts(node) for node in cluster.nodes)
+        self.assertEqual(stale, 0, f"{expired} waits ran out")
 
     def built(self, build):
         try:
