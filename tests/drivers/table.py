@@ -54,7 +54,8 @@ def require_used(cell, *files):
 
 
 def drivers():
-    lines = (ROOT / "docs/reference/DRIVERS.md").read_text().splitlines()
+    page = (ROOT / "docs/reference/DRIVERS.md").read_text()
+    lines = page.partition("\n## ")[0].splitlines()
     rows = [line.strip("| ").split(" | ") for line in lines if line.startswith("| ")][1:]
     assert [row[0] for row in rows] == list(PROGRAMS), "the table has other drivers"
     for name, method, group_commit, timeout, immediate, linking in rows:
