@@ -77,6 +77,11 @@ class Application:
         starts = [tuple(map(int, p.name.split("."))) for p in self.starts.glob("*.*")]
         return max((s for s in starts if s[0] > self.generation), default=None)
 
+    def check_role_stayed(self):
+        assert not self.newer_start(), (
+            f"the role has moved by itself:\n{self.supervisors[self.active].log()[-2000:]}"
+        )
+
     def wait_for_start(self):
         """Returns the files that the next instance has found."""
         start = marmot.eventually(self.newer_start, timeout=2 * marmot.DEADLINE)
@@ -231,7 +236,7 @@ class FilesCase(Case):
             app.wait_for_standbys()
             for _ in range(20):
                 model.operate()
-            assert not app.newer_start(), "the role has moved by itself"
+            app.check_role_stayed()
             model.check(app.switch_to(node))
 
     def crash(self, models, victim, fault):
@@ -244,7 +249,7 @@ class FilesCase(Case):
             time.sleep(0.04)  # This is the pace of the workload.
         with contextlib.ExitStack() as unfinished:
             for model in models:
-                assert not model.app.newer_start(), "the role has moved by itself"
+                model.app.check_role_stayed()
                 with contextlib.suppress(OSError):
                     path = model.app.directory() / model.path()
                     unfinished.enter_context(open(path, "wb", 0)).write(b"half")
