@@ -29,6 +29,7 @@ COMMANDS = (
     ("cat /usr/share/doc/marmot/CHANGELOG.md", "# Changelog"),
     ("marmot help", "usage"),
     ("marmot secret", r"\S{32}"),
+    ("echo 'sql a SELECT 6 * 7' | marmot dev -port 0 -dashboard 0", r"\n42\n"),
     ("marmot info", "db1"),
     ("sqlite3 shop.db 'CREATE TABLE t(a)' && marmot import shop.db", SHOP),
     (f"marmot run -- sqlite3 {SHOP} '.timeout 20000' 'INSERT INTO t VALUES(7)'", ""),
@@ -58,6 +59,9 @@ COMMANDS = (
     ("marmot remove db3", "no longer a member"),
 )
 WHILE_STOPPED = (("marmot recover -yes", "the only member"),)
+# These need systemd, so test_steps.SetupCommands runs them with the package.
+SETUP = "init", "join", "token", "connect", "disconnect", "upgrade", "uninstall"
+KUBERNETES_ONLY = ("scaler",)
 
 
 class Commands(Case):
@@ -103,7 +107,8 @@ class Commands(Case):
         node = self.lan().add(hosts.package)
         run = " ".join(f"{command} " for command, _ in COMMANDS + WHILE_STOPPED)
         for command in json.loads(node.marmot("help", "-json"))["commands"]:
-            self.assertIn(f"marmot {command['name']} ", run)
+            if command["name"] not in SETUP + KUBERNETES_ONLY:
+                self.assertIn(f"marmot {command['name']} ", run)
         for page in hosts.ROOT.glob("docs/**/*.md"):
             name = page.relative_to(hosts.ROOT)
             self.assertTrue(node.path(f"/usr/share/doc/marmot/{name}").exists(), name)

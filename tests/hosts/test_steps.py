@@ -30,16 +30,20 @@ class SetupCommands(Booted):
         for host in db2, db3:
             host.write("/root/token", token)
             host.type("marmot join token")
+            token = route.TOKEN.search(host.type("marmot token"))[0]
         for host in three:
             self.assertIn("reached 3 hosts", host.type("marmot connect app /srv/app/app.db"))
+        self.assertIn("apt install", db2.type("! marmot upgrade"))
         db2.type("apt reinstall ./marmot_*.deb")
         db2.shut_down()
         db2.boot()
         insert = "sqlite3 -cmd '.timeout 20000' /srv/app/app.db \"INSERT INTO t VALUES('later')\""
         self.assertTrue(eventually(lambda: db2.type("marmot status; :").startswith("healthy")))
         db2.type(f"(cd / && runuser -u shop -- marmot run -- {insert})")
+        db1.type("marmot disconnect app")
         db3.type("marmot uninstall && apt purge marmot")
-        self.assertEqual(rows(db3, "/srv/app/app.db"), ["row", "later"])
+        for host in db1, db3:
+            self.assertEqual(rows(host, "/srv/app/app.db"), ["row", "later"])
 
 
 class Steps(Booted):
