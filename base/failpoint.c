@@ -106,6 +106,7 @@ static const struct point {
     {"file.abandoned", "a replaced file is closed, and its handle is freed"},
     {"file.member", "the member file is about to be renamed"},
     {"file.move_recorded", "a rename is in the journal, but not made"},
+    {"file.move_prepared", "the target of a rename is saved, but not replaced"},
     {"file.moved", "a file has its new name, but its -wal has not"},
     {"file.aside", "what another content replaces is kept aside"},
     {"file.order", "an order's file is about to be renamed"},

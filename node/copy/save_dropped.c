@@ -126,6 +126,14 @@ static void clear_sidecars(const struct database *db, const char *aside)
     unlink(from);
 }
 
+static void report_saved(const char *name, const char *aside)
+{
+    log_warn("put_aside",
+             "db=%s path=%s why=\"dropped; delete this file when you no longer "
+             "need it\"",
+             name, aside);
+}
+
 void save_dropped(const struct node *n, const struct database *db, bool stays,
                   char aside[PATH_MAX])
 {
@@ -145,11 +153,19 @@ void save_dropped(const struct node *n, const struct database *db, bool stays,
         clear_sidecars(db, NULL);
     }
     (void)folder_sync_of(db->path);
-    log_warn("put_aside",
-             "db=%s path=%s why=\"dropped; delete this file when you no longer "
-             "need it\"",
-             db->name, aside);
+    report_saved(db->name, aside);
     if (db->catalog.replaced) {
         replaced_record(n, db->name, aside, REPLACED_ACCEPTED);
     }
+}
+
+int save_dropped_unattached(const char *name, const char *path)
+{
+    char aside[PATH_MAX];
+    int rv = image_vacate_dropped(path, aside);
+
+    if (rv == 0) {
+        report_saved(name, aside);
+    }
+    return rv;
 }

@@ -13,5 +13,7 @@ void save_dropped_copy(struct node *n, struct database *db);
  * keeps its path. `aside` receives the new path, or "". */
 void save_dropped(const struct node *n, const struct database *db, bool stays,
                   char aside[PATH_MAX]);
+/* Saves a file that a crash has left at `path`. Returns 0, -errno or ERR_*. */
+int save_dropped_unattached(const char *name, const char *path);
 
 #endif

@@ -16,6 +16,7 @@
 #include "base/state_file.h"
 #include "node/copy/member_file.h"
 #include "node/copy/member_record.h"
+#include "node/copy/save_dropped.h"
 #include "node/copy/socket_path.h"
 #include "vfs/file/image/image.h"
 
@@ -34,7 +35,8 @@ static char *journal_path(const struct node *n, char out[MEMBER_PATH_BYTES])
 }
 
 int move_journal_begin(struct node *n, const struct database *db,
-                       const char *to, struct move_journal *out)
+                       const char *to, const struct database *replaced,
+                       struct move_journal *out)
 {
     char path[MEMBER_PATH_BYTES];
     struct stat st = {.st_ino = 0};
@@ -55,6 +57,11 @@ int move_journal_begin(struct node *n, const struct database *db,
     member_file_print(f, n, db, &db->copy.record, to);
     fprintf(f, "name %s\nfrom %" PRIu64 " %s\n", db->name, out->inode,
             db->path);
+    if (replaced != NULL && replaced->copy.removal == REMOVAL_DROP &&
+        probe_stat(to, &st) == 0) {
+        fprintf(f, "dropped %" PRIu64 " %s\n", (uint64_t)st.st_ino,
+                replaced->name);
+    }
     rv = new_file_end(f, path);
     if (rv != 0) {
         (void)unlink(path);
@@ -85,6 +92,7 @@ static int move_main_file(const struct move_journal *j, bool saved)
     if (rv != 0 && rv != ERR_NOT_FOUND) {
         return rv;
     }
+    FAILPOINT("file.move_prepared");
     remove_sidecars(j->to);
     if (j->inode == 0) {
         return unlink(j->to) == 0 || errno == ENOENT ? 0 : -errno;
@@ -192,8 +200,24 @@ static bool parse_line(void *arg, const char *line)
     } else if (strncmp(line, "from ", 5) == 0) {
         j->inode = strtoull(line + 5, &end, 10);
         snprintf(j->from, sizeof j->from, "%s", *end == ' ' ? end + 1 : "");
+    } else if (strncmp(line, "dropped ", 8) == 0) {
+        j->dropped_inode = strtoull(line + 8, &end, 10);
+        snprintf(j->dropped_name, sizeof j->dropped_name, "%s",
+                 *end == ' ' ? end + 1 : "");
     }
     return true;
+}
+
+/* The file may have been saved before the crash, but it may also have changed
+ * since then. */
+static int redo_main_file(const struct move_journal *j)
+{
+    struct stat st;
+    bool dropped = probe_stat(j->to, &st) == 0 && st.st_size > 0 &&
+                   st.st_ino == j->dropped_inode;
+    int rv = dropped ? save_dropped_unattached(j->dropped_name, j->to) : 0;
+
+    return rv != 0 ? rv : move_main_file(j, false);
 }
 
 static int redo(struct node *n, const struct move_journal *j)
@@ -204,7 +228,7 @@ static int redo(struct node *n, const struct move_journal *j)
     if (rv != 0 && rv != ERR_NOT_FOUND) {
         return rv;
     }
-    rv = st.st_ino == j->inode ? move_main_file(j, false) : 0;
+    rv = st.st_ino == j->inode ? redo_main_file(j) : 0;
     rv = rv != 0 ? rv : move_sidecars(j);
     rv = rv != 0 ? rv : member_file_release_path(n, j->to, j->name);
     return rv != 0 ? rv : commit(n, j);

@@ -2,7 +2,7 @@
  * other or from their member file.
  *
  * The journal, `moving` in the Raft directory, is the member file as it will be
- * after the move, with two more lines. The last step renames it into place. A
+ * after the move, with additional lines. The last step renames it into place. A
  * move runs within one step of the loop, so there is at most one journal. */
 #ifndef NODE_DIRECTORY_MOVE_JOURNAL_H
 #define NODE_DIRECTORY_MOVE_JOURNAL_H
@@ -13,12 +13,17 @@ struct move_journal {
     char name[DB_NAME_MAX + 1];
     char from[PATH_MAX], to[PATH_MAX];
     uint64_t inode; /* It is 0 if the database has no file. */
+    /* After a crash, these identify the database that the move replaces. */
+    char dropped_name[DB_NAME_MAX + 1];
+    uint64_t dropped_inode;
 };
 
 /* The functions return 0, -errno or ERR_*. */
 
+/* `replaced` is the leaving database at `to`, or NULL. */
 int move_journal_begin(struct node *n, const struct database *db,
-                       const char *to, struct move_journal *out);
+                       const char *to, const struct database *replaced,
+                       struct move_journal *out);
 
 /* The files must be closed. A file at the target is saved, unless `saved` says
  * that this has happened. After an error, the files have their old names. */

@@ -55,7 +55,7 @@ static void move(struct node *n, struct database *db, const char *to,
 
     location_make_parents(n, to);
     rv = location_check_writable(to);
-    rv = rv != 0 ? rv : move_journal_begin(n, db, to, &journal);
+    rv = rv != 0 ? rv : move_journal_begin(n, db, to, replaced, &journal);
     if (rv != 0) {
         report_failure(db, to, err_str(rv));
         return;

@@ -93,6 +93,8 @@ int image_keep_aside(const char *path, struct apply *a, char *aside);
 /* Renames the database at `path` with its -wal to such a name, whichever
  * programs have it open. */
 int image_vacate(const char *path, char *aside);
+/* Does the same, but names the saved file as that of a dropped database. */
+int image_vacate_dropped(const char *path, char *aside);
 /* Write it to `path`, where nothing is, as one whole file. */
 int image_copy(struct apply *a, const char *path);
 

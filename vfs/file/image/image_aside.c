@@ -43,10 +43,10 @@ bool aside_is_needed(const struct image_writer *w, struct apply *a)
     return !same;
 }
 
-int aside_by_link(const char *path, char aside[PATH_MAX],
-                  struct file_identity *saved)
+static int link_as(const char *path, enum saved_reason kind,
+                   char aside[PATH_MAX], struct file_identity *saved)
 {
-    int err = saved_file_make(path, path, SAVED_REPLACED, SAVED_BY_LINK, aside);
+    int err = saved_file_make(path, path, kind, SAVED_BY_LINK, aside);
     struct stat st;
 
     if (err == 0 && stat(aside, &st) != 0) {
@@ -61,11 +61,17 @@ int aside_by_link(const char *path, char aside[PATH_MAX],
     return 0;
 }
 
-int image_vacate(const char *path, char *aside)
+int aside_by_link(const char *path, char aside[PATH_MAX],
+                  struct file_identity *saved)
+{
+    return link_as(path, SAVED_REPLACED, aside, saved);
+}
+
+static int vacate_as(const char *path, enum saved_reason kind, char *aside)
 {
     struct file_identity saved;
     char from[PATH_MAX + 16], to[PATH_MAX + 16];
-    int err = aside_by_link(path, aside, &saved);
+    int err = link_as(path, kind, aside, &saved);
 
     if (err != 0) {
         return err;
@@ -77,6 +83,16 @@ int image_vacate(const char *path, char *aside)
     }
     (void)retired_index_unlink(path);
     return displace_remove(path, saved);
+}
+
+int image_vacate(const char *path, char *aside)
+{
+    return vacate_as(path, SAVED_REPLACED, aside);
+}
+
+int image_vacate_dropped(const char *path, char *aside)
+{
+    return vacate_as(path, SAVED_DROPPED, aside);
 }
 
 void image_report_saved(const char *name, const char *aside)
