@@ -90,6 +90,25 @@ static void advance(struct tracked *t, const struct machine_db *m,
     }
 }
 
+/* If another shard also has the database, either name may be the later one. The
+ * times are then unknown, and the index records a period instead. */
+static void note_name(const struct archiver *a, struct tracked *t,
+                      const struct machine_db *m, struct index_time when)
+{
+    const struct machine_db *current;
+
+    if (tracked_locate(a, &m->uuid, &current) == 0 && current == m) {
+        memmove(t->lost_names + 1, t->lost_names,
+                sizeof t->lost_names - sizeof *t->lost_names);
+        t->lost_names[0] =
+            (struct lost_name){hash_text(t->name), when.earliest_ms};
+    } else {
+        memset(t->lost_names, 0, sizeof t->lost_names);
+    }
+    t->renamed_ms = when.ms;
+    memcpy(t->name, m->name, sizeof t->name);
+}
+
 struct tracked *tracked_update(struct archiver *a, const struct group_state *g,
                                const struct machine_db *m,
                                const struct machine_accept *accept)
@@ -112,13 +131,8 @@ struct tracked *tracked_update(struct archiver *a, const struct group_state *g,
         memcpy(t->first_name, m->name, sizeof t->first_name);
         t->first_checksum = m->checksum;
     }
-    if (strcmp(t->name, m->name) != 0) {
-        memmove(t->lost_names + 1, t->lost_names,
-                sizeof t->lost_names - sizeof *t->lost_names);
-        t->lost_names[0] =
-            (struct lost_name){hash_text(t->name), when.earliest_ms};
-        t->renamed_ms = when.ms;
-        memcpy(t->name, m->name, sizeof t->name);
+    if (m->position.txid == t->txid && strcmp(t->name, m->name) != 0) {
+        note_name(a, t, m, when);
     }
     return t;
 }

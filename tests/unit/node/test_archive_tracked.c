@@ -1,0 +1,76 @@
+/* A node that restarts reads a database's new shard before its old one. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "node/archive/internal.h"
+
+#define TXID 7
+#define LONG_AGO_MS 1
+
+static void put(struct group_state *g, struct machine_db *m)
+{
+    hash_table_put(&g->machine.by_uuid, &m->by_uuid,
+                   hash_bytes(&m->uuid, UUID_STEM_BYTES));
+}
+
+/* Returns the time for a later rename back to the old name. */
+static struct index_time rename_back(uint64_t replayed_txid)
+{
+    static struct group_state shards[2];
+    static const struct options options = {.shards = 2};
+    static struct node node = {.options = &options, .group = shards};
+    struct archiver a = {.node = &node};
+    struct machine_db before = {.name = "old", .position.txid = replayed_txid};
+    struct machine_db after = {.name = "new", .position.txid = TXID};
+    const struct index_row row = {.name = "new"};
+    struct index_time when;
+    struct tracked *t;
+
+    memset(shards, 0, sizeof shards);
+    list_init(&a.tracked);
+    put(&shards[1], &after);
+    t = tracked_update(&a, &shards[1], &after, NULL);
+    put(&shards[0], &before);
+    tracked_update(&a, &shards[0], &before, NULL);
+    t->renamed_ms = LONG_AGO_MS;
+
+    shards[0].caught_up = after.frozen = true;
+    before.position.txid = TXID;
+    tracked_update(&a, &shards[0], &before, NULL);
+    when = tracked_renamed(t, &row);
+
+    tracked_free(&a, t);
+    hash_table_close(&a.by_uuid);
+    hash_table_close(&shards[0].machine.by_uuid);
+    hash_table_close(&shards[1].machine.by_uuid);
+    return when;
+}
+
+static void an_older_state_is_no_rename(void **state)
+{
+    struct index_time when = rename_back(TXID - 1);
+
+    (void)state;
+    assert_true(when.ms > LONG_AGO_MS);
+    assert_int_equal(when.earliest_ms, when.ms);
+}
+
+static void without_a_commit_between_them_the_time_is_unknown(void **state)
+{
+    (void)state;
+    assert_int_equal(rename_back(TXID).ms, 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(an_older_state_is_no_rename),
+        cmocka_unit_test(without_a_commit_between_them_the_time_is_unknown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
