@@ -72,6 +72,10 @@ void db_group_place(struct node *n, struct database *db)
     for (unsigned i = 0; i < n->options->shards && !db->copy.located; i++) {
         known_positions_place(&n->group[i], db, NULL);
         known_positions_place(&n->group[i], db, &old->position);
+        if (db->copy.located && i != db->group) {
+            /* That shard compacts its log without regard to this file. */
+            forgetting_note(n, db);
+        }
     }
     /* No entry names the state of the node's own last snapshot. */
     if (!db->copy.located && db->m != NULL && old->position.txid > 0) {

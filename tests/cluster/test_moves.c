@@ -151,6 +151,33 @@ static void a_drop_in_the_new_shard_reaches_a_file_with_a_gap(void **state)
     sim_free(s);
 }
 
+/* C finds its file's position in the old shard's log, which a snapshot may
+ * replace before the fetch ends. */
+static void a_position_from_the_old_shard_survives_a_restart(void **state)
+{
+    struct sim *s = start(3);
+    struct sim_node *c = &s->nodes[C];
+    const struct db_noted *noted;
+
+    (void)state;
+    commit(s, 3);
+    node_kill(c, false);
+    pass(s, 5 * SECOND);
+    commit(s, 3);
+    move_to_shard_1(s);
+    s->net.gate = hide_shard_0_from_c;
+    s->no_images = true;
+    node_start(c);
+    pass(s, 5 * SECOND);
+    assert_int_equal(node_db(c, 0)->copy.state, DB_FETCHING);
+    node_kill(c, false);
+    node_start(c);
+    noted = &node_db(c, 0)->copy.record.noted;
+    assert_true(noted->valid);
+    assert_int_equal(noted->version.position.txid, 3);
+    sim_free(s);
+}
+
 static bool isolate_c(struct sim *s, unsigned from, unsigned to,
                       const struct packet *p)
 {
@@ -218,6 +245,7 @@ int main(void)
         cmocka_unit_test(the_new_shard_keeps_its_log_until_the_file_follows),
         cmocka_unit_test(a_name_that_a_move_frees_returns_to_its_shard),
         cmocka_unit_test(a_drop_in_the_new_shard_reaches_a_file_with_a_gap),
+        cmocka_unit_test(a_position_from_the_old_shard_survives_a_restart),
         cmocka_unit_test(a_move_that_the_shard_has_forgotten_is_no_drop),
         cmocka_unit_test(the_checks_notice_a_drop_that_follows_from_absence),
     };
