@@ -92,6 +92,7 @@ struct db_files {
     struct uuid cluster;
     uint64_t replaces;
     struct uuid proposed; /* The node has proposed to enroll it with this id. */
+    int write_error;      /* The last write of the member file returned this. */
 };
 
 /* The file at the path, as the node last left or saw it (node/core/job.c). */

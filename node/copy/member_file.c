@@ -93,6 +93,7 @@ static bool save_member(struct node *n, struct database *db,
         FAILPOINT("file.member");
         rv = new_file_end(f, path);
     }
+    db->files.write_error = rv;
     if (rv != 0) {
         log_warn("member_file",
                  "db=%s path=%s why=\"cannot write the file: %s. Check the "

@@ -18,8 +18,9 @@ struct file_verdict {
 void file_check(struct node *n, const struct file_call *call,
                 struct file_verdict *out);
 
-/* Returns true if the node has failed to open a new file of -db-dir. A program
- * may delete it, because the cluster has never heard of it. */
+/* Returns true if the node has failed to open a new file of -db-dir, or to
+ * write its member file. A program may delete it, because the cluster has never
+ * heard of it. */
 bool file_is_stuck(const struct database *db);
 
 #endif

@@ -158,6 +158,24 @@ class FullDisk(DirectoryCase):
         wal.unlink()
         node.wait_log("ready db=a.db")
 
+    def test_a_rename_keeps_its_source_if_the_member_file_does_not_fit(self):
+        self.nodes = self.cluster(1, databases=(), flags=["-shards", 1], start=False)
+        tenants.use_folder(self.nodes[1])
+        self.disk = SmallDisk(self.nodes[1].raft)
+        self.addCleanup(self.disk.close)
+        self.nodes.start()
+        self.program("build('a.db', 5).close()")
+        source = self.path("../source")
+        plain_file(source, 3)
+        with self.pages_left(0):
+            error = self.program("print(error_of(os.rename, '../source', 'a.db'))")
+            self.assertEqual(error, ["ENOSPC"])
+            self.assertEqual(count(source), 3)
+            self.assertRows("a.db", 5)
+        self.program("os.rename('../source', 'a.db')")
+        self.assertRows("a.db", 3)
+        self.assertBecomes(lambda: self.temporary_databases(self.nodes[1]), [])
+
     @marmot.expensive
     def test_each_number_of_pages(self):
         self.check(self.pages_left, [n // 2 for n in range(100)])
