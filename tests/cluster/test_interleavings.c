@@ -297,6 +297,15 @@ static bool is_documented_loss(const struct run *r, struct file *f)
            wal_version(f) == r->wal_version;
 }
 
+/* The checkpoint's header can hide a copy of the same size (LIMITS.md). The
+ * daily scrub or a verification then finds the wrong pages. */
+static void verify_if_unnoticed(struct sim *s)
+{
+    if (sim_pass(s, SCENARIO_US) && !is_settled(s)) {
+        tools_verify(&s->nodes[B], 0);
+    }
+}
+
 static void run_once(struct run *r)
 {
     struct sim *s = cluster(r);
@@ -309,6 +318,9 @@ static void run_once(struct run *r)
     r->action->run(f);
     if (may_be_lost) {
         check_discarded(f);
+    }
+    if ((r->action->effects & COPIES) && file_is_being_written(f)) {
+        verify_if_unnoticed(s);
     }
     settle(s);
     commit(f);

@@ -141,9 +141,7 @@ void fault_replace(struct file *f, const struct file_state *content)
     check_must_keep(f, content);
 }
 
-/* Returns true if a paused checkpoint has checked the file and will now write
- * to it. The copier takes no lock, so nothing can protect its pages. */
-static bool is_being_written(const struct file *f)
+bool file_is_being_written(const struct file *f)
 {
     const struct database *db =
         f->node->alive ? node_db(f->node, f->place) : NULL;
@@ -157,7 +155,7 @@ void fault_overwrite(struct file *f, const struct file_state *content)
     check_tampered(f);
     prepare_if_down(f);
     write_file(f, "", content);
-    if (!is_being_written(f)) {
+    if (!file_is_being_written(f)) {
         check_must_keep(f, content);
     }
 }

@@ -18,6 +18,9 @@ bool files_are_intact(const struct sim *s);
 void fault_delete(struct file *f, unsigned parts, bool may_recreate);
 /* As mv(1). */
 void fault_replace(struct file *f, const struct file_state *content);
+/* Returns true if a paused checkpoint has checked the file and will now write
+ * to it. A copier takes no lock, so nothing can protect its pages. */
+bool file_is_being_written(const struct file *f);
 /* As cp(1). */
 void fault_overwrite(struct file *f, const struct file_state *content);
 void fault_corrupt(struct file *f, uint32_t page);
