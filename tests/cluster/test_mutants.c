@@ -34,6 +34,7 @@ static void provoke(struct sim_plan *plan)
     plan->files = m == MUTANT_HIDDEN_OVERWRITE || m == MUTANT_DROPPED_IN_TWO;
     if (m == MUTANT_ABSENT_IS_DROPPED) {
         sim_plan_churn(plan);
+        plan->only_absences = true;
     }
     if (catalog || votes || members) {
         plan->voters = 3;

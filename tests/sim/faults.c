@@ -445,7 +445,7 @@ static void on_fault(struct sim *s, void *data)
         return;
     }
     /* One node misses many moves, which no other fault holds up meanwhile. */
-    if (s->plan.churn && chance(s, 1, 6)) {
+    if (s->plan.only_absences || (s->plan.churn && chance(s, 1, 6))) {
         split_into(s, 1ull << draw(s, s->n_nodes), ABSENCE_US);
         sim_after(s, ABSENCE_US, on_fault, 0);
         return;

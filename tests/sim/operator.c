@@ -617,6 +617,8 @@ static void on_change_role(struct sim *s, void *data)
 
 static void on_operate(struct sim *s, void *data)
 {
+    bool may_drop = s->faulty && s->plan.names && !s->plan.only_absences;
+
     (void)data;
     if (s->plan.members) {
         tidy(s);
@@ -628,10 +630,10 @@ static void on_operate(struct sim *s, void *data)
     if (s->faulty && s->plan.churn) {
         move_one(s);
     }
-    if (s->faulty && s->plan.names && chance(s, 1, 4)) {
+    if (may_drop && chance(s, 1, 4)) {
         race(s);
     }
-    if (s->faulty && s->plan.names && chance(s, 1, 4)) {
+    if (may_drop && chance(s, 1, 4)) {
         change_databases(s);
     } else if (s->faulty && s->plan.members) {
         change_members(s);

@@ -28,6 +28,7 @@ static void shorten(struct sim_plan *p)
 void sim_plan_churn(struct sim_plan *p)
 {
     p->churn = p->names = p->far_names = true;
+    p->only_absences = p->seed % 8 == 1;
     p->operator_pause_us = 600 * MS;
     p->log_entries_keep = 16;
     p->log_bytes_keep = 1u << 20;

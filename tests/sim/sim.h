@@ -113,11 +113,12 @@ struct sim_plan {
     bool pauses;    /* Jobs pause between two file system calls. */
     bool far_names; /* new names may belong to another group */
     bool churn;     /* The operator moves a database at each of its turns. */
-    bool print;     /* the trace, to stdout */
-    bool crowded;   /* most sessions write one database, in chains */
-    bool bursts;    /* In turn, the sessions of each node write without rest. */
-    bool readers;   /* some sessions seldom write, and hardly rest */
-    bool quiet;     /* no guests and no faults by themselves: a directed run */
+    bool only_absences; /* No drop and no other fault interrupts the churn. */
+    bool print;         /* the trace, to stdout */
+    bool crowded;       /* most sessions write one database, in chains */
+    bool bursts;  /* In turn, the sessions of each node write without rest. */
+    bool readers; /* some sessions seldom write, and hardly rest */
+    bool quiet;   /* no guests and no faults by themselves: a directed run */
     /* Programs run checkpoints and leave new pages unwritten. Unless `members`
      * is set, nodes are also demoted and promoted. */
     bool checkpoints;
