@@ -246,6 +246,19 @@ static void excuse_unread_files(struct sim_node *n)
     }
 }
 
+/* A shard does not keep its log for a file that cannot be opened, once that
+ * file's database has moved to another shard. */
+static void excuse_moved_files(struct sim_node *n, unsigned group)
+{
+    for (unsigned i = 0; i < SIM_DBS && n->sim->plan.far_names; i++) {
+        const struct database *db = node_db(n, i);
+
+        n->files[i].excused |= db != NULL && db->group != group &&
+                               db->copy.state == DB_OPENING &&
+                               db->copy.blocked != BLOCKED_NONE;
+    }
+}
+
 void check_snapshot(struct sim_node *n, unsigned group,
                     const struct store_snapshot *s, bool received)
 {
@@ -266,6 +279,8 @@ void check_snapshot(struct sim_node *n, unsigned group,
     }
     if (received) {
         excuse_unread_files(n);
+    } else {
+        excuse_moved_files(n, group);
     }
     snapshot_begin(&u, s->data, s->data_len, &h);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
