@@ -427,10 +427,27 @@ static void note_removal(struct group *g)
     g->servers = servers;
 }
 
+/* The timer of must_stay() measures one absence during one removal. It must not
+ * outlive either, or a later removal would not wait at all. */
+static void expire_wait(struct group *g)
+{
+    const struct member *m;
+
+    if (g->kept == 0) {
+        return;
+    }
+    m = groups_member(g->all, g->kept);
+    if (core_role(g->core, g->kept) < 0 ||
+        (m != NULL && m->ready && !core_leads(g->core))) {
+        g->kept = 0;
+    }
+}
+
 void membership_tick(struct groups *g)
 {
     for (unsigned i = 0; g->registry_read && i < g->options.shards; i++) {
         note_removal(g->groups[i]);
+        expire_wait(g->groups[i]);
         reconcile(g->groups[i]);
     }
 }

@@ -11,6 +11,7 @@
 #include "node/catalog/commands.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/role.h"
+#include "node/core/members.h"
 #include "pane/conditions.h"
 #include "tests/cluster/timing.h"
 #include "tests/sim/check.h"
@@ -230,6 +231,38 @@ static void a_demotion_waits_while_the_majority_needs_the_vote(void **state)
     sim_free(s);
 }
 
+static bool hide_shard_1_from_b(struct sim *s, unsigned from, unsigned to,
+                                const struct packet *p)
+{
+    (void)s;
+    return (from != B && to != B) || p->group != 1 || p->kind != PACKET_RAFT;
+}
+
+/* B leads when the removal begins, and again after C has crashed. */
+static void a_returning_leader_waits_anew_for_the_only_copy(void **state)
+{
+    struct sim *s = start();
+    const struct node *b = &s->nodes[B].node;
+
+    (void)state;
+    s->no_images = true;
+    attach_on_c(s);
+    pass(s, 2 * SECOND);
+    remove_c(s);
+    pass(s, SECOND);
+    assert_int_equal(groups_leader(b->groups, 1), B + 1);
+    s->net.gate = hide_shard_1_from_b;
+    pass(s, 25 * SECOND);
+    s->net.gate = NULL;
+    node_kill(&s->nodes[C], false);
+    pass(s, 15 * SECOND);
+    assert_int_equal(groups_leader(b->groups, 1), B + 1);
+    assert_non_null(member_find(b, C + 1));
+    pass(s, 15 * SECOND);
+    assert_null(member_find(b, C + 1));
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -241,6 +274,7 @@ int main(void)
         cmocka_unit_test(a_writer_whose_disk_hangs_is_still_removed),
         cmocka_unit_test(a_removal_waits_while_the_majority_needs_the_vote),
         cmocka_unit_test(a_demotion_waits_while_the_majority_needs_the_vote),
+        cmocka_unit_test(a_returning_leader_waits_anew_for_the_only_copy),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
