@@ -215,11 +215,14 @@ static void wipe(struct sim *s)
 {
     struct sim_node *n = any_node(s);
     bool files = chance(s, 1, 2);
+    /* After a rename, a kept file returns as a second database under its old
+     * name, and correct_names() drops that. */
+    bool loses_content = files || s->plan.churn;
 
     if (s->wiped != 0 || n->out || !files_are_intact(s) || !is_member(s, n) ||
         anybody_leaves(s) || check_voters(s) < 3 || !check_followed(s) ||
         (n->number == 0 && s->report.moves > 0) || !all_have_met(s, n) ||
-        (files && !others_have_all(s, n))) {
+        (loses_content && !others_have_all(s, n))) {
         return;
     }
     s->report.wipes++;
