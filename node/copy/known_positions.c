@@ -183,6 +183,18 @@ static const struct known_position *next_state(
     return NULL;
 }
 
+/* The importer has the content before the shard accepts it, so its file does
+ * not prove that the entry took effect. */
+static bool is_unconfirmed_import(const struct database *db,
+                                  const struct known_position *f)
+{
+    struct token token;
+    uint64_t hash;
+
+    return token_of_order(&f->token, db->env->node_id, f->token.start) &&
+           !machine_token(db->m, f->position.txid, &token, &hash);
+}
+
 static void place(const struct known_database *k, struct database *db,
                   const struct position *from)
 {
@@ -194,7 +206,8 @@ static void place(const struct known_database *k, struct database *db,
             f->position.txid > db->m->position.txid) {
             continue;
         }
-        if (file_position_claim(db, &f->position, f->checksum, f->pages)) {
+        if (!is_unconfirmed_import(db, f) &&
+            file_position_claim(db, &f->position, f->checksum, f->pages)) {
             return;
         }
     }

@@ -281,6 +281,32 @@ static void without_a_beginning_nothing_is_known(void **state)
     assert_false(o->p.db.copy.located);
 }
 
+static void an_own_import_counts_only_if_the_shard_confirms_it(void **state)
+{
+    struct own_log *o = *state;
+    struct entry_txn e = {.db = uuid,
+                          .token = {.node = 1, .sequence = ORDER_SEQUENCE},
+                          .db_pages = PLACE_PAGES,
+                          .checksum = 101,
+                          .pages = {.page_size = 512}};
+    struct position p = position_next(&e.base, &e.token, PLACE_PAGES, 101);
+    struct buf out;
+
+    enrolled(o, 100);
+    buf_init(&out, PACKET_BYTES_MAX);
+    add(o, entry_encode_txn(ENTRY_TXN, &e, NULL, NULL, &out), &out);
+    o->p.env.node_id = 2;
+    place_from_start(o, 101);
+    assert_at(o, &p);
+    o->p.env.node_id = 1;
+    place_from_start(o, 101);
+    assert_false(o->p.db.copy.located);
+    o->p.m.ring[1].txid = 1;
+    o->p.m.ring[1].hash = p.hash;
+    place_from_start(o, 101);
+    assert_at(o, &p);
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
 int main(void)
@@ -295,6 +321,7 @@ int main(void)
         T(an_enrollment_with_a_token_is_a_beginning),
         T(a_transaction_counts_only_with_all_its_parts),
         T(without_a_beginning_nothing_is_known),
+        T(an_own_import_counts_only_if_the_shard_confirms_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
