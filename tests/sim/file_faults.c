@@ -141,12 +141,20 @@ void fault_replace(struct file *f, const struct file_state *content)
     check_must_keep(f, content);
 }
 
-bool file_is_being_written(const struct file *f)
+/* Returns NULL if the node does not have the database open. */
+static const struct apply *open_copy(const struct file *f)
 {
     const struct database *db =
         f->node->alive ? node_db(f->node, f->place) : NULL;
 
-    return db != NULL && db->apply != NULL && db->apply->stamp.writing;
+    return db != NULL ? db->apply : NULL;
+}
+
+bool file_is_being_written(const struct file *f)
+{
+    const struct apply *open = open_copy(f);
+
+    return open != NULL && open->stamp.writing;
 }
 
 void fault_overwrite(struct file *f, const struct file_state *content)
@@ -250,9 +258,14 @@ static void set_modes(struct file *f, unsigned parts, mode_t mode)
 static void on_permitted(struct sim *s, void *data)
 {
     struct file *f = *(struct file **)data;
+    const struct apply *open = open_copy(f);
 
     trace(s, f->node->number + 1, "fault_permit", f->place, 0, 0);
     set_modes(f, FILE_ALL_PARTS, 0664);
+    /* The node restores a deleted or replaced file with that file's mode. */
+    if (open != NULL) {
+        sqlite_vfs_inode(open->files.db)->mode = S_IFREG | 0664;
+    }
 }
 
 void fault_chmod(struct file *f, unsigned parts, mode_t mode, uint64_t us)
