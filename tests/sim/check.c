@@ -250,12 +250,19 @@ static void excuse_unread_files(struct sim_node *n)
  * file's database has moved to another shard. */
 static void excuse_moved_files(struct sim_node *n, unsigned group)
 {
-    for (unsigned i = 0; i < SIM_DBS && n->sim->plan.far_names; i++) {
-        const struct database *db = node_db(n, i);
+    const struct check *c = n->sim->check;
 
-        n->files[i].excused |= db != NULL && db->group != group &&
-                               db->copy.state == DB_OPENING &&
-                               db->copy.blocked != BLOCKED_NONE;
+    for (unsigned i = 0; i < c->n_dbs; i++) {
+        const struct model_db *m = c->dbs[i];
+        const struct database *db;
+
+        if (!m->in[group].has_left && !m->in[group].frozen) {
+            continue;
+        }
+        db = node_db(n, m->place);
+        n->files[m->place].excused |= db != NULL && db->group != group &&
+                                      db->copy.state == DB_OPENING &&
+                                      db->copy.blocked != BLOCKED_NONE;
     }
 }
 

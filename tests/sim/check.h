@@ -26,6 +26,7 @@ struct model_in {
     bool here, frozen;
     char name[DB_NAME_MAX + 1];
     struct position position;
+    bool has_left;    /* It has moved from this group at least once. */
     uint64_t arrived; /* The entry with this index last adopted it. */
 };
 

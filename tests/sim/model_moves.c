@@ -84,6 +84,7 @@ static void end(struct sim *s, unsigned group, const struct entry_move *e)
     v->active = false;
     v->db->in[group].frozen = false;
     v->db->in[group].here = !e->adopted;
+    v->db->in[group].has_left |= e->adopted;
 }
 
 void model_move(struct sim *s, unsigned group, const struct entry *e)
