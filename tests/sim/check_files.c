@@ -114,6 +114,11 @@ static void on_notice_due(struct sim *s, void *data)
         db->copy.at.pages == 0) {
         return;
     }
+    /* The copy is empty until the program has written the first commit. */
+    if (db->copy.at.pages == 0 && db->owner != NULL) {
+        check_deletion_reported(f);
+        return;
+    }
     health_look(db, &d);
     if (d.trouble == TROUBLE_NONE) {
         violation(s, "node %u db %u: its file is gone, and it is healthy",

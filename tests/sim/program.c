@@ -238,6 +238,13 @@ static int append(struct apply *a, const struct file_state *next,
     return rv == 0 ? apply_commit(a, state) : rv;
 }
 
+/* A program can hang until a repair has ended and has retired its WAL index. */
+static bool was_replaced_by_repair(const struct program *p)
+{
+    return p->file->tamperings > 0 && !program_is_at_path(p) &&
+           wal_index_is_retired(&p->apply->index);
+}
+
 void program_commit(struct program *p, const struct file_state *next,
                     const uint32_t *changed, uint32_t n_changed,
                     struct wal_state *state)
@@ -254,7 +261,7 @@ void program_commit(struct program *p, const struct file_state *next,
         p->empty->pMethods->xSync(p->empty, SQLITE_SYNC_NORMAL);
     }
     fs_as_program = false;
-    if (rv != 0 && !p->file->tampered) {
+    if (rv != 0 && !p->file->tampered && !was_replaced_by_repair(p)) {
         violation(sim_now, "node %u db %u: a program cannot write its WAL: %s",
                   p->file->node->number + 1, p->file->place, err_str(rv));
     }
