@@ -184,7 +184,8 @@ static const struct known_position *next_state(
 }
 
 /* The importer has the content before the shard accepts it, so its file does
- * not prove that the entry took effect. */
+ * not prove that the entry took effect, or a later one with the same content.
+ */
 static bool is_unconfirmed_import(const struct database *db,
                                   const struct known_position *f)
 {
@@ -206,8 +207,10 @@ static void place(const struct known_database *k, struct database *db,
             f->position.txid > db->m->position.txid) {
             continue;
         }
-        if (!is_unconfirmed_import(db, f) &&
-            file_position_claim(db, &f->position, f->checksum, f->pages)) {
+        if (is_unconfirmed_import(db, f) && db->checksum.sum == f->checksum) {
+            return;
+        }
+        if (file_position_claim(db, &f->position, f->checksum, f->pages)) {
             return;
         }
     }

@@ -295,6 +295,7 @@ static void an_own_import_counts_only_if_the_shard_confirms_it(void **state)
     enrolled(o, 100);
     buf_init(&out, PACKET_BYTES_MAX);
     add(o, entry_encode_txn(ENTRY_TXN, &e, NULL, NULL, &out), &out);
+    proposed(o, &p, 7, 101); /* This fence may never have been committed. */
     o->p.env.node_id = 2;
     place_from_start(o, 101);
     assert_at(o, &p);
