@@ -314,12 +314,20 @@ static int start_assign(struct group *g, uint64_t id, int role)
     return core_change(g->core, id, role);
 }
 
+/* A node refuses to vote until its own log lists it as a member. If it counted
+ * as a voter earlier, a crash of the leader could prevent every election. */
+static bool has_configuration(const struct group *g, uint64_t id)
+{
+    return !leadership_lags(g, id,
+                            core_last(g->core) - core_members_index(g->core));
+}
+
 static bool may_vote(struct group *g, uint64_t id)
 {
     const struct groups_options *o = &g->all->options;
 
     return groups_now(g->all) >= g->no_votes_ms &&
-           !leadership_lags(g, id, NEAR_ENTRIES) &&
+           !leadership_lags(g, id, NEAR_ENTRIES) && has_configuration(g, id) &&
            (o->may_vote == NULL || o->may_vote(o->node, g->number, id));
 }
 

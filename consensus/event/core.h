@@ -179,6 +179,8 @@ unsigned core_entries_within(const struct core *c, raft_index last,
 bool core_progress(const struct core *c, raft_id id, struct core_progress *p);
 bool core_is_transferring(const struct core *c);
 bool core_is_changing(const struct core *c);
+/* Returns the index of the entry with the current configuration. */
+raft_index core_members_index(const struct core *c);
 /* Returns the time since the start or the last change of the members. */
 uint64_t core_members_age_us(const struct core *c);
 bool core_term_is_stored(const struct core *c);

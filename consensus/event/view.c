@@ -166,6 +166,11 @@ bool core_is_changing(const struct core *c)
     return c->members_index > c->applied;
 }
 
+raft_index core_members_index(const struct core *c)
+{
+    return c->members_index;
+}
+
 uint64_t core_members_age_us(const struct core *c)
 {
     return clock_us() - c->members_read_us;

@@ -158,6 +158,36 @@ static void who_joins_votes_also_where_nobody_writes(void **state)
     sim_free(s);
 }
 
+static bool hide_entries_after_snapshot(struct sim *s, unsigned from,
+                                        unsigned to, const struct packet *p)
+{
+    (void)from;
+    return to != B || p->group != 1 || p->kind != PACKET_RAFT ||
+           disk_snapshot_index(&s->nodes[B], 1) == 0;
+}
+
+/* B has only a snapshot from before its admission when the leader crashes. */
+static void a_shard_elects_a_leader_after_a_crash_during_a_join(void **state)
+{
+    struct sim *s = begin(1, MUTANT_NONE);
+
+    (void)state;
+    start_all(s);
+    put_many(s, 1, 4 * KEEP);
+    s->net.orderly = false; /* The gate loses packets. */
+    s->net.gate = hide_entries_after_snapshot;
+    join(s, B);
+    assert_true(disk_snapshot_index(&s->nodes[B], 1) > 0);
+    assert_int_equal(core_role(sim_core(&s->nodes[B], 1), B + 1), -1);
+    node_kill(&s->nodes[A], false);
+    s->net.gate = NULL;
+    node_start(&s->nodes[A]);
+    pass(s, LONG_US);
+    assert_int_equal(role_of(s, 1, B), RAFT_VOTER);
+    assert_true(check_followed(s));
+    sim_free(s);
+}
+
 /* C was away as D came, and D leads group 0 now. */
 static struct sim *away(enum sim_mutant mutant)
 {
@@ -517,6 +547,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(who_joins_votes_also_where_nobody_writes),
+        cmocka_unit_test(a_shard_elects_a_leader_after_a_crash_during_a_join),
         cmocka_unit_test(
             who_was_away_is_told_of_a_leader_that_it_does_not_know),
         cmocka_unit_test(who_was_away_hears_of_whom_the_others_knew),

@@ -121,7 +121,7 @@ static void check_difference(struct sim_node *n, unsigned group,
             violation(n->sim, "group %u: node %u votes as soon as it is there",
                       group, i + 1);
         } else if (!votes(old, i) && votes(now, i) &&
-                   (disk_last(d, group) == 0 ||
+                   (disk_last(d, group) < old->index ||
                     disk_last(d, group) + NEAR_ENTRIES + 1 < now->index)) {
             violation(n->sim,
                       "group %u: node %u is made a voter at %" PRIu64
