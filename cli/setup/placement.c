@@ -416,7 +416,7 @@ static bool copy(const char *from, const char *to)
                                     .progress = &progress};
     mode_t directory = make_parents(to);
     const char *why;
-    struct stat st;
+    struct stat st = {0};
 
     snprintf(draft, sizeof draft, "%s" DRAFT_SUFFIX, to);
     why = c.fd >= 0 && fstat(c.fd, &st) == 0 ? copy_database(&c)
