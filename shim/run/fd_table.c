@@ -62,6 +62,8 @@ static void forget(struct given **at, int fd)
 {
     struct given *g = *at;
 
+    /* Only the record of a liveness descriptor can lack a use.
+     * NOLINTNEXTLINE(clang-analyzer-core.NullDereference) */
     if (!is_life(fd) && --g->use->given == 0) {
         on_unused();
     }
@@ -236,6 +238,8 @@ void fd_table_hand_over(const struct use *from, struct use *to)
 static void forget_if_closed(struct given **at, int fd, void *unused)
 {
     const struct given *g = *at;
+    /* each_record() passes only records that are in the table.
+     * NOLINTNEXTLINE(clang-analyzer-core.NullDereference) */
     struct use *u = g->use;
 
     (void)unused;
