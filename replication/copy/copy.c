@@ -40,6 +40,7 @@ void copy_begin(struct database *db, enum copy_action action)
         c->fetch.installs = 0;
         copy_become(db, DB_READY);
         break;
+    case ACTION_END_ENROLL:
     case ACTION_RELOCATE:
         copy_become(db, DB_PLACING);
         break;

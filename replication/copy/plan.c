@@ -85,7 +85,13 @@ static struct plan plan_unknown_name(const struct copy *c,
                                      const struct copy_facts *f)
 {
     bool vacant = !copy_has_content(c) || f->blank;
+    bool unneeded = !copy_has_content(c) && !f->writer_waits;
 
+    if (unneeded && c->state == DB_ENROLLING) {
+        /* The last proposal may still be committed. */
+        return f->entry_wait_us > 0 ? wait_for(f->entry_wait_us)
+                                    : act(ACTION_END_ENROLL);
+    }
     if (f->replica) {
         return copy_has_content(c)
                    ? act_and_poll(ACTION_REPORT_REPLICA, REPORT_US)
@@ -100,7 +106,7 @@ static struct plan plan_unknown_name(const struct copy *c,
     if (vacant && f->download_due) {
         return act(ACTION_DOWNLOAD);
     }
-    if (f->awaits_archive || (!copy_has_content(c) && !f->writer_waits)) {
+    if (f->awaits_archive || unneeded) {
         return act(ACTION_WAIT);
     }
     return f->shard_full ? act_and_poll(ACTION_REPORT_SHARD_FULL, REPORT_US)

@@ -16,6 +16,7 @@ enum copy_action {
 
     /* The cluster does not know the name, or has no content for it. */
     ACTION_ENROLL,
+    ACTION_END_ENROLL,  /* No writer waits for the empty database any more. */
     ACTION_IMPORT_FILE, /* Make the file the first transaction. */
     ACTION_DOWNLOAD,    /* Put the archived content at the vacant path. */
     ACTION_REPORT_REPLICA,

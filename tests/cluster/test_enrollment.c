@@ -266,6 +266,40 @@ static void the_file_stays_with_an_enrollment_that_commits_late(void **state)
     }
 }
 
+static bool isolate_b(struct sim *s, unsigned from, unsigned to,
+                      const struct packet *p)
+{
+    (void)s;
+    (void)p;
+    return from != B && to != B;
+}
+
+static void a_node_is_healthy_after_the_first_writer_gives_up(void **state)
+{
+    struct sim *s = start(false, WHOLE_LOG);
+    struct sim_node *b = &s->nodes[B];
+    struct diagnosis d;
+
+    (void)state;
+    guests_init(b);
+    s->net.gate = isolate_b;
+    guest_ask(b->guests[0]);
+    while (node_db(b, 0)->copy.state != DB_ENROLLING) {
+        assert_true(sim_step(s, 100 * SECOND));
+    }
+    b->guests[0]->asked = 0; /* It does not try again. */
+    guest_kill(b->guests[0]);
+    pass(s, 10 * SECOND);
+    s->net.gate = NULL;
+    pass(s, 10 * SECOND);
+    assert_null(catalog_lookup(&s->nodes[A].node, NAME));
+    health_look(node_db(b, 0), &d);
+    assert_string_equal(d.why, "");
+    commit_on(b);
+    assert_true(node_is_ready(b, 0));
+    sim_free(s);
+}
+
 static void a_withdrawn_import_is_reported_and_can_be_resumed(void **state)
 {
     struct sim *s = start(false, WHOLE_LOG);
@@ -320,6 +354,7 @@ int main(void)
         cmocka_unit_test(the_file_does_not_follow_an_earlier_rename),
         cmocka_unit_test(the_file_does_not_follow_an_earlier_move),
         cmocka_unit_test(the_file_stays_with_an_enrollment_that_commits_late),
+        cmocka_unit_test(a_node_is_healthy_after_the_first_writer_gives_up),
         cmocka_unit_test(a_withdrawn_import_is_reported_and_can_be_resumed),
     };
 
