@@ -184,8 +184,8 @@ static const struct known_position *next_state(
 }
 
 /* The importer has the content before the shard accepts it, so its file does
- * not prove that the entry took effect, or a later one with the same content.
- */
+ * not prove that the import was committed. The same holds for a later entry
+ * that leaves the content unchanged. */
 static bool is_unconfirmed_import(const struct database *db,
                                   const struct known_position *f)
 {
