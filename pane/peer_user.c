@@ -68,7 +68,7 @@ static int read_answer(int fd, const struct inet_diag_sockid *asked,
     }
     if (n >= (ssize_t)NLMSG_LENGTH(sizeof *e) &&
         answer.head.nlmsg_type == NLMSG_ERROR) {
-        return e->error == -ENOENT ? ERR_NOT_FOUND : e->error;
+        return e->error < 0 ? e->error : -EPROTO;
     }
     if (n < (ssize_t)NLMSG_LENGTH(sizeof *m) ||
         answer.head.nlmsg_type != SOCK_DIAG_BY_FAMILY) {
@@ -210,6 +210,16 @@ static int look_twice(int (*look)(const struct ends *ends,
     return rv;
 }
 
+/* A kernel without the module inet_diag answers ENOENT, as it does for a socket
+ * that is gone. Only a kernel with the module finds our own end. */
+static bool kernel_knows_sockets(const struct ends *ends)
+{
+    const struct ends own = {ends->to, ends->from};
+    struct socket_owner owner;
+
+    return ask_kernel(&own, &owner) != -ENOENT;
+}
+
 int peer_user(int fd, uid_t *out)
 {
     struct sockaddr_storage from, to;
@@ -222,6 +232,9 @@ int peer_user(int fd, uid_t *out)
         return -errno;
     }
     rv = look_twice(ask_kernel, &ends, out);
+    if (rv == -ENOENT && kernel_knows_sockets(&ends)) {
+        return ERR_NOT_FOUND;
+    }
     return rv == 0 || rv == ERR_NOT_FOUND ? rv
                                           : look_twice(read_lists, &ends, out);
 }

@@ -7,10 +7,13 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/inet_diag.h>
+#include <linux/netlink.h>
 #include <netinet/in.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -35,7 +38,7 @@ struct link {
 
 /* ---- a kernel without sock_diag ------------------------------------------ */
 
-static bool can_ask;
+static bool can_ask, lacks_module;
 static unsigned lists_read;
 
 /* In the place of libc's. */
@@ -46,6 +49,22 @@ int socket(int family, int type, int protocol)
         return -1;
     }
     return (int)syscall(SYS_socket, family, type, protocol);
+}
+
+/* No module handles this protocol, so the kernel answers as without inet_diag.
+ */
+ssize_t send(int fd, const void *bytes, size_t len, int flags)
+{
+    struct {
+        struct nlmsghdr head;
+        struct inet_diag_req_v2 ask;
+    } question;
+
+    if (lacks_module && len == sizeof question) {
+        bytes = memcpy(&question, bytes, len);
+        question.ask.sdiag_protocol = 253;
+    }
+    return sendto(fd, bytes, len, flags, NULL, 0);
 }
 
 FILE *fopen(const char *path, const char *mode)
@@ -70,6 +89,12 @@ static int without(void **state)
     (void)state;
     can_ask = false;
     return 0;
+}
+
+static int without_module(void **state)
+{
+    lacks_module = true;
+    return with(state);
 }
 
 /* ---- connections --------------------------------------------------------- */
@@ -227,7 +252,7 @@ static void somebody_else_is_told_apart(void **state)
 static void the_lists_are_left_alone_where_the_kernel_can_be_asked(void **state)
 {
     (void)state;
-    assert_int_equal(lists_read != 0, !can_ask);
+    assert_int_equal(lists_read != 0, !can_ask || lacks_module);
 }
 
 int main(void)
@@ -241,5 +266,7 @@ int main(void)
             the_lists_are_left_alone_where_the_kernel_can_be_asked),
     };
     return cmocka_run_group_tests_name("sock_diag", tests, with, NULL) +
-           cmocka_run_group_tests_name("/proc/net/tcp", tests, without, NULL);
+           cmocka_run_group_tests_name("/proc/net/tcp", tests, without, NULL) +
+           cmocka_run_group_tests_name("no inet_diag", tests, without_module,
+                                       NULL);
 }
