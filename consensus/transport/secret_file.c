@@ -10,12 +10,12 @@
 #include <openssl/params.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/err.h"
-#include "base/linux_calls.h"
 #include "base/text.h"
 
 #define FILE_BYTES_MAX 65536u
@@ -58,12 +58,42 @@ static int make_key(const char *line, size_t len, struct key *out)
 
 /* ---- the file ------------------------------------------------------------ */
 
+/* Returns -1 if the mount is unknown. statx() would need Linux 5.8. */
+static long mount_id(const char *path)
+{
+    int fd = open(path, O_PATH | O_CLOEXEC);
+    char name[48], text[256] = "";
+    const char *field;
+    int info;
+
+    if (fd < 0) {
+        return -1;
+    }
+    snprintf(name, sizeof name, "/proc/self/fdinfo/%d", fd);
+    info = open(name, O_RDONLY | O_CLOEXEC);
+    if (info >= 0) {
+        (void)!read(info, text, sizeof text - 1);
+        close(info);
+    }
+    close(fd);
+    field = strstr(text, "mnt_id:");
+    return field != NULL ? strtol(field + strlen("mnt_id:"), NULL, 10) : -1;
+}
+
 static bool is_mount_point(const char *path)
 {
-    struct linux_statx st;
+    char resolved[PATH_MAX];
+    long own, parent;
 
-    return linux_statx(AT_FDCWD, path, 0, 0, &st) == 0 &&
-           (st.stx_attributes & LINUX_STATX_ATTR_MOUNT_ROOT) != 0;
+    if (realpath(path, resolved) == NULL) {
+        return false;
+    }
+    if (strcmp(resolved, "/") == 0) {
+        return true;
+    }
+    own = mount_id(resolved);
+    parent = mount_id(dirname(resolved));
+    return own >= 0 && parent >= 0 && own != parent;
 }
 
 /* Docker and Podman mount a secret's file, and Kubernetes mounts its directory
