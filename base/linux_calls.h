@@ -3,9 +3,11 @@
 #ifndef BASE_LINUX_CALLS_H
 #define BASE_LINUX_CALLS_H
 
+#include <dirent.h>
 #include <errno.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -48,9 +50,26 @@ static inline int linux_statx(int directory, const char *path, int flags,
     return (int)syscall(SYS_statx, directory, path, flags, mask, out);
 }
 
+/* Linux before 5.9 lacks the call, so the descriptors are listed there. */
 static inline int linux_close_range(unsigned first, unsigned last)
 {
-    return (int)syscall(SYS_close_range, first, last, 0);
+    DIR *list;
+
+    if (syscall(SYS_close_range, first, last, 0) == 0) {
+        return 0;
+    }
+    list = opendir("/proc/self/fd");
+    if (list == NULL) {
+        return -1;
+    }
+    for (const struct dirent *e; (e = readdir(list)) != NULL;) {
+        long fd = e->d_name[0] == '.' ? -1 : strtol(e->d_name, NULL, 10);
+
+        if (fd >= first && fd <= last && fd != dirfd(list)) {
+            (void)syscall(SYS_close, fd);
+        }
+    }
+    return closedir(list);
 }
 
 #endif

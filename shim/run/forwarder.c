@@ -3,6 +3,7 @@
 #include "shim/run/forwarder.h"
 
 #include <errno.h>
+#include <sched.h>
 #include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
@@ -206,15 +207,23 @@ static bool watch(const struct loop *l, int *fd)
     return epoll_ctl(l->epoll, EPOLL_CTL_ADD, *fd, &e) == 0;
 }
 
-/* Containers forbid unshare(), but allow close_range() to do the same. The
- * thread's descriptors are closed when it exits. */
+/* Keeps the supervisor's children from inheriting the thread's sockets.
+ * Containers forbid unshare(), and Linux before 5.9 lacks close_range(). If
+ * both fail, a child holds the sockets until it starts the program. */
+static void separate_descriptors(void)
+{
+    if (syscall(SYS_close_range, ~0u, ~0u, CLOSE_RANGE_UNSHARE_FLAG) != 0) {
+        (void)unshare(CLONE_FILES);
+    }
+}
+
 static int open_loop(struct loop *l)
 {
     struct rlimit files;
 
     list_init(&l->relays);
-    if (syscall(SYS_close_range, ~0u, ~0u, CLOSE_RANGE_UNSHARE_FLAG) != 0 ||
-        getrlimit(RLIMIT_NOFILE, &files) != 0) {
+    separate_descriptors();
+    if (getrlimit(RLIMIT_NOFILE, &files) != 0) {
         return -errno;
     }
     if (files.rlim_cur < SPARE_DESCRIPTORS + 2) {
@@ -233,6 +242,17 @@ static int open_loop(struct loop *l)
                : -errno;
 }
 
+static void close_loop(const struct loop *l)
+{
+    const int fds[] = {l->epoll, l->listener, l->probe};
+
+    for (size_t i = 0; i < sizeof fds / sizeof *fds; i++) {
+        if (fds[i] >= 0) {
+            close(fds[i]);
+        }
+    }
+}
+
 struct start {
     struct forwarder *forwarder;
     sem_t done;
@@ -242,8 +262,11 @@ struct start {
 static void *run(void *arg)
 {
     struct start *start = arg;
-    struct loop l = {
-        .shared = start->forwarder, .probe = -1, .status.error = -ENOTCONN};
+    struct loop l = {.shared = start->forwarder,
+                     .epoll = -1,
+                     .listener = -1,
+                     .probe = -1,
+                     .status.error = -ENOTCONN};
     int rv = open_loop(&l);
 
     start->result = rv;
@@ -251,6 +274,7 @@ static void *run(void *arg)
     while (rv == 0 && l.status.mode != FORWARDER_STOPPED) {
         handle_events(&l);
     }
+    close_loop(&l);
     return NULL;
 }
 

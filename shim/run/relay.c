@@ -12,10 +12,17 @@
 /* Other connections get their turn after this many moves. */
 #define MOVES_MAX 16
 
+/* While a child process has the socket too, close() would leave it watched. */
+static void close_socket(const struct relay *r, int fd)
+{
+    (void)epoll_ctl(r->epoll, EPOLL_CTL_DEL, fd, NULL);
+    close(fd);
+}
+
 static void close_server(struct relay *r)
 {
     if (r->server >= 0) {
-        close(r->server);
+        close_socket(r, r->server);
     }
     r->server = -1;
     r->state = RELAY_WAITING;
@@ -24,7 +31,7 @@ static void close_server(struct relay *r)
 static void close_both(struct relay *r)
 {
     close_server(r);
-    close(r->client);
+    close_socket(r, r->client);
     r->state = RELAY_CLOSED;
 }
 
