@@ -68,7 +68,7 @@ GUEST      := base/buf.c base/err.c base/failpoint.c base/fd_passing.c \
               wire/session.c wire/session_propose.c wire/session_singleton.c \
               wire/singleton_details.c base/local_files.c \
               $(call sources,vfs/shared) $(VFS_CLIENT)
-SHIM       := $(call sources,shim)
+SHIM       := $(call sources,shim) base/elf_look.c base/interception.c base/program_file.c
 # Only marmot-nats links libnats.
 SINKS      := $(addprefix cdc/sinks/,feed.c streams.c url.c subject.c)
 SINKS_NATS := $(filter-out $(SINKS),$(call sources,cdc/sinks))

@@ -203,7 +203,8 @@ const struct command commands[] = {
      "run a program so that its writes are replicated",
      "The command sets LD_PRELOAD. For programs that ignore it, such as pure "
      "Go, static and musl programs, a supervisor handles the system calls. It "
-     "needs Linux 5.19 and no privileges. Set-user-id files have no effect "
+     "needs no privileges. Before Linux 5.19, only programs that load the "
+     "library can write. Set-user-id files have no effect "
      "unless root runs the command. With -singleton, run the same command on "
      "every host: one host starts the program, and the others wait as "
      "standbys.",

@@ -9,7 +9,7 @@
 
 static enum finding verdict(const struct doctor *d)
 {
-    if (d->denied || d->unloadable ||
+    if (d->denied || d->unloadable || d->unsupported ||
         (d->call->run && d->count[FINDING_NOT] > 0)) {
         return FINDING_NOT;
     }

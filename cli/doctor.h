@@ -14,7 +14,7 @@
 #include <limits.h>
 #include <time.h>
 
-#include "cli/elf_look.h"
+#include "base/elf_look.h"
 #include "cli/internal.h"
 
 enum finding {
@@ -32,9 +32,10 @@ struct doctor {
     json_t *databases; /* With -run, it maps paths to what was seen; or NULL. */
     json_t *files; /* With -run, it lists the other written files; or NULL. */
     unsigned count[FINDING_NOTE + 1];
-    bool denied;     /* The user lacks permission to write a database. */
-    bool unloadable; /* The loader rejects the library in LD_PRELOAD. */
-    bool needs_run;  /* LD_PRELOAD does not reach it, `marmot run` does */
+    bool denied;      /* The user lacks permission to write a database. */
+    bool unloadable;  /* The loader rejects the library in LD_PRELOAD. */
+    bool unsupported; /* The program needs a newer kernel. */
+    bool needs_run;   /* LD_PRELOAD does not reach it, `marmot run` does */
 };
 
 /* ---- doctor_common.c ---- */

@@ -7,44 +7,16 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/interception.h"
+#include "base/program_file.h"
 #include "cli/doctor.h"
+#include "cli/library.h"
 
 #define SCRIPTS_MAX 4u /* one run by another, as in the kernel */
 #define LINE_BYTES 512
 #define LIST_BYTES 65536
 
 /* ---- finding it ---------------------------------------------------------- */
-
-static bool is_program(const char *path)
-{
-    struct stat st;
-
-    return stat(path, &st) == 0 && S_ISREG(st.st_mode) &&
-           access(path, X_OK) == 0;
-}
-
-/* As execvp would. */
-static bool in_path(const char *command, char out[PATH_MAX])
-{
-    const char *path = getenv("PATH");
-
-    if (strchr(command, '/') != NULL) {
-        snprintf(out, PATH_MAX, "%s", command);
-        return is_program(out);
-    }
-    for (const char *at = path != NULL ? path : "/usr/bin:/bin";; at++) {
-        size_t len = strcspn(at, ":");
-        if (snprintf(out, PATH_MAX, "%.*s%s%s", (int)len, at,
-                     len > 0 ? "/" : "", command) < PATH_MAX &&
-            is_program(out)) {
-            return true;
-        }
-        at += len;
-        if (*at == '\0') {
-            return false;
-        }
-    }
-}
 
 /* "#!" and its words; `env NAME` counts as NAME. False: it is no script. */
 static bool read_interpreter(const char *path, char name[LINE_BYTES])
@@ -93,7 +65,7 @@ static bool behind_shim(const char *path, char out[PATH_MAX])
                  path, tools[i]);
         if (access(tool, X_OK) == 0 && doctor_run(argv, out, PATH_MAX) == 0) {
             out[strcspn(out, "\n")] = '\0';
-            return is_program(out);
+            return strchr(out, '/') != NULL && access(out, X_OK) == 0;
         }
     }
     return false;
@@ -111,7 +83,7 @@ bool doctor_find(struct doctor *d, const char *command)
 {
     char name[LINE_BYTES], found[PATH_MAX];
 
-    if (!in_path(command, d->program)) {
+    if (!program_file_find(command, d->program)) {
         return not_found(d, command);
     }
     if (behind_shim(d->program, found)) {
@@ -122,7 +94,7 @@ bool doctor_find(struct doctor *d, const char *command)
         if (i == 0) {
             snprintf(d->script, sizeof d->script, "%s", d->program);
         }
-        if (i == SCRIPTS_MAX || !in_path(name, d->program)) {
+        if (i == SCRIPTS_MAX || !program_file_find(name, d->program)) {
             return not_found(d, name);
         }
         doctor_say(d, FINDING_NOTE, d->script, NULL, "a script, run by %s",
@@ -194,6 +166,37 @@ bool doctor_lacks_glibc(const struct call *c)
     return lacks;
 }
 
+/* Returns true after it has reported that this kernel cannot serve the file. */
+static bool lacks_kernel(struct doctor *d, const char *path, const char *why)
+{
+    if (why == NULL || interception_probe() == INTERCEPTION_AVAILABLE) {
+        return false;
+    }
+    d->needs_run = true;
+    if (interception_probe() == INTERCEPTION_MISSING) {
+        d->unsupported = true;
+        doctor_say(d, FINDING_NOT, path, PROGRAM_FILE_REMEDY,
+                   "%s, and this kernel cannot intercept its system calls",
+                   why);
+    } else {
+        doctor_say(d, FINDING_UNKNOWN, path,
+                   "allow the system call seccomp, as with "
+                   "SystemCallFilter=seccomp in a systemd unit",
+                   "%s, and the kernel could not be asked whether it can "
+                   "intercept its system calls",
+                   why);
+    }
+    return true;
+}
+
+static const char *filter_reason(const char *path)
+{
+    char entry[LIBRARY_ENTRY_BYTES];
+
+    return program_file_needs_filter(
+        path, library_preload_entry(entry, sizeof entry) ? entry : "");
+}
+
 static bool can_be_preloaded(struct doctor *d, const struct elf_look *e)
 {
     if (!e->elf) {
@@ -209,9 +212,12 @@ static bool can_be_preloaded(struct doctor *d, const struct elf_look *e)
     } else if (lacks_glibc(e)) {
         d->needs_run = true;
         doctor_say(d, e->holds ? FINDING_WORKS : FINDING_UNKNOWN, d->program,
-                   NULL, "%s: marmot run answers its system calls%s",
+                   NULL, "%s: marmot run %s%s",
                    e->interp[0] == '\0' ? "is static"
                                         : "is made for another C library, musl",
+                   interception_probe() != INTERCEPTION_MISSING
+                       ? "answers its system calls"
+                       : "starts it without a system call filter",
                    e->holds ? ", and SQLite is compiled in"
                    : e->interp[0] == '\0'
                        ? "; no SQLite was found in it"
@@ -252,6 +258,10 @@ static bool look_at(struct doctor *d, const char *path)
     if (rv != 0) {
         doctor_say(d, FINDING_UNKNOWN, path, NULL, "cannot be read: %s",
                    strerror(-rv));
+        return true;
+    }
+    if (e.holds && e.past_libc &&
+        lacks_kernel(d, path, "has a pure Go SQLite")) {
         return true;
     }
     if (is_sqlite_library(&e)) {
@@ -353,7 +363,8 @@ void doctor_program(struct doctor *d)
                    strerror(-rv));
         return;
     }
-    if (!can_be_preloaded(d, &e) || has_rights(d)) {
+    if (lacks_kernel(d, d->program, filter_reason(d->program)) ||
+        !can_be_preloaded(d, &e) || has_rights(d)) {
         return;
     }
     said = look_at(d, d->program);

@@ -68,7 +68,7 @@ static int keep_chosen(const char *before, const char *own)
     return set_preload(before, own - before, GLIBC_ONLY, "", own);
 }
 
-static bool find_entry(char *entry, size_t size)
+bool library_preload_entry(char *entry, size_t size)
 {
     if (library_find(ANY_LIBC, entry, size) != 0 &&
         library_find(LIBRARY_PRELOAD, stpcpy(entry, GLIBC_ONLY),
@@ -83,12 +83,12 @@ int library_preload(void)
     const char *variable = getenv("LD_PRELOAD");
     const char *before = variable != NULL ? variable : "";
     const char *own = strstr(before, LIBRARY_PRELOAD);
-    char entry[PATH_MAX + 128];
+    char entry[LIBRARY_ENTRY_BYTES];
 
     if (own != NULL && own != before && strchr(": ", own[-1]) == NULL) {
         return keep_chosen(before, own);
     }
-    if (!find_entry(entry, sizeof entry)) {
+    if (!library_preload_entry(entry, sizeof entry)) {
         return 0;
     }
     if (own != NULL) { /* The loader of musl could find the bare name, too. */

@@ -2,6 +2,7 @@
 #ifndef CLI_LIBRARY_H
 #define CLI_LIBRARY_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -13,6 +14,10 @@ struct sqlite3;
 
 /* Writes the path of a library to `out`. Returns 0, or 1 if it is missing. */
 int library_find(const char *name, char *out, size_t size);
+
+/* Writes what library_preload() would add. Returns false if it adds nothing. */
+#define LIBRARY_ENTRY_BYTES (PATH_MAX + 128)
+bool library_preload_entry(char *entry, size_t size);
 
 /* Adds LIBRARY_PRELOAD to LD_PRELOAD, if the loader can reach it. Otherwise the
  * supervisor alone serves the program. Returns 0, or -1 without memory. */

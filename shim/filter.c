@@ -11,6 +11,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/interception.h"
 #include "base/unsupervised.h"
 
 #if defined(__x86_64__)
@@ -19,10 +20,6 @@
 #define ARCH AUDIT_ARCH_AARCH64
 #else
 #define ARCH 0
-#endif
-
-#ifndef SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV
-#define SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV (1UL << 5)
 #endif
 
 /* Newer processors have only the "at" forms. */
@@ -169,16 +166,12 @@ static int install(struct sock_fprog program)
 
     /* A privileged process does not need no_new_privs. Try without it first, so
      * that set-user-id programs keep working. */
-    fd = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
-                      SECCOMP_FILTER_FLAG_NEW_LISTENER |
-                          SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV,
+    fd = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, INTERCEPTION_FLAGS,
                       &program);
     if (fd < 0 && errno == EACCES &&
         prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0) {
         fd = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
-                          SECCOMP_FILTER_FLAG_NEW_LISTENER |
-                              SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV,
-                          &program);
+                          INTERCEPTION_FLAGS, &program);
     }
     return fd < 0 ? -errno : fd;
 }

@@ -153,7 +153,9 @@ static bool wrap(FILE *out, const struct drop_in *d, const char *key,
 
 static bool print_run(FILE *out, const struct drop_in *d)
 {
-    allow(out, d, "SystemCallFilter", "seccomp");
+    /* The others are missing from @system-service in an old systemd. */
+    allow(out, d, "SystemCallFilter",
+          "seccomp clone3 close_range faccessat2 pidfd_open");
     if (d->singleton != NULL) {
         fputs("Restart=always\nRestartSec=2\nWatchdogSec=0\n", out);
     }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/interception.h"
 #include "cli/internal.h"
 #include "cli/library.h"
 #include "cli/setup/connection.h"
@@ -194,6 +195,7 @@ static void report(const struct connection *c, const struct copies *before)
 static bool start_test(const struct unit *u, const char *path, bool supervised)
 {
     const char *program = install_program();
+    bool filtered = supervised && interception_probe() != INTERCEPTION_MISSING;
     char *text = system_format(
         "# marmot connect removes this file after a test.\n"
         "[Unit]\nStartLimitIntervalSec=0\n\n[Service]\n"
@@ -203,7 +205,7 @@ static bool start_test(const struct unit *u, const char *path, bool supervised)
         "ExecStopPost=\nExecStart=\n"
         "ExecStart=%s%s%s connect " PROOF_FLAG " %s %s\n",
         supervised ? program : "", supervised ? " run -- " : "", program,
-        supervised ? "unix" : "marmot", path);
+        filtered ? "unix" : "marmot", path);
     bool done = system_write(u->proof_drop_in, text) &&
                 system_reload_units(u->name) &&
                 system_run(NULL, WORDS("systemctl", "-q", "start", u->name));

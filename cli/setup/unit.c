@@ -6,7 +6,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/interception.h"
 #include "base/out_of_memory.h"
+#include "base/program_file.h"
 #include "cli/library.h"
 #include "cli/setup/drop_in.h"
 #include "cli/setup/install.h"
@@ -103,10 +105,40 @@ static bool check_kind(const struct unit *u, bool singleton)
     return true;
 }
 
+static void first_program(const struct unit *u, char out[PATH_MAX])
+{
+    char *lines = unit_lines(u), *command = drop_in_values(lines, "ExecStart");
+    const char *program = command + strspn(command, "-:+!@\"'");
+
+    snprintf(out, PATH_MAX, "%.*s", (int)strcspn(program, " \t\n\"'"), program);
+    free(command);
+    free(lines);
+}
+
+static bool check_kernel(const struct unit *u)
+{
+    char program[PATH_MAX], path[PATH_MAX], library[PATH_MAX];
+    const char *why;
+
+    if (interception_probe() != INTERCEPTION_MISSING) {
+        return true;
+    }
+    if (!install_library(library)) {
+        return false;
+    }
+    first_program(u, program);
+    why = program_file_find(program, path)
+              ? program_file_needs_filter(path, library)
+              : NULL;
+    return why == NULL ||
+           system_fail("cannot connect %s: %s %s. " PROGRAM_FILE_REMEDY,
+                       u->name, path, why);
+}
+
 bool unit_check(const struct unit *u, bool singleton, struct account *user)
 {
     char *name = unit_property(u, "User");
-    bool fits = check_kind(u, singleton) &&
+    bool fits = check_kind(u, singleton) && check_kernel(u) &&
                 (system_find_account(name[0] != '\0' ? name : "root", user) ||
                  system_fail("/etc/passwd has no user %s, as which %s runs",
                              name, u->name));
@@ -159,15 +191,10 @@ static bool doctor_approves(const char *program, const struct account *user)
 
 bool unit_needs_only_library(const struct unit *u, const struct account *user)
 {
-    char *lines = unit_lines(u), *command = drop_in_values(lines, "ExecStart");
-    char *program = command + strspn(command, "-:+!@");
-    bool suffices;
+    char program[PATH_MAX];
 
-    program[strcspn(program, " \t\n")] = '\0';
-    suffices = doctor_approves(program, user);
-    free(command);
-    free(lines);
-    return suffices;
+    first_program(u, program);
+    return doctor_approves(program, user);
 }
 
 /* ---- stopping and starting ----------------------------------------------- */

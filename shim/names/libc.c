@@ -9,6 +9,7 @@
 #include "shim/filter.h"
 #include "shim/lookup.h"
 #include "shim/names/names.h"
+#include "vfs/client/guest_unfiltered.h"
 
 #define EXPORT __attribute__((visibility("default")))
 
@@ -80,6 +81,7 @@ static int try_rename(int from_directory, const char *from, int to_directory,
                  ? NAMES_PASS
                  : names_rename(from_directory, from, to_directory, to, flags);
 
+    guest_unfiltered_note_written(to_directory, to);
     errno = rv < 0 ? -rv : before;
     return rv < 0 ? -1 : rv;
 }

@@ -10,7 +10,9 @@
 
 #include "base/clock.h"
 #include "base/disk.h"
+#include "base/program_file.h"
 #include "base/sidecar.h"
+#include "shim/run/unfiltered.h"
 
 #define SEARCH_US 1000000u
 #define WRAPPERS_MAX 8
@@ -128,24 +130,31 @@ void host_check_close(struct host_check *h)
     }
 }
 
-bool host_check_program(const char *program)
+static bool is_same_file(const struct stat *a, const struct stat *b)
 {
-    const char *rest = getenv("PATH");
-    char name[PATH_MAX];
+    return a->st_dev == b->st_dev && a->st_ino == b->st_ino &&
+           a->st_ctim.tv_sec == b->st_ctim.tv_sec &&
+           a->st_ctim.tv_nsec == b->st_ctim.tv_nsec;
+}
 
-    if (strchr(program, '/') != NULL) {
-        return access(program, X_OK) == 0;
-    }
-    rest = rest != NULL ? rest : "/bin:/usr/bin";
-    do {
-        int len = (int)strcspn(rest, ":");
+bool host_check_program(struct host_check *h, const char *program)
+{
+    char path[PATH_MAX];
+    const char *why;
+    struct stat st;
 
-        snprintf(name, sizeof name, "%.*s%s%s", len, rest, len > 0 ? "/" : "",
-                 program);
-        if (access(name, X_OK) == 0) {
-            return true;
+    if (!program_file_find(program, path) || stat(path, &st) != 0) {
+        h->program = (struct stat){0};
+        snprintf(h->program_problem, sizeof h->program_problem,
+                 "the program is missing or not executable");
+    } else if (!is_same_file(&st, &h->program)) {
+        h->program = st;
+        h->program_problem[0] = '\0';
+        why = unfiltered_is_required() ? unfiltered_obstacle(path) : NULL;
+        if (why != NULL) {
+            snprintf(h->program_problem, sizeof h->program_problem,
+                     "the program %s. " PROGRAM_FILE_REMEDY, why);
         }
-        rest += len;
-    } while (*rest++ != '\0');
-    return false;
+    }
+    return h->program_problem[0] == '\0';
 }

@@ -4,6 +4,7 @@
 #define SHIM_RUN_HOST_CHECK_H
 
 #include <stdbool.h>
+#include <sys/stat.h>
 
 #include "shim/run/caller.h"
 
@@ -14,6 +15,8 @@ struct host_check {
     struct caller user;
     bool knows_user;
     uint64_t search_at_us;
+    struct stat program; /* This file of the program was examined last. */
+    char program_problem[320];
 };
 
 /* Returns 0 if the program could write the database at the absolute `path`, and
@@ -21,7 +24,8 @@ struct host_check {
 int host_check_database(struct host_check *h, const char *path, pid_t instance);
 void host_check_close(struct host_check *h);
 
-/* Returns false if execvp() would find no executable file for `program`. */
-bool host_check_program(const char *program);
+/* Returns false, with the reason in h->program_problem, if execvp() would not
+ * find `program` or this kernel cannot replicate it. */
+bool host_check_program(struct host_check *h, const char *program);
 
 #endif

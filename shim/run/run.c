@@ -21,6 +21,7 @@
 #include "shim/run/caller.h"
 #include "shim/run/program.h"
 #include "shim/run/service.h"
+#include "shim/run/unfiltered.h"
 #include "vfs/client/guest_settings.h"
 
 enum { CANNOT_RUN = 126, NOT_FOUND = 127 };
@@ -106,24 +107,35 @@ static const char *why_not(int err)
                "marmot doctor -run, remove this inner marmot run. Otherwise "
                "use LD_PRELOAD, "
                "which supports every program that calls libc";
-    case EINVAL:
-    case ENOSYS:
-        return "this kernel cannot intercept its system calls: Linux 5.19 or "
-               "newer is needed. Use LD_PRELOAD instead, which supports every "
-               "program that calls libc";
     default:
         return strerror(err);
     }
 }
 
-/* In the child: never returns. `socket` leads to the supervisor. */
+/* In the child: returns when the supervisor has the filter's listener. */
+static void enter_filter(const char *name, int socket,
+                         const struct regions *regions)
+{
+    int listener = filter_install(regions, guest_settings_strict_reads(),
+                                  guest_settings_trace() != NULL);
+    char byte;
+
+    if (listener < 0) {
+        _exit(complain(name, why_not(-listener)));
+    }
+    if (give(socket, listener) != 0 || read(socket, &byte, 1) != 1) {
+        _exit(CANNOT_RUN);
+    }
+    close(listener);
+    close(socket);
+}
+
+/* In the child: never returns. `socket` leads to the supervisor, or is -1 if
+ * the program runs without the filter. */
 static _Noreturn void become(char *const argv[], int socket, pid_t parent,
                              const struct regions *regions,
                              const struct inherited *inherited)
 {
-    char byte;
-    int listener;
-
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) {
         _exit(CANNOT_RUN);
@@ -131,16 +143,9 @@ static _Noreturn void become(char *const argv[], int socket, pid_t parent,
     if (inherited->pid != NULL) {
         *inherited->pid = getpid();
     }
-    listener = filter_install(regions, guest_settings_strict_reads(),
-                              guest_settings_trace() != NULL);
-    if (listener < 0) {
-        _exit(complain(argv[0], why_not(-listener)));
+    if (socket >= 0) {
+        enter_filter(argv[0], socket, regions);
     }
-    if (give(socket, listener) != 0 || read(socket, &byte, 1) != 1) {
-        _exit(CANNOT_RUN);
-    }
-    close(listener);
-    close(socket);
     service_adopt(&inherited->service);
     signal(SIGCHLD, inherited->on_child);
     sigprocmask(SIG_SETMASK, &inherited->signals, NULL);
@@ -211,6 +216,28 @@ static _Noreturn void begin(char *const argv[], int news,
     (void)!write(sockets[0], "", 1);
     close(sockets[0]);
     supervise(listener, regions, program, news, served);
+}
+
+static _Noreturn void begin_unfiltered(char *const argv[], int news,
+                                       const struct regions *regions,
+                                       const struct inherited *inherited,
+                                       struct served *served)
+{
+    int messages = unfiltered_open();
+    pid_t parent = getpid(), program;
+
+    prctl(PR_SET_CHILD_SUBREAPER, 1);
+    program = messages < 0 ? -1 : fork();
+    if (program == 0) {
+        become(argv, -1, parent, regions, inherited);
+    }
+    if (program < 0) {
+        (void)complain(argv[0], strerror(messages < 0 ? -messages : errno));
+        notify_front(news, NEWS_ENDED, CANNOT_RUN << 8);
+        _exit(0);
+    }
+    notify_front(news, NEWS_BEGUN, program);
+    supervise(messages, regions, program, news, served);
 }
 
 /* ---- the front ----------------------------------------------------------- */
@@ -320,6 +347,9 @@ int run_program(char *const argv[], pid_t owner, _Atomic pid_t *pid)
     int news[2], signals, rv;
     pid_t supervisor;
 
+    if (unfiltered_is_required() && !unfiltered_admits(argv[0])) {
+        return CANNOT_RUN;
+    }
     if (!filter_regions(&regions)) {
         return complain(argv[0],
                         "needs at least 64 descriptors: raise ulimit -n");
@@ -341,6 +371,9 @@ int run_program(char *const argv[], pid_t owner, _Atomic pid_t *pid)
     if (supervisor == 0) {
         close(signals);
         close(news[0]);
+        if (unfiltered_is_required()) {
+            begin_unfiltered(argv, news[1], &regions, &inherited, served);
+        }
         begin(argv, news[1], &regions, &inherited, served);
     }
     if (supervisor < 0) {

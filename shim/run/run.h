@@ -35,7 +35,8 @@ struct news {
 };
 
 /* Answers the calls of the child `program` and its descendants, which arrive on
- * `listener`. Never returns. */
+ * `listener`. Without the filter, that is the socket of unfiltered_open().
+ * Never returns. */
 _Noreturn void supervise(int listener, const struct regions *regions,
                          pid_t program, int news, struct served *served);
 

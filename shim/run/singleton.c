@@ -132,7 +132,7 @@ static const char *obstacle(const struct supervisor *s, uint64_t now)
         return "marmot run is exiting";
     }
     if (c->lacks_program) {
-        return "the program is missing or not executable";
+        return s->host.program_problem;
     }
     if (c->lacks_space && !c->running) {
         return "the disk of -files is full or read-only";
@@ -157,7 +157,8 @@ static void ask(struct supervisor *s, uint64_t now)
     uint64_t until = candidate_terminate_at_us(c);
     int rv;
 
-    c->lacks_program = !c->running && !host_check_program(s->options.argv[0]);
+    c->lacks_program =
+        !c->running && !host_check_program(&s->host, s->options.argv[0]);
     c->lacks_files = mirror_link_lacks_files(&s->mirror, now);
     c->lacks_space = s->mirror.report.lacks_space;
     request.why = obstacle(s, now);

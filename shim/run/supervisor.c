@@ -25,6 +25,7 @@
 #include "shim/run/program.h"
 #include "shim/run/run.h"
 #include "shim/run/served.h"
+#include "shim/run/unfiltered.h"
 #include "shim/run/workers.h"
 #include "vfs/client/guest_log.h"
 
@@ -83,22 +84,33 @@ static void *kill_after_owner(void *arg)
     return NULL;
 }
 
-/* Runs until no process with the filter is left. */
+static bool has_children(void)
+{
+    siginfo_t info;
+
+    return waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+/* Runs until no process of the program is left. */
 static void watch(pid_t program, int news)
 {
     static struct pollfd p[WAITED_MAX];
+    bool unfiltered = unfiltered_is_required();
     struct signalfd_siginfo s;
     sigset_t child;
     int timeout_ms, n;
 
     sigemptyset(&child);
     sigaddset(&child, SIGCHLD);
-    p[0] = (struct pollfd){.fd = listener};
+    p[0] = (struct pollfd){.fd = listener, .events = unfiltered ? POLLIN : 0};
     p[1] =
         (struct pollfd){.fd = signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK),
                         .events = POLLIN};
     for (;;) {
         while (read(p[1].fd, &s, sizeof s) > 0) {
+        }
+        if (unfiltered) {
+            unfiltered_print_messages(listener);
         }
         look_at_children(&program, &news);
         p[2] = (struct pollfd){.fd = news};
@@ -106,7 +118,7 @@ static void watch(pid_t program, int news)
         p[3] = (struct pollfd){.fd = served_news(), .events = POLLIN};
         timeout_ms = program > 0 ? -1 : 1000;
         n = served_look(p + 4, WAITED_MAX - 4, &timeout_ms);
-        if (p[0].fd < 0 && program == 0) {
+        if (program == 0 && (unfiltered ? !has_children() : p[0].fd < 0)) {
             return;
         }
         poll(p, (nfds_t)n + 4, timeout_ms);
@@ -178,7 +190,7 @@ _Noreturn void supervise(int from, const struct regions *regions, pid_t program,
         pthread_create(&guard, NULL, kill_after_owner, served) != 0) {
         _exit(EXIT_FAILURE); /* The program dies with this process. */
     }
-    if (!workers_start(listener, calls_answer)) {
+    if (!unfiltered_is_required() && !workers_start(listener, calls_answer)) {
         notices_print(
             "cannot start the supervisor. Raise the limits of threads and open "
             "files");

@@ -32,6 +32,7 @@
 #include "shim/syscall/syscall_db.h"
 #include "vfs/client/guest_checkpoint.h"
 #include "vfs/client/guest_settings.h"
+#include "vfs/client/guest_unfiltered.h"
 
 /* Before version 1.2.4, musl defines these names as macros. */
 #undef fopen64
@@ -193,6 +194,9 @@ static int unseen(int flags)
 static int open_path(int which, const char *name, int flags, mode_t mode,
                      const void *caller)
 {
+    if (may_write(flags)) {
+        guest_unfiltered_note_written(AT_FDCWD, name);
+    }
     if (may_write(flags) && guard_refuses_open(name, flags, caller)) {
         return fail(-EACCES);
     }
@@ -229,6 +233,7 @@ static int open_below(int which, int directory, const char *name, int flags,
                           directory, name, flags, mode),
                       name, flags & ~O_NOFOLLOW, caller);
     }
+    guest_unfiltered_note_written(directory, name);
     if (directory != AT_FDCWD && name[0] != '/') {
         snprintf(below, sizeof below, "/proc/self/fd/%d/%s", directory, name);
         path = below;
@@ -305,6 +310,9 @@ static FILE *open_stream(int which, const char *name, const char *mode)
     FILE *stream;
     int error;
 
+    if (updates || mode[0] != 'r') {
+        guest_unfiltered_note_written(AT_FDCWD, name);
+    }
     if ((updates || mode[0] == 'w') && guard_refuses_open(name, flags, NULL)) {
         errno = EACCES;
         return NULL;

@@ -10,6 +10,13 @@ rm /usr/local/bin/marmot && mkdir -p /mnt/release/systemd /mnt/release/bin /mnt/
 cp /mnt/build/marmot /mnt/release/bin && cp /mnt/build/libmarmot*.so /mnt/release/lib &&
 echo '[Service]' > /mnt/release/systemd/marmot.service && useradd -r shop"""
 INIT = "/mnt/release/bin/marmot init -user shop"
+# A static program with the marks of SQLite, and a systemctl that describes its unit.
+STATIC_SERVICE = r"""
+echo 'char *a = "SQLite format 3", *b = "sqlite_sequence(name,seq)"; int main() {}' |
+    gcc -static -xc -o /mnt/shop - &&
+printf '[Service]\nExecStart=/mnt/shop\n' >/mnt/shop.service && mkdir -p /run/systemd/system &&
+printf '#!/bin/sh\ncase $4 in LoadState) echo loaded;; FragmentPath) echo /mnt/shop.service;; esac' \
+    >/usr/local/bin/systemctl && chmod +x /usr/local/bin/systemctl"""
 PASTE = """
 import os, pty, sys
 pid, terminal = pty.fork()
@@ -51,6 +58,15 @@ class WithoutSystemd(MachineCase):
         self.type("marmot uninstall && ! ls -d /opt/marmot && ! ls -d /etc/marmot")
         self.assertEqual(self.type(f"sqlite3 {path} 'UPDATE t SET a = a + 1 RETURNING a'"), "8\n")
         self.assertIn("databases of an earlier node", self.type(f"! {INIT} localhost"))
+
+    def test_connect_refuses_a_static_program_on_an_old_kernel(self):
+        self.type(f"{INIT} localhost")
+        old_kernel = (marmot.ROOT / "tests/lib/old_kernel.py").read_text()
+        self.type(f"cat >old_kernel.py <<'END'\n{old_kernel}END")
+        self.type(STATIC_SERVICE)
+        said = self.type("! python3 old_kernel.py marmot connect shop /srv/shop.db")
+        self.assertRegex(said, "cannot connect shop.service: .* statically linked.* Linux 5.19")
+        self.type("! ls /etc/systemd/system/shop.service.d")
 
     def test_join_takes_the_settings_from_a_terminal_that_does_not_show_them(self):
         archive = "-archive s3://bucket/shop"

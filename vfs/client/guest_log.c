@@ -10,6 +10,7 @@
 
 #include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_sqlite.h"
+#include "vfs/client/guest_unfiltered.h"
 
 /* The file is opened for each line: lines are rare, and a descriptor kept in
  * somebody else's process could be closed or reused by it. */
@@ -46,7 +47,9 @@ static void send_to_supervisor(const char *text)
 {
     int error = errno;
 
-    (void)syscall(SYS_unlinkat, -1, text, GUEST_LOG_FLAGS, 0, 0, 0);
+    if (!guest_unfiltered_send(text)) {
+        (void)syscall(SYS_unlinkat, -1, text, GUEST_LOG_FLAGS, 0, 0, 0);
+    }
     errno = error;
 }
 

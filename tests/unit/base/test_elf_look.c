@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/elf_look.h"
+#include "base/elf_look.h"
 
 #define ROUNDS 2000u
 

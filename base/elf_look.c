@@ -1,5 +1,5 @@
 /* Offsets and sizes come from the file: each is checked before it is used. */
-#include "cli/elf_look.h"
+#include "base/elf_look.h"
 
 #include <elf.h>
 #include <errno.h>
@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #if defined(__x86_64__)
@@ -17,6 +18,9 @@
 #else
 #define NATIVE_MACHINE EM_NONE
 #endif
+
+/* Every program that is linked with this file contains this text. */
+#define OWN_MARK "This file is a part of Marmot."
 
 struct bytes {
     const uint8_t *data;
@@ -55,6 +59,38 @@ static void read_loader(const struct bytes *b, const Elf64_Ehdr *h,
             p[i].p_filesz < sizeof out->interp) {
             memcpy(out->interp, b->data + p[i].p_offset, p[i].p_filesz);
         }
+    }
+}
+
+static bool has_section(const struct bytes *b, const Elf64_Ehdr *h,
+                        const char *name)
+{
+    const Elf64_Shdr *s = part(b, h->e_shoff, h->e_shnum, sizeof *s);
+    size_t size = strlen(name) + 1;
+
+    if (s == NULL || h->e_shstrndx >= h->e_shnum ||
+        s[h->e_shstrndx].sh_offset > b->len) {
+        return false;
+    }
+    for (unsigned i = 0; i < h->e_shnum; i++) {
+        uint64_t at = s[h->e_shstrndx].sh_offset + s[i].sh_name;
+
+        if (at + size <= b->len && memcmp(b->data + at, name, size) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void read_interpreter(const struct bytes *b, struct elf_look *out)
+{
+    size_t at = 2, len = 0;
+
+    while (at < b->len && (b->data[at] == ' ' || b->data[at] == '\t')) {
+        at++;
+    }
+    while (at < b->len && b->data[at] > ' ' && len + 1 < sizeof out->interp) {
+        out->interp[len++] = (char)b->data[at++];
     }
 }
 
@@ -109,10 +145,14 @@ static bool has_driver_with_timeout(const struct bytes *b)
            has(b, "PyInit__", "sqlite3");
 }
 
-static void look(const struct bytes *b, struct elf_look *out)
+static void look_at_headers(const struct bytes *b, struct elf_look *out)
 {
     const Elf64_Ehdr *h = (const void *)b->data;
 
+    out->script = b->len > 2 && memcmp(b->data, "#!", 2) == 0;
+    if (out->script) {
+        read_interpreter(b, out);
+    }
     if (b->len < sizeof *h || memcmp(h->e_ident, ELFMAG, SELFMAG) != 0) {
         return;
     }
@@ -120,6 +160,19 @@ static void look(const struct bytes *b, struct elf_look *out)
     out->bits = h->e_ident[EI_CLASS] == ELFCLASS64 ? 64 : 32;
     out->native = out->bits == 64 && h->e_ident[EI_DATA] == ELFDATA2LSB &&
                   h->e_machine == NATIVE_MACHINE;
+    if (out->native) {
+        read_loader(b, h, out);
+        out->go = has_section(b, h, ".go.buildinfo");
+    }
+}
+
+static void look_at_all(const struct bytes *b, struct elf_look *out)
+{
+    look_at_headers(b, out);
+    if (!out->elf) {
+        return;
+    }
+    out->marmot = has(b, OWN_MARK, "");
     /* The head of every database, and a table that only SQLite makes. */
     out->holds = has(b, "SQLite ", "format 3") &&
                  has(b, "sqlite_seq", "uence(name,seq)");
@@ -128,17 +181,22 @@ static void look(const struct bytes *b, struct elf_look *out)
     out->past_libc =
         has(b, "modernc.org/", "libc") || has(b, "ncruces/go-", "sqlite3");
     if (out->native) {
-        read_loader(b, h, out);
-        read_symbols(b, h, out);
+        read_symbols(b, (const void *)b->data, out);
     }
     /* SQLite's own shell has these texts, too, and calls a shared library. */
     out->holds = out->holds && !out->imports;
     out->sets_timeout = out->holds && has_driver_with_timeout(b);
 }
 
-int elf_look(const char *path, struct elf_look *out)
+/* In the preloaded library, open() and close() would change its records, which
+ * a child of vfork() shares with its parent. */
+static int look_at_file(const char *path,
+                        void (*look)(const struct bytes *, struct elf_look *),
+                        struct elf_look *out)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC), err = 0;
+    int fd = (int)syscall(SYS_openat, AT_FDCWD, path,
+                          O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    int err = 0;
     struct bytes b = {NULL, 0};
     struct stat st;
 
@@ -160,6 +218,16 @@ int elf_look(const char *path, struct elf_look *out)
             munmap(map, (size_t)st.st_size);
         }
     }
-    close(fd);
+    (void)syscall(SYS_close, fd);
     return err;
+}
+
+int elf_look(const char *path, struct elf_look *out)
+{
+    return look_at_file(path, look_at_all, out);
+}
+
+int elf_look_headers(const char *path, struct elf_look *out)
+{
+    return look_at_file(path, look_at_headers, out);
 }

@@ -1,0 +1,330 @@
+/* The calls of libc that start a program.
+ *
+ * They pass unchanged unless `marmot run` has no system call filter
+ * (shim/run/unfiltered.h). The filter would follow every descendant, so the
+ * library then does two things in its place. It refuses to start a program that
+ * only the filter could replicate. And it adds itself and its variables to an
+ * environment from which it was removed.
+ *
+ * The caller may be a child of vfork(), so nothing here allocates memory. */
+#include <dlfcn.h>
+#include <errno.h>
+#include <spawn.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/program_file.h"
+#include "shim/lookup.h"
+#include "vfs/client/guest_log.h"
+#include "vfs/client/guest_report.h"
+#include "vfs/client/guest_singleton.h"
+#include "vfs/client/guest_unfiltered.h"
+
+#define EXPORT __attribute__((visibility("default")))
+#define LIBRARY "libmarmot-preload.so"
+#define PRELOAD "LD_PRELOAD="
+
+enum function { EXECVE, EXECVPE, FEXECVE, SPAWN, SPAWNP, FUNCTIONS };
+
+/* The arguments of any of these functions, except the environment. */
+struct launch {
+    enum function function;
+    const char *file;
+    char *const *argv;
+    int fd;
+    pid_t *pid;
+    const posix_spawn_file_actions_t *actions;
+    const posix_spawnattr_t *attributes;
+};
+
+/* With a filter, the supervisor applies these to a program without the library.
+ */
+static const char *const kept_names[] = {
+    UNFILTERED_VARIABLE "=", SINGLETON_VARIABLE "=", "MARMOT_REQUIRE=",
+    "MARMOT_READ=",          "MARMOT_LOCK_WAIT=",    "MARMOT_LOG="};
+#define KEPT (sizeof kept_names / sizeof *kept_names)
+
+/* These are copies, because a server may overwrite its environment. */
+static char *kept[KEPT];
+static char *own_entry; /* This library's part of LD_PRELOAD, or NULL. */
+
+/* ---- libc's functions ---------------------------------------------------- */
+
+static void *next(enum function function)
+{
+    static const char *const names[FUNCTIONS] = {"execve", "execvpe", "fexecve",
+                                                 "posix_spawn", "posix_spawnp"};
+    static void *cache[FUNCTIONS];
+    void *found = __atomic_load_n(&cache[function], __ATOMIC_RELAXED);
+
+    if (found != NULL) {
+        return found;
+    }
+    found = lookup_next(names[function]);
+#if defined(__GLIBC__) && defined(__x86_64__)
+    /* Before glibc 2.36, dlsym() finds an obsolete version of posix_spawn. */
+    if (function >= SPAWN &&
+        found == dlvsym(RTLD_NEXT, names[function], "GLIBC_2.2.5")) {
+        void *current = dlvsym(RTLD_NEXT, names[function], "GLIBC_2.15");
+
+        found = current != NULL ? current : found;
+    }
+#endif
+    __atomic_store_n(&cache[function], found, __ATOMIC_RELAXED);
+    return found;
+}
+
+static int pass(const struct launch *l, char *const envp[])
+{
+    void *function = next(l->function);
+
+    if (l->function >= SPAWN) {
+        return ((__typeof__(&posix_spawn))function)(
+            l->pid, l->file, l->actions, l->attributes, l->argv, envp);
+    }
+    return l->function == FEXECVE
+               ? ((__typeof__(&fexecve))function)(l->fd, l->argv, envp)
+               : ((__typeof__(&execve))function)(l->file, l->argv, envp);
+}
+
+/* ---- the environment ----------------------------------------------------- */
+
+/* `name` ends with "=". Returns the whole entry, or NULL. */
+static const char *find_variable(char *const envp[], const char *name)
+{
+    for (; envp != NULL && *envp != NULL; envp++) {
+        if (strncmp(*envp, name, strlen(name)) == 0) {
+            return *envp;
+        }
+    }
+    return NULL;
+}
+
+static void keep_variables(void)
+{
+    const char *preload = getenv("LD_PRELOAD");
+    const char *own = preload != NULL ? strstr(preload, LIBRARY) : NULL;
+
+    if (own == NULL) {
+        return;
+    }
+    while (own > preload && strchr(": ", own[-1]) == NULL) {
+        own--;
+    }
+    own_entry = strndup(own, strcspn(own, ": "));
+    for (size_t i = 0; i < KEPT; i++) {
+        const char *entry = find_variable(environ, kept_names[i]);
+
+        kept[i] = entry != NULL ? strdup(entry) : NULL;
+    }
+}
+
+/* A child of fork() may be unable to look a function up. */
+__attribute__((constructor)) static void prepare(void)
+{
+    for (int i = 0; i < FUNCTIONS; i++) {
+        (void)next((enum function)i);
+    }
+    if (secure_getenv(UNFILTERED_VARIABLE) != NULL) {
+        keep_variables();
+    }
+}
+
+/* `others` is the value of LD_PRELOAD in `envp`. */
+static int pass_with_library(const struct launch *l, char *const envp[],
+                             const char *others)
+{
+    size_t size = sizeof PRELOAD + strlen(own_entry) + strlen(others) + 1;
+    size_t count = 0, used = 1;
+    char **all;
+
+    while (envp != NULL && envp[count] != NULL) {
+        count++;
+    }
+    all = (char **)__builtin_alloca((count + KEPT + 2) * sizeof *all);
+    all[0] = __builtin_alloca(size);
+    snprintf(all[0], size, PRELOAD "%s%s%s", own_entry,
+             others[0] != '\0' ? ":" : "", others);
+    for (size_t i = 0; i < count; i++) {
+        if (strncmp(envp[i], PRELOAD, strlen(PRELOAD)) != 0) {
+            all[used++] = envp[i];
+        }
+    }
+    for (size_t i = 0; i < KEPT; i++) {
+        if (kept[i] != NULL && find_variable(envp, kept_names[i]) == NULL) {
+            all[used++] = kept[i];
+        }
+    }
+    all[used] = NULL;
+    return pass(l, all);
+}
+
+/* ---- the decision -------------------------------------------------------- */
+
+/* Reports the refusal if it returns true. */
+__attribute__((noinline)) static bool refuses(const struct launch *l)
+{
+    char path[PATH_MAX], text[GUEST_LOG_BYTES];
+    const char *why;
+
+    if (l->function == FEXECVE) {
+        snprintf(path, sizeof path, "/proc/self/fd/%d", l->fd);
+    } else if (l->function == EXECVE || l->function == SPAWN) {
+        snprintf(path, sizeof path, "%s", l->file);
+    } else if (!program_file_find(l->file, path)) {
+        return false;
+    }
+    why = program_file_needs_filter(path, own_entry);
+    if (why == NULL) {
+        if (program_file_hides_children(path)) {
+            snprintf(text, sizeof text, PROGRAM_FILE_WARNING, path);
+            (void)guest_unfiltered_send(text);
+        }
+        return false;
+    }
+    snprintf(text, sizeof text,
+             "cannot run %.500s: the program %s. " PROGRAM_FILE_REMEDY, path,
+             why);
+    (void)guest_unfiltered_send(text);
+    guest_report_trace(TRACE_REFUSED, TRACE_NO_METHOD, path, text);
+    return true;
+}
+
+static int launch(const struct launch *l, char *const envp[])
+{
+    const char *preload;
+
+    /* Marmot's commands start themselves again to get rid of the library. */
+    if (own_entry == NULL || l->file == NULL ||
+        strcmp(l->file, "/proc/self/exe") == 0) {
+        return pass(l, envp);
+    }
+    if (refuses(l)) {
+        errno = EPERM;
+        return l->function >= SPAWN ? EPERM : -1;
+    }
+    preload = find_variable(envp, PRELOAD);
+    preload = preload != NULL ? preload + strlen(PRELOAD) : "";
+    return strstr(preload, LIBRARY) != NULL
+               ? pass(l, envp)
+               : pass_with_library(l, envp, preload);
+}
+
+/* ---- the exported functions ---------------------------------------------- */
+
+const char *marmot_preload_unfiltered(void)
+{
+    return guest_unfiltered();
+}
+
+static int execute(enum function function, const char *file, char *const argv[],
+                   char *const envp[])
+{
+    return launch(
+        &(struct launch){.function = function, .file = file, .argv = argv},
+        envp);
+}
+
+EXPORT int execve(const char *path, char *const argv[], char *const envp[])
+{
+    return execute(EXECVE, path, argv, envp);
+}
+
+EXPORT int execv(const char *path, char *const argv[])
+{
+    return execute(EXECVE, path, argv, environ);
+}
+
+EXPORT int execvpe(const char *file, char *const argv[], char *const envp[])
+{
+    return execute(EXECVPE, file, argv, envp);
+}
+
+EXPORT int execvp(const char *file, char *const argv[])
+{
+    return execute(EXECVPE, file, argv, environ);
+}
+
+EXPORT int fexecve(int fd, char *const argv[], char *const envp[])
+{
+    return launch(&(struct launch){FEXECVE, "", argv, .fd = fd}, envp);
+}
+
+/* If `has_environment` is set, the environment follows the list's NULL. */
+static int execute_list(enum function function, const char *file,
+                        const char *first, va_list rest, bool has_environment)
+{
+    size_t count = 1;
+    va_list counted;
+    char **argv;
+
+    va_copy(counted, rest);
+    for (const char *at = first; at != NULL; at = va_arg(counted, char *)) {
+        count++;
+    }
+    va_end(counted);
+    argv = (char **)__builtin_alloca(count * sizeof *argv);
+    argv[0] = (char *)(uintptr_t)first;
+    for (size_t i = 1; i < count; i++) {
+        argv[i] = va_arg(rest, char *);
+    }
+    return execute(function, file, argv,
+                   has_environment ? va_arg(rest, char **) : environ);
+}
+
+EXPORT int execl(const char *path, const char *first, ...)
+{
+    va_list rest;
+    int rv;
+
+    va_start(rest, first);
+    rv = execute_list(EXECVE, path, first, rest, false);
+    va_end(rest);
+    return rv;
+}
+
+EXPORT int execle(const char *path, const char *first, ...)
+{
+    va_list rest;
+    int rv;
+
+    va_start(rest, first);
+    rv = execute_list(EXECVE, path, first, rest, true);
+    va_end(rest);
+    return rv;
+}
+
+EXPORT int execlp(const char *file, const char *first, ...)
+{
+    va_list rest;
+    int rv;
+
+    va_start(rest, first);
+    rv = execute_list(EXECVPE, file, first, rest, false);
+    va_end(rest);
+    return rv;
+}
+
+EXPORT int posix_spawn(pid_t *pid, const char *path,
+                       const posix_spawn_file_actions_t *actions,
+                       const posix_spawnattr_t *attributes, char *const argv[],
+                       char *const envp[])
+{
+    return launch(
+        &(struct launch){SPAWN, path, argv, -1, pid, actions, attributes},
+        envp);
+}
+
+EXPORT int posix_spawnp(pid_t *pid, const char *file,
+                        const posix_spawn_file_actions_t *actions,
+                        const posix_spawnattr_t *attributes, char *const argv[],
+                        char *const envp[])
+{
+    return launch(
+        &(struct launch){SPAWNP, file, argv, -1, pid, actions, attributes},
+        envp);
+}
