@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -24,6 +25,10 @@
 #define SILENCE_MS 30000u
 #define SLOW_SILENCE_MS 600000u
 #define FIRST_PAUSE_US 100000u
+/* Google Cloud Storage and R2 allow one write a second to a key, and answer a
+ * second one with this status. */
+#define TOO_MANY_REQUESTS 429
+#define RATE_LIMIT_PAUSE_US 1000000u
 #define RECEIVE_BYTES (256L << 10)
 #define URL_BYTES 16384
 #define SSE "x-amz-server-side-encryption"
@@ -423,6 +428,14 @@ static int attempt(struct transfer *t)
     return judge(t, code);
 }
 
+static uint64_t pause_us(const struct s3 *s, unsigned failures)
+{
+    uint64_t us = (uint64_t)FIRST_PAUSE_US << failures;
+
+    return status_of(s) == TOO_MANY_REQUESTS ? MAX(us, RATE_LIMIT_PAUSE_US)
+                                             : us;
+}
+
 int s3_send(struct s3 *s, const struct s3_request *request)
 {
     struct storage *storage = &s->storage;
@@ -443,7 +456,7 @@ int s3_send(struct s3 *s, const struct s3_request *request)
         if (rv == 0 || !t.retry || failures >= storage->attempts) {
             break;
         }
-        rv = storage_sleep(storage, (uint64_t)FIRST_PAUSE_US << failures);
+        rv = storage_sleep(storage, pause_us(s, failures));
     }
     return rv;
 }

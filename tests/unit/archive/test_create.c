@@ -5,6 +5,7 @@
 #include <sys/syscall.h>
 
 #include "archive/storage.h"
+#include "base/clock.h"
 #include "base/err.h"
 #include "tests/unit/archive/mock_server.h"
 
@@ -14,6 +15,9 @@
 static struct {
     _Atomic enum { ENFORCES, IGNORES, REFUSES, REFUSES_ALL, DENIES } mode;
     atomic_bool exists, loses_answer, collides, fails_reads, is_uploading;
+    /* It refuses a change within a second of the last one. */
+    atomic_bool limits_writes;
+    uint64_t changed_ms;
     struct buf object, parts;
 } bucket;
 
@@ -36,6 +40,15 @@ int limited_link(const char *from, const char *to)
 {
     errno = EPERM;
     return lacks_links ? -1 : linkat(AT_FDCWD, from, AT_FDCWD, to, 0);
+}
+
+static bool exceeds_write_limit(void)
+{
+    if (bucket.limits_writes && clock_ms() < bucket.changed_ms + 1000) {
+        return true;
+    }
+    bucket.changed_ms = bucket.limits_writes ? clock_ms() : 0;
+    return false;
 }
 
 static struct mock_answer store(bool conditional, const void *bytes, size_t len)
@@ -69,6 +82,9 @@ static struct mock_answer mock_serve(const struct mock_request *r)
                    ? MOCK_ERROR(403, "AccessDenied")
                    : (struct mock_answer){200, (const char *)bucket.object.data,
                                           bucket.object.len};
+    }
+    if (exceeds_write_limit()) {
+        return MOCK_ERROR(429, "SlowDown");
     }
     if (same(r->method, "DELETE")) {
         bucket.exists = bucket.exists && mock_has_parameter(r, "uploadId");
@@ -104,7 +120,7 @@ static int open_bucket(void **state)
     setenv("AWS_ACCESS_KEY_ID", "id", 1);
     setenv("AWS_SECRET_ACCESS_KEY", "secret", 1);
     bucket.mode = ENFORCES;
-    bucket.exists = bucket.fails_reads = false;
+    bucket.exists = bucket.fails_reads = bucket.limits_writes = false;
     return open_storage("s3://b/p", state);
 }
 
@@ -208,6 +224,21 @@ static void the_probe_tells_the_kinds_of_bucket_apart(void **state)
     assert_non_null(strstr(s->why, "403 AccessDenied"));
 }
 
+static void the_probe_passes_with_one_write_a_second(void **state)
+{
+    struct storage *s = *state;
+
+    s->attempts = 3; /* The node's archiver makes no more. */
+    bucket.limits_writes = true;
+    assert_int_equal(storage_probe_condition(s, "probe"),
+                     STORAGE_CONDITION_ENFORCED);
+    assert_false(bucket.exists);
+    bucket.mode = IGNORES;
+    assert_int_equal(storage_probe_condition(s, "probe"),
+                     STORAGE_CONDITION_IGNORED);
+    assert_false(bucket.exists);
+}
+
 #define IN_BUCKET(test) \
     cmocka_unit_test_setup_teardown(test, open_bucket, close_bucket)
 
@@ -221,7 +252,8 @@ int main(void)
         IN_BUCKET(a_retry_recognizes_its_own_object),
         IN_BUCKET(an_unreadable_object_is_neither_ours_nor_a_conflict),
         IN_BUCKET(a_multipart_upload_is_conditional_at_its_completion),
-        IN_BUCKET(the_probe_tells_the_kinds_of_bucket_apart)};
+        IN_BUCKET(the_probe_tells_the_kinds_of_bucket_apart),
+        IN_BUCKET(the_probe_passes_with_one_write_a_second)};
 
     buf_init(&bucket.object, MULTIPART_BYTES);
     buf_init(&bucket.parts, MULTIPART_BYTES);
