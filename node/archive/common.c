@@ -114,7 +114,6 @@ void archiver_notice(struct archiver *a, enum archive_notice kind,
         [NOTICE_NOT_SHARED] = "archive_not_shared",
         [NOTICE_OTHER_DIRECTORY] = "archive_directory_changed",
         [NOTICE_NEW_HISTORY] = "archive_new_history",
-        [NOTICE_OTHER_WRITER] = "archive_other_writer",
         [NOTICE_INCOMPLETE] = "archive_nothing_restored",
         [NOTICE_NOTHING_RESTORED] = "archive_nothing_restored"};
     char text[TEXT_MAX];
@@ -126,7 +125,7 @@ void archiver_notice(struct archiver *a, enum archive_notice kind,
     if (a->notices[kind] == NULL || strcmp(a->notices[kind], text) != 0) {
         log_warn(events[kind], "db=%s why=\"%s\"", db, text);
     }
-    if (a->notices[kind] == NULL || kind <= NOTICE_OTHER_WRITER) {
+    if (a->notices[kind] == NULL || kind == NOTICE_NOT_SHARED) {
         (void)archiver_set_text(&a->notices[kind], text);
     }
     a->noticed_us[kind] = archiver_now_us(a);

@@ -15,9 +15,6 @@
 
 /* An upload begins only this soon after the timeline was seen to be ours. */
 #define FRESH_US SECOND_US
-#define POLLS_PER_LISTING 60u
-/* A container's predecessor may add a timeline after any outage. */
-#define CONTAINER_POLLS_PER_LISTING 6u
 /* An idle node renews its bookmark this often. */
 #define BOOKMARK_EVERY_MS 60000
 
@@ -128,27 +125,6 @@ static int append(struct archiver *a)
     return rv == ERR_NOT_FOUND ? ERR_IO : rv;
 }
 
-static int count_rivals(struct indexer *k)
-{
-    struct timelines all;
-    int rv = timelines_load(&k->io, &all);
-
-    k->has_rivals = false;
-    k->older_rival = 0;
-    for (size_t i = 0; i < all.count; i++) {
-        const struct index_header *h = &all.list[i].header;
-
-        if (h->timeline != k->known.timeline &&
-            !timelines_is_rejected(&all, &all.list[i])) {
-            k->has_rivals = true;
-            k->older_rival =
-                h->began_ms < k->known.began_ms ? h->timeline : k->older_rival;
-        }
-    }
-    timelines_close(&all);
-    return rv;
-}
-
 static int run_update(struct task *task)
 {
     struct archiver *a = archiver_of(task);
@@ -164,7 +140,9 @@ static int run_update(struct task *task)
         index_close(&k->found);
     }
     /* A failure to read other timelines must not hold up this one. */
-    k->counts_rivals = k->counts_rivals && rv == 0 && count_rivals(k) == 0;
+    if (rv == 0) {
+        rivals_search(&k->io, &k->known, &k->search);
+    }
     return rv == 0 && appends && k->found.header.number == 0 ? append(a) : rv;
 }
 
@@ -236,39 +214,6 @@ static void on_surveyed(struct task *task)
     standing_take_survey(a);
 }
 
-static void report_rivals(struct archiver *a)
-{
-    if (!a->indexer.has_rivals) {
-        (void)archiver_set_text(&a->notices[NOTICE_OTHER_WRITER], NULL);
-        if (index_find_history(&a->indexer.table, a->replaced_history) ==
-            NULL) {
-            (void)archiver_set_text(&a->notices[NOTICE_NEW_HISTORY], NULL);
-        }
-        return;
-    }
-    if (a->indexer.older_rival != 0) {
-        archiver_notice(
-            a, NOTICE_OTHER_WRITER, "-",
-            "this cluster began without the older data of another cluster in "
-            "the archive, so a recovery would need a choice. "
-            "To get the older data, recover on empty directories with "
-            "-archive-restore=%016" PRIx64
-            ". "
-            "To keep this cluster's data and let the older data expire, "
-            "restart this node with -archive-restore=%016" PRIx64
-            ". If the other cluster still runs, use another prefix instead",
-            a->indexer.older_rival, a->indexer.known.timeline);
-        return;
-    }
-    archiver_notice(
-        a, NOTICE_OTHER_WRITER, "-",
-        "another cluster or a copy of this cluster also writes to the archive, "
-        "so a recovery would need a choice. To keep this cluster's data, stop "
-        "the other one, and restart this node with "
-        "-archive-restore=%016" PRIx64,
-        a->indexer.known.timeline);
-}
-
 /* The record may have been stored, so its files must stay. Only another record
  * can show that this node writes again. */
 static void note_failed_append(struct archiver *a)
@@ -302,9 +247,7 @@ static void on_updated(struct task *task)
     if (a->stopped) {
         return;
     }
-    if (k->counts_rivals) {
-        report_rivals(a);
-    }
+    rivals_take_search(a);
     if (task->rv == 0 && k->has_tried_append) {
         note_appended(a);
     } else if (k->draft.header.timeline != 0) {
@@ -465,7 +408,6 @@ static void renew_bookmark(struct archiver *a)
 static void begin_update(struct archiver *a)
 {
     struct indexer *k = &a->indexer;
-    uint64_t now = archiver_now_us(a);
 
     if (k->draft.header.timeline != 0) {
         k->bookmark.process = k->process;
@@ -477,14 +419,7 @@ static void begin_update(struct archiver *a)
     k->known = k->table.header;
     k->to_save = k->bookmark;
     k->has_tried_append = false;
-    k->counts_rivals = k->standing == STANDING_OWNER && now >= k->rivals_us;
-    if (k->counts_rivals) {
-        unsigned polls = options_is_single_container(a->node->options)
-                             ? CONTAINER_POLLS_PER_LISTING
-                             : POLLS_PER_LISTING;
-
-        k->rivals_us = now + polls * poll_interval_us(a);
-    }
+    rivals_plan_search(a, poll_interval_us(a));
     start(a, run_update, on_updated);
 }
 

@@ -8,6 +8,7 @@
  *   rows.c          which row of the index belongs to which database
  *   draft.c         the next record of the index
  *   auto_restore.c  -archive-restore
+ *   rivals.c        other timelines, which make the archive ambiguous
  *   standing.c      whose records this cluster continues
  *   indexer.c       reads and appends the records
  *   upload.c        one database's turn
@@ -150,6 +151,21 @@ enum standing {
     STANDING_DISPLACED /* Another writer has continued the timeline. */
 };
 
+/* What the node knows of other timelines. rivals.c owns it. */
+struct rivals {
+    bool exist;
+    bool displaced_by_copy; /* A record with this cluster's id displaced it. */
+    uint64_t older; /* A rival that began before this cluster's data; or 0. */
+    uint64_t
+        compared_with; /* The own timeline at the listing; or 0 for none. */
+};
+
+/* The part of an indexer's job that looks for rivals. */
+struct rival_search {
+    bool lists, checks_clone;
+    struct rivals found;
+};
+
 struct indexer {
     enum standing standing;
     /* Rows that rows.c has changed have a `record` above the table's. */
@@ -167,8 +183,10 @@ struct indexer {
     bool is_appending; /* The last job has a draft. */
     uint64_t
         record_us; /* A record may be needed at this time; or UINT64_MAX. */
-    uint64_t poll_us, rivals_us, retry_us;
-    uint64_t started_us; /* The last job began at this time. */
+    uint64_t poll_us, retry_us;
+    struct rivals rivals;
+    uint64_t listing_us, clone_check_us; /* The next searches for rivals. */
+    uint64_t started_us;                 /* The last job began at this time. */
     /* The last job that found the table current began and ended then. */
     uint64_t verified_us, checked_us;
     uint64_t found_us; /* `found` was read by this time of the lease clock. */
@@ -186,8 +204,8 @@ struct indexer {
     struct index
         rival; /* These released histories of another cluster go first. */
     struct index strays; /* The newest files of these rows are to be deleted. */
-    bool counts_rivals, has_rivals, has_tried_append;
-    uint64_t older_rival; /* This cluster began beside this timeline; or 0. */
+    struct rival_search search;
+    bool has_tried_append;
     /* This node is a single container, and had the lease after it read `found`.
      */
     bool has_lease;
@@ -245,12 +263,11 @@ struct auto_restores {
     struct auto_restore slots[AUTO_RESTORES_MAX];
 };
 
-/* The first four warnings end with their cause. Data that a recovery lacked
+/* The first three warnings end with their cause. Data that a recovery lacked
  * stays missing, so that warning lasts as long as the process. No event shows
  * whether an empty archive was expected, so the last warning expires. */
 enum archive_notice {
     NOTICE_NOT_SHARED,
-    NOTICE_OTHER_WRITER,
     NOTICE_OTHER_DIRECTORY,
     NOTICE_NEW_HISTORY,
     NOTICE_INCOMPLETE,
@@ -464,6 +481,20 @@ void auto_restore_step(struct archiver *a, struct database *db);
 void auto_restore_dispatch(struct archiver *a);
 /* Counts the databases that this node still waits for. */
 unsigned auto_restore_count(const struct archiver *a);
+
+/* ---- rivals.c ---- */
+
+/* Returns the id of a cluster's next timeline. FORMATS.md defines the seed. */
+uint64_t rivals_timeline_id(const struct uuid *cluster, uint64_t seed);
+void rivals_add_condition(const struct archiver *a, struct conditions *found);
+/* Call it after the standing has become STANDING_DISPLACED. */
+void rivals_note_displaced(struct archiver *a, bool by_copy);
+/* Call these before, in and after a job of the indexer. A search that fails
+ * changes nothing. */
+void rivals_plan_search(struct archiver *a, uint64_t interval_us);
+void rivals_search(struct timeline_io *io, const struct index_header *own,
+                   struct rival_search *search);
+void rivals_take_search(struct archiver *a);
 
 /* ---- standing.c ---- */
 

@@ -11,7 +11,6 @@
  *
  * A copy of the cluster has the same id. Its records give it away by a log
  * position or a checksum that this cluster never had, or by this node's id. */
-#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <xxhash.h>
@@ -45,7 +44,7 @@ static void become(struct archiver *a, enum standing next, struct index *x)
     k->standing = next;
     if (is_new) {
         k->has_claimed = a->upkeep.has_swept = false;
-        k->rivals_us = 0;
+        k->listing_us = 0;
     }
     if (next == STANDING_OWNER || next == STANDING_HEIR) {
         k->bookmark.url = a->url_hash;
@@ -76,8 +75,7 @@ static void plan_timeline(struct archiver *a, const struct index_header *parent)
     uint64_t seed =
         a->indexer.survey.has_chosen ? ~parent->timeline : parent->timeline;
 
-    a->indexer.next_timeline =
-        XXH3_64bits_withSeed(&cluster, sizeof cluster, seed);
+    a->indexer.next_timeline = rivals_timeline_id(&cluster, seed);
     a->indexer.next_depth = parent->timeline != 0 ? parent->depth + 1 : 0;
 }
 
@@ -125,17 +123,9 @@ static void yield_to(struct archiver *a, const struct index *other)
                          : k->wants_claim && k->standing != STANDING_HEIR;
     k->wants_claim |= k->has_lease;
     a->has_new_commits |= was_writing || k->has_lease;
-    archiver_notice(
-        a, NOTICE_OTHER_WRITER, "-",
-        "the archive has newer transactions than this node, from %s. This "
-        "cluster archives its own commits in timeline %016" PRIx64
-        ". Stop the unwanted cluster, or give it another prefix",
-        is_of_cluster(a, other)
-            ? "a copy of this cluster or from before a rollback"
-            : "another cluster",
-        k->next_timeline);
     become(a, STANDING_DISPLACED,
            k->standing == STANDING_UNKNOWN ? &k->survey.remembered : &k->table);
+    rivals_note_displaced(a, is_of_cluster(a, other));
 }
 
 /* ---- a newer record ------------------------------------------------------ */

@@ -142,7 +142,6 @@ void archiver_conditions(const struct node *n, struct conditions *found)
         [NOTICE_NOT_SHARED] = CONDITION_ARCHIVE_FAILING,
         [NOTICE_OTHER_DIRECTORY] = CONDITION_ARCHIVE_CHANGED,
         [NOTICE_NEW_HISTORY] = CONDITION_ARCHIVE_NOT_RESTORED,
-        [NOTICE_OTHER_WRITER] = CONDITION_ARCHIVE_CONFLICT,
         [NOTICE_INCOMPLETE] = CONDITION_ARCHIVE_NOT_RESTORED,
         [NOTICE_NOTHING_RESTORED] = CONDITION_ARCHIVE_NOT_RESTORED};
     const struct archiver *a = n->archiver;
@@ -177,6 +176,7 @@ void archiver_conditions(const struct node *n, struct conditions *found)
                        "interval has stretched to %" PRIu64 " s",
                        a->n_behind, oldest_behind_ms(a) / 1000);
     }
+    rivals_add_condition(a, found);
     for (unsigned i = 0; i < NOTICES; i++) {
         if (a->notices[i] != NULL) {
             conditions_add(found, of_notice[i], "%s", a->notices[i]);

@@ -35,13 +35,13 @@ class Costs(DeploymentCase):
             self.assertAlmostEqual(count, documented, delta=documented / 5 + 2 * scale)
 
     def test_idle_databases(self):
-        self.assert_monthly(300, [0], 9000, 530e3)
+        self.assert_monthly(300, [0], 9000, 790e3)
 
     def test_one_busy_database(self):
-        self.assert_monthly(1, [1], 550e3, 1.1e6)
+        self.assert_monthly(1, [1], 550e3, 1.3e6)
 
     def test_databases_that_change_in_100_intervals_a_day(self):
-        self.assert_monthly(300, [3, 4], 1.2e6, 1.1e6)
+        self.assert_monthly(300, [3, 4], 1.2e6, 1.3e6)
 
     def test_busy_databases(self):
-        self.assert_monthly(300, [100], 13.7e6, 5.3e6)
+        self.assert_monthly(300, [100], 13.7e6, 5.6e6)

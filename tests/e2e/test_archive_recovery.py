@@ -182,9 +182,9 @@ class OtherClusters(RecoveryCase):
             self.assertEqual(self.text(*choice), rows)
             self.assertEqual(self.text(*choice, name="untouched.db"), "a")
 
-    def outlive_a_displaced_clone(self):
+    def outlive_a_displaced_clone(self, *flags):
         """Returns production, which is ahead of the clone's timeline, and its id."""
-        cluster = self.site(1)
+        cluster = self.site(1, *flags)
         self.write(cluster[1], "a")
         clone = self.clone(cluster)
         with marmot.Session(cluster[1].path("data/a")) as app:
@@ -193,6 +193,17 @@ class OtherClusters(RecoveryCase):
         self.write(self.start_site(clone)[1], "x")
         clone.stop()
         return cluster, self.timeline(clone[1])
+
+    def test_production_warns_of_a_clone_that_has_begun_its_own_timeline(self):
+        # A listing of all timelines would come only after 60 intervals.
+        cluster, _ = self.outlive_a_displaced_clone("-archive-every", "2s")
+        node = cluster[1]
+        self.assert_warns(node, f"-archive-restore={self.timeline(node)}")
+        node.wait_log("archive_other_writer .*also writes to the archive")
+        cluster.stop()
+        cluster.flags += [f"-archive-restore={self.timeline(node)}"]
+        self.flush(self.start_site(cluster)[1], "a.db")
+        self.assertNotIn("also writes", str(pane.status(node)["health"]))
 
     def test_a_choice_does_not_continue_the_timeline_of_a_clone(self):
         cluster, other = self.outlive_a_displaced_clone()

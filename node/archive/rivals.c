@@ -1,0 +1,161 @@
+/* A rival is a timeline that this cluster does not write, and that the operator
+ * has not rejected. While one exists, the archive is ambiguous.
+ *
+ * Only a listing finds all rivals, and listings are expensive, so they are
+ * rare. A clone that starts behind the archive never writes to this cluster's
+ * timeline, but the id of its own timeline is predictable. One read in each
+ * interval therefore looks for that timeline's first record. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <xxhash.h>
+
+#include "base/log.h"
+#include "node/archive/internal.h"
+#include "pane/conditions.h"
+
+#define POLLS_PER_LISTING 60u
+/* A container's predecessor may add a timeline after any outage. */
+#define CONTAINER_POLLS_PER_LISTING 6u
+
+uint64_t rivals_timeline_id(const struct uuid *cluster, uint64_t seed)
+{
+    return XXH3_64bits_withSeed(cluster, sizeof *cluster, seed);
+}
+
+/* ---- the warning --------------------------------------------------------- */
+
+static void describe(const struct archiver *a, char text[TEXT_MAX])
+{
+    const struct indexer *k = &a->indexer;
+    uint64_t own = k->standing == STANDING_FOUNDER ? k->next_timeline
+                                                   : k->table.header.timeline;
+
+    if (k->standing == STANDING_DISPLACED) {
+        snprintf(text, TEXT_MAX,
+                 "the archive has newer transactions than this node, from %s. "
+                 "This cluster archives its own commits in timeline %016" PRIx64
+                 ". Stop the unwanted cluster, or give it another prefix",
+                 k->rivals.displaced_by_copy
+                     ? "a copy of this cluster or from before a rollback"
+                     : "another cluster",
+                 k->next_timeline);
+    } else if (k->rivals.older != 0) {
+        snprintf(
+            text, TEXT_MAX,
+            "this cluster began without the older data of another cluster in "
+            "the archive, so a recovery would need a choice. "
+            "To get the older data, recover on empty directories with "
+            "-archive-restore=%016" PRIx64
+            ". To keep this cluster's data and let the older data expire, "
+            "restart this node with -archive-restore=%016" PRIx64
+            ". If the other cluster still runs, use another prefix instead",
+            k->rivals.older, own);
+    } else {
+        snprintf(text, TEXT_MAX,
+                 "another cluster or a copy of this cluster also writes to the "
+                 "archive, so a recovery would need a choice. To keep this "
+                 "cluster's data, stop the other one, and restart this node "
+                 "with -archive-restore=%016" PRIx64,
+                 own);
+    }
+}
+
+static void log_rivals(const struct archiver *a)
+{
+    char text[TEXT_MAX];
+
+    describe(a, text);
+    log_warn("archive_other_writer", "db=- why=\"%s\"", text);
+}
+
+void rivals_add_condition(const struct archiver *a, struct conditions *found)
+{
+    char text[TEXT_MAX];
+
+    if (a->indexer.rivals.exist) {
+        describe(a, text);
+        conditions_add(found, CONDITION_ARCHIVE_CONFLICT, "%s", text);
+    }
+}
+
+void rivals_note_displaced(struct archiver *a, bool by_copy)
+{
+    a->indexer.rivals =
+        (struct rivals){.exist = true, .displaced_by_copy = by_copy};
+    log_rivals(a);
+}
+
+/* ---- the search ---------------------------------------------------------- */
+
+void rivals_plan_search(struct archiver *a, uint64_t interval_us)
+{
+    struct indexer *k = &a->indexer;
+    uint64_t now = archiver_now_us(a);
+    unsigned polls = options_is_single_container(a->node->options)
+                         ? CONTAINER_POLLS_PER_LISTING
+                         : POLLS_PER_LISTING;
+
+    k->search = (struct rival_search){0};
+    if (k->standing != STANDING_OWNER) {
+        return;
+    }
+    if (now >= k->listing_us) {
+        k->search.lists = true;
+        k->listing_us = now + polls * interval_us;
+    } else if (now >= k->clone_check_us && !k->rivals.exist) {
+        k->search.checks_clone = true;
+        k->clone_check_us = now + interval_us;
+    }
+}
+
+static bool clone_has_forked(struct storage *s, const struct index_header *own)
+{
+    uint64_t timeline = rivals_timeline_id(&own->cluster, own->timeline);
+    uint64_t checksum;
+
+    return timeline_read_checksum(s, timeline, 1, &checksum) == 0;
+}
+
+void rivals_search(struct timeline_io *io, const struct index_header *own,
+                   struct rival_search *search)
+{
+    struct timelines all;
+
+    if (!search->lists &&
+        !(search->checks_clone && clone_has_forked(io->storage, own))) {
+        return;
+    }
+    if (timelines_load(io, &all) == 0) {
+        search->found.compared_with = own->timeline;
+    }
+    for (size_t i = 0; i < all.count; i++) {
+        const struct index_header *h = &all.list[i].header;
+
+        if (h->timeline != own->timeline &&
+            !timelines_is_rejected(&all, &all.list[i])) {
+            search->found.exist = true;
+            search->found.older =
+                h->began_ms < own->began_ms ? h->timeline : search->found.older;
+        }
+    }
+    timelines_close(&all);
+}
+
+void rivals_take_search(struct archiver *a)
+{
+    struct indexer *k = &a->indexer;
+    const struct rivals before = k->rivals, *found = &k->search.found;
+
+    if (found->compared_with == 0) {
+        return;
+    }
+    k->rivals = *found;
+    if (!found->exist) {
+        if (index_find_history(&k->table, a->replaced_history) == NULL) {
+            (void)archiver_set_text(&a->notices[NOTICE_NEW_HISTORY], NULL);
+        }
+    } else if (!before.exist || before.older != found->older ||
+               before.compared_with != found->compared_with) {
+        log_rivals(a);
+    }
+}
