@@ -31,6 +31,7 @@ static void handle_signals(void (*handler)(int))
 void child_catch_signals(void)
 {
     handle_signals(on_signal);
+    signal(SIGCHLD, SIG_DFL); /* An inherited SIG_IGN would hide exits. */
 }
 
 bool child_interrupted(void)

@@ -7,6 +7,7 @@
 
 #include "base/new_file.h"
 #include "cli/dev/child.h"
+#include "cli/dev/keeper.h"
 #include "pane/peer_user.h"
 
 static void relay(int client, int pane)
@@ -47,7 +48,7 @@ static void serve(int client, const unsigned *panes, unsigned count)
 
 pid_t dashboard_start(int listener, const unsigned *panes, unsigned count)
 {
-    pid_t pid = child_fork(-1);
+    pid_t pid = keeper_fork(-1);
 
     if (pid != 0) {
         return pid;

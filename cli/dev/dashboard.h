@@ -4,8 +4,8 @@
 
 #include <sys/types.h>
 
-/* Starts a process group that serves the listening socket `listener`. `panes`
- * has `count` ports. Returns as fork(). */
+/* Starts a process that serves the listening socket `listener`. `panes`
+ * has `count` ports. Returns as keeper_fork(). */
 pid_t dashboard_start(int listener, const unsigned *panes, unsigned count);
 
 #endif

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +18,8 @@
 #include "cli/dev/dashboard.h"
 #include "cli/dev/directories.h"
 #include "cli/dev/hosts.h"
+#include "cli/dev/keeper.h"
+#include "cli/dev/redirect.h"
 #include "cli/import_source.h"
 #include "cli/internal.h"
 #include "vfs/file/folder_names.h"
@@ -302,10 +303,10 @@ static bool start_nodes(struct hosts *all, bool with_database)
     return true;
 }
 
-static bool uses_port(char *const *program)
+static bool uses(char *const *program, const char *placeholder)
 {
     while (program != NULL && *program != NULL &&
-           strstr(*program, "{port}") == NULL) {
+           strstr(*program, placeholder) == NULL) {
         program++;
     }
     return program != NULL && *program != NULL;
@@ -324,10 +325,21 @@ static void introduce(const struct dev *d)
     for (const struct host *h = all->list; h < all->list + HOSTS; h++) {
         host_database(all, h, path);
         printf("%c  ", h->name);
-        if (uses_port(all->program)) {
+        if (uses(all->program, "{port}")) {
             printf("http://localhost:%u  ", h->program_port);
         }
         puts(path);
+    }
+    if (all->redirected[0] != '\0') {
+        printf("A program that opens %s gets its host's copy.\n", d->source);
+    } else if (all->program != NULL &&
+               (d->source != NULL || !uses(all->program, "{db}"))) {
+        printf(
+            "%sThe program must open its host's file. Pass {db} as an "
+            "argument, or in a variable: -- env DATABASE={db} PROGRAM\n",
+            d->source != NULL ? "Your own file cannot be redirected here, so "
+                                "Marmot refuses to open it. "
+                              : "");
     }
     printf("Dashboard: http://localhost:%u\n", d->dashboard_at);
     puts(
@@ -340,8 +352,11 @@ static bool start(struct dev *d)
     struct hosts *all = &d->hosts;
 
     if (!make_directories(all) || !directories_prepare(all, d->source) ||
-        (d->source != NULL && !copy_source(d)) || !choose_ports(d) ||
-        !start_dashboard(d) || !start_nodes(all, d->source != NULL)) {
+        (d->source != NULL && !copy_source(d)) ||
+        (d->source != NULL && all->program != NULL &&
+         !redirect_prepare(all, d->source)) ||
+        !choose_ports(d) || !start_dashboard(d) ||
+        !start_nodes(all, d->source != NULL)) {
         return false;
     }
     introduce(d);
@@ -355,10 +370,7 @@ static bool start(struct dev *d)
 
 static void finish(struct dev *d)
 {
-    if (d->dashboard > 0) {
-        kill(-d->dashboard, SIGKILL);
-        (void)child_succeeds(d->dashboard);
-    }
+    (void)keeper_end(&d->dashboard);
     for (unsigned i = 0; i < HOSTS; i++) {
         host_kill(&d->hosts.list[i]);
     }

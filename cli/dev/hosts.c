@@ -12,9 +12,13 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/err.h"
 #include "base/out_of_memory.h"
 #include "cli/dev/child.h"
+#include "cli/dev/keeper.h"
+#include "cli/dev/redirect.h"
 #include "cli/internal.h"
+#include "cli/program_environment.h"
 
 #define HEALTHY_MS 60000u
 #define PROGRESS_MS 5000u
@@ -102,7 +106,7 @@ bool host_start_node(struct hosts *all, struct host *h)
     }
     host_path(all, h, "log", path);
     log = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    pid = log < 0 ? -1 : child_fork(log);
+    pid = log < 0 ? -1 : keeper_fork(log);
     if (pid == 0) {
         exec_node(all, h);
     }
@@ -145,13 +149,29 @@ static char *expand(const struct hosts *all, const struct host *h,
     return out;
 }
 
+static void set_program_environment(const struct host *h)
+{
+    char pane[32];
+
+    for (const struct program_variable *v = program_environment;
+         v->name != NULL; v++) {
+        setenv(v->name, v->value, 0);
+    }
+    host_pane(h, pane);
+    setenv("MARMOT_PANE", pane, 1);
+}
+
 static _Noreturn void exec_program(const struct hosts *all,
                                    const struct host *h)
 {
     size_t count = 0, used = 1;
+    int rv = all->redirected[0] != '\0' ? redirect_enter(all, h) : 0;
     const char **argv;
-    char pane[32];
 
+    if (rv != 0) {
+        _exit(cli_fail("cannot redirect %s to this host's copy: %s",
+                       all->redirected, err_str(rv)));
+    }
     while (all->program[count] != NULL) {
         count++;
     }
@@ -171,8 +191,7 @@ static _Noreturn void exec_program(const struct hosts *all,
         argv[used++] = expand(all, h, all->program[i]);
     }
     argv[used] = NULL;
-    host_pane(h, pane);
-    setenv("MARMOT_PANE", pane, 1);
+    set_program_environment(h);
     child_exec_self(argv);
 }
 
@@ -204,7 +223,7 @@ bool host_start_program(struct hosts *all, struct host *h)
     if (pipe2(ends, O_CLOEXEC) != 0) {
         return cli_fail("cannot create a pipe: %s", strerror(errno)) == 0;
     }
-    pid = child_fork(ends[1]);
+    pid = keeper_fork(ends[1]);
     if (pid == 0) {
         exec_program(all, h);
     }
@@ -286,21 +305,6 @@ static void show_output(struct host *h)
     }
 }
 
-/* Ends the process and its descendants, and returns its status. A zombie keeps
- * its number, so the signal cannot reach an unrelated group. */
-static int end_group(pid_t *pid)
-{
-    int status = 0;
-
-    if (*pid != 0) {
-        kill(-*pid, SIGKILL);
-        while (waitpid(*pid, &status, 0) < 0 && errno == EINTR) {
-        }
-    }
-    *pid = 0;
-    return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
-}
-
 static bool has_exited(pid_t pid)
 {
     siginfo_t info = {0};
@@ -316,7 +320,7 @@ static void report_exit(const struct host *h, const char *what, pid_t *pid)
         printf(
             "The %s of %c has exited with status %d. \"start %c\" starts it "
             "again.\n",
-            what, h->name, end_group(pid), h->name);
+            what, h->name, keeper_end(pid), h->name);
     }
 }
 
@@ -352,8 +356,8 @@ bool hosts_attend(struct hosts *all, int fd, int ms)
 
 void host_kill(struct host *h)
 {
-    (void)end_group(&h->program);
-    (void)end_group(&h->node);
+    (void)keeper_end(&h->program);
+    (void)keeper_end(&h->node);
 }
 
 static void terminate(struct hosts *all, pid_t *pid)
@@ -363,11 +367,11 @@ static void terminate(struct hosts *all, pid_t *pid)
     if (*pid == 0) {
         return;
     }
-    kill(-*pid, SIGTERM);
+    kill(*pid, SIGTERM);
     while (!has_exited(*pid) && clock_ms() < end_ms && !child_interrupted()) {
         (void)relay_output(all, -1, STEP_MS);
     }
-    (void)end_group(pid);
+    (void)keeper_end(pid);
 }
 
 void host_stop(struct hosts *all, struct host *h)

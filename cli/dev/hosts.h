@@ -17,7 +17,7 @@
 struct host {
     char name;
     unsigned peer_port, pane_port, program_port;
-    pid_t node, program; /* Each leads a process group, or is 0. */
+    pid_t node, program; /* Each is a keeper (keeper.h), or 0. */
     int output;          /* This pipe has the program's output; or -1. */
     char line[4096]; /* Only whole lines are shown, so that they never mix. */
     size_t line_len;
@@ -27,6 +27,8 @@ struct hosts {
     char directory[HOSTS_DIRECTORY_BYTES];
     const char *database; /* This is the file name on every host. */
     char **program;       /* It has placeholders, and may be NULL. */
+    /* The path of the user's database, if it is redirected (redirect.h). */
+    char redirected[PATH_MAX];
     bool singleton;
     struct mirror_flags files;
     char mirrored[MIRROR_DIRECTORIES_MAX]

@@ -6,6 +6,7 @@
 
 #include "base/out_of_memory.h"
 #include "cli/library.h"
+#include "cli/program_environment.h"
 
 #define BLANKS " \t\r"
 /* These characters before a command change how systemd runs it. */
@@ -111,6 +112,19 @@ static void print_preload(FILE *out, const struct drop_in *d)
     free(values);
 }
 
+static void print_variables(FILE *out, const struct drop_in *d)
+{
+    for (const struct program_variable *v = program_environment;
+         v->name != NULL; v++) {
+        char assignment[64];
+
+        snprintf(assignment, sizeof assignment, "%s=", v->name);
+        if (strstr(d->lines, assignment) == NULL) {
+            fprintf(out, "Environment=%s%s\n", assignment, v->value);
+        }
+    }
+}
+
 /* An assignment without a restriction would begin one. */
 static void allow(FILE *out, const struct drop_in *d, const char *key,
                   const char *what)
@@ -183,14 +197,7 @@ char *drop_in_text(const struct drop_in *d)
     fputs(d->singleton != NULL ? "StartLimitIntervalSec=0\n" : "", out);
     fputs("\n[Service]\n", out);
     print_preload(out, d);
-    fputs(strstr(d->lines, "MARMOT_REQUIRE=") == NULL
-              ? "Environment=MARMOT_REQUIRE=1\n"
-              : "",
-          out);
-    fputs(strstr(d->lines, "MARMOT_BEGIN=") == NULL
-              ? "Environment=MARMOT_BEGIN=immediate\n"
-              : "",
-          out);
+    print_variables(out, d);
     if (d->writable != NULL) {
         fprintf(out, "ReadWritePaths=%s\n", d->writable);
     }

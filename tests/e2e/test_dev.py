@@ -17,8 +17,8 @@ import urllib.request
 
 import manual
 import marmot
+import skips
 from case import Case
-from marmot import eventually
 from ports import consecutive_ports
 
 NOBODY = {"user": 65534, "group": 65534, "extra_groups": []}
@@ -38,6 +38,27 @@ print("serving", flush=True)
 server.serve_forever()
 """
 PROGRAM = "--", marmot.PYTHON, "-c", SERVER, "{db}", "port={port}"
+# It ignores {db}, as a program does that has the path in its settings.
+OWN_PATH = """
+import os, sqlite3, time
+try:
+    sqlite3.connect("shop.db", timeout=30, isolation_level=None).execute("INSERT INTO t VALUES(1)")
+    print("inserted", flush=True)
+except sqlite3.Error as error:
+    print("refused:", error, flush=True)
+time.sleep(600)
+"""
+# One worker has its own process group, one is a daemon, and both ignore SIGTERM.
+WORKERS = """
+trap '' TERM
+set -m
+sh -c 'echo worker $$; exec sleep 600' &
+set +m
+setsid -f sh -c 'echo worker $$; sleep 600; :'
+trap - TERM
+echo main $$
+exec sleep 600
+"""
 
 
 def get(port, path="/"):
@@ -55,9 +76,10 @@ class Dev(Case):
         marmot.make_database(str(self.source), "CREATE TABLE t(a); INSERT INTO t VALUES(0)")
         self.program, self.said = marmot.MARMOT, ""
 
-    def spawn(self, *words, env=(), **options):
+    def spawn(self, *words, env=(), within=(), **options):
+        self.said = ""
         self.dev = marmot.spawn(
-            [self.program, "dev", "-dashboard", "0", "-port", consecutive_ports(3), *words],
+            [*within, self.program, "dev", "-dashboard", "0", "-port", consecutive_ports(3), *words],
             env=marmot.environment(False, TMPDIR=self.temporary, **dict(env)),
             **{"stdin": subprocess.PIPE, **options},
             stdout=subprocess.PIPE,
@@ -96,18 +118,44 @@ class Dev(Case):
         self.assertEqual(list(self.temporary.iterdir()), [])
         self.assertBecomes(self.processes, [])
 
-    def test_an_ordinary_user_has_a_replicated_write(self):
+    def ordinary_user(self):
+        """Returns the options of spawn() for a user without privileges."""
         if os.geteuid() != 0:
             self.skipTest("needs root, to become another user")
-        for path in self.folder, self.temporary:
+        for path in self.folder, self.temporary, self.source:
             path.chmod(0o777)
         self.program = shutil.copy(marmot.MARMOT, self.folder)
-        shutil.copy(marmot.PRELOAD.with_name("libmarmot.so"), self.folder)
-        self.spawn(**NOBODY)
-        self.type("sql a CREATE TABLE t(a); INSERT INTO t VALUES('x')\nsql b SELECT * FROM t", "\nx\n")
+        for library in marmot.PRELOAD, marmot.PRELOAD.with_name("libmarmot.so"):
+            shutil.copy(library, self.folder)
+        return NOBODY
+
+    def without_namespaces(self):
+        """Returns a command that runs a program under Docker's rules for system calls."""
+        program = self.folder / "container"
+        source = pathlib.Path(__file__).with_name("container.c")
+        subprocess.run(["gcc", "-o", program, source], check=True)
+        return [program]
+
+    def need_namespaces(self):
+        if skips.no_user_namespaces():
+            self.skipTest("users may not create namespaces")
+
+    def own_files(self):
+        return {path.name: path.read_bytes() for path in self.folder.glob("shop.db*")}
+
+    def close_input(self):
+        print(file=self.dev.stdin)  # Without any input, only a signal ends the run.
         self.dev.stdin.close()
+
+    def quit(self):
+        self.close_input()
         self.assertEqual(self.dev.wait(), 0)
         self.assertLeavesNothing()
+
+    def test_an_ordinary_user_has_a_replicated_write(self):
+        self.spawn(**self.ordinary_user())
+        self.type("sql a CREATE TABLE t(a); INSERT INTO t VALUES('x')\nsql b SELECT * FROM t", "\nx\n")
+        self.quit()
 
     def test_a_program_and_the_dashboard_survive_each_host(self):
         original = self.source.read_bytes()
@@ -138,9 +186,7 @@ class Dev(Case):
         [second] = self.expect(r"([abc])\| serving")
         self.assertEqual(get(ports[second]), 3)
         self.assertRaises(OSError, get, ports[first])
-        self.dev.stdin.close()
-        self.assertEqual(self.dev.wait(), 0)
-        self.assertLeavesNothing()
+        self.quit()
 
     def test_a_copy_of_a_directory_moves_with_the_singleton(self):
         (self.folder / "uploads").mkdir()
@@ -150,9 +196,7 @@ class Dev(Case):
         self.spawn(*flags, self.source, "--", "sh", "-c", script)
         self.expect(r"a\| found 11\n")
         self.type("stop a", r"[bc]\| found 111\n")
-        self.dev.stdin.close()
-        self.assertEqual(self.dev.wait(), 0)
-        self.assertLeavesNothing()
+        self.quit()
         self.assertEqual([p.read_text() for p in self.folder.glob("uploads/*")], ["1"])
 
     def test_the_example_of_the_manual(self):
@@ -195,11 +239,102 @@ class Dev(Case):
         self.assertEqual(self.dev.wait(), 0)
         self.assertLeavesNothing()
 
-    def test_the_hosts_die_with_the_command(self):
-        self.spawn(self.source, *PROGRAM)
-        self.expect(r"\| serving", 3)
+    def test_a_program_has_the_variables_of_connect_unless_the_user_sets_them(self):
+        header = (marmot.ROOT / "cli/program_environment.h").read_text()
+        begin = re.search(r'"MARMOT_BEGIN", "(\w+)"', header)[1]
+        for env, expected in ({}, f"1 {begin}"), ({"MARMOT_REQUIRE": 0}, f"0 {begin}"):
+            self.spawn("--", "sh", "-c", "echo has $MARMOT_REQUIRE $MARMOT_BEGIN", env=env)
+            self.assertEqual(self.expect(r"\| has ?(.*)", 3), [expected] * 3)
+            self.quit()
+
+    def rehearse_own_path(self, **options):
+        self.need_namespaces()
+        before = self.own_files()
+        self.spawn("shop.db", "--", marmot.PYTHON, "-c", OWN_PATH, cwd=self.folder, **options)
+        self.assertEqual(self.expect(r"\| (inserted|refused.*)", 3), ["inserted"] * 3)
+        self.type("kill a", "b and c continue")
+        self.type("start a", r"a\| inserted")
+        self.type("sql b SELECT 'sum', sum(a) FROM t", r"sum\|\d")
+        self.assertIn("sum|4\n", self.said)
+        self.quit()
+        self.assertEqual(self.own_files(), before)
+
+    def test_a_program_that_opens_the_original_path_gets_its_hosts_copy(self):
+        self.rehearse_own_path(env={"MARMOT_REQUIRE": 0})
+
+    def test_the_original_path_is_redirected_for_an_ordinary_user(self):
+        self.rehearse_own_path(**self.ordinary_user())
+
+    def test_a_program_cannot_delete_or_replace_the_original_or_its_wal(self):
+        self.need_namespaces()
+        crash = "import os, sqlite3, sys; db = sqlite3.connect(sys.argv[1])\n"
+        crash += "db.executescript('INSERT INTO t VALUES(7)'); os._exit(0)"
+        marmot.run([marmot.PYTHON, "-c", crash, self.source])
+        before = self.own_files()
+        script = "rm -f shop.db*; echo >new$$; mv new$$ shop.db; echo >shop.db; echo tried"
+        self.spawn("shop.db", "--", "sh", "-c", script, cwd=self.folder)
+        self.expect(r"\| tried", 3)
+        self.quit()
+        for name in "shop.db", "shop.db-wal":
+            self.assertEqual(self.own_files()[name], before[name])
+
+    def test_without_namespaces_the_original_is_refused(self):
+        before = self.own_files()
+        program = "--", marmot.PYTHON, "-c", OWN_PATH
+        self.spawn("shop.db", *program, cwd=self.folder, within=self.without_namespaces())
+        self.assertEqual(self.expect(r"\| (inserted|refused)", 3), ["refused"] * 3)
+        self.assertRegex(self.said, "cannot be redirected.*Pass {db}")
+        self.quit()
+        self.assertEqual(self.own_files(), before)
+
+    def test_without_namespaces_nothing_starts_if_the_original_would_be_exposed(self):
+        node = self.rows_cluster(1)[1]
+        command = [*self.without_namespaces(), marmot.MARMOT, "dev", "-dashboard", "0"]
+        for source, require, advice in (
+            (self.source, 0, "Unset that variable"),
+            (node.path(), None, "marmot backup"),
+        ):
+            env = {"TMPDIR": self.temporary, "MARMOT_REQUIRE": require}
+            done = marmot.run([*command, source, "--", "true"], env=env)
+            self.assertRegex(done.stdout, f"the program could change {source}.*{advice}")
+            self.assertEqual(done.returncode, 1)
+            self.assertLeavesNothing()
+
+    def start_workers(self):
+        """Returns each host's main process, and all processes of its program."""
+        self.spawn("--", "bash", "-c", WORKERS)
+        found = self.expect(r"([abc])\| (main|worker) (\d+)\n", 9)
+        self.addCleanup(self.kill_leftovers)
+        mains = {host: int(pid) for host, role, pid in found if role == "main"}
+        return mains, {host: {pid for h, _, pid in found if h == host} for host in "abc"}
+
+    def kill_leftovers(self):
+        for pid in self.processes():
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(int(pid), signal.SIGKILL)
+
+    def test_daemons_end_with_their_host_or_program(self):
+        mains, pids = self.start_workers()
+        self.type("kill a", "b and c continue")
+        self.assertEqual(pids["a"] & set(self.processes()), set())
+        self.assertLessEqual(pids["b"] | pids["c"], set(self.processes()))
+        self.type("stop b", "c has no majority")
+        self.assertEqual(pids["b"] & set(self.processes()), set())
+        os.kill(mains["c"], signal.SIGKILL)
+        self.expect("The program of c has exited with status 137")
+        self.assertEqual(pids["c"] & set(self.processes()), set())
+
+    def test_daemons_are_gone_when_the_command_exits(self):
+        for end in self.close_input, lambda: self.dev.send_signal(signal.SIGINT):
+            self.start_workers()
+            end()
+            self.assertEqual(self.dev.wait(), 0)
+            self.assertEqual(self.processes(), [])
+
+    def test_hosts_and_daemons_die_with_the_command(self):
+        self.start_workers()
         self.dev.kill()
-        self.assertTrue(eventually(lambda: not self.processes()), self.processes())
+        self.assertBecomes(self.processes, [])
 
     def test_another_user_cannot_use_the_dashboard(self):
         if os.geteuid() != 0:

@@ -1,0 +1,132 @@
+#include "cli/dev/keeper.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "cli/dev/child.h"
+#include "cli/internal.h"
+
+#define END_SIGNAL SIGHUP
+
+static int shell_status(int status)
+{
+    return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+}
+
+/* Kills the children of this process, and returns their number. A child keeps
+ * its pid until it is collected, so no signal can reach another process. */
+static unsigned kill_children(void)
+{
+    DIR *proc = opendir("/proc");
+    const struct dirent *e;
+    unsigned count = 0;
+
+    while (proc != NULL && (e = readdir(proc)) != NULL) {
+        pid_t pid = (pid_t)strtol(e->d_name, NULL, 10);
+        siginfo_t info;
+
+        count += pid > 0 &&
+                 waitid(P_PID, (id_t)pid, &info,
+                        WEXITED | WNOHANG | WNOWAIT | __WALL) == 0 &&
+                 kill(pid, SIGKILL) == 0;
+    }
+    if (proc != NULL) {
+        closedir(proc);
+    }
+    return count;
+}
+
+/* The children of each killed process are adopted, and die in the next round.
+ */
+static _Noreturn void end_descendants(pid_t child)
+{
+    int child_status = SIGKILL, status;
+    pid_t pid;
+
+    kill(-child, SIGKILL);
+    while (kill_children() > 0) {
+        for (int wait = 0; (pid = waitpid(-1, &status, wait | __WALL)) > 0;
+             wait = WNOHANG) {
+            child_status = pid == child ? status : child_status;
+        }
+    }
+    if (waitpid(-1, NULL, WNOHANG | __WALL) == 0) {
+        cli_fail(
+            "cannot end a process that the program has started as another "
+            "user. End that process yourself");
+    }
+    _exit(shell_status(child_status));
+}
+
+/* Collects exited orphans. Returns true if `child` has exited. It remains a
+ * zombie, so that the number of its process group stays reserved. */
+static bool collect_orphans(pid_t child)
+{
+    for (;;) {
+        siginfo_t info = {0};
+
+        (void)waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT);
+        if (info.si_pid == 0 || info.si_pid == child) {
+            return info.si_pid == child;
+        }
+        (void)waitpid(info.si_pid, NULL, 0);
+    }
+}
+
+static _Noreturn void keep(pid_t child, const sigset_t *signals)
+{
+    int number = 0;
+
+    while (number != END_SIGNAL && !collect_orphans(child)) {
+        number = sigwaitinfo(signals, NULL);
+        if (number == SIGTERM) {
+            kill(-child, SIGTERM);
+        }
+    }
+    end_descendants(child);
+}
+
+pid_t keeper_fork(int output)
+{
+    sigset_t all, before;
+    pid_t pid;
+
+    /* The keeper must not miss a signal that arrives before it waits. */
+    sigfillset(&all);
+    sigprocmask(SIG_BLOCK, &all, &before);
+    pid = child_fork(output);
+    if (pid == 0) {
+        pid = prctl(PR_SET_CHILD_SUBREAPER, 1) == 0 &&
+                      prctl(PR_SET_PDEATHSIG, END_SIGNAL) == 0
+                  ? child_fork(-1)
+                  : -1;
+        if (pid < 0) {
+            _exit(cli_fail("cannot start a process: %s", strerror(errno)));
+        }
+        if (pid > 0) {
+            keep(pid, &all);
+        }
+    }
+    sigprocmask(SIG_SETMASK, &before, NULL);
+    return pid;
+}
+
+int keeper_end(pid_t *pid)
+{
+    int status = 0;
+
+    if (*pid > 0) {
+        kill(*pid, END_SIGNAL);
+        while (waitpid(*pid, &status, 0) < 0 && errno == EINTR) {
+        }
+    }
+    *pid = 0;
+    return shell_status(status);
+}

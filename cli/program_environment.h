@@ -1,0 +1,17 @@
+/* The variables that marmot connect and marmot dev give to a program. A value
+ * that the user has set for the program takes precedence. */
+#ifndef CLI_PROGRAM_ENVIRONMENT_H
+#define CLI_PROGRAM_ENVIRONMENT_H
+
+#include <stddef.h>
+
+/* The name of the last row is NULL. */
+static const struct program_variable {
+    const char *name, *value;
+} program_environment[] = {
+    {"MARMOT_REQUIRE", "1"},
+    {"MARMOT_BEGIN", "immediate"},
+    {NULL, NULL},
+};
+
+#endif
