@@ -254,6 +254,7 @@ help:
 	@echo "bench      commits and reads against plain SQLite, as ratios;"
 	@echo "bench-applications  Python, PHP and Go programs against SQLite and PostgreSQL: 9 minutes"
 	@echo "bench-supervisor  the cost of marmot run for Go and for unrelated files: 1 minute"
+	@echo "bench-begin  Django's transactions with each value of MARMOT_BEGIN: 5 minutes"
 	@echo "bench-compare  against PostgreSQL and dqlite, and between distant nodes: 10 minutes"
 	@echo "bench-tenants  the cost of 500 and 5000 databases (TENANTS=\"500 5000\")"
 	@echo "bench-full all of it: half an hour on a quiet machine"

@@ -10,7 +10,7 @@
 void doctor_settings_shared(struct doctor *d, const char *path)
 {
     doctor_say(d, FINDING_NOTE, path, NULL,
-               "MARMOT_BEGIN=immediate applies, and the default busy timeout "
+               "MARMOT_BEGIN applies, and the default busy timeout "
                "is 5 s");
 }
 
@@ -20,7 +20,7 @@ void doctor_settings_compiled_in(struct doctor *d, const char *path,
     doctor_say(d, FINDING_NOTE, path,
                "configure the program to use BEGIN IMMEDIATE for transactions "
                "that read before they write",
-               "MARMOT_BEGIN=immediate does not apply, because the program "
+               "MARMOT_BEGIN does not apply, because the program "
                "calls its own SQLite directly");
     if (!e->sets_timeout) {
         doctor_say(
@@ -76,7 +76,7 @@ void doctor_settings_interpreter(struct doctor *d, const char *name)
         doctor_say(d, FINDING_NOTE, d->program,
                    "if the module has SQLite compiled in, set a busy timeout "
                    "and use BEGIN IMMEDIATE",
-                   "MARMOT_BEGIN=immediate and the default busy timeout apply "
+                   "MARMOT_BEGIN and the default busy timeout apply "
                    "only to modules that use a shared SQLite");
     }
 }

@@ -243,7 +243,7 @@ spec:
         image: shop
         command: [/marmot/bin/marmot-run, --, "shop"]
         env:
-        - {name: MARMOT_BEGIN, value: "immediate"}
+        - {name: MARMOT_BEGIN, value: "reserve"}
         - {name: MARMOT_REQUIRE, value: "1"}
         securityContext:
           allowPrivilegeEscalation: false

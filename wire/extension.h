@@ -15,7 +15,7 @@ enum extension_subtype {
     EXTENSION_FEATURES = 1,  /* It has all feature bits of the sender. */
     EXTENSION_FILES = 2,     /* wire/file_message.h */
     EXTENSION_SINGLETON = 4, /* wire/singleton_report.h */
-    EXTENSION_WRITING = 6,   /* The body is the uuid of a database. */
+    EXTENSION_WRITING = 6,   /* node/cluster/lock_delay.c */
     EXTENSION_ARCHIVE = 9,   /* wire/archived.h */
 };
 

@@ -54,6 +54,7 @@ static const struct shape {
     [SESSION_LOCK_OR_CHAIN] = {true, 0, 0},
     [SESSION_QUEUE_DIRECT] = {true, 0, 0},
     [SESSION_PASSED] = {true, 0, 0},
+    [SESSION_RESERVE] = {true, 0, 0},
     [SESSION_CHECKPOINT] = {true, 0, 0},
     [SESSION_CHECKPOINT_LOCK] = {true, 0, 0},
     [SESSION_SINGLETON] = {true, SESSION_SINGLETON_BYTES, 0},

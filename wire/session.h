@@ -49,6 +49,10 @@
  *   OUTCOME                  ->   COMMITTED | CONFLICT | UNKNOWN
  *                                          (may take long)
  *
+ * Reservations (vfs/client/guest_reserve.h), where the slot file says so:
+ *
+ *   RESERVE                       as LOCK; a GRANT leaves the slot RESERVED
+ *
  * `marmot run -singleton` (wire/singleton.h). None needs a HELLO:
  *
  *   SUPERVISOR               ->   SUPERVISOR_STATE | REFUSED
@@ -112,6 +116,7 @@ enum session_kind {
     SESSION_LOCK_OR_CHAIN,
     SESSION_QUEUE_DIRECT = 15,
     SESSION_PASSED,
+    SESSION_RESERVE,
     SESSION_CHECKPOINT = 20,
     SESSION_CHECKPOINT_LOCK,
     SESSION_SINGLETON = 24,

@@ -15,6 +15,8 @@
 /* Announcements repeat at this interval, which also applies to a slow commit.
  */
 #define ANNOUNCE_US 8000u
+/* An announced reservation counts for this long, unless it is repeated. */
+#define RESERVED_US 250000u
 /* A new leader grants no lease until those of its predecessor have expired. */
 #define NEW_LEADER_LEASES 3u
 /* A lease takes a request, a proof of leadership and perhaps a recall. */
@@ -51,8 +53,10 @@ static bool is_cluster_the_cause(struct node *n, const struct database *db,
            is_voter_silent(n, db->group);
 }
 
-static void send_writing(struct node *n, const struct database *db)
+static void send_writing(struct node *n, const struct database *db,
+                         bool only_reserved)
 {
+    const uint8_t reserved = only_reserved;
     uint64_t voters[NODES_MAX];
     unsigned count = groups_voters(n->groups, db->group, voters);
     struct buf out;
@@ -60,6 +64,7 @@ static void send_writing(struct node *n, const struct database *db)
     buf_init(&out, PACKET_BYTES_MAX);
     (void)extension_begin(EXTENSION_WRITING, &out);
     buf_append(&out, &db->m->uuid, sizeof db->m->uuid);
+    buf_append(&out, &reserved, sizeof reserved);
     for (unsigned i = 0; i < count && out.err == 0; i++) {
         if (voters[i] != n->env.node_id &&
             features_of_member(n, voters[i], FEATURE_EXTENSION)) {
@@ -69,12 +74,17 @@ static void send_writing(struct node *n, const struct database *db)
     buf_close(&out);
 }
 
-/* A lock that is only reserved for a waiting program is no transaction. That
+/* A lock that is only offered to a waiting program is no transaction. That
  * program may have given up, and plain SQLite would refuse nobody. */
-static bool has_transaction(const struct database *db)
+static void announce_transaction(struct node *n, const struct database *db)
 {
-    return db->chain.writer != NULL ||
-           slot_state_of_others(db->slot, 0) == SLOT_OWNED;
+    enum slot_state state = db->chain.writer != NULL
+                                ? SLOT_OWNED
+                                : slot_state_of_others(db->slot, 0);
+
+    if (state == SLOT_OWNED || state == SLOT_RESERVED) {
+        send_writing(n, db, state == SLOT_RESERVED);
+    }
 }
 
 static void announce_writer(struct node *n, struct database *db)
@@ -92,9 +102,7 @@ static void announce_writer(struct node *n, struct database *db)
             s->turn == TURN_OWNED ? s->since_us + OPEN_US : now + ANNOUNCE_US;
     }
     if (now >= *due_us) {
-        if (has_transaction(db)) {
-            send_writing(n, db);
-        }
+        announce_transaction(n, db);
         *due_us = now + ANNOUNCE_US;
     }
     db_wake_after(db, *due_us - now);
@@ -112,7 +120,14 @@ void lock_delay_receive(struct node *n, uint64_t peer, const void *body,
     }
     memcpy(&uuid, body, sizeof uuid);
     db = catalog_find_uuid(n, &uuid);
-    if (db != NULL && !list_empty(&db->waiters) && !db->lease.held) {
+    if (db == NULL || list_empty(&db->waiters) || db->lease.held) {
+        return;
+    }
+    /* Earlier releases send only the uuid. */
+    if (len > sizeof uuid && ((const uint8_t *)body)[sizeof uuid] == 1) {
+        slot_set_remote_reserved(db->slot, db_now(db) + RESERVED_US);
+    } else {
+        slot_set_remote_reserved(db->slot, 0);
         slot_set_remote_write(db->slot, db_now(db));
     }
 }

@@ -314,6 +314,9 @@ static int session_request(struct session *s, const struct session_message *m)
     case SESSION_LOCK_OR_CHAIN:
         on_lock(s, slot_lock_or_chain);
         return 0;
+    case SESSION_RESERVE:
+        on_lock(s, slot_reserve);
+        return 0;
     case SESSION_QUEUE:
     case SESSION_QUEUE_DIRECT:
         on_queue(s, m->kind == SESSION_QUEUE_DIRECT);

@@ -50,6 +50,7 @@ struct session {
     bool chains;       /* it can take its turn in a chain */
     bool passes_turns; /* It can use the turn word and the chain buffer. */
     bool local_lock;   /* Its turn is for a checkpoint, and cannot commit. */
+    bool reserves; /* It waits for a reservation, not for the lock itself. */
     uint64_t dev, inode;
     uint32_t pid;         /* The pid that the session reports. */
     uint32_t seen_pid;    /* The pid that this node sees, or 0. */

@@ -92,7 +92,11 @@ static void slot_keep_step(struct database *db)
         (db->owner != NULL && db->owner->turn == TURN_COMMITTING)) {
         db->env->wake_after(db->env->data, db, keep);
     } else if (db->owner != NULL) {
-        db->env->wake_after(db->env->data, db, 10 * keep);
+        uint64_t reserved = slot_reservation_left_us(db->slot, now(db));
+
+        db->env->wake_after(
+            db->env->data, db,
+            reserved > 0 && reserved < 10 * keep ? reserved : 10 * keep);
     }
 }
 
@@ -115,7 +119,11 @@ static bool grant(struct session *s)
     }
     ASSERT(s->local_lock || db->lease.held);
     slot_taken(s);
-    slot_grant(db->slot, (uint32_t)s->id);
+    if (s->reserves) {
+        slot_grant_reserved(db->slot, (uint32_t)s->id, now(db));
+    } else {
+        slot_grant(db->slot, (uint32_t)s->id);
+    }
     m.position = s->base;
     FAILPOINT("node.granted");
     db->env->session_send(db->env->data, s, &m);
@@ -237,7 +245,7 @@ static bool was_renamed(const struct database *db)
            database_path_is_outdated(db);
 }
 
-static void lock(struct session *s)
+static void lock(struct session *s, bool reserves)
 {
     struct database *db = s->db;
     char why[TEXT_MAX / 2];
@@ -262,6 +270,7 @@ static void lock(struct session *s)
         session_refuse(s, REASON_READONLY, copy_blocked_text(&db->copy));
         return;
     }
+    s->reserves = reserves;
     if (s->turn == TURN_OFFERED && grant(s)) {
         return;
     }
@@ -297,20 +306,30 @@ static void lock(struct session *s)
     wake(db);
 }
 
-void slot_lock(struct session *s)
+static void lock_outside_chain(struct session *s, bool reserves)
 {
     s->chains = false;
     if (s->db->chain.writer == s) {
         (void)chain_withdraw(s->db);
     }
-    lock(s);
+    lock(s, reserves);
+}
+
+void slot_lock(struct session *s)
+{
+    lock_outside_chain(s, false);
+}
+
+void slot_reserve(struct session *s)
+{
+    lock_outside_chain(s, true);
 }
 
 void slot_lock_or_chain(struct session *s)
 {
     s->chains = true;
     if (s->turn != TURN_INVITED) { /* or its CHAIN is on its way */
-        lock(s);
+        lock(s, false);
     }
 }
 
@@ -331,6 +350,7 @@ void slot_lock_locally(struct session *s)
         list_push_front(&db->waiters, &s->wait);
         session_turn(s, TURN_WAITING);
         s->local_lock = true;
+        s->reserves = false;
         if (grant(s)) {
             return;
         }
@@ -351,6 +371,7 @@ void slot_queue(struct session *s, bool may_write)
         return;
     }
     s->chains = true;
+    s->reserves = false;
     list_push(&db->waiters, &s->wait);
     session_turn(s, TURN_WAITING);
     session_turn(s, TURN_PARKED);

@@ -9,6 +9,8 @@
 
 void slot_lock(struct session *s);
 void slot_lock_or_chain(struct session *s);
+/* As slot_lock(), for a reservation (vfs/shared/slot_word.h). */
+void slot_reserve(struct session *s);
 void slot_park(struct session *s);
 /* Combines the lock request and slot_park() without an answer. A session that
  * cannot be queued gets an offer, so that it asks and learns the reason. */

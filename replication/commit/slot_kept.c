@@ -152,6 +152,9 @@ static void look_at_orphan(struct database *db)
 void slot_look(struct database *db)
 {
     chain_look(db);
+    if (slot_state_of_others(db->slot, 0) == SLOT_RESERVED) {
+        slot_expire_reservation(db->slot, db_now(db));
+    }
     if (db->orphan != 0) {
         look_at_orphan(db);
     } else if (db->owner != NULL) {

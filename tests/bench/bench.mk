@@ -29,4 +29,12 @@ bench-supervisor: all $(addprefix $(BUILD)/bench/,client go/client other_files_d
 	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 \
 	    tests/bench/applications/supervisor.py $(SUPERVISOR)
 
-.PHONY: bench-applications bench-supervisor
+$(BUILD)/bench/django:
+	/usr/bin/python3 -m pip install --quiet --root-user-action ignore --target $@ django==5.1.4
+
+# BEGIN has the arguments of tests/bench/applications/begin.py.
+bench-begin: all $(BUILD)/bench/django
+	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 \
+	    tests/bench/applications/begin.py $(BEGIN)
+
+.PHONY: bench-applications bench-supervisor bench-begin

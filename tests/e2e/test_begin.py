@@ -176,7 +176,7 @@ class Begin(SharedCase):
             )
             return " ".join(f["what"] for f in json.loads(report)["findings"])
 
-        self.assertIn("MARMOT_BEGIN=immediate applies", findings(self.folder / "probe"))
+        self.assertIn("MARMOT_BEGIN applies", findings(self.folder / "probe"))
         self.assertNotIn("no busy timeout", findings(self.folder / "probe"))
         self.assertRegex(findings(own), "does not apply.*no busy timeout by default")
         self.assertEqual(len(self.output(own, self.shared[1].path()).split()), 9)

@@ -24,7 +24,7 @@ import singleton
 DIRECTORY = "/var/lib/marmot/databases"
 PASSWORD = "a-long-password-1"
 START_SECONDS = 180
-PRELOADED = {"LD_PRELOAD": marmot.PRELOAD, "MARMOT_BEGIN": "immediate"}
+PRELOADED = {"LD_PRELOAD": marmot.PRELOAD, "MARMOT_BEGIN": "reserve"}
 
 
 def expect(what: str, seen: object, wanted: object) -> None:

@@ -73,6 +73,7 @@ struct guest_client {
     struct position base;    /* that the next proposal builds on */
     bool resumed;            /* the lock belongs to a connection that broke */
     bool hurried;            /* others wait while the lock is asked for */
+    bool reserves;           /* The current request is for a reservation. */
     uint32_t answer_ms;      /* how long a commit may wait for its answer */
     pthread_mutex_t *mutex;  /* held by who uses it; NULL: nobody else can */
     enum attached_role role; /* Owned by guest_attached.c. */
@@ -168,6 +169,8 @@ int guest_client_lock_locally(struct guest_client *c);
 bool guest_client_another_writes(const struct guest_client *c);
 /* Returns true if another session is known to have taken the lock. */
 bool guest_client_another_holds(const struct guest_client *c);
+/* Returns true if the lock is only reserved, by a session on any node. */
+bool guest_client_another_reserves(const struct guest_client *c);
 /* Returns true if another session is offered the lock and has not taken it. */
 bool guest_client_another_is_offered(const struct guest_client *c);
 /* Returns true if no session holds the lock, and this one is offered a turn in
@@ -186,6 +189,10 @@ bool guest_client_retake(struct guest_client *c);
  * ours? A node that starts clears the slot word before it takes the WRITE slot
  * exclusively, so once both are ours, no later node touches the file. */
 bool guest_client_owns(struct guest_client *c);
+
+/* Changes this session's reservation into the lock. The WRITE slot of the -shm
+ * must be held before. Returns false if the reservation has ended. */
+bool guest_client_upgrade(struct guest_client *c);
 
 /* Is the connection on which the lock was granted still there? */
 bool guest_client_alive(struct guest_client *c);

@@ -243,7 +243,7 @@ int guest_db_grant(struct guest_db *db, struct position *position)
     if (err == ERR_BUSY && guest_client_has_news(&db->client)) {
         guest_wait_skip();
     }
-    if (err != 0) {
+    if (err != 0 && !db->client.reserves) {
         guest_db_refused(db, "the write lock was refused", err);
     }
     return err;

@@ -19,6 +19,7 @@
 #include "vfs/client/guest_client.h"
 #include "vfs/client/guest_exclusive.h"
 #include "vfs/client/guest_new.h"
+#include "vfs/client/guest_reserve.h"
 #include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_sqlite.h"
 #include "vfs/client/outage_wait.h"
@@ -69,6 +70,7 @@ struct guest_db {
     struct guest_view view;
     struct guest_chain chain;
     struct guest_checkpoint checkpoint;
+    struct guest_reserve reserve;
 
     struct guest_client client;
     struct guest_busy busy; /* The connection's busy handler. */

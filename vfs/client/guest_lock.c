@@ -16,16 +16,15 @@
 #include <time.h>
 
 #include "base/clock.h"
-#include "base/err.h"
 #include "base/failpoint.h"
 #include "vfs/capture/guest_order.h"
 #include "vfs/chain/guest_chain.h"
 #include "vfs/chain/guest_results.h"
 #include "vfs/client/guest_attached.h"
-#include "vfs/client/guest_code.h"
 #include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_fresh.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_slot.h"
 #include "vfs/client/guest_wait.h"
 
 enum { WRITE = 0, CKPT = 1, READ0 = 3, READ1 = 4, RESET_SLOTS = 4 };
@@ -64,71 +63,19 @@ static void index_state(const uint8_t *header, struct wal_state *state)
     memcpy(state->salt, header + AT_SALT, sizeof state->salt);
 }
 
-static int hold_slot(struct guest_db *db)
-{
-    return base_shm_lock(db, WRITE, 1, SQLITE_SHM_LOCK | SQLITE_SHM_SHARED);
-}
-
-static int let_slot_go(struct guest_db *db)
-{
-    return base_shm_lock(db, WRITE, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED);
-}
-
-/* The real slot first: a node that starts after ours died takes it exclusively
- * for a moment, so either we see that ours is gone, or it sees us. */
-static bool retake(struct guest_db *db)
-{
-    if (!guest_client_kept(&db->client) || hold_slot(db) != SQLITE_OK) {
-        return false;
-    }
-    if (guest_client_retake(&db->client)) {
-        guest_wait_end();
-        FAILPOINT("guest.retaken");
-        return true;
-    }
-    let_slot_go(db);
-    return false;
-}
-
-/* Our node may have died since it granted the lock, and the next one may have
- * taken the file before the real slot was ours. */
-static int ask(struct guest_db *db, bool local)
-{
-    uint64_t began_us = clock_us();
-    struct position position;
-    int err = local ? guest_client_lock_locally(&db->client)
-                    : guest_db_grant(db, &position);
-    int rc;
-
-    if (err != 0) {
-        guest_wait_refused(began_us);
-        return guest_code_lock(err);
-    }
-    guest_wait_end();
-    FAILPOINT("guest.granted");
-    rc = hold_slot(db);
-    if (rc == SQLITE_OK && !guest_client_owns(&db->client)) {
-        let_slot_go(db);
-        rc = SQLITE_BUSY;
-    }
-    if (rc != SQLITE_OK) {
-        guest_client_unlock(&db->client, UNLOCK_NOTHING, NULL, true);
-    }
-    return rc;
-}
-
 static int acquire(struct guest_db *db)
 {
     uint64_t since_us;
     int rc;
 
-    if (retake(db)) {
+    if ((guest_reserve_before_write(db) && guest_slot_upgrade(db)) ||
+        guest_slot_retake(db)) {
         return SQLITE_OK;
     }
     since_us = clock_us();
-    rc = ask(db, false);
+    rc = guest_slot_ask(db, false);
     while (rc == SQLITE_BUSY && outage_wait_sleep(db, &since_us)) {
-        rc = retake(db) ? SQLITE_OK : ask(db, false);
+        rc = guest_slot_retake(db) ? SQLITE_OK : guest_slot_ask(db, false);
     }
     return rc;
 }
@@ -171,7 +118,7 @@ static int lock_write(struct guest_db *db)
     }
     if (!guest_db_snapshot_is_current(db)) {
         guest_db_stale(db);
-        let_slot_go(db);
+        guest_slot_release(db);
         return SQLITE_BUSY_SNAPSHOT;
     }
     guest_db_begin_writing(db, index_page_size(db->seen));
@@ -184,7 +131,8 @@ int guest_lock_for_checkpoint(struct guest_db *db, bool local)
     int rc;
 
     db->client.has_views = false;
-    rc = !local && retake(db) ? SQLITE_OK : ask(db, local);
+    rc =
+        !local && guest_slot_retake(db) ? SQLITE_OK : guest_slot_ask(db, local);
     if (rc == SQLITE_OK) {
         (void)guest_db_index_header(db, db->seen);
         guest_db_begin_writing(db, index_page_size(db->seen));
@@ -231,7 +179,7 @@ int guest_unlock_write(struct guest_db *db)
     guest_attached_end(&db->client);
     guest_wait_end();
     FAILPOINT("guest.told");
-    return let_slot_go(db);
+    return guest_slot_release(db);
 }
 
 static bool is_writer(const struct guest_db *db, int slot, int flags)
@@ -331,6 +279,7 @@ static void note_lock(struct guest_db *db, int slot, int count, int flags)
 
 static int transaction_lock(struct guest_db *db, int slot, int count, int flags)
 {
+    bool was_private = db->view.n_private > 0;
     int rc;
 
     if (db->managed && guest_db_forked(db)) {
@@ -360,6 +309,11 @@ static int transaction_lock(struct guest_db *db, int slot, int count, int flags)
     if (begins_to_read(db, slot, flags) &&
         (rc = admit_reader(db)) != SQLITE_OK) {
         return rc;
+    }
+    /* After a private index, SQLite finds another header and locks again. */
+    if (db->reserve.enabled && !was_private &&
+        begins_to_read(db, slot, flags)) {
+        guest_reserve_before_read(db);
     }
     if (db->managed && is_writer(db, slot, flags)) {
         return lock_write(db);
@@ -436,6 +390,11 @@ int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
         return rc == SQLITE_OK ? checkpoint_lock(db, slot, count, flags) : rc;
     }
     rc = transaction_lock(db, slot, count, flags);
+    if (db->reserve.enabled) {
+        guest_reserve_after_lock(
+            db,
+            slot >= READ0 && flags == (SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED));
+    }
     if (db->checkpoint.committed && db->read_locks == 0 && !db->writer &&
         !db->view.active) {
         end_commit(db);

@@ -142,6 +142,14 @@ static bool sets_wal_for_attached(const struct guest_db *db, const char *mode)
            sqlite3_db_name(*db->client.user, 2) != NULL;
 }
 
+/* Reads the value of a boolean pragma. */
+static bool is_true(const char *value)
+{
+    return strtol(value, NULL, 10) > 0 || sqlite3_stricmp(value, "on") == 0 ||
+           sqlite3_stricmp(value, "yes") == 0 ||
+           sqlite3_stricmp(value, "true") == 0;
+}
+
 int guest_pragma(struct guest_db *db, char **argument)
 {
     const char *name = argument[1];
@@ -155,6 +163,9 @@ int guest_pragma(struct guest_db *db, char **argument)
     }
     if (sqlite3_stricmp(name, "wal_checkpoint") == 0) {
         db->checkpoint.due_us = 0; /* The next one is not the automatic one. */
+    }
+    if (sqlite3_stricmp(name, "query_only") == 0 && argument[2] != NULL) {
+        db->reserve.query_only = is_true(argument[2]);
     }
     if (sqlite3_stricmp(name, "marmot_status") == 0) {
         return status(db, argument);

@@ -3,11 +3,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "wire/trace.h"
 
 #define WAITS_MAGIC 0x3153544941574d4dull
 #define RESULTS_MAGIC 0x31544c5345524d4dull
+#define BEGIN_MAGIC 0x314e494745424d4dull
 #define WAIT_DEFAULT_MS 5000u
 #define MS_DIGITS_MAX 9
 
@@ -63,6 +65,9 @@ __attribute__((constructor)) void guest_settings_load(void)
     inherited = at_load.results_magic == RESULTS_MAGIC;
     at_load.results_magic = RESULTS_MAGIC;
     load(at_load.results, sizeof at_load.results, inherited, "MARMOT_RESULTS");
+    inherited = at_load.begin_magic == BEGIN_MAGIC;
+    at_load.begin_magic = BEGIN_MAGIC;
+    load(at_load.begin, sizeof at_load.begin, inherited, "MARMOT_BEGIN");
 }
 
 const struct guest_settings *guest_settings_at_load(void)
@@ -140,6 +145,11 @@ bool guest_settings_provisional_results(void)
 {
     return strcmp(setting(at_load.results, "MARMOT_RESULTS"), "provisional") ==
            0;
+}
+
+bool guest_settings_reserves(void)
+{
+    return strcasecmp(setting(at_load.begin, "MARMOT_BEGIN"), "reserve") == 0;
 }
 
 uint32_t guest_settings_lock_wait_ms(void)

@@ -22,6 +22,9 @@ struct guest_settings {
     /* A preloaded library of release b7f1a39c has no fields from here on. */
     uint64_t results_magic;
     char results[16]; /* MARMOT_RESULTS, or "" */
+    /* A preloaded library of release fea86da5 has no fields from here on. */
+    uint64_t begin_magic;
+    char begin[16]; /* MARMOT_BEGIN, or "" */
 };
 
 /* Returns true if databases that no node manages must be refused. */
@@ -54,6 +57,9 @@ uint32_t guest_settings_lock_wait_ms(void);
 
 /* Returns true for MARMOT_RESULTS=provisional, and for no other value. */
 bool guest_settings_provisional_results(void);
+
+/* Returns true for MARMOT_BEGIN=reserve. */
+bool guest_settings_reserves(void);
 
 /* Reads the variables. It runs when the library is loaded. */
 void guest_settings_load(void);

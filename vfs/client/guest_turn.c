@@ -22,6 +22,8 @@
 #define ASK_AGAIN_NS 5000000
 /* A queued session repeats its request this often. */
 #define ASK_AGAIN_US 100000u
+/* A running node ends a reservation within this time of its deadline. */
+#define EXPIRY_US 500000u
 
 static int send_kind(struct guest_client *c, enum session_kind kind)
 {
@@ -85,6 +87,19 @@ bool guest_client_another_holds(const struct guest_client *c)
              turn_look(c->slot).taken));
 }
 
+bool guest_client_another_reserves(const struct guest_client *c)
+{
+    if (c->slot == NULL) {
+        return false;
+    }
+    if (slot_state_of_others(c->slot, c->session) == SLOT_RESERVED) {
+        return slot_reservation_left_us(
+                   c->slot, clock_us() + c->offsets.us - EXPIRY_US) > 0;
+    }
+    return !guest_client_another_writes(c) &&
+           slot_is_reserved_remotely(c->slot, c->offsets.us);
+}
+
 bool guest_client_another_is_offered(const struct guest_client *c)
 {
     uint32_t holder;
@@ -106,6 +121,7 @@ bool guest_client_is_next_in_chain(const struct guest_client *c)
 bool guest_client_lock_is_untaken(const struct guest_client *c)
 {
     return !guest_client_another_writes(c) ||
+           guest_client_another_reserves(c) ||
            guest_client_another_is_offered(c) ||
            guest_client_is_next_in_chain(c);
 }
@@ -159,8 +175,9 @@ static int ask_for_lock(struct guest_client *c, struct patience *patience,
                         struct session_message *m, bool *sent_park)
 {
     const struct session_message lock = {
-        .kind = guest_client_chains(c) && !c->declined ? SESSION_LOCK_OR_CHAIN
-                                                       : SESSION_LOCK};
+        .kind = c->reserves                              ? SESSION_RESERVE
+                : guest_client_chains(c) && !c->declined ? SESSION_LOCK_OR_CHAIN
+                                                         : SESSION_LOCK};
     bool waits = !guest_client_another_writes(c);
     int rc = waits ? guest_talk_send(c, &lock) : guest_talk_add(c, &lock);
 
@@ -313,6 +330,11 @@ static int attempt(struct guest_client *c, bool retries,
     return rc;
 }
 
+static bool takes_reservations(const struct guest_client *c)
+{
+    return c->slot != NULL && slot_takes_reservations(c->slot, c->token.start);
+}
+
 int guest_client_lock(struct guest_client *c, const struct session_hello *hello,
                       struct position *position)
 {
@@ -327,6 +349,10 @@ int guest_client_lock(struct guest_client *c, const struct session_hello *hello,
     for (;;) {
         int rc = guest_client_ready(c, hello);
 
+        if (rc == 0 && c->reserves && !takes_reservations(c)) {
+            return guest_talk_fail(c, ERR_VERSION,
+                                   "the node makes no reservations");
+        }
         if (rc == 0) {
             asked = true;
             rc = attempt(c, retries, &patience, position);
@@ -380,8 +406,9 @@ bool guest_client_retake(struct guest_client *c)
     }
     if (line != LINE_QUIET || c->in.len > c->used ||
         slot_lease_expired(c->slot, clock_boot_us() + c->offsets.boot_us) ||
-        !slot_retake(c->slot, c->session, clock_us() + c->offsets.us,
-                     &c->base)) {
+        (c->reserves && !takes_reservations(c)) ||
+        !(c->reserves ? slot_retake_reserved : slot_retake)(
+            c->slot, c->session, clock_us() + c->offsets.us, &c->base)) {
         return false;
     }
     c->parked = false;
@@ -393,6 +420,12 @@ bool guest_client_owns(struct guest_client *c)
 {
     return c->slot == NULL ? guest_client_alive(c)
                            : slot_state_of(c->slot, c->session) == SLOT_OWNED;
+}
+
+bool guest_client_upgrade(struct guest_client *c)
+{
+    c->granted = guest_client_alive(c) && slot_upgrade(c->slot, c->session);
+    return c->granted;
 }
 
 void guest_client_unlock(struct guest_client *c, enum unlock_kind kind,

@@ -220,6 +220,7 @@ static int open_main(const sqlite3_vfs *vfs, const char *name,
     }
     guest_view_init(&db->view, base, db->main);
     db->open_flags = flags;
+    db->reserve.enabled = guest_settings_reserves();
     guest_db_identify(db);
     __atomic_store_n(&db->client.sqlite_name, name, __ATOMIC_RELEASE);
     guest_file_begin(file, db->main, GUEST_MAIN, db);

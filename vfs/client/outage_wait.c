@@ -23,6 +23,7 @@ static bool may_have_read(const struct guest_db *db)
 {
     return db->compiled_in ||
            (db->client.user != NULL &&
+            sqlite3_libversion_number() >= TXN_STATE_VERSION_MIN &&
             sqlite3_txn_state(*db->client.user, NULL) != SQLITE_TXN_NONE);
 }
 
@@ -39,13 +40,49 @@ static bool await_handover(const struct guest_db *db, uint64_t until_us)
     if (!c->parked || (is_retry && !guest_client_another_is_offered(c))) {
         return false;
     }
-    while (!guest_client_another_holds(c) && guest_db_snapshot_is_current(db) &&
-           clock_us() < until_us) {
+    while (!guest_client_another_holds(c) &&
+           !guest_client_another_reserves(c) &&
+           guest_db_snapshot_is_current(db) && clock_us() < until_us) {
         if (guest_client_has_news(c) || poll(&turn, 1, HANDOVER_CHECK_MS) > 0) {
             return guest_client_kept(c);
         }
     }
     return false;
+}
+
+static bool is_behind_reservation(const struct guest_db *db)
+{
+    return db->client.parked && guest_client_another_reserves(&db->client) &&
+           guest_db_snapshot_is_current(db);
+}
+
+/* A transaction with a reservation has only read, so on one file it would make
+ * no writer fail. The wait therefore outlasts the busy timeout. It uses the
+ * busy handler while it can, which in Ruby lets the other threads run. Returns
+ * true if the lock is to be asked for again. */
+static bool await_reservation(struct guest_db *db)
+{
+    const struct guest_client *c = &db->client;
+    struct pollfd news = {.fd = c->fd, .events = POLLIN};
+    bool has_handler = db->busy.sleep != NULL;
+
+    if (!is_behind_reservation(db)) {
+        return false;
+    }
+    do {
+        guest_wait_for(c->fd);
+        has_handler = has_handler && db->busy.sleep(db->busy.arg) != 0;
+        if (!has_handler && db->compiled_in) {
+            return false; /* The process's other connections are waiting. */
+        }
+    } while (poll(&news, 1, has_handler ? 0 : HANDOVER_CHECK_MS) <= 0 &&
+             !guest_client_has_news(c) && is_behind_reservation(db));
+    guest_wait_for(c->fd);
+    if (!has_handler) {
+        guest_wait_end(); /* The next request gets the patience of a first one.
+                           */
+    }
+    return !guest_client_another_holds(c) && guest_db_snapshot_is_current(db);
 }
 
 bool outage_wait_sleep(struct guest_db *db, uint64_t *since_us)
@@ -54,6 +91,10 @@ bool outage_wait_sleep(struct guest_db *db, uint64_t *since_us)
     uint64_t now = clock_us();
 
     if (await_handover(db, *since_us + PATIENCE_US)) {
+        return true;
+    }
+    if (await_reservation(db)) {
+        *since_us = clock_us();
         return true;
     }
     if (db->busy.sleep == NULL || guest_client_another_writes(c) ||

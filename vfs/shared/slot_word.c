@@ -13,13 +13,33 @@
 /* Bytes of the file that are locked, far behind its end. */
 #define LOCK_BASE 4096
 
-/* The word: session, state, and whether the node wants it. */
+/* The word: session, state, whether the node wants it, and the deadline of a
+ * reservation in milliseconds, of which only the low bits fit. */
 #define STATE_SHIFT 32
 #define WANTED (1ull << 40)
+#define DEADLINE_SHIFT 41
+#define DEADLINE_MASK ((1ull << (64 - DEADLINE_SHIFT)) - 1)
 
 static uint64_t make(enum slot_state state, uint32_t s)
 {
     return (uint64_t)state << STATE_SHIFT | s;
+}
+
+static uint64_t make_reserved(uint32_t s, uint64_t until_us)
+{
+    return make(SLOT_RESERVED, s) | (until_us / 1000) << DEADLINE_SHIFT;
+}
+
+static enum slot_state state_in(uint64_t word)
+{
+    return (enum slot_state)(uint8_t)(word >> STATE_SHIFT);
+}
+
+/* Returns true if `s` owns the slot or has reserved it. */
+static bool is_held_by(uint64_t word, uint32_t s)
+{
+    return (uint32_t)word == s &&
+           (state_in(word) == SLOT_OWNED || state_in(word) == SLOT_RESERVED);
 }
 
 static uint64_t load(const struct slot_page *page)
@@ -119,21 +139,29 @@ int slot_session_begin(int fd, uint32_t s)
     return fcntl(fd, F_OFD_SETLK, &lock) == 0 ? 0 : -errno;
 }
 
-bool slot_retake(struct slot_page *page, uint32_t s, uint64_t now_us,
-                 struct position *base)
+/* `held` is the new word, which names the session. */
+static bool retake(struct slot_page *page, uint64_t held, uint64_t now_us,
+                   struct position *base)
 {
     uint64_t old = load(page);
+    uint32_t s = (uint32_t)held;
     bool offered = old == make(SLOT_OFFERED, s);
 
     if ((!offered && old != make(SLOT_KEPT, s)) ||
         now_us >= __atomic_load_n(&page->keep_until_us, __ATOMIC_SEQ_CST) ||
-        !swap(page, &old, make(SLOT_OWNED, s) | (offered ? WANTED : 0))) {
+        !swap(page, &old, held | (offered ? WANTED : 0))) {
         return false;
     }
     if (offered) {
         *base = page->offered; /* it stays while the slot is ours */
     }
     return true;
+}
+
+bool slot_retake(struct slot_page *page, uint32_t s, uint64_t now_us,
+                 struct position *base)
+{
+    return retake(page, make(SLOT_OWNED, s), now_us, base);
 }
 
 bool slot_lease_expired(const struct slot_page *page, uint64_t boot_us)
@@ -160,8 +188,7 @@ enum slot_state slot_state_of_others(const struct slot_page *page, uint32_t s)
     if (word == make(SLOT_OWNED, sleeper)) {
         word = make(SLOT_OFFERED, sleeper);
     }
-    return (uint32_t)word == s ? SLOT_FREE
-                               : (enum slot_state)(word >> STATE_SHIFT);
+    return (uint32_t)word == s ? SLOT_FREE : state_in(word);
 }
 
 void slot_set_sleeper(struct slot_page *page, uint32_t s, bool asleep)
@@ -180,7 +207,7 @@ bool slot_is_anothers(const struct slot_page *page, uint32_t s)
 {
     enum slot_state state = slot_state_of_others(page, s);
 
-    return state == SLOT_OWNED || state == SLOT_OFFERED;
+    return state != SLOT_FREE && state != SLOT_KEPT;
 }
 
 static bool is_before(const uint64_t *until_us, uint64_t offset_us)
@@ -308,10 +335,12 @@ void slot_reset(struct slot_page *page, uint64_t start)
     slot_be_new(page, 0);
     slot_set_delayed(page, 0);
     slot_set_remote_write(page, 0);
+    slot_set_remote_reserved(page, 0);
     slot_set_fresh(page, 0);
     slot_set_paused(page, 0);
     __atomic_store_n(&page->checkpoint_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->method_start, start, __ATOMIC_SEQ_CST);
+    __atomic_store_n(&page->reserve_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->turn, 0, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->turn_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->fresh_start, start, __ATOMIC_SEQ_CST);
@@ -323,7 +352,7 @@ enum slot_state slot_state_of(const struct slot_page *page, uint32_t s)
 {
     uint64_t word = load(page);
 
-    if ((word & ~WANTED) == make(SLOT_OWNED, s)) {
+    if (is_held_by(word, s)) {
         return SLOT_OWNED;
     }
     return word == make(SLOT_KEPT, s)      ? SLOT_KEPT
@@ -340,13 +369,10 @@ enum slot_claim slot_take_back(struct slot_page *page, uint32_t s)
             if (swap(page, &old, 0)) {
                 return SLOT_TAKEN;
             }
-        } else if (old == make(SLOT_OWNED, s)) {
-            if (swap(page, &old, old | WANTED)) {
-                return SLOT_HELD;
-            }
-        } else {
-            return old == (make(SLOT_OWNED, s) | WANTED) ? SLOT_HELD
-                                                         : SLOT_LEFT;
+        } else if (!is_held_by(old, s)) {
+            return SLOT_LEFT;
+        } else if ((old & WANTED) != 0 || swap(page, &old, old | WANTED)) {
+            return SLOT_HELD;
         }
     }
 }
@@ -359,6 +385,93 @@ bool slot_recorded(const struct slot_page *page, uint64_t txid,
     }
     *state = page->record.state;
     return true;
+}
+
+/* ---- reservations -------------------------------------------------------- */
+
+bool slot_takes_reservations(const struct slot_page *page, uint64_t start)
+{
+    return __atomic_load_n(&page->reserve_start, __ATOMIC_SEQ_CST) == start;
+}
+
+void slot_grant_reserved(struct slot_page *page, uint32_t s, uint64_t now_us)
+{
+    __atomic_store_n(&page->word,
+                     make_reserved(s, now_us + SLOT_RESERVATION_US),
+                     __ATOMIC_SEQ_CST);
+}
+
+bool slot_retake_reserved(struct slot_page *page, uint32_t s, uint64_t now_us,
+                          struct position *base)
+{
+    return retake(page, make_reserved(s, now_us + SLOT_RESERVATION_US), now_us,
+                  base);
+}
+
+static bool is_reserved_by(uint64_t word, uint32_t s)
+{
+    return (uint32_t)word == s && state_in(word) == SLOT_RESERVED;
+}
+
+bool slot_upgrade(struct slot_page *page, uint32_t s)
+{
+    uint64_t old = load(page);
+
+    while (is_reserved_by(old, s)) {
+        if (swap(page, &old, make(SLOT_OWNED, s) | (old & WANTED))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The deadline wraps around, so one that has passed seems to be far ahead. A
+ * valid one can seem slightly too far ahead, if `now_us` is not quite current.
+ */
+static uint64_t time_left_us(uint64_t word, uint64_t now_us)
+{
+    uint64_t us =
+        (((word >> DEADLINE_SHIFT) - now_us / 1000) & DEADLINE_MASK) * 1000;
+
+    return state_in(word) == SLOT_RESERVED &&
+                   us <= 2 * (uint64_t)SLOT_RESERVATION_US
+               ? us
+               : 0;
+}
+
+void slot_shorten_reservation(struct slot_page *page, uint32_t s,
+                              uint64_t now_us, uint64_t left_us)
+{
+    uint64_t old = load(page), shorter = make_reserved(s, now_us + left_us);
+
+    while (is_reserved_by(old, s) && time_left_us(old, now_us) > left_us &&
+           !swap(page, &old, shorter | (old & WANTED))) {
+    }
+}
+
+uint64_t slot_reservation_left_us(const struct slot_page *page, uint64_t now_us)
+{
+    return time_left_us(load(page), now_us);
+}
+
+void slot_expire_reservation(struct slot_page *page, uint64_t now_us)
+{
+    uint64_t old = load(page);
+
+    if (state_in(old) == SLOT_RESERVED && time_left_us(old, now_us) == 0) {
+        (void)swap(page, &old, make(SLOT_KEPT, (uint32_t)old));
+    }
+}
+
+void slot_set_remote_reserved(struct slot_page *page, uint64_t until_us)
+{
+    __atomic_store_n(&page->remote_reserved_until_us, until_us,
+                     __ATOMIC_SEQ_CST);
+}
+
+bool slot_is_reserved_remotely(const struct slot_page *page, uint64_t offset_us)
+{
+    return is_before(&page->remote_reserved_until_us, offset_us);
 }
 
 /* ---- clocks -------------------------------------------------------------- */

@@ -20,6 +20,11 @@
  * slot OFFERED: it takes it as if it had kept it. It is WANTED then, since
  * where one waits others do.
  *
+ * A session can ask for the slot as RESERVED instead of OWNED, for a
+ * transaction that has not written yet (vfs/client/guest_reserve.h). The word
+ * then holds a deadline. The session changes it to OWNED before its first
+ * write, or the node changes it to KEPT after the deadline.
+ *
  * A WAL starts over when all of it is written back. A program that writes one
  * transaction after the other never lets that happen, so now and then the node
  * asks its sessions to rest for some milliseconds before they begin the next.
@@ -100,11 +105,24 @@ struct slot_page {
     uint64_t remote_write_us;
     /* Equals `start` if the running node takes SESSION_METHOD. */
     uint64_t method_start;
+    /* Equals `start` if the running node takes SESSION_RESERVE. */
+    uint64_t reserve_start;
+    /* Until then, a session on another node is known to have a reservation. */
+    uint64_t remote_reserved_until_us;
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
 
-enum slot_state { SLOT_FREE, SLOT_OWNED, SLOT_KEPT, SLOT_OFFERED };
+enum slot_state {
+    SLOT_FREE,
+    SLOT_OWNED,
+    SLOT_KEPT,
+    SLOT_OFFERED,
+    SLOT_RESERVED
+};
+
+/* A reservation lasts at most this long. */
+#define SLOT_RESERVATION_US 1000000u
 
 /* ---- the file ------------------------------------------------------------ */
 
@@ -178,7 +196,8 @@ void slot_set_delayed(struct slot_page *page, uint64_t until_us);
 void slot_set_remote_write(struct slot_page *page, uint64_t now_us);
 /* Forget also what an earlier start recorded; `start` is this one's. */
 void slot_reset(struct slot_page *page, uint64_t start);
-/* As seen by session `s`: FREE also when another has it. */
+/* As seen by session `s`: FREE also when another has it, and OWNED also for a
+ * reservation. */
 enum slot_state slot_state_of(const struct slot_page *page, uint32_t s);
 enum slot_claim {
     SLOT_TAKEN, /* it was kept or offered, and is free now */
@@ -189,6 +208,31 @@ enum slot_claim slot_take_back(struct slot_page *page, uint32_t s);
 /* Has a transaction `txid` been recorded as published? */
 bool slot_recorded(const struct slot_page *page, uint64_t txid,
                    struct wal_state *state);
+
+/* ---- reservations -------------------------------------------------------- */
+
+/* All times are the node's clock_us(). */
+
+/* Returns true if this start of the node takes SESSION_RESERVE. */
+bool slot_takes_reservations(const struct slot_page *page, uint64_t start);
+/* As slot_grant and slot_retake, but the slot is RESERVED afterwards. */
+void slot_grant_reserved(struct slot_page *page, uint32_t s, uint64_t now_us);
+bool slot_retake_reserved(struct slot_page *page, uint32_t s, uint64_t now_us,
+                          struct position *base);
+/* Changes the reservation of `s` to OWNED. Returns false if it has ended. */
+bool slot_upgrade(struct slot_page *page, uint32_t s);
+/* Makes a reservation of `s` end within `left_us`. */
+void slot_shorten_reservation(struct slot_page *page, uint32_t s,
+                              uint64_t now_us, uint64_t left_us);
+/* Returns the time until the reservation ends, or 0 if there is none or its
+ * deadline has passed. */
+uint64_t slot_reservation_left_us(const struct slot_page *page,
+                                  uint64_t now_us);
+/* The node changes a reservation to KEPT if its deadline has passed. */
+void slot_expire_reservation(struct slot_page *page, uint64_t now_us);
+void slot_set_remote_reserved(struct slot_page *page, uint64_t until_us);
+bool slot_is_reserved_remotely(const struct slot_page *page,
+                               uint64_t offset_us);
 
 /* ---- clocks -------------------------------------------------------------- */
 

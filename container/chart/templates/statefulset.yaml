@@ -185,7 +185,7 @@ spec:
         image: {{ .Values.image }}
         command: [{{ include "marmot.command" . }}]
         env:
-        {{- $env := dict "MARMOT_REQUIRE" "1" "MARMOT_BEGIN" "immediate" }}
+        {{- $env := dict "MARMOT_REQUIRE" "1" "MARMOT_BEGIN" "reserve" }}
         {{- range $name, $value := mergeOverwrite $env (.Values.env | default dict) }}
         - {name: {{ $name }}, value: {{ include "marmot.string" $value }}}
         {{- end }}

@@ -277,6 +277,52 @@ static void session_and_node_never_have_it_both(void **state)
     assert_int_equal(*counter, rounds + taken);
 }
 
+static void a_reservation_becomes_the_lock_and_stays_wanted(void **state)
+{
+    struct fixture *f = *state;
+
+    slot_grant_reserved(f->page, ME, 0);
+    assert_true(slot_is_anothers(f->page, OTHER));
+    assert_int_equal(slot_state_of_others(f->page, OTHER), SLOT_RESERVED);
+    assert_int_equal(slot_take_back(f->page, ME), SLOT_HELD);
+    assert_false(slot_upgrade(f->page, OTHER));
+    assert_true(slot_upgrade(f->page, ME));
+    slot_expire_reservation(f->page, 5 * (uint64_t)SLOT_RESERVATION_US);
+    assert_int_equal(slot_state_of_others(f->page, OTHER), SLOT_OWNED);
+    assert_true(slot_leave(f->page, ME, true));
+}
+
+static void a_reservation_expires_also_where_its_deadline_wraps(void **state)
+{
+    struct fixture *f = *state;
+    const uint64_t starts_us[] = {0, ((1ull << 23) - 300) * 1000, 1ull << 50};
+
+    for (size_t i = 0; i < sizeof starts_us / sizeof starts_us[0]; i++) {
+        uint64_t end_us = starts_us[i] + SLOT_RESERVATION_US;
+
+        slot_grant_reserved(f->page, ME, starts_us[i]);
+        slot_expire_reservation(f->page, end_us - 1000);
+        assert_int_equal(slot_reservation_left_us(f->page, end_us - 1000),
+                         1000);
+        slot_expire_reservation(f->page, end_us + 1000);
+        assert_false(slot_upgrade(f->page, ME));
+        assert_int_equal(slot_take_back(f->page, ME), SLOT_TAKEN);
+    }
+}
+
+static void a_reservation_can_be_shortened_but_not_extended(void **state)
+{
+    struct fixture *f = *state;
+
+    slot_offer(f->page, ME, &base);
+    assert_true(slot_retake_reserved(f->page, ME, 0, &base));
+    slot_shorten_reservation(f->page, OTHER, 0, 0);
+    assert_int_equal(slot_reservation_left_us(f->page, 0), SLOT_RESERVATION_US);
+    slot_shorten_reservation(f->page, ME, 0, 5000);
+    slot_shorten_reservation(f->page, ME, 0, 9000);
+    assert_int_equal(slot_reservation_left_us(f->page, 0), 5000);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -294,6 +340,9 @@ int main(void)
         TEST(a_file_that_is_too_short_is_refused),
         TEST(a_session_lives_as_long_as_its_process),
         TEST(session_and_node_never_have_it_both),
+        TEST(a_reservation_becomes_the_lock_and_stays_wanted),
+        TEST(a_reservation_expires_also_where_its_deadline_wraps),
+        TEST(a_reservation_can_be_shortened_but_not_extended),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
