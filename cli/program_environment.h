@@ -10,7 +10,7 @@ static const struct program_variable {
     const char *name, *value;
 } program_environment[] = {
     {"MARMOT_REQUIRE", "1"},
-    {"MARMOT_BEGIN", "immediate"},
+    {"MARMOT_BEGIN", "reserve"},
     {NULL, NULL},
 };
 
