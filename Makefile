@@ -246,6 +246,7 @@ help:
 	@echo "sim-tenants  DATABASES=50000 on three simulated nodes"
 	@echo "power      CUTS=500 power cuts in one process, 20 on real file systems"
 	@echo "hosts      three hosts with the package: cut links, lost disks, upgrades; DEBIAN=12|13"
+	@echo "kernels    Debian's Linux 5.10 and 6.1 under QEMU; KERNELS=5.10 selects one"
 	@echo "asan tsan  unit and cluster tests under sanitizers"
 	@echo "asan-faults  nodes that die and fail at chosen points, under sanitizers"
 	@echo "failpoints where a test can make a process die; failpoint-build: for that"
