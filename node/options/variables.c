@@ -32,7 +32,7 @@ static bool is_known(const char *entry)
         "MARMOT_@(ABORT_ON_BUG|AFTER|BEGIN|DB|FAIL*|GAP|HOOK_KEY|INIT_FD|"
         "LIBRARY|"
         "LOCK_WAIT|LOG|PANE|PUBLISH_URL|READ|REQUIRE|RESULTS|RESUMES|SINGLETON|"
-        "STREAMS|PORT*|SERVICE_*)=*";
+        "STREAMS|UNFILTERED|PORT*|SERVICE_*)=*";
     char name[ENVIRONMENT_NAME_BYTES];
 
     for (const struct node_flag *f = node_flags; f->text.name != NULL; f++) {
