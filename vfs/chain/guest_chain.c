@@ -47,7 +47,7 @@ static bool begin_view(struct guest_db *db, int slot)
     c->declined = true; /* This stands unless SQLite gets the lock now. */
     /* The ticket is revoked before the file receives any transaction from
      * outside the chain. */
-    if (!offer_stands(c) ||
+    if (db->wal == NULL || !offer_stands(c) ||
         guest_view_begin(&db->view, &c->offer, db->wal) != SQLITE_OK) {
         guest_offer_clear(&c->offer);
         return false;

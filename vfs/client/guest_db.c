@@ -71,6 +71,13 @@ struct guest_db *guest_db_new(char *path, char *marker, sqlite3_file *main)
     return db;
 }
 
+void guest_db_end_session(struct guest_db *db)
+{
+    guest_client_close(&db->client);
+    guest_fresh_free(db->fresh_reads);
+    db->fresh_reads = NULL;
+}
+
 void guest_db_free(struct guest_db *db)
 {
     if (db->managed) {
@@ -78,8 +85,7 @@ void guest_db_free(struct guest_db *db)
             db->path); /* the program may have used chmod */
     }
     guest_view_unmap(&db->view);
-    guest_client_close(&db->client);
-    guest_fresh_free(db->fresh_reads);
+    guest_db_end_session(db);
     guest_new_close(&db->fresh);
     capture_close(&db->capture);
     free(db->marker);

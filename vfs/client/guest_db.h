@@ -1,5 +1,6 @@
 /* One open database of the application: what its main, -wal and -journal file
- * handles have in common. Life: from xOpen to xClose of the main file.
+ * handles have in common. It lives until all of them are closed, in any order
+ * (guest_file.c).
  *
  * "Managed" is a database with a node's socket beside it, or one that was
  * opened for writing in a claimed directory (guest_folder.h). A handle may
@@ -39,7 +40,8 @@ struct guest_chain {
 };
 
 struct guest_db {
-    sqlite3_file *main;    /* the base VFS's */
+    unsigned handles;      /* This many open handles refer to the struct. */
+    sqlite3_file *main;    /* the base VFS's; NULL after its close */
     sqlite3_file *wal;     /* the base VFS's or the view's; NULL: not open */
     sqlite3_file *journal; /* the base VFS's; NULL when not open */
     char *path;            /* without symbolic links */
@@ -86,6 +88,8 @@ bool guest_path_managed(const char *marker);
 
 /* `path` and `marker` are taken. NULL when out of memory. */
 struct guest_db *guest_db_new(char *path, char *marker, sqlite3_file *main);
+/* Closes the connections to the node. guest_db_free() includes this step. */
+void guest_db_end_session(struct guest_db *db);
 void guest_db_free(struct guest_db *db);
 
 /* Note which file was opened. */

@@ -45,35 +45,143 @@ static bool is_managed(const struct guest_file *f)
     return f->db->managed;
 }
 
-/* A child of fork() leaves what it inherited as it is. */
+/* ---- closing -------------------------------------------------------------
+ *
+ * SQLite ends the transaction, unmaps the wal-index, closes the WAL, and closes
+ * the database. A program can call the same methods itself, in any order and
+ * during a transaction: Ruby's sqlite3 gem closes the database and then the WAL
+ * in each forked child. Each step therefore first releases whatever depends on
+ * the file that is about to go.
+ *
+ * A forked child releases only its own copies of the descriptors and mappings.
+ * It sends nothing to the node, and does not write to shared memory. */
+
+enum { WRITE = 0, READ0 = 3, READ_SLOTS = 5 };
+enum { UNLOCK_SHARED = SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED };
+
+static bool is_inherited(const struct guest_db *db)
+{
+    return db->pid != guest_fork_pid();
+}
+
+/* Makes the calls with which SQLite ends a transaction. */
+static void end_own_transaction(struct guest_db *db)
+{
+    if (db->writer) {
+        (void)guest_shm_lock(db, WRITE, 1,
+                             SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
+    }
+    if (db->view.active) {
+        db->chain.reads = true;
+        (void)guest_shm_lock(db, READ0, 1, UNLOCK_SHARED);
+    }
+    for (int i = 0; i < READ_SLOTS; i++) {
+        if ((db->read_locks & 1u << i) != 0) {
+            (void)guest_shm_lock(db, READ0 + i, 1, UNLOCK_SHARED);
+        }
+    }
+}
+
+static void unlock_base(struct guest_db *db, int slot)
+{
+    (void)db->main->pMethods->xShmLock(db->main, slot, 1, UNLOCK_SHARED);
+}
+
+/* The locks are the parent's, but the base VFS counts them in the child too,
+ * and would not take them for the child's own connections. `writer` and
+ * `read_locks` stay set, so that guest_db_forked() keeps refusing. */
+static void forget_inherited_transaction(struct guest_db *db)
+{
+    if (db->view.active) {
+        guest_view_end(&db->view);
+        db->wal = db->view.wal;
+        unlock_base(db, db->chain.read_slot);
+        return;
+    }
+    if (db->writer) {
+        unlock_base(db, WRITE);
+    }
+    for (int i = 0; i < READ_SLOTS; i++) {
+        if ((db->read_locks & 1u << i) != 0) {
+            unlock_base(db, READ0 + i);
+        }
+    }
+}
+
+static void end_transaction(struct guest_db *db)
+{
+    if (is_inherited(db)) {
+        forget_inherited_transaction(db);
+    } else {
+        end_own_transaction(db);
+    }
+}
+
+static int unmap_index(struct guest_db *db, bool delete)
+{
+    if (db->managed && db->index != NULL) {
+        end_transaction(db);
+    }
+    db->index = NULL;
+    db->client.has_views = false;
+    db->client.sidecars = (struct guest_sidecars){0};
+    guest_view_unmap(&db->view);
+    /* The node keeps using the -shm of a managed database. */
+    return db->main->pMethods->xShmUnmap(db->main, delete &&!db->managed);
+}
+
+/* Afterwards, the WAL and the journal can only be read and closed. */
+static int close_main(struct guest_db *db)
+{
+    int rc;
+
+    if (is_inherited(db)) {
+        guest_client_disown(&db->client); /* _Fork() runs no handlers. */
+    } else if (db->fresh.active) {
+        (void)guest_unlock(db, SQLITE_LOCK_NONE);
+    }
+    if (db->managed && db->index != NULL) {
+        (void)unmap_index(db, false);
+    }
+    rc = db->main->pMethods->xClose(db->main);
+    guest_checkpoint_at_close(db);
+    guest_db_end_session(db);
+    db->main = NULL;
+    return rc;
+}
+
+static int close_real(struct guest_file *f)
+{
+    if (f->kind == GUEST_MAIN) {
+        return close_main(f->db);
+    }
+    if (f->kind == GUEST_WAL) {
+        /* Only a view reads the WAL without a call on the WAL's handle. */
+        if (f->db->view.active) {
+            end_transaction(f->db);
+        }
+        f->db->wal = NULL;
+    } else if (f->db->journal == f->real) {
+        f->db->journal = NULL;
+    }
+    return f->real->pMethods->xClose(f->real);
+}
+
+/* As SQLite's own VFS does, this marks the handle as closed. */
 static int file_close(sqlite3_file *file)
 {
     struct guest_file *f = of(file);
-    struct guest_db *db = f->db;
-    int rc;
+    int rc = close_real(f);
 
-    if (db->managed && guest_db_forked(db)) {
-        if (f->kind == GUEST_MAIN) {
-            guest_fork_forget(&db->client); /* SQLite frees its name. */
-        }
-        return SQLITE_OK;
-    }
-    rc = f->real->pMethods->xClose(f->real);
-    switch (f->kind) {
-    case GUEST_MAIN:
-        guest_checkpoint_at_close(db);
-        guest_db_free(db);
-        break;
-    case GUEST_WAL:
-        db->wal = NULL;
-        break;
-    case GUEST_JOURNAL:
-        db->journal = NULL;
-        break;
+    if (--f->db->handles == 0) {
+        guest_db_free(f->db);
     }
     guest_file_real_free(f->real);
+    *f = (struct guest_file){0};
     return rc;
 }
+
+/* ---- reading, writing and locking ---------------------------------------- */
 
 static int file_read(sqlite3_file *file, void *bytes, int len,
                      sqlite3_int64 offset)
@@ -187,7 +295,7 @@ static int file_write(sqlite3_file *file, const void *bytes, int len,
                    ? SQLITE_IOERR_WRITE
                    : f->real->pMethods->xWrite(f->real, bytes, len, offset);
     }
-    if (guest_db_forked(f->db)) {
+    if (f->db->main == NULL || guest_db_forked(f->db)) {
         return SQLITE_IOERR_WRITE;
     }
     rc = f->kind == GUEST_WAL
@@ -350,7 +458,8 @@ static int file_shm_map(sqlite3_file *file, int region, int size, int extend,
         }
         f->db->index = rc == SQLITE_OK ? *out : NULL;
     }
-    if (rc == SQLITE_OK && *out != NULL && is_managed(f)) {
+    if (rc == SQLITE_OK && *out != NULL && f->kind == GUEST_MAIN &&
+        is_managed(f)) {
         rc = guest_view_map(&f->db->view, (uint32_t)region, out);
     }
     return rc;
@@ -358,7 +467,11 @@ static int file_shm_map(sqlite3_file *file, int region, int size, int extend,
 
 static int file_shm_lock(sqlite3_file *file, int slot, int count, int flags)
 {
-    return guest_shm_lock(of(file)->db, slot, count, flags);
+    struct guest_file *f = of(file);
+
+    return f->kind == GUEST_MAIN
+               ? guest_shm_lock(f->db, slot, count, flags)
+               : f->real->pMethods->xShmLock(f->real, slot, count, flags);
 }
 
 static void file_shm_barrier(sqlite3_file *file)
@@ -372,17 +485,9 @@ static int file_shm_unmap(sqlite3_file *file, int delete)
 {
     struct guest_file *f = of(file);
 
-    if (is_managed(f)) {
-        if (guest_db_forked(f->db)) {
-            return SQLITE_OK;
-        }
-        delete = 0; /* the node works with it */
-    }
-    f->db->index = NULL;
-    f->db->client.has_views = false;
-    f->db->client.sidecars = (struct guest_sidecars){0};
-    guest_view_unmap(&f->db->view);
-    return f->real->pMethods->xShmUnmap(f->real, delete);
+    return f->kind == GUEST_MAIN
+               ? unmap_index(f->db, delete != 0)
+               : f->real->pMethods->xShmUnmap(f->real, delete);
 }
 
 static int file_fetch(sqlite3_file *file, sqlite3_int64 offset, int len,
@@ -452,6 +557,7 @@ void guest_file_begin(sqlite3_file *file, sqlite3_file *real,
         methods->xShmMap = NULL; /* SQLite asks whether there is one */
     }
     *of(file) = (struct guest_file){{methods}, kind, db, real};
+    db->handles++;
 }
 
 struct guest_db *guest_file_db(sqlite3_file *file)

@@ -9,7 +9,9 @@
 #include "vfs/client/guest_db.h"
 #include "vfs/client/guest_sqlite.h"
 
-enum guest_kind { GUEST_MAIN, GUEST_WAL, GUEST_JOURNAL };
+/* GUEST_SECOND_WAL is a handle that the program opens beside SQLite's own. It
+ * cannot write to a managed database's WAL. */
+enum guest_kind { GUEST_MAIN, GUEST_WAL, GUEST_SECOND_WAL, GUEST_JOURNAL };
 
 /* The base VFS's file is on the heap, so that both VFSes have the same
  * szOsFile. Programs such as PROJ read that size from the default VFS before
@@ -28,7 +30,8 @@ struct guest_file {
 sqlite3_file *guest_file_real_new(const sqlite3_vfs *base);
 void guest_file_real_free(sqlite3_file *real);
 
-/* Puts our methods in front of `real`, which is open and is taken. */
+/* Puts our methods in front of `real`, which is open and is taken. The
+ * handles of a database own `db` together, and the last one frees it. */
 void guest_file_begin(sqlite3_file *file, sqlite3_file *real,
                       enum guest_kind kind, struct guest_db *db);
 

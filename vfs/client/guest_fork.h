@@ -1,7 +1,8 @@
 /* fork(): a child closes its copies of the sockets to the node, at once.
  *
  * Otherwise the node would not see the session of a dead parent end while a
- * child lives. Everything else that a child inherits is left alone. */
+ * child lives. The child keeps everything else until it closes the files
+ * (guest_file.c). */
 #ifndef VFS_GUEST_FORK_H
 #define VFS_GUEST_FORK_H
 

@@ -26,6 +26,7 @@ static struct unopened *of(sqlite3_file *file)
 static int unopened_close(sqlite3_file *file)
 {
     free(of(file)->why);
+    file->pMethods = NULL;
     return SQLITE_OK;
 }
 

@@ -280,14 +280,18 @@ static int open_wal(const char *name, sqlite3_file *file, int flags,
                     int *out_flags)
 {
     struct guest_db *db = database_of(name);
+    sqlite3_file *real;
     int rc;
 
     if (db == NULL) {
         return open_orphan_wal(name, file, flags, out_flags);
     }
-    rc = open_real(name, flags, out_flags, &db->wal);
-    if (rc == SQLITE_OK) {
-        guest_file_begin(file, db->wal, GUEST_WAL, db);
+    rc = open_real(name, flags, out_flags, &real);
+    if (rc == SQLITE_OK && db->wal != NULL) {
+        guest_file_begin(file, real, GUEST_SECOND_WAL, db);
+    } else if (rc == SQLITE_OK) {
+        db->wal = real;
+        guest_file_begin(file, real, GUEST_WAL, db);
         if (db->managed && guest_fork_pid() != registrar) {
             guest_inherit_locks(db->path);
         }
@@ -299,14 +303,16 @@ static int open_journal(const char *name, sqlite3_file *file, int flags,
                         int *out_flags)
 {
     struct guest_db *db = database_of(name);
+    sqlite3_file *real;
     int rc;
 
     if (db == NULL || !db->managed) {
         return base->xOpen(base, name, file, flags, out_flags);
     }
-    rc = open_real(name, flags, out_flags, &db->journal);
+    rc = open_real(name, flags, out_flags, &real);
     if (rc == SQLITE_OK) {
-        guest_file_begin(file, db->journal, GUEST_JOURNAL, db);
+        db->journal = db->journal != NULL ? db->journal : real;
+        guest_file_begin(file, real, GUEST_JOURNAL, db);
     }
     return rc;
 }
