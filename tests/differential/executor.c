@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 #include <xxhash.h>
 
@@ -30,6 +31,7 @@ struct connection {
     sqlite3 *backup_target;
 };
 
+static struct connection connections[CONNECTIONS];
 static const char *vfs;
 static int timeout_ms;
 static char logged[4096];
@@ -394,6 +396,76 @@ static int do_release_memory(struct connection *c, char **args)
     return sqlite3_db_release_memory(c->db);
 }
 
+/* Calls the methods of a database's files in the given order: d closes the
+ * database, j closes its WAL or journal, and u unmaps the -shm. */
+static void close_files(sqlite3 *db, const char *schema, const char *order)
+{
+    sqlite3_file *database = NULL, *journal = NULL;
+
+    sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &database);
+    sqlite3_file_control(db, schema, SQLITE_FCNTL_JOURNAL_POINTER, &journal);
+    for (; *order != '\0'; order++) {
+        sqlite3_file *file = *order == 'j' ? journal : database;
+
+        if (file != NULL && file->pMethods != NULL) {
+            int rc = *order == 'u' ? file->pMethods->xShmUnmap(file, 0)
+                                   : file->pMethods->xClose(file);
+
+            require(rc == SQLITE_OK, "close a file");
+            require(*order == 'u' || file->pMethods == NULL,
+                    "see that a file is closed");
+        }
+    }
+}
+
+/* Gives up a connection without sqlite3_close(), as Ruby's driver does. */
+static void discard(struct connection *c, const char *order)
+{
+    static const char *const schemas[] = {"main", "aux", "local"};
+
+    for (size_t i = 0; c->db != NULL && i < sizeof schemas / sizeof *schemas;
+         i++) {
+        close_files(c->db, schemas[i], order);
+    }
+    *c = (struct connection){0};
+}
+
+/* Plain SQLite would keep the locks of an open transaction permanently. */
+static int do_discard(struct connection *c, char **args)
+{
+    if (c->backup != NULL ||
+        sqlite3_txn_state(c->db, NULL) != SQLITE_TXN_NONE) {
+        return do_close(c, args);
+    }
+    discard(c, args[0]);
+    return SQLITE_OK;
+}
+
+/* A child discards every connection, whatever its state, and runs a statement
+ * on a new one. The result is that statement's primary code. */
+static int do_fork(struct connection *c, char **args)
+{
+    pid_t child;
+    int status;
+
+    (void)fflush(stdout);
+    child = fork();
+    if (child == 0) {
+        for (int i = 0; i < CONNECTIONS; i++) {
+            discard(&connections[i], args[0]);
+        }
+        status = open_database(args[1], SQLITE_OPEN_READWRITE, &c->db);
+        status = status == SQLITE_OK ? run_sql(c->db, args[2]) : status;
+        sqlite3_close(c->db);
+        (void)fflush(stdout);
+        _exit(status & 0xff);
+    }
+    require(
+        child > 0 && waitpid(child, &status, 0) == child && WIFEXITED(status),
+        "run a child");
+    return WEXITSTATUS(status);
+}
+
 static const struct operation {
     const char *name;
     int (*run)(struct connection *c, char **args);
@@ -417,6 +489,8 @@ static const struct operation {
     {"checkpoint", do_checkpoint},   /* SCHEMA MODE pragma|api */
     {"cacheflush", do_cacheflush},
     {"release_memory", do_release_memory},
+    {"discard", do_discard}, /* ORDER */
+    {"fork", do_fork},       /* ORDER PATH STATEMENT */
     {NULL, NULL},
 };
 
@@ -476,7 +550,6 @@ static void print_result(sqlite3 *db, int rc)
 
 static void execute(char *line)
 {
-    static struct connection connections[CONNECTIONS];
     const struct operation *op = operations;
     struct connection *c;
     char *fields[FIELDS];
@@ -497,8 +570,9 @@ static void execute(char *line)
     if (c->db != NULL) {
         sqlite3_busy_timeout(c->db, timeout_ms);
     }
-    rc = c->db != NULL || op->run == do_open ? op->run(c, fields + 3)
-                                             : NO_HANDLE;
+    rc = c->db != NULL || op->run == do_open || op->run == do_fork
+             ? op->run(c, fields + 3)
+             : NO_HANDLE;
     print_result(c->db, rc);
 }
 

@@ -1,5 +1,6 @@
 """Builds executor.c, and runs it with each integration method."""
 
+import os
 import pathlib
 import socket
 import subprocess
@@ -19,6 +20,8 @@ LINK_FLAGS = {
     "builtin": ["-l:libsqlite3.a", "-lm", "-lz", "-ldl"],
     "static": ["-static", "-lsqlite3", "-lm", "-lz", "-ldl"],
 }
+# This directory has libraries that were built with AddressSanitizer, and `marmot`.
+SANITIZED = os.environ.get("MARMOT_SANITIZED")
 
 
 class ExecutionError(Exception):
@@ -37,14 +40,32 @@ def build(directory):
         gcc("-o", directory / name, compiled, *flags)
 
 
+def launch(program, method):
+    """Returns the command and the environment for an integration method."""
+    libraries = pathlib.Path(SANITIZED).resolve() if SANITIZED else marmot.BUILD
+    runner = libraries / "marmot" if SANITIZED else marmot.MARMOT
+    command = {
+        "vfs": [program, libraries / marmot.EXTENSION.name],
+        "run": [runner, "run", "--", program],
+    }.get(method, [program])
+    preloads = [libraries / marmot.PRELOAD.name] * (method in ("preload", "compiled-in"))
+    env = marmot.environment(False)
+    if SANITIZED and method:
+        preloads.append(libraries / "libasan.so")
+        env["UBSAN_OPTIONS"] = log = f"log_path={libraries}/report"
+        # The executor leaks the connections that it discards. Marmot's library comes
+        # first, because it identifies SQLite by the return address of a call.
+        env["ASAN_OPTIONS"] = f"{log}:detect_leaks=0:verify_asan_link_order=0"
+    if preloads:
+        env["LD_PRELOAD"] = ":".join(map(str, preloads))
+    return command, env
+
+
 class Executor:
     """One process of executor.c. Without a method, the process uses plain SQLite."""
 
     def __init__(self, program, directory, method=None):
-        command = {
-            "vfs": [program, marmot.EXTENSION],
-            "run": [marmot.MARMOT, "run", "--", program],
-        }.get(method, [program])
+        command, env = launch(program, method)
         self.socket, theirs = socket.socketpair()
         self.socket.settimeout(2 * marmot.DEADLINE)
         self.answers = self.socket.makefile(errors="replace", newline="\n")
@@ -55,7 +76,7 @@ class Executor:
                 stdin=theirs,
                 stdout=theirs,
                 stderr=theirs,
-                env=marmot.environment(method in ("preload", "compiled-in")),
+                env=env,
             )
 
     def execute(self, prefix, timed_calls):

@@ -36,6 +36,10 @@ OTHER_SETTINGS = {
     "user_version": [1, 2, 3],
     "wal_autocheckpoint": [0, 1, 20, 1000],
 }
+# See close_files() in executor.c.
+CLOSE_ORDERS = ["dj", "jd", "ujd", "udj", "jud"]
+# A forked child's own connection has this number.
+CHILD = 7
 FAILING = [
     "INSERT INTO {0}(id, k) VALUES(900, 900), (900, 901)",
     "INSERT OR FAIL INTO {0}(id, k, v) VALUES(901, 902, bytes(1, 9000)), (901, 1, 1)",
@@ -64,6 +68,7 @@ class Generator:
         # For each connection, these calls end its open transactions and handles.
         self.pending = {connection: [] for connection in self.connections}
         self.calls, self.copies = [], []
+        self.closes_files = seed % 3 != 2
 
     def chance(self, probability):
         return self.random.random() < probability
@@ -328,6 +333,19 @@ class Generator:
         self.pending[self.current].clear()
         self.connect()
 
+    def discard(self):
+        self.usually_end_all()
+        self.emit("discard", self.pick([o for o in CLOSE_ORDERS if "u" in o]))
+        self.pending[self.current].clear()
+        self.connect()
+
+    def fork(self):
+        statement = self.pick(
+            ["SELECT count(*), max(k) FROM t0", self.insertion("t0", 1)]
+        )
+        arguments = self.pick(CLOSE_ORDERS), FILES["main"], statement
+        self.calls.append(Call(self.current._replace(number=CHILD), "fork", arguments))
+
     def write_much(self):
         """Exceeds the sizes at which commits are split and nodes checkpoint."""
         table, size = self.table(), self.between(500_000, 2_500_000)
@@ -361,7 +379,8 @@ class Generator:
             self.write_much: 0.05,
             self.idle: 0.07,
         }
-        return {self.write: 12, self.end: 8, self.switch: 12} | {
+        closing = {self.discard: 1, self.fork: 3} if self.closes_files else {}
+        return {self.write: 12, self.end: 8, self.switch: 12, **closing} | {
             action: weight * self.pick([0, 1, 1, 3])
             for action, weight in optional.items()
         }
