@@ -13,7 +13,6 @@
 
 #include "base/sidecar.h"
 #include "shim/run/caller.h"
-#include "shim/run/hidden.h"
 #include "shim/run/name_call.h"
 #include "shim/run/open_call.h"
 #include "shim/run/program.h"
@@ -21,6 +20,7 @@
 #include "shim/run/reply.h"
 #include "shim/run/served.h"
 #include "shim/run/sleep_call.h"
+#include "shim/run/unserved.h"
 #include "shim/run/workers.h"
 #include "shim/syscall/syscall_db.h"
 #include "shim/syscall/syscall_db_file.h"
@@ -100,7 +100,7 @@ static int lock_as_caller(const struct seccomp_notif *call, struct use *u,
 
     if ((!is_readers(l, region) && !reply_is_awaited(call)) ||
         !caller_enter(&u->caller)) {
-        return -EAGAIN;
+        return unserved_refuse(call, -EAGAIN);
     }
     u->shares_locks = command != F_OFD_SETLK && command != F_OFD_SETLKW;
     if (!u->shares_locks) {
@@ -143,12 +143,12 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
         workers_may_wait();
         return have_file(u, call, &u->main, file)
                    ? lock_as_caller(call, u, l, region)
-                   : -EAGAIN;
+                   : unserved_refuse(call, -EAGAIN);
     }
     if (l->l_type == F_WRLCK) {
         workers_may_wait();
         if (!have_file(u, call, &u->shm, file)) {
-            return -EAGAIN;
+            return unserved_refuse(call, -EAGAIN);
         }
     }
     if (l->l_type == F_RDLCK && syscall_db_checks_reads(u->door)) {
@@ -191,17 +191,20 @@ static int write_pages(const struct seccomp_notif *call, struct use *u,
     }
     if (bytes == NULL || !have_file(u, call, ours, file) || at < 0 ||
         !program_read(tid, c->args[1], bytes, c->args[2])) {
-        return -EIO;
+        return unserved_refuse(call, -EIO);
     }
     workers_may_wait();
     if (!reply_is_awaited(call) || !caller_enter(&u->caller)) {
-        return -EIO;
+        return unserved_refuse(call, -EIO);
     }
     what =
         region == REGION_MAIN
             ? syscall_db_write_first(u->door, ours->fd, bytes, c->args[2], at)
             : syscall_db_write_wal(u->door, ours->fd, bytes, c->args[2], at);
     caller_leave(&u->caller);
+    if (region == REGION_MAIN && what == SYSCALL_DONE) {
+        reply_prevent_restart(call); /* It has committed a new database. */
+    }
     return what;
 }
 
@@ -217,7 +220,7 @@ static int ask(const struct seccomp_notif *call, struct use *u,
     int what;
 
     if (!reply_is_awaited(call) || !caller_enter(&u->caller)) {
-        return -EIO;
+        return unserved_refuse(call, -EIO);
     }
     what = question(u->door);
     caller_leave(&u->caller);
@@ -230,7 +233,7 @@ static int sync_main(const struct seccomp_notif *call, struct use *u)
 
     workers_may_wait();
     if (!reply_is_awaited(call) || !caller_enter(&u->caller)) {
-        return -EIO;
+        return unserved_refuse(call, -EIO);
     }
     what = syscall_db_sync_main(u->door, u->main.fd);
     caller_leave(&u->caller);
@@ -315,6 +318,10 @@ static bool moves_read_mark(const struct flock *l)
 static int decide_unlent(const struct seccomp_notif *call,
                          const struct flock *l)
 {
+    if (l->l_type == F_WRLCK && l->l_start == SYSCALL_SHM_LOCKS &&
+        refuses_orphan((pid_t)call->pid, (int)call->data.args[0])) {
+        return -EAGAIN;
+    }
     if (!read_only_call_needs_check(call, l)) {
         return SYSCALL_PASS;
     }
@@ -332,7 +339,6 @@ static void on_lock(const struct seccomp_notif *call, enum region region)
     struct flock l = {0};
 
     if (!program_read(tid, call->data.args[2], &l, sizeof l)) {
-        hidden_report(tid);
         ours = true;
     } else if (fd >= 0 && fd < NUMBERS_MAX && l.l_whence == SEEK_SET &&
                !(region == REGION_SHM && moves_read_mark(&l))) {
@@ -340,9 +346,9 @@ static void on_lock(const struct seccomp_notif *call, enum region region)
         u = u != NULL ? u : served_find(tid, fd, &ours, &file);
     }
     if (u == NULL) {
-        ours = ours || (l.l_type == F_WRLCK && l.l_start == SYSCALL_SHM_LOCKS &&
-                        refuses_orphan(tid, fd));
-        reply_with(call, ours ? -EAGAIN : decide_unlent(call, &l), 0);
+        reply_with(
+            call,
+            ours ? unserved_refuse(call, -EAGAIN) : decide_unlent(call, &l), 0);
         return;
     }
     syscall_db_speak_for(tid);
@@ -378,10 +384,7 @@ static void on_file(const struct seccomp_notif *call, enum region region)
     bool writes = call->data.nr == SYS_write || call->data.nr == SYS_pwrite64;
 
     if (u == NULL) {
-        if (ours) {
-            hidden_report((pid_t)call->pid);
-        }
-        reply_with(call, ours ? -EIO : SYSCALL_PASS, 0);
+        reply_with(call, ours ? unserved_refuse(call, -EIO) : SYSCALL_PASS, 0);
         return;
     }
     syscall_db_speak_for((pid_t)call->pid);

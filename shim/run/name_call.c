@@ -110,6 +110,9 @@ static int decide(const struct seccomp_notif *call,
         caller_leave(&caller);
     }
     caller_close(&caller);
+    if (rv == 0) {
+        reply_prevent_restart(call); /* The name is gone now. */
+    }
     return rv == NAMES_PASS ? SYSCALL_PASS : rv;
 }
 

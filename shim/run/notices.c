@@ -1,6 +1,7 @@
 #include "shim/run/notices.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -13,11 +14,44 @@
 
 #define PERIOD_MS 10000u
 
+/* This mutex protects `kept`. */
+static pthread_mutex_t writing = PTHREAD_MUTEX_INITIALIZER;
 static char errors_path[32];
+static int kept = -1;
+
+static int reopen(const char *path)
+{
+    return open(path, O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+}
+
+int notices_open(void)
+{
+    int fd = reopen("/proc/self/fd/2");
+
+    if (fd < 0) {
+        return fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
+    }
+    close(fd);
+    return open("/proc/self/fd/2", O_PATH | O_CLOEXEC);
+}
 
 void notices_setup(int errors)
 {
-    snprintf(errors_path, sizeof errors_path, "/proc/self/fd/%d", errors);
+    if ((fcntl(errors, F_GETFL) & O_PATH) == 0) {
+        kept = errors;
+    } else {
+        snprintf(errors_path, sizeof errors_path, "/proc/self/fd/%d", errors);
+    }
+}
+
+void notices_release(void)
+{
+    pthread_mutex_lock(&writing);
+    if (kept >= 0) {
+        close(kept);
+    }
+    kept = -1;
+    pthread_mutex_unlock(&writing);
 }
 
 static bool is_due(const char *text)
@@ -44,20 +78,25 @@ static bool is_due(const char *text)
     return due;
 }
 
-/* A socket, as systemd provides, cannot be reopened. */
+/* `kept` is shared with the program, and so cannot be made non-blocking. */
+static bool print_line(const char *text)
+{
+    struct pollfd p = {.events = POLLOUT};
+    bool printed;
+
+    pthread_mutex_lock(&writing);
+    p.fd = kept >= 0 ? kept : reopen(errors_path);
+    printed = poll(&p, 1, 0) == 1 && dprintf(p.fd, "marmot: %s\n", text) > 0;
+    if (p.fd != kept) {
+        close(p.fd);
+    }
+    pthread_mutex_unlock(&writing);
+    return printed;
+}
+
 void notices_print(const char *text)
 {
-    int fd;
-
-    if (!is_due(text)) {
-        return;
-    }
-    fd = open(errors_path,
-              O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
-    if (fd < 0) {
+    if (is_due(text) && !print_line(text)) {
         syslog(LOG_ERR, "marmot: %s", text);
-        return;
     }
-    dprintf(fd, "marmot: %s\n", text);
-    close(fd);
 }

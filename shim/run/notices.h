@@ -1,12 +1,18 @@
 /* Prints on the standard error of `marmot run` why a program's call failed.
  *
- * The supervisor keeps no open descriptor of that file, because that would keep
- * a pipe open. A line is dropped if the file cannot take it at once. */
+ * The supervisor reopens that file for each line, because an open descriptor
+ * would keep a pipe open. A socket, or a pipe or terminal of another user,
+ * cannot be reopened, and stays open until the program exits. A line that the
+ * file cannot take at once goes to syslog. */
 #ifndef SHIM_RUN_NOTICES_H
 #define SHIM_RUN_NOTICES_H
 
-/* `errors` is an O_PATH descriptor of the standard error. */
+/* Returns a descriptor for notices_setup(), which takes it. The caller may
+ * change its number in between. */
+int notices_open(void);
 void notices_setup(int errors);
+/* Call this when the program has exited. */
+void notices_release(void);
 
 /* Prints one line, unless the same one was printed lately. A program that fails
  * all the time causes at most NOTICES_MAX lines in ten seconds. */

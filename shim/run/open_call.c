@@ -15,10 +15,10 @@
 #include "base/err.h"
 #include "base/unsupervised.h"
 #include "shim/run/caller.h"
-#include "shim/run/hidden.h"
 #include "shim/run/program.h"
 #include "shim/run/reply.h"
 #include "shim/run/served.h"
+#include "shim/run/unserved.h"
 #include "shim/run/workers.h"
 #include "shim/run/written_files.h"
 #include "shim/syscall/syscall_db.h"
@@ -383,13 +383,12 @@ static bool is_unrelated(const struct open_request *r)
 
 /* The name or the caller is unknown. No database engine opens its files only
  * for writing, as temporary files or exclusively, so those calls pass. */
-static int classify_blindly(pid_t tid, int flags)
+static int classify_blindly(const struct seccomp_notif *call, int flags)
 {
     if ((flags & (O_WRONLY | O_EXCL | O_DIRECTORY)) != 0) {
         return SYSCALL_PASS;
     }
-    hidden_report(tid);
-    return -EPERM;
+    return unserved_refuse(call, -EPERM);
 }
 
 /* The filter stops these calls only for a trace. */
@@ -420,7 +419,7 @@ void open_call_answer(const struct seccomp_notif *call, int folder,
         return;
     }
     if (!named || !caller_init(&r.caller, tid)) {
-        reply_with(call, classify_blindly(tid, flags), 0);
+        reply_with(call, classify_blindly(call, flags), 0);
         return;
     }
     what = classify(&r);

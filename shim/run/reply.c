@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include "shim/run/program.h"
 #include "shim/run/workers.h"
@@ -23,6 +24,21 @@ bool reply_is_awaited(const struct seccomp_notif *call)
     return ioctl(listener, SECCOMP_IOCTL_NOTIF_ID_VALID, &call->id) == 0;
 }
 
+/* The thread first waits interruptibly. Whenever it wakes up after we have
+ * received its call, it goes on to wait for fatal signals only. A request for a
+ * descriptor wakes it, and this one fails, since no limit allows the number.
+ * For the same reason, an open that reply_lend() has served is not restarted.
+ */
+void reply_prevent_restart(const struct seccomp_notif *call)
+{
+    struct seccomp_notif_addfd add = {.id = call->id,
+                                      .flags = SECCOMP_ADDFD_FLAG_SETFD,
+                                      .srcfd = STDIN_FILENO,
+                                      .newfd = INT_MAX};
+
+    (void)ioctl(listener, SECCOMP_IOCTL_NOTIF_ADDFD, &add);
+}
+
 void reply_with(const struct seccomp_notif *call, int what, int64_t value)
 {
     struct seccomp_notif_resp reply = {.id = call->id};
@@ -33,6 +49,10 @@ void reply_with(const struct seccomp_notif *call, int what, int64_t value)
         reply.val = value;
     } else {
         reply.error = what;
+    }
+    /* After a failed commit, the repeated call would find nothing to do. */
+    if (what < 0 && what != -EAGAIN) {
+        reply_prevent_restart(call);
     }
     workers_resume();
     /* This fails only if the thread has been killed. */

@@ -15,8 +15,14 @@ void reply_setup(int listener, const struct regions *regions);
  * that has exited may already belong to another process. */
 bool reply_is_awaited(const struct seccomp_notif *call);
 
+/* Linux 5.19 to 6.17 discard a reply and restart the call if a signal has woken
+ * the thread just before. After this function, that cannot happen to `call`.
+ * It costs a context switch, so it is for rare calls that must not be repeated.
+ * The frequent ones, which are locks and WAL writes, tolerate a repetition. */
+void reply_prevent_restart(const struct seccomp_notif *call);
+
 /* `what` is an enum syscall_answer or -errno. With SYSCALL_DONE, the call
- * returns `value`. */
+ * returns `value`. An error other than -EAGAIN is never discarded. */
 void reply_with(const struct seccomp_notif *call, int what, int64_t value);
 
 /* Gives the program a copy of our descriptor `fd`, with a free number of the

@@ -399,6 +399,9 @@ int served_look(struct pollfd *p, int max, int *timeout_ms)
         if (u->busy == 0 && (is_closed(u) || has_ended(u))) {
             *at = u->next;
             fd_table_take_back(u);
+            if (!has_ended(u)) {
+                syscall_db_abandon(u->door);
+            }
             close_use(u);
             continue;
         }

@@ -59,6 +59,7 @@ static void look_at_children(pid_t *program, int *news)
             notify_front(news, NEWS_STOPPED, status);
             continue;
         }
+        notices_release();
         notify_front(news, NEWS_ENDED, status);
         close(*news);
         *news = -1;
@@ -150,7 +151,7 @@ static void release_inherited(int *news)
 {
     const char *log = getenv("MARMOT_LOG");
     int errors = log != NULL && strcmp(log, "stderr") == 0 ? 2 : -1;
-    int output = open("/proc/self/fd/2", O_PATH | O_CLOEXEC);
+    int output = notices_open();
     int null;
 
     keep_descriptors((int *const[]){&listener, news, &output}, 3, errors);

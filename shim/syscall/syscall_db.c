@@ -23,6 +23,7 @@
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "base/clock.h"
 #include "base/err.h"
@@ -257,6 +258,12 @@ static int lock_write(struct syscall_db *d, int fd)
         note_writer(d);
         return SYSCALL_DONE;
     }
+    /* SQLite never asks for a lock that it has, so the kernel has restarted the
+     * call. If there are frames, a signal has made the unlock fail instead. */
+    if (db->writer && db->capture.first == 0) {
+        return SYSCALL_DONE;
+    }
+    (void)syscall_db_unlock_write(d);
     if (!map_index(d, fd) || !has_header(d)) {
         return SYSCALL_PASS;
     }
@@ -275,6 +282,7 @@ int syscall_db_unlock_write(struct syscall_db *d)
     if (!d->db->writer) {
         return SYSCALL_PASS;
     }
+    d->last_write = 0;
     syscall_db_prepare_checkpoint(d);
     guest_shm_lock(d->db, SYSCALL_WRITE, 1,
                    SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
@@ -284,8 +292,13 @@ int syscall_db_unlock_write(struct syscall_db *d)
 
 static int end_write(struct syscall_db *d)
 {
-    int answer = syscall_db_unlock_write(d);
+    int answer;
 
+    /* A restarted unlock must not take the next thread's turn away. */
+    if (d->held_until_us != 0) {
+        return SYSCALL_DONE;
+    }
+    answer = syscall_db_unlock_write(d);
     /* Waking a sleeper only to let it ask would use up its busy timeout. */
     if (atomic_load(&d->sleeps.count) > 0 && !d->db->checkpoint.active) {
         syscall_db_lock_for_sleeper(d);
@@ -526,6 +539,7 @@ int syscall_db_write_wal(struct syscall_db *d, int fd, const void *bytes,
                          size_t len, int64_t offset)
 {
     struct guest_db *db = d->db;
+    uint64_t hash;
     bool accepted;
     int rc;
 
@@ -538,10 +552,17 @@ int syscall_db_write_wal(struct syscall_db *d, int fd, const void *bytes,
     if (!db->writer || d->held_until_us != 0) {
         return leave(d, syscall_db_write_other(d));
     }
+    /* The kernel can restart a call that a supervisor has answered. */
+    hash =
+        d->shm.remote ? XXH3_64bits_withSeed(bytes, len, (uint64_t)offset) : 0;
+    if (hash != 0 && hash == d->last_write) {
+        return leave(d, SYSCALL_DONE);
+    }
     d->wal.fd = fd;
     note_writer(d);
     accepted = db->capture.phase == CAPTURE_SHOWN;
     rc = guest_wal_write(db, bytes, len, offset);
+    d->last_write = rc == SQLITE_OK ? hash : 0;
     if (!accepted && db->capture.phase == CAPTURE_SHOWN) {
         guest_resum_accepted(db);
     }

@@ -94,6 +94,10 @@ bool syscall_db_is_held(struct syscall_db *d);
  * try again or the time is over. */
 void syscall_db_sleep_for_program(struct syscall_db *d, uint64_t microseconds);
 
+/* The program has closed its files and lives on. This ends a transaction that
+ * it has left open, since the node would wait for the program. */
+void syscall_db_abandon(struct syscall_db *d);
+
 /* The program has opened a -wal (1), as each connection does, or closed it
  * (-1). A supervisor, which counts them when needed, passes 0 for an open. */
 void syscall_db_connection(struct syscall_db *d, int change);

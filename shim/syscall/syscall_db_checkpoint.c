@@ -38,7 +38,9 @@ bool syscall_db_may_be_checkpoint(const struct flock *l)
 
 bool syscall_db_defers_checkpoint(struct syscall_db *d, const struct flock *l)
 {
-    if (is(l, F_WRLCK, CKPT, 1) && guest_checkpoint_looks_automatic(d->db)) {
+    if (is(l, F_WRLCK, CKPT, 1) &&
+        (atomic_load(&d->deferred) == syscall_db_thread() ||
+         guest_checkpoint_looks_automatic(d->db))) {
         atomic_store(&d->deferred, syscall_db_thread());
         return true;
     }
@@ -95,8 +97,10 @@ int syscall_db_checkpoint(struct syscall_db *d, const struct flock *l)
 
     if (is(l, F_WRLCK, CKPT, 1)) {
         d->checkpointer = syscall_db_thread();
-        return guest_checkpoint_begin(d->db) == SQLITE_OK ? SYSCALL_DONE
-                                                          : -EAGAIN;
+        /* It is active already if the kernel has restarted the call. */
+        return k->active || guest_checkpoint_begin(d->db) == SQLITE_OK
+                   ? SYSCALL_DONE
+                   : -EAGAIN;
     }
     if (!k->active) {
         return SYSCALL_NOT_CHECKPOINT;

@@ -10,11 +10,13 @@
 #include "shim/syscall/syscall_db_main.h"
 #include "shim/syscall/syscall_db_state.h"
 
+/* The holder itself asks again if the kernel restarts its call. */
 static bool take(atomic_int *holder, int connection)
 {
-    int none = 0;
+    int found = 0;
 
-    return atomic_compare_exchange_strong(holder, &none, connection);
+    return atomic_compare_exchange_strong(holder, &found, connection) ||
+           found == connection;
 }
 
 int syscall_db_ofd_main(struct syscall_db *d, int fd, const struct flock *l,
@@ -58,7 +60,9 @@ int syscall_db_ofd_shm(struct syscall_db *d, int fd, const struct flock *l,
         return syscall_db_lock_shm(d, fd, l);
     }
     if (l->l_type == F_UNLCK && atomic_load(holder) != connection) {
-        return SYSCALL_PASS;
+        /* A restarted unlock must not release the next writer's real lock. */
+        return slot == SYSCALL_WRITE && d->db->writer ? SYSCALL_DONE
+                                                      : SYSCALL_PASS;
     }
     if (l->l_type == F_WRLCK && !take(holder, connection)) {
         return -EAGAIN;

@@ -100,6 +100,16 @@ bool syscall_db_is_held(struct syscall_db *d)
     return held;
 }
 
+/* An accepted commit is left to the node, because it may be half published. */
+void syscall_db_abandon(struct syscall_db *d)
+{
+    pthread_mutex_lock(&d->mutex);
+    if (d->db->capture.phase != CAPTURE_SHOWN) {
+        (void)syscall_db_unlock_write(d);
+    }
+    pthread_mutex_unlock(&d->mutex);
+}
+
 void syscall_db_set_held(struct syscall_db *d, bool held)
 {
     const struct guest_client *c = &d->db->client;

@@ -35,6 +35,8 @@ struct syscall_db {
     uint64_t refused_us;
     /* The write lock is held for the sleeping program until this time. */
     uint64_t held_until_us;
+    /* The hash of this transaction's last write to the WAL, or 0. */
+    uint64_t last_write;
     uint32_t lent; /* The session whose liveness descriptor the program has. */
     atomic_bool has_read; /* This process has taken SQLite's first lock. */
     atomic_bool exclusive_refused; /* syscall_db_mode.c owns it. */
