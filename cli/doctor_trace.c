@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/signal_relay.h"
 #include "cli/doctor.h"
 #include "wire/trace.h"
 
@@ -164,7 +165,7 @@ static int run_traced(const struct call *c, const char *trace)
     while (child > 0 && waitpid(child, &status, WNOHANG) == 0) {
         /* A signal from the terminal has reached the program already. */
         if (sigwaitinfo(&awaited, &received) > 0 && received.si_code <= 0) {
-            kill(child, received.si_signo);
+            signal_relay_send(child, received.si_signo, received.si_pid);
         }
     }
     return status;

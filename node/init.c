@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/signal_relay.h"
 #include "base/words.h"
 #include "node/core/notify.h"
 #include "node/leftovers.h"
@@ -197,8 +198,10 @@ static void on_signal(struct init *init, const struct signalfd_siginfo *info)
             announce_stop(init);
         }
         /* A signal from the terminal has already reached the application. */
-        if (info->ssi_code <= 0) {
+        if (info->ssi_code <= 0 && is_preload(init->words[RUN_WORDS])) {
             kill(init->application, number);
+        } else if (info->ssi_code <= 0) {
+            signal_relay_send(init->application, number, (pid_t)info->ssi_pid);
         }
     } else if (init->node != 0 && !init->draining &&
                (number == SIGTERM || number == SIGINT ||

@@ -44,7 +44,7 @@ static void wait_for_current_copy(const char *path, int messages)
 }
 
 static int run_child(const struct instance_options *o, pid_t parent,
-                     int preparing)
+                     int preparing, struct signal_link *link)
 {
     struct pollfd gate = {.fd = o->gate, .events = POLLIN};
     char db[UUID_TEXT_BYTES], value[UUID_TEXT_BYTES + 24];
@@ -66,12 +66,13 @@ static int run_child(const struct instance_options *o, pid_t parent,
         return EXIT_FAILURE;
     }
     guest_singleton_read();
-    return run_program(o->argv, parent, o->program);
+    return run_program(o->argv, parent, link, o->program);
 }
 
 int instance_start(struct instance *i, const struct instance_options *options)
 {
     pid_t parent = getpid(), child;
+    struct signal_link *link;
     int ends[2], rv;
 
     /* Orphaned processes of the program become children of this process. */
@@ -79,18 +80,41 @@ int instance_start(struct instance *i, const struct instance_options *options)
         pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) {
         return -errno;
     }
-    child = fork();
+    link = signal_link_new();
+    child = link != NULL ? fork() : -1;
     if (child == 0) {
-        _exit(run_child(options, parent, ends[1]));
+        _exit(run_child(options, parent, ends[1], link));
     }
     rv = -errno;
     close(ends[1]);
     if (child < 0) {
         close(ends[0]);
+        signal_link_free(link);
         return rv;
     }
-    *i = (struct instance){.pid = child, .preparing = ends[0]};
+    *i = (struct instance){.pid = child, .preparing = ends[0], .link = link};
     return 0;
+}
+
+/* The child reads the link only after its start, and only while it is not
+ * stopped. From its start on, it ignores the signals that it gets directly. */
+static void interrupt_child(struct instance *i, int number)
+{
+    if (number == SIGCONT || !instance_has_started(i)) {
+        kill(i->pid, number);
+    }
+}
+
+void instance_forward(struct instance *i, const struct signalfd_siginfo *info)
+{
+    signal_link_pass(i->link, info);
+    interrupt_child(i, (int)info->ssi_signo);
+}
+
+void instance_terminate(struct instance *i)
+{
+    signal_link_send(i->link, SIGTERM);
+    interrupt_child(i, SIGTERM);
 }
 
 bool instance_has_started(struct instance *i)
@@ -185,6 +209,19 @@ bool instance_reap(struct instance *i, struct bystanders *b)
         }
     }
     return pid < 0 ? errno == ECHILD : i->pid == 0 && has_only_bystanders(b);
+}
+
+void instance_end_leftovers(struct instance *i, const struct bystanders *b)
+{
+    DIR *proc = opendir("/proc");
+
+    for (pid_t pid; (pid = next_descendant(proc, b)) != 0;) {
+        if (!i->link->terminated[signals_witness_for(pid)]) {
+            kill(pid, SIGTERM);
+        }
+    }
+    signal_link_free(i->link);
+    i->link = NULL;
 }
 
 void instance_signal_all(int signal_number, const struct bystanders *b)

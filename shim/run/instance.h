@@ -9,6 +9,7 @@
 
 #include "shim/run/role_link.h"
 #include "shim/run/service.h"
+#include "shim/run/signals.h"
 
 struct instance_options {
     char *const *argv;
@@ -40,6 +41,7 @@ struct instance {
     pid_t pid;     /* The child process, or 0 after it has exited. */
     int status;    /* The child's wait status, once it has exited. */
     int preparing; /* A pipe that the child closes when the program starts. */
+    struct signal_link *link; /* Owned; NULL after instance_end_leftovers(). */
 };
 
 /* Starts a child that waits until the local copy is current, and then runs the
@@ -49,9 +51,19 @@ int instance_start(struct instance *i, const struct instance_options *options);
 /* Returns true once the child no longer waits for the local copy. */
 bool instance_has_started(struct instance *i);
 
+/* Passes on a signal that the caller has received, unless the program has
+ * received it too. It also reaches a child that is still waiting. */
+void instance_forward(struct instance *i, const struct signalfd_siginfo *info);
+/* Sends SIGTERM to the program, or to a child that is still waiting. */
+void instance_terminate(struct instance *i);
+
 /* Collects the calling thread's exited children. Returns true if only
  * bystanders are left. */
 bool instance_reap(struct instance *i, struct bystanders *b);
+
+/* Call this once after the child has exited. Sends SIGTERM to the remaining
+ * processes, unless it has reached them with their process group or cgroup. */
+void instance_end_leftovers(struct instance *i, const struct bystanders *b);
 
 /* Signals every descendant of the calling process, except the bystanders. */
 void instance_signal_all(int signal_number, const struct bystanders *b);

@@ -11,7 +11,6 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
-#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -31,6 +30,7 @@ struct inherited {
     sigset_t signals;      /* The signal mask. */
     void (*on_child)(int); /* The disposition of SIGCHLD. */
     struct service service;
+    struct signals forwarding;
     _Atomic pid_t *pid; /* See run_program(). */
 };
 
@@ -147,6 +147,11 @@ static _Noreturn void become(char *const argv[], int socket, pid_t parent,
         enter_filter(argv[0], socket, regions);
     }
     service_adopt(&inherited->service);
+    if (!signals_await_start(&inherited->forwarding)) {
+        _exit(complain(argv[0],
+                       "cannot start the processes that forward its "
+                       "signals. Raise the limit of processes"));
+    }
     signal(SIGCHLD, inherited->on_child);
     sigprocmask(SIG_SETMASK, &inherited->signals, NULL);
     execvp(argv[0], argv);
@@ -277,18 +282,6 @@ int exit_like(int status)
     return 128 + WTERMSIG(status);
 }
 
-/* What the terminal sends to the process group has reached the program. */
-static void pass_on(int signals, pid_t program)
-{
-    struct signalfd_siginfo s;
-
-    while (read(signals, &s, sizeof s) == (ssize_t)sizeof s) {
-        if (s.ssi_code <= 0 && s.ssi_signo != SIGCHLD) {
-            kill(program, (int)s.ssi_signo);
-        }
-    }
-}
-
 /* The supervisor was killed, and the program with it (PR_SET_PDEATHSIG). */
 static int end_all(const struct served *served)
 {
@@ -301,25 +294,24 @@ static int end_all(const struct served *served)
 }
 
 /* Returns the program's status, as waitpid() gives it. */
-static int follow(int news, int signals, const struct served *served,
-                  const struct service *service)
+static int follow(int news, struct signals *signals,
+                  const struct served *served, const struct service *service)
 {
     struct pollfd p[] = {{.fd = news, .events = POLLIN},
-                         {.fd = signals, .events = POLLIN},
+                         {.fd = signals->source, .events = POLLIN},
                          {.fd = service->relay, .events = POLLIN}};
-    pid_t program = 0;
+    int timeout_ms = -1;
     struct news n;
 
     for (;;) {
         /* Signals and notifications stay queued until the pid is known. */
-        if (poll(p, program > 0 ? 3 : 1, -1) < 0) {
+        if (poll(p, signals->program > 0 ? 3 : 1, timeout_ms) < 0) {
             continue;
         }
-        if (program > 0) {
-            service_forward(service, program);
-        }
-        if (p[1].revents != 0) {
-            pass_on(signals, program);
+        if (signals->program > 0) {
+            service_forward(service, signals->program);
+            timeout_ms = signals_forward(signals);
+            p[1].fd = timeout_ms < 0 ? signals->source : -1;
         }
         if (p[0].revents == 0) {
             continue;
@@ -328,7 +320,7 @@ static int follow(int news, int signals, const struct served *served,
             return end_all(served);
         }
         if (n.what == NEWS_BEGUN) {
-            program = n.value;
+            signals_start(signals, n.value);
         } else if (n.what == NEWS_STOPPED) {
             stop_like(n.value);
         } else {
@@ -337,14 +329,16 @@ static int follow(int news, int signals, const struct served *served,
     }
 }
 
-int run_program(char *const argv[], pid_t owner, _Atomic pid_t *pid)
+int run_program(char *const argv[], pid_t owner, struct signal_link *link,
+                _Atomic pid_t *pid)
 {
     struct served *served = mmap(NULL, sizeof *served, PROT_READ | PROT_WRITE,
                                  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     struct regions regions = {0};
     struct inherited inherited = {.pid = pid};
+    struct signals *signals = &inherited.forwarding;
     sigset_t all;
-    int news[2], signals, rv;
+    int news[2], rv;
     pid_t supervisor;
 
     if (unfiltered_is_required() && !unfiltered_admits(argv[0])) {
@@ -362,14 +356,13 @@ int run_program(char *const argv[], pid_t owner, _Atomic pid_t *pid)
     sigprocmask(SIG_BLOCK, &all, &inherited.signals);
     /* If SIGCHLD were ignored, the exit of the program would be missed. */
     inherited.on_child = signal(SIGCHLD, SIG_DFL);
-    signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
-    if (served == MAP_FAILED || signals < 0 || pipe2(news, O_CLOEXEC) != 0) {
+    if (served == MAP_FAILED || signals_open(signals, link, argv) != 0 ||
+        pipe2(news, O_CLOEXEC) != 0) {
         return complain(argv[0], strerror(errno));
     }
     served->owner = owner;
     supervisor = fork();
     if (supervisor == 0) {
-        close(signals);
         close(news[0]);
         if (unfiltered_is_required()) {
             begin_unfiltered(argv, news[1], &regions, &inherited, served);
@@ -380,13 +373,16 @@ int run_program(char *const argv[], pid_t owner, _Atomic pid_t *pid)
         return complain(argv[0], strerror(errno));
     }
     keep_descriptors(
-        (int *const[]){&news[0], &signals, &inherited.service.relay}, 3, -1);
+        (int *const[]){&news[0], &signals->source, &signals->started,
+                       &inherited.service.relay},
+        4, -1);
     rv = follow(news[0], signals, served, &inherited.service);
+    signals_close(signals);
     service_close(&inherited.service);
     return exit_like(rv);
 }
 
 int marmot_preload_run(char *const argv[])
 {
-    return run_program(argv, 0, NULL);
+    return run_program(argv, 0, NULL, NULL);
 }

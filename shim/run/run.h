@@ -6,6 +6,7 @@
  *                 ancestor of the program, it may read the program's memory.
  *       program   Runs in the front's process group, with its terminal,
  *                 descriptors and signal mask.
+ *     witnesses   Show which signals have reached the program (signals.h).
  *
  * The program may leave children running, and the supervisor then keeps serving
  * them. No process outlives the supervisor, because its unfinished transaction
@@ -19,6 +20,7 @@
 
 #include "base/singleton_options.h"
 #include "shim/filter.h"
+#include "shim/run/signals.h"
 
 /* The processes that have a session. They are killed if the supervisor dies. */
 #define SERVED_MAX 4096
@@ -46,9 +48,10 @@ __attribute__((visibility("default"))) int marmot_preload_run(
     char *const argv[]);
 
 /* Like marmot_preload_run(). Unless `owner` is 0, all processes of the program
- * are killed when that process exits. Unless `pid` is NULL, it is shared
- * memory that receives the pid of the program. */
-int run_program(char *const argv[], pid_t owner, _Atomic pid_t *pid);
+ * are killed when that process exits. `link` is as in signals_open(). Unless
+ * `pid` is NULL, it is shared memory that receives the pid of the program. */
+int run_program(char *const argv[], pid_t owner, struct signal_link *link,
+                _Atomic pid_t *pid);
 
 /* Like marmot_preload_run(), but runs the program only while this host has the
  * singleton role (singleton.c). */

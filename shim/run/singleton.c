@@ -348,7 +348,7 @@ static void on_program_exit(struct supervisor *s, uint64_t now)
     }
     s->stop.leftovers_told = true;
     mirror_link_note_exit(&s->mirror, s->instance.status);
-    instance_signal_all(SIGTERM, &s->bystanders);
+    instance_end_leftovers(&s->instance, &s->bystanders);
 }
 
 static void watch_program(struct supervisor *s, uint64_t now)
@@ -373,7 +373,7 @@ static void watch_program(struct supervisor *s, uint64_t now)
         report(s, "stopping the program: %s", reason);
         s->stop.by_supervisor = true;
         s->stop.kill_at_us = now + grace_us(s);
-        kill(s->instance.pid, SIGTERM);
+        instance_terminate(&s->instance);
     }
     if (s->stop.kill_at_us != 0 &&
         (now >= s->stop.kill_at_us ||
@@ -382,8 +382,7 @@ static void watch_program(struct supervisor *s, uint64_t now)
     }
 }
 
-/* A signal from the terminal has already reached the program. A standby ignores
- * signals such as SIGHUP, which ask a program to reload. */
+/* A standby ignores signals such as SIGHUP, which ask a program to reload. */
 static void on_signal(struct supervisor *s, const struct signalfd_siginfo *info,
                       uint64_t now)
 {
@@ -393,9 +392,8 @@ static void on_signal(struct supervisor *s, const struct signalfd_siginfo *info,
     if (number == SIGCHLD) {
         return;
     }
-    if (s->instance.pid != 0 && info->ssi_code <= 0 &&
-        (ends || instance_has_started(&s->instance))) {
-        kill(s->instance.pid, number);
+    if (s->instance.pid != 0 && (ends || instance_has_started(&s->instance))) {
+        instance_forward(&s->instance, info);
     }
     if (ends && !s->candidate.exiting) {
         exit_with(s, number);

@@ -143,7 +143,7 @@ class Singleton(Case):
         )
         only = self.supervise(cluster[1], "sleep", 600)
         self.assertRole(cluster[1], code=200)
-        self.assertTrue(eventually(lambda: len(only.pids()) == 4))
+        self.assertTrue(eventually(lambda: len(only.pids()) == 6))
         program = only.program()
         cluster[1].stop()
         cluster[1].start()

@@ -1,0 +1,99 @@
+#include "shim/run/witness.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdint.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "shim/run/run.h"
+
+#define NAME "witness"
+#define ANSWER_BYTES (WITNESS_SIGNALS_MAX * sizeof(struct signalfd_siginfo))
+
+/* Replaces "marmot run ... --" in the command line. A search by name then finds
+ * the witness if it finds the program, so `pkill marmot` is not mistaken for a
+ * signal to the whole group. */
+static void rename_process(char *const argv[])
+{
+    char *line = program_invocation_name;
+
+    prctl(PR_SET_NAME, NAME);
+    if ((uintptr_t)argv[0] >= (uintptr_t)line + sizeof NAME) {
+        memset(line, 0, (uintptr_t)argv[0] - (uintptr_t)line);
+        memcpy(line, NAME, sizeof NAME);
+    }
+}
+
+/* The signals stay pending until they are requested. An answer of one byte has
+ * no signal. */
+static _Noreturn void answer_requests(int socket)
+{
+    char request, answer[ANSWER_BYTES] = "";
+    sigset_t all;
+    int signals;
+
+    sigfillset(&all);
+    signals = signalfd(-1, &all, SFD_NONBLOCK);
+    while (read(socket, &request, 1) == 1) {
+        ssize_t len = read(signals, answer, sizeof answer);
+
+        (void)!write(socket, answer, len > 0 ? (size_t)len : 1);
+    }
+    _exit(0);
+}
+
+bool witness_start(struct witness *w, char *const argv[])
+{
+    const struct timeval limit = {.tv_sec = 1};
+    int ends[2];
+    pid_t pid;
+
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
+        return false;
+    }
+    pid = fork();
+    if (pid == 0) {
+        rename_process(argv);
+        close(ends[0]);
+        keep_descriptors((int *const[]){&ends[1]}, 1, -1);
+        answer_requests(ends[1]);
+    }
+    close(ends[1]);
+    if (pid < 0) {
+        close(ends[0]);
+        return false;
+    }
+    (void)setsockopt(ends[0], SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
+    *w = (struct witness){.pid = pid, .socket = ends[0]};
+    return true;
+}
+
+void witness_stop(struct witness *w)
+{
+    if (w->pid != 0) {
+        kill(w->pid, SIGKILL);
+        waitpid(w->pid, NULL, 0);
+        close(w->socket);
+        w->pid = 0;
+    }
+}
+
+unsigned witness_ask(struct witness *w,
+                     struct signalfd_siginfo seen[WITNESS_SIGNALS_MAX])
+{
+    ssize_t len;
+
+    if (w->pid == 0 ||
+        (!w->asked && send(w->socket, "", 1, MSG_NOSIGNAL) != 1)) {
+        return 0;
+    }
+    do {
+        len = recv(w->socket, seen, ANSWER_BYTES, 0);
+    } while (len < 0 && errno == EINTR);
+    w->asked = len < 0;
+    return len < 0 ? 0 : (unsigned)((size_t)len / sizeof *seen);
+}
