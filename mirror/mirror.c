@@ -506,6 +506,10 @@ bool mirror_step(struct mirror *m, const struct mirror_request *request,
     if (request->phase != m->request.phase) {
         m->retry_ms = m->scan_ms = m->failed_ms = 0;
     }
+    /* A connection belongs to the instance under which it was opened. */
+    if (request->run != m->request.run) {
+        sql_close(&m->db.sql);
+    }
     m->watcher.needs_scan |= request->crashed && !m->request.crashed;
     m->request = *request;
     m->now_ms = now_ms;

@@ -1,10 +1,12 @@
 #include "mirror/process.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
 #include <sqlite3.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -13,6 +15,7 @@
 #include "base/clock.h"
 #include "base/linux_calls.h"
 #include "mirror/mirror.h"
+#include "vfs/client/guest_singleton.h"
 
 /* Events are read in steps, because a database in the directory would otherwise
  * wake the process for each of its writes. */
@@ -28,6 +31,7 @@ struct process {
     struct mirror_request request;
     struct mirror_report sent;
     uint64_t sent_ms;
+    uint64_t joined_run; /* New connections belong to this run's instance. */
 };
 
 /* Reads the newest request. Returns false if the supervisor has gone. */
@@ -87,6 +91,30 @@ static bool step_all(struct process *p)
     return more;
 }
 
+/* Makes later connections belong to the program's instance, so that the nodes
+ * refuse the mirror's writes together with those of the program. */
+static bool join_instance(struct process *p, mirror_load_cb *load)
+{
+    const struct singleton_instance *i = &p->request.instance;
+    char db[UUID_TEXT_BYTES], value[UUID_TEXT_BYTES + 24];
+    char why[MIRROR_TEXT_BYTES] = "out of memory";
+    sqlite3 *loader = NULL;
+
+    if (p->joined_run == p->request.run) {
+        return true;
+    }
+    uuid_text(&i->db, db);
+    snprintf(value, sizeof value, "%" PRIu64 ":%s", i->generation, db);
+    if (setenv(SINGLETON_HELPER_VARIABLE, value, 1) == 0 &&
+        load(&loader, why, sizeof why)) {
+        p->joined_run = p->request.run;
+    } else {
+        fprintf(stderr, "marmot: files: %s\n", why);
+    }
+    sqlite3_close(loader);
+    return p->joined_run == p->request.run;
+}
+
 bool mirror_is_process(int argc, char **argv)
 {
     return argc > 1 && strcmp(argv[0], MIRROR_PROCESS_NAME) == 0;
@@ -123,7 +151,7 @@ int mirror_process_run(int argc, char **argv, mirror_load_cb *load)
         p.mirrors[i] = mirror_new(&p.options, &p.options.roots[i]);
     }
     /* Only the first request shows whether the program is running. */
-    for (int wait_ms = -1; receive(&p, wait_ms);) {
+    for (int wait_ms = -1; receive(&p, wait_ms) && join_instance(&p, load);) {
         wait_ms = step_all(&p) ? 0 : STEP_MS;
     }
     for (unsigned i = 0; i < p.options.count; i++) {

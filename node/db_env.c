@@ -18,7 +18,7 @@
 #include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server.h"
-#include "node/sessions/singleton.h"
+#include "node/sessions/singleton_fence.h"
 #include "wire/features.h"
 
 static uint64_t env_now(void *data)
@@ -227,6 +227,7 @@ int db_env_fill(struct node *n)
                              .write_refusal = archiver_write_refusal,
                              .cpu_us = program_cpu_us,
                              .is_deposed = singleton_is_deposed,
+                             .stamp_write = singleton_stamp_write,
                              .find_outcome = outcome_query,
                              .admits_writers = drain_admits_writers,
                              .path_is_outdated = env_path_is_outdated,

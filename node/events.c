@@ -34,6 +34,7 @@
 #include "node/import/pending.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
+#include "node/sessions/singleton_fence.h"
 #include "node/transfer/images.h"
 #include "node/turn.h"
 #include "replication/commit/fence.h"
@@ -242,6 +243,7 @@ void events_init_group(struct node *n, unsigned group)
                                         .left = on_left,
                                         .shards = on_shards,
                                         .singleton_changed = roles_changed,
+                                        .epoch_raised = singleton_fence_raised,
                                         .moving = on_moving};
     list_init(&g->known_positions);
     list_init(&g->unread);

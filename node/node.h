@@ -52,7 +52,13 @@ struct group_state {
     struct {
         uint64_t id, since_us; /* of who was to vote last */
     } voter;                   /* may_leave.c */
+    struct {
+        uint64_t seen, seen_us; /* That epoch was first needed at this time. */
+        bool is_confirmed;      /* All shards have been read since. */
+        uint64_t due_us;        /* The first epoch may be proposed again. */
+    } epoch;                    /* singleton_fence.c */
     struct shard_reports reports;
+    uint64_t known_epoch; /* The shard has reached it after known_positions. */
     struct list known_positions;
     struct hash_table known_by_uuid; /* The index of that list. */
     struct list unread;              /* replication/copy/log_tail.h */

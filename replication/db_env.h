@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "base/payload.h"
+#include "wire/epoch.h"
 #include "wire/node_message.h"
 #include "wire/session.h"
 
@@ -32,6 +33,13 @@ struct db_times {
     uint64_t gather_us;    /* proposals wait for a turn in their chain */
 };
 extern const struct db_times db_times_default;
+
+/* Unless the stamp is valid, no earlier copy of the write can be accepted. */
+enum stamp_result {
+    STAMP_VALID,
+    STAMP_PENDING, /* The node cannot tell yet, so ask again soon. */
+    STAMP_DEPOSED  /* The writer has lost its role. */
+};
 
 struct db_env {
     void *data;
@@ -101,8 +109,14 @@ struct db_env {
      * uses none. */
     uint64_t (*cpu_us)(void *data, const struct session *s);
     /* Returns true if the program of a session that has a generation has lost
-     * the singleton role of the session's database, which must be enrolled. */
+     * its singleton role. */
     bool (*is_deposed)(void *data, const struct session *s);
+    /* Decides whether a write of a singleton may be proposed to `shard` now.
+     * `stamp` is that of the write's earlier copies, and gets the one to use.
+     */
+    enum stamp_result (*stamp_write)(void *data,
+                                     const struct singleton_instance *writer,
+                                     unsigned shard, struct epoch_stamp *stamp);
     /* Finds a transaction that the state machine no longer remembers: see
      * outcome_query(). NULL means that there is no other source. */
     bool (*find_outcome)(void *data, struct database *db, uint64_t txid,

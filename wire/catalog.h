@@ -61,6 +61,8 @@ struct entry_change {
     uint64_t checksum;
     struct file_access access; /* ENROLL. It needs FEATURE_APPLICATIONS. */
     struct rename_file file;   /* RENAME; ENROLL may have the path. */
+    /* The node proposes the change with this stamp (wire/epoch.h), or 0. */
+    uint64_t stamp;
 };
 
 struct catalog_verdict {

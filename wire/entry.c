@@ -310,6 +310,9 @@ static int decode_fields(struct unpack *u, uint32_t fields, struct entry *e)
     if (e->kind == ENTRY_SINGLETON) {
         return entry_decode_singleton(u, fields, &e->singleton);
     }
+    if (e->kind == ENTRY_EPOCH) {
+        return entry_decode_epoch(u, fields, &e->epoch);
+    }
     if (e->kind == ENTRY_SHARDS) {
         return entry_decode_shards(u, fields, &e->shards);
     }
@@ -347,6 +350,9 @@ static int check_kind(uint64_t kind, uint64_t version)
     if (kind == 0 || version == 0) {
         return ERR_CORRUPT;
     }
+    if (version == ENTRY_VERSION_STAMPED && entry_kind_has_stamps(kind)) {
+        return 0;
+    }
     return kind <= ENTRY_KIND_MAX && version == ENTRY_VERSION ? 0 : ERR_VERSION;
 }
 
@@ -371,6 +377,13 @@ int entry_decode(const void *bytes, size_t len, struct entry *e)
     }
     memset(&read, 0, sizeof read);
     read.kind = (enum entry_kind)kind;
+    if (version == ENTRY_VERSION_STAMPED) {
+        read.stamp = unpack_uint(&u, EPOCH_MAX);
+        if (read.stamp == 0) {
+            return u.err ? u.err : ERR_CORRUPT;
+        }
+        fields--;
+    }
     rc = decode_fields(&u, fields, &read);
     if (rc == 0) {
         rc = unpack_end(&u);

@@ -14,11 +14,14 @@
 #include "wire/catalog.h"
 #include "wire/entry_move.h"
 #include "wire/entry_page.h"
+#include "wire/epoch.h"
 #include "wire/ids.h"
 #include "wire/member.h"
 #include "wire/singleton.h"
 
 #define ENTRY_VERSION 1
+/* In this version, a stamp (wire/epoch.h) precedes the fields of version 1. */
+#define ENTRY_VERSION_STAMPED 2
 
 enum entry_kind {
     ENTRY_CLUSTER = 1, /* the cluster's id and shard count; group 0 only */
@@ -35,10 +38,16 @@ enum entry_kind {
     ENTRY_SHARDS,      /* there are to be more groups */
     ENTRY_FEATURES,    /* all members support these features; group 0 only */
     ENTRY_CHANGE,      /* a catalog change with its token and base */
-    ENTRY_SINGLETON    /* a change of a database's singleton role */
+    ENTRY_SINGLETON,   /* a change of a database's singleton role */
+    ENTRY_EPOCH        /* the shard rejects all earlier stamps from here on */
 };
 
-#define ENTRY_KIND_MAX ENTRY_SINGLETON
+#define ENTRY_KIND_MAX ENTRY_EPOCH
+
+static inline bool entry_kind_has_stamps(uint64_t kind)
+{
+    return kind == ENTRY_TXN || kind == ENTRY_CHANGE;
+}
 
 enum members_action {
     MEMBERS_FOUND = 1, /* the first ones, all at once */
@@ -94,6 +103,7 @@ struct entry_members {
 
 struct entry {
     enum entry_kind kind;
+    uint64_t stamp; /* The epoch that the proposer saw, or 0. */
     union {
         struct entry_cluster cluster;
         struct entry_enroll enroll;
@@ -104,6 +114,7 @@ struct entry {
         struct entry_shards shards;
         struct entry_change change;
         struct entry_singleton singleton;
+        struct entry_epoch epoch;
         uint64_t features; /* FEATURE_* of wire/features.h */
     };
 };

@@ -50,6 +50,10 @@
 /* The node counts vacant votes, and reads snapshots of version 6. */
 #define FEATURE_VACANCIES (UINT64_C(1) << 15)
 
+/* The node reads ENTRY_EPOCH, stamped entries and snapshots of version 8, and
+ * stamps the writes of singletons. */
+#define FEATURE_EPOCHS (UINT64_C(1) << 17)
+
 /* The other bits of the hello's field have other meanings (wire/hello.h). */
 #define FEATURES_IN_HELLO UINT64_C(0xff8)
 

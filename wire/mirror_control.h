@@ -9,6 +9,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "wire/singleton.h"
+
 /* The supervisor executes its own program with this argv[0], and with the
  * socket as the standard input. */
 #define MIRROR_PROCESS_NAME "marmot-mirror"
@@ -30,6 +32,7 @@ struct mirror_request {
     bool crashed; /* The program of `run` had no chance to finish its files. */
     uint64_t run; /* The supervisor counts its starts of the program. */
     int32_t program; /* This is the pid of its main process, or 0. */
+    struct singleton_instance instance; /* It is constant during a run. */
     uint64_t generation;
     uint64_t lease_end_us; /* This is a time of clock_boot_us(). */
 };

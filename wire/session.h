@@ -267,7 +267,9 @@ struct session_singleton {
         generation; /* The sender's program belongs to it; 0 if none runs. */
     uint32_t active_ms; /* SINGLETON: the program may serve for this long. */
     uint64_t node;      /* In the answer, this is the answering node. */
-    bool ready;         /* In the answer: the host is fit. */
+    /* In the answer, the host is fit. In GENERATION, the sender is a helper of
+     * the supervisor, and no part of the program. */
+    bool ready;
 
     /* Only SUPERVISOR has these fields. */
     struct uuid origin; /* The program was started with this `db`. */

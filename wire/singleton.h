@@ -73,6 +73,13 @@ static inline bool singleton_is_paused(const struct singleton *role)
     return role->phase != SINGLETON_VACANT && role->instance % 2 == 0;
 }
 
+/* Identifies one run of a singleton's program by the database that had the role
+ * at its start. For any other program, both fields are zero. */
+struct singleton_instance {
+    struct uuid db;
+    uint64_t generation;
+};
+
 struct entry_singleton {
     struct uuid db;
     struct singleton role; /* Accepted if its version is the next one. */

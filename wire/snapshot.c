@@ -20,12 +20,15 @@ static const uint32_t head_fields[] = {
     [SNAPSHOT_VERSION] = 6,         [SNAPSHOT_VERSION_MOVES] = 7,
     [SNAPSHOT_VERSION_CATALOG] = 9, [SNAPSHOT_VERSION_EXTENDED] = 9,
     [SNAPSHOT_VERSION_PATHS] = 10,  [SNAPSHOT_VERSION_VACANCIES] = 11,
-    [SNAPSHOT_VERSION_DROPS] = 12};
+    [SNAPSHOT_VERSION_DROPS] = 12,  [SNAPSHOT_VERSION_EPOCH] = 13};
 
 /* ---- encoding ------------------------------------------------------------ */
 
 static unsigned version_for(const struct snapshot_head *h)
 {
+    if (h->epoch != 0) {
+        return SNAPSHOT_VERSION_EPOCH;
+    }
     if (h->catalog.n_drops > 0) {
         return SNAPSHOT_VERSION_DROPS;
     }
@@ -73,6 +76,9 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
             pack_bin(out, h->catalog.drops[i].db.b, sizeof(struct uuid));
             pack_str(out, h->catalog.drops[i].name);
         }
+    }
+    if (version >= SNAPSHOT_VERSION_EPOCH) {
+        pack_uint(out, h->epoch);
     }
     pack_array(out, h->n_dbs);
     return out->err;
@@ -125,7 +131,7 @@ static uint64_t read_version(struct unpack *u)
     uint32_t fields = unpack_array(u);
     uint64_t version = unpack_uint(u, UINT32_MAX);
 
-    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_DROPS) {
+    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_EPOCH) {
         unpack_fail(u, ERR_VERSION);
     } else if (fields != head_fields[version]) {
         unpack_fail(u, ERR_CORRUPT);
@@ -192,6 +198,9 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
     }
     if (version >= SNAPSHOT_VERSION_DROPS) {
         read_drops(u, &h->catalog);
+    }
+    if (version >= SNAPSHOT_VERSION_EPOCH) {
+        h->epoch = unpack_uint(u, UINT64_MAX);
     }
     h->n_dbs = unpack_array(u);
     if (h->n_dbs > GROUP_DATABASES_MAX) {

@@ -20,8 +20,9 @@
 
 /* Version 2 adds `moves`, version 3 adds `features` and `catalog`, version
  * 4 allows extended database records, version 5 adds paths, version 6 adds
- * vacant votes, and version 7 adds drops. The encoder writes the lowest version
- * that holds the state, so that older nodes can read it. */
+ * vacant votes, version 7 adds drops, and version 8 adds the epoch. The encoder
+ * writes the lowest version that holds the state, so that older nodes can read
+ * it. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3
@@ -29,6 +30,7 @@
 #define SNAPSHOT_VERSION_PATHS 5
 #define SNAPSHOT_VERSION_VACANCIES 6
 #define SNAPSHOT_VERSION_DROPS 7
+#define SNAPSHOT_VERSION_EPOCH 8
 
 struct snapshot_head {
     struct uuid cluster; /* none: not named yet, or not group 0 */
@@ -37,6 +39,7 @@ struct snapshot_head {
     struct moves moves;
     uint64_t features;
     struct catalog_state catalog;
+    uint64_t epoch;
     bool extended; /* At least one database has an extended record. */
     bool paths;    /* At least one database has a path. */
     uint32_t n_dbs;

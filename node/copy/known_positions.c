@@ -32,6 +32,7 @@ struct known_database {
     struct hash_link by_uuid;
     struct uuid db;
     struct list positions;
+    uint64_t epoch; /* Only a second reading of the log uses it. */
 };
 
 static struct known_database *find(const struct group_state *g,
@@ -116,12 +117,28 @@ static bool read_entry(const struct entry *e, struct known_position *f)
     return true;
 }
 
+/* Like read_entry(), but skips a transaction whose stamp the shard has
+ * rejected.
+ * `*epoch` is the least epoch that the earlier entries show. */
+static bool read_next(struct piece entry, uint64_t *epoch,
+                      struct known_position *f)
+{
+    struct entry e;
+
+    if (entry_decode(entry.bytes, entry.len, &e) != 0) {
+        return false;
+    }
+    if (e.kind == ENTRY_EPOCH && e.epoch.least > *epoch) {
+        *epoch = e.epoch.least;
+    }
+    return (e.stamp == 0 || e.stamp >= *epoch) && read_entry(&e, f);
+}
+
 void known_positions_add(struct group_state *g, const void *bytes, size_t len)
 {
     struct known_position found, *f;
-    struct entry e;
 
-    if (entry_decode(bytes, len, &e) != 0 || !read_entry(&e, &found)) {
+    if (!read_next(piece_of(bytes, len), &g->known_epoch, &found)) {
         return;
     }
     f = malloc(sizeof *f);
@@ -237,13 +254,12 @@ static void keep_own(struct known_database *k,
     }
 }
 
-static void reread_entry(void *k, struct piece entry)
+static void reread_entry(void *arg, struct piece entry)
 {
+    struct known_database *k = arg;
     struct known_position found;
-    struct entry e;
 
-    if (entry_decode(entry.bytes, entry.len, &e) == 0 &&
-        read_entry(&e, &found)) {
+    if (read_next(entry, &k->epoch, &found)) {
         keep_own(k, &found);
     }
 }

@@ -123,6 +123,20 @@ struct entry_change catalog_change_of(enum change_action action,
     return e;
 }
 
+static void encode_change(const struct entry_change *e, struct buf *out)
+{
+    struct buf plain;
+
+    if (e->stamp == 0) {
+        (void)entry_encode_change(e, out);
+        return;
+    }
+    buf_init(&plain, PACKET_BYTES_MAX);
+    out->err = entry_encode_change(e, &plain);
+    (void)entry_encode_stamped(plain.data, plain.len, e->stamp, out);
+    buf_close(&plain);
+}
+
 int catalog_propose(struct node *n, unsigned group, struct entry_change *e)
 {
     const struct machine *m = &n->group[group].machine;
@@ -142,7 +156,7 @@ int catalog_propose(struct node *n, unsigned group, struct entry_change *e)
     }
     buf_init(&out, PACKET_BYTES_MAX);
     if (has_tokens(n, group)) {
-        (void)entry_encode_change(e, &out);
+        encode_change(e, &out);
     } else {
         encode_legacy(n, group, e, &out);
     }
@@ -287,6 +301,10 @@ static void check(struct catalog_request *r)
         finish(r, 0, "accepted");
     } else if (verdict == 0 && c->decided - e->base > CATALOG_VERDICTS) {
         finish_unknown(r); /* A snapshot has skipped the verdict. */
+    } else if (!r->decided && machine_is_stale(m, e->stamp)) {
+        finish(r, ERR_BUSY,
+               "rejected, because a singleton has started or a database has "
+               "moved meanwhile. Try again");
     } else if (verdict == 0) {
         r->change.base = c->decided;
     } else if (verdict != CHANGE_MOVING && !r->sent_legacy) {

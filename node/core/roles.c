@@ -50,6 +50,10 @@ static void observe(struct role *r, const struct group_state *g,
     bool taken = is->generation != r->state.generation;
     uint64_t now = lease_clock_us(&g->node->env);
 
+    /* The shard that a database has left can be read after its new one. */
+    if (uuid_equal(&r->db, &m->uuid) && is->version < r->state.version) {
+        return;
+    }
     r->db = m->uuid;
     r->shard = g->group;
     if (is->version == 0) {

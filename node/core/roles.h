@@ -34,12 +34,22 @@ struct role {
     uint64_t changed_us;
     struct role_host hosts[NODES_MAX];
     struct crash_loop crashes;
+    /* node/sessions/singleton_fence.c raises the epochs for this holder. */
+    struct role_fence {
+        uint64_t generation, instance;
+        struct uuid id;   /* Its entries have this id. */
+        uint64_t due_us;  /* They are proposed again at this time. */
+        uint64_t done_us; /* All were applied by this time; or 0. */
+        bool raised[SHARDS_MAX];
+    } fence;
     /* node/sessions/singleton*.c own what concerns this host's supervisor. */
     struct role_local {
         uint64_t
             renaming_until_us; /* The program is not restarted before then. */
         struct uuid origin;  /* The program has this uuid in its environment. */
         uint64_t generation; /* The last program belongs to this generation. */
+        struct uuid db; /* This database had the role at its last report. */
+        uint64_t reported_us;
         uint64_t running_until_us;  /* Its supervisor speaks for the host. */
         uint64_t active_until_us;   /* The program may get traffic. */
         uint64_t unfit_since_us;    /* This is 0 while the host is fit. */

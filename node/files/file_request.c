@@ -16,6 +16,7 @@
 #include "node/directory/location.h"
 #include "node/directory/unconnected.h"
 #include "node/files/file_check.h"
+#include "node/sessions/singleton_fence.h"
 
 #define POLL_MS 5u
 #define PROGRESS_US 1000000u
@@ -132,6 +133,26 @@ static void propose(struct file_request *r, const struct file_verdict *v)
     catalog_request_begin(r->node, v->shard, e, &r->proposal);
 }
 
+/* Stamps the change of a singleton, or else postpones or refuses it. */
+static void stamp_change(const struct file_request *r, struct file_verdict *v)
+{
+    struct epoch_stamp stamp = {0};
+
+    switch (singleton_stamp_write(r->node, &r->call.caller, v->shard, &stamp)) {
+    case STAMP_VALID:
+        v->change.stamp = stamp.epoch;
+        break;
+    case STAMP_PENDING:
+        v->change.action = 0;
+        snprintf(v->why, sizeof v->why, "%s", SESSION_UNCONFIRMED_TEXT);
+        break;
+    case STAMP_DEPOSED:
+        v->result = EROFS;
+        snprintf(v->why, sizeof v->why, "%s", SESSION_DEPOSED_TEXT);
+        break;
+    }
+}
+
 static void check(struct file_request *r)
 {
     struct file_verdict v;
@@ -140,6 +161,10 @@ static void check(struct file_request *r)
         return;
     }
     file_check(r->node, &r->call, &v);
+    if (v.result == FILE_PENDING && v.change.action != 0 &&
+        r->call.caller.generation != 0) {
+        stamp_change(r, &v);
+    }
     if (v.result != FILE_PENDING) {
         finish(r, v.result, v.why);
     } else if (v.change.action != 0) {

@@ -14,6 +14,7 @@
 struct file_call {
     enum file_operation operation;
     char path[PATH_MAX], target[PATH_MAX]; /* Both are resolved. */
+    struct singleton_instance caller;
     /* It is called from the loop with FILE_PENDING once a second, and then once
      * with the result and text of struct session_file. */
     void (*answer)(void *arg, uint32_t result, const char *text);

@@ -121,7 +121,8 @@ static uint32_t admit(struct session *s, int socket,
 void file_session_begin(struct session *s, int socket,
                         const struct session_file *m)
 {
-    struct file_call call = {.operation = m->code, .answer = answer};
+    struct file_call call = {
+        .operation = m->code, .caller = s->singleton, .answer = answer};
     uint32_t result;
     int fd = -1;
 

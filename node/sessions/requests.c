@@ -18,9 +18,6 @@
 #include "replication/lease/lease.h"
 #include "vfs/file/restricted.h"
 
-static const char deposed_text[] =
-    "this instance of the program has lost the singleton role, and must exit";
-
 static void send_text(struct session *s, bool ok, const char *text)
 {
     struct session_message m = {.kind = SESSION_TEXT};
@@ -110,7 +107,7 @@ static void on_lock(struct session *s, void (*lock)(struct session *s))
     } else if (conn_may(conn_of(s)) != MAY_WRITE) {
         refuse_user(s, "write");
     } else if (session_is_deposed(s)) {
-        session_refuse(s, REASON_READONLY, deposed_text);
+        session_refuse(s, REASON_READONLY, SESSION_DEPOSED_TEXT);
     } else if (refusal != NULL) {
         session_refuse(s, REASON_BUSY, refusal);
     } else if (s->db->copy.blocked == BLOCKED_PERMISSION &&
@@ -137,7 +134,7 @@ static void on_propose(struct session *s, const struct session_propose *p)
     }
     s->db->chain.direct.has_checked_file = true;
     if (s->turn == TURN_OWNED && session_is_deposed(s)) {
-        proposal_refuse(s, REASON_READONLY, deposed_text);
+        proposal_refuse(s, REASON_READONLY, SESSION_DEPOSED_TEXT);
         return;
     }
     if (s->turn == TURN_OWNED && refusal != NULL) {
@@ -271,6 +268,7 @@ static void on_singleton(struct session *s, const struct session_message *m)
     if (m->kind == SESSION_GENERATION) {
         s->singleton.db = m->singleton.db;
         s->singleton.generation = m->singleton.generation;
+        s->is_helper = m->singleton.ready;
     } else if (!c->supervises && conn_may(c) != MAY_WRITE) {
         refuse_user(s, "write");
     } else if (!c->supervises && !db_env_may_write(s->db->env)) {

@@ -5,6 +5,7 @@
 
 #include "node/core/features.h"
 #include "node/sessions/freshness.h"
+#include "node/sessions/singleton_fence.h"
 #include "node/sessions/singleton_fitness.h"
 #include "replication/lease/lease.h"
 #include "wire/features.h"
@@ -45,6 +46,8 @@ static bool note_supervisor(const struct node *n, struct role *r,
     l->read_only = l->read_only && l->generation == asked->generation;
     l->generation = asked->generation;
     l->origin = uuid_is_none(&asked->origin) ? asked->db : asked->origin;
+    l->db = r->db;
+    l->reported_us = now;
     l->running_until_us = now + REQUEST_VALID_US;
     l->active_until_us = now + (uint64_t)asked->active_ms * 1000;
     return true;
@@ -107,12 +110,25 @@ static void report_host(struct node *n, struct role *r,
 
 /* A proof takes a round trip in every shard, so it is made only for a start or
  * a switchover. */
-static bool needs_current_files(const struct node *n, const struct role *r,
-                                const struct session_singleton *asked)
+static bool is_current(struct node *n, struct role *r,
+                       const struct session_singleton *asked,
+                       char why[SINGLETON_WHY_BYTES])
 {
-    return asked->generation == 0 && (r->state.phase == SINGLETON_REQUESTED ||
-                                      (r->state.phase == SINGLETON_HELD &&
-                                       r->state.node == n->env.node_id));
+    bool holds = r->state.node == n->env.node_id;
+    uint64_t since_us = r->changed_us;
+
+    if (asked->generation != 0 ||
+        !(r->state.phase == SINGLETON_REQUESTED ||
+          (r->state.phase == SINGLETON_HELD && holds))) {
+        return false;
+    }
+    if (holds && !singleton_fence_raise(n, r, why, SINGLETON_WHY_BYTES)) {
+        return false;
+    }
+    if (holds && r->fence.done_us > since_us) {
+        since_us = r->fence.done_us;
+    }
+    return freshness_of_replicated(n, since_us, why, SINGLETON_WHY_BYTES);
 }
 
 static void assess_host(struct database *db, struct role *r,
@@ -128,8 +144,7 @@ static void assess_host(struct database *db, struct role *r,
 
     answer->ready = fitness == FITNESS_FIT;
     answer->current =
-        answer->ready && speaks_for_host && needs_current_files(n, r, asked) &&
-        freshness_of_replicated(n, r->changed_us, why, SINGLETON_WHY_BYTES);
+        answer->ready && speaks_for_host && is_current(n, r, asked, why);
     answer->why = why;
     answer->why_len = strlen(why);
     if (speaks_for_host) {
@@ -277,7 +292,7 @@ static struct role *role_of(const struct session *s)
     const struct node *n = s->db->env->data;
     struct role *recreated = NULL;
 
-    if (s->singleton.generation == 0) {
+    if (s->singleton.generation == 0 || s->is_helper) {
         return NULL;
     }
     for_each_role (r, n) {
@@ -292,29 +307,6 @@ static struct role *role_of(const struct session *s)
     /* If the role's database was dropped and no supervisor vouches for the
      * program, the safe assumption is that this database has replaced it. */
     return recreated != NULL ? recreated : role_find(n, s->db->name);
-}
-
-bool singleton_is_deposed(void *data, const struct session *s)
-{
-    const struct node *n = data;
-    const struct machine_db *m = s->db->m;
-    uint64_t generation = s->singleton.generation;
-    const struct singleton *role = &m->singleton;
-
-    if (!uuid_equal(&s->singleton.db, &m->uuid)) {
-        const struct role *r = role_of(s);
-
-        if (r == NULL || !uuid_equal(&r->db, &m->uuid)) {
-            return false;
-        }
-        role = &r->state;
-        if (s->db->caught_up && role->node != n->env.node_id) {
-            return true; /* The generations may have begun again at 1. */
-        }
-    }
-    return singleton_is_used(role) &&
-           (generation < role->generation || (generation == role->generation &&
-                                              role->phase == SINGLETON_VACANT));
 }
 
 void singleton_file_moved(const struct session *s)

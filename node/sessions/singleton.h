@@ -1,8 +1,9 @@
 /* The node's part of `marmot run -singleton` (wire/singleton.h).
  *
  * The node shows the role and the host's fitness to the local supervisors,
- * proposes the changes that they ask for, and refuses the writes of former
- * instances. It has no timer, and the role is not lost when it restarts. */
+ * and proposes the changes that they ask for. singleton_fence.h refuses the
+ * writes of former instances. The node has no timer, and the role is not lost
+ * when it restarts. */
 #ifndef NODE_SESSIONS_SINGLETON_H
 #define NODE_SESSIONS_SINGLETON_H
 
@@ -15,9 +16,6 @@ void singleton_request(struct session *s, const struct session_message *m);
 /* Returns true while a stopping node waits for the active supervisors of this
  * host to get a long lease. */
 bool singleton_delays_stop(struct node *n);
-
-/* This is db_env.is_deposed. */
-bool singleton_is_deposed(void *data, const struct session *s);
 
 /* Call these when any session is refused because its file was replaced, or
  * because its user may not write the file. */

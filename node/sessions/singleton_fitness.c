@@ -110,7 +110,7 @@ static bool is_used_by_program(const struct database *db, const struct role *r)
     for (struct list *l = db->sessions.next; l != &db->sessions; l = l->next) {
         const struct session *s = LIST_ENTRY(l, struct session, link);
 
-        if (s->singleton.generation != 0 &&
+        if (s->singleton.generation != 0 && !s->is_helper &&
             uuid_equal(&s->singleton.db, &r->local.origin)) {
             return true;
         }

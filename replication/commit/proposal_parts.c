@@ -27,6 +27,7 @@ static struct proposal *proposal_new(struct session *s, uint64_t sequence)
     p->session = s;
     p->chained = session_is_chained(s);
     p->base = s->base;
+    p->writer = s->singleton;
     p->token.node = s->db->env->node_id;
     p->token.start = s->db->env->start;
     p->token.session = s->id;

@@ -10,6 +10,7 @@
 
 #define AHEAD_BYTES ((size_t)8 * PART_BYTES_MAX)
 #define LOOK_AGAIN_US 2000u
+#define STAMP_AGAIN_US 5000u
 #define GATHER_TURNS 4u /* The total wait, in multiples of gather_us. */
 #define GATHER_COUNT 8u
 
@@ -46,6 +47,20 @@ static size_t bytes_ahead(const struct proposal *p, uint32_t staged)
     return bytes;
 }
 
+/* Only the ENTRY_TXN has a stamp, because parts alone have no effect. */
+static int propose(struct database *db, const struct proposal *p, bool last)
+{
+    struct payload *entry = p->entries[p->n_sent];
+    struct buf out;
+
+    if (!last || p->stamp.epoch == 0) {
+        return db->env->propose(db->env->data, db->group, payload_ref(entry));
+    }
+    buf_init(&out, PACKET_BYTES_MAX);
+    (void)entry_encode_stamped(entry->bytes, entry->len, p->stamp.epoch, &out);
+    return propose_entry(db->env, db->group, &out);
+}
+
 /* Proposes the entries that this leader has not been sent yet. Returns false if
  * the proposal has certainly failed. That is possible only before any copy of
  * the ENTRY_TXN was sent, because parts alone have no effect. */
@@ -63,8 +78,7 @@ static bool send_all(struct database *db, struct proposal *p)
     ahead = bytes_ahead(p, staged);
     while (p->n_sent < p->n_entries && ahead < AHEAD_BYTES) {
         bool last = p->complete && p->n_sent == p->n_entries - 1;
-        rv = db->env->propose(db->env->data, db->group,
-                              payload_ref(p->entries[p->n_sent]));
+        rv = propose(db, p, last);
         if (rv != 0) {
             break;
         }
@@ -144,6 +158,44 @@ static bool is_too_early(const struct database *db, const struct proposal *p)
            !position_equal(&p->base, &db->m->position);
 }
 
+/* Large ones take their time. */
+uint64_t proposal_deadline_us(const struct database *db,
+                              const struct proposal *p)
+{
+    return p->since_us + db->env->times.deadline_us +
+           p->raw_bytes / COMMIT_BYTES_PER_MS * 1000u;
+}
+
+/* Returns false if the transaction of a singleton may not be sent now. It is
+ * marked as bad if it never will be. A copy without a stamp can be accepted at
+ * any time, so a transaction that was sent without one never gets one. */
+static bool stamp(struct database *db, struct proposal *p)
+{
+    const struct db_env *env = db->env;
+    struct epoch_stamp was = p->stamp;
+    enum stamp_result result;
+
+    if (p->writer.generation == 0 || !p->complete ||
+        (p->sent && was.epoch == 0)) {
+        return true;
+    }
+    result = env->stamp_write(env->data, &p->writer, db->group, &p->stamp);
+    if (result == STAMP_VALID) {
+        if (p->sent &&
+            (p->stamp.epoch != was.epoch || p->stamp.shard != was.shard)) {
+            proposal_send_from(db, p);
+        }
+        return true;
+    }
+    if (result == STAMP_PENDING && now(db) < proposal_deadline_us(db, p)) {
+        env->wake_after(env->data, db, STAMP_AGAIN_US);
+    } else {
+        p->bad = true;
+        p->bad_reason = result == STAMP_DEPOSED ? REASON_READONLY : REASON_BUSY;
+    }
+    return false;
+}
+
 /* Each proposal is sent only after all earlier ones. */
 struct proposal *proposal_send_due(struct database *db)
 {
@@ -158,6 +210,9 @@ struct proposal *proposal_send_due(struct database *db)
         }
         if (p->bad || is_too_early(db, p) || (!leaving && gathers(db, p))) {
             return NULL;
+        }
+        if (!stamp(db, p)) {
+            return p->bad ? p : NULL;
         }
         if (leader != p->sent_leader || t >= p->sent_us + again + ahead_us(p)) {
             p->sent_leader = leader;

@@ -292,6 +292,9 @@ void proposal_decided(struct database *db, const struct token *token,
     case VERDICT_FORGOTTEN:
         judge_by_log(db, p);
         break;
+    case VERDICT_STALE: /* It gets a new stamp, or fails. */
+        db->env->wake(db->env->data, db);
+        break;
     case VERDICT_FROZEN: /* proposed again when it is not */
         break;
     }
@@ -299,18 +302,12 @@ void proposal_decided(struct database *db, const struct token *token,
 
 /* ---- time ---------------------------------------------------------------- */
 
-/* Large ones take their time. */
-static uint64_t allowance_us(const struct proposal *p)
-{
-    return p->raw_bytes / COMMIT_BYTES_PER_MS * 1000u;
-}
-
 /* When its session has waited long enough, what never left this node has surely
  * failed; anything else goes on without the session. */
 static void mind_deadline(struct database *db, struct proposal *p, uint64_t t)
 {
     struct session_message unknown = {.kind = SESSION_UNKNOWN};
-    uint64_t end = p->since_us + db->env->times.deadline_us + allowance_us(p);
+    uint64_t end = proposal_deadline_us(db, p);
     uint64_t next = db->env->times.propose_again_us;
 
     if (p->session != NULL && t < end) {
@@ -336,6 +333,18 @@ static void step_one(struct database *db, struct proposal *p, uint64_t t)
     }
 }
 
+static const char *refusal_text(uint8_t reason)
+{
+    switch (reason) {
+    case REASON_READONLY:
+        return SESSION_DEPOSED_TEXT;
+    case REASON_BUSY:
+        return SESSION_UNCONFIRMED_TEXT;
+    default:
+        return "the log of this node is full and cannot be compacted yet";
+    }
+}
+
 void proposal_step(struct database *db)
 {
     struct proposal *refused;
@@ -347,9 +356,8 @@ void proposal_step(struct database *db)
     proposal_judge(db);
     refused = proposal_send_due(db);
     if (refused != NULL && refused->complete) {
-        proposal_fail(
-            db, refused, REASON_FULL,
-            "the log of this node is full and cannot be compacted yet");
+        proposal_fail(db, refused, refused->bad_reason,
+                      refusal_text(refused->bad_reason));
     }
     t = now(db);
     for (struct proposal *p = proposal_next(db, NULL), *next; p != NULL;

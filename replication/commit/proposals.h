@@ -12,9 +12,12 @@ void proposal_part(struct session *s, const struct session_propose *m);
 void proposal_refuse(struct session *s, uint8_t reason, const char *text);
 
 /* ---- proposal_send.c ---- */
-/* Sends the proposals that are due, in their order. Returns the one that the
- * log has refused because it is full, or NULL. */
+/* Sends the proposals that are due, in their order. Returns one that has
+ * certainly failed for its `bad_reason`, or NULL. */
 struct proposal *proposal_send_due(struct database *db);
+/* Returns the time until which the session waits for the outcome. */
+uint64_t proposal_deadline_us(const struct database *db,
+                              const struct proposal *p);
 /* Makes `p` and all proposals behind it due again. */
 void proposal_send_from(struct database *db, struct proposal *p);
 /* Call this if sent entries may be lost, or the database has changed shards. */

@@ -131,6 +131,5 @@ bool session_is_deposed(const struct session *s)
 {
     const struct db_env *env = s->db->env;
 
-    return s->singleton.generation != 0 && s->db->m != NULL &&
-           env->is_deposed(env->data, s);
+    return s->singleton.generation != 0 && env->is_deposed(env->data, s);
 }

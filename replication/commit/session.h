@@ -7,9 +7,16 @@
 
 #include "base/list.h"
 #include "base/payload.h"
+#include "wire/epoch.h"
 #include "wire/session.h"
 
 struct database;
+
+#define SESSION_DEPOSED_TEXT \
+    "this instance of the program has lost the singleton role, and must exit"
+#define SESSION_UNCONFIRMED_TEXT                                               \
+    "the node cannot confirm that this program still has its singleton role. " \
+    "See marmot status"
 
 /* A session's turn at the write lock (the slot):
  *
@@ -60,12 +67,9 @@ struct session {
     uint64_t confirm_us;  /* When it requested slot_confirm(), or 0. */
     uint64_t wait_txid, wait_until_us; /* PRAGMA marmot_wait; 0 = none */
     uint64_t wait_from_us; /* When the wait began, for SESSION_WAIT_NOW. */
-    /* The program runs under `marmot run -singleton`, as this generation of
-     * that database's role. For any other program, both fields are zero. */
-    struct {
-        struct uuid db;
-        uint64_t generation;
-    } singleton;
+    struct singleton_instance singleton;
+    /* It belongs to the instance, but reopens its files by itself. */
+    bool is_helper;
     struct {
         bool wanted;
         struct token token;
@@ -89,6 +93,8 @@ struct proposal {
     struct session *session; /* NULL if no session waits any more. */
     struct token token;
     struct position base;
+    struct singleton_instance writer; /* As in its session. */
+    struct epoch_stamp stamp;         /* The last ENTRY_TXN was sent with it. */
     /* The parts and then the ENTRY_TXN, kept so that they can be resent. */
     struct payload **entries;
     uint32_t n_entries;

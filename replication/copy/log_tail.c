@@ -17,7 +17,8 @@ void log_tail_add(struct list *unread, struct piece entry)
     struct entry e;
 
     if (entry_decode(entry.bytes, entry.len, &e) != 0 ||
-        (e.kind != ENTRY_PART && e.kind != ENTRY_TXN)) {
+        (e.kind != ENTRY_PART && e.kind != ENTRY_TXN &&
+         e.kind != ENTRY_EPOCH)) {
         return;
     }
     u = malloc(sizeof *u);

@@ -371,7 +371,7 @@ static bool is_nothing(const struct machine_db *db, const struct entry_txn *e)
 }
 
 static void apply_txn(struct machine *m, const struct entry_txn *e,
-                      struct piece entry)
+                      uint64_t stamp, struct piece entry)
 {
     struct machine_db *db = machine_find_uuid(m, &e->db);
     enum machine_verdict verdict;
@@ -389,6 +389,8 @@ static void apply_txn(struct machine *m, const struct entry_txn *e,
     } else if (!position_equal(&e->base, &db->position) ||
                (db->page_size != 0 && db->page_size != e->pages.page_size)) {
         verdict = verdict_on(db, e);
+    } else if (machine_is_stale(m, stamp)) {
+        verdict = VERDICT_STALE;
     } else if (!take_parts(db, &e->token, e->parts, &parts)) {
         verdict = VERDICT_INCOMPLETE;
     } else if (!size_valid(db, e, &parts)) {
@@ -399,6 +401,14 @@ static void apply_txn(struct machine *m, const struct entry_txn *e,
         return;
     }
     m->events->decided(m->events->data, db, &e->token, verdict);
+}
+
+static void apply_epoch(struct machine *m, const struct entry_epoch *e)
+{
+    m->epoch = e->least > m->epoch ? e->least : m->epoch + 1;
+    if (m->events->epoch_raised != NULL) {
+        m->events->epoch_raised(m->events->data, &e->id);
+    }
 }
 
 /* Once a shard has seen an ENTRY_CHANGE, all members can send one, and a late
@@ -417,7 +427,8 @@ int machine_apply(struct machine *m, struct piece entry)
     if (rv == ERR_VERSION) {
         return rv;
     }
-    if (rv != 0 || is_superseded(m, &e)) {
+    if (rv != 0 || is_superseded(m, &e) ||
+        (e.kind == ENTRY_CHANGE && machine_is_stale(m, e.stamp))) {
         m->ignored++;
         return 0;
     }
@@ -435,7 +446,7 @@ int machine_apply(struct machine *m, struct piece entry)
         apply_part(m, &e.txn, entry);
         break;
     case ENTRY_TXN:
-        apply_txn(m, &e.txn, entry);
+        apply_txn(m, &e.txn, e.stamp, entry);
         break;
     case ENTRY_DROP:
         apply_drop(m, &e.holds);
@@ -463,6 +474,9 @@ int machine_apply(struct machine *m, struct piece entry)
         break;
     case ENTRY_SINGLETON:
         machine_singleton(m, &e.singleton);
+        break;
+    case ENTRY_EPOCH:
+        apply_epoch(m, &e.epoch);
         break;
     case ENTRY_FEATURES:
         m->features |= e.features;

@@ -89,6 +89,7 @@ enum machine_verdict {
                            size does not follow from its pages */
     VERDICT_INCOMPLETE, /* parts are missing: propose all again */
     VERDICT_FORGOTTEN,  /* older than the ring: may have been accepted */
+    VERDICT_STALE,      /* Its stamp is older than the shard's epoch. */
     VERDICT_FROZEN      /* not now: to be proposed again where it goes, or here
                            when it stays */
 };
@@ -127,6 +128,8 @@ struct machine_events {
     void (*moving)(void *data);
     /* The singleton role has changed. May be NULL. */
     void (*singleton_changed)(void *data, struct machine_db *db);
+    /* An ENTRY_EPOCH with this id was applied. May be NULL. */
+    void (*epoch_raised)(void *data, const struct uuid *id);
 };
 
 struct machine {
@@ -138,6 +141,7 @@ struct machine {
     struct registry registry; /* group 0 only */
     uint64_t features;        /* Group 0 only: the enabled FEATURE_* bits. */
     uint32_t group;           /* its own number */
+    uint64_t epoch;           /* wire/epoch.h; 0 until the first ENTRY_EPOCH. */
     struct moves moves;
     struct catalog_state catalog;
     bool stores_drops; /* All members can read snapshots with catalog.drops. */
@@ -189,6 +193,12 @@ enum change_verdict machine_check_change(struct machine *m,
 bool machine_is_done(const struct machine *m, uint32_t group);
 /* Does this group know that rule, or a later one? */
 bool machine_has_rule(const struct machine *m, uint32_t from, uint32_t to);
+
+/* Returns true if the shard rejects an entry with this stamp. */
+static inline bool machine_is_stale(const struct machine *m, uint64_t stamp)
+{
+    return stamp != 0 && stamp < m->epoch;
+}
 
 /* Returns the permissions that a new copy of the database gets. */
 static inline struct file_access machine_access(const struct machine_db *db)

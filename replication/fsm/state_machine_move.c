@@ -92,6 +92,8 @@ static void freeze(struct machine *m, struct machine_db *db,
     v->n_held = 0;
     memcpy(v->name, e->name, sizeof v->name);
     db->frozen = true;
+    /* The stamps of this shard must not count again if the database returns. */
+    m->epoch += m->epoch != 0;
     machine_drop_parts(&db->parts);
 }
 

@@ -40,7 +40,8 @@ int machine_snapshot(const struct machine *m, struct buf *out)
                               .registry = m->registry,
                               .moves = m->moves,
                               .features = m->features,
-                              .catalog = m->catalog};
+                              .catalog = m->catalog,
+                              .epoch = m->epoch};
     struct snapshot_db d;
     const struct list *l;
 
@@ -161,6 +162,7 @@ int machine_restore(struct machine *m, const void *bytes, size_t len)
     m->moves = h.moves;
     m->features = h.features;
     m->catalog = h.catalog;
+    m->epoch = h.epoch;
     mark_old(m);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
         snapshot_next(&u, &s);

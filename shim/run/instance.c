@@ -20,8 +20,9 @@
 
 /* A granted write lock shows every acknowledged commit, and excludes every
  * transaction that it does not show (replication/lease/handover.h). A node that
- * grants a later lock has read the new generation from the log. So from here
- * on, no earlier instance can commit. A database without content has no file
+ * grants a later lock has read the new generation from the log. This protects
+ * the role's own database even while an earlier release keeps the cluster from
+ * using node/sessions/singleton_fence.h. A database without content has no file
  * to lock, and the program must be the one that creates it. */
 static void wait_for_current_copy(const char *path, int messages)
 {

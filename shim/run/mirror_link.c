@@ -151,7 +151,7 @@ static bool is_ready(const struct mirror_link *l)
            l->report.run == l->request.run;
 }
 
-void mirror_link_begin_run(struct mirror_link *l)
+void mirror_link_begin_run(struct mirror_link *l, const struct candidate *c)
 {
     eventfd_t stale;
 
@@ -159,8 +159,10 @@ void mirror_link_begin_run(struct mirror_link *l)
         l->incomplete = l->gave_up = false;
         *l->program = 0;
         (void)eventfd_read(l->gate, &stale);
-        l->request = (struct mirror_request){.phase = MIRROR_STARTING,
-                                             .run = l->request.run + 1};
+        l->request =
+            (struct mirror_request){.phase = MIRROR_STARTING,
+                                    .run = l->request.run + 1,
+                                    .instance = {c->seen.db, c->generation}};
     }
 }
 

@@ -38,7 +38,7 @@ void mirror_link_close(struct mirror_link *l);
 
 /* Call these before the program's process is created, and after it has exited
  * with the wait status `status`. */
-void mirror_link_begin_run(struct mirror_link *l);
+void mirror_link_begin_run(struct mirror_link *l, const struct candidate *c);
 void mirror_link_note_exit(struct mirror_link *l, int status);
 
 /* Call this repeatedly once all of the program's processes have exited. Returns

@@ -31,7 +31,7 @@
 #include "vfs/shared/path.h"
 
 #define ASK_US 100000u
-/* After a proposal, the answer is expected soon. */
+/* After a proposal and before a start, the answer is expected soon. */
 #define ASK_SOON_US 20000u
 /* Processes that outlive the program's own exit get SIGKILL after this time. */
 #define LEFTOVERS_US 1000000u
@@ -155,6 +155,7 @@ static void ask(struct supervisor *s, uint64_t now)
         .error = (uint16_t)host_check_database(&s->host, s->options.path,
                                                s->instance.pid)};
     uint64_t until = candidate_terminate_at_us(c);
+    bool soon;
     int rv;
 
     c->lacks_program =
@@ -168,8 +169,9 @@ static void ask(struct supervisor *s, uint64_t now)
     if (s->sent_active && until > now) {
         request.active_ms = (uint32_t)((until - now) / 1000);
     }
-    s->ask_at_us =
-        now + (candidate_propose(c, now, &request.role) ? ASK_SOON_US : ASK_US);
+    soon = candidate_propose(c, now, &request.role) ||
+           (candidate_holds(c) && !c->running);
+    s->ask_at_us = now + (soon ? ASK_SOON_US : ASK_US);
     rv = role_link_ask(&s->link, &request, &s->details);
     if (rv != 0) {
         on_failure(s, rv);
@@ -269,7 +271,7 @@ static void start(struct supervisor *s)
     s->options.generation = s->candidate.generation;
     s->started_us = clock_boot_us();
     memset(&s->stop, 0, sizeof s->stop);
-    mirror_link_begin_run(&s->mirror);
+    mirror_link_begin_run(&s->mirror, &s->candidate);
     rv = instance_start(&s->instance, &s->options);
     if (rv != 0) {
         report(s, "cannot start the program: %s", err_str(rv));

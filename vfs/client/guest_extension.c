@@ -4,6 +4,7 @@
 #include <sqlite3ext.h>
 #include <stddef.h>
 SQLITE_EXTENSION_INIT1
+#include "vfs/client/guest_singleton.h"
 #include "vfs/client/guest_vfs.h"
 #include "vfs/client/marmot.h"
 
@@ -36,6 +37,7 @@ int sqlite3_marmot_init(sqlite3 *db, char **message,
         return SQLITE_ERROR;
     }
     SQLITE_EXTENSION_INIT2(api);
+    guest_singleton_read_helper();
     /* If another copy of this library serves this SQLite, it continues to. */
     rc = api->vfs_find("marmot") != NULL ? marmot_register(0)
                                          : guest_vfs_register(0);

@@ -4,22 +4,33 @@
 
 static struct session_singleton own;
 
-__attribute__((constructor)) void guest_singleton_read(void)
+static void read_variable(const char *name, bool is_helper)
 {
-    const char *value = secure_getenv(SINGLETON_VARIABLE);
-    struct session_singleton read = {0};
-    struct session_message m;
+    const char *value = secure_getenv(name);
+    struct session_singleton read = {.ready = is_helper};
     char *end;
 
-    if (marmot_preload_generation != NULL && marmot_preload_generation(&m)) {
-        own = m.singleton;
-    }
     if (value != NULL) {
         read.generation = strtoull(value, &end, 10);
         if (*end == ':' && uuid_parse(end + 1, &read.db)) {
             own = read;
         }
     }
+}
+
+__attribute__((constructor)) void guest_singleton_read(void)
+{
+    struct session_message m;
+
+    if (marmot_preload_generation != NULL && marmot_preload_generation(&m)) {
+        own = m.singleton;
+    }
+    read_variable(SINGLETON_VARIABLE, false);
+}
+
+void guest_singleton_read_helper(void)
+{
+    read_variable(SINGLETON_HELPER_VARIABLE, true);
 }
 
 bool guest_singleton_message(struct session_message *m)

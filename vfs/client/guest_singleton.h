@@ -9,9 +9,14 @@
 
 /* The value is GENERATION:UUID, with the uuid of the database. */
 #define SINGLETON_VARIABLE "MARMOT_SINGLETON"
+/* This variable has the same form, and marks a helper of the supervisor. The
+ * helper sets it for each run of the program, and loads the extension again. */
+#define SINGLETON_HELPER_VARIABLE "MARMOT_SINGLETON_HELPER"
 
 /* Rereads SINGLETON_VARIABLE. It is first read when the library loads. */
 void guest_singleton_read(void);
+/* Reads SINGLETON_HELPER_VARIABLE, which applies to later connections. */
+void guest_singleton_read_helper(void);
 
 /* Fills *m with SESSION_GENERATION. Returns false if the program is not a
  * singleton. */

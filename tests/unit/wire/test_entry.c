@@ -447,7 +447,7 @@ static void newer_kinds_and_versions_are_told_from_damage(void **state)
 {
     assert_int_equal(decode_head(*state, ENTRY_TXN, ENTRY_VERSION),
                      ERR_CORRUPT);
-    assert_int_equal(decode_head(*state, ENTRY_TXN, ENTRY_VERSION + 1),
+    assert_int_equal(decode_head(*state, ENTRY_TXN, ENTRY_VERSION_STAMPED + 1),
                      ERR_VERSION);
     assert_int_equal(decode_head(*state, ENTRY_KIND_MAX + 1, ENTRY_VERSION),
                      ERR_VERSION);
