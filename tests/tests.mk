@@ -56,7 +56,7 @@ $(BUILD)/tests/%: $(TESTS)/obj/tests/unit/%.o $$(call archives,$$*)
 # Its switch_ files hold code of the product.
 CLUSTER_WORLD := $(patsubst %.c,$(TESTS)/obj/%.o,$(filter-out \
     $(addprefix tests/sim/,switch_% sim.c),$(wildcard tests/sim/*.c))) \
-    $(call obj,$(wildcard tests/sim/switch_*.c))
+    $(call obj,$(wildcard tests/sim/switch_*.c) shim/run/candidate.c)
 # The linker wraps each function for which an object defines __wrap_NAME.
 CLUSTER_WRAP = $(patsubst __wrap_%,-Wl$(COMMA)--wrap=%,$(filter __wrap_%, \
     $(shell nm --defined-only --extern-only $(filter %.o,$^))))

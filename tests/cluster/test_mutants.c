@@ -32,6 +32,7 @@ static void provoke(struct sim_plan *plan)
     bool members = plan->off != 0 || m == MUTANT_ANY_STORE;
 
     plan->files = m == MUTANT_HIDDEN_OVERWRITE || m == MUTANT_DROPPED_IN_TWO;
+    plan->singleton = m == MUTANT_NO_EPOCHS || m == MUTANT_NO_RAISE;
     if (m == MUTANT_ABSENT_IS_DROPPED) {
         sim_plan_churn(plan);
         plan->only_absences = true;
@@ -262,6 +263,13 @@ static void earlier_faults_of_the_file_life_cycle_are_noticed(void **state)
     assert_reported(MUTANT_FETCHED_STAYS, "that nobody has brought");
 }
 
+static void a_late_commit_of_a_former_instance_is_noticed(void **state)
+{
+    (void)state;
+    assert_reported(MUTANT_NO_EPOCHS, "former instance, in another database");
+    assert_reported(MUTANT_NO_RAISE, "former instance, in another database");
+}
+
 #ifdef SHORT_HISTORIES
 static void a_drop_that_follows_from_absence_is_noticed(void **state)
 {
@@ -294,7 +302,7 @@ static void a_place_that_is_not_noted_costs_copies_only(void **state)
         struct sim_report r;
 
         assert_true(seed < MUTANT_SEEDS);
-        plan.files = false;
+        plan.files = plan.singleton = false;
         plan.mutant = MUTANT_NO_NOTE;
         r = sim_run(&plan);
         if (r.violated) {
@@ -333,6 +341,7 @@ int main(void)
         cmocka_unit_test(a_turn_that_is_passed_too_early_is_noticed),
         cmocka_unit_test(mistakes_with_a_corrupt_log_are_noticed),
         cmocka_unit_test(earlier_faults_of_the_file_life_cycle_are_noticed),
+        cmocka_unit_test(a_late_commit_of_a_former_instance_is_noticed),
 #ifdef SHORT_HISTORIES
         cmocka_unit_test(a_drop_that_follows_from_absence_is_noticed),
 #endif

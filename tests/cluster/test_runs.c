@@ -175,6 +175,29 @@ static void nothing_is_lost_when_checkpoints_meet_role_changes(void **state)
     assert_true(all.unwritten > 100 && all.role_changes > 20);
 }
 
+static void no_former_instance_of_a_singleton_commits(void **state)
+{
+    struct sim_report all = {0};
+
+    (void)state;
+    for (uint64_t i = 0; i < 10; i++) {
+        struct sim_plan plan = sim_plan_of(first_seed() + i);
+        struct sim_report r;
+
+        plan.singleton = plan.far_names = true;
+        r = sim_run(&plan);
+        if (r.violated) {
+            fail_msg("seed %llu --singleton --far-names: %s",
+                     (unsigned long long)plan.seed, r.why);
+        }
+        all.instances += r.instances;
+        all.instance_commits += r.instance_commits;
+        all.stale += r.stale;
+    }
+    assert_true(all.instances > 20 && all.instance_commits > 100);
+    assert_true(all.stale > 0);
+}
+
 static void a_seed_is_a_run(void **state)
 {
     uint64_t before = 0;
@@ -204,6 +227,7 @@ int main(void)
         cmocka_unit_test(nothing_is_lost_when_sessions_pass_turns),
         cmocka_unit_test(nothing_is_lost_with_twelve_writers_on_a_node),
         cmocka_unit_test(nothing_is_lost_when_checkpoints_meet_role_changes),
+        cmocka_unit_test(no_former_instance_of_a_singleton_commits),
         cmocka_unit_test(a_seed_is_a_run),
     };
 

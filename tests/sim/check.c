@@ -608,6 +608,9 @@ void check_free(struct check *c)
     free(c->votes.slots);
     free(c->answers.absent.slots);
     free(c->imports.slots);
+    free(c->singleton.predecessors.slots);
+    free(c->singleton.succeeded.slots);
+    free(c->singleton.writers.slots);
     check_files_free(c);
     model_free(c);
     free(c);

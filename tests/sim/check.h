@@ -42,6 +42,9 @@ struct model_db {
     uint64_t synced[SIM_NODES_MAX]; /* Each node's file has synced this txid. */
     uint64_t visible[SIM_NODES_MAX]; /* Each node has reported this txid. */
     uint64_t shown; /* Up to this txid, "on one disk" was shown. */
+    struct {
+        uint64_t key, txid;
+    } instance; /* This is the last commit of a singleton. */
     struct file_state now;
     struct model_state *states; /* by txid */
     size_t cap;
@@ -107,6 +110,13 @@ struct check {
         struct map decided; /* The tokens of all commands. */
         uint64_t n_decided;
     } catalog[SIM_SHARDS];
+    uint64_t epochs[SIM_SHARDS];
+    struct {
+        unsigned place;          /* This database has the role. */
+        struct map predecessors; /* Each instance replaces this one. */
+        struct map succeeded;    /* A successor of these has started. */
+        struct map writers;      /* This instance has proposed a token. */
+    } singleton;
     struct model_db **dbs; /* as they were enrolled */
     unsigned n_dbs;
     struct file_state *brought; /* by programs */
@@ -150,6 +160,11 @@ void check_disks_compacted(struct sim_node *n, const struct uuid *db,
 /* ---- check_files.c ------------------------------------------------------- */
 
 void check_files_free(struct check *c);
+
+/* ---- check_singleton.c --------------------------------------------------- */
+
+/* `m` has just accepted the transaction whose token has this key. */
+void check_instance_accepted(struct sim *s, struct model_db *m, uint64_t token);
 
 /* ---- check.c ------------------------------------------------------------- */
 

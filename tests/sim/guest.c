@@ -20,6 +20,7 @@
 #include "base/out_of_memory.h"
 #include "tests/sim/check_answers.h"
 #include "tests/sim/guest.h"
+#include "tests/sim/singleton.h"
 
 #define LOCK_WAIT_US (10 * MS)
 #define RESERVE_WAIT_US (8 * MS)
@@ -234,7 +235,8 @@ static void begin(struct guest *g)
     struct sim *s = g->node->sim;
     bool connected;
 
-    if ((s->calm && g->asked == 0) || !guest_open_file(g)) {
+    if ((s->calm && g->asked == 0) ||
+        (g->of_singleton && g->instance_key == 0) || !guest_open_file(g)) {
         step_after(g, draw_between(s, 50 * MS, 500 * MS));
         return;
     }
@@ -300,6 +302,7 @@ static void proposed(struct guest *g)
 {
     g->link.token = g->token;
     g->link.txid++;
+    singleton_proposed(g);
     answers_proposed(g, g->chained ? g->link.txid : g->base.txid + 1);
     await(g);
 }
@@ -681,4 +684,5 @@ void guests_free(struct sim_node *n)
         }
         free(n->guests[i]);
     }
+    free(n->supervisor);
 }

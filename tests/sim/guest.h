@@ -28,8 +28,9 @@ enum guest_state {
 struct conn {
     struct session session; /* the node's end */
     struct sim_node *node;
-    struct guest *guest; /* NULL: it has hung up */
-    bool node_side;      /* the node has not closed it */
+    struct guest *guest;           /* NULL: it has hung up */
+    struct supervisor *supervisor; /* It is asking, instead of a guest. */
+    bool node_side;                /* the node has not closed it */
     unsigned references;
     uint64_t last_in, last_out; /* when the last message arrives */
 };
@@ -45,6 +46,9 @@ struct guest {
     struct sim_node *node;
     struct conn *conn;
     unsigned number, db;
+    bool of_singleton; /* It writes only as a part of `instance`. */
+    struct singleton_instance instance;
+    uint64_t instance_key;
     enum guest_state state;
     uint64_t step; /* counts states: what waits in an older one is void */
     struct program program;

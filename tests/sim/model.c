@@ -322,7 +322,7 @@ static void check_imported(struct sim *s, const struct model_db *m,
               sim_places[m->place], m->position.txid);
 }
 
-static void note_accepted(struct sim *s, const struct model_db *m,
+static void note_accepted(struct sim *s, struct model_db *m,
                           const struct token *t)
 {
     uint64_t key = token_key(m, t);
@@ -336,6 +336,7 @@ static void note_accepted(struct sim *s, const struct model_db *m,
     }
     *txid = m->position.txid;
     answers_accepted(s, key);
+    check_instance_accepted(s, m, key);
     if (map_get(&s->check->failed, key) != 0) {
         violation(s,
                   "%s: at %" PRIu64
@@ -409,10 +410,16 @@ static void transaction(struct sim *s, unsigned group, const struct entry *e,
 
 void model_apply(struct sim *s, unsigned group, const void *bytes, size_t len)
 {
+    uint64_t *epoch = &s->check->epochs[group];
     struct entry e;
 
     if (entry_decode(bytes, len, &e) != 0) {
         violation(s, "an entry in the log that does not parse");
+    } else if (e.kind == ENTRY_EPOCH) {
+        trace(s, 0, "epoch", group, ++*epoch, 0);
+    } else if (e.stamp != 0 && e.stamp != *epoch) {
+        trace(s, 0, "stale", group, e.stamp, *epoch);
+        s->report.stale++;
     } else if (e.kind == ENTRY_CHANGE) {
         change(s, group, &e.change);
     } else if (s->check->catalog[group].active &&

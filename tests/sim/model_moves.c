@@ -35,6 +35,7 @@ static void begin(struct sim *s, unsigned group, const struct entry_move *e)
         s->report.renames++;
     } else {
         freeze(v, m, group, e);
+        s->check->epochs[group] += s->check->epochs[group] != 0;
     }
 }
 

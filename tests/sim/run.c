@@ -8,6 +8,7 @@
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/process.h"
+#include "tests/sim/singleton.h"
 
 #define START_MAX_US (300 * MS)
 #define DRAIN_US (90 * SECOND) /* from healing until all is quiet */
@@ -59,6 +60,7 @@ struct sim_plan sim_plan_of(uint64_t seed)
     p.files = !p.members || seed % 11 < 3;
 
     p.checkpoints = seed % 19 >= 13;
+    p.singleton = seed % 23 % 3 == 2;
     p.names = seed % 3 != 1;
     p.faults_us = 20 * SECOND + seed * 7919 % 20 * SECOND;
     if (seed % 4 != 1) {
@@ -375,6 +377,9 @@ static void go(struct sim *s)
         write_first(s, owner);
     }
     faults_begin(s);
+    if (s->plan.singleton) {
+        singleton_begin(s, (unsigned)draw(s, SIM_DBS));
+    }
     if (s->plan.members || s->plan.names || s->plan.checkpoints) {
         operator_begin(s);
     }
@@ -388,6 +393,9 @@ static void go(struct sim *s)
     }
     make_way(s);
     write_once_more(s);
+    if (s->plan.singleton) {
+        singleton_end(s);
+    }
     if (!drained(s, DRAIN_US)) {
         check_explain(s);
         return;

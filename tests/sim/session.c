@@ -18,6 +18,7 @@
 #include "tests/sim/check_reads.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/process.h"
+#include "tests/sim/singleton.h"
 #include "tests/sim/syscalls.h"
 
 static void conn_drop(struct conn *c)
@@ -60,6 +61,9 @@ void server_send(void *data, struct session *session,
     struct sim_node *n = sim_node_of(data);
     struct letter *l;
 
+    if (c->supervisor != NULL && !n->mute) {
+        supervisor_told(c->supervisor, m);
+    }
     if (!c->node_side || n->mute) {
         return;
     }
@@ -174,6 +178,7 @@ bool dial(struct guest *g)
     c->session.db = db;
     c->session.id = (uint32_t)++db->next_session;
     c->session.welcomed = true;
+    c->session.singleton = g->instance;
     list_push(&db->sessions, &c->session.link);
     g->conn = c;
     if (!changed_has_file(&c->session, false)) {
@@ -215,6 +220,10 @@ void server_propose(struct session *s, const struct session_propose *m)
         return;
     }
     direct->has_checked_file = true;
+    if (s->turn == TURN_OWNED && session_is_deposed(s)) {
+        proposal_refuse(s, REASON_READONLY, SESSION_DEPOSED_TEXT);
+        return;
+    }
     proposal_part(s, m);
 }
 
@@ -241,7 +250,7 @@ static void take_part(struct conn *c, const struct letter *l)
 
 static void take_queue(struct session *s, bool passes_turns)
 {
-    bool may_write = changed_has_file(s, true);
+    bool may_write = changed_has_file(s, true) && !session_is_deposed(s);
 
     s->passes_turns = passes_turns && may_write;
     slot_queue(s, may_write);
@@ -249,10 +258,12 @@ static void take_queue(struct session *s, bool passes_turns)
 
 static void take_lock(struct session *s, void (*lock)(struct session *s))
 {
-    if (changed_has_file(s, true)) {
-        lock(s);
-    } else {
+    if (!changed_has_file(s, true)) {
         session_refuse(s, REASON_MOVED, "moved");
+    } else if (session_is_deposed(s)) {
+        session_refuse(s, REASON_READONLY, SESSION_DEPOSED_TEXT);
+    } else {
+        lock(s);
     }
 }
 

@@ -39,6 +39,7 @@
 struct sim;
 struct sim_node;
 struct guest;
+struct supervisor;
 struct tool;
 
 /* ---- the plan of a run --------------------------------------------------- */
@@ -101,6 +102,10 @@ enum sim_mutant {
     MUTANT_VACATED_IS_DELETED, /* A restore looks like a deletion. */
     MUTANT_IDENTITY_BY_PATH,  /* An open trusts the paths that it finds last. */
     MUTANT_ABSENT_IS_DROPPED, /* A forgotten departure counts as a drop. */
+    /* switch_fence.c has the following ones. */
+    MUTANT_NO_EPOCHS,    /* A singleton's commits have no stamps. */
+    MUTANT_NO_RAISE,     /* A successor starts without raising the epochs. */
+    MUTANT_STAMP_UNREAD, /* A node stamps without reading the role again. */
 };
 
 struct sim_plan {
@@ -122,6 +127,7 @@ struct sim_plan {
     /* Programs run checkpoints and leave new pages unwritten. Unless `members`
      * is set, nodes are also demoted and promoted. */
     bool checkpoints;
+    bool singleton; /* Some sessions belong to a singleton (singleton.h). */
     /* A crowded run has this many more writers on each node than its four. */
     unsigned extra_writers;
     enum sim_mutant mutant;
@@ -172,6 +178,8 @@ struct sim_report {
     uint64_t file_faults[FILE_FAULTS], imports, backups;
     uint64_t pauses; /* So many jobs have paused between two calls. */
     uint64_t local_locks, truncations, unwritten, role_changes;
+    /* The starts of the singleton, its commits, and the rejected stamps. */
+    uint64_t instances, instance_commits, stale;
     bool violated;
     char why[512];
 };
@@ -339,6 +347,7 @@ struct sim_node {
     struct slot_page slots[SIM_DBS]; /* mapped by node and sessions */
     struct option_db flags[SIM_DBS]; /* that it is started with */
     struct guest *guests[SIM_GUESTS_MIN + SIM_EXTRA_WRITERS_MAX];
+    struct supervisor *supervisor;         /* It may be NULL. */
     uint64_t leads[SIM_SHARDS];            /* term, or 0 */
     uint64_t applied[SIM_SHARDS];          /* index; in this life */
     struct uuid kept[SIM_SHARDS][SIM_DBS]; /* when a snapshot was taken */

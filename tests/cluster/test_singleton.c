@@ -1,0 +1,214 @@
+/* Directed runs of a singleton (tests/sim/singleton.h). Its role is in one
+ * shard, and its program writes to a database in the other. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "node/core/catalog_change.h"
+#include "node/core/roles.h"
+#include "node/sessions/singleton_fence.h"
+#include "tests/cluster/calm.h"
+#include "tests/sim/singleton.h"
+
+#define ROLE 0
+#define STEPS_MAX 400000
+
+static unsigned data; /* This place is in another shard than ROLE. */
+
+static struct candidate *candidate_on(struct sim *s, unsigned node)
+{
+    return &s->nodes[node].supervisor->candidate;
+}
+
+static struct guest *program_on(struct sim *s, unsigned node)
+{
+    return singleton_guest(&s->nodes[node], data);
+}
+
+static void commit(struct sim *s, struct guest *g)
+{
+    guest_ask(g);
+    for (unsigned i = 0; i < 500 && !guest_is_idle(g); i++) {
+        pass(s, 20 * MS);
+    }
+    assert_true(guest_is_idle(g));
+}
+
+/* The instance runs on C, and A and B are standbys. */
+static struct sim *run_on_c(enum sim_mutant mutant)
+{
+    struct sim *s = cluster(3, 1);
+    struct sim_node *c = &s->nodes[C];
+
+    s->plan.mutant = mutant;
+    s->plan.steady = true;
+    for (data = 1; node_db(c, data)->group == node_db(c, ROLE)->group; data++) {
+        assert_true(data + 1 < SIM_DBS);
+    }
+    supervisor_start(c, ROLE);
+    pass(s, SECOND);
+    supervisor_start(&s->nodes[A], ROLE);
+    supervisor_start(&s->nodes[B], ROLE);
+    commit(s, program_on(s, C));
+    pass(s, 2 * SECOND);
+    assert_true(candidate_on(s, C)->running);
+    return s;
+}
+
+static void begin_transaction(struct sim *s)
+{
+    struct guest *g = program_on(s, C);
+
+    guest_ask(g);
+    for (unsigned i = 0; i < STEPS_MAX && g->state != GUEST_WRITING; i++) {
+        pass(s, 10);
+    }
+    assert_int_equal(g->state, GUEST_WRITING);
+}
+
+static void cut_off_c(struct sim *s, bool blocked)
+{
+    for (unsigned other = A; other <= B; other++) {
+        net_block(s, C, other, blocked);
+        net_block(s, other, C, blocked);
+        net_break(s, C, other);
+    }
+}
+
+static void await_successor(struct sim *s)
+{
+    for (unsigned i = 0; i < 150 && s->report.instances < 2; i++) {
+        pass(s, 100 * MS);
+    }
+    assert_int_equal(s->report.instances, 2);
+}
+
+/* C learns nothing about the role, but the other shard works. */
+static bool hide_role_from_c(struct sim *s, unsigned from, unsigned to,
+                             const struct packet *p)
+{
+    return (from != C && to != C) ||
+           p->group != node_db(&s->nodes[A], ROLE)->group;
+}
+
+/* C is cut off during a commit, and returns after its successor has started. */
+static void return_late(struct sim *s, bool hides_role)
+{
+    begin_transaction(s);
+    cut_off_c(s, true);
+    await_successor(s);
+    s->net.orderly = !hides_role;
+    s->net.gate = hides_role ? hide_role_from_c : NULL;
+    cut_off_c(s, false);
+    (void)sim_pass(s, 15 * SECOND);
+}
+
+static void assert_late_commit(enum sim_mutant mutant, bool hides_role)
+{
+    struct sim *s = run_on_c(mutant);
+
+    return_late(s, hides_role);
+    assert_non_null(strstr(s->report.why, "late commit"));
+    sim_free(s);
+}
+
+static void a_commit_in_flight_does_not_follow_the_successor(void **state)
+{
+    (void)state;
+    for (int hides_role = 0; hides_role <= 1; hides_role++) {
+        struct sim *s = run_on_c(MUTANT_NONE);
+
+        return_late(s, hides_role);
+        pass(s, 0);
+        assert_null(node_db(&s->nodes[C], data)->proposal);
+        commit(s, program_on(s, candidate_on(s, A)->running ? A : B));
+        sim_free(s);
+    }
+}
+
+static void each_rule_of_the_fence_is_needed(void **state)
+{
+    (void)state;
+    assert_late_commit(MUTANT_NO_EPOCHS, false);
+    assert_late_commit(MUTANT_NO_RAISE, true);
+    assert_late_commit(MUTANT_STAMP_UNREAD, true);
+}
+
+static void the_takeover_of_another_singleton_fails_no_commit(void **state)
+{
+    struct sim *s = run_on_c(MUTANT_NONE);
+    struct guest *g = program_on(s, C);
+    uint64_t commits = guest_commits(g), stale = s->report.stale;
+
+    (void)state;
+    for (unsigned i = 0; i < 20; i++) {
+        begin_transaction(s);
+        singleton_raise_epoch(&s->nodes[C], node_db(&s->nodes[C], data)->group);
+        pass(s, 200 * MS);
+        assert_int_equal(guest_commits(g), ++commits);
+    }
+    assert_true(s->report.stale > stale);
+    assert_int_equal(s->report.failures + s->report.conflicts, 0);
+    sim_free(s);
+}
+
+static void a_drop_in_flight_does_not_follow_the_successor(void **state)
+{
+    struct sim *s = run_on_c(MUTANT_NONE);
+    struct sim_node *c = &s->nodes[C];
+    const struct database *db = node_db(c, data);
+    struct entry_change drop = catalog_change_of(CHANGE_DROP, db->m);
+    struct epoch_stamp stamp = {0};
+    struct catalog_request *request;
+    char why[512];
+
+    (void)state;
+    assert_int_equal(singleton_stamp_write(&c->node, &c->supervisor->instance,
+                                           db->group, &stamp),
+                     STAMP_VALID);
+    drop.stamp = stamp.epoch;
+    cut_off_c(s, true);
+    catalog_request_begin(&c->node, db->group, &drop, &request);
+    await_successor(s);
+    cut_off_c(s, false);
+    pass(s, 5 * SECOND);
+    assert_int_equal(
+        catalog_request_result(request, NULL, NULL, why, sizeof why), ERR_BUSY);
+    catalog_request_close(request);
+    assert_int_equal(s->report.drops, 0);
+    sim_free(s);
+}
+
+/* With the short lease, the program would get SIGTERM after about 4 s. */
+static void a_stopping_node_leaves_a_long_lease(void **state)
+{
+    struct sim *s = run_on_c(MUTANT_NONE);
+    const struct role *seen = role_find(&s->nodes[A].node, sim_places[ROLE]);
+
+    (void)state;
+    assert_true(singleton_is_short(&seen->state));
+    node_stop(&s->nodes[C], 4500 * MS);
+    for (unsigned i = 0; i < 300 && s->nodes[C].alive; i++) {
+        pass(s, 10 * MS);
+    }
+    assert_false(s->nodes[C].alive);
+    assert_false(singleton_is_short(&seen->state));
+    pass(s, 15 * SECOND);
+    assert_true(candidate_on(s, C)->running);
+    assert_int_equal(s->report.instances, 1);
+    commit(s, program_on(s, C));
+    finish(s, A);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_commit_in_flight_does_not_follow_the_successor),
+        cmocka_unit_test(each_rule_of_the_fence_is_needed),
+        cmocka_unit_test(the_takeover_of_another_singleton_fails_no_commit),
+        cmocka_unit_test(a_drop_in_flight_does_not_follow_the_successor),
+        cmocka_unit_test(a_stopping_node_leaves_a_long_lease),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
