@@ -11,7 +11,7 @@ void doctor_settings_shared(struct doctor *d, const char *path)
 {
     doctor_say(d, FINDING_NOTE, path, NULL,
                "MARMOT_BEGIN applies, and the default busy timeout "
-               "is 5 s");
+               "is 5 s, if the shared SQLite is version 3.32 or later");
 }
 
 void doctor_settings_compiled_in(struct doctor *d, const char *path,

@@ -21,6 +21,7 @@
 #include "shim/preload/imports.h"
 #include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_singleton.h"
+#include "vfs/client/guest_version.h"
 
 #define LIBRARY "libmarmot.so"
 #define ENTRY "sqlite3_marmot_init"
@@ -50,6 +51,7 @@ struct copy {
     void (*free)(void *);
     void (*log)(int, const char *, ...);
     void *(*vfs_find)(const char *);
+    int (*version)(void);
     struct copy_calls calls;
     bool ready; /* All of the above is final. Accessed atomically. */
 };
@@ -192,6 +194,7 @@ static void find_functions(struct copy *c)
         {"sqlite3_free", &c->free},
         {"sqlite3_log", &c->log},
         {"sqlite3_vfs_find", &c->vfs_find},
+        {"sqlite3_libversion_number", &c->version},
     };
     void *module = lookup_module(c->module);
 
@@ -206,6 +209,13 @@ static void find_functions(struct copy *c)
     }
 }
 
+/* A version that is too old for the VFS, such as RHEL 8's, is treated as a
+ * compiled-in SQLite (shim/syscall/libc.c), which also obeys MARMOT_REQUIRE. */
+static bool is_too_old(const struct copy *c)
+{
+    return c->version != NULL && c->version() < SQLITE_VERSION_MIN;
+}
+
 static void begin(void)
 {
     struct copy *c = beginning;
@@ -214,7 +224,7 @@ static void begin(void)
 
     if (getauxval(AT_SECURE) != 0 || c->open == NULL || c->enable == NULL ||
         c->load == NULL || c->close == NULL || c->free == NULL ||
-        c->log == NULL || c->vfs_find == NULL ||
+        c->log == NULL || c->vfs_find == NULL || is_too_old(c) ||
         lookup_beside(LIBRARY, path, sizeof path) != 0) {
         return;
     }
@@ -400,7 +410,8 @@ void copy_prepare(struct copy *c)
 static bool may_open(struct copy *c)
 {
     copy_prepare(c);
-    return c->registered || beginning != NULL || !guest_settings_require();
+    return c->registered || beginning != NULL || is_too_old(c) ||
+           !guest_settings_require();
 }
 
 int copy_open(struct copy *c, const char *name, struct sqlite3 **db)

@@ -139,7 +139,7 @@ class Begin(SharedCase):
         )
 
     def test_vacuum_keeps_its_own_transaction(self):
-        versions = sorted(marmot.ROOT.glob("build/sqlite-3.*"))
+        versions = sorted(marmot.ROOT.glob("build/sqlite-3.[4-9]*"))
         for number, library in enumerate(["", *versions]):
             with self.subTest(library):
                 session = self.session(1, env={**IMMEDIATE, "LD_LIBRARY_PATH": library})

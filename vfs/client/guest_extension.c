@@ -5,11 +5,9 @@
 #include <stddef.h>
 SQLITE_EXTENSION_INIT1
 #include "vfs/client/guest_singleton.h"
+#include "vfs/client/guest_version.h"
 #include "vfs/client/guest_vfs.h"
 #include "vfs/client/marmot.h"
-
-/* Older versions lack functions that the VFS calls. */
-#define SQLITE_VERSION_MIN 3032000
 
 #define EXPORT __attribute__((visibility("default")))
 

@@ -10,11 +10,7 @@ extern const sqlite3_api_routines *sqlite3_api; /* in guest_extension.c */
 #include <sqlite3.h>
 #endif
 
+#include "vfs/client/guest_version.h"
 #include "vfs/client/marmot.h"
-
-/* The first version of SQLite that has sqlite3_db_name(). */
-#define DB_NAME_VERSION_MIN 3039000
-/* The same for sqlite3_txn_state(). */
-#define TXN_STATE_VERSION_MIN 3034000
 
 #endif
