@@ -14,10 +14,12 @@
  * that gets a second node would not write for as long as that takes. */
 #include "node/cluster/may_leave.h"
 #include "node/cluster/leases.h"
+#include "node/core/features.h"
 #include "node/core/members.h"
 #include "node/node.h"
 #include "node/transfer/copies.h"
 #include "replication/copy/file_position.h"
+#include "wire/features.h"
 
 /* A node that keeps a database says so within a second. */
 #define SILENCE_US 3000000u
@@ -27,18 +29,28 @@ static bool has_content(const struct machine_db *m)
     return !m->born_empty || m->position.txid > 0;
 }
 
-/* Can another node give its copy now, and how far is that? Of an older release,
- * which does not tell, the log's word counts. */
-static bool can_give(struct node *n, unsigned group, const struct machine_db *m,
-                     uint64_t id, uint64_t *txid)
+enum has_copy { HAS_COPY_NO, HAS_COPY_YES, HAS_COPY_UNKNOWN };
+
+/* Finds out whether another node can give its copy now, and how far that is.
+ *
+ * The log lists every node that has ever held the database, so only a report
+ * proves that the copy still exists. The exception is a release that sends no
+ * reports. Those releases are older than FEATURE_EARLY_RETURN. */
+static enum has_copy can_give(struct node *n, unsigned group,
+                              const struct machine_db *m, uint64_t id,
+                              uint64_t *txid)
 {
     struct copy_told told;
-    bool tells = copies_told(n, group, id, &m->uuid, &told);
+    bool reported = copies_told(n, group, id, &m->uuid, &told);
+    bool ready = reported ? told.copy.state == COPY_READY
+                          : !features_of_member(n, id, FEATURE_EARLY_RETURN);
 
-    *txid = tells ? told.copy.position.txid : m->position.txid;
-    return id != n->env.node_id && machine_holds(m, id) &&
-           member_reached(n, id) &&
-           (!tells || (told.kept && told.copy.state == COPY_READY));
+    *txid = reported ? told.copy.position.txid : m->position.txid;
+    if (id == n->env.node_id || !machine_holds(m, id) ||
+        (reported && !told.kept)) {
+        return HAS_COPY_NO;
+    }
+    return ready && member_reached(n, id) ? HAS_COPY_YES : HAS_COPY_UNKNOWN;
 }
 
 /* A holder that was away may lack what only `id` can give it. */
@@ -46,13 +58,14 @@ static bool held_by_another(struct node *n, unsigned group,
                             const struct machine_db *m, uint64_t id)
 {
     uint64_t its, others;
-    bool needed = can_give(n, group, m, id, &its);
+    bool needed = can_give(n, group, m, id, &its) != HAS_COPY_NO;
 
     for (unsigned i = 0; i < n->n_members; i++) {
         const struct groups_member *other = &n->members[i];
         if (other->id != id && !other->leaving && machine_holds(m, other->id) &&
             (!needed ||
-             (can_give(n, group, m, other->id, &others) && others >= its))) {
+             (can_give(n, group, m, other->id, &others) == HAS_COPY_YES &&
+              others >= its))) {
             return true;
         }
     }
@@ -96,19 +109,13 @@ static bool is_fetching(struct node *n, unsigned group, uint64_t id,
  * never says it. */
 bool member_may_vote(struct node *n, unsigned group, uint64_t id)
 {
-    struct group_state *g = &n->group[group];
-    const struct list *all = &g->machine.dbs;
-    uint64_t now = n->env.now_us(n->env.data);
+    const struct list *all = &n->group[group].machine.dbs;
+    bool may_report = reports_awaited_us(n, group, id) < SILENCE_US;
 
-    if (g->voter.id != id) {
-        g->voter.id = id;
-        g->voter.since_us = now;
-    }
     for (const struct list *l = all->next; l != all; l = l->next) {
         const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
         if (has_content(m) && !machine_holds(m, id) &&
-            (now - g->voter.since_us < SILENCE_US ||
-             is_fetching(n, group, id, m))) {
+            (may_report || is_fetching(n, group, id, m))) {
             return false;
         }
     }

@@ -291,10 +291,26 @@ static void list_told(struct node *n)
     n->n_told = kept;
 }
 
+/* A member with another Raft directory is a new member with the same id. */
+static void forget_former_members(struct node *n)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        const struct groups_member *m = &n->members[i];
+        const struct registered *now = registry_find(registry_of(n), m->id);
+
+        if (now == NULL ? !m->told
+                        : !uuid_is_none(&m->store) &&
+                              !uuid_equal(&m->store, &now->info.store)) {
+            reports_forget(n, m->id);
+        }
+    }
+}
+
 static void list_members(struct node *n)
 {
     const struct registry *r = registry_of(n);
 
+    forget_former_members(n);
     n->n_members = r->n;
     n->env.voters = 0;
     for (unsigned i = 0; i < r->n; i++) {

@@ -19,15 +19,21 @@ static const struct {
     [REPORT_COPIES] = {MESSAGE_COPIES, COPY_BYTES, copies_count},
     [REPORT_DURABLE] = {MESSAGE_DURABLE, DURABLE_BYTES, durable_count}};
 
+static void remove_peer(struct peer_reports **link)
+{
+    struct peer_reports *peer = *link;
+
+    *link = peer->next;
+    for (unsigned kind = 0; kind < REPORT_KINDS; kind++) {
+        report_list_close(&peer->lists[kind]);
+    }
+    free(peer);
+}
+
 void reports_close(struct shard_reports *r)
 {
     while (r->peers != NULL) {
-        struct peer_reports *peer = r->peers;
-        r->peers = peer->next;
-        for (unsigned kind = 0; kind < REPORT_KINDS; kind++) {
-            report_list_close(&peer->lists[kind]);
-        }
-        free(peer);
+        remove_peer(&r->peers);
     }
     for (unsigned kind = 0; kind < REPORT_KINDS; kind++) {
         report_list_close(&r->own[kind]);
@@ -138,6 +144,31 @@ static struct peer_reports *add_peer(struct node *n, unsigned shard,
         n->group[shard].reports.peers = peer;
     }
     return peer;
+}
+
+uint64_t reports_awaited_us(struct node *n, unsigned shard, uint64_t member)
+{
+    struct peer_reports *peer = add_peer(n, shard, member);
+    uint64_t now = n->env.now_us(n->env.data);
+
+    if (peer->awaited_us == 0) {
+        peer->awaited_us = now;
+    }
+    return now - peer->awaited_us;
+}
+
+void reports_forget(struct node *n, uint64_t member)
+{
+    for (unsigned shard = 0; shard < n->options->shards; shard++) {
+        struct peer_reports **link = &n->group[shard].reports.peers;
+
+        while (*link != NULL && (*link)->node != member) {
+            link = &(*link)->next;
+        }
+        if (*link != NULL) {
+            remove_peer(link);
+        }
+    }
 }
 
 static void put_records(struct report_list *list, const uint8_t *records,

@@ -5,7 +5,8 @@
  * differs asks for the whole list. A peer without FEATURE_REPORT_CHANGES is
  * always sent the whole list.
  *
- * The last list of a peer stays valid while the peer is down. */
+ * The last list of a peer stays valid while the peer is down, but not after
+ * its removal, because its id may return with an empty disk. */
 #ifndef NODE_PEERS_REPORTS_H
 #define NODE_PEERS_REPORTS_H
 
@@ -24,7 +25,8 @@ struct peer_reports {
     uint64_t node;
     bool has[REPORT_KINDS]; /* A whole list of this kind has arrived. */
     struct report_list lists[REPORT_KINDS];
-    bool copies_only; /* The peer's release sends no REPORT_DURABLE. */
+    bool copies_only;    /* The peer's release sends no REPORT_DURABLE. */
+    uint64_t awaited_us; /* reports_awaited_us() was first called then; or 0. */
 };
 
 /* Part of struct group_state. A zeroed one is valid. */
@@ -58,6 +60,13 @@ void reports_send(struct node *n, unsigned shard, enum report_kind kind,
 /* Returns NULL if the member has reported nothing about this shard. */
 struct peer_reports *reports_of(const struct node *n, unsigned shard,
                                 uint64_t member);
+
+/* Returns how long this node has waited for the member to report the databases
+ * that it hosts. The first call begins the wait. */
+uint64_t reports_awaited_us(struct node *n, unsigned shard, uint64_t member);
+
+/* Discards everything that the member has reported, in all shards. */
+void reports_forget(struct node *n, uint64_t member);
 
 /* Handles MESSAGE_COPIES, MESSAGE_DURABLE, MESSAGE_REPORT_CHANGES and
  * MESSAGE_REPORT_ASK. Adds the databases whose records have changed to

@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <string.h>
 
 #include "base/log.h"
 #include "node/admin/member_conditions.h"
@@ -116,6 +117,59 @@ static void a_node_that_knows_of_its_removal_imports_nothing(void **state)
     assert_int_equal(node_db(c, PLACE)->copy.blocked, BLOCKED_NOT_ENROLLED);
     assert_int_equal(
         commands_detach(&c->node, sim_places[PLACE], why, sizeof why), 0);
+    sim_free(s);
+}
+
+static bool hide_reports_of_b(struct sim *s, unsigned from, unsigned to,
+                              const struct packet *p)
+{
+    (void)s;
+    (void)to;
+    return from != B ||
+           (p->kind != MESSAGE_COPIES && p->kind != MESSAGE_REPORT_CHANGES);
+}
+
+/* A leads shard 0 and hosts nothing. The log lists B as a holder of database 0,
+ * but B has detached it, and A has no report from B. */
+static void a_missing_report_does_not_let_the_only_holder_leave(void **state)
+{
+    struct sim_plan plan = {
+        .seed = 1, .voters = 3, .members = true, .quiet = true};
+    struct sim *s = sim_new(&plan);
+    struct node *b = &s->nodes[B].node;
+    char path[64], why[TEXT_MAX];
+
+    (void)state;
+    log_set_level(LOG_ERROR + 1);
+    s->net.orderly = false;
+    s->net.gate = hide_reports_of_b;
+    memset(s->nodes[A].flags, 0, sizeof s->nodes[A].flags);
+    for (unsigned k = A; k <= C; k++) {
+        node_start(&s->nodes[k]);
+    }
+    guests_init(&s->nodes[C]);
+    pass(s, 5 * SECOND);
+    guest_ask(s->nodes[C].guests[0]);
+    pass(s, 5 * SECOND);
+    assert_int_equal(timing_leader(s, timing_shard()), A);
+    assert_true(machine_holds(node_db(&s->nodes[C], 0)->m, B + 1));
+    assert_int_equal(commands_detach(b, sim_places[0], why, sizeof why), 0);
+    node_turn_soon(&s->nodes[B]);
+    pass(s, SECOND);
+    remove_c(s);
+    pass(s, 30 * SECOND);
+    assert_int_equal(check_registry(s)->n, 3);
+
+    s->net.gate = NULL;
+    path_of(&s->nodes[B], 0, path, sizeof path);
+    assert_int_equal(commands_attach(b, sim_places[0], path, why, sizeof why),
+                     0);
+    node_turn_soon(&s->nodes[B]);
+    pass(s, 30 * SECOND);
+    assert_int_equal(check_registry(s)->n, 2);
+    assert_true(node_is_ready(&s->nodes[B], 0));
+    /* The id may return with an empty disk. */
+    assert_null(reports_of(&s->nodes[A].node, timing_shard(), C + 1));
     sim_free(s);
 }
 
@@ -268,6 +322,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(
             an_import_that_races_with_the_removal_is_whole_or_void),
+        cmocka_unit_test(a_missing_report_does_not_let_the_only_holder_leave),
         cmocka_unit_test(a_node_that_knows_of_its_removal_imports_nothing),
         cmocka_unit_test(
             a_slow_node_learns_of_its_last_commit_before_it_leaves),

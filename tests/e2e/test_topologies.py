@@ -10,6 +10,15 @@ from pane import command
 
 
 class Topologies(Case):
+    def test_two_witnesses_that_join_together_both_vote(self):
+        cluster = self.rows_cluster(1, flags=("-shards", "2"))
+        witnesses = [cluster.add(i, [cluster[1]], "witness") for i in (2, 3)]
+        for node in witnesses:
+            node.start()
+        for node in witnesses:  # A voter is starting until it votes in every shard.
+            node.wait_log(r"\bstarted node=")
+            self.assertBecomes(lambda node=node: pane.ask(node, "/health").json()["why"], None)
+
     def test_a_witness_votes_and_neither_hosts_nor_leads(self):
         cluster = with_witness(self, ("-shards", "3"))
         self.assertTrue(eventually(
