@@ -95,7 +95,9 @@ static void report_lagging(struct mirror *m, char *text)
             text,
             "changes in %s are found late, because inotify fails: %s. Raise "
             "fs.inotify.max_user_watches and max_user_instances",
-            m->root->path, strerror(m->watcher.error));
+            m->root->path,
+            m->watcher.error == ENOSPC ? "too few watches are left"
+                                       : strerror(m->watcher.error));
     }
     if (m->now_ms - m->current_ms >= LAGGING_MS) {
         describe(text,

@@ -285,8 +285,7 @@ void scan_changes(struct mirror *m, enum scan_policy policy, bool all)
             tree_fail(&m->tree, "list", "", -fd);
             return;
         }
-        w->needs_scan = false;
-        w->error = 0;
+        watcher_begin_scan(w);
         scan_directory(&s, fd, "");
         scan_missing(&s, "");
     }

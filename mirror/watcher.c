@@ -1,9 +1,16 @@
+/* All processes of a user share one limit of inotify watches, and the node may
+ * run as this user. So a mirror process takes at most three quarters of the
+ * limit, and returns some of its watches if the user has none left. The caller
+ * scans periodically while a directory is not watched. */
 #include "mirror/watcher.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/inotify.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/out_of_memory.h"
@@ -15,15 +22,25 @@
 #define OPEN_RETRY_MS 1000
 #define HINTS_MAX 32768u
 #define READS_MAX 256
+/* Each returned watch queues an event, and a full queue would cause a scan. */
+#define RETURNED_MAX 4096u
 
 #define NAME_EVENTS (IN_CREATE | IN_DELETE | IN_MOVE)
 #define EVENTS (NAME_EVENTS | IN_MODIFY | IN_CLOSE_WRITE | IN_ATTRIB)
 
 struct watch {
     struct hash_link by_id; /* The hash is the watch descriptor. */
+    struct hash_link by_inode;
     struct list link;
+    int id;
+    ino_t inode;
     char path[];
 };
+
+/* These count the watches of all directories that the process mirrors. */
+static struct {
+    unsigned long held, allowed;
+} budget;
 
 void watcher_init(struct watcher *w, const struct directory_rules *rules)
 {
@@ -36,11 +53,13 @@ void watcher_close(struct watcher *w)
 {
     for (struct list *l; (l = list_pop(&w->watches)) != NULL;) {
         free(LIST_ENTRY(l, struct watch, link));
+        budget.held--;
     }
     for (struct list *l; (l = list_pop(&w->hints)) != NULL;) {
         free(LIST_ENTRY(l, struct hint, link));
     }
     hash_table_close(&w->watches_by_id);
+    hash_table_close(&w->watches_by_inode);
     hash_table_close(&w->hints_by_path);
     if (w->fd >= 0) {
         close(w->fd);
@@ -63,32 +82,103 @@ static void forget_watch(struct watcher *w, int id)
 
     if (watch != NULL) {
         hash_table_remove(&w->watches_by_id, &watch->by_id);
+        hash_table_remove(&w->watches_by_inode, &watch->by_inode);
         list_remove(&watch->link);
         free(watch);
+        budget.held--;
     }
+}
+
+/* Returns ULONG_MAX if the file cannot be read. */
+static unsigned long read_limit(const char *path)
+{
+    FILE *file = fopen(path, "re");
+    unsigned long limit = ULONG_MAX;
+    char text[32];
+
+    if (file != NULL) {
+        if (fgets(text, sizeof text, file) != NULL) {
+            limit = strtoul(text, NULL, 10);
+        }
+        fclose(file);
+    }
+    return limit;
+}
+
+void watcher_begin_scan(struct watcher *w)
+{
+    unsigned long host = read_limit("/proc/sys/fs/inotify/max_user_watches");
+    unsigned long own = read_limit("/proc/sys/user/max_inotify_watches");
+
+    budget.allowed = (own < host ? own : host) / 4 * 3;
+    w->needs_scan = false;
+    w->error = 0;
+}
+
+/* Returns the newer half, and takes no further watch until the next scan. */
+static void return_watches(struct watcher *w)
+{
+    size_t count = w->watches_by_id.count / 2;
+
+    for (size_t i = 0; i < count && i < RETURNED_MAX; i++) {
+        int id = LIST_ENTRY(w->watches.prev, struct watch, link)->id;
+
+        (void)inotify_rm_watch(w->fd, id);
+        forget_watch(w, id);
+    }
+    budget.allowed = budget.held;
+}
+
+static bool is_watched(const struct watcher *w, ino_t inode)
+{
+    for_each_hashed (l, &w->watches_by_inode, (uint32_t)inode) {
+        if (LIST_ENTRY(l, struct watch, by_inode)->inode == inode) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the watch descriptor, or -errno. */
+static int add_watch(struct watcher *w, int fd, ino_t inode)
+{
+    char name[32];
+    int id;
+
+    if (budget.held >= budget.allowed && !is_watched(w, inode)) {
+        return -ENOSPC;
+    }
+    if (w->fd < 0 && (w->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC)) < 0) {
+        return -errno;
+    }
+    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
+    id = inotify_add_watch(w->fd, name, EVENTS | IN_EXCL_UNLINK);
+    id = id < 0 ? -errno : id;
+    if (id == -ENOSPC) {
+        return_watches(w);
+    }
+    return id;
 }
 
 void watcher_add_directory(struct watcher *w, int fd, const char *path)
 {
     struct watch *watch;
-    char name[32];
-    int id;
+    struct stat st = {.st_ino = 0};
+    int id = fstat(fd, &st) == 0 ? add_watch(w, fd, st.st_ino) : -errno;
 
-    if (w->fd < 0) {
-        w->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
-    }
-    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
-    id = w->fd < 0 ? -1
-                   : inotify_add_watch(w->fd, name, EVENTS | IN_EXCL_UNLINK);
     if (id < 0) {
-        w->error = errno;
+        w->error = -id;
         return;
     }
     forget_watch(w, id);
     watch = must_alloc(sizeof *watch + strlen(path) + 1);
+    watch->id = id;
+    watch->inode = st.st_ino;
     memcpy(watch->path, path, strlen(path) + 1);
     hash_table_put(&w->watches_by_id, &watch->by_id, (uint32_t)id);
+    hash_table_put(&w->watches_by_inode, &watch->by_inode, (uint32_t)st.st_ino);
     list_push(&w->watches, &watch->link);
+    budget.held++;
 }
 
 /* ---- hints --------------------------------------------------------------- */

@@ -28,16 +28,20 @@ struct hint {
 struct watcher {
     int fd; /* It is -1 if inotify is not available. */
     const struct directory_rules *rules;
-    struct hash_table watches_by_id, hints_by_path;
+    struct hash_table watches_by_id, watches_by_inode, hints_by_path;
     struct list watches, hints;
-    /* Changes may have been missed. The caller clears this flag, and scans. */
+    /* Changes may have been missed. The caller must then scan. */
     bool needs_scan;
-    /* A directory cannot be watched, for this errno. The caller clears it. */
+    /* A directory cannot be watched, for this errno. */
     int error;
 };
 
 void watcher_init(struct watcher *w, const struct directory_rules *rules);
 void watcher_close(struct watcher *w);
+
+/* Call this before a scan of all directories. Clears `needs_scan` and `error`.
+ */
+void watcher_begin_scan(struct watcher *w);
 
 /* Watches the open directory `fd`, or records its new path. */
 void watcher_add_directory(struct watcher *w, int fd, const char *path);

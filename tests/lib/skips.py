@@ -54,6 +54,7 @@ def no_default_route():
 
 
 def no_user_namespaces():
+    """needs user namespaces"""
     user = None if not_root() else "nobody"
     command = ["unshare", "--map-current-user", "--mount", "true"]
     return subprocess.call(command, user=user, stderr=subprocess.DEVNULL) != 0
@@ -85,6 +86,8 @@ CMOCKA_TESTS = {
     "nodes_meet_over_ipv6": [no_ipv6],
     "a_program_of_ours_is_found_in_both_versions": [no_ipv6],
     "a_socket_of_version_six_may_speak_four": [no_ipv6],
+    "a_mirror_leaves_a_quarter_of_the_watches": [no_user_namespaces],
+    "a_mirror_returns_watches_if_none_are_left": [no_user_namespaces],
     "somebody_else_is_told_apart": [not_root],
     "every_answer_was_given_in_some_run": [fewer_runs],
     "the_access_list_goes_along": [no_access_lists],

@@ -347,6 +347,46 @@ static void a_deposed_host_stores_nothing_whatever_its_clock(void **state)
     sh(SAME "a c && test -e c/new -a ! -e c/late -a -e a" SAVED "/*/late");
 }
 
+static bool deposes;
+
+/* Lets b take over just before the next write transaction of the mirror. */
+static int depose_before_write(unsigned event, void *db, void *statement,
+                               void *text)
+{
+    (void)event;
+    (void)statement;
+    if (deposes && strstr(text, "BEGIN IMMEDIATE") != NULL &&
+        strstr(sqlite3_db_filename(db, "main"), "app.db.files") != NULL) {
+        deposes = false;
+        start(b);
+    }
+    return 0;
+}
+
+static int trace_writes(sqlite3 *db, char **error, const void *api)
+{
+    (void)error;
+    (void)api;
+    return sqlite3_trace_v2(db, SQLITE_TRACE_STMT, depose_before_write, db);
+}
+
+static void a_host_deposed_during_a_step_stores_nothing(void **state)
+{
+    (void)state;
+    sqlite3_auto_extension((void (*)(void))trace_writes);
+    step(a);
+    sqlite3_reset_auto_extension();
+    start(a);
+    pass(2000);
+    sh("echo 1 >a/late");
+    deposes = true;
+    pass(2000);
+    assert_false(deposes);
+    assert_int_equal(count("SELECT count(*) FROM entries WHERE path = 'late'"),
+                     0);
+    sh("test ! -e b/late -a ! -e c/late");
+}
+
 static void a_claim_needs_a_valid_lease(void **state)
 {
     (void)state;
@@ -520,6 +560,7 @@ int main(void)
         TEST(a_path_beyond_the_limit_is_reported),
         TEST(a_backlog_is_reported),
         TEST(a_deposed_host_stores_nothing_whatever_its_clock),
+        TEST(a_host_deposed_during_a_step_stores_nothing),
         TEST(a_claim_needs_a_valid_lease),
         TEST(the_source_keeps_its_backlog_through_a_crash),
         TEST(the_source_keeps_edits_made_while_it_was_stopped),
