@@ -1,5 +1,12 @@
 /* After a new target or a failed connection, one probe tries the target until
- * it accepts. Only then do the waiting clients connect. */
+ * it accepts. Only then do the waiting clients connect.
+ *
+ * Clients connect in the order of their arrival, and only a few at a time. A
+ * server whose listen backlog is full ignores a new connection, and the kernel
+ * would repeat it after 1, 3, 7 and 15 s. So one client at a time connects to
+ * the program, and tries again after a few milliseconds. The program thereby
+ * gets its connections as fast as it accepts them. A target on another host is
+ * a forwarder, which has a large backlog. */
 #include "shim/run/forwarder.h"
 
 #include <errno.h>
@@ -18,6 +25,8 @@
 
 #define TICK_MS 50
 #define PROBE_MS 2000u
+#define LOCAL_CONNECT_MS 5
+#define REMOTE_CONNECTS_MAX 256u
 #define EVENTS_MAX 64
 #define RELAYS_MAX 30000u
 #define SPARE_DESCRIPTORS 32u
@@ -31,13 +40,20 @@ struct loop {
     struct endpoint server; /* This is the target, with the IP that is tried. */
     struct forwarder_status status;
     uint64_t probe_until_ms, tick_at_ms;
+    bool suspect; /* A client's connection to another host has timed out. */
     struct list relays;
+    struct list queue; /* These relays are not open yet; the oldest is first. */
     unsigned count, count_max;
 };
 
 static bool is_same(const struct endpoint *a, const struct endpoint *b)
 {
     return a->port == b->port && strcmp(a->ip, b->ip) == 0;
+}
+
+static bool is_local(const struct loop *l)
+{
+    return l->target.ip[0] == '\0';
 }
 
 /* ---- the target ---------------------------------------------------------- */
@@ -49,6 +65,7 @@ static void end_probe(struct loop *l, int result)
     }
     l->probe = -1;
     l->status.error = result;
+    l->suspect = false;
 }
 
 /* A program may listen on either loopback address, or on that of -forward. */
@@ -71,7 +88,7 @@ static void probe(struct loop *l, uint64_t now_ms)
     int rv;
 
     if (l->probe < 0) {
-        if (l->target.ip[0] == '\0') {
+        if (is_local(l)) {
             choose_local_ip(l);
         }
         l->probe = tcp_connect(&l->server);
@@ -81,6 +98,13 @@ static void probe(struct loop *l, uint64_t now_ms)
     if (rv != -EINPROGRESS || now_ms >= l->probe_until_ms) {
         end_probe(l, rv == -EINPROGRESS ? -ETIMEDOUT : rv);
     }
+}
+
+static bool needs_probe(const struct loop *l, bool monitors, uint64_t now_ms)
+{
+    return l->target.port != 0 &&
+           (l->status.error != 0 || l->probe >= 0 || l->suspect ||
+            (monitors && !is_local(l) && now_ms >= l->probe_until_ms));
 }
 
 static void change_target(struct loop *l, const struct endpoint *target)
@@ -94,10 +118,36 @@ static void change_target(struct loop *l, const struct endpoint *target)
 
 /* ---- the clients --------------------------------------------------------- */
 
-static void connect_if_possible(struct loop *l, struct relay *r)
+static void connect_client(struct loop *l, struct relay *r, uint64_t now_ms)
 {
+    uint64_t timeout_ms = is_local(l) ? LOCAL_CONNECT_MS : PROBE_MS;
+
+    if (r->state == RELAY_CONNECTING &&
+        now_ms >= r->connecting_ms + timeout_ms && relay_handle(r, 0) == 0 &&
+        r->state == RELAY_CONNECTING) {
+        relay_cancel_connect(r);
+        l->suspect = !is_local(l);
+    }
     if (r->state == RELAY_WAITING && l->status.error == 0) {
         l->status.error = relay_connect(r, &l->server);
+    }
+}
+
+static void connect_clients(struct loop *l)
+{
+    unsigned allowed = is_local(l) ? 1 : REMOTE_CONNECTS_MAX;
+    uint64_t now_ms = clock_ms();
+
+    for (struct list *at = l->queue.next; at != &l->queue && allowed > 0;) {
+        struct relay *r = LIST_ENTRY(at, struct relay, queued);
+
+        at = at->next;
+        connect_client(l, r, now_ms);
+        if (r->state == RELAY_OPEN || r->state == RELAY_CLOSED) {
+            list_remove(&r->queued);
+        } else {
+            allowed--;
+        }
     }
 }
 
@@ -116,8 +166,8 @@ static void accept_clients(struct loop *l)
         }
         relay_init(r, l->epoll, fd);
         list_push(&l->relays, &r->link);
+        list_push(&l->queue, &r->queued);
         l->count++;
-        connect_if_possible(l, r);
     }
 }
 
@@ -133,10 +183,10 @@ static void sweep(struct loop *l, uint64_t now_ms)
             relay_abort(r);
         }
         relay_expire(r, l->status.mode == FORWARDER_DRAINING, now_ms);
-        connect_if_possible(l, r);
         l->status.open += r->state == RELAY_OPEN;
         if (r->state == RELAY_CLOSED) {
             list_remove(&r->link);
+            list_remove(&r->queued);
             free(r);
             l->count--;
         }
@@ -152,15 +202,17 @@ static void tick(struct loop *l)
     struct forwarder *f = l->shared;
     uint64_t now_ms = clock_ms();
     struct endpoint target;
+    bool monitors;
 
     pthread_mutex_lock(&f->mutex);
     target = f->target;
+    monitors = f->monitors;
     l->status.mode = f->mode;
     pthread_mutex_unlock(&f->mutex);
     if (!is_same(&target, &l->target)) {
         change_target(l, &target);
     }
-    if (l->status.error != 0 && target.port != 0) {
+    if (needs_probe(l, monitors, now_ms)) {
         probe(l, now_ms);
     }
     accept_clients(l);
@@ -168,6 +220,7 @@ static void tick(struct loop *l)
         close(l->listener);
         l->listener = -1;
     }
+    connect_clients(l);
     sweep(l, now_ms);
     l->tick_at_ms = now_ms + TICK_MS;
     pthread_mutex_lock(&f->mutex);
@@ -180,7 +233,10 @@ static void tick(struct loop *l)
 static void handle_events(struct loop *l)
 {
     struct epoll_event events[EVENTS_MAX];
-    int count = epoll_wait(l->epoll, events, EVENTS_MAX, TICK_MS);
+    bool retries =
+        is_local(l) && l->status.error == 0 && !list_empty(&l->queue);
+    int count = epoll_wait(l->epoll, events, EVENTS_MAX,
+                           retries ? LOCAL_CONNECT_MS : TICK_MS);
 
     for (int i = 0; i < count; i++) {
         void *source = events[i].data.ptr;
@@ -197,6 +253,8 @@ static void handle_events(struct loop *l)
     }
     if (clock_ms() >= l->tick_at_ms) {
         tick(l);
+    } else {
+        connect_clients(l);
     }
 }
 
@@ -222,6 +280,7 @@ static int open_loop(struct loop *l)
     struct rlimit files;
 
     list_init(&l->relays);
+    list_init(&l->queue);
     separate_descriptors();
     if (getrlimit(RLIMIT_NOFILE, &files) != 0) {
         return -errno;
@@ -316,6 +375,13 @@ void forwarder_direct(struct forwarder *f, const struct endpoint *target,
         f->status.error = -ENOTCONN;
         (void)eventfd_write(f->wake, 1);
     }
+    pthread_mutex_unlock(&f->mutex);
+}
+
+void forwarder_monitor(struct forwarder *f, bool monitors)
+{
+    pthread_mutex_lock(&f->mutex);
+    f->monitors = monitors;
     pthread_mutex_unlock(&f->mutex);
 }
 

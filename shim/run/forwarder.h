@@ -31,6 +31,7 @@ struct forwarder {
     pthread_mutex_t mutex; /* It protects the fields below. */
     struct endpoint target;
     enum forwarder_mode mode;
+    bool monitors;
     struct forwarder_status status;
 };
 
@@ -40,6 +41,10 @@ int forwarder_start(struct forwarder *f, const struct endpoint *listen);
 /* A target with an empty IP is on this host, and port 0 means no target. */
 void forwarder_direct(struct forwarder *f, const struct endpoint *target,
                       enum forwarder_mode mode);
+
+/* While `monitors` is set, the target is probed even if no client has failed to
+ * reach it. The program sees each probe as an empty connection. */
+void forwarder_monitor(struct forwarder *f, bool monitors);
 
 struct forwarder_status forwarder_status(struct forwarder *f);
 

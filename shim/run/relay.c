@@ -74,8 +74,14 @@ int relay_connect(struct relay *r, const struct endpoint *server)
     }
     r->server = fd;
     r->state = RELAY_CONNECTING;
+    r->connecting_ms = clock_ms();
     watch(r, EPOLL_CTL_ADD, fd);
-    return 0;
+    return relay_handle(r, 0); /* On this host, the handshake is over. */
+}
+
+void relay_cancel_connect(struct relay *r)
+{
+    close_server(r);
 }
 
 static void pump(struct relay *r, int from, int to, enum tcp_flow *flow)

@@ -11,13 +11,14 @@
 #include "shim/run/tcp.h"
 
 struct relay {
-    struct list link;
+    struct list link, queued; /* The forwarder owns both. */
     enum { RELAY_WAITING, RELAY_CONNECTING, RELAY_OPEN, RELAY_CLOSED } state;
     int epoll; /* Its events for both sockets point to this relay. */
     int client, server;
     enum tcp_flow request, response;
-    bool awaits_response; /* The client has sent the last bytes. */
-    uint64_t active_ms;   /* It was accepted, or last moved bytes, then. */
+    bool awaits_response;   /* The client has sent the last bytes. */
+    uint64_t active_ms;     /* It was accepted, or last moved bytes, then. */
+    uint64_t connecting_ms; /* It last began to connect then. */
 };
 
 /* Takes the socket `client`. */
@@ -26,6 +27,9 @@ void relay_init(struct relay *r, int epoll, int client);
 /* These return -errno if the server cannot be reached. The relay then waits. */
 int relay_connect(struct relay *r, const struct endpoint *server);
 int relay_handle(struct relay *r, uint32_t events);
+
+/* Gives up the attempt of a relay that is CONNECTING. The relay then waits. */
+void relay_cancel_connect(struct relay *r);
 
 /* Call this when the server is no longer the active instance. */
 void relay_leave_server(struct relay *r);

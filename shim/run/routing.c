@@ -67,8 +67,8 @@ static void describe_fault(const struct routing *r, bool active,
                  "upgrade all nodes");
     } else {
         snprintf(out, size,
-                 "cannot forward to port %u of %s: %s. Open that port between "
-                 "the hosts",
+                 "cannot forward to port %u of %s: %s. Check the network, and "
+                 "open that port between the hosts",
                  (unsigned)r->remote.port, r->remote.ip,
                  strerror(-status->error));
     }
@@ -80,6 +80,8 @@ void routing_update(struct routing *r, const struct candidate *c, bool active,
     char *problem = report->problems[SINGLETON_PROBLEM_FORWARD];
     struct endpoint target = {.port = active ? r->ports.program : 0};
     uint64_t now = clock_boot_us();
+    /* The active host's reports have ended: its node or the link is down. */
+    bool is_unconfirmed = !active && !c->seen.served && r->remote.port != 0;
     struct forwarder_status status;
 
     if (!is_enabled(r)) {
@@ -88,12 +90,14 @@ void routing_update(struct routing *r, const struct candidate *c, bool active,
     forwarder_direct(
         &r->forwarder, active || remote_is_self(r) ? &target : &r->remote,
         r->drain_until_us != 0 ? FORWARDER_DRAINING : FORWARDER_ACCEPTING);
+    forwarder_monitor(&r->forwarder, is_unconfirmed);
     status = forwarder_status(&r->forwarder);
     report->forward = r->ports.listen;
     report->starting = active && status.error != 0;
     problem[0] = '\0';
     /* The node itself reports a program that runs nowhere. */
-    if ((status.error == 0 && !status.full) || !c->seen.served ||
+    if ((status.error == 0 && !status.full) ||
+        (!c->seen.served && !is_unconfirmed) ||
         (!active && candidate_holds(c))) {
         r->working_us = now;
     } else if (now - r->working_us >= PATIENCE_US) {
