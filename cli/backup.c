@@ -19,6 +19,7 @@
 #include "cli/backup_directory.h"
 #include "cli/check_file.h"
 #include "cli/internal.h"
+#include "pane/health_words.h"
 #include "wire/entry.h"
 #include "wire/page.h"
 
@@ -354,7 +355,7 @@ static int check_caught_up(const struct call *c, uint64_t age_ms)
         rv = ERR_BUSY;
     } else {
         rv = json_is_null(json_object_get(health, "why")) ||
-                     strcmp(state, "not-connected") == 0
+                     health_spares_replication(state)
                  ? 0
                  : ERR_IO;
     }

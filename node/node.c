@@ -15,7 +15,6 @@
 #include "node/admin/recent_events.h"
 #include "node/admin/status.h"
 #include "node/archive/archiver.h"
-#include "node/catalog/attach.h"
 #include "node/catalog/attached_list.h"
 #include "node/changes/changes.h"
 #include "node/cluster/address_cache.h"
@@ -103,12 +102,7 @@ static int start_all(struct node *n, char *why, size_t size)
     node_conditions_log_flags(n);
     rv = changes_start(n, why, size);
     rv = rv == 0 ? archiver_start(n, why, size) : rv;
-    for (unsigned i = 0; rv == 0 && i < o->n_dbs; i++) {
-        rv = attach_file(n, o->dbs[i].name, o->dbs[i].path, NULL, why, size);
-    }
-    if (rv == 0) {
-        rv = attached_list_load(n, why, size);
-    }
+    rv = rv == 0 ? attached_list_load(n, why, size) : rv;
     if (rv == 0) {
         file_watch_init(n);
         rv = folder_watch(n, why, size);

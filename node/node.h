@@ -50,9 +50,6 @@ struct group_state {
         uint64_t pause_us, shards_us; /* not before; said last (shards.c) */
     } move;                           /* move.c */
     struct {
-        uint64_t id, since_us; /* of who was to vote last */
-    } voter;                   /* may_leave.c */
-    struct {
         uint64_t seen, seen_us; /* That epoch was first needed at this time. */
         bool is_confirmed;      /* All shards have been read since. */
         uint64_t due_us;        /* The first epoch may be proposed again. */
@@ -104,6 +101,7 @@ struct node {
     struct readers readers;
     unsigned writing_back; /* so many of them (copy/writeback.c) */
     struct folder *folder; /* directory/folder.c; NULL without -db-dir */
+    bool db_dir_closed;    /* directory/folder.c could not open -db-dir yet. */
     struct unconnected unconnected; /* directory/unconnected.c */
     struct alias *aliases;          /* directory/aliases.c */
     struct list other_names;        /* hard_links.h */

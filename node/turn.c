@@ -101,9 +101,17 @@ static void database_step(struct node *n, struct database *db)
     pace_step(n, db);
 }
 
+/* Such a database is a condition, and does not delay the others' programs. */
+static bool has_failed_alone(const struct database *db)
+{
+    return db->copy.state == DB_REFUSED ||
+           db->copy.blocked == BLOCKED_PERMISSION ||
+           db->copy.blocked == BLOCKED_SYSTEM;
+}
+
 static void say_ready(struct node *n)
 {
-    if (n->ready_said || n->groups == NULL) {
+    if (n->ready_said || n->groups == NULL || n->exit_status != 0) {
         return;
     }
     /* The cursor rests on the database that was not ready the last time. */
@@ -113,8 +121,7 @@ static void say_ready(struct node *n)
         bool waits =
             db->copy.state == DB_PLACING && db->caught_up && db->m == NULL &&
             (db->copy.kind == FILE_MISSING || db->copy.kind == FILE_EMPTY);
-        if (db->copy.state != DB_READY && !waits &&
-            !(db->origin != ORIGIN_FLAG && db->copy.state == DB_REFUSED) &&
+        if (db->copy.state != DB_READY && !waits && !has_failed_alone(db) &&
             !health_is_dispensable(db, true)) {
             return;
         }

@@ -72,6 +72,12 @@ static const struct condition_info table[CONDITIONS] = {
          "Run marmot connect, or move the file away",
          .severity = SEVERITY_UNHEALTHY, .status = PANE_NOT_CONNECTED,
          .own_advice = true},
+    [CONDITION_NO_ROUTE] =
+        {"no-route",
+         "this host cannot forward connections to a singleton's active host",
+         "Check the network between the hosts, and the port of -forward",
+         .severity = SEVERITY_UNHEALTHY, .status = PANE_NO_ROUTE,
+         .own_advice = true},
     [CONDITION_MAJORITY_DOWN] =
         {"majority-down",
          "no majority is connected, so writes fail and reads may be out of "
@@ -161,6 +167,12 @@ static const struct condition_info table[CONDITIONS] = {
         {"publisher-stalled",
          "a receiver of -publish lacks events that are 15 s old",
          "Check the receiver and the network; delivery resumes automatically",
+         .severity = SEVERITY_DEGRADED},
+    [CONDITION_CHANGES_FAILING] =
+        {"changes-failing",
+         "this node cannot use the directory of -changes, so it loses events",
+         "Let the node's user write to the directory; the node resumes "
+         "automatically",
          .severity = SEVERITY_DEGRADED},
     [CONDITION_TABLE_UNREADABLE] =
         {"table-unreadable", "a table produces no change events",
@@ -262,6 +274,13 @@ static const struct condition_info table[CONDITIONS] = {
         {"singleton-host-unfit", "a host cannot run a singleton",
          "Fix the cause in the message", .severity = SEVERITY_WARNING,
          .own_advice = true},
+    [CONDITION_NOT_WATCHED] =
+        {"not-watched",
+         "inotify cannot watch a path, so the node notices changes and readers "
+         "late",
+         "Raise fs.inotify.max_user_watches and fs.inotify.max_user_instances; "
+         "the node resumes automatically",
+         .severity = SEVERITY_WARNING},
     [CONDITION_LIMIT_NEAR] =
         {"limit-near", "the number of databases has reached 90% of a limit",
          "Raise the limit that the message names", .severity = SEVERITY_WARNING,

@@ -18,6 +18,7 @@ const char *health_word(enum pane_health status)
                                         [PANE_LOG_CORRUPT] = "log-corrupt",
                                         [PANE_SPLIT] = "split",
                                         [PANE_NOT_CONNECTED] = "not-connected",
+                                        [PANE_NO_ROUTE] = "no-route",
                                         [PANE_REMOVED] = "removed",
                                         [PANE_STOPPING] = "stopping"};
 

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "pane/answer.h"
 #include "pane/health.h"
+#include "pane/health_words.h"
 
 #define WAIT_US 500000u
 #define POLL_MS 1u
@@ -68,8 +69,7 @@ static bool replicates(unsigned status, const json_t *health)
 {
     const char *word = json_string_value(json_object_get(health, "status"));
 
-    return status == MHD_HTTP_OK ||
-           (word != NULL && strcmp(word, health_word(PANE_NOT_CONNECTED)) == 0);
+    return status == MHD_HTTP_OK || health_spares_replication(word);
 }
 
 enum MHD_Result health_age_serve(struct pane *p, struct MHD_Connection *c,

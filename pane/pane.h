@@ -37,6 +37,7 @@ enum pane_health {
     PANE_LOG_CORRUPT,   /* The Raft log awaits repair. */
     PANE_SPLIT,         /* An initial member has an earlier cluster. */
     PANE_NOT_CONNECTED, /* The node works, but programs use another file. */
+    PANE_NO_ROUTE,      /* The node works, but -forward reaches no instance. */
     PANE_REMOVED,
     PANE_STOPPING
 };

@@ -12,6 +12,7 @@
 #include "cli/internal.h"
 #include "cli/setup/peers.h"
 #include "cli/setup/settings.h"
+#include "pane/health_words.h"
 
 #define USER_DROP_IN NODE_DROP_INS "/setup.conf"
 /* This file hides the package's, which would give the directories back to the
@@ -180,8 +181,9 @@ static bool is_current(const json_t *status)
         return false;
     }
     health = ask("/health?age=0", true);
-    current =
-        json_is_null(json_object_get(health, "why")) || is_unconnected(health);
+    current = json_is_null(json_object_get(health, "why")) ||
+              health_spares_replication(
+                  json_string_value(json_object_get(health, "status")));
     json_decref(health);
     return current;
 }

@@ -10,6 +10,7 @@
 #include "node/admin/singleton_status.h"
 #include "node/archive/archiver.h"
 #include "node/changes/changes.h"
+#include "node/copy/control/file_watch.h"
 #include "node/copy/redundancy.h"
 #include "node/copy/replaced.h"
 #include "node/copy/wal_limit.h"
@@ -231,6 +232,7 @@ static void check_links(const struct node *n, struct conditions *found)
 enum pane_health node_conditions(struct node *n, struct conditions *found)
 {
     enum pane_health status = watch_conditions(n, found);
+    enum condition failing;
     char why[TEXT_MAX];
 
     replaced_conditions(n, found);
@@ -245,7 +247,6 @@ enum pane_health node_conditions(struct node *n, struct conditions *found)
     member_conditions(n, found);
     if (unconnected_has_file(n, why, sizeof why)) {
         conditions_add(found, CONDITION_NOT_CONNECTED, "%s", why);
-        status = status < PANE_STARTING ? PANE_NOT_CONNECTED : status;
     }
     check_refusals(n, found);
     if (n->n_members > 1) {
@@ -260,7 +261,9 @@ enum pane_health node_conditions(struct node *n, struct conditions *found)
     archiver_conditions(n, found);
     descriptors_conditions(n, found);
     folder_conditions(n, found);
+    file_watch_conditions(n, found);
     in_step_conditions(n, found);
     wal_limit_conditions(n, found);
-    return status;
+    failing = conditions_failing(found);
+    return failing == CONDITIONS ? status : condition_info(failing)->status;
 }

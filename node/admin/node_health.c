@@ -367,9 +367,7 @@ enum pane_health watch_conditions(struct node *n, struct conditions *found)
     }
     check_disks(n, found);
     check_quorum(n, found);
-    if (attached_list_missing(n, why, sizeof why)) {
-        conditions_add(found, CONDITION_LOCKED, "%s", why);
-    }
+    attached_list_conditions(n, found);
     if (folder_waits(n, why, sizeof why)) {
         conditions_add(found, CONDITION_LOCKED, "%s", why);
     }
@@ -417,8 +415,16 @@ bool watch_is_loading(const struct node *n)
 
 bool watch_reads_work(struct node *n, char *why, size_t size)
 {
+    const struct former *missing = unattached_after(n, &n->watch.missing);
+
     if (why_out_of_service(n, why, size) != CONDITIONS ||
-        unconnected_has_file(n, why, size)) {
+        unconnected_has_file(n, why, size) ||
+        (n->db_dir_closed && folder_waits(n, why, size))) {
+        return false;
+    }
+    if (missing != NULL) {
+        snprintf(why, size, "database %s: %.1000s", missing->name,
+                 missing->why);
         return false;
     }
     for_each_active (db, n) {

@@ -9,6 +9,10 @@
 #include "replication/lease/lease.h"
 #include "wire/features.h"
 
+/* This is longer than any lease, so a holder that still has the role after
+ * such a silence renews it through other nodes. */
+#define SILENCE_US 10000000u
+
 static const char *state_of(const struct node *n, const struct role *r)
 {
     static const char *const names[] = {[SINGLETON_HELD] = "active",
@@ -177,6 +181,49 @@ static unsigned most_directories(const struct node *n, const struct role *r)
     return most;
 }
 
+static bool forwards_to_holder(const struct node *n, const struct role *r)
+{
+    const struct singleton_report *here = role_report_of(n, r, n->env.node_id);
+
+    return here != NULL && here->details.forward.port != 0 &&
+           r->state.node != n->env.node_id && role_is_held(n, r) &&
+           !singleton_is_paused(&r->state);
+}
+
+static bool holder_is_silent(const struct node *n, const struct role *r)
+{
+    uint64_t heard_us = r->changed_us;
+
+    for (const struct role_host *h = r->hosts; h < r->hosts + NODES_MAX; h++) {
+        if (h->node == r->state.node && h->until_us > heard_us) {
+            heard_us = h->until_us;
+        }
+    }
+    return lease_clock_us(&n->env) >= heard_us + SILENCE_US;
+}
+
+/* The supervisor reports a target that it cannot reach. If the holder's reports
+ * do not arrive, the supervisor may have no target to try. */
+static void check_route(const struct node *n, const struct role *r,
+                        struct conditions *found)
+{
+    const char *problem = role_report_of(n, r, n->env.node_id)
+                              ->details.problems[SINGLETON_PROBLEM_FORWARD];
+    char label[NODE_LABEL_BYTES];
+
+    if (problem[0] != '\0') {
+        conditions_add(found, CONDITION_NO_ROUTE, "singleton %s on %s: %s",
+                       r->name, member_label(n, n->env.node_id, label),
+                       problem);
+    } else if (role_forward_target(n, r).port == 0 && holder_is_silent(n, r)) {
+        conditions_add(found, CONDITION_NO_ROUTE,
+                       "cannot forward to singleton %s, because this node "
+                       "receives no reports from its active host, %s. Check "
+                       "the network between the two hosts",
+                       r->name, member_label(n, r->state.node, label));
+    }
+}
+
 static void add_host_problems(const struct node *n, const struct role *r,
                               uint64_t id, struct conditions *found)
 {
@@ -205,7 +252,10 @@ static void add_host_problems(const struct node *n, const struct role *r,
                        r->name, label);
     }
     for (unsigned i = 0; i < SINGLETON_PROBLEMS; i++) {
-        if (host->details.problems[i][0] != '\0') {
+        bool is_no_route = i == SINGLETON_PROBLEM_FORWARD &&
+                           id == n->env.node_id && forwards_to_holder(n, r);
+
+        if (host->details.problems[i][0] != '\0' && !is_no_route) {
             conditions_add(found, conditions[i], "singleton %s on %s: %s",
                            r->name, label, host->details.problems[i]);
         }
@@ -222,6 +272,9 @@ void singleton_conditions(struct node *n, struct conditions *found)
                            r->name, problem.text,
                            problem.advice != NULL ? ". " : "",
                            problem.advice != NULL ? problem.advice : "");
+        }
+        if (forwards_to_holder(n, r)) {
+            check_route(n, r, found);
         }
         for (unsigned i = 0; i < n->n_members; i++) {
             add_host_problems(n, r, n->members[i].id, found);

@@ -13,7 +13,8 @@ void singleton_list(struct node *n,
                     void (*each)(void *arg, const struct pane_singleton *role),
                     void *arg);
 
-/* Reports each singleton that has a problem, and each unfit host. */
+/* Reports each singleton that has a problem, each unfit host, and each active
+ * instance that this host cannot forward to. */
 void singleton_conditions(struct node *n, struct conditions *found);
 
 #endif

@@ -14,6 +14,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "base/out_of_memory.h"
 #include "node/catalog/allowed_file.h"
 #include "node/catalog/binding.h"
 #include "node/copy/member_file.h"
@@ -81,7 +82,9 @@ static int look_at_file(struct node *n, struct database *db, const char *path,
         return ERR_MISMATCH;
     }
     if (rv != 0) {
-        snprintf(why, size, "%s: %s", path, err_str(rv));
+        snprintf(
+            why, size, "%s: %s%s", path, err_str(rv),
+            rv == -ENOENT ? ". Mount its disk, or create the directory" : "");
         return rv;
     }
     if (kind == FILE_NOT_SQLITE) {
@@ -97,87 +100,110 @@ static int look_at_file(struct node *n, struct database *db, const char *path,
     return 0;
 }
 
-/* Returns the name in the -db-path flag for this file, or NULL. During startup
- * the flags' own databases are attached, so `name` points into the options. */
-static const char *flag_of(const struct node *n, const char *path,
-                           const char *name)
+/* Returns the name in the -db-path flag for this file, or NULL. */
+static const char *flag_of(const struct node *n, const char *path)
 {
     const struct options *o = n->options;
     char real[PATH_MAX];
 
     for (unsigned i = 0; i < o->n_dbs; i++) {
-        if (o->dbs[i].name == name ||
-            (n->groups != NULL && attach_path(o->dbs[i].path, real) == 0 &&
-             strcmp(real, path) == 0)) {
+        if (attach_path(o->dbs[i].path, real) == 0 && strcmp(real, path) == 0) {
             return o->dbs[i].name;
         }
     }
     return NULL;
 }
 
-int attach_file(struct node *n, const char *name, const char *path,
-                struct database **out, char *why, size_t size)
+/* Reads what the Raft directory has recorded about the file, and listens. */
+static int prepare(struct node *n, struct database *db, bool name_may_be_old,
+                   struct pending_import *pending, char *why, size_t size)
 {
-    struct pending_import pending = {0};
-    struct database *db;
-    int rv;
+    int rv = member_file_load(n, db, name_may_be_old, why, size);
 
-    if (n->options->witness) {
-        snprintf(why, size,
-                 "this node is a witness, and hosts no database. Use another "
-                 "node, or restart this one with -role voter");
-        return ERR_READONLY;
-    }
-    db = calloc(1, sizeof *db);
-    if (db == NULL) {
-        snprintf(why, size, "out of memory");
-        return -ENOMEM;
-    }
-    database_init(db, &n->env, name, placement_group(name, n->options->shards));
-    rv = look_at_file(n, db, path, why, size);
     if (rv == 0) {
-        db->flag = flag_of(n, db->path, name);
-        /* In -db-dir, the member files have supplied the names. */
-        rv = member_file_load(
-            n, db, n->groups == NULL && location_relative(n, db->path) == NULL,
-            why, size);
-    }
-    if (rv == 0) {
-        rv = import_load(n, db->name, &pending, why, size);
+        rv = import_load(n, db->name, pending, why, size);
     }
     if (rv == 0 && uuid_is_none(&db->follows)) {
         rv = allowed_new_file(db->path, why, size);
     }
     if (rv == 0 && catalog_find(n, db->name) != NULL) {
         snprintf(why, size,
-                 "%s: another file is already attached as database %s", path,
-                 db->name);
+                 "%s: another file is already attached as database %s",
+                 db->path, db->name);
         rv = ERR_MISMATCH;
     }
+    return rv != 0 ? rv : server_start(n, db, why, size);
+}
+
+int attach_former(struct node *n, struct former *f, struct database **out)
+{
+    struct pending_import pending = {0};
+    struct database *db;
+    int rv;
+
+    if (n->options->witness) {
+        snprintf(f->why, sizeof f->why,
+                 "this node is a witness, and hosts no database. Use another "
+                 "node, or restart this one with -role voter");
+        return ERR_READONLY;
+    }
+    db = must_alloc(sizeof *db);
+    database_init(db, &n->env, f->name,
+                  placement_group(f->name, n->options->shards));
+    rv = look_at_file(n, db, f->path, f->why, sizeof f->why);
     if (rv == 0) {
-        rv = server_start(n, db, why, size);
+        /* In -db-dir, the member files have supplied the names. */
+        rv = prepare(n, db,
+                     f->since_start && (f->flag != NULL ||
+                                        location_relative(n, db->path) == NULL),
+                     &pending, f->why, sizeof f->why);
     }
     if (rv != 0) {
+        if (catalog_find(n, db->name) == NULL) {
+            memcpy(f->name, db->name, sizeof f->name);
+        }
         server_stop(db);
         database_close(db);
         free(db);
         return rv;
     }
+    db->flag = f->flag;
     catalog_add(n, db);
-    db->since_start = n->groups == NULL;
+    db->since_start = f->since_start;
     if (pending.pages > 0) {
         import_begin(db, &pending);
     }
     binding_begin(n, db);
-    if (out != NULL) {
-        *out = db;
-    }
+    *out = db;
     return 0;
 }
 
-void attach_to_directory(const struct node *n, struct database *db,
-                         bool was_hosted)
+int attach_file(struct node *n, const char *name, const char *path,
+                struct database **out, char *why, size_t size)
 {
+    struct former f = {.since_start = n->groups == NULL};
+    int rv = snprintf(f.path, sizeof f.path, "%s", path) < (int)sizeof f.path
+                 ? 0
+                 : -ENAMETOOLONG;
+
+    if (rv != 0) {
+        snprintf(why, size, "%s: %s", path, err_str(rv));
+        return rv;
+    }
+    snprintf(f.name, sizeof f.name, "%s", name);
+    rv = attach_former(n, &f, out);
+    if (rv != 0) {
+        snprintf(why, size, "%s", f.why);
+    } else if (n->groups != NULL) {
+        (*out)->flag = flag_of(n, (*out)->path);
+    }
+    return rv;
+}
+
+void attach_to_directory(const struct node *n, struct database *db,
+                         bool was_hosted, bool first_scan)
+{
+    db->since_start = first_scan;
     db->origin = ORIGIN_DIRECTORY;
     db->catalog.predates_join = db->since_start && n->roster.joining &&
                                 db->catalog.binding == BINDING_NEW;

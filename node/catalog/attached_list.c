@@ -11,12 +11,16 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "base/out_of_memory.h"
 #include "base/state_file.h"
 #include "node/catalog/attach.h"
+#include "node/copy/member_file.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/directory/folder.h"
 #include "node/directory/location.h"
+#include "node/directory/path_lock.h"
+#include "pane/conditions.h"
 #include "vfs/file/folder_names.h"
 #include "wire/features.h"
 
@@ -27,12 +31,38 @@
 static int add(struct node *n, struct former *f)
 {
     struct database *db;
-    int rv = attach_file(n, f->name, f->path, &db, f->why, sizeof f->why);
+    int rv;
 
+    /* The directory may have been missing when the node took its locks. */
+    if (f->flag != NULL && f->since_start &&
+        !path_lock_file(n->options, f->path)) {
+        snprintf(f->why, sizeof f->why, PATH_LOCK_REFUSAL, f->path);
+        return -EADDRINUSE;
+    }
+    rv = attach_former(n, f, &db);
     if (rv == 0) {
-        db->flag = f->flag;
         db->origin = f->origin;
         db->catalog.import_due_us = f->import_due_us;
+    }
+    return rv;
+}
+
+/* Attaches the database now, or queues a copy of `f` for a retry. */
+static int add_or_queue(struct node *n, struct former *f)
+{
+    int rv = add(n, f);
+
+    if (rv != 0) {
+        struct former *missing = must_alloc(sizeof *missing);
+        char real[PATH_MAX] = "";
+
+        *missing = *f;
+        if (f->since_start) {
+            (void)attach_path(f->path, real);
+            missing->follows = member_file_followed(n, f->name, real);
+        }
+        list_push(&n->watch.missing, &missing->link);
+        log_error("not_attached", "db=%s why=\"%s\"", f->name, f->why);
     }
     return rv;
 }
@@ -50,7 +80,7 @@ static void name_after_file(const struct node *n, struct former *f)
 /* Attaches the next database for the path of `f`, if there is to be one. */
 static void attach_successor(struct node *n, const struct former *f)
 {
-    struct former *missing;
+    struct former next = *f;
 
     if (n->stopping) {
         return;
@@ -63,20 +93,8 @@ static void attach_successor(struct node *n, const struct former *f)
         }
         return;
     }
-    missing = malloc(sizeof *missing);
-    if (missing == NULL) {
-        node_fatal(n, "out of memory");
-        return;
-    }
-    *missing = *f;
-    name_after_file(n, missing);
-    if (add(n, missing) == 0) {
-        free(missing);
-        return;
-    }
-    log_error("not_attached", "db=%s why=\"%s\"", f->name, missing->why);
-    list_init(&missing->link);
-    list_push(&n->watch.missing, &missing->link);
+    name_after_file(n, &next);
+    (void)add_or_queue(n, &next);
 }
 
 void attached_list_retry(struct node *n)
@@ -119,17 +137,13 @@ bool attached_list_give_up(struct node *n, const char *name, const char *path)
     return found;
 }
 
-bool attached_list_missing(const struct node *n, char *why, size_t size)
+void attached_list_conditions(const struct node *n, struct conditions *found)
 {
-    const struct list *l = n->watch.missing.next;
-    const struct former *f = LIST_ENTRY(l, const struct former, link);
-
-    if (l == &n->watch.missing) {
-        return false;
+    for_each_unattached (f, n) {
+        conditions_add(found, CONDITION_LOCKED,
+                       "database %s cannot be attached: %.1000s", f->name,
+                       f->why);
     }
-    snprintf(why, size, "database %s cannot be attached: %.1000s", f->name,
-             f->why);
-    return true;
 }
 
 void attached_list_forget(struct node *n)
@@ -146,9 +160,7 @@ void attached_list_forget(struct node *n)
 /* Writes the manually attached databases that are waiting for a retry. */
 static void write_missing(const struct node *n, FILE *out)
 {
-    for (const struct list *l = n->watch.missing.next; l != &n->watch.missing;
-         l = l->next) {
-        const struct former *f = LIST_ENTRY(l, const struct former, link);
+    for_each_unattached (f, n) {
         if (f->origin == ORIGIN_COMMAND) {
             fprintf(out, "%s %s\n", f->name, f->path);
         }
@@ -227,22 +239,52 @@ int attached_list_read(const char *directory, attached_list_visit *visit,
         "give it one line NAME PATH for each attached database", why, size);
 }
 
-/* A database that cannot be attached does not stop the others. */
+/* ---- the start ----------------------------------------------------------- */
+
 static void add_listed(void *n, const char *name, const char *path)
 {
-    struct former f = {.origin = ORIGIN_COMMAND, .again = true};
+    struct former f = {.origin = ORIGIN_COMMAND, .since_start = true};
 
-    /* A flag may have attached the database already. */
-    if (catalog_find(n, name) == NULL) {
+    /* A flag may name the same database. */
+    if (catalog_find(n, name) == NULL && unattached_find(n, name) == NULL) {
         snprintf(f.name, sizeof f.name, "%s", name);
         snprintf(f.path, sizeof f.path, "%s", path);
-        attach_successor(n, &f);
+        (void)add_or_queue(n, &f);
     }
+}
+
+static int add_flag(struct node *n, const struct option_db *flag, char *why,
+                    size_t size)
+{
+    struct former f = {
+        .origin = ORIGIN_FLAG, .flag = flag->name, .since_start = true};
+    int rv;
+
+    snprintf(f.name, sizeof f.name, "%s", flag->name);
+    snprintf(f.path, sizeof f.path, "%s", flag->path);
+    rv = add_or_queue(n, &f);
+    snprintf(why, size, "%s", f.why);
+    return rv;
 }
 
 int attached_list_load(struct node *n, char *why, size_t size)
 {
-    return attached_list_read(n->options->raft_path, add_listed, n, why, size);
+    const struct options *o = n->options;
+    int flag_rv = 0, rv;
+
+    for (unsigned i = 0; i < o->n_dbs; i++) {
+        flag_rv = add_flag(n, &o->dbs[i], why, size);
+        if (flag_rv == -EADDRINUSE ||
+            (flag_rv != 0 && (o->witness || unattached_may_hide_log(n)))) {
+            return flag_rv;
+        }
+    }
+    rv = attached_list_read(o->raft_path, add_listed, n, why, size);
+    if (rv == 0 && flag_rv == ERR_MISMATCH && node_has_one_database(n)) {
+        snprintf(why, size, "%s", unattached_after(n, &n->watch.missing)->why);
+        return flag_rv;
+    }
+    return rv;
 }
 
 void attached_list_reattach(struct node *n, const struct former *f)

@@ -11,7 +11,10 @@ typedef void attached_list_visit(void *arg, const char *name, const char *path);
  * there is no list, or ERR_CORRUPT or -errno with a line in `why`. */
 int attached_list_read(const char *directory, attached_list_visit *visit,
                        void *arg, char *why, size_t size);
-/* Attaches the listed databases. Returns the result of attached_list_read. */
+/* Attaches the databases of the flags and of the list, and queues those that
+ * fail for attached_list_retry. Returns < 0, with a line in `why`, only if the
+ * node must not start: the list is unreadable, another node manages a path, or
+ * the node's only database has the wrong file. */
 int attached_list_load(struct node *n, char *why, size_t size);
 /* Writes the list of attached databases. After a failure, which is logged,
  * attached_list_retry repeats the write. */
@@ -22,9 +25,8 @@ void attached_list_reattach(struct node *n, const struct former *f);
 /* Retries the failed attachments. Call this once a second. The node is
  * unhealthy until they succeed. */
 void attached_list_retry(struct node *n);
-/* Returns true, with the reason in `why`, if a database could not be
- * attached. */
-bool attached_list_missing(const struct node *n, char *why, size_t size);
+/* Reports each database that could not be attached. */
+void attached_list_conditions(const struct node *n, struct conditions *found);
 /* Stops the retries for `name` and for `path`. Returns true if there was one.
  */
 bool attached_list_give_up(struct node *n, const char *name, const char *path);

@@ -2,22 +2,7 @@
 #ifndef NODE_DATABASES_DETACH_H
 #define NODE_DATABASES_DETACH_H
 
-#include "node/node.h"
-
-/* Describes how a database was hosted, for use after it has been freed. */
-struct former {
-    struct list link;
-    char name[DB_NAME_MAX + 1];
-    char path[PATH_MAX];
-    char saved[PATH_MAX]; /* A dropped file has this path now; or "". */
-    const char *flag;
-    enum db_origin origin;
-    uint64_t import_due_us; /* See struct db_catalog. */
-    bool again, drop;
-    bool renamed; /* The path is to have another name than it had. */
-    /* Reattaching failed for this reason; "" if it was not attempted. */
-    char why[TEXT_MAX];
-};
+#include "node/core/unattached.h"
 
 /* Ends its sessions and begins the removal (copy_remove). */
 void detach_begin(struct database *db, enum removal removal,

@@ -43,7 +43,7 @@ static void unlock_directory(struct node *n)
 
 /* Creates and locks the directory, unless the node holds it already. Returns
  * -EBUSY if another node does. A file system without locks is accepted. */
-static int lock_directory(struct node *n)
+static int try_lock_directory(struct node *n)
 {
     const char *path = n->options->changes;
     struct stat named, held;
@@ -52,7 +52,7 @@ static int lock_directory(struct node *n)
     if (n->changes->lock != NULL && stat(path, &named) == 0 &&
         fstat(dirfd(n->changes->lock), &held) == 0 &&
         named.st_dev == held.st_dev && named.st_ino == held.st_ino) {
-        return 0;
+        return access(path, R_OK | W_OK | X_OK) == 0 ? 0 : -errno;
     }
     unlock_directory(n);
     rv = folder_make(path);
@@ -77,6 +77,12 @@ static int lock_directory(struct node *n)
     return 0;
 }
 
+static int lock_directory(struct node *n)
+{
+    n->changes->error = try_lock_directory(n);
+    return n->changes->error;
+}
+
 int changes_start(struct node *n, char *why, size_t size)
 {
     int rv;
@@ -94,18 +100,24 @@ int changes_start(struct node *n, char *why, size_t size)
                  "-changes %s: another node is using it. Give each node its "
                  "own directory",
                  n->options->changes);
-    } else if (rv != 0) {
-        snprintf(why, size,
-                 "-changes %s: %s. Name a directory that this user can write "
-                 "or create",
-                 n->options->changes, err_str(rv));
+        return rv;
     }
-    return rv;
+    if (rv != 0) {
+        log_error("changes_lost",
+                  "why=\"-changes %s: %s. Name a directory that this user can "
+                  "write or create\": commits continue, and a gap event marks "
+                  "the missing transactions",
+                  n->options->changes, err_str(rv));
+    }
+    return 0;
 }
 
 void changes_tick(struct node *n)
 {
     if (n->changes != NULL) {
+        if (n->changes->error != 0) {
+            (void)lock_directory(n);
+        }
         publish_tick(n); /* It reopens the readers of renamed databases. */
         follow_tick(n);
     }

@@ -11,7 +11,8 @@
 #define RETRY_US 10000u /* A failed page read is retried after this delay. */
 
 struct changes {
-    DIR *lock;                     /* This is the directory of -changes. */
+    DIR *lock; /* This is the directory of -changes. */
+    int error; /* The directory could not be used the last time; or 0. */
     struct list readers;           /* follow.c owns this list. */
     struct publishing *publishing; /* publish.c owns this. */
     /* problems.c owns these totals over all databases. */

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/err.h"
 #include "base/log.h"
 #include "node/changes/capture.h"
 #include "node/changes/changes_internal.h"
@@ -76,6 +77,12 @@ void changes_conditions(const struct node *n, struct conditions *found)
 
     if (n->changes == NULL) {
         return;
+    }
+    if (n->changes->error != 0) {
+        conditions_add(found, CONDITION_CHANGES_FAILING,
+                       "change events are lost, because the node cannot use "
+                       "%s: %s",
+                       n->options->changes, err_str(n->changes->error));
     }
     unreadable = &n->changes->unreadable;
     for (struct list *l = unreadable->next; l != unreadable; l = l->next) {

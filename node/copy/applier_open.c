@@ -19,6 +19,7 @@
 #include "base/sidecar.h"
 #include "node/copy/socket_path.h"
 #include "node/core/job.h"
+#include "node/core/unattached.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/retired_index.h"
 #include "vfs/file/wal_owner.h"
@@ -41,7 +42,8 @@ void applier_refused(struct node *n, const struct database *db)
 {
     const char *why = copy_blocked_text(&db->copy);
 
-    if (db->origin != ORIGIN_FLAG || db->copy.foreign) {
+    if (db->origin != ORIGIN_FLAG || db->copy.foreign || n->ready_said ||
+        !node_has_one_database(n)) {
         log_error("refused", "db=%s why=\"%s\"", db->name, why);
     } else {
         node_fatal(n, why);

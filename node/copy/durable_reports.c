@@ -3,6 +3,7 @@
 #include "node/copy/durable_reports.h"
 
 #include "node/core/catalog.h"
+#include "node/core/unattached.h"
 #include "wire/copies.h"
 
 static enum durable_state local_state(const struct node *n, unsigned group,
@@ -11,7 +12,8 @@ static enum durable_state local_state(const struct node *n, unsigned group,
     const struct database *db = m->local;
 
     if (db == NULL) {
-        return n->group[group].caught_up && catalog_find(n, m->name) == NULL
+        return n->group[group].caught_up && catalog_find(n, m->name) == NULL &&
+                       !unattached_may_include(n, m)
                    ? DURABLE_NOT_HOSTED
                    : DURABLE_UNKNOWN;
     }

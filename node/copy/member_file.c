@@ -289,6 +289,20 @@ static int load_by_path(const struct node *n, struct database *db,
     return rv > 0 ? 0 : rv;
 }
 
+struct uuid member_file_followed(const struct node *n, const char *name,
+                                 const char *path)
+{
+    struct search s = {.node = n, .path = path, .own = name};
+    struct member_record named;
+    bool has_named = read_file(n->options, name, &named) == 0;
+
+    if ((!has_named || strcmp(named.path, path) != 0) &&
+        member_record_each(n->options->raft_path, compare_path, &s) > 0) {
+        return s.record.database;
+    }
+    return has_named ? named.database : (struct uuid){{0}};
+}
+
 int member_file_load(const struct node *n, struct database *db,
                      bool name_may_be_old, char *why, size_t size)
 {

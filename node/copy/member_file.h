@@ -56,4 +56,8 @@ int member_file_release_path(struct node *n, const char *path, const char *own);
 /* The file no longer belongs to the database that its member file names. */
 void member_file_disregard(const struct node *n, struct database *db);
 
+/* Returns the id of the database that an unattached file follows, or none. */
+struct uuid member_file_followed(const struct node *n, const char *name,
+                                 const char *path);
+
 #endif

@@ -117,17 +117,31 @@ static bool arm(struct node *n, struct database *db)
     struct db_readers *r = &db->reads.readers;
     char path[PATH_MAX + 8];
 
-    if (n->readers.buckets == NULL || !list_empty(&r->link)) {
-        return !list_empty(&r->link);
+    if (n->readers.buckets == NULL) {
+        r->watch = n->readers.fd;
+        return false;
+    }
+    if (!list_empty(&r->link)) {
+        return true;
     }
     sidecar_path(path, sizeof path, db->path, SIDECAR_SHM);
     r->watch = inotify_add_watch(n->readers.fd, path, IN_OPEN | IN_ONESHOT);
     if (r->watch >= 0) {
         list_push(bucket_of(&n->readers, r->watch), &r->link);
-    } else if (errno != ENOENT) {
-        log_unwatched(-errno);
+        return true;
     }
-    return r->watch >= 0;
+    r->watch = -errno;
+    if (readers_lack_watch(db)) {
+        log_unwatched(r->watch);
+    }
+    return false;
+}
+
+bool readers_lack_watch(const struct database *db)
+{
+    int watch = db->reads.readers.watch;
+
+    return watch < 0 && watch != -ENOENT && watch != -EACCES;
 }
 
 bool readers_check(struct node *n, struct database *db)
@@ -138,6 +152,7 @@ bool readers_check(struct node *n, struct database *db)
     if (!is_settled(db)) {
         list_remove(&r->link);
         r->check_us = 0;
+        r->watch = 0;
         return now < r->until_us;
     }
     if (now >= r->check_us && !copy_is_busy(db)) {
@@ -160,7 +175,8 @@ void readers_start(struct node *n)
 
     all->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
     if (all->fd < 0) {
-        log_unwatched(-errno);
+        all->fd = -errno;
+        log_unwatched(all->fd);
         return;
     }
     all->buckets = malloc(BUCKETS * sizeof *all->buckets);
@@ -170,6 +186,7 @@ void readers_start(struct node *n)
         free(all->buckets);
         all->buckets = NULL;
         close(all->fd);
+        all->fd = -ENOMEM;
         return;
     }
     for (unsigned i = 0; i < BUCKETS; i++) {
@@ -177,6 +194,13 @@ void readers_start(struct node *n)
     }
     all->poll.data = n;
     uv_poll_start(&all->poll, UV_READABLE, on_readable);
+}
+
+void readers_retry(struct node *n)
+{
+    if (n->readers.fd < 0) {
+        readers_start(n);
+    }
 }
 
 void readers_stop(struct node *n)

@@ -19,12 +19,17 @@ struct node;
  */
 struct readers {
     struct list *buckets; /* Owned: the armed databases, by their watch. */
-    int fd;               /* inotify */
+    int fd;               /* This is the inotify instance, or -errno. */
     uv_poll_t poll;
 };
 
 void readers_start(struct node *n);
 void readers_stop(struct node *n);
+/* Starts again if there was no inotify instance. Call it periodically. */
+void readers_retry(struct node *n);
+
+/* Returns true if the watch for `db` has failed. Its next step tries again. */
+bool readers_lack_watch(const struct database *db);
 
 /* Returns true if a program has used the file within the last minute. Call it
  * at every step of the database, which is woken when the answer changes. */

@@ -36,7 +36,6 @@
 #include "node/directory/location.h"
 #include "node/directory/move_journal.h"
 #include "node/directory/path_lock.h"
-#include "pane/conditions.h"
 #include "vfs/shared/managed.h"
 
 #define SCAN_MS 200u
@@ -383,6 +382,84 @@ void folder_logs_read(struct node *n)
 
 /* ---- the directory itself ------------------------------------------------ */
 
+static void watch_events(struct folder *f)
+{
+    if (f->events_fd < 0) {
+        f->events_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+        if (f->events_fd < 0) {
+            f->events_fd = f->watch = -errno;
+            return;
+        }
+        uv_poll_init(f->node->loop, &f->events, f->events_fd);
+        f->events.data = f;
+        uv_poll_start(&f->events, UV_READABLE, on_events);
+    }
+    f->watch =
+        inotify_add_watch(f->events_fd, f->node->options->db_dir, EVENTS);
+    f->watch = f->watch < 0 ? -errno : f->watch;
+}
+
+/* The node does not create a directory that was missing at its start, because
+ * the directory's disk may not be mounted yet. */
+static int find_directory(struct folder *f)
+{
+    const char *dir = f->node->options->db_dir;
+    char root[PATH_MAX];
+    int rv = 0;
+
+    if (realpath(dir, root) == NULL || stat(root, &f->seen) != 0) {
+        rv = -errno;
+    } else if (!S_ISDIR(f->seen.st_mode)) {
+        rv = -ENOTDIR;
+    } else {
+        memcpy(f->root, root, sizeof root);
+        rv = access(root, R_OK | X_OK) == 0 ? 0 : -errno;
+    }
+    if (rv != 0) {
+        snprintf(f->fault, sizeof f->fault, "-db-dir %.1000s: %s. %s", dir,
+                 uv_strerror(rv),
+                 rv == -EACCES ? "Give the node's user access to it"
+                               : "Mount its disk, or create the directory");
+    }
+    return rv;
+}
+
+/* Repeats what a start does before the node runs (node/main.c). */
+static int claim_late(struct folder *f)
+{
+    struct options *o = &f->node->own_options;
+
+    if (!path_lock_directory(o)) {
+        snprintf(f->fault, sizeof f->fault, PATH_LOCK_REFUSAL, o->db_dir);
+        return -EADDRINUSE;
+    }
+    folder_claim_keep_subdirs(o);
+    (void)folder_claim_directory(o);
+    return 0;
+}
+
+/* Attaches the databases. After a failure, the directory stays closed. */
+static int open_directory(struct folder *f)
+{
+    struct node *n = f->node;
+    int rv = find_directory(f);
+
+    rv = rv != 0 || !n->db_dir_closed ? rv : claim_late(f);
+    n->db_dir_closed = false;
+    f->opening = true;
+    rv = rv != 0 ? rv : move_journal_recover(n, f->fault, sizeof f->fault);
+    rv = rv != 0 ? rv : folder_host_recorded(n, f->fault, sizeof f->fault);
+    if (rv == 0) {
+        watch_events(f);
+        scan_tree(f, examine_if_managed);
+        scan_tree(f, examine);
+        folder_news_open(&f->news);
+    }
+    f->opening = false;
+    n->db_dir_closed = rv != 0;
+    return rv;
+}
+
 /* The delay lets an operator put another directory there. */
 static void recreate_if_due(struct folder *f)
 {
@@ -430,10 +507,10 @@ static void adopt_directory(struct folder *f, const struct stat *st)
     }
     f->seen = *st;
     f->overflowed = true;
-    if (f->events_fd >= 0) {
+    if (f->watch >= 0) {
         (void)inotify_rm_watch(f->events_fd, f->watch);
-        f->watch = inotify_add_watch(f->events_fd, dir, EVENTS);
     }
+    watch_events(f);
 }
 
 /* Returns true if there is a directory to manage. */
@@ -459,12 +536,18 @@ static void on_tick(uv_timer_t *timer)
 {
     struct folder *f = timer->data;
 
-    if (f->node->stopping || f->node->groups == NULL || !check_directory(f)) {
+    if (f->node->stopping || f->node->groups == NULL ||
+        (f->node->db_dir_closed && open_directory(f) != 0) ||
+        !check_directory(f)) {
         return;
+    }
+    if (f->watch < 0) {
+        f->overflowed = true;
+        watch_events(f);
     }
     folder_news_repair(&f->news);
     folder_host_waiting(f, 4 * FILES_AT_ONCE);
-    if (f->overflowed || f->events_fd < 0 || f->watch < 0) {
+    if (f->overflowed) {
         f->overflowed = false;
         scan_all(f, enqueue_if_new);
     }
@@ -474,68 +557,14 @@ static void on_tick(uv_timer_t *timer)
 
 /* ---- start and stop ------------------------------------------------------ */
 
-void folder_conditions(const struct node *n, struct conditions *found)
-{
-    const struct folder *f = n->folder;
-    char text[TEXT_MAX];
-
-    if (f == NULL) {
-        return;
-    }
-    if (f->needs_subdirs) {
-        conditions_add(
-            found, CONDITION_NOT_HOSTED,
-            "the cluster or its archive has databases in subdirectories, "
-            "which this node cannot put there. Restart it with -db-subdirs");
-    }
-    folder_skipped_list(&f->skipped, n, found);
-    if (f->excluded[0] != '\0') {
-        conditions_add(
-            found, CONDITION_FLAG_IGNORED,
-            "%s/%s matches -db-exclude, but the cluster has it, so it stays "
-            "replicated. Run marmot drop for it, or change the pattern",
-            n->options->db_dir, f->excluded);
-    }
-    if (f->others.count > 0) {
-        other_files_describe(&f->others, n->options->db_dir, text, sizeof text);
-        conditions_add(found, CONDITION_OTHER_FILES, "%s", text);
-    }
-}
-
 bool folder_is_there(const struct node *n)
 {
     struct stat st;
 
-    return n->folder != NULL && stat(n->options->db_dir, &st) == 0 &&
+    return n->folder != NULL && !n->db_dir_closed &&
+           stat(n->options->db_dir, &st) == 0 &&
            st.st_dev == n->folder->seen.st_dev &&
            st.st_ino == n->folder->seen.st_ino;
-}
-
-static int watch_events(struct folder *f, char *why, size_t size)
-{
-    const char *dir = f->node->options->db_dir;
-    int rv;
-
-    f->events_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
-    if (f->events_fd < 0) {
-        log_warn("db_dir",
-                 "path=%s why=\"inotify: %s. The node reads the directory once "
-                 "a second instead. Raise fs.inotify.max_user_instances\"",
-                 dir, err_str(-errno));
-        return 0;
-    }
-    f->watch = inotify_add_watch(f->events_fd, dir, EVENTS);
-    if (f->watch < 0) {
-        rv = -errno;
-        snprintf(
-            why, size, "-db-dir %s: %s%s", dir, uv_strerror(rv),
-            rv == -ENOENT ? ". Mount its disk, or create the directory" : "");
-        return rv;
-    }
-    uv_poll_init(f->node->loop, &f->events, f->events_fd);
-    f->events.data = f;
-    uv_poll_start(&f->events, UV_READABLE, on_events);
-    return 0;
 }
 
 static struct folder *folder_new(struct node *n)
@@ -544,24 +573,23 @@ static struct folder *folder_new(struct node *n)
 
     f->node = n;
     f->scan_timer.data = f->tick_timer.data = f->walk.work.data = f;
-    f->news = (struct folder_news){
-        .dir = n->options->db_dir, .request = on_request, .arg = f};
+    f->news = (struct folder_news){.loop = n->loop,
+                                   .dir = n->options->db_dir,
+                                   .request = on_request,
+                                   .arg = f};
     list_init(&f->lookups);
     folder_queue_init(&f->changed);
     folder_queue_init(&f->skipped);
     folder_queue_init(&f->unhosted);
     uv_timer_init(n->loop, &f->scan_timer);
     uv_timer_init(n->loop, &f->tick_timer);
-    if (realpath(n->options->db_dir, f->root) == NULL ||
-        stat(f->root, &f->seen) != 0) {
-        memcpy(f->root, n->options->db_dir, sizeof f->root);
-    }
+    memcpy(f->root, n->options->db_dir, sizeof f->root);
+    f->events_fd = f->watch = -ENOENT;
     return f;
 }
 
 int folder_watch(struct node *n, char *why, size_t size)
 {
-    folder_visit *const passes[] = {examine_if_managed, examine};
     struct folder *f;
     int rv;
 
@@ -569,19 +597,23 @@ int folder_watch(struct node *n, char *why, size_t size)
         return 0;
     }
     f = n->folder = folder_new(n);
-    rv = watch_events(f, why, size);
-    rv = rv != 0 ? rv : move_journal_recover(n, why, size);
-    rv = rv != 0 ? rv : folder_host_recorded(n, why, size);
-    if (rv != 0) {
+    rv = open_directory(f);
+    if (rv != 0 && unattached_may_hide_log(n)) {
+        snprintf(why, size, "%s", f->fault);
         return rv;
     }
-    for (size_t i = 0; i < sizeof passes / sizeof *passes; i++) {
-        scan_tree(f, passes[i]);
-    }
-    folder_news_open(&f->news, n->loop);
     if (f->news.fd == -EADDRINUSE) { /* Earlier releases take no lock. */
         snprintf(why, size, PATH_LOCK_REFUSAL, n->options->db_dir);
         return -EADDRINUSE;
+    }
+    if (rv != 0) {
+        log_error("db_dir", "path=%s why=\"%s\"", n->options->db_dir, f->fault);
+    } else if (f->watch < 0) {
+        log_warn("db_dir",
+                 "path=%s why=\"inotify: %s. The node reads the directory once "
+                 "a second instead. Raise fs.inotify.max_user_watches and "
+                 "max_user_instances\"",
+                 n->options->db_dir, err_str(f->watch));
     }
     uv_timer_start(&f->tick_timer, on_tick, SCAN_MS, TICK_MS);
     return 0;

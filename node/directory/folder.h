@@ -4,8 +4,9 @@
 
 #include "node/node.h"
 
-/* Attaches the databases in the directory and starts to watch it. Returns 0, or
- * < 0 with a line in `why`. */
+/* Attaches the databases in the directory and starts to watch it. If the
+ * directory cannot be opened, the node tries again every second. Returns < 0,
+ * with a line in `why`, only if the node must not start. */
 int folder_watch(struct node *n, char *why, size_t size);
 void folder_close(struct node *n);
 
@@ -29,7 +30,8 @@ void folder_heard(struct node *n, uint64_t peer, const void *payload,
 /* Returns true if the directory is the one that the node manages. */
 bool folder_is_there(const struct node *n);
 
-/* Returns true if programs have kept a new file locked for too long. */
+/* Returns true if the directory cannot be opened, or if programs have kept a
+ * new file locked for too long. */
 bool folder_waits(struct node *n, char *why, size_t size);
 
 /* Reports the files that are not replicated. */

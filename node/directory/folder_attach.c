@@ -14,6 +14,7 @@
 #include "node/catalog/detach.h"
 #include "node/copy/found_file.h"
 #include "node/core/catalog.h"
+#include "node/core/unattached.h"
 #include "node/directory/folder.h"
 #include "node/directory/folder_walk.h"
 #include "node/directory/location.h"
@@ -38,6 +39,10 @@ bool folder_waits(struct node *n, char *why, size_t size)
 {
     const struct folder *f = n->folder;
 
+    if (n->db_dir_closed) {
+        snprintf(why, size, "%s", f->fault);
+        return true;
+    }
     if (f == NULL || f->busy.last_us - f->busy.since_us < SAY_US ||
         n->env.now_us(n) - f->busy.last_us > PAUSED_US) {
         return false;
@@ -203,6 +208,14 @@ static bool is_ready_for_import(struct folder *f, const char *path,
     return true;
 }
 
+/* A stopping node still applies its logs, but nothing would close a new socket.
+ * The next start attaches the database. */
+static bool must_wait(const struct node *n, const char *name, const char *path)
+{
+    return n->sessions_closed || n->db_dir_closed ||
+           unattached_reserves(n, name, path);
+}
+
 /* Returns the same results as folder_consider(). */
 static int attach(struct folder *f, const char *file, const char *name,
                   enum folder_source source, char why[FOLDER_WHY_BYTES])
@@ -213,12 +226,10 @@ static int attach(struct folder *f, const char *file, const char *name,
     struct database *db;
     bool was_hosted, known;
 
-    /* A stopping node still applies its logs, but nothing would close a new
-     * socket. The next start attaches the database. */
-    if (f->node->sessions_closed) {
+    folder_path_of(f, file, path);
+    if (must_wait(f->node, name, path)) {
         return ERR_BUSY;
     }
-    folder_path_of(f, file, path);
     /* The node may have been down when a program removed the directory. */
     if (source == BY_CLUSTER && is_directory(path) &&
         db_group_all_read(f->node)) {
@@ -238,7 +249,7 @@ static int attach(struct folder *f, const char *file, const char *name,
     }
     was_hosted = folder_walk_has_socket(path);
     known = was_hosted || catalog_group(f->node, name) != NULL ||
-            (source == BY_CLUSTER && f->node->groups == NULL);
+            (source == BY_CLUSTER && f->opening);
     if (descriptors_refuse(f->node, name, known, why, FOLDER_WHY_BYTES)) {
         return ERR_FULL;
     }
@@ -264,7 +275,7 @@ static int attach(struct folder *f, const char *file, const char *name,
         }
         return ERR_MISMATCH;
     }
-    attach_to_directory(f->node, db, was_hosted);
+    attach_to_directory(f->node, db, was_hosted, f->opening);
     log_info("attached", "db=%s path=%s", db->name, path);
     return 0;
 }

@@ -21,7 +21,10 @@ struct folder {
     struct stat seen;    /* The node manages this directory. */
     /* The directory has been missing since this time; or 0. */
     uint64_t missing_us;
-    int events_fd, watch; /* These belong to inotify. */
+    /* While n->db_dir_closed is set, this is the reason. */
+    char fault[TEXT_MAX];
+    bool opening;         /* The first scan is running. */
+    int events_fd, watch; /* These belong to inotify; or -errno. */
     uv_poll_t events;
     uv_timer_t scan_timer, tick_timer;
     struct folder_news news;

@@ -86,25 +86,30 @@ static void socket_name(const struct folder_news *news, char out[PATH_MAX])
     snprintf(out, PATH_MAX, "%.*s/" FOLDER_SOCKET, PATH_MAX - 16, news->dir);
 }
 
-void folder_news_open(struct folder_news *news, uv_loop_t *loop)
+static void start_listening(struct folder_news *news, const char *path)
 {
-    char path[PATH_MAX];
+    news->fd = socket_listen(path, SOCK_DGRAM, "");
+    if (news->fd >= 0) {
+        news->identity = socket_identity(path);
+        uv_poll_init(news->loop, &news->poll, news->fd);
+        news->poll.data = news;
+        uv_poll_start(&news->poll, UV_READABLE, on_news);
+    }
+}
+
+void folder_news_open(struct folder_news *news)
+{
+    char path[PATH_MAX], why[512];
 
     socket_name(news, path);
-    news->fd = socket_listen(path, SOCK_DGRAM, "");
+    start_listening(news, path);
     if (news->fd < 0) {
-        char why[512];
         snprintf(why, sizeof why,
                  "%s: programs cannot create databases in this directory",
                  err_str(news->fd));
         file_system_blame(path, why, sizeof why);
         log_warn("db_dir", "path=%s why=\"%s\"", path, why);
-        return;
     }
-    news->identity = socket_identity(path);
-    uv_poll_init(loop, &news->poll, news->fd);
-    news->poll.data = news;
-    uv_poll_start(&news->poll, UV_READABLE, on_news);
 }
 
 /* The new socket takes over the descriptor number, so the handle stays. */
@@ -114,6 +119,9 @@ void folder_news_repair(struct folder_news *news)
     int fd;
 
     socket_name(news, path);
+    if (news->fd < 0) {
+        start_listening(news, path);
+    }
     if (news->fd <= 0 || socket_identity(path) == news->identity) {
         return;
     }

@@ -160,7 +160,8 @@ static int explain(const struct move_journal *j, int rv, char *why, size_t size)
 {
     snprintf(why, size,
              "cannot complete the rename of %.1000s to %.1000s: %s. Check the "
-             "disk and the permissions, then start the node again",
+             "disk and the permissions. A running node then continues; start "
+             "a stopped one again",
              j->from, j->to, err_str(rv));
     return rv;
 }

@@ -5,8 +5,10 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <xxhash.h>
 
+#include "base/out_of_memory.h"
 #include "vfs/shared/path.h"
 
 /* A directory allows only shared locks. Each node takes its lock before it
@@ -24,46 +26,69 @@ static bool is_contended(int directory, const char *name)
     return fcntl(directory, F_OFD_GETLK, &byte) == 0 && byte.l_type != F_UNLCK;
 }
 
+/* A lock belongs to its descriptor, and would conflict with a second descriptor
+ * of this process. So each directory is opened once, and stays open. */
 static int open_directory(const char *path)
 {
-    return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    static struct held {
+        struct held *next;
+        struct stat st;
+        int fd;
+    } * all;
+    struct held found = {.next = all};
+
+    if (stat(path, &found.st) != 0) {
+        return -1;
+    }
+    for (const struct held *h = all; h != NULL; h = h->next) {
+        if (h->st.st_ino == found.st.st_ino &&
+            h->st.st_dev == found.st.st_dev) {
+            return h->fd;
+        }
+    }
+    found.fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (found.fd >= 0) {
+        all = must_alloc(sizeof *all);
+        *all = found;
+    }
+    return found.fd;
 }
 
-/* Consecutive files of one directory share a descriptor. */
-static const char *lock_files(const struct options *o)
+static bool lock(const char *directory, const char *name)
 {
-    const char *contended = NULL;
-    char *directory = NULL;
-    int fd = -1;
+    int fd = open_directory(directory);
 
-    for (unsigned i = 0; contended == NULL && i < o->n_dbs; i++) {
-        char *path = path_resolve(o->dbs[i].path);
-        char *slash = path != NULL ? strrchr(path, '/') : NULL;
+    return fd < 0 || !is_contended(fd, name);
+}
 
-        if (slash == NULL) {
-            free(path);
-            continue;
-        }
+bool path_lock_file(const struct options *o, const char *given)
+{
+    char *path = o->socket_dir[0] != '\0' ? path_resolve(given) : NULL;
+    char *slash = path != NULL ? strrchr(path, '/') : NULL;
+    bool is_own = true;
+
+    if (slash != NULL) {
         *slash = '\0';
-        if (directory == NULL || strcmp(directory, path) != 0) {
-            fd = open_directory(slash == path ? "/" : path);
-        }
-        if (fd >= 0 && is_contended(fd, slash + 1)) {
-            contended = o->dbs[i].path;
-        }
-        free(directory);
-        directory = path;
+        is_own = lock(slash == path ? "/" : path, slash + 1);
     }
-    free(directory);
-    return contended;
+    free(path);
+    return is_own;
+}
+
+bool path_lock_directory(const struct options *o)
+{
+    return o->db_dir[0] == '\0' || lock(o->db_dir, ".");
 }
 
 const char *path_lock_all(const struct options *o)
 {
-    int fd = o->db_dir[0] != '\0' ? open_directory(o->db_dir) : -1;
-
-    if (fd >= 0 && is_contended(fd, ".")) {
+    if (!path_lock_directory(o)) {
         return o->db_dir;
     }
-    return o->socket_dir[0] != '\0' ? lock_files(o) : NULL;
+    for (unsigned i = 0; i < o->n_dbs; i++) {
+        if (!path_lock_file(o, o->dbs[i].path)) {
+            return o->dbs[i].path;
+        }
+    }
+    return NULL;
 }

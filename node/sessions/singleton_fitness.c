@@ -6,6 +6,7 @@
 
 #include "node/core/catalog.h"
 #include "node/core/members.h"
+#include "node/core/unattached.h"
 #include "replication/commit/idle_writer.h"
 #include "replication/lease/lease.h"
 
@@ -122,6 +123,13 @@ static bool is_used_by_program(const struct database *db, const struct role *r)
 static bool lacks_other_database(struct node *n, const struct role *r,
                                  bool serving, char *why)
 {
+    const struct former *missing = unattached_after(n, &n->watch.missing);
+
+    if (!serving && missing != NULL) {
+        snprintf(why, SINGLETON_WHY_BYTES, "database %.100s: %.390s",
+                 missing->name, missing->why);
+        return true;
+    }
     for_each_active (db, n) {
         if (db->m == NULL || (serving && !is_used_by_program(db, r))) {
             continue;

@@ -117,7 +117,8 @@ class BadSurroundings(Case):
                             f"localhost:{node.pane}",
                             "-raft-path", node.raft,
                             "-db-path", "/proc/marmot/x.db"])
-        self.assertExits(node, "/proc/marmot")
+        node.wait_log("not_attached db=main .*/proc/marmot")
+        node.wait_ready().stop()
         node.start_command([marmot.MARMOT, "-node-id", "1", "-bind",
                             f"127.0.0.1:{node.port}", "-bind-pane",
                             f"localhost:{node.pane}",

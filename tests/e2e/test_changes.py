@@ -179,7 +179,7 @@ class Changes(lines.LinesCase):
     def test_a_folder_that_cannot_be_used_is_named(self):
         cluster = self.cluster(1, start=False)
         cluster[1].start("-changes", "/dev/null/changes")
-        self.assertExits(cluster[1], "-changes /dev/null/changes: .*directory")
+        cluster[1].wait_log("-changes /dev/null/changes: .*directory")
 
     def test_they_are_followed_from_any_node(self):
         """By `marmot changes`, from where it was left, and by a browser."""

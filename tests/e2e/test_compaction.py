@@ -318,7 +318,7 @@ class Away(CompactionCase):
             leftover.unlink()
         marmot.make_database(cluster[3].path("late"), "CREATE TABLE x(y)")
         cluster[3].start()
-        self.assertExits(cluster[3], "another database than the cluster's")
+        cluster[3].wait_log("refused db=late .*another database than the cluster's")
 
     def test_all_die_in_the_middle(self):
         """kill -9 of all three, with writers on each, twice."""

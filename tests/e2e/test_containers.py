@@ -261,9 +261,12 @@ class Exec(Case):
         missing = node.folder / "missing"
         node.env = {"MARMOT_DBDIR": "a", "MARMOT_SHARDS": "1", "MARMOT_REQUIRE": "1"}
         node.start("-db-dir", missing / "databases")
-        self.assertExits(node, "parent directory must exist")
+        node.wait_log("parent directory must exist")
+        node.wait_log("started node=")
         self.assertIn("unknown_variable name=MARMOT_DBDIR ", node.log())
         self.assertNotRegex(node.log(), "name=MARMOT_(SHARDS|REQUIRE)")
+        node.kill()
+        node.wipe()
         node.start("-archive", missing, "-archive-restore", "-exec", "true")
         node.wait_log(f"exec_waiting .*{missing}")
 

@@ -69,20 +69,27 @@ class UnreadableFiles(Case):
         node.stop()
         return node
 
-    def test_an_unreadable_state_file_stops_the_start(self):
+    def assertNotAttached(self, node, pattern):
+        node.wait_log(f"not_attached db=main .*{pattern}")
+        self.assertEqual(node.wait_ready().stop(), 0)
+        self.assertNotIn("ready db=main", node.log())
+
+    def test_an_unreadable_state_file_stops_the_start_or_its_database(self):
         node = self.stopped_node()
         for name in "databases", "main.order", "main.member", "old.member", "members":
             path = node.raft / name
             path.unlink(missing_ok=True)
             path.mkdir()
-            self.assertExits(node.start(), "cannot read .*: Is a directory")
+            check = self.assertNotAttached if "." in name else self.assertExits
+            check(node.start(), "cannot read .*: Is a directory")
             path.rmdir()
 
     def test_a_corrupt_state_file_is_named(self):
         node = self.stopped_node()
         for name in "databases", "main.member":
             (node.raft / name).write_text("junk\n")
-            self.assertExits(node.start(), f"{name} is corrupt; ")
+            check = self.assertNotAttached if "." in name else self.assertExits
+            check(node.start(), f"{name} is corrupt; ")
             self.assertEqual((node.raft / name).read_text(), "junk\n")
             (node.raft / name).unlink()
         node.start().wait_log("ready db=main")
@@ -100,7 +107,7 @@ class UnreadableFiles(Case):
     def test_an_unreadable_journal_may_be_hot(self):
         node = self.stopped_node()
         os.symlink("main.db-journal", node.path() + "-journal")
-        self.assertExits(node.start(), "symbolic links")
+        self.assertNotAttached(node.start(), "symbolic links")
 
 
 class FailingStat(Case):

@@ -80,7 +80,8 @@ class Waiting(MemberCase):
         first.stop()
         shutil.rmtree(first.folder / "databases")
         start(first)
-        self.assertExits(first, "-db-dir .*no such file")
+        first.wait_log("-db-dir .*no such file")
+        self.assertFalse((first.folder / "databases").exists())
 
     def test_a_joining_node_names_the_members_that_do_not_answer(self):
         cluster = self.cluster(1, start=False)

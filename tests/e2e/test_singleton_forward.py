@@ -96,6 +96,26 @@ class Forwarding(Case):
             self.assertEqual(client.recv(1), b"1")
             client.close()
 
+    @marmot.expensive
+    def test_a_standby_without_a_route_fails_its_health_check(self):
+        one, two = self.rows_cluster(2).nodes
+        (two.folder / "listen").touch()
+        without_port = Supervisor(one, "sleep", 600)
+        self.addCleanup(without_port.kill)
+        self.assertBecomes(lambda: role(one)["code"], 200)
+        self.supervise(two)
+        self.assertTrue(eventually(lambda: pane.ask(two, "/health").status == 503, 60))
+        health = pane.ask(two, "/health").json()
+        self.assertEqual(health["status"], "no-route")
+        self.assertIn("has no port to forward to", health["why"])
+        self.assertEqual(pane.ask(one, "/health").status, 200)
+        self.assertEqual(pane.ask(two, "/health?check=reads").status, 200)
+        done = pane.command("backup", "-all", two.folder / "backup", node=two)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        without_port.process.terminate()
+        self.assertEqual(read_all(self.request(two)), b"2?")
+        self.assertBecomes(lambda: pane.ask(two, "/health").status, 200)
+
     def test_wrong_or_occupied_ports_are_refused(self):
         node = self.rows_cluster(1)[1]
         for words in ("-forward", "1:2"), ("-singleton", "main", "-forward", "2:2"):

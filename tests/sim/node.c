@@ -472,15 +472,15 @@ static bool find_members(struct sim_node *n)
 /* As start_all in node/node.c. */
 static void start_databases(struct sim_node *n)
 {
-    const struct options *o = n->node.options;
     char why[TEXT_MAX] = "";
-    int rv = 0;
+    int rv = attached_list_load(&n->node, why, sizeof why);
 
-    for (unsigned i = 0; rv == 0 && i < o->n_dbs; i++) {
-        rv = attach_file(&n->node, o->dbs[i].name, o->dbs[i].path, NULL, why,
-                         sizeof why);
+    for_each_unattached (f, &n->node) {
+        if (f->origin == ORIGIN_FLAG) {
+            rv = -1;
+            snprintf(why, sizeof why, "%s", f->why);
+        }
     }
-    attached_list_load(&n->node, why, sizeof why);
     file_watch_init(&n->node);
     if (rv != 0 && !n->mute) {
         violation(n->sim, "node %u does not start: %s", n->number + 1, why);

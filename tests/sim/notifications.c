@@ -46,7 +46,7 @@ int sim_inotify_init1(int flags)
 
     (void)flags;
     if (chance(sim_now, 1, 3) && !sim_now->plan.quiet) {
-        return syscall_result(-EMFILE);
+        return syscall_result(-ENOSYS);
     }
     w = must_alloc(sizeof *w);
     list_push(&watchers, &w->link);

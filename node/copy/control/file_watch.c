@@ -35,6 +35,7 @@
 #include "node/directory/folder.h"
 #include "node/directory/location.h"
 #include "node/sessions/server.h"
+#include "pane/conditions.h"
 #include "replication/copy/health.h"
 #include "vfs/file/base_files.h"
 #include "vfs/file/other_users.h"
@@ -62,7 +63,9 @@ struct file_watch {
     uv_timer_t batch_timer; /* It runs while `poll` is stopped. */
     unsigned closes;        /* So many were read since the last look. */
     unsigned handles;       /* These are open. */
-    int fd;                 /* This is the inotify instance, or -1. */
+    int fd;                 /* This is the inotify instance, or -errno. */
+    /* The timer last found this database without one of its watches. */
+    char unwatched[DB_NAME_MAX + 1];
     struct list directories;
     struct hash_table by_number;
 };
@@ -134,22 +137,26 @@ bool file_watch_has_directory(const struct database *db)
            now.device == db->files.directory.device;
 }
 
-void file_watch_add(struct node *n, struct database *db)
+/* Sets db->files.folder to the watch descriptor, or to -errno. All databases of
+ * a directory get the same descriptor. */
+static void watch_directory(struct file_watch *w, struct database *db)
 {
     size_t len = (size_t)(strrchr(db->path, '/') - db->path) + 1;
-    struct file_watch *w = n->file_watch;
     struct directory *d;
 
-    db->files.directory = directory_of(db);
-    db->files.folder = -1;
     if (w == NULL || w->fd < 0) {
+        db->files.folder = w == NULL ? -ENOENT : w->fd;
         return;
     }
     d = must_alloc(sizeof *d + len + 1);
     memcpy(d->path, db->path, len);
-    /* The same number for all databases of a folder; -1: it is not told. */
     db->files.folder = inotify_add_watch(
         w->fd, d->path, NAME_EVENTS | IN_ATTRIB | IN_CLOSE_WRITE);
+    if (db->files.folder < 0) {
+        db->files.folder = -errno;
+        free(d);
+        return;
+    }
     for_each_hashed (l, &w->by_number, (uint32_t)db->files.folder) {
         if (strcmp(LIST_ENTRY(l, struct directory, by_number)->path, d->path) ==
             0) {
@@ -159,6 +166,53 @@ void file_watch_add(struct node *n, struct database *db)
     }
     list_push(&w->directories, &d->link);
     hash_table_put(&w->by_number, &d->by_number, (uint32_t)db->files.folder);
+}
+
+void file_watch_add(struct node *n, struct database *db)
+{
+    db->files.directory = directory_of(db);
+    watch_directory(n->file_watch, db);
+}
+
+/* Other conditions report a directory that is missing or inaccessible. */
+static bool lacks_watch(const struct database *db)
+{
+    int watch = db->files.folder;
+
+    return (watch < 0 && watch != -ENOENT && watch != -EACCES) ||
+           readers_lack_watch(db);
+}
+
+static void repair_watches(struct node *n, struct database *db)
+{
+    struct file_watch *w = n->file_watch;
+
+    if (db->files.folder == 0) {
+        file_watch_add(n, db);
+    } else if (db->files.folder < 0 && w->fd >= 0 &&
+               file_watch_has_directory(db)) {
+        watch_directory(w, db);
+    }
+    if (readers_lack_watch(db)) {
+        node_wake(n, db);
+    }
+    if (lacks_watch(db)) {
+        memcpy(w->unwatched, db->name, sizeof w->unwatched);
+    }
+}
+
+void file_watch_conditions(const struct node *n, struct conditions *found)
+{
+    const struct file_watch *w = n->file_watch;
+    const struct database *db =
+        w != NULL ? catalog_find(n, w->unwatched) : NULL;
+
+    if (db != NULL && lacks_watch(db)) {
+        conditions_add(found, CONDITION_NOT_WATCHED,
+                       "inotify cannot watch %s, so the node notices its "
+                       "readers and changes late",
+                       db->path);
+    }
 }
 
 static void forget_directory(struct file_watch *w, struct directory *d)
@@ -283,9 +337,7 @@ static void look_at_index(struct node *n, struct database *db)
 static void look_at(struct node *n, struct database *db)
 {
     list_remove(&db->entry.unchecked);
-    if (db->files.folder == 0) {
-        file_watch_add(n, db);
-    }
+    repair_watches(n, db);
     hard_links_check(n, db);
     if (copy_is_busy(db) || db->copy.state == DB_REFUSED ||
         (db->apply == NULL && db->entry.pace.state != PACE_WAITING)) {
@@ -456,6 +508,21 @@ void file_watch_read_events(const struct node *n)
     }
 }
 
+static void open_instance(struct file_watch *w)
+{
+    w->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    if (w->fd < 0) {
+        w->fd = -errno;
+        return;
+    }
+    uv_poll_init(w->node->loop, &w->poll, w->fd);
+    w->poll.data = w;
+    uv_poll_start(&w->poll, UV_READABLE, on_names);
+    uv_timer_init(w->node->loop, &w->batch_timer);
+    w->batch_timer.data = w;
+    w->handles += 2;
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct file_watch *w = timer->data;
@@ -465,6 +532,10 @@ static void on_timer(uv_timer_t *timer)
     if (n->stopping) {
         return;
     }
+    if (w->fd < 0 && w->fd != -ENOSYS) {
+        open_instance(w);
+    }
+    readers_retry(n);
     w->closes = 0;
     for (unsigned i = 0; i < ROUND_STEP && i < catalog_count(n); i++) {
         check_soon(n, catalog_next(n, CURSOR_FILES));
@@ -491,15 +562,7 @@ void file_watch_init(struct node *n)
     w->timer.data = w;
     uv_timer_start(&w->timer, on_timer, 0, LOOK_MS);
     w->handles = 1;
-    w->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
-    if (w->fd >= 0) {
-        uv_poll_init(n->loop, &w->poll, w->fd);
-        w->poll.data = w;
-        uv_poll_start(&w->poll, UV_READABLE, on_names);
-        uv_timer_init(n->loop, &w->batch_timer);
-        w->batch_timer.data = w;
-        w->handles += 2;
-    }
+    open_instance(w);
 }
 
 static void on_closed(uv_handle_t *h)

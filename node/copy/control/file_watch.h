@@ -15,4 +15,7 @@ bool file_watch_has_directory(const struct database *db);
 /* Handles the events that the kernel has queued. */
 void file_watch_read_events(const struct node *n);
 
+/* Names one of the databases that inotify cannot watch, if there is any. */
+void file_watch_conditions(const struct node *n, struct conditions *found);
+
 #endif

@@ -1,0 +1,45 @@
+/* The conditions of -db-dir. */
+#include "base/err.h"
+#include "node/directory/folder.h"
+#include "node/directory/folder_attach.h"
+#include "pane/conditions.h"
+
+void folder_conditions(const struct node *n, struct conditions *found)
+{
+    const struct folder *f = n->folder;
+    char text[TEXT_MAX];
+
+    if (f == NULL || n->db_dir_closed) {
+        return;
+    }
+    if (f->watch < 0) {
+        conditions_add(found, CONDITION_NOT_WATCHED,
+                       "inotify cannot watch %s, so the node reads it once a "
+                       "second",
+                       n->options->db_dir);
+    }
+    if (f->news.fd < 0) {
+        conditions_add(found, CONDITION_NOT_HOSTED,
+                       "programs cannot create databases in %s: %s. Let the "
+                       "node's user create a socket there",
+                       n->options->db_dir, err_str(f->news.fd));
+    }
+    if (f->needs_subdirs) {
+        conditions_add(
+            found, CONDITION_NOT_HOSTED,
+            "the cluster or its archive has databases in subdirectories, "
+            "which this node cannot put there. Restart it with -db-subdirs");
+    }
+    folder_skipped_list(&f->skipped, n, found);
+    if (f->excluded[0] != '\0') {
+        conditions_add(
+            found, CONDITION_FLAG_IGNORED,
+            "%s/%s matches -db-exclude, but the cluster has it, so it stays "
+            "replicated. Run marmot drop for it, or change the pattern",
+            n->options->db_dir, f->excluded);
+    }
+    if (f->others.count > 0) {
+        other_files_describe(&f->others, n->options->db_dir, text, sizeof text);
+        conditions_add(found, CONDITION_OTHER_FILES, "%s", text);
+    }
+}
