@@ -15,7 +15,7 @@ USES_consensus   := wire base
 USES_pane        := base
 USES_cli         := pane archive cdc mirror vfs wire base
 USES_replication := vfs wire base
-USES_node        := replication pane cli consensus archive cdc mirror vfs wire base
+USES_node        := replication cli pane consensus archive cdc mirror vfs wire base
 
 # The directories of a module, lowest first. A directory may use those before
 # it. Directories joined by "+" may use each other, and "." is the module's own
@@ -25,10 +25,11 @@ ORDER_cdc         := rows sinks
 ORDER_vfs         := shared file+file/image client+capture+chain
 ORDER_shim        := . syscall names preload run
 ORDER_consensus   := store transport event .
-ORDER_cli         := .+changes+archive dev setup
+ORDER_cli         := .+changes+archive+dev+setup
 ORDER_replication := fsm .+copy+lease+commit
 ORDER_node        := core peers options changes copy+import transfer sessions catalog+directory archive copy/control cluster files admin .
 
 # Each of these is the only header of its directory that others may include.
 PUBLIC_HEADERS += node/changes/changes.h cli/changes/changes.h
 PUBLIC_HEADERS += node/archive/archiver.h cli/archive/archive.h
+PUBLIC_HEADERS += cli/dev/dev.h cli/setup/setup.h

@@ -424,6 +424,12 @@ static int back_up_all(const struct call *c, const char *directory)
 
 int backup_command(const struct call *c)
 {
+    if (call_selects_state(c)) {
+        cli_fail(
+            "a backup holds the current state. To write an earlier state to a "
+            "file, run marmot restore -o FILE URL/DB -at TIME");
+        return 2;
+    }
     if (c->all && c->argc == 1 && strcmp(c->argv[0], "-") != 0) {
         return back_up_all(c, c->argv[0]);
     }

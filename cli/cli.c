@@ -7,6 +7,7 @@
 
 #include "base/addresses.h"
 #include "base/flags.h"
+#include "base/out_of_memory.h"
 #include "cli/commands.h"
 #include "cli/config.h"
 #include "cli/database_argument.h"
@@ -18,139 +19,125 @@
 
 /* The texts that a call borrows. */
 struct storage {
-    const struct flag *node_flags;
     json_t *status; /* It has the names that replace paths in the arguments. */
-    const char *config_path; /* NULL without -config */
     struct config config;
     char pane[ADDRESS_MAX];
-    char *tables;
     struct mirror_flags files;
 };
 
-static int parse_timeout(const char *text, unsigned *out)
+/* Takes the flag that flags_next() has just found. */
+static int take_flag(struct call *c, const struct command_flag *row, int argc,
+                     char **argv)
 {
-    uint64_t seconds;
+    char *value;
 
-    if (!flags_duration(text, 1000, 1, TIMEOUT_MAX_S, &seconds)) {
-        cli_fail("-timeout %s: must be a duration from 1s to 1d", text);
+    if (!command_uses(c->command, row) &&
+        !(row->tolerated && (c->command->traits & COMMAND_TOLERANT) != 0)) {
+        cli_fail("-%s is not a flag of this command; see marmot help %s",
+                 row->text.name, c->command->name);
         return 2;
     }
-    *out = (unsigned)seconds;
+    if (strcmp(row->text.name, "help") == 0) {
+        help_print_command(c->command);
+        return -1;
+    }
+    value = row->list ? flags_list(argc, argv)
+                      : strdup(optarg != NULL ? optarg : "");
+    if (value == NULL) {
+        return cli_fail("out of memory");
+    }
+    c->flags[c->flag_count++] = (struct call_flag){row, value};
+    if (row->mirror != NULL) {
+        mirror_flags_add(c->files, row->mirror, value);
+    }
     return 0;
 }
 
-static void take_singleton_flag(struct call *c, enum command_flag flag)
+static int read_flags(struct call *c, int argc, char **argv)
 {
-    if (flag == C_SINGLETON) {
-        c->singleton = optarg;
-    } else if (flag == C_FORWARD) {
-        c->forward = optarg;
-    } else {
-        mirror_flags_add(c->files,
-                         flag == C_FILES      ? MIRROR_FLAG_FILES
-                         : flag == C_FILES_DB ? MIRROR_FLAG_DB
-                                              : MIRROR_FLAG_EXCLUDE,
-                         optarg);
-    }
-}
-
-static void take_archive_flag(struct call *c, enum command_flag flag)
-{
-    switch (flag) {
-    case C_AT:
-        c->archive.at = optarg;
-        break;
-    case C_TXID:
-        c->archive.txid = optarg;
-        break;
-    case C_HISTORY:
-        c->archive.history = optarg;
-        break;
-    case C_OUTPUT:
-        c->archive.output = optarg;
-        break;
-    case C_ARCHIVE:
-        c->archive.verify = true;
-        break;
-    default:
-        c->archive.keys = optarg;
-        break;
-    }
-}
-
-static const int repeatable[] = {FLAG_FIRST + C_FILES,
-                                 FLAG_FIRST + C_FILES_EXCLUDE, 0};
-
-/* Returns 0, -1 when help was shown, or the exit status. */
-static int parse(const struct command *command, int argc, char **argv,
-                 struct call *c, struct storage *s)
-{
-    struct option known[COMMAND_FLAGS + 2];
-    struct flags flags = {known, repeatable, .in_order = command->count == -2};
+    const struct command_flag *rows[COMMAND_FLAGS_MAX];
+    struct flag texts[COMMAND_FLAGS_MAX + 1] = {0};
+    struct option known[COMMAND_FLAGS_MAX + 2];
+    int repeatable[COMMAND_FLAGS_MAX + 1] = {0}, *next = repeatable;
+    struct flags flags = {
+        known, repeatable,
+        .in_order = (c->command->traits & COMMAND_IN_ORDER) != 0};
+    int count = 0, flag, rv = 0;
     char why[512];
-    int flag;
 
-    flags_known(command_flags, no_argument, known);
-    while ((flag = flags_next(&flags, argc, argv, why, sizeof why)) != -1) {
+    for (const struct command_flag *f = command_flags; f->text.name != NULL;
+         f++) {
+        if (command_flag_find(c->command, f->text.name) == f) {
+            if (f->repeatable) {
+                *next++ = FLAG_FIRST + count;
+            }
+            texts[count] = f->text;
+            rows[count++] = f;
+        }
+    }
+    flags_known(texts, no_argument, known);
+    while (rv == 0 &&
+           (flag = flags_next(&flags, argc, argv, why, sizeof why)) != -1) {
         if (flag == FLAG_WRONG) {
             cli_fail("%s", why);
             return 2;
         }
-        switch ((enum command_flag)(flag - FLAG_FIRST)) {
-        case C_PANE:
-            c->pane = optarg;
-            break;
-        case C_CONFIG:
-            s->config_path = optarg;
-            break;
-        case C_CA:
-            c->ca = optarg;
-            break;
-        case C_JSON:
-            c->json = true;
-            break;
-        case C_TIMEOUT:
-            if (parse_timeout(optarg, &c->timeout_s) != 0) {
-                return 2;
-            }
-            break;
-        case C_YES:
-            c->yes = true;
-            break;
-        case C_AFTER:
-            c->after = optarg;
-            break;
-        case C_FOLLOW:
-            c->follow = true;
-            break;
-        case C_TABLES:
-            c->tables = s->tables = flags_list(argc, argv);
-            break;
-        case C_ALL:
-            c->all = true;
-            break;
-        case C_ONLINE:
-            c->online = true;
-            break;
-        case C_RUN:
-            c->run = true;
-            break;
-        case C_SINGLETON ... C_FORWARD:
-            take_singleton_flag(c, (enum command_flag)(flag - FLAG_FIRST));
-            break;
-        case C_AT ... C_ARCHIVE_KEYS:
-            take_archive_flag(c, (enum command_flag)(flag - FLAG_FIRST));
-            break;
-        case C_HELP:
-            help_print_command(command);
-            return -1;
-        case COMMAND_FLAGS:
-            break;
+        rv = take_flag(c, rows[flag - FLAG_FIRST], argc, argv);
+    }
+    return rv;
+}
+
+static int read_timeout(struct call *c)
+{
+    const char *text = call_value(c, "timeout");
+    uint64_t seconds;
+
+    if (text == NULL) {
+        text = command_flag_find(c->command, "timeout")->text.preset;
+    }
+    if (!flags_duration(text, 1000, 1, TIMEOUT_MAX_S, &seconds)) {
+        cli_fail("-timeout %s: must be a duration from 1s to 1d", text);
+        return 2;
+    }
+    c->timeout_s = (unsigned)seconds;
+    return 0;
+}
+
+int cli_parse(struct call *c, int argc, char **argv)
+{
+    const struct command *command = c->command;
+    int rv;
+
+    for (int i = 1; i < argc && (command->traits & COMMAND_STARTS_PROGRAM) != 0;
+         i++) {
+        if (strcmp(argv[i], "--") == 0) {
+            c->program = i + 1 < argc ? argv + i + 1 : NULL;
+            argc = i;
         }
+    }
+    c->flags = must_alloc((size_t)argc * sizeof *c->flags);
+    rv = read_flags(c, argc, argv);
+    if (rv != 0) {
+        return rv;
     }
     c->argc = argc - optind;
     c->argv = argv + optind;
-    return 0;
+    if (c->argc < command->least || c->argc > command->most) {
+        cli_fail("usage: marmot %s [FLAG]...%s%s; see marmot help %s",
+                 command->name, *command->arguments != '\0' ? " " : "",
+                 command->arguments, command->name);
+        return 2;
+    }
+    for (unsigned i = 0; i < c->flag_count; i++) {
+        if (!command_uses(command, c->flags[i].row)) {
+            cli_fail(
+                "warning: -%s is not a flag of marmot %s, and has no effect",
+                c->flags[i].row->text.name, command->name);
+        }
+    }
+    c->json = call_has(c, "json");
+    c->all = call_has(c, "all");
+    return read_timeout(c);
 }
 
 /* Flags take precedence over the environment, and the environment over the
@@ -159,18 +146,21 @@ static int find_pane(struct call *c, struct storage *s)
 {
     const struct config *config = &s->config;
     const char *variable = getenv("MARMOT_PANE");
+    const char *config_path = call_value(c, "config");
 
-    if (c->pane == NULL && s->config_path == NULL && variable != NULL &&
+    c->pane = call_value(c, "pane");
+    c->ca = call_value(c, "ca");
+    if (c->pane == NULL && config_path == NULL && variable != NULL &&
         variable[0] != '\0') {
         c->pane = variable;
     }
     c->key = getenv("AUTH_KEY");
     if (c->pane == NULL && strcmp(config->pane, "none") == 0) {
-        if (s->config_path != NULL) {
+        if (config_path != NULL) {
             return cli_fail(
                 "%s has \"bind-pane none\", so commands cannot reach this "
                 "node. Ask another node with -pane HOST",
-                s->config_path);
+                config_path);
         }
         c->pane = "localhost"; /* Another node may run on this host. */
     } else if (c->pane == NULL) {
@@ -190,61 +180,18 @@ static int find_pane(struct call *c, struct storage *s)
     return 0;
 }
 
-/* A backup that ignored one of these flags would hold the wrong state. */
-static bool has_misplaced_flag(const struct command *command,
-                               const struct archive_call *a)
+static int prepare_requests(struct call *c, struct storage *s)
 {
-    return strcmp(command->name, "backup") == 0 &&
-           (a->at != NULL || a->txid != NULL || a->history != NULL);
-}
+    int rv = config_read(&s->config, call_value(c, "config"));
 
-static int run(const struct command *command, int argc, char **argv,
-               struct storage *s)
-{
-    struct call c = {.node_flags = s->node_flags,
-                     .config = &s->config,
-                     .files = &s->files,
-                     .timeout_s = 30};
-    int rv = parse(command, argc, argv, &c, s);
-
-    if (rv != 0) {
-        return rv < 0 ? 0 : rv;
-    }
-    if (command->run == NULL ||
-        (command->count >= 0 && c.argc != command->count)) {
-        cli_fail("usage: marmot %s takes no arguments but flags",
-                 command->name);
-        return 2;
-    }
-    if (has_misplaced_flag(command, &c.archive)) {
-        cli_fail(
-            "a backup holds the current state. To write an earlier state to a "
-            "file, run marmot restore -o FILE URL/DB -at TIME");
-        return 2;
-    }
-    rv = config_read(&s->config, s->config_path);
     if (rv == 0) {
-        rv = find_pane(&c, s);
+        rv = find_pane(c, s);
     }
     if (rv == 0) {
-        waiting_for_start(command->name, &c);
-        rv = database_arguments_resolve(command->name, &c, &s->status);
+        waiting_for_start(c);
+        rv = database_arguments_resolve(c, &s->status);
     }
-    return rv != 0 ? rv : command->run(&c);
-}
-
-/* The exit status of any other command says whether its action succeeded. */
-static bool only_reports(const struct command *command)
-{
-    static const char *const names[] = {"status",  "info",  "list", "history",
-                                        "changes", "files", "help", "version"};
-
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        if (strcmp(command->name, names[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return rv;
 }
 
 /* A pipe is exempt, because a reader such as `head` may close it early. */
@@ -254,10 +201,14 @@ static bool output_is_lost(void)
            lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0;
 }
 
-int cli_main(int argc, char **argv, const struct flag *node_flags)
+int cli_main(int argc, char **argv, const struct cli_node *node)
 {
     const struct command *command = command_find(argv[1]);
-    struct storage storage = {.node_flags = node_flags};
+    struct storage storage = {0};
+    struct call c = {.command = command,
+                     .node = node,
+                     .config = &storage.config,
+                     .files = &storage.files};
     int status;
 
     if (command == NULL) {
@@ -265,31 +216,36 @@ int cli_main(int argc, char **argv, const struct flag *node_flags)
         return 2;
     }
     if (command->run == help_command && argc == 3 &&
-        help_print_flag(node_flags, argv[2])) {
+        help_print_flag(node->flags, argv[2])) {
         return 0;
     }
-    status = run(command, argc - 1, argv + 1, &storage);
+    status = cli_parse(&c, argc - 1, argv + 1);
+    if (status == 0 && (command->traits & COMMAND_ASKS_NODE) != 0) {
+        status = prepare_requests(&c, &storage);
+    }
+    status = status == 0 ? command->run(&c) : status < 0 ? 0 : status;
     singleton_resume();
     if (status == 0 && output_is_lost()) {
         cli_fail("cannot write to the standard output. Check its disk space");
-        status = only_reports(command);
+        status = (command->traits & COMMAND_REPORTS) != 0;
     }
     json_decref(storage.status);
-    free(storage.tables);
+    call_close(&c);
     return status;
 }
 
-/* Returns the number of words that a flag of commands takes up, or 0 if `word`
- * is no such flag. */
+/* Returns the number of words that a flag before a command takes up, or 0 if
+ * `word` is no such flag. */
 static int flag_words(const char *word)
 {
     const char *name = word + strspn(word, "-");
     size_t len = strcspn(name, "=");
 
-    for (const struct flag *f = command_flags; f->name != NULL; f++) {
-        if (name != word && strlen(f->name) == len &&
-            strncmp(f->name, name, len) == 0) {
-            return f->value[0] != '\0' && name[len] == '\0' ? 2 : 1;
+    for (const struct command_flag *f = command_flags; f->text.name != NULL;
+         f++) {
+        if (name != word && f->tolerated && strlen(f->text.name) == len &&
+            strncmp(f->text.name, name, len) == 0) {
+            return f->text.value[0] != '\0' && name[len] == '\0' ? 2 : 1;
         }
     }
     return 0;
@@ -302,7 +258,8 @@ void cli_move_command_first(int argc, char **argv)
     while (at < argc && (words = flag_words(argv[at])) > 0) {
         at += words;
     }
-    if (at < argc && argv[at][0] != '-') {
+    /* A node's -archive is followed by a URL or a directory. */
+    if (at < argc && argv[at][0] != '-' && strchr(argv[at], '/') == NULL) {
         char *command = argv[at];
         memmove(&argv[2], &argv[1], (size_t)(at - 1) * sizeof *argv);
         argv[1] = command;

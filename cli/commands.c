@@ -1,95 +1,93 @@
 #include "cli/commands.h"
 
+#include <limits.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "cli/archive/archive.h"
 #include "cli/changes/changes.h"
+#include "cli/cli.h"
+#include "cli/dev/dev.h"
 #include "cli/files.h"
 #include "cli/internal.h"
 #include "cli/scaler.h"
+#include "cli/setup/setup.h"
+
+#define ANY INT_MAX /* The command checks its arguments itself. */
+#define CLIENT (COMMAND_ASKS_NODE | COMMAND_TOLERANT)
+#define SETUP(step) .run = setup_run, .setup = (step)
+
+static int recover_command(const struct call *c)
+{
+    return c->node->recover(c);
+}
+
+static int secret_command(const struct call *c)
+{
+    return c->node->print_secret();
+}
 
 const struct command commands[] = {
-    {"dev",
-     "[-singleton] [-files DIR] [-port N] [-dashboard N] [DATABASE] [-- "
-     "PROGRAM "
-     "[ARGUMENT]...]",
+    {"dev", "[DATABASE] [-- PROGRAM [ARGUMENT]...]",
      "run three hosts in this terminal, to try Marmot or an application",
      "The hosts use temporary copies of DATABASE, or an empty database. Each "
      "runs PROGRAM, with {db}, {dir} and {port} in the arguments replaced by "
-     "its database, that file's directory and its port. With -singleton, one "
-     "host runs PROGRAM at a time. -files and -files-exclude then work as in "
-     "marmot run, on a copy of DIR in {dir}, or on a path that begins with "
-     "{dir}. -port is the first of the three ports, and "
-     "-dashboard is the dashboard's port; 0 means any free port. The command "
-     "reads sql, kill, stop, "
-     "start, status, log and quit from the terminal or a pipe. The exit "
-     "status is 1 if a command from a pipe has failed.",
-     NULL, -1},
-    {"init",
-     "[-user USER] [-archive URL] [-archive-keys FILE] [-advertise HOST] "
-     "[-timeout SECONDS] [-dry-run] HOST...",
-     "install and start the first node of a cluster",
+     "its database, that file's directory and its port. The command reads sql, "
+     "kill, stop, start, status, log and quit from the terminal or a pipe. The "
+     "exit status is 1 if a command from a pipe has failed.",
+     .run = dev_run, .most = ANY, .traits = COMMAND_STARTS_PROGRAM},
+    {"init", "HOST...", "install and start the first node of a cluster",
      "Run it as root on one of the hosts, from the tarball or the package. It "
-     "writes the recommended settings, and prints a token for marmot join. The "
-     "node runs as USER, which should be the application's user; the default "
-     "is "
-     "marmot. An S3 archive takes its keys from FILE or the environment. With "
-     "-dry-run, the command only says what it would do.",
-     NULL, -1},
-    {"join", "[-advertise HOST] [-timeout SECONDS] [-dry-run] [FILE]",
-     "install and start another node of a cluster",
+     "writes the recommended settings, and prints a token for marmot join.",
+     SETUP(setup_init), .least = 1, .most = NODES_MAX},
+    {"join", "[FILE]", "install and start another node of a cluster",
      "Run it as root. It reads the token from FILE, the terminal or a pipe, "
      "and waits until it has reached the other hosts that are running.",
-     NULL, -1},
+     SETUP(setup_join), .most = 1},
     {"token", "", "print the token for marmot join",
      "The token has the shared settings of this host and the cluster's secret.",
-     NULL, 0},
-    {"connect",
-     "[-singleton] [-forward PORT:PORT] [-files DIR] [-keep cluster|local] "
-     "[-add] [-timeout "
-     "SECONDS] [-dry-run] UNIT "
-     "[NAME=]PATH",
+     SETUP(setup_token), .traits = COMMAND_REPORTS},
+    {"connect", "UNIT [NAME=]PATH",
      "replicate the database of a systemd service",
      "Run it as root on every host. PATH is a database or a directory of "
      "databases. The command stops the service, imports the database or takes "
      "the cluster's, writes a drop-in, makes a test commit as that service, "
-     "and starts it. If this host's rows differ from the cluster's, -keep "
-     "chooses between them, and the others are saved. With -singleton, the "
-     "program runs on one host at a time. -forward, -files and -files-exclude "
-     "are passed to marmot run. -add gives a connected service a further PATH.",
-     NULL, -1},
-    {"disconnect", "[-timeout SECONDS] [-dry-run] UNIT",
-     "undo marmot connect on this host",
+     "and starts it.",
+     SETUP(setup_connect), .least = 2, .most = 2},
+    {"disconnect", "UNIT", "undo marmot connect on this host",
      "The service stays stopped, and its databases become ordinary SQLite "
      "files. The node keeps its own copies.",
-     NULL, -1},
-    {"upgrade", "[-yes] [-timeout SECONDS] [-dry-run]",
-     "install this tarball, and restart the node",
+     SETUP(setup_disconnect), .least = 1, .most = 1},
+    {"upgrade", "", "install this tarball, and restart the node",
      "Run it as root from the new tarball, on one host at a time. If the "
      "restart would cost the majority because another host is down, it needs "
      "-yes.",
-     NULL, -1},
-    {"uninstall", "[-timeout SECONDS] [-dry-run]",
-     "remove Marmot from this host, and keep its databases",
+     SETUP(setup_upgrade)},
+    {"uninstall", "", "remove Marmot from this host, and keep its databases",
      "The connected services stay stopped, and all databases become ordinary "
      "SQLite files.",
-     NULL, -1},
+     SETUP(setup_uninstall)},
     {"status", "[TEXT]", "show the state of the cluster and its databases",
      "The first line is the verdict: healthy, degraded or unhealthy. The "
      "tables list up to 20 databases, those with a problem first, or all of "
      "them with -all. TEXT selects the databases whose names contain it. "
      "Another table lists the programs that use them on this host.",
-     show_status, -1},
-    {"info", "", "show this node's id, role and addresses", "", show_info, 0},
+     .run = show_status, .most = ANY, .traits = CLIENT | COMMAND_REPORTS,
+     .databases = DATABASE_FIRST},
+    {"info", "", "show this node's id, role and addresses", "",
+     .run = show_info, .traits = CLIENT | COMMAND_REPORTS},
     {"list", "[TEXT]", "list the databases on this node",
-     "TEXT selects the databases whose names contain it.", show_list, -1},
+     "TEXT selects the databases whose names contain it.", .run = show_list,
+     .most = ANY, .traits = CLIENT | COMMAND_REPORTS,
+     .databases = DATABASE_FIRST},
     {"move", "SHARD NODE", "make a node the leader of a shard",
      "NODE is a node id or a host name. It leads until it stops or is cut "
      "off, or until the next shuffle.",
-     lead_move, -1},
+     .run = lead_move, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
     {"shuffle", "",
      "spread the leaders of the shards evenly over the connected voters",
-     "This also cancels earlier moves.", lead_shuffle, 0},
+     "This also cancels earlier moves.", .run = lead_shuffle,
+     .traits = CLIENT | COMMAND_WAITS},
     {"remove", "NODE", "remove a node from the cluster",
      "NODE is a node id or a host name, and the node may be down. Run the "
      "command on another node. "
@@ -100,45 +98,49 @@ const struct command commands[] = {
      "needs -yes. "
      "To join again, the node needs an empty -raft-path, and -join unless it "
      "uses -peers.",
-     members_remove, -1},
+     .run = members_remove, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
     {"promote", "NODE", "make a replica a voter",
      "NODE is a node id or a host name. The node must be running. The command "
      "waits until it has caught up and votes in every shard. Its programs can "
      "then write without reconnecting.",
-     members_promote, -1},
+     .run = members_promote, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
     {"demote", "NODE", "make a voter a replica",
      "NODE is a node id or a host name. The node keeps its databases and stops "
      "voting. The last voter cannot be demoted, and the remaining voters must "
      "have a reachable majority.",
-     members_demote, -1},
+     .run = members_demote, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
     {"scaler", "URL TOKEN CA", "follow the replica count of a StatefulSet",
      "The Helm chart runs it beside each node. URL is the StatefulSet's scale "
      "in the Kubernetes API, and TOKEN and CA are the files of the service "
      "account. The command makes its node a voter, and removes the stopped "
      "nodes of surplus pods. After SIGTERM, it demotes a surplus node, and "
      "waits up to -timeout while the majority depends on its node.",
-     scaler_command, 3},
+     .run = scaler_command, .least = 3, .most = 3, .traits = CLIENT},
     {"attach", "NAME=PATH", "replicate one more database on this node",
-     "Attach the same name on the other nodes as well.", databases_attach, -1},
+     "Attach the same name on the other nodes as well.",
+     .run = databases_attach, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
     {"detach", "NAME", "stop replicating a database on this node",
      "Its file remains as a plain SQLite database. The command waits up to 10 "
      "s if the cluster has not decided the file's import. A database of "
      "-db-dir cannot be detached.",
-     databases_detach, -1},
+     .run = databases_detach, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .databases = DATABASE_FIRST},
     {"drop", "NAME", "remove a database from all nodes",
      "Each node renames its file to PATH.dropped-TIME. The command asks for "
      "confirmation unless you pass -yes.",
-     databases_drop, -1},
+     .run = databases_drop, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .databases = DATABASE_FIRST},
     {"rename", "OLD NEW", "rename a database on all nodes",
      "Programs can keep using it, and wait for about half a second. The files "
      "keep their paths. A flag with the old name still works, with a warning.",
-     rename_command, -1},
+     .run = rename_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .databases = DATABASE_FIRST},
     {"shards", "[N]",
      "show the number of shards, or add shards until there are N",
      "The maximum is 1024. Databases move one by one while programs use them. "
      "The command waits for the end, and the cluster continues if you "
      "interrupt it.",
-     shards_command, -1},
+     .run = shards_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
     {"import", "FILE [NAME] | -all DIR",
      "copy an existing database into the cluster",
      "Run it on the host of any node. NAME defaults to the name of FILE. With "
@@ -146,12 +148,13 @@ const struct command commands[] = {
      "directory's group. It refuses to replace a database that has tables. "
      "FILE is not changed. It may be anything that marmot restore accepts. "
      "With -all, the command imports a directory from marmot backup -all.",
-     import_command, -1},
+     .run = import_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
     {"backup", "DB FILE | -all DIR",
      "write a consistent copy of a live database",
      "The copy is verified. FILE must not exist; - is the standard output. "
      "With -all, every database of the node is written to DIR/NAME.",
-     backup_command, -1},
+     .run = backup_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .databases = DATABASE_FIRST_OF_TWO},
     {"restore", "DB FILE|URL", "replace a database's content, on all nodes",
      "Run it on the host of any node. Readers see the old content or the new, "
      "and writers wait. The old content is saved as PATH.before-marmot-TIME. "
@@ -163,29 +166,32 @@ const struct command commands[] = {
      "the point. "
      "marmot restore -o FILE URL/DB writes a file and needs no node. marmot "
      "restore -all URL restores every database of an archive.",
-     restore_command, -1},
+     .run = restore_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .databases = DATABASE_FIRST_OF_TWO},
     {"history", "URL [DB]", "list what an archive can restore",
      "Shows the oldest and the newest state of each database. Between them, "
      "the archive has one state for each -archive-every interval. It needs no "
      "node.",
-     history_command, -1},
+     .run = history_command, .most = ANY, .traits = CLIENT | COMMAND_REPORTS,
+     .databases = DATABASE_IN_ARCHIVE},
     {"changes", "DB", "print the change events of a database",
-     "The node must run with -changes. Use -after, -tables and -follow to "
-     "select events.",
-     follow_command, -1},
+     "The node must run with -changes.", .run = follow_command, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS | COMMAND_REPORTS,
+     .databases = DATABASE_FIRST},
     {"post", "URL", "send lines from the standard input to a web server",
      "Each request has at most 1000 lines, and is repeated until the server "
      "answers with 2xx. The command then prints the txid of the last complete "
      "transaction. If MARMOT_HOOK_KEY is set, the header X-Marmot-Signature "
      "has the HMAC-SHA256 of the body.",
-     post_command, -1},
+     .run = post_command, .least = 1, .most = 1, .traits = COMMAND_TOLERANT},
     {"verify", "[DB]...",
      "check every node's copy against the checksums in the log",
      "The command lists corrupt pages, which the nodes then repair. The exit "
      "status is 0 if all copies are intact. With -archive, it checks that the "
      "archive restores to the live checksum.",
-     verify_command, -1},
-    {"doctor", "[-run] COMMAND [ARGUMENT]...",
+     .run = verify_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .databases = DATABASE_ALL},
+    {"doctor", "COMMAND [ARGUMENT]...",
      "check whether a program's writes will be replicated",
      "Finds the file that COMMAND finally executes, and checks how its SQLite "
      "can be replicated. The program is not run, but a Python interpreter is "
@@ -196,10 +202,9 @@ const struct command commands[] = {
      "its databases, or those among the arguments. "
      "The exit status is 0 if writes will be replicated, and 1 if they will "
      "not or if that is unknown. Put flags before COMMAND.",
-     doctor_command, -2},
-    {"run",
-     "[-singleton DB] [-forward PORT:PORT] [-files DIR] -- PROGRAM "
-     "[ARGUMENT]...",
+     .run = doctor_command, .least = 1, .most = ANY,
+     .traits = CLIENT | COMMAND_IN_ORDER},
+    {"run", "-- PROGRAM [ARGUMENT]...",
      "run a program so that its writes are replicated",
      "The command sets LD_PRELOAD. For programs that ignore it, such as pure "
      "Go, static and musl programs, a supervisor handles the system calls. It "
@@ -208,34 +213,33 @@ const struct command commands[] = {
      "unless root runs the command. With -singleton, run the same command on "
      "every host: one host starts the program, and the others wait as "
      "standbys.",
-     run_command, -2},
+     .run = run_command, .least = 1, .most = ANY,
+     .traits = CLIENT | COMMAND_IN_ORDER},
     {"files", "import DIR | list FILE | get FILE NAME/PATH",
      "import, list or extract mirrored files",
      "With import, this host supplies the first content of marmot run -files "
      "DIR. FILE is the path of the database DB.files, or of a backup of it. "
      "With get, one file goes to the standard output, or to the new file that "
      "-o names. The command needs no node.",
-     files_command, -1},
+     .run = files_command, .most = ANY,
+     .traits = COMMAND_TOLERANT | COMMAND_REPORTS},
     {"switchover", "DB [NODE]", "move a singleton program to another host",
      "Stops the active instance of marmot run -singleton DB, and waits until "
      "the standby on NODE, or any standby, has run the program for 5 s. If no "
      "standby "
      "accepts "
      "the role, the program keeps running.",
-     switchover_command, -1},
+     .run = switchover_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .databases = DATABASE_FIRST},
     {"retire", "DB", "stop monitoring a singleton that is no longer needed",
      "Stop marmot run -singleton on all hosts first. The database is not "
      "changed.",
-     retire_command, -1},
-    {"recover",
-     "[-config FILE] [-raft-path DIR] [-accept-incomplete] [-from FILE [-db "
-     "NAME]] [-yes]",
-     "continue after the permanent loss of the majority",
+     .run = retire_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .databases = DATABASE_FIRST},
+    {"recover", "", "continue after the permanent loss of the majority",
      "Run it on the host of a stopped node. It finds the node through "
      "-raft-path, -config or /etc/marmot/marmot.conf, and asks for "
-     "confirmation unless you pass -yes. "
-     "With -node-id NODE it first checks that the directory belongs to that "
-     "node.\n"
+     "confirmation unless you pass -yes.\n"
      "Without -from, the node becomes a cluster of one with a new cluster id. "
      "Commits that only the other nodes had are lost, and unacknowledged "
      "commits in this node's log take effect. "
@@ -252,14 +256,15 @@ const struct command commands[] = {
      "transaction and logs order_done, even after a crash. Each node saves its "
      "old content as PATH.before-marmot-TIME. Above 1 GiB, the database is "
      "dropped and created again instead, so programs must reopen it.",
-     NULL, -1},
+     .run = recover_command},
     {"secret", "", "print a new secret for -secret-file",
-     "All nodes need the same secret.", NULL, 0},
+     "All nodes need the same secret.", .run = secret_command},
     {"help", "[COMMAND|FLAG]", "list all commands and flags, or describe one",
-     "With -json, the output is for programs.", help_command, -1},
-    {"version", "", "print the version of this program", "", version_command,
-     0},
-    {NULL, NULL, NULL, NULL, NULL, 0},
+     "With -json, the output is for programs.", .run = help_command,
+     .most = ANY, .traits = COMMAND_TOLERANT | COMMAND_REPORTS},
+    {"version", "", "print the version of this program", "",
+     .run = version_command, .traits = COMMAND_TOLERANT | COMMAND_REPORTS},
+    {.name = NULL},
 };
 
 const struct command *command_find(const char *name)

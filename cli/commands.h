@@ -1,27 +1,46 @@
-/* The reference: every command and its flags. node/options/table.c has the
- * flags of a node.
+/* The table of commands (commands.c) and of their flags (flags.c).
+ * node/options/table.c has the flags of a node.
  *
- * The command line is read by these tables, `marmot help` prints them, and
- * scripts/reference makes docs/REFERENCE.md and the lists of the manual page of
- * them. Texts are plain sentences: flags, commands and WORDS for values are set
+ * cli.c parses the command line by these rows. `marmot help` prints them, and
+ * the completion, the manual page and docs/REFERENCE.md come from its output.
+ * Texts are plain sentences: flags, commands and WORDS for values are set
  * apart by how they are written. */
 #ifndef CLI_COMMANDS_H
 #define CLI_COMMANDS_H
 
 #include <getopt.h>
-#include <stddef.h>
+#include <stdbool.h>
 
 struct call;
+
+enum command_trait {
+    COMMAND_ASKS_NODE = 1 << 0, /* It uses a node's control pane. */
+    COMMAND_WAITS = 1 << 1,    /* It first waits for a node that is starting. */
+    COMMAND_REPORTS = 1 << 2,  /* It has failed if its output is lost. */
+    COMMAND_TOLERANT = 1 << 3, /* See `tolerated` below. */
+    COMMAND_IN_ORDER = 1 << 4, /* The first argument ends the flags. */
+    COMMAND_STARTS_PROGRAM = 1 << 5, /* The words after -- are call.program. */
+};
+
+/* Which arguments name a database, so that its path can replace them. */
+enum database_arguments {
+    DATABASE_NONE,
+    DATABASE_FIRST,
+    DATABASE_FIRST_OF_TWO, /* unless -all is given */
+    DATABASE_IN_ARCHIVE,   /* the second */
+    DATABASE_ALL,
+};
 
 struct command {
     const char *name;
     const char *arguments; /* "SHARD NODE", or "" */
     const char *brief;     /* half a line, for the list */
     const char *more;      /* what to know before it is used, or "" */
-    /* NULL: it asks no node, and node/main.c runs it. */
-    int (*run)(const struct call *c);
-    int count; /* of arguments; -1: looked at by the command; -2: what comes
-                  after the first one is no flag of ours either */
+    int (*run)(const struct call *c);    /* It returns the exit status. */
+    bool (*setup)(const struct call *c); /* the step for setup_run() */
+    int least, most;                     /* the number of arguments */
+    unsigned traits;
+    enum database_arguments databases;
 };
 
 struct flag {
@@ -32,41 +51,36 @@ struct flag {
     const char *more;
 };
 
-/* Places in command_flags. */
-enum command_flag {
-    C_PANE,
-    C_CONFIG,
-    C_CA,
-    C_JSON,
-    C_TIMEOUT,
-    C_YES,
-    C_AFTER,
-    C_FOLLOW,
-    C_TABLES,
-    C_ALL,
-    C_RUN,
-    C_SINGLETON,
-    C_FILES,
-    C_FILES_EXCLUDE,
-    C_FILES_DB,
-    C_FORWARD,
-    C_ONLINE,
-    C_AT,
-    C_TXID,
-    C_HISTORY,
-    C_OUTPUT,
-    C_ARCHIVE,
-    C_ARCHIVE_KEYS,
-    C_HELP,
-    COMMAND_FLAGS
+/* A name has one row for each of its meanings. */
+struct command_flag {
+    struct flag text;
+    /* The commands that use the flag, separated by spaces. "*" stands for all
+     * that ask a node, and NULL for all commands. */
+    const char *commands;
+    bool repeatable;
+    bool list;          /* The value is a list with commas. */
+    const char *mirror; /* It goes to call.files under this MIRROR_FLAG_*. */
+    /* Released versions accepted the flag with every COMMAND_TOLERANT command.
+     * If such a command does not use it, it warns instead of failing. A new
+     * flag does not set this. */
+    bool tolerated;
 };
+
+#define COMMAND_FLAGS_MAX 63
 
 /* Each ends with an entry whose name is NULL. */
 extern const struct command commands[];
-extern const struct flag command_flags[]; /* of commands that ask a node */
+extern const struct command_flag command_flags[];
 
 /* NULL: there is none. */
 const struct command *command_find(const char *name);
+
+bool command_uses(const struct command *c, const struct command_flag *f);
+
+/* Returns the row of that name that the command uses, or else the first row of
+ * that name, or NULL. */
+const struct command_flag *command_flag_find(const struct command *c,
+                                             const char *name);
 
 /* What getopt returns for flags[0]; the others follow. */
 #define FLAG_FIRST 256

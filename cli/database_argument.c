@@ -6,30 +6,25 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/commands.h"
 #include "vfs/file/folder_names.h"
 
 /* Returns true if argument `i` of the command stands for a database. */
-static bool is_database(const char *command, const struct call *c, int i)
+static bool is_database(const struct call *c, int i)
 {
-    static const char *const first[] = {"status",     "list",   "detach",
-                                        "drop",       "rename", "changes",
-                                        "switchover", "retire"};
-
-    for (size_t k = 0; k < sizeof first / sizeof *first; k++) {
-        if (strcmp(command, first[k]) == 0) {
-            return i == 0;
-        }
-    }
-    if (strcmp(command, "backup") == 0 || strcmp(command, "restore") == 0) {
+    switch (c->command->databases) {
+    case DATABASE_FIRST:
+        return i == 0;
+    case DATABASE_FIRST_OF_TWO:
         return i == 0 && c->argc == 2 && !c->all;
-    }
-    /* The archive also knows deleted files, by their paths in -db-dir. */
-    if (strcmp(command, "history") == 0) {
+    case DATABASE_IN_ARCHIVE:
+        /* The archive also knows deleted files, by their paths in -db-dir. */
         return i == 1 &&
                (folder_names_classify(c->argv[i]) != FOLDER_FILE_DATABASE ||
                 access(c->argv[i], F_OK) == 0);
+    default:
+        return c->command->databases == DATABASE_ALL;
     }
-    return strcmp(command, "verify") == 0;
 }
 
 /* The node shows paths without symbolic links. The file may be missing, and so
@@ -63,13 +58,12 @@ static const char *name_at(const json_t *status, const char *path)
     return NULL;
 }
 
-int database_arguments_resolve(const char *command, struct call *c,
-                               json_t **status)
+int database_arguments_resolve(struct call *c, json_t **status)
 {
     for (int i = 0; i < c->argc; i++) {
         const char *name;
 
-        if (strchr(c->argv[i], '/') == NULL || !is_database(command, c, i)) {
+        if (strchr(c->argv[i], '/') == NULL || !is_database(c, i)) {
             continue;
         }
         if (*status == NULL &&
@@ -84,7 +78,7 @@ int database_arguments_resolve(const char *command, struct call *c,
                 "archive",
                 c->pane, c->argv[i]);
             /* These are the statuses of an invalid name. */
-            return strcmp(command, "restore") == 0 ? 1 : 2;
+            return strcmp(c->command->name, "restore") == 0 ? 1 : 2;
         }
         c->argv[i] = (char *)name;
     }

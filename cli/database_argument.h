@@ -4,11 +4,10 @@
 
 #include "cli/internal.h"
 
-/* Replaces each argument of `command` that stands for a database and contains a
+/* Replaces each argument of the call that stands for a database and contains a
  * slash with the name of the database at that path. The names are borrowed from
  * *status, which starts as NULL and which the caller releases. Returns 0, or
  * the exit status after a message. */
-int database_arguments_resolve(const char *command, struct call *c,
-                               json_t **status);
+int database_arguments_resolve(struct call *c, json_t **status);
 
 #endif

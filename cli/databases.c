@@ -125,7 +125,7 @@ int databases_drop(const struct call *c)
     if (usage_name(c, "drop") != 0) {
         return 2;
     }
-    if (!c->yes && !is_confirmed(c->argv[0])) {
+    if (!call_has(c, "yes") && !is_confirmed(c->argv[0])) {
         return cli_fail("nothing was done");
     }
     snprintf(path, sizeof path, "/drop/%s", c->argv[0]);

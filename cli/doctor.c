@@ -10,7 +10,7 @@
 static enum finding verdict(const struct doctor *d)
 {
     if (d->denied || d->unloadable || d->unsupported ||
-        (d->call->run && d->count[FINDING_NOT] > 0)) {
+        (call_has(d->call, "run") && d->count[FINDING_NOT] > 0)) {
         return FINDING_NOT;
     }
     if (d->count[FINDING_WORKS] > 0 && d->count[FINDING_NOT] == 0 &&
@@ -52,7 +52,7 @@ static void conclude(const struct doctor *d, const char *library)
     }
     if (is == FINDING_NOT) {
         printf(d->denied ? "\n%s cannot write the databases as this user.\n"
-               : d->call->run
+               : call_has(d->call, "run")
                    ? "\nWrites of %s were refused or not replicated.\n"
                    : "\n%s will not be replicated.\n",
                command);
@@ -62,9 +62,10 @@ static void conclude(const struct doctor *d, const char *library)
         printf("\n%s is replicated when it is started with %s%s\n", command,
                d->needs_run ? "marmot run -- " : "LD_PRELOAD=",
                d->needs_run ? command : library);
-        puts(d->call->run ? "This applies to the commits above."
-                          : "This applies only if it uses the SQLite above.");
-    } else if (d->call->run) {
+        puts(call_has(d->call, "run")
+                 ? "This applies to the commits above."
+                 : "This applies only if it uses the SQLite above.");
+    } else if (call_has(d->call, "run")) {
         printf(
             "\nThis run does not show whether %s is replicated. Check marmot "
             "status, and let the program write to its database.\n",
@@ -74,7 +75,7 @@ static void conclude(const struct doctor *d, const char *library)
             "\nWhether %s is replicated cannot be determined from its files.\n",
             command);
     }
-    if (!d->call->run) {
+    if (!call_has(d->call, "run")) {
         printf(
             "To see what the program really does: marmot doctor -run %s ...\n",
             command);
@@ -109,10 +110,6 @@ int doctor_command(const struct call *c)
     char library[PATH_MAX + 64];
     int status;
 
-    if (c->argc < 1) {
-        cli_fail("usage: marmot doctor [flags] COMMAND [ARGUMENT]...");
-        return 2;
-    }
     d.findings = json_array();
     if (library_find("libmarmot-preload.so", library, sizeof library) != 0) {
         snprintf(library, sizeof library, "libmarmot-preload.so");
@@ -120,13 +117,13 @@ int doctor_command(const struct call *c)
                    "is neither beside this program nor in ../lib");
     }
     doctor_preload(&d, library);
-    if (c->run) {
+    if (call_has(c, "run")) {
         d.needs_run = doctor_lacks_glibc(c);
         doctor_trace(&d);
     } else if (doctor_find(&d, c->argv[0])) {
         doctor_program(&d);
     }
-    if (!c->run || verdict(&d) == FINDING_UNKNOWN) {
+    if (!call_has(c, "run") || verdict(&d) == FINDING_UNKNOWN) {
         doctor_node(&d);
     }
     doctor_users(&d);

@@ -147,7 +147,6 @@ static bool asks(const struct call *c, const char *verb, int argc)
 
 int files_command(const struct call *c)
 {
-    const struct archive_call *a = &c->archive;
     struct failure failure = {0};
     bool json = c->json;
     struct files_db db;
@@ -161,7 +160,7 @@ int files_command(const struct call *c)
             "[-o OUTPUT]");
         return 2;
     }
-    if (a->at != NULL || a->txid != NULL || a->history != NULL) {
+    if (call_selects_state(c)) {
         cli_fail(
             "marmot files reads a database file. For an earlier state, first "
             "run marmot restore -o FILE URL/DB.files -at TIME");
@@ -171,7 +170,7 @@ int files_command(const struct call *c)
         if (c->argc == 2) {
             files_db_list(&db, print_entry, &json);
         } else {
-            get(&db, c->argv[2], a->output);
+            get(&db, c->argv[2], call_value(c, "o"));
         }
         sql_close(&db.sql);
     }

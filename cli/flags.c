@@ -2,78 +2,201 @@
 
 #include <string.h>
 
-const struct flag command_flags[] = {
-    [C_PANE] = {"pane", "HOST:PORT",
-                "$MARMOT_PANE, the configuration, then localhost:6010",
-                "the control pane of the node to ask",
-                "The key comes from $AUTH_KEY. For the pane that the "
-                "configuration names, it also comes from /etc/default/marmot."},
-    [C_CONFIG] = {"config", "FILE", "/etc/marmot/marmot.conf",
-                  "the configuration of the node to ask",
-                  "Its bind-pane and tls-dir lines tell the command how to "
-                  "reach the node."},
-    [C_CA] = {"ca", "FILE", "the system's CAs",
-              "the CA certificate for -pane https://...", ""},
-    [C_JSON] = {"json", "", "", "print the result as JSON", ""},
-    [C_TIMEOUT] = {"timeout", "SECONDS", "30", "how long to wait for the node",
-                   ""},
-    [C_YES] = {"yes", "", "", "do not ask for confirmation", ""},
-    [C_AFTER] = {"after", "TXID", "the oldest event",
-                 "for changes: start after this transaction", ""},
-    [C_FOLLOW] = {"follow", "", "", "for changes: wait for new events", ""},
-    [C_TABLES] = {"tables", "NAME,...", "all",
-                  "for changes: show only these tables", "* matches any text."},
-    [C_ALL] = {"all", "", "",
-               "for status, backup, import and restore: include every database",
-               ""},
-    [C_RUN] =
-        {"run", "", "", "for doctor: run the program and report what it did",
-         "The program runs as under marmot run, and its writes are real."},
-    [C_SINGLETON] =
-        {"singleton", "DB", "",
-         "for run: run the program on one host at a time",
-         "DB is the name of a database, or its path if it contains a slash. "
-         "-timeout is how long the program may take to exit after SIGTERM."},
-    [C_FILES] = {"files", "[NAME=]DIR", "",
-                 "for run: mirror a directory to the standbys; repeatable",
-                 "It needs -singleton. NAME defaults to the last part of DIR, "
-                 "and must be the same on all hosts."},
-    [C_FILES_EXCLUDE] = {"files-exclude", "PATTERN", "",
-                         "for run: do not mirror matching files; repeatable",
-                         "A shell pattern matches the name of a file or "
-                         "directory, or the relative path if it has a slash."},
-    [C_FILES_DB] = {"files-db", "PATH", "DB.files",
-                    "for run: the replicated database for mirrored files", ""},
-    [C_FORWARD] =
-        {"forward", "[IP:]PORT:PORT", "",
-         "for run -singleton: serve the program on every host",
-         "Every host listens on the first port, and forwards TCP connections "
-         "to the active program, which listens on the second."},
-    [C_ONLINE] =
-        {"online", "", "", "for restore: do not stop any singleton",
-         "Use it only if no singleton keeps rows of that database in memory."},
-    [C_AT] = {"at", "TIME", "the newest state",
-              "for restore: the last archived state up to this time",
-              "Write 2026-12-15T14:05:00Z, '2026-12-15 14:05' for the local "
-              "time zone, or '10 minutes ago'."},
-    [C_TXID] = {"txid", "N", "",
-                "for restore: the last archived state up to this transaction",
-                ""},
-    [C_HISTORY] = {"history", "ID", "the database's own",
-                   "for restore: the history or cluster to restore from", ""},
-    [C_OUTPUT] = {"o", "FILE", "",
-                  "for restore: write a new file, without any node",
-                  "With -all, it names a directory. It is also the output of "
-                  "marmot files get."},
-    [C_ARCHIVE] = {"archive", "", "",
-                   "for verify: check the archive instead of the nodes' copies",
-                   ""},
-    [C_ARCHIVE_KEYS] =
-        {"archive-keys", "FILE", "the environment, then the configuration",
-         "a file that sets AWS_ACCESS_KEY_ID and the other S3 variables", ""},
-    [C_HELP] = {"help", "", "", "describe the command", ""},
-    [COMMAND_FLAGS] = {NULL, NULL, NULL, NULL, NULL},
+#include "mirror/options.h"
+
+#define MIRROR(name) .mirror = (name), .repeatable = true
+
+const struct command_flag command_flags[] = {
+    {{"pane", "HOST:PORT",
+      "$MARMOT_PANE, the configuration, then localhost:6010",
+      "the control pane of the node to ask",
+      "The key comes from $AUTH_KEY. For the pane that the configuration "
+      "names, it also comes from /etc/default/marmot."},
+     .commands = "*",
+     .tolerated = true},
+    {{"config", "FILE", "/etc/marmot/marmot.conf",
+      "the configuration of the node",
+      "Its bind-pane and tls-dir lines tell the command how to reach the "
+      "node."},
+     .commands = "* recover",
+     .tolerated = true},
+    {{"ca", "FILE", "the system's CAs",
+      "the CA certificate for -pane https://...", ""},
+     .commands = "*",
+     .tolerated = true},
+    {{"json", "", "", "print the result as JSON", ""},
+     .commands = "status info list move shuffle remove promote demote attach "
+                 "detach drop rename shards import backup restore history "
+                 "changes verify doctor files switchover retire help",
+     .tolerated = true},
+    {{"timeout", "SECONDS", "30", "how long to wait for an answer", ""},
+     .commands = "* post",
+     .tolerated = true},
+    {{"yes", "", "", "do not ask for confirmation", ""},
+     .commands = "upgrade remove drop restore recover",
+     .tolerated = true},
+    {{"after", "TXID", "the oldest event", "start after this transaction", ""},
+     .commands = "changes",
+     .tolerated = true},
+    {{"follow", "", "", "wait for new events", ""},
+     .commands = "changes",
+     .tolerated = true},
+    {{"tables", "NAME,...", "all", "show only these tables",
+      "* matches any text."},
+     .commands = "changes",
+     .list = true,
+     .tolerated = true},
+    {{"all", "", "", "include every database", ""},
+     .commands = "status import backup restore",
+     .tolerated = true},
+    {{"run", "", "", "run the program and report what it did",
+      "The program runs as under marmot run, and its writes are real."},
+     .commands = "doctor",
+     .tolerated = true},
+    {{"singleton", "DB", "", "run the program on one host at a time",
+      "DB is the name of a database, or its path if it contains a slash. "
+      "-timeout is how long the program may take to exit after SIGTERM."},
+     .commands = "run",
+     .tolerated = true},
+    {{"singleton", "", "", "run the program on one host at a time", ""},
+     .commands = "dev connect"},
+    {{"files", "[NAME=]DIR", "",
+      "mirror a directory to the standbys; repeatable",
+      "It needs -singleton. NAME defaults to the last part of DIR, and must be "
+      "the same on all hosts. marmot dev mirrors a copy of DIR in {dir}, or a "
+      "path that begins with {dir}."},
+     .commands = "dev connect run",
+     MIRROR(MIRROR_FLAG_FILES),
+     .tolerated = true},
+    {{"files-exclude", "PATTERN", "",
+      "do not mirror matching files; repeatable",
+      "A shell pattern matches the name of a file or directory, or the "
+      "relative path if it has a slash."},
+     .commands = "dev connect run",
+     MIRROR(MIRROR_FLAG_EXCLUDE),
+     .tolerated = true},
+    {{"files-db", "PATH", "DB.files",
+      "the replicated database for mirrored files", ""},
+     .commands = "run",
+     .mirror = MIRROR_FLAG_DB,
+     .tolerated = true},
+    {{"forward", "[IP:]PORT:PORT", "", "serve a singleton on every host",
+      "Every host listens on the first port, and forwards TCP connections to "
+      "the active program, which listens on the second."},
+     .commands = "connect run",
+     .tolerated = true},
+    {{"online", "", "", "do not stop any singleton",
+      "Use it only if no singleton keeps rows of that database in memory."},
+     .commands = "restore",
+     .tolerated = true},
+    {{"at", "TIME", "the newest state",
+      "the last archived state up to this time",
+      "Write 2026-12-15T14:05:00Z, '2026-12-15 14:05' for the local time zone, "
+      "or '10 minutes ago'."},
+     .commands = "restore",
+     .tolerated = true},
+    {{"txid", "N", "", "the last archived state up to this transaction", ""},
+     .commands = "restore",
+     .tolerated = true},
+    {{"history", "ID", "the database's own",
+      "the history or cluster to restore from", ""},
+     .commands = "restore",
+     .tolerated = true},
+    {{"o", "FILE", "", "write a new file, without any node",
+      "With -all, it names a directory."},
+     .commands = "restore files",
+     .tolerated = true},
+    {{"archive", "", "", "check the archive instead of the nodes' copies", ""},
+     .commands = "verify",
+     .tolerated = true},
+    {{"archive", "URL", "",
+      "archive all commits to a directory or to s3://BUCKET/PREFIX", ""},
+     .commands = "init"},
+    {{"archive-keys", "FILE", "the environment, then the configuration",
+      "a file that sets AWS_ACCESS_KEY_ID and the other S3 variables", ""},
+     .commands = "init restore history verify",
+     .tolerated = true},
+    {{"port", "N", "8001",
+      "the first of the three ports for {port}; 0 is any free port", ""},
+     .commands = "dev"},
+    {{"dashboard", "N", "6010", "the port of the dashboard; 0 is any free port",
+      ""},
+     .commands = "dev"},
+    {{"user", "USER", "marmot",
+      "the user of the node, which should be the application's", ""},
+     .commands = "init"},
+    {{"advertise", "HOST", "", "the address that other nodes connect to", ""},
+     .commands = "init join"},
+    {{"keep", "cluster|local", "",
+      "the rows to keep if this host's differ from the cluster's",
+      "The other rows are saved."},
+     .commands = "connect"},
+    {{"add", "", "", "give a connected service a further PATH", ""},
+     .commands = "connect"},
+    {{"test-commit", "", "",
+      "internal: make the test commit inside the service", ""},
+     .commands = "connect"},
+    {{"timeout", "SECONDS", "60",
+      "how long to wait for the node and the cluster", ""},
+     .commands = "init join connect disconnect upgrade uninstall"},
+    {{"dry-run", "", "", "only say what the command would do", ""},
+     .commands = "init join connect disconnect upgrade uninstall"},
+    {{"raft-path", "DIR", "", "the Raft directory of the stopped node", ""},
+     .commands = "recover"},
+    {{"node-id", "NODE", "", "check that the directory belongs to this node",
+      ""},
+     .commands = "recover"},
+    {{"accept-incomplete", "", "",
+      "continue although the node has yet to fetch a database", ""},
+     .commands = "recover"},
+    {{"from", "FILE", "", "make FILE the content of a database on all nodes",
+      ""},
+     .commands = "recover"},
+    {{"db", "NAME", "the only database", "the database that -from replaces",
+      ""},
+     .commands = "recover"},
+    {{"help", "", "", "describe the command", ""},
+     .commands = NULL,
+     .tolerated = true},
+    {.text = {.name = NULL}},
 };
+_Static_assert(sizeof command_flags / sizeof *command_flags <=
+                   COMMAND_FLAGS_MAX + 1,
+               "flags_next() takes 64 flags");
+
+static bool has_word(const char *words, const char *word)
+{
+    while (*words != '\0') {
+        size_t len = strcspn(words, " ");
+
+        if (len == strlen(word) && strncmp(words, word, len) == 0) {
+            return true;
+        }
+        words += len + (words[len] == ' ');
+    }
+    return false;
+}
+
+bool command_uses(const struct command *c, const struct command_flag *f)
+{
+    return f->commands == NULL || has_word(f->commands, c->name) ||
+           ((c->traits & COMMAND_ASKS_NODE) != 0 && has_word(f->commands, "*"));
+}
+
+const struct command_flag *command_flag_find(const struct command *c,
+                                             const char *name)
+{
+    const struct command_flag *found = NULL;
+
+    for (const struct command_flag *f = command_flags; f->text.name != NULL;
+         f++) {
+        if (strcmp(f->text.name, name) == 0 &&
+            (found == NULL || command_uses(c, f))) {
+            found = f;
+        }
+    }
+    return found;
+}
 
 void flags_known(const struct flag *flags, int switches, struct option *out)
 {

@@ -55,10 +55,14 @@ static void print_entry(const char *before, const char *name, const char *value,
     print_wrapped(text, COLUMN, COLUMN);
 }
 
-static void print_flag(const struct flag *flag, bool at_length)
+/* `users` names the commands that the flag is for, or is NULL. */
+static void print_flag(const struct flag *flag, const char *users,
+                       bool at_length)
 {
     char text[1024];
-    int n = snprintf(text, sizeof text, "%s", flag->brief);
+    int n = users != NULL
+                ? snprintf(text, sizeof text, "[%s] %s", users, flag->brief)
+                : snprintf(text, sizeof text, "%s", flag->brief);
 
     if (*flag->preset != '\0') {
         n += snprintf(text + n, sizeof text - (size_t)n, " (default %s)",
@@ -70,37 +74,36 @@ static void print_flag(const struct flag *flag, bool at_length)
     print_entry("-", flag->name, flag->value, text);
 }
 
-static void print_flags(const struct flag *flag, bool at_length)
+static const char *users_of(const struct command_flag *f)
 {
-    for (; flag->name != NULL; flag++) {
-        print_flag(flag, at_length);
-    }
-}
-
-static bool print_named(const char *heading, const struct flag *flag,
-                        const char *name)
-{
-    for (; flag->name != NULL; flag++) {
-        if (strcmp(flag->name, name) == 0) {
-            puts(heading);
-            print_flag(flag, true);
-            return true;
-        }
-    }
-    return false;
+    return f->commands != NULL && f->commands[0] != '*' ? f->commands : NULL;
 }
 
 bool help_print_flag(const struct flag *node_flags, const char *word)
 {
     const char *name = word + strspn(word, "-");
-    bool of_node;
+    bool found = false;
 
     if (command_find(word) != NULL || strcmp(name, "json") == 0 ||
         strcmp(name, "help") == 0) {
         return false;
     }
-    of_node = print_named("Flag of a node:", node_flags, name);
-    return print_named("Flag of the commands:", command_flags, name) || of_node;
+    for (const struct flag *f = node_flags; f->name != NULL; f++) {
+        if (strcmp(f->name, name) == 0) {
+            puts("Flag of a node:");
+            print_flag(f, NULL, true);
+            found = true;
+        }
+    }
+    for (const struct command_flag *f = command_flags; f->text.name != NULL;
+         f++) {
+        if (strcmp(f->text.name, name) == 0) {
+            puts("Flag of the commands:");
+            print_flag(&f->text, users_of(f), true);
+            found = true;
+        }
+    }
+    return found;
 }
 
 static void print_commands(void)
@@ -132,9 +135,14 @@ void cli_help(const struct flag *node_flags)
     puts(
         "\nFlags of the commands, with one or two dashes, and a value after "
         "`=` or a space:\n");
-    print_flags(command_flags, false);
+    for (const struct command_flag *f = command_flags; f->text.name != NULL;
+         f++) {
+        print_flag(&f->text, users_of(f), false);
+    }
     puts("\nFlags of a node:\n");
-    print_flags(node_flags, false);
+    for (const struct flag *f = node_flags; f->name != NULL; f++) {
+        print_flag(f, NULL, false);
+    }
     puts(
         "\nA node also reads its flags from variables: MARMOT_DB_DIR sets "
         "-db-dir.");
@@ -142,31 +150,56 @@ void cli_help(const struct flag *node_flags)
 
 void help_print_command(const struct command *c)
 {
-    printf("usage: marmot %s%s%s%s\n\n", c->name,
-           *c->arguments != '\0' ? " " : "", c->arguments,
-           c->run != NULL ? " [FLAG]..." : "");
+    printf("usage: marmot %s [FLAG]...%s%s\n\n", c->name,
+           *c->arguments != '\0' ? " " : "", c->arguments);
     print_wrapped(c->brief, 0, 0);
     if (*c->more != '\0') {
         putchar('\n');
         print_wrapped(c->more, 0, 0);
     }
-    if (c->run != NULL) {
-        puts("\nFlags:\n");
-        print_flags(command_flags, true);
+    puts("\nFlags:\n");
+    for (const struct command_flag *f = command_flags; f->text.name != NULL;
+         f++) {
+        if (command_uses(c, f)) {
+            print_flag(&f->text, NULL, true);
+        }
     }
 }
 
 /* ---- for programs -------------------------------------------------------- */
 
-static json_t *flags_json(const struct flag *flag)
+static json_t *flag_json(const struct flag *flag)
+{
+    return json_pack("{s:s, s:s, s:s, s:s, s:s}", "name", flag->name, "value",
+                     flag->value, "default", flag->preset, "brief", flag->brief,
+                     "more", flag->more);
+}
+
+static json_t *node_flags_json(const struct flag *flag)
 {
     json_t *all = json_array();
 
     for (; flag->name != NULL; flag++) {
-        json_array_append_new(
-            all, json_pack("{s:s, s:s, s:s, s:s, s:s}", "name", flag->name,
-                           "value", flag->value, "default", flag->preset,
-                           "brief", flag->brief, "more", flag->more));
+        json_array_append_new(all, flag_json(flag));
+    }
+    return all;
+}
+
+static json_t *command_flags_json(void)
+{
+    json_t *all = json_array();
+
+    for (const struct command_flag *f = command_flags; f->text.name != NULL;
+         f++) {
+        json_t *flag = flag_json(&f->text), *users = json_array();
+
+        for (const struct command *c = commands; c->name != NULL; c++) {
+            if (command_uses(c, f)) {
+                json_array_append_new(users, json_string(c->name));
+            }
+        }
+        json_object_set_new(flag, "commands", users);
+        json_array_append_new(all, flag);
     }
     return all;
 }
@@ -177,9 +210,10 @@ static json_t *commands_json(void)
 
     for (const struct command *c = commands; c->name != NULL; c++) {
         json_array_append_new(
-            all, json_pack("{s:s, s:s, s:s, s:s, s:b}", "name", c->name,
-                           "arguments", c->arguments, "brief", c->brief, "more",
-                           c->more, "asks_node", c->run != NULL));
+            all,
+            json_pack("{s:s, s:s, s:s, s:s, s:b}", "name", c->name, "arguments",
+                      c->arguments, "brief", c->brief, "more", c->more,
+                      "asks_node", (c->traits & COMMAND_ASKS_NODE) != 0));
     }
     return all;
 }
@@ -191,15 +225,15 @@ int help_command(const struct call *c)
 
     if (c->json) {
         all = json_pack("{s:o, s:o, s:o, s:o}", "flags",
-                        flags_json(c->node_flags), "commands", commands_json(),
-                        "command_flags", flags_json(command_flags),
+                        node_flags_json(c->node->flags), "commands",
+                        commands_json(), "command_flags", command_flags_json(),
                         "conditions", condition_reference());
         show_json(all);
         json_decref(all);
         return 0;
     }
     if (c->argc == 0) {
-        cli_help(c->node_flags);
+        cli_help(c->node->flags);
         return 0;
     }
     about = c->argc == 1 ? command_find(c->argv[0]) : NULL;

@@ -167,11 +167,8 @@ int import_command(const struct call *c)
 
 static bool names_backup_directory(const struct call *c)
 {
-    const struct archive_call *a = &c->archive;
-
-    return c->argc == (c->all ? 1 : 2) && a->at == NULL && a->txid == NULL &&
-           a->history == NULL && a->output == NULL &&
-           backup_directory_detect(c->argv[c->argc - 1]);
+    return c->argc == (c->all ? 1 : 2) && !call_selects_state(c) &&
+           !call_has(c, "o") && backup_directory_detect(c->argv[c->argc - 1]);
 }
 
 int restore_command(const struct call *c)

@@ -1,6 +1,7 @@
 /* The parts of the command line, for its own files.
  *
  *   cli.c      what is typed
+ *   call.c     the flags that a command has received
  *   config.c   the node's configuration file
  *   print.c    what all commands say things with
  *   commands.c all commands, flags.c all flags: the reference
@@ -30,39 +31,47 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct cli_node;
 struct command;
 struct config;
+struct flag;
 struct mirror_flags;
 
-/* The flags for an archive. A text is NULL if its flag is not given. */
-struct archive_call {
-    const char *at, *txid, *history, *output, *keys;
-    bool verify;
+struct call_flag {
+    const struct command_flag *row;
+    char *value; /* It is "" for a switch. */
 };
 
 /* What was given besides the command. */
 struct call {
-    const struct flag *node_flags; /* `help` lists them. */
-    const char *pane;              /* host:port or URL */
-    const char *ca;                /* file; NULL: the system's */
-    bool pinned;                   /* `ca` is the pane's own certificate. */
-    const char *key;               /* The AUTH_KEY may be NULL. */
-    const struct config *config;   /* It describes this host's node. */
-    bool json;                     /* answers for programs */
-    bool yes;                      /* nothing is asked back */
-    bool quiet;                    /* nothing is said when it fails */
-    const char *after, *tables;    /* -after, -tables; NULL */
-    bool follow, all, online;
-    bool run;                   /* -run */
-    const char *singleton;      /* The value of -singleton, or NULL. */
-    const char *forward;        /* The value of -forward, or NULL. */
-    struct mirror_flags *files; /* These are -files and its related flags. */
-    struct archive_call archive;
+    const struct command *command;
+    const struct cli_node *node;
+    const char *pane;            /* host:port or URL */
+    const char *ca;              /* file; NULL: the system's */
+    bool pinned;                 /* `ca` is the pane's own certificate. */
+    const char *key;             /* The AUTH_KEY may be NULL. */
+    const struct config *config; /* It describes this host's node. */
+    bool json;                   /* answers for programs */
+    bool quiet;                  /* nothing is said when it fails */
+    bool all;                    /* The command handles every database. */
+    struct mirror_flags *files;  /* These are -files and its related flags. */
     unsigned timeout_s;
     uint64_t retry_ms; /* Retry-After is followed for this much longer. */
     int argc;          /* of the command, without flags */
     char **argv;
+    char **program;          /* See COMMAND_STARTS_PROGRAM; it may be NULL. */
+    struct call_flag *flags; /* They are in the order of the command line. */
+    unsigned flag_count;
 };
+
+/* ---- call.c ---- */
+
+/* Returns the last value of the flag `name`, or NULL if it is not given. */
+const char *call_value(const struct call *c, const char *name);
+bool call_has(const struct call *c, const char *name);
+/* Returns true if a flag asks for an earlier state of a database. */
+bool call_selects_state(const struct call *c);
+void call_close(struct call *c);
 
 /* ---- print.c ---- */
 
@@ -158,7 +167,7 @@ int members_demote(const struct call *c);
 bool waiting_print(const json_t *document);
 /* Waits up to -timeout for a starting node, if the command depends on the
  * node's logs or databases. The command itself reports any failure. */
-void waiting_for_start(const char *command, const struct call *c);
+void waiting_for_start(const struct call *c);
 
 /* ---- databases.c ---- */
 

@@ -161,10 +161,6 @@ int lead_shuffle(const struct call *c)
     json_t *answer;
     int rv;
 
-    if (c->argc != 0) {
-        cli_fail("usage: marmot shuffle");
-        return 2;
-    }
     answer = http_post(c, "/shuffle");
     if (answer == NULL) {
         return 1;

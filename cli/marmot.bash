@@ -3,6 +3,7 @@
 _marmot()
 {
     local current=${COMP_WORDS[COMP_CWORD]} about=() known
+    local skip='  \[[a-z]' # the flags that belong to certain commands
 
     COMPREPLY=()
     if [ "$COMP_CWORD" -gt 1 ] && [[ ${COMP_WORDS[1]} != -* ]]; then
@@ -10,9 +11,9 @@ _marmot()
     fi
     if [ "$COMP_CWORD" -eq 1 ] || [[ $current == -* ]] ||
         [ "${about[0]-}" = help ]; then
-        [ "${about[0]-}" != help ] || about=()
+        [ "${about[0]-}" != help ] || about=() skip='^$'
         known=$("${COMP_WORDS[0]}" help "${about[@]}" 2>/dev/null |
-            sed -n 's/^  \(-\{0,1\}[a-z][a-z-]*\).*/\1/p')
+            sed -n -e "/$skip/d" -e 's/^  \(-\{0,1\}[a-z][a-z-]*\).*/\1/p')
         mapfile -t COMPREPLY < <(compgen -W "$known" -- "$current")
     fi
 }

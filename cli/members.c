@@ -46,7 +46,8 @@ static int prepare(struct change *change)
         change->call.retry_ms = singleton_handover_ms(c);
     }
     snprintf(change->path, sizeof change->path, "/%s/node/%" PRIu64 "%s",
-             change->command, change->node.id, c->yes ? "?yes=1" : "");
+             change->command, change->node.id,
+             call_has(c, "yes") ? "?yes=1" : "");
     return 0;
 }
 

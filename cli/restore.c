@@ -49,8 +49,8 @@ static bool confirm(struct restore *r)
 {
     char line[DB_NAME_MAX + 8] = "";
 
-    if (r->call->yes || r->request.importing || !isatty(STDIN_FILENO) ||
-        !isatty(STDERR_FILENO)) {
+    if (call_has(r->call, "yes") || r->request.importing ||
+        !isatty(STDIN_FILENO) || !isatty(STDERR_FILENO)) {
         return true;
     }
     fprintf(stderr,

@@ -10,12 +10,14 @@ static bool check_files(const struct call *c)
     struct mirror_options options;
     struct failure failure = {0};
 
-    return mirror_options_parse(&options, c->singleton, c->files, &failure) ||
+    return mirror_options_parse(&options, call_value(c, "singleton"), c->files,
+                                &failure) ||
            cli_fail("%s", failure.why) == 0;
 }
 
 int run_command(const struct call *c)
 {
+    const char *forward = call_value(c, "forward");
     struct library_runner runner;
     char database[PATH_MAX];
     struct singleton_options options = {
@@ -23,13 +25,8 @@ int run_command(const struct call *c)
     const char *mirror_argv[MIRROR_ARGV_MAX];
     int status;
 
-    if (c->argc < 1) {
-        cli_fail("usage: marmot run [-singleton DB] -- PROGRAM [ARGUMENT]...");
-        return 2;
-    }
-    if (c->forward != NULL &&
-        (c->singleton == NULL ||
-         !forward_ports_parse(c->forward, &options.forward))) {
+    if (forward != NULL && (!call_has(c, "singleton") ||
+                            !forward_ports_parse(forward, &options.forward))) {
         cli_fail(FORWARD_PORTS_USAGE);
         return 2;
     }
@@ -43,7 +40,7 @@ int run_command(const struct call *c)
     if (library_preload() != 0) {
         return cli_fail("cannot set LD_PRELOAD: out of memory");
     }
-    if (c->singleton == NULL) {
+    if (!call_has(c, "singleton")) {
         return runner.run(c->argv);
     }
     status = singleton_path(c, database, sizeof database);

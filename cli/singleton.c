@@ -72,27 +72,27 @@ static json_t *get_hosted(const struct call *c, const char *name)
 /* The node may start after the supervisor, so this function waits for it. */
 int singleton_path(const struct call *c, char *out, size_t size)
 {
+    const char *db = call_value(c, "singleton"), *path;
     struct call call = *c;
-    const char *path;
     json_t *health;
 
-    if (strchr(c->singleton, '/') != NULL) {
-        snprintf(out, size, "%s", c->singleton);
+    if (strchr(db, '/') != NULL) {
+        snprintf(out, size, "%s", db);
         return 0;
     }
-    if (!is_name(c->singleton)) {
+    if (!is_name(db)) {
         cli_fail(
             "-singleton %s: give the name of a database, or a path with "
             "a slash",
-            c->singleton);
+            db);
         return 2;
     }
-    while ((health = get_hosted(&call, c->singleton)) == NULL) {
+    while ((health = get_hosted(&call, db)) == NULL) {
         if (!call.quiet) {
             cli_fail(
                 "singleton %s: waiting for the node to host it. For a "
                 "database that does not exist yet, give its path instead",
-                c->singleton);
+                db);
         }
         call.quiet = true;
         (void)poll(NULL, 0, 2 * POLL_MS);

@@ -148,7 +148,7 @@ int singleton_pause(const struct call *c, const char *db)
     json_t *status, *names;
     int rv = 0;
 
-    if (c->online || current.names != NULL) {
+    if (call_has(c, "online") || current.names != NULL) {
         return 0;
     }
     status = http_get(c, "/status?limit=0", false);

@@ -140,7 +140,7 @@ static int verify(const struct call *c, const char *name)
                  name);
         return 2;
     }
-    if (c->archive.verify) {
+    if (call_has(c, "archive")) {
         return archive_verify(c, name);
     }
     patient.timeout_s = PATIENCE_S;
@@ -188,7 +188,7 @@ static int verify_all(const struct call *c)
     json_array_foreach(json_object_get(document, "databases"), i, d)
     {
         const char *name = json_string_value(json_object_get(d, "name"));
-        if (name != NULL && (c->archive.verify || may_be_replicated(d)) &&
+        if (name != NULL && (call_has(c, "archive") || may_be_replicated(d)) &&
             !status_has_no_pages(d)) {
             rv = verify(c, name) != 0 || rv != 0;
         }

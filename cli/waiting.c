@@ -1,29 +1,13 @@
 /* Commands on a node that is still starting or looking for its cluster. */
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "cli/commands.h"
 #include "cli/internal.h"
 
 #define POLL_US 100000u
 #define SILENT_MS 2000u
-
-/* The commands that only show the node's state must answer at once. */
-static bool needs_started_node(const char *command, const struct call *c)
-{
-    static const char *const names[] = {
-        "attach", "backup", "changes", "demote",     "detach", "drop",
-        "import", "move",   "promote", "remove",     "rename", "restore",
-        "retire", "shards", "shuffle", "switchover", "verify"};
-
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        if (strcmp(command, names[i]) == 0) {
-            return c->archive.output == NULL;
-        }
-    }
-    return false;
-}
 
 /* A node that is replaying a long log may answer late, so this request has the
  * command's timeout. */
@@ -40,12 +24,13 @@ static bool is_starting(const struct call *c)
     return starting;
 }
 
-void waiting_for_start(const char *command, const struct call *c)
+void waiting_for_start(const struct call *c)
 {
+    bool waits = (c->command->traits & COMMAND_WAITS) != 0 && !call_has(c, "o");
     uint64_t began_ms = clock_ms();
     bool announced = false;
 
-    while (needs_started_node(command, c) && is_starting(c)) {
+    while (waits && is_starting(c)) {
         uint64_t waited_ms = clock_ms() - began_ms;
 
         if (waited_ms >= c->timeout_s * UINT64_C(1000)) {

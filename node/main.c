@@ -11,9 +11,7 @@
 #include "base/invariant.h"
 #include "base/log.h"
 #include "cli/cli.h"
-#include "cli/dev/dev.h"
 #include "cli/library.h"
-#include "cli/setup/setup.h"
 #include "consensus/transport/secrets.h"
 #include "mirror/process.h"
 #include "node/archive/archiver.h"
@@ -109,21 +107,22 @@ static bool backs_up_to_stdout(int argc, char **argv)
 
 static int run_command_line(int argc, char **argv)
 {
-    if (strcmp(argv[1], "recover") == 0) {
-        return recover_run(argc - 1, argv + 1);
+    const struct cli_node node = {node_flag_texts(), node_flag_is_of_host,
+                                  recover_run, print_secret};
+
+    return cli_main(argc, argv, &node);
+}
+
+/* A setup command's test commit, and the programs of marmot dev, need the
+ * restrictions that the other commands lift. */
+static void allow_own_files(const struct command *command)
+{
+    if (command != NULL && command->setup == NULL) {
+        process_open_unsupervised();
+        if ((command->traits & COMMAND_STARTS_PROGRAM) == 0) {
+            process_allow_plain_files();
+        }
     }
-    if (argc == 2 && strcmp(argv[1], "secret") == 0) {
-        return print_secret();
-    }
-    if (setup_is_command(argv[1])) {
-        return setup_run(argc - 1, argv + 1);
-    }
-    process_open_unsupervised();
-    if (strcmp(argv[1], "dev") == 0) {
-        return dev_run(argc - 1, argv + 1);
-    }
-    process_allow_plain_files();
-    return cli_main(argc, argv, node_flag_texts());
 }
 
 int main(int argc, char **argv)
@@ -141,9 +140,8 @@ int main(int argc, char **argv)
     cli_move_command_first(argc, argv);
     if (argc > 1 && strcmp(argv[1], "run") == 0) {
         /* The program inherits the process unchanged. */
-        return process_prepare_run(argv) != 0
-                   ? 1
-                   : cli_main(argc, argv, node_flag_texts());
+        return process_prepare_run(argv) != 0 ? 1
+                                              : run_command_line(argc, argv);
     }
     if (backs_up_to_stdout(argc, argv) && fcntl(STDOUT_FILENO, F_GETFD) < 0) {
         fputs(
@@ -163,6 +161,7 @@ int main(int argc, char **argv)
         argv[1] = (char *)"version"; /* no flag: -v is -verbose */
     }
     if (argc > 1 && argv[1][0] != '-') {
+        allow_own_files(command_find(argv[1]));
         return run_command_line(argc, argv);
     }
     options_hide_secrets(argc, argv);

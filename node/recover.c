@@ -14,6 +14,7 @@
 #include "base/flags.h"
 #include "base/probe.h"
 #include "cli/config.h"
+#include "cli/internal.h"
 #include "cli/node_name.h"
 #include "consensus/store/recover.h"
 #include "node/core/owner.h"
@@ -34,18 +35,6 @@ struct recovery {
     struct uuid cluster; /* the new one */
 };
 
-static const char usage[] =
-    "usage: marmot recover [-config FILE] [-raft-path DIR] "
-    "[-accept-incomplete] [-yes]\n"
-    "       marmot recover -from FILE [-db NAME] [-config FILE] [-raft-path "
-    "DIR] [-yes]\n"
-    "\n"
-    "The first form turns a stopped node into a cluster of one, after the "
-    "majority\n"
-    "is permanently lost. The second form makes FILE the content of a database "
-    "on\n"
-    "all nodes. See marmot help recover.\n";
-
 static const char incomplete_advice[] =
     "A cluster of one cannot fetch the missing data, so nothing was changed.\n"
     "Do one of the following:\n"
@@ -65,49 +54,18 @@ static int complain(const char *why)
     return 2;
 }
 
-/* Returns 0, -1 when help was shown, or the exit status. */
-static int parse(int argc, char **argv, struct recovery *r)
+/* Returns 0 or the exit status. */
+static int take_flags(const struct call *c, struct recovery *r)
 {
-    static const struct option known[] = {
-        {"raft-path", required_argument, NULL, 'r'},
-        {"config", required_argument, NULL, 'c'},
-        {"node-id", required_argument, NULL, 'n'},
-        {"from", required_argument, NULL, 'f'},
-        {"db", required_argument, NULL, 'd'},
-        {"accept-incomplete", no_argument, NULL, 'a'},
-        {"yes", no_argument, NULL, 'y'},
-        {"help", no_argument, NULL, 'h'},
-        {"h", no_argument, NULL, 'h'},
-        {NULL, 0, NULL, 0},
-    };
-    struct flags flags = {.known = known};
-    char why[512];
-    int flag;
-
-    while ((flag = flags_next(&flags, argc, argv, why, sizeof why)) != -1) {
-        if (flag == 'r') {
-            r->raft_path = optarg;
-        } else if (flag == 'f') {
-            r->from = optarg;
-        } else if (flag == 'd') {
-            r->name = optarg;
-        } else if (flag == 'y') {
-            r->yes = true;
-        } else if (flag == 'a') {
-            r->accept_incomplete = true;
-        } else if (flag == 'h') {
-            fputs(usage, stdout);
-            return -1;
-        } else if (flag == 'c') {
-            r->config = optarg;
-        } else if (flag != 'n') {
-            return complain(why);
-        } else if (node_name_valid(optarg)) {
-            r->node = optarg;
-        } else {
-            return complain(
-                "-node-id: must be a positive number or a host name");
-        }
+    r->raft_path = call_value(c, "raft-path");
+    r->config = call_value(c, "config");
+    r->node = call_value(c, "node-id");
+    r->from = call_value(c, "from");
+    r->name = call_value(c, "db");
+    r->yes = call_has(c, "yes");
+    r->accept_incomplete = call_has(c, "accept-incomplete");
+    if (r->node != NULL && !node_name_valid(r->node)) {
+        return complain("-node-id: must be a positive number or a host name");
     }
     if (r->raft_path == NULL && r->config == NULL) {
         r->raft_path = environment_flag("raft-path");
@@ -117,12 +75,14 @@ static int parse(int argc, char **argv, struct recovery *r)
         probe_path(CONFIG_PATH) != ERR_NOT_FOUND) {
         r->config = CONFIG_PATH;
     }
-    if ((r->raft_path == NULL && r->config == NULL) || optind < argc ||
-        (r->name != NULL && r->from == NULL)) {
-        fputs(usage, stderr);
-        return 2;
+    if (r->raft_path == NULL && r->config == NULL) {
+        return complain(
+            "cannot find the node. Add -raft-path DIR or -config FILE; see "
+            "marmot help recover");
     }
-    return 0;
+    return r->name != NULL && r->from == NULL
+               ? complain("-db needs -from FILE; see marmot help recover")
+               : 0;
 }
 
 /* With -claim the parser derives the paths, and checks nothing else. */
@@ -331,18 +291,18 @@ static int make_truth(const struct recovery *r)
     return recover_from(&from);
 }
 
-int recover_run(int argc, char **argv)
+int recover_run(const struct call *c)
 {
     static struct recovery r;
     struct recover *store;
     char why[1024];
-    int rv = parse(argc, argv, &r), status;
+    int rv = take_flags(c, &r), status;
 
     if (rv == 0) {
         rv = read_config(&r);
     }
     if (rv != 0) {
-        return rv < 0 ? 0 : rv;
+        return rv;
     }
     rv = roster_read(r.raft_path, &r.roster, why, sizeof why);
     if (rv == 0 && r.roster.joining && r.roster.n == 0) {

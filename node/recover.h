@@ -2,9 +2,9 @@
 #ifndef NODE_RECOVER_H
 #define NODE_RECOVER_H
 
-#include "node/node.h"
+struct call;
 
 /* `marmot recover`; returns the exit status. */
-int recover_run(int argc, char **argv);
+int recover_run(const struct call *c);
 
 #endif

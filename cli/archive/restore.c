@@ -24,32 +24,33 @@ static bool parse_txid(const char *text, uint64_t *out)
 
 static int parse_target(const struct call *c, struct rebuild_target *out)
 {
-    const struct archive_call *a = &c->archive;
+    const char *at = call_value(c, "at"), *txid = call_value(c, "txid");
+    const char *history = call_value(c, "history");
     char when[TIMESTAMP_BYTES], zone[TIMESTAMP_BYTES];
     bool local = false;
 
-    out->kind = a->at != NULL     ? REBUILD_TIME
-                : a->txid != NULL ? REBUILD_TXID
-                                  : REBUILD_NEWEST;
-    if (a->at != NULL && a->txid != NULL) {
+    out->kind = at != NULL     ? REBUILD_TIME
+                : txid != NULL ? REBUILD_TXID
+                               : REBUILD_NEWEST;
+    if (at != NULL && txid != NULL) {
         cli_fail("give either -at or -txid");
-    } else if (a->history != NULL && !history_choice_valid(a->history)) {
+    } else if (history != NULL && !history_choice_valid(history)) {
         return cli_fail(
             "-history %s: not the id of a timeline, history or cluster. "
             "`marmot "
             "history` lists them",
-            a->history);
-    } else if (a->txid != NULL && !parse_txid(a->txid, &out->txid)) {
-        cli_fail("-txid %s: must be a number", a->txid);
-    } else if (a->at != NULL && !timestamp_parse(a->at, timestamp_now(),
-                                                 &out->time_ms, &local)) {
+            history);
+    } else if (txid != NULL && !parse_txid(txid, &out->txid)) {
+        cli_fail("-txid %s: must be a number", txid);
+    } else if (at != NULL &&
+               !timestamp_parse(at, timestamp_now(), &out->time_ms, &local)) {
         cli_fail(
             "-at %s: not a valid time. Write '2026-12-15 14:05', "
             "2026-12-15T14:05:00Z or '10 minutes ago'",
-            a->at);
+            at);
     } else {
-        if (a->at != NULL) {
-            fprintf(stderr, "marmot: -at '%s' is %s%s%s\n", a->at,
+        if (at != NULL) {
+            fprintf(stderr, "marmot: -at '%s' is %s%s%s\n", at,
                     timestamp_local(out->time_ms, when),
                     local ? ", assuming the local time zone " : "",
                     local ? timestamp_zone(out->time_ms, zone) : "");
@@ -163,10 +164,10 @@ static int find_source(const struct call *c, struct source *s)
 
 static int restore_to_file(const struct call *c, struct source *s)
 {
-    int rv = check_unused(c->archive.output);
+    int rv = check_unused(call_value(c, "o"));
 
     rv = rv == 0 ? find_source(c, s) : rv;
-    return rv == 0 ? archive_write_file(c, s, c->archive.output) : rv;
+    return rv == 0 ? archive_write_file(c, s, call_value(c, "o")) : rv;
 }
 
 static int restore_to_node(const struct call *c, struct source *s)
@@ -194,21 +195,19 @@ static int restore_to_node(const struct call *c, struct source *s)
 
 bool restore_is_from_archive(const struct call *c)
 {
-    const struct archive_call *a = &c->archive;
-
-    return c->all || a->output != NULL || a->at != NULL || a->txid != NULL ||
-           a->history != NULL || (c->argc == 2 && storage_is_url(c->argv[1]));
+    return c->all || call_has(c, "o") || call_selects_state(c) ||
+           (c->argc == 2 && storage_is_url(c->argv[1]));
 }
 
 int restore_from_archive(const struct call *c)
 {
-    const char *output = c->archive.output;
-    struct source s = {
-        .from = {.choice = c->archive.history, .target.time_ms = INT64_MAX}};
+    const char *output = call_value(c, "o");
+    struct source s = {.from = {.choice = call_value(c, "history"),
+                                .target.time_ms = INT64_MAX}};
     int rv;
 
     if (c->argc != (output != NULL || c->all ? 1 : 2) ||
-        (c->all && c->archive.txid != NULL) ||
+        (c->all && call_has(c, "txid")) ||
         (output != NULL && (output[0] == '\0' || strlen(output) >= PATH_MAX))) {
         cli_fail(
             "usage: marmot restore DB URL, or marmot restore -o FILE URL/DB; "

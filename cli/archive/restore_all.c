@@ -24,10 +24,10 @@ struct restore_all {
 
 static int write_below(const struct call *c, struct source *s, const char *file)
 {
-    size_t top = strlen(c->archive.output);
+    size_t top = strlen(call_value(c, "o"));
     char path[PATH_MAX];
 
-    if (snprintf(path, sizeof path, "%s/%s", c->archive.output, file) >=
+    if (snprintf(path, sizeof path, "%s/%s", call_value(c, "o"), file) >=
         (int)sizeof path) {
         return cli_fail("the path of %s is too long", s->name);
     }
@@ -377,7 +377,7 @@ int archive_restore_all(const struct call *c, struct source *common)
     struct restore_all r = {.call = c, .common = common};
     int rv;
 
-    if (c->archive.output == NULL &&
+    if (!call_has(c, "o") &&
         (r.status = http_get(c, "/status", false)) == NULL) {
         return 1;
     }
@@ -391,8 +391,7 @@ int archive_restore_all(const struct call *c, struct source *common)
     }
     if (r.failed > 0) {
         rv = cli_fail("%u of the databases failed; see above", r.failed);
-    } else if (rv == 0 && json_object_size(r.done) == 0 &&
-               c->archive.at == NULL) {
+    } else if (rv == 0 && json_object_size(r.done) == 0 && !call_has(c, "at")) {
         rv = cli_fail(
             "%s has no database to restore. Give a directory from marmot "
             "backup -all, or an archive. For dropped databases, add -at",

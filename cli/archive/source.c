@@ -14,7 +14,7 @@
 
 int archive_open(const struct call *c, const char *url, struct storage **out)
 {
-    const char *keys = c->archive.keys;
+    const char *keys = call_value(c, "archive-keys");
     char why[STORAGE_WHY_BYTES];
 
     if (keys == NULL && getenv("AWS_ACCESS_KEY_ID") == NULL &&

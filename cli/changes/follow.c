@@ -90,16 +90,15 @@ static int on_bytes(void *arg, const void *bytes, size_t len)
 /* Returns the request path, which the caller frees, or NULL without memory. */
 static char *path_of(const struct call *c)
 {
-    char *after =
-        curl_easy_escape(NULL, c->after != NULL ? c->after : "oldest", 0);
-    char *tables =
-        curl_easy_escape(NULL, c->tables != NULL ? c->tables : "*", 0);
+    const char *txid = call_value(c, "after"), *names = call_value(c, "tables");
+    char *after = curl_easy_escape(NULL, txid != NULL ? txid : "oldest", 0);
+    char *tables = curl_easy_escape(NULL, names != NULL ? names : "*", 0);
     char *path = NULL;
 
     if (after == NULL || tables == NULL ||
         asprintf(&path, "/changes/%s?after=%s%s%s", c->argv[0], after,
-                 c->tables != NULL ? "&tables=" : "",
-                 c->tables != NULL ? tables : "") < 0) {
+                 names != NULL ? "&tables=" : "",
+                 names != NULL ? tables : "") < 0) {
         path = NULL;
     }
     curl_free(after);
@@ -109,7 +108,7 @@ static char *path_of(const struct call *c)
 
 int follow_command(const struct call *c)
 {
-    struct following f = {.follow = c->follow};
+    struct following f = {.follow = call_has(c, "follow")};
     struct http_sink sink = {&f, on_header, on_bytes};
     struct call call = *c;
     char *path;

@@ -341,10 +341,6 @@ int post_command(const struct call *c)
     char *tables;
     int rv;
 
-    if (c->argc != 1) {
-        cli_fail("usage: marmot post URL <LINES");
-        return 2;
-    }
     url = url_of_program(c->argv[0]);
     tables = url_tables(url);
     for (unsigned i = 0; i < count; i++) {

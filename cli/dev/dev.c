@@ -12,7 +12,6 @@
 
 #include "base/err.h"
 #include "base/flags.h"
-#include "cli/commands.h"
 #include "cli/dev/child.h"
 #include "cli/dev/console.h"
 #include "cli/dev/dashboard.h"
@@ -70,52 +69,14 @@ static int take_words(struct dev *d, int count, char **words)
     return 0;
 }
 
-/* Returns 0, -1 after printing the help, or an exit status. */
-static int parse(struct dev *d, int argc, char **argv)
+static bool take_port(const struct call *c, const char *flag, uint64_t *out)
 {
-    static const struct option known[] = {
-        {"singleton", no_argument, NULL, 's'},
-        {"files", required_argument, NULL, 'm'},
-        {"files-exclude", required_argument, NULL, 'x'},
-        {"port", required_argument, NULL, 'p'},
-        {"dashboard", required_argument, NULL, 'd'},
-        {"help", no_argument, NULL, 'h'},
-        {"h", no_argument, NULL, 'h'},
-        {NULL, 0, NULL, 0}};
-    static const int repeatable[] = {'m', 'x', 0};
-    struct flags flags = {.known = known, .repeatable = repeatable};
-    int own = 1, flag;
-    char why[512];
+    const char *text = call_value(c, flag);
 
-    while (own < argc && strcmp(argv[own], "--") != 0) {
-        own++;
-    }
-    d->hosts.program = own + 1 < argc ? argv + own + 1 : NULL;
-    while ((flag = flags_next(&flags, own, argv, why, sizeof why)) != -1) {
-        if (flag == 'h') {
-            help_print_command(command_find("dev"));
-            return -1;
-        }
-        if (flag == FLAG_WRONG) {
-            cli_fail("%s", why);
-            return 2;
-        }
-        if (flag == 'm' || flag == 'x') {
-            mirror_flags_add(
-                &d->hosts.files,
-                flag == 'm' ? MIRROR_FLAG_FILES : MIRROR_FLAG_EXCLUDE, optarg);
-            continue;
-        }
-        d->hosts.singleton |= flag == 's';
-        if (flag != 's' && !flags_number(optarg, 0, PORT_MAX - HOSTS,
-                                         flag == 'p' ? &d->program_port
-                                                     : &d->dashboard_port)) {
-            cli_fail("%s: a port is a number from 0 to %u", optarg,
-                     PORT_MAX - HOSTS);
-            return 2;
-        }
-    }
-    return take_words(d, own - optind, argv + optind);
+    *out = NOT_ASKED;
+    return text == NULL || flags_number(text, 0, PORT_MAX - HOSTS, out) ||
+           cli_fail("%s: a port is a number from 0 to %u", text,
+                    PORT_MAX - HOSTS) == 0;
 }
 
 /* ---- files --------------------------------------------------------------- */
@@ -379,13 +340,17 @@ static void finish(struct dev *d)
     }
 }
 
-int dev_run(int argc, char **argv)
+int dev_run(const struct call *c)
 {
-    struct dev d = {.program_port = NOT_ASKED, .dashboard_port = NOT_ASKED};
-    int status = parse(&d, argc, argv);
+    struct dev d = {.hosts = {.program = c->program,
+                              .singleton = call_has(c, "singleton"),
+                              .files = *c->files}};
+    int status;
 
-    if (status != 0) {
-        return status < 0 ? 0 : status;
+    if (!take_port(c, "port", &d.program_port) ||
+        !take_port(c, "dashboard", &d.dashboard_port) ||
+        take_words(&d, c->argc, c->argv) != 0) {
+        return 2;
     }
     for (unsigned i = 0; i < HOSTS; i++) {
         d.hosts.list[i] = (struct host){.name = (char)('a' + i), .output = -1};

@@ -10,7 +10,8 @@
 #ifndef CLI_DEV_DEV_H
 #define CLI_DEV_DEV_H
 
-/* argv[0] is "dev". Returns the exit status. */
-int dev_run(int argc, char **argv);
+struct call;
+
+int dev_run(const struct call *c);
 
 #endif

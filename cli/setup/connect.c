@@ -16,7 +16,6 @@
 #include "base/local_files.h"
 #include "cli/config.h"
 #include "cli/internal.h"
-#include "cli/setup/commands.h"
 #include "cli/setup/connection.h"
 #include "cli/setup/disconnect.h"
 #include "cli/setup/drop_in.h"
@@ -26,6 +25,7 @@
 #include "cli/setup/placement.h"
 #include "cli/setup/proof.h"
 #include "cli/setup/settings.h"
+#include "cli/setup/setup.h"
 #include "vfs/file/folder_names.h"
 #include "vfs/shared/path.h"
 
@@ -34,7 +34,7 @@
 #define LIST_FILES_MS 5000u
 
 struct connect {
-    const struct setup_call *call;
+    const struct call *call;
     struct connection connection;
     struct placement placement;
     struct account user; /* The service runs as this user. */
@@ -224,7 +224,7 @@ static bool check_other_path(const struct connect *k)
             "databases needs them below one connected directory",
             c->unit.name, k->other.path);
     }
-    return k->call->add || k->former.path[0] != '\0' ||
+    return call_has(k->call, "add") || k->former.path[0] != '\0' ||
            system_fail(
                "%s is connected to %s. If %s should be the same database, "
                "correct the application's path or symbolic link. If the "
@@ -313,7 +313,7 @@ static bool check_unconnected(const struct connect *k)
 
 static bool check_rows(struct connect *k)
 {
-    const char *keep = k->call->keep;
+    const char *keep = call_value(k->call, "keep");
     struct placement *p = &k->placement;
 
     k->cluster_had_it = placement_has_parked(p);
@@ -340,9 +340,9 @@ static bool check_rows(struct connect *k)
 /* The host that supplies the rows also supplies the files. */
 static bool check_files(struct connect *k, const char *role)
 {
-    const char *keep = k->call->keep;
+    const char *keep = call_value(k->call, "keep");
 
-    return mirrored_parse(&k->mirrored, &k->call->files, &k->connection, role,
+    return mirrored_parse(&k->mirrored, k->call->files, &k->connection, role,
                           k->settings) &&
            mirrored_check(&k->mirrored, &k->placement,
                           k->placement.imports ||
@@ -366,7 +366,7 @@ static bool compose_drop_in(struct connect *k)
             .library = library,
             .program = k->supervised ? install_program() : NULL,
             .singleton = c->singleton ? role : NULL,
-            .forward = k->call->forward,
+            .forward = call_value(k->call, "forward"),
             .files = k->mirrored.flags,
             .writable = k->mirrored.writable,
             .group = k->user.uid != k->placement.user.uid ? group : NULL});
@@ -385,16 +385,17 @@ static bool compose_drop_in(struct connect *k)
 static bool prepare(struct connect *k)
 {
     struct connection *c = &k->connection;
-    const char *keep = k->call->keep;
+    const char *keep = call_value(k->call, "keep");
     struct account node;
 
     if (keep != NULL && strcmp(keep, "local") != 0 &&
         strcmp(keep, "cluster") != 0) {
         return system_fail("-keep %s: must be cluster or local", keep);
     }
-    c->singleton = k->call->singleton;
-    if (k->call->forward != NULL &&
-        (!c->singleton || !forward_ports_parse(k->call->forward, &k->ports))) {
+    c->singleton = call_has(k->call, "singleton");
+    if (call_has(k->call, "forward") &&
+        (!c->singleton ||
+         !forward_ports_parse(call_value(k->call, "forward"), &k->ports))) {
         return system_fail(FORWARD_PORTS_USAGE);
     }
     k->settings = node_service_settings();
@@ -549,7 +550,7 @@ static void report_local_files(const struct connection *c)
 static void report(const struct connect *k)
 {
     const struct connection *c = &k->connection;
-    bool only_active = c->singleton && k->call->forward == NULL;
+    bool only_active = c->singleton && !call_has(k->call, "forward");
 
     printf("%s is connected to %s through %s.\n", c->unit.name, c->path,
            c->singleton    ? "marmot run -singleton"
@@ -572,7 +573,7 @@ static void report(const struct connect *k)
     }
 }
 
-bool setup_connect(const struct setup_call *c)
+bool setup_connect(const struct call *c)
 {
     struct connect k = {.call = c};
     bool prepared = prepare(&k), done = prepared && change(&k);

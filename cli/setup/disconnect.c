@@ -4,11 +4,11 @@
 #include <stdlib.h>
 
 #include "cli/config.h"
-#include "cli/setup/commands.h"
 #include "cli/setup/connection.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/placement.h"
 #include "cli/setup/settings.h"
+#include "cli/setup/setup.h"
 
 /* The files are released only after the node has lost their path, because a
  * node would replace the commits that a program then makes. */
@@ -129,7 +129,7 @@ static bool disconnect_all(const struct connection *all, unsigned count)
     return done && system_reload_units(NODE_SERVICE);
 }
 
-bool setup_disconnect(const struct setup_call *call)
+bool setup_disconnect(const struct call *call)
 {
     char *settings = node_service_settings();
     struct unit unit;

@@ -8,12 +8,13 @@
 #include <unistd.h>
 
 #include "archive/s3_settings.h"
+#include "cli/cli.h"
 #include "cli/config.h"
-#include "cli/setup/commands.h"
 #include "cli/setup/install.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/peers.h"
 #include "cli/setup/settings.h"
+#include "cli/setup/setup.h"
 #include "cli/setup/system.h"
 #include "cli/setup/token.h"
 
@@ -39,7 +40,6 @@ static bool read_own(const char *settings, struct token_content *t)
         return false;
     }
     *t = (struct token_content){
-        .settings = settings_shared(settings),
         .secret = read_setting_file(settings, "secret-file"),
         .user = system_format("%s", user.name),
         .archive_keys = read_setting_file(settings, "archive-keys")};
@@ -47,14 +47,14 @@ static bool read_own(const char *settings, struct token_content *t)
            system_fail("cannot read the secret-file of " CONFIG_PATH);
 }
 
-bool setup_token(const struct setup_call *c)
+bool setup_token(const struct call *c)
 {
     char *settings = node_service_settings(), *token = NULL;
     struct token_content t = {0};
     bool done = settings != NULL && read_own(settings, &t);
 
-    (void)c;
     if (done) {
+        t.settings = settings_shared(settings, c->node->is_host_flag);
         token = token_encode(&t);
         done = token != NULL ? puts(token) >= 0
                              : system_fail(CONFIG_PATH " is not UTF-8 text");
@@ -168,15 +168,14 @@ static bool find_user(const char *name, struct account *out)
 }
 
 /* Returns the configuration, or NULL after a message. */
-static char *compose(const struct setup_call *c, const struct token_content *t,
+static char *compose(const struct call *c, const struct token_content *t,
                      bool creates)
 {
     char *peers = settings_get(t->settings, "peers", "");
     char own[ADDRESS_MAX] = "", bind[ADDRESS_MAX];
     unsigned count = peers != NULL ? peers_find_own(peers, own) : 0;
-    const char *advertise = c->advertise != NULL ? c->advertise
-                            : count == 1         ? own
-                                                 : NULL;
+    const char *given = call_value(c, "advertise");
+    const char *advertise = given != NULL ? given : count == 1 ? own : NULL;
     bool valid =
         advertise != NULL ? system_is_plain(advertise) : !creates && count == 0;
 
@@ -230,7 +229,7 @@ static bool start(const struct account *user)
         user, WORDS(install_program(), "-claim", "-config", CONFIG_PATH));
 }
 
-static bool set_up(const struct setup_call *c, const struct token_content *t,
+static bool set_up(const struct call *c, const struct token_content *t,
                    bool creates)
 {
     struct release release;
@@ -266,27 +265,27 @@ static char *keys_from_environment(void)
     return keys;
 }
 
-static bool take_archive(const struct setup_call *c, struct token_content *t)
+static bool take_archive(const struct call *c, struct token_content *t)
 {
-    if (c->archive == NULL) {
-        return c->archive_keys == NULL ||
-               system_fail("-archive-keys needs -archive");
+    const char *url = call_value(c, "archive"),
+               *keys = call_value(c, "archive-keys");
+
+    if (url == NULL) {
+        return keys == NULL || system_fail("-archive-keys needs -archive");
     }
-    if (!system_is_plain(c->archive) ||
-        (c->archive[0] != '/' && strncmp(c->archive, "s3://", 5) != 0)) {
+    if (!system_is_plain(url) ||
+        (url[0] != '/' && strncmp(url, "s3://", 5) != 0)) {
         return system_fail(
             "-archive %s: give s3://BUCKET/PREFIX, or the absolute path of a "
             "directory that all hosts share",
-            c->archive);
+            url);
     }
-    if (c->archive[0] == '/') {
-        return system_exists(c->archive) ||
-               system_fail("%s does not exist. Create or mount it first",
-                           c->archive);
+    if (url[0] == '/') {
+        return system_exists(url) ||
+               system_fail("%s does not exist. Create or mount it first", url);
     }
-    t->archive_keys = c->archive_keys != NULL
-                          ? system_read_text(c->archive_keys)
-                          : keys_from_environment();
+    t->archive_keys =
+        keys != NULL ? system_read_text(keys) : keys_from_environment();
     return (t->archive_keys != NULL &&
             s3_settings_mention_credentials(t->archive_keys)) ||
            system_fail(
@@ -311,7 +310,7 @@ static char *choose_secret(void)
     return secret;
 }
 
-static bool check_hosts(const struct setup_call *c)
+static bool check_hosts(const struct call *c)
 {
     for (int i = 0; i < c->argc; i++) {
         if (!system_is_plain(c->argv[i]) || strchr(c->argv[i], ',') != NULL) {
@@ -330,7 +329,7 @@ static bool check_hosts(const struct setup_call *c)
     return true;
 }
 
-static bool finish_init(const struct setup_call *c)
+static bool finish_init(const struct call *c)
 {
     enum node_wait result = node_service_has_systemd()
                                 ? node_service_wait((unsigned)c->argc)
@@ -342,7 +341,7 @@ static bool finish_init(const struct setup_call *c)
     if (result == NODE_WAIT_CURRENT) {
         node_service_print_summary();
     }
-    if (c->archive == NULL) {
+    if (!call_has(c, "archive")) {
         puts(
             "There are no backups yet. The manual's page BACKUPS.md shows how "
             "to add them.");
@@ -353,12 +352,13 @@ static bool finish_init(const struct setup_call *c)
     return setup_token(c);
 }
 
-bool setup_init(const struct setup_call *c)
+bool setup_init(const struct call *c)
 {
     struct token_content t = {
-        .settings = settings_recommended(c->argv, c->argc, c->archive),
-        .user =
-            system_format("%s", c->user != NULL ? c->user : NODE_DEFAULT_USER)};
+        .settings =
+            settings_recommended(c->argv, c->argc, call_value(c, "archive")),
+        .user = system_format("%s", call_has(c, "user") ? call_value(c, "user")
+                                                        : NODE_DEFAULT_USER)};
     bool done = check_hosts(c) && take_archive(c, &t) &&
                 (t.secret = choose_secret()) != NULL && set_up(c, &t, true) &&
                 finish_init(c);
@@ -390,7 +390,7 @@ static char *ask_for_token(void)
     return line;
 }
 
-static bool read_token(const struct setup_call *c, struct token_content *t)
+static bool read_token(const struct call *c, struct token_content *t)
 {
     const char *file = c->argc > 0 ? c->argv[0] : "-", *defect;
     char *text;
@@ -425,7 +425,7 @@ static unsigned missing_max(const struct token_content *t)
     return commas > 0 ? commas - 1 : 0;
 }
 
-bool setup_join(const struct setup_call *c)
+bool setup_join(const struct call *c)
 {
     struct token_content t = {0};
     bool done = read_token(c, &t) && set_up(c, &t, false);

@@ -24,7 +24,7 @@
 #define MEETING_MS 3000u
 #define CATCH_UP_MS 10000u
 
-static unsigned timeout_s = 60;
+static unsigned timeout_s;
 
 void node_service_set_timeout(unsigned seconds)
 {

@@ -203,7 +203,7 @@ static bool start_test(const struct unit *u, const char *path, bool supervised)
         "StandardOutput=journal\nStandardError=journal\nSuccessExitStatus=\n"
         "ExecCondition=\nExecStartPre=\nExecStartPost=\nExecStop=\n"
         "ExecStopPost=\nExecStart=\n"
-        "ExecStart=%s%s%s connect " PROOF_FLAG " %s %s\n",
+        "ExecStart=%s%s%s connect -" PROOF_FLAG " %s %s\n",
         supervised ? program : "", supervised ? " run -- " : "", program,
         filtered ? "unix" : "marmot", path);
     bool done = system_write(u->proof_drop_in, text) &&

@@ -8,8 +8,8 @@
 
 struct connection;
 
-/* The service runs: marmot connect PROOF_FLAG VFS PATH */
-#define PROOF_FLAG "-test-commit"
+/* The service runs: marmot connect -PROOF_FLAG VFS PATH */
+#define PROOF_FLAG "test-commit"
 
 /* Commits the unchanged user_version of the database through `vfs`. Returns an
  * exit status. */

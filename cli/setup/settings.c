@@ -109,42 +109,13 @@ bool settings_are_ours(const char *text)
     return strstr(text, MARK) != NULL;
 }
 
-static bool is_shared(const char *name)
-{
-    static const char *const of_host[] = {"",
-                                          "accept-cluster-copy",
-                                          "advertise",
-                                          "archive-keys",
-                                          "bind",
-                                          "bind-pane",
-                                          "bootstrap",
-                                          "db-dir",
-                                          "db-path",
-                                          "join",
-                                          "never-lead",
-                                          "node-id",
-                                          "raft-path",
-                                          "role",
-                                          "secret-file",
-                                          "socket-dir",
-                                          "unconnected-dir",
-                                          "write-through"};
-
-    for (size_t i = 0; i < sizeof of_host / sizeof *of_host; i++) {
-        if (strcmp(name, of_host[i]) == 0) {
-            return false;
-        }
-    }
-    return true;
-}
-
-char *settings_shared(const char *text)
+char *settings_shared(const char *text, bool (*is_host_flag)(const char *name))
 {
     struct line l = {.end = text};
     char *shared = must_alloc(1);
 
     while (next_line(&l)) {
-        if (is_shared(l.name)) {
+        if (l.name[0] != '\0' && !is_host_flag(l.name)) {
             shared = append(shared, l.name, l.value);
         }
     }

@@ -25,7 +25,7 @@ char *settings_compose(const char *shared, const char *bind,
 bool settings_are_ours(const char *text);
 
 /* Returns the lines of `text` that do not belong to one host. */
-char *settings_shared(const char *text);
+char *settings_shared(const char *text, bool (*is_host_flag)(const char *name));
 
 /* Returns the first value of `name` that begins with `prefix`, or NULL. */
 char *settings_get(const char *text, const char *name, const char *prefix);

@@ -23,11 +23,19 @@
 #ifndef CLI_SETUP_SETUP_H
 #define CLI_SETUP_SETUP_H
 
-#include <stdbool.h>
+#include "cli/internal.h"
 
-bool setup_is_command(const char *word);
+/* Prepares the process, and runs the command's step. Returns the exit status.
+ */
+int setup_run(const struct call *c);
 
-/* argv[0] is the command. Returns the exit status. */
-int setup_run(int argc, char **argv);
+/* The steps. Each returns false after a message. */
+bool setup_init(const struct call *c);
+bool setup_join(const struct call *c);
+bool setup_token(const struct call *c);
+bool setup_connect(const struct call *c);
+bool setup_disconnect(const struct call *c);
+bool setup_upgrade(const struct call *c);
+bool setup_uninstall(const struct call *c);
 
 #endif

@@ -6,12 +6,12 @@
 #include "base/version.h"
 #include "cli/config.h"
 #include "cli/internal.h"
-#include "cli/setup/commands.h"
 #include "cli/setup/connection.h"
 #include "cli/setup/disconnect.h"
 #include "cli/setup/install.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/settings.h"
+#include "cli/setup/setup.h"
 
 /* ---- upgrade ------------------------------------------------------------- */
 
@@ -69,7 +69,7 @@ static bool check_others(void)
     return fits;
 }
 
-bool setup_upgrade(const struct setup_call *c)
+bool setup_upgrade(const struct call *c)
 {
     struct release release;
 
@@ -84,7 +84,7 @@ bool setup_upgrade(const struct setup_call *c)
         return system_fail("Marmot is not installed in " INSTALL_PREFIX
                            ". Use marmot init or marmot join");
     }
-    if (!check_versions() || !(c->yes || check_others()) ||
+    if (!check_versions() || !(call_has(c, "yes") || check_others()) ||
         !install_files(&release)) {
         return false;
     }
@@ -177,7 +177,7 @@ static bool release_databases(void)
     return done;
 }
 
-bool setup_uninstall(const struct setup_call *c)
+bool setup_uninstall(const struct call *c)
 {
     bool has_package = install_has_package();
 

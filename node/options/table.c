@@ -35,16 +35,19 @@ const struct node_flag node_flags[] = {
     {{"node-id", "N", "",
       "this node's id, a positive number that is unique in the cluster",
       "Required unless you use -peers."},
-     NUMBER(node_id, 1, INT64_MAX)},
+     NUMBER(node_id, 1, INT64_MAX),
+     .of_host = true},
     {{"db-path", "[NAME=]PATH", "/tmp/marmot.db",
       "a database to replicate; repeatable",
       "NAME defaults to main and must be the same on all nodes. The path may "
       "differ."},
      .take = options_take_db,
-     .repeatable = true},
+     .repeatable = true,
+     .of_host = true},
     {{"db-dir", "DIR", "", "replicate every database in this directory",
       "This includes databases that are created later, on any node."},
-     PATH(db_dir, DB_NAME_MAX + 64)},
+     PATH(db_dir, DB_NAME_MAX + 64),
+     .of_host = true},
     {{"db-subdirs", "", "", "replicate the subdirectories of -db-dir as well",
       "Set it on every node. Without it, health warns about databases in "
       "subdirectories."},
@@ -71,28 +74,33 @@ const struct node_flag node_flags[] = {
       "Only regular files then lie beside the databases, which some "
       "applications need for their backups. Programs must reach DIR under the "
       "same path."},
-     .take = options_take_socket_dir},
+     .take = options_take_socket_dir,
+     .of_host = true},
     {{"unconnected-dir", "DIR", "none",
       "where databases wait for marmot connect",
       "If this host has an unreplicated file where another host or the archive "
       "has a database, the node is unhealthy. marmot init and marmot join set "
       "this flag."},
-     .take = options_take_unconnected_dir},
+     .take = options_take_unconnected_dir,
+     .of_host = true},
     {{"bind", "HOST:PORT", "127.0.0.1:8610",
       "the address to listen on for other nodes",
       "If other hosts can reach it, you need -secret-file, -tls-dir or "
       "-insecure."},
-     ADDRESS(bind, PEER_PORT)},
+     ADDRESS(bind, PEER_PORT),
+     .of_host = true},
     {{"advertise", "HOST:PORT", "the -bind address",
       "the address that other nodes connect to",
       "Required if -bind is a wildcard, unless you use -peers."},
-     .take = options_take_advertise},
+     .take = options_take_advertise,
+     .of_host = true},
     {{"secret-file", "PATH", "",
       "a shared secret that authenticates and encrypts connections between "
       "nodes",
       "Create one with marmot secret. The node reloads the file when it "
       "changes."},
-     PATH(secret_file, 64)},
+     PATH(secret_file, 64),
+     .of_host = true},
     {{"tls-dir", "DIR", "",
       "use the certificates node.crt, node.key and ca.crt instead of a secret",
       "If DIR has pane.crt and pane.key, the control pane uses HTTPS."},
@@ -108,13 +116,15 @@ const struct node_flag node_flags[] = {
       "one."},
      .take = options_take_bootstrap,
      .list = true,
-     .repeatable = true},
+     .repeatable = true,
+     .of_host = true},
     {{"join", "HOST:PORT,...", "",
       "join a running cluster through any of its nodes",
       "Use it instead of -bootstrap. The node needs an empty -raft-path and an "
       "unused id, and retries until a majority accepts it."},
      .take = options_take_join,
-     .list = true},
+     .list = true,
+     .of_host = true},
     {{"peers", "NAME|_srv._tcp.NAME|HOST:PORT,...", "",
       "the hosts of the cluster; the same value on every host",
       "Use it instead of -node-id, -bootstrap and -join. It takes host names, "
@@ -140,14 +150,17 @@ const struct node_flag node_flags[] = {
       "a replica does not vote, and a witness hosts no database",
       "A replica is read-only without -write-through. A witness is a voter "
       "with -lead never, and needs -raft-path."},
-     .take = options_take_role},
+     .take = options_take_role,
+     .of_host = true},
     {{"lead", "auto|never", "auto",
       "whether this voter takes its share of the shards to lead",
       "With never, it leads only while no other voter can."},
-     CHOICE(never_leads)},
+     CHOICE(never_leads),
+     .of_host = true},
     {{"write-through", "", "", "accept writes on a replica",
       "The round trip to the voters must be shorter than 250 ms."},
-     SWITCH(write_through)},
+     SWITCH(write_through),
+     .of_host = true},
     {{"shards", "N", "16", "the number of shards of a new cluster",
       "Each shard is a Raft group with at most 1024 databases. Add more later "
       "with marmot shards."},
@@ -158,7 +171,8 @@ const struct node_flag node_flags[] = {
       "Without the flag, the node also finds a directory that it created "
       "earlier beside another of its databases."},
      PATH(raft_path, 64),
-     GIVEN(raft_path_given)},
+     GIVEN(raft_path_given),
+     .of_host = true},
     {{"max-log-bytes", "SIZE", "16 MiB",
       "compact the Raft logs of all shards to this total size",
       "The logs take this much memory and disk space. The file store.ring "
@@ -259,7 +273,8 @@ const struct node_flag node_flags[] = {
     {{"archive-keys", "FILE", "the environment",
       "a file that sets AWS_ACCESS_KEY_ID and the other S3 variables",
       "Changes to the file take effect without a restart."},
-     PATH(archive.keys, 0)},
+     PATH(archive.keys, 0),
+     .of_host = true},
     {{"archive-lease", "MODE", "optional",
       "optional or required: whether a single container needs its lease to "
       "write",
@@ -281,7 +296,8 @@ const struct node_flag node_flags[] = {
     {{"accept-cluster-copy", "", "",
       "replace a local database that differs from the cluster's",
       "The old file is saved as PATH.before-marmot-TIME."},
-     SWITCH(accept_cluster_copy)},
+     SWITCH(accept_cluster_copy),
+     .of_host = true},
     {{"cleanup", "", "",
       "delete this node's cluster state, leave plain SQLite files, and exit",
       "Stop the node and the programs that use its databases first."},
@@ -291,7 +307,8 @@ const struct node_flag node_flags[] = {
       "the address of the control pane (the admin HTTP server), or none",
       "It serves only this host unless AUTH_KEY is set."},
      ADDRESS_OR_NONE(pane, PANE_PORT),
-     GIVEN(pane_given)},
+     GIVEN(pane_given),
+     .of_host = true},
     {{"pane-compat", "", "",
       "let the control pane accept changes by GET, like the original Marmot",
       ""},
@@ -342,6 +359,13 @@ const struct node_flag *node_flag_find(const char *name)
         }
     }
     return NULL;
+}
+
+bool node_flag_is_of_host(const char *name)
+{
+    const struct node_flag *f = node_flag_find(name);
+
+    return f != NULL && f->of_host;
 }
 
 const struct flag *node_flag_texts(void)

@@ -3,6 +3,7 @@
 #define NODE_OPTIONS_TABLE_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "cli/commands.h"
@@ -23,6 +24,7 @@ struct node_flag {
     const char *port;      /* An address without a port gets this one. */
     bool list;             /* The value is a list with commas. */
     bool repeatable;
+    bool of_host;  /* marmot token does not pass it on to other hosts. */
     bool one_time; /* Only the command line may have the flag. */
 };
 
@@ -31,6 +33,7 @@ extern const struct node_flag node_flags[];
 
 /* Returns NULL for an unknown name. */
 const struct node_flag *node_flag_find(const char *name);
+bool node_flag_is_of_host(const char *name);
 /* Returns the texts of all rows, for cli/. */
 const struct flag *node_flag_texts(void);
 

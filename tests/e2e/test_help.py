@@ -1,9 +1,11 @@
 """What the program says of itself, and the pages that are made of it."""
 
 import json
+import re
 import shlex
 
 import marmot
+import names
 from case import Case
 
 COMPLETE = """. cli/marmot.bash
@@ -46,6 +48,28 @@ class Help(Case):
                 self.assertIn(" ".join(flag["more"].split()), text)
         self.assertEqual(printed("help", "exec"), printed("help", "--exec"))
         self.assertEqual(marmot.run([marmot.MARMOT, "help", "-exe"]).returncode, 2)
+
+    def test_help_lists_only_the_flags_that_a_command_uses(self):
+        self.assertIn("-keep cluster|local", printed("help", "connect"))
+        self.assertNotIn("-keep", printed("help", "status"))
+        self.assertIn("[connect]", printed("help", "-keep"))
+
+    def test_the_code_asks_for_exactly_the_flags_of_the_table(self):
+        rows = {flag["name"] for flag in json.loads(printed("help", "-json"))["command_flags"]}
+        code = names.sources("cli") + names.sources("node")
+        asked = set(re.findall(r'(?:call_has|call_value|take_port)\([\w>&.-]+,\s*"([^"]*)"', code))
+        indirect = {"help", "files", "files-exclude", "files-db", "test-commit"}
+        self.assertEqual(asked | indirect, rows)
+
+    def test_an_ignored_flag_gets_a_warning_and_a_foreign_flag_an_error(self):
+        pane = "-pane", f"localhost:{self.rows_cluster(1)[1].pane}"
+        said = printed("verify", "-at", "1 hour ago", *pane)
+        self.assertRegex(said, r"(?s)warning: -at is not a flag of marmot verify.*main")
+        self.assertNotIn("warning", printed("verify", "-json", *pane))
+        done = marmot.run([marmot.MARMOT, "drop", "-yes", "-dry-run", "main", *pane])
+        self.assertEqual(done.returncode, 2)
+        self.assertIn("see marmot help drop", done.stdout)
+        self.assertIn("main", printed("list", *pane))
 
     def test_the_example_of_the_bare_command_works(self):
         done, node = marmot.run([marmot.MARMOT]), self.cluster(1, start=False)[1]
@@ -93,5 +117,7 @@ class Help(Case):
         self.assertEqual(self.complete("-node-id", "1", "-db"),
                          ["-db-path", "-db-dir", "-db-subdirs", "-db-exclude"])
         self.assertEqual(self.complete("status", "-ti"), ["-timeout"])
+        self.assertEqual(self.complete("connect", "-k"), ["-keep"])
+        self.assertEqual(self.complete("status", "-k"), [])
         self.assertEqual(self.complete("help", "ver"), ["verify", "version"])
         self.assertEqual(self.complete("backup", "f"), [])

@@ -382,8 +382,6 @@ class Complete(unittest.TestCase):
         known = json.loads(marmot.run([marmot.MARMOT, "help", "-json"]).stdout)
         commands = {one["name"] for one in known["commands"]}
         flags = {one["name"] for one in known["flags"] + known["command_flags"]}
-        for one in known["commands"]:  # Some commands have flags of their own.
-            flags.update(re.findall(r"\[-([a-z][a-z-]*)", one["arguments"]))
         suffixes = {"wal", "shm", "journal", "marmot", "marmot-slot", "raft"}
         others = {"timestamp", "w"}  # of Litestream and Puma
         for name, text in self.user_pages().items():

@@ -64,6 +64,13 @@ static void every_changed_or_missing_character_is_noticed(void **state)
     free(token);
 }
 
+/* tests/unit/node/test_command_lines.c checks the node's own rows. */
+static bool is_host_flag(const char *name)
+{
+    return strcmp(name, "peers") != 0 && strcmp(name, "db-subdirs") != 0 &&
+           strcmp(name, "saved-keep") != 0;
+}
+
 static void a_token_passes_on_only_the_shared_settings(void **state)
 {
     char *own =
@@ -75,7 +82,7 @@ static void a_token_passes_on_only_the_shared_settings(void **state)
     (void)state;
     assert_true(settings_are_ours(edited));
     assert_false(settings_are_ours("peers a, b\n"));
-    assert_text(settings_shared(edited),
+    assert_text(settings_shared(edited, is_host_flag),
                 "peers a, b\ndb-subdirs\nsaved-keep 7d\n");
     free(edited);
     free(own);

@@ -1,0 +1,178 @@
+/* The tables of commands and flags, and the command lines of released manuals.
+ * It runs in the root of the source tree. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <wordexp.h>
+
+#include <cmocka.h>
+
+#include "cli/cli.h"
+#include "cli/commands.h"
+#include "cli/internal.h"
+#include "cli/setup/settings.h"
+#include "mirror/options.h"
+#include "node/options/options.h"
+#include "node/options/table.h"
+
+#define RELEASED "tests/unit/node/released_command_lines.txt"
+#define LINE_BYTES 1024
+#define WORDS_MAX 64
+
+/* With -help the parser checks every value, but does not look at this host. */
+static void describe_node(FILE *out, int argc, char **argv)
+{
+    struct options options = {0};
+    char why[1024];
+
+    argv[argc++] = (char *)"-help";
+    fputs(options_parse(&options, argc, argv, why, sizeof why) == 0 ? "node"
+                                                                    : why,
+          out);
+    options_close(&options);
+}
+
+static void describe_command(FILE *out, int argc, char **argv)
+{
+    struct mirror_flags files = {0};
+    struct call c = {.command = command_find(argv[0]), .files = &files};
+
+    assert_non_null(c.command);
+    fputs(cli_parse(&c, argc, argv) == 0 ? c.command->name : "refused", out);
+    for (const struct call_flag *f = c.flags; f < c.flags + c.flag_count; f++) {
+        fprintf(out, " -%s=<%s>%s", f->row->text.name, f->value,
+                command_uses(c.command, f->row) ? "" : " (ignored)");
+    }
+    for (int i = 0; i < c.argc; i++) {
+        fprintf(out, " <%s>", c.argv[i]);
+    }
+    for (char **word = c.program; word != NULL && *word != NULL; word++) {
+        fprintf(out, "%s <%s>", word == c.program ? " --" : "", *word);
+    }
+    call_close(&c);
+}
+
+static void assert_means(const char *line, const char *expected)
+{
+    char *argv[WORDS_MAX + 3] = {(char *)"marmot"}, meaning[LINE_BYTES] = "";
+    FILE *out = fmemopen(meaning, sizeof meaning, "w");
+    wordexp_t words;
+    int argc;
+
+    assert_int_equal(wordexp(line, &words, WRDE_NOCMD), 0);
+    assert_in_range(words.we_wordc, 1, WORDS_MAX);
+    argc = (int)words.we_wordc + 1;
+    memcpy((void *)(argv + 1), (void *)words.we_wordv,
+           words.we_wordc * sizeof *argv);
+    cli_move_command_first(argc, argv);
+    if (argv[1][0] == '-') {
+        describe_node(out, argc, argv);
+    } else {
+        describe_command(out, argc - 1, argv + 1);
+    }
+    fclose(out);
+    wordfree(&words);
+    if (strcmp(meaning, expected) != 0) {
+        fail_msg("marmot %s\nmeans    %s\nexpected %s", line, meaning,
+                 expected);
+    }
+}
+
+static bool read_line(FILE *file, char line[LINE_BYTES])
+{
+    while (fgets(line, LINE_BYTES, file) != NULL) {
+        line[strcspn(line, "\n")] = '\0';
+        if (line[0] != '#') {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void the_lines_of_released_manuals_keep_their_meaning(void **state)
+{
+    char line[LINE_BYTES], expected[LINE_BYTES];
+    FILE *file = fopen(RELEASED, "re");
+    unsigned count = 0;
+
+    (void)state;
+    assert_non_null(file);
+    for (; read_line(file, line); count++) {
+        assert_true(read_line(file, expected));
+        assert_means(line, expected + strspn(expected, " "));
+    }
+    fclose(file);
+    assert_true(count > 150);
+}
+
+static void a_name_has_the_meaning_that_its_command_gives_it(void **state)
+{
+    (void)state;
+    assert_means("run -singleton db p", "run -singleton=<db> <p>");
+    assert_means("dev -singleton db", "dev -singleton=<> <db>");
+    assert_means("verify -archive db", "verify -archive=<> <db>");
+    assert_means("init -archive /a db", "init -archive=</a> <db>");
+    assert_means("-archive /a -node-id 1", "node");
+    assert_means("doctor p -json", "doctor <p> <-json>");
+    assert_means("changes db -tables a, b", "changes -tables=<a,b> <db>");
+}
+
+static void only_released_flags_are_ignored(void **state)
+{
+    (void)state;
+    assert_means("list -singleton db", "list -singleton=<db> (ignored)");
+    assert_means("version -yes", "version -yes=<> (ignored)");
+    assert_means("drop -dry-run db", "refused");
+    assert_means("uninstall -pane other", "refused");
+    assert_means("recover -json", "refused");
+}
+
+static void every_row_names_commands_that_exist(void **state)
+{
+    (void)state;
+    for (const struct command_flag *f = command_flags; f->text.name != NULL;
+         f++) {
+        char *names = strdup(f->commands != NULL ? f->commands : "*"),
+             *rest = names;
+
+        for (const char *name; (name = strsep(&rest, " ")) != NULL;) {
+            assert_true(strcmp(name, "*") == 0 || command_find(name) != NULL);
+        }
+        free(names);
+        for (const struct command *c = commands; c->name != NULL; c++) {
+            assert_true(!command_uses(c, f) ||
+                        command_flag_find(c, f->text.name) == f);
+        }
+    }
+}
+
+static void a_token_omits_the_settings_of_one_host(void **state)
+{
+    char *own = settings_compose(
+        "peers a\nlead never\nrole replica\nnode-id 4\nsaved-keep 7d\n",
+        "0.0.0.0:1", "a", true);
+    char *shared = settings_shared(own, node_flag_is_of_host);
+
+    (void)state;
+    assert_string_equal(shared, "peers a\nsaved-keep 7d\n");
+    free(shared);
+    free(own);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_lines_of_released_manuals_keep_their_meaning),
+        cmocka_unit_test(a_name_has_the_meaning_that_its_command_gives_it),
+        cmocka_unit_test(only_released_flags_are_ignored),
+        cmocka_unit_test(every_row_names_commands_that_exist),
+        cmocka_unit_test(a_token_omits_the_settings_of_one_host),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
