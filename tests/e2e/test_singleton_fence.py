@@ -32,8 +32,8 @@ def instances(supervisor):
 class Hosts(Tenants):
     """The role is in role.db, and the rows are in t0.db, t1.db and so on."""
 
-    def create(self, count):
-        self.hosts = tenants.cluster(3)
+    def create(self, count, flags=()):
+        self.hosts = tenants.cluster(3, flags)
         self.addCleanup(self.hosts.close)
         tenants.make_files(self.hosts[1], count)
         self.count = count
@@ -165,6 +165,16 @@ class Fence(Hosts):
         self.create(9)
         self.start_behind_proxy()
         self.lose_writes_in_flight([(1, 2), (1, 3)])
+
+    @marmot.expensive
+    def test_databases_that_moved_to_new_shards_are_fenced(self):
+        self.create(9, flags=["-shards", 1])
+        self.start_behind_proxy()
+        done = pane.command("shards", 4, node=self.hosts[2])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        databases = pane.status(self.hosts[1])["databases"]
+        self.assertGreater(len({db["shard"] for db in databases}), 2)
+        self.lose_writes_in_flight(self.network.links(1))
 
     @marmot.expensive
     def test_an_upgrade_fences_the_instance_that_is_running(self):
