@@ -217,6 +217,69 @@ static void a_voter_ends_its_lease_when_it_reports(void **state)
     }
 }
 
+static unsigned unprobed;
+
+static bool loses_probes(struct sim *s, unsigned from, unsigned to,
+                         const struct packet *p)
+{
+    (void)s;
+    (void)from;
+    return p->kind != MESSAGE_LEASE_PROBE || to != unprobed;
+}
+
+/* Returns when the leader's lease has just been renewed. */
+static void wait_for_renewal(struct scene c)
+{
+    const struct database *db = node_db(&c.sim->nodes[c.leader], 0);
+    uint64_t until = db->lease.until_us, begun = c.sim->now_us;
+
+    while (db->lease.until_us <= until) {
+        assert_true(c.sim->now_us - begun < SECOND);
+        pass(c.sim, MS);
+    }
+}
+
+/* The leader's lease rests on one voter alone, which restarts. The two other
+ * nodes then elect a leader, and neither remembers a promise. */
+static void a_restarted_voter_assumes_that_it_has_promised(void **state)
+{
+    unsigned in_time = 0;
+
+    (void)state;
+    for (unsigned seed = 1; seed <= seeds(6) + 18; seed++) {
+        struct scene c = start(seed, 3);
+        struct sim *s = c.sim;
+        unsigned restarted = (c.leader + 1 + seed % 2) % 3;
+
+        unprobed = 3 - c.leader - restarted;
+        net_distance(s, c.leader, 8 * MS); /* The lease is long then. */
+        pass(s, 5 * SECOND);
+        s->net.gate = loses_probes;
+        write_for_a_while(s, c.leader);
+        wait_for_renewal(c);
+        s->net.gate = NULL;
+        timing_isolate(s, c.leader, true);
+        node_kill(&s->nodes[restarted], false);
+        node_start(&s->nodes[restarted]);
+        while (s->nodes[restarted].node.groups == NULL ||
+               !groups_is_connected(s->nodes[restarted].node.groups,
+                                    unprobed + 1)) {
+            pass(s, MS);
+        }
+        cut_off(s, c.leader);
+        while (has_valid_lease(s, c.leader) &&
+               timing_leader(s, timing_shard()) == c.leader) {
+            pass(s, MS);
+        }
+        if (has_valid_lease(s, c.leader)) {
+            in_time++;
+            take_over(s, c.leader, unprobed);
+        }
+        sim_free(s);
+    }
+    assert_true(in_time >= 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -228,6 +291,7 @@ int main(void)
         cmocka_unit_test(the_lease_of_a_cut_off_leader_runs_out_first),
         cmocka_unit_test(the_lease_of_a_cut_off_follower_runs_out_first),
         cmocka_unit_test(a_voter_ends_its_lease_when_it_reports),
+        cmocka_unit_test(a_restarted_voter_assumes_that_it_has_promised),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
