@@ -35,6 +35,9 @@
 /* One message on a session's socket: a part, its page numbers, a header. */
 #define SESSION_BYTES_MAX (2u << 20)
 
+/* Raw page bytes that the event loop applies or decodes itself at once. */
+#define LOOP_PAGE_BYTES_MAX (2u << 20)
+
 /* At this length the WAL is checkpointed even while programs write. */
 #define CHECKPOINT_DUE_FRAMES 3000u
 

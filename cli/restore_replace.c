@@ -31,14 +31,6 @@
 #define POLL_US 100000u
 /* Larger files are staged, which sends only the pages that differ. */
 #define ONE_TRANSACTION_BYTES_MAX (32u << 20)
-/* A node does not answer while it commits the staged pages. Even a busy disk is
- * faster than this. */
-#define COMMIT_BYTES_PER_S_MIN (4u << 20)
-
-static uint64_t content_bytes(const struct restore *r)
-{
-    return (uint64_t)r->content.pages * r->content.page_size;
-}
 
 static bool cannot_write(struct restore *r, int code)
 {
@@ -187,17 +179,13 @@ static const json_t *restoring_database(const json_t *status, uint64_t id)
  * Updates r->name if the database has been renamed. */
 static json_t *find_restore(struct restore *r, uint64_t id)
 {
-    struct call patient = *r->call;
-    json_t *status, *restore = NULL;
-    const json_t *database;
+    json_t *status = http_status_of(r->call, r->name), *restore = NULL;
+    const json_t *database = restoring_database(status, id);
     char room[32];
 
-    patient.timeout_s += (unsigned)(content_bytes(r) / COMMIT_BYTES_PER_S_MIN);
-    status = http_status_of(&patient, r->name);
-    database = restoring_database(status, id);
     if (status != NULL && database == NULL) {
         json_decref(status);
-        status = http_get(&patient, "/status", false);
+        status = http_get(r->call, "/status", false);
         database = restoring_database(status, id);
     }
     if (database != NULL) {
@@ -390,7 +378,7 @@ static void warn_of_settings(const struct restore *r,
  */
 void restore_replace(struct restore *r)
 {
-    uint64_t bytes = content_bytes(r), id = 0;
+    uint64_t bytes = (uint64_t)r->content.pages * r->content.page_size, id = 0;
     bool needs_staging = bytes > TXN_BYTES_MAX || r->content.encrypted;
     bool staged =
         needs_staging || (bytes > ONE_TRANSACTION_BYTES_MAX && r->node_stages);

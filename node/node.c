@@ -156,6 +156,7 @@ static int find_members(struct node *n, char *why, size_t size)
 static void init_handles(struct node *n)
 {
     wake_init(n, node_turn);
+    loop_meter_start(&n->loop_meter, n->loop);
     move_init(n);
     readers_start(n);
     watch_start(n, node_second);
@@ -168,6 +169,7 @@ static void close_handles(struct node *n)
     changes_stop(n);
     locator_close(n);
     wake_close(n);
+    loop_meter_close(&n->loop_meter);
     folder_close(n);
     file_watch_close(n);
     readers_stop(n);

@@ -14,6 +14,7 @@
 #include "node/copy/readers.h"
 #include "node/core/catalog_index.h"
 #include "node/core/disks.h"
+#include "node/core/loop_meter.h"
 #include "node/core/pace.h"
 #include "node/core/wake.h"
 #include "node/directory/unconnected.h"
@@ -122,6 +123,7 @@ struct node {
     int exit_status;
     unsigned n_sessions; /* open connections of applications */
     uint64_t started_us;
+    struct loop_meter loop_meter;
     struct pane *pane;           /* NULL: it has none */
     struct pane *monitor;        /* This serves -bind-monitor, or is NULL. */
     unsigned n_backups, n_scans; /* So many are under way. */

@@ -133,6 +133,10 @@ static void put_node(const struct pane_node *n, struct buf *out)
     head(out, "marmot_uptime_seconds", "gauge",
          "Seconds since the node started.");
     put(out, "marmot_uptime_seconds %.3f\n", (double)n->uptime_us / 1e6);
+    head(out, "marmot_loop_longest_turn_seconds", "gauge",
+         "Processor time of the longest turn of the event loop so far.");
+    put(out, "marmot_loop_longest_turn_seconds %.6f\n",
+        (double)n->longest_turn_us / 1e6);
     head(out, "marmot_sessions", "gauge", "Connections of applications.");
     put(out, "marmot_sessions %u\n", n->sessions);
     head(out, "marmot_log_bytes", "gauge", "Bytes of all logs held here.");

@@ -48,6 +48,7 @@ struct pane_node {
     bool starting; /* It is still reading its logs or its databases. */
     char cluster[64], store[64]; /* cluster: "" until it is known */
     uint64_t uptime_us;
+    uint64_t longest_turn_us; /* Of the event loop, in processor time. */
     const char *bind, *advertise;
     char db_dir[PATH_MAX]; /* This is the absolute path of -db-dir, or "". */
     uint64_t cluster_databases; /* This includes those that the node does not

@@ -57,8 +57,8 @@ struct pending {
     struct position position; /* after it */
     uint64_t checksum;
     uint32_t db_pages, page_size;
-    bool brings_pages;
-    bool ordered; /* what it replaces is kept aside */
+    uint64_t written; /* The number of pages that it writes. */
+    bool ordered;     /* what it replaces is kept aside */
     unsigned n_entries;
     struct piece entries[]; /* parts, then the ENTRY_TXN */
 };

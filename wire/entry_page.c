@@ -197,6 +197,7 @@ int entry_pages_decode(struct unpack *u, struct entry_pages *p)
         return rc;
     }
     number_set_init(&seen, p->count);
+    p->written = 0;
     for (uint32_t i = 0; i < p->count; i++) {
         unpack_page(u, p->page_size, &page);
         if (u->err != 0) {
@@ -205,6 +206,7 @@ int entry_pages_decode(struct unpack *u, struct entry_pages *p)
         if (!number_set_add(&seen, page.number)) {
             return ERR_CORRUPT;
         }
+        p->written += page.encoding == PAGE_COPY ? run_of(&page).count : 1;
     }
     unpack_leave(u);
     p->packed_len = (size_t)(u->at - p->packed);

@@ -41,6 +41,7 @@ struct entry_pages {
         *runs; /* encoder; if set, `count` of these replace the images */
     const uint8_t *packed; /* decoder: the msgpack array of pages, borrowed */
     size_t packed_len;
+    uint64_t written; /* decoder: like `count`, but a run counts as its pages */
 };
 
 /* Are they page numbers, and does none come twice? At most NUMBER_SET_MAX. */

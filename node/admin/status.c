@@ -53,6 +53,7 @@ static void see_node(struct node *n, struct pane_node *out)
     out->replica = n->env.replica;
     out->starting = watch_is_loading(n);
     out->uptime_us = clock_us() - n->started_us;
+    out->longest_turn_us = n->loop_meter.longest_us;
     out->bind = o->bind;
     out->advertise = o->advertise;
     if (o->db_dir[0] != '\0' && realpath(o->db_dir, out->db_dir) == NULL) {

@@ -348,7 +348,8 @@ void changes_tell_pending(struct node *n, struct database *db)
     if (j->n_copies == 0) {
         bytes = copy_proposal(j);
     }
-    if (j->n_copies > 0 && may_run_here(n, db, bytes)) {
+    if (j->n_copies > 0 && may_run_here(n, db, bytes) &&
+        pending_fits_loop(&j->copies)) {
         run_here(n, j);
     } else if (j->n_copies > 0 && !beside) {
         queue_round(j);

@@ -170,11 +170,13 @@ static void start_batch(struct node *n, struct database *db)
         count++;
     }
     /* A few pages in the page cache take less than a change of threads. What
-     * they change may have to come from the disk, though. */
+     * they change may have to come from the disk, though. A chain is bounded by
+     * CHAIN_LENGTH_MAX. */
     started = db_now(db);
     if (chain_is_written(db) || copy_is_busy(db) ||
         (db->apply != NULL && bytes <= HERE_BYTES &&
-         !is_ordered(b->pending.next) && started >= db->slow_until_us)) {
+         pending_fits_loop(&b->pending) && !is_ordered(b->pending.next) &&
+         started >= db->slow_until_us)) {
         job_run_here(n, db, &b->job, run_batch, batch_done);
         if (db_now(db) - started > SLOW_US) {
             db->slow_until_us = db_now(db) + SLOW_FOR_US;
@@ -218,6 +220,7 @@ static bool must_append(const struct database *db)
 static void append_beside_job(struct node *n, struct database *db)
 {
     bool possible = db->copy.pending_bytes <= BESIDE_BYTES &&
+                    pending_fits_loop(&db->copy.pending) &&
                     !is_ordered(db->copy.pending.next) &&
                     apply_can_append_beside(db->apply);
 

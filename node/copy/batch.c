@@ -86,7 +86,7 @@ static int merge_all(struct merge *m, const struct list *pending)
 bool batch_has_pages(const struct list *pending)
 {
     for (const struct list *l = pending->next; l != pending; l = l->next) {
-        if (LIST_ENTRY(l, struct pending, link)->brings_pages) {
+        if (LIST_ENTRY(l, struct pending, link)->written > 0) {
             return true;
         }
     }

@@ -78,7 +78,7 @@ struct pending *pending_of_proposal(struct database *db,
     own->position = p->position;
     own->db_pages = p->db_pages;
     own->page_size = p->page_size;
-    own->brings_pages = p->n_pages > 0;
+    own->written = p->n_pages;
     for (uint32_t i = 0; i < p->n_entries; i++) {
         struct payload *entry = p->entries[i];
         keep_entry(db, own, (struct piece){entry, entry->bytes, entry->len});
@@ -94,13 +94,28 @@ void pending_add(struct database *db, const struct machine_accept *a)
     p->checksum = a->txn->checksum;
     p->db_pages = a->txn->db_pages;
     p->page_size = a->txn->pages.page_size;
-    p->brings_pages = a->txn->pages.count > 0 || a->txn->parts > 0;
+    p->written = a->txn->pages.written;
     p->ordered = a->txn->token.sequence >= ORDER_SEQUENCE;
     for (const struct list *l = a->parts->next; l != a->parts; l = l->next) {
-        keep_entry(db, p, LIST_ENTRY(l, struct machine_part, link)->entry);
+        const struct machine_part *part =
+            LIST_ENTRY(l, struct machine_part, link);
+        keep_entry(db, p, part->entry);
+        p->written += part->written;
     }
     keep_entry(db, p, a->entry);
     list_push(&db->copy_rw.pending, &p->link);
+}
+
+bool pending_fits_loop(const struct list *pending)
+{
+    uint64_t bytes = 0;
+
+    for (const struct list *l = pending->next;
+         l != pending && bytes <= LOOP_PAGE_BYTES_MAX; l = l->next) {
+        const struct pending *p = LIST_ENTRY(l, struct pending, link);
+        bytes += p->written * p->page_size;
+    }
+    return bytes <= LOOP_PAGE_BYTES_MAX;
 }
 
 void file_position_applied(struct database *db, const struct position *position,

@@ -46,6 +46,10 @@ struct pending *pending_copy(struct database *db, const struct pending *p);
  * db->copy.pending. The caller frees it with pending_free(). */
 struct pending *pending_of_proposal(struct database *db,
                                     const struct proposal *p);
+/* Returns true if a list of transactions writes so few pages that the event
+ * loop may process it. The encoded size does not tell: a short entry can copy a
+ * whole database. */
+bool pending_fits_loop(const struct list *pending);
 /* Drop what the local file has: all up to and including `txid`. */
 void pending_drop(struct database *db, uint64_t txid);
 

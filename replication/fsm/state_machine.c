@@ -272,6 +272,7 @@ static void apply_part(struct machine *m, const struct entry_txn *e,
     part->token = e->token;
     part->number = e->number;
     part->pages = e->pages.count;
+    part->written = e->pages.written;
     part->page_size = e->pages.page_size;
     part->entry = piece_keep(entry);
     list_push(&db->parts, &part->link);

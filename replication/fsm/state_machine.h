@@ -28,6 +28,7 @@ struct machine_part {
     struct token token;
     uint32_t number;
     uint32_t pages, page_size; /* in it */
+    uint64_t written;          /* as in struct entry_pages */
     struct piece entry;        /* encoded */
 };
 

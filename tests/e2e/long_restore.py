@@ -1,6 +1,6 @@
 """Restores above the limit of one transaction, and restores that are cut short.
 
-MARMOT_RESTORE_MB (1200) sets the size of the large one."""
+MARMOT_RESTORE_MB (1200) sets the size of the large ones."""
 
 import os
 import re
@@ -9,12 +9,15 @@ import time
 import unittest.mock
 
 import marmot
+import singleton
 from marmot import eventually
 from restores import COUNT, RestoreCase, make_large
 
 from pane import status
 
 MEGABYTES = int(os.environ.get("MARMOT_RESTORE_MB", "1200"))
+FILL = """WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {})
+          INSERT INTO t SELECT randomblob(1000000) FROM n"""
 
 
 def peak_megabytes(node):
@@ -28,8 +31,8 @@ class LongRestore(RestoreCase):
         on_disk.start()
         self.addCleanup(on_disk.stop)
 
-    def with_rows(self, nodes, rows):
-        cluster = self.cluster(nodes)
+    def with_rows(self, nodes, rows, **options):
+        cluster = self.cluster(nodes, **options)
         self.wait_staged_restores(cluster[1])
         first = make_large(cluster.folder / "first.db", "t", rows)
         self.succeeds("import", first, node=cluster[1], timeout=900)
@@ -37,8 +40,13 @@ class LongRestore(RestoreCase):
         return cluster
 
     def test_every_page_of_a_large_database_is_replaced_in_bounded_memory(self):
-        cluster = self.with_rows(2, MEGABYTES)
+        """An unrelated singleton keeps running meanwhile."""
+        cluster = self.with_rows(2, MEGABYTES, databases=("main", "role"))
         second = make_large(cluster.folder / "second.db", "u", MEGABYTES - 10)
+        supervisor = singleton.Supervisor(cluster[2], "sleep", "infinity", database="role")
+        self.addCleanup(supervisor.kill)
+        self.assertBecomes(lambda: singleton.role(cluster[2], "role")["code"], 200)
+        program = supervisor.program()
         started = time.monotonic()
         self.succeeds("restore", "main", second, node=cluster[1], timeout=900)
         rows = "SELECT count(*) FROM u"
@@ -46,8 +54,25 @@ class LongRestore(RestoreCase):
         peaks = [peak_megabytes(node) for node in cluster.nodes]
         print(f"restored in {time.monotonic() - started:.0f} s; nodes: {peaks} MB")
         self.assertLess(max(peaks), 400)
+        self.assertShortTurns(cluster)
+        self.assertEqual(supervisor.pids()[3:4], [program], supervisor.log())
+        self.assertEqual(singleton.role(cluster[2], "role")["code"], 200)
         self.assertIntact(cluster[2])
         self.succeeds("verify", "main", node=cluster[1], timeout=300)
+        self.assertShortTurns(cluster)
+
+    def test_a_large_commit_and_its_vacuum_keep_the_turns_short(self):
+        rows = min(MEGABYTES, 1000)
+        cluster = self.cluster(2)
+        session = cluster.session(1)
+        session.sql("CREATE TABLE t(b)")
+        self.writes(session, FILL.format(rows), timeout=900)
+        self.assertSees(cluster[2], [(rows,)], COUNT, timeout=300)
+        self.assertShortTurns(cluster)
+        session.sql("DELETE FROM t WHERE rowid <= 2")
+        self.writes(session, "VACUUM", timeout=900)
+        self.writes(cluster.session(2), "INSERT INTO t VALUES(1)", timeout=300)
+        self.assertShortTurns(cluster)
 
     def test_recover_from_a_large_file_without_a_valid_copy(self):
         cluster = self.rows_cluster(2)
@@ -64,6 +89,7 @@ class LongRestore(RestoreCase):
         self.assertSees(cluster[2], [(MEGABYTES,)], COUNT, timeout=300)
         self.writes(cluster.session(2), "INSERT INTO t VALUES(1)", timeout=300)
         self.assertSees(cluster[1], [(MEGABYTES + 1,)], COUNT)
+        self.assertShortTurns(cluster)
 
     def test_a_restore_whose_node_dies_changes_no_row(self):
         cluster = self.with_rows(3, 40)

@@ -37,7 +37,7 @@ class Results(FailCase, RestoreCase):
             self.assertIn(answer["saved"], errors)
         return answer["saved"]
 
-    def failing(self, rules, megabytes, *flags):
+    def failing(self, rules, megabytes):
         """Returns a node with these failpoints, and a restore that has reached one."""
         cluster = self.fail_cluster(1)
         node = cluster[1]
@@ -46,7 +46,7 @@ class Results(FailCase, RestoreCase):
         self.writes(cluster.session(1), "DROP TABLE wide")
         file = make_large(cluster.folder / "new.db", "new", megabytes)
         armed.on()
-        restore = self.begin(node, "restore", "main", file, *flags)
+        restore = self.begin(node, "restore", "main", file)
         self.assertTrue(eventually(armed.acted))
         return node, restore
 
@@ -56,11 +56,6 @@ class Results(FailCase, RestoreCase):
             self.assertDies(node.process, point)
             saved = self.finish(restore, "unknown", "completely or not at all")
             self.assertEqual(marmot.read_plain(saved, TABLES), [("rows",)])
-
-    def test_the_commit_of_a_large_file_may_outlast_the_timeout(self):
-        node, restore = self.failing("restore.publish:1:delay=5000", 35, "-timeout", "3")
-        self.finish(restore, "done", "")
-        self.assertSees(node, [("new",)], TABLES)
 
     def test_a_node_that_does_not_answer_is_not_taken_for_another(self):
         cluster = self.cluster(1)

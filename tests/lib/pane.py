@@ -31,6 +31,13 @@ def status(node):
     return ask(node, "/status").json()
 
 
+def longest_turn(node):
+    """Returns the processor seconds of the longest turn of the node's event loop."""
+    lines = ask(node, "/metrics").body.decode().splitlines()
+    name = "marmot_loop_longest_turn_seconds "
+    return next(float(line.split()[1]) for line in lines if line.startswith(name))
+
+
 def leaders(node):
     """{shard: leader or None} as this node sees it."""
     return {g["shard"]: g["leader"] for g in status(node)["groups"]}

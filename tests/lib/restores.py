@@ -4,7 +4,7 @@ import marmot
 from case import Case
 from marmot import eventually
 
-from pane import command, status
+from pane import command, longest_turn, status
 
 COUNT = "SELECT count(*) FROM t"
 
@@ -25,6 +25,12 @@ class RestoreCase(Case):
         done = command(*words, node=node, **options)
         self.assertEqual(done.returncode, 0, done.stdout)
         return done.stdout
+
+    def assertShortTurns(self, cluster, limit=0.1):
+        turns = [longest_turn(node) for node in cluster.nodes]
+        print(f"longest turns: {turns} s")
+        self.assertGreater(min(turns), 0)
+        self.assertLess(max(turns), limit)
 
     def wait_staged_restores(self, node):
         self.assertTrue(eventually(lambda: status(node)["node"]["staged_restore"]))

@@ -65,7 +65,7 @@ static struct pending *pending_of(const struct power_world *w, uint64_t txid)
     p->checksum = l->checksum;
     p->db_pages = l->db_pages;
     p->page_size = PAGE_BYTES;
-    p->brings_pages = true;
+    p->written = 1;
     p->n_entries = 1;
     p->entries[0] = piece_keep(piece_of(l->bytes, l->len));
     return p;

@@ -152,7 +152,7 @@ static struct pending *commit_parts(struct replica *c, uint32_t db_pages,
     p->checksum = c->log.sum;
     p->db_pages = db_pages;
     p->page_size = c->page_size;
-    p->brings_pages = true;
+    p->written = 1;
     list_push(&c->pending, &p->link);
     return p;
 }
@@ -400,7 +400,7 @@ static void commit_copy(struct replica *c, uint32_t db_pages,
     p->checksum = c->log.sum;
     p->db_pages = db_pages;
     p->page_size = c->page_size;
-    p->brings_pages = true;
+    p->written = 1;
     list_push(&c->pending, &p->link);
 }
 
