@@ -17,9 +17,13 @@
  * pages plus one page, page numbers and msgpack overhead. */
 #define PACKET_BYTES_MAX (4u << 20)
 
-/* Raw page bytes in one proposal part (one log entry). Keeps one entry from
- * holding up heartbeats on the shared connection. */
+/* Raw page bytes in one part from a session, or in one log entry. */
 #define PART_BYTES_MAX (1u << 20)
+
+/* Raw page bytes that this release puts into one log entry. Later entries of
+ * the shard wait for it, 0.3 s for each follower at 10 Mbit/s. With much less,
+ * the largest transaction would exceed TXN_PARTS_MAX. */
+#define ENTRY_PAGE_BYTES (384u << 10)
 
 /* Pages that one request for an image may ask about, with a hash of 8 bytes
  * each: 256 KiB, and 64 requests for a database of 8 GiB that is the same. */
@@ -72,7 +76,7 @@
 
 /* Entries in one AppendEntries message; the sender splits at AE_BYTES_MAX. */
 #define AE_ENTRIES_MAX 4096u
-#define AE_BYTES_MAX (1u << 20)
+#define AE_BYTES_MAX (128u << 10)
 
 /* One snapshot of a group, which travels in one packet; and databases in a
  * group, so that they fit: 3 KB each at most. */
@@ -84,9 +88,13 @@
 #define PEER_QUEUE_BYTES_MAX (256u << 20)
 
 /* How long a commit may take beyond the ordinary deadline, per millisecond and
- * bytes of page images: 4 MiB/s is a slow disk or network. Both ends count it
- * so, or one would give up on what the other still waits for. */
+ * bytes of page images: 4 MiB/s is a slow disk. The node counts from the last
+ * part that reached the log. */
 #define COMMIT_BYTES_PER_MS 4096u
+
+/* The slowest supported link, 10 Mbit/s, as shared by four followers. A session
+ * allows for this rate, so that it does not give up before its node does. */
+#define SLOW_LINK_BYTES_PER_MS 256u
 
 /* A path in the catalog, relative to -db-dir, with its terminator. */
 #define CATALOG_PATH_BYTES 256

@@ -13,7 +13,7 @@
 /* Payloads of at least LARGE_BYTES are counted, and are spilled to disk while
  * their total in memory exceeds AWAKE_BYTES. The log retains some of them
  * anyway. */
-#define LARGE_BYTES (256u << 10)
+#define LARGE_BYTES (96u << 10)
 #define AWAKE_BYTES (64u << 20)
 
 enum { AWAKE, MOVING, RESTS };

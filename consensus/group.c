@@ -363,6 +363,7 @@ struct group *group_new(struct groups *all, unsigned number)
                                    .unread = compaction_unread,
                                    .settle = compaction_settle,
                                    .may_send = pacing_may_send,
+                                   .is_backlogged = pacing_is_backlogged,
                                    .changed = changed,
                                    .closed = closed};
 

@@ -80,6 +80,13 @@ uint64_t groups_last_index(const struct groups *g, unsigned group)
     return core_last(g->groups[group]->core);
 }
 
+struct piece groups_command(const struct groups *g, unsigned group,
+                            uint64_t index)
+{
+    assert(group < g->options.shards);
+    return core_command(g->groups[group]->core, index);
+}
+
 bool groups_is_new(const struct groups *g, unsigned group)
 {
     assert(group < g->options.shards);
@@ -114,7 +121,7 @@ bool groups_disk_hangs(const struct groups *g, char *why, size_t size)
 
 uint64_t groups_log_bytes(const struct groups *g)
 {
-    uint64_t bytes = 0;
+    uint64_t bytes = g->intake.bytes;
 
     for (unsigned i = 0; i < g->options.shards; i++) {
         bytes += core_bytes(g->groups[i]->core) + g->groups[i]->pending_bytes;

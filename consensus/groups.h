@@ -117,6 +117,9 @@ struct groups_options {
     /* The leader of `group` calls this for each proposal, and discards the
      * proposal if the result is false. If it is NULL, none is discarded. */
     bool (*may_append)(struct node *n, unsigned group, struct piece entry);
+    /* Proposals with the same result reach the log in order. Otherwise a small
+     * one may overtake large ones. If it is NULL, all stay in order. */
+    uint64_t (*stream_of)(struct piece entry);
     /* Somebody asks to join: see transport_options.join. May be NULL. */
     bool (*join)(struct node *n, const struct member_info *who, struct buf *out,
                  char *why, size_t size);
@@ -167,6 +170,10 @@ void groups_reread(const struct groups *g, unsigned group,
 bool groups_may_have_after(const struct groups *g, unsigned group,
                            uint64_t index, bool (*test)(struct piece entry));
 uint64_t groups_last_index(const struct groups *g, unsigned group);
+/* Borrows a proposed entry from the log. It is empty if the log has none at
+ * `index`. */
+struct piece groups_command(const struct groups *g, unsigned group,
+                            uint64_t index);
 /* Has nobody ever proposed anything, as far as this node's log tells? Of a node
  * that was elected that is the truth, whatever has been committed: it has all
  * of that. False when it cannot be told at once. */
@@ -252,6 +259,10 @@ uint64_t groups_log_bytes(const struct groups *g);
 
 int groups_send(struct groups *g, uint64_t peer, uint8_t kind, unsigned group,
                 const void *payload, size_t len);
+/* Like groups_send(), but smaller messages may overtake this one. Messages with
+ * the same kind, group and `key` stay in order. Takes `payload`. */
+int groups_send_bulk(struct groups *g, uint64_t peer, uint8_t kind,
+                     unsigned group, uint64_t key, struct payload *payload);
 
 /* If `eager`, writers wait for that member's files, so a new commit index is
  * sent to it at once instead of with the next entries. */

@@ -8,6 +8,7 @@
  *   members.c        who may connect, and from which store
  *   founders.c       initial members that belong to an earlier cluster
  *   duplicates.c     clones of a running member
+ *   intake.c         large proposals wait until the links can carry them
  *   group.c          one group: proposals, what it tells node/
  *   early_commit.c   the leader announces what is on its disk
  *   leadership.c     where leaders should be, transfers, handing over at stop
@@ -17,6 +18,7 @@
  *   unanimous.c      going on when all stores are old copies; standings.c
  *   repair.c         reporting a corrupt log, and the end of its repair
  *   quorum.c         may a group commit now, and if not, why
+ *   bulk.c           large packets leave in fragments; window.c
  *   links.c          round trips, who hears whom, and who fails repeatedly
  *   member_list.c    who the members are
  *   groups.c         what can be asked */
@@ -26,6 +28,7 @@
 #include "base/backoff.h"
 #include "base/list.h"
 #include "base/log_once.h"
+#include "consensus/bulk.h"
 #include "consensus/duplicates.h"
 #include "consensus/event/core.h"
 #include "consensus/groups.h"
@@ -75,6 +78,7 @@ struct member {
     bool in_cluster; /* Its last accepted hello had a cluster id. */
     bool never_leads, write_through; /* Its last hello said so. */
     struct link link;
+    struct bulk bulk;
     struct duplicate_peer duplicate;
     /* These belong to pacing.c. */
     uint64_t needed_us;          /* A commit last waited for its answer. */
@@ -115,6 +119,12 @@ struct group {
     bool steady;    /* Its last append came soon after one of any shard. */
     bool held_back; /* pacing.c has kept entries from a follower. */
 
+    /* intake.c */
+    uint64_t proposer_until_ms[NODES_MAX]; /* by slot */
+    uint64_t refused_step;  /* A proposal had to wait in this step. */
+    raft_index timed_index; /* A recent large entry, */
+    uint64_t timed_us;      /* and when it was taken. */
+
     /* membership.c */
     uint64_t change_ms; /* the last one that failed */
     uint64_t left_said_ms;
@@ -150,6 +160,14 @@ enum groups_state {
     GROUPS_CLOSING_HANDLES
 };
 
+/* The proposals that wait outside the logs. Only intake.c changes it. */
+struct intake {
+    struct list waiting; /* In order of arrival. */
+    uint64_t bytes;
+    uint64_t advanced_ms; /* The first has been waiting since then. */
+    uint64_t steps;
+};
+
 struct groups {
     struct groups_options options;
     enum groups_state state;
@@ -175,6 +193,7 @@ struct groups {
     struct core_host *host;
     struct group **groups; /* options.shards of them */
     unsigned open_groups;
+    struct intake intake;
     uint64_t appended_us; /* The last append of any shard that it leads. */
     uint64_t turns;       /* The number of turns of the loop so far. */
     uv_timer_t timer, push;
@@ -226,12 +245,22 @@ void group_note_sent(struct group *g, unsigned slot,
 /* Makes sure that the loop has a turn within PUSH_MS. */
 void groups_push_soon(struct groups *g);
 
+/* ---- intake.c ---- */
+
+/* Takes a proposal that member `slot` has made to this leader. */
+void intake_add(struct group *g, unsigned slot, struct payload *entry);
+/* Call this in every turn, before group_flush(). */
+void intake_step(struct groups *all);
+void intake_close(struct groups *all);
+
 /* ---- pacing.c ---- */
 
 /* Returns true if the leader may batch what it sends to this follower. */
 bool pacing_is_spare(const struct group *g, const struct member *m);
 /* This is core_options.may_send; `data` is a struct group. */
 bool pacing_may_send(void *data, raft_id id);
+/* This is core_options.is_backlogged. */
+bool pacing_is_backlogged(void *data, raft_id id);
 /* Call it before the core gets a message. */
 void pacing_note_answer(struct group *g, const struct raft_message *m);
 /* Sends what was held back, if it is time. */
@@ -290,6 +319,11 @@ bool founders_let_in(const struct groups *g, const struct raft_message *m);
 void packets_send_raft(void *data, uint64_t peer, unsigned group,
                        const struct raft_message *message);
 void packets_take(void *data, uint64_t peer, const struct packet *p);
+/* Returns the stream of a shard's entries and snapshots. */
+struct stream packets_log_stream(unsigned group);
+/* Returns the key of a proposal's stream. */
+uint64_t packets_stream_key(const struct groups *g,
+                            const struct payload *entry);
 
 /* ---- repair.c ---- */
 

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "consensus/groups_internal.h"
+#include "wire/features.h"
 
 #define REPORT_MS 500u
 #define REPORT_VALID_US 1500000u
@@ -19,7 +20,7 @@
 #define PROBATION_DOUBLINGS_MAX 4u
 #define FAILURES_FORGOTTEN_MS 600000u
 
-static bool is_heard(const struct member *m)
+bool links_is_heard(const struct member *m)
 {
     const struct groups *g = m->all;
 
@@ -31,11 +32,11 @@ static struct link_report own_report(const struct groups *g)
 {
     bool fit = g->state == GROUPS_RUNNING && leadership_wanted(g);
     struct link_report r = {.flags = (g->options.witness ? LINK_WITNESS : 0) |
-                                     (fit ? 0 : LINK_UNFIT)};
+                                     (fit ? 0 : LINK_UNFIT) | LINK_FRAGMENTS};
 
     for (unsigned i = 0; i < g->n_members; i++) {
         const struct member *m = &g->members[i];
-        if (m->id != 0 && !m->leaving && is_heard(m)) {
+        if (m->id != 0 && !m->leaving && links_is_heard(m)) {
             r.voters += !m->replica;
             r.replicas += m->replica;
         }
@@ -96,7 +97,7 @@ void links_tick(struct groups *g)
         if (m->id == 0 || m->self) {
             continue;
         }
-        track(&link->steady_ms, is_heard(m), now);
+        track(&link->steady_ms, links_is_heard(m), now);
         track(&link->better_ms,
               has_report(m) && reach_of(&link->report) > reach_of(&own), now);
         link->failing = link->failing && link->steady_ms == 0;
@@ -164,7 +165,7 @@ void links_leader_lost(struct member *m)
     struct link *link = &m->link;
     uint64_t now = groups_now(g);
 
-    if (is_heard(m) || link->failing ||
+    if (links_is_heard(m) || link->failing ||
         own_report(g).voters <= g->n_voters / 2) {
         return;
     }
@@ -196,6 +197,18 @@ bool links_on_probation(const struct member *m)
     return probation_ms(link) > 0 &&
            (link->steady_ms == 0 ||
             groups_now(m->all) - link->steady_ms < probation_ms(link));
+}
+
+bool links_reads_fragments(const struct member *m)
+{
+    return m->link.received_us != 0 &&
+           (m->link.report.flags & LINK_FRAGMENTS) != 0;
+}
+
+/* Every release with this feature sends reports. */
+bool links_awaits_report(const struct member *m)
+{
+    return m->link.received_us == 0 && (m->features & FEATURE_EXTENSION) != 0;
 }
 
 bool links_is_unfit(const struct member *m)
@@ -272,8 +285,8 @@ bool groups_is_congested(const struct groups *g, uint64_t id)
 {
     const struct member *m = groups_peek_member(g, id);
 
-    return m != NULL && is_heard(m) &&
-           (!has_report(m) ||
+    return m != NULL && links_is_heard(m) &&
+           (!has_report(m) || bulk_is_arriving(m) ||
             m->link.round_trips_us[(m->link.samples - 1) % LINK_SAMPLES] >=
                 REPORT_VALID_US);
 }

@@ -55,6 +55,15 @@ void links_forgive(struct member *m);
  * enough to lead again. */
 bool links_on_probation(const struct member *m);
 
+/* Returns true if `m` is this node, or is connected and has sent lately. */
+bool links_is_heard(const struct member *m);
+
+/* Returns true if `m` has reported that it reads fragments and marks. */
+bool links_reads_fragments(const struct member *m);
+
+/* Returns true if the first report of this connection is yet to come. */
+bool links_awaits_report(const struct member *m);
+
 /* Returns true if `m` says that it is stopping or cannot write its log. */
 bool links_is_unfit(const struct member *m);
 

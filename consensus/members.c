@@ -416,6 +416,7 @@ void members_up(void *data, uint64_t peer, const struct hello *hello)
     m->never_leads = (hello->features & HELLO_NEVER_LEADS) != 0;
     m->write_through = (hello->features & HELLO_WRITE_THROUGH) != 0;
     leadership_prefer_again(g);
+    bulk_reset(m);
     m->sent_ms = groups_now(g);
     m->now = (struct store_peer){
         .node_id = peer, .store = hello->store, .starts = hello->starts};
@@ -438,6 +439,7 @@ void members_down(void *data, uint64_t peer)
     was_ready = m->ready;
     m->up = m->ready = false;
     links_reset(m);
+    bulk_reset(m);
     leadership_peer_down(g, peer);
     if (was_ready && g->options.peer != NULL && g->state <= GROUPS_DRAINING) {
         g->options.peer(g->options.node, peer, false);

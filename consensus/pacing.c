@@ -61,6 +61,17 @@ bool pacing_may_send(void *data, raft_id id)
     return true;
 }
 
+bool pacing_is_backlogged(void *data, raft_id id)
+{
+    struct group *g = data;
+    const struct member *m = groups_member(g->all, id);
+    bool backlogged =
+        m != NULL && bulk_is_backlogged(m, packets_log_stream(g->number));
+
+    g->held_back = g->held_back || backlogged;
+    return backlogged;
+}
+
 void pacing_note_answer(struct group *g, const struct raft_message *m)
 {
     struct member *from = groups_member(g->all, m->server_id);

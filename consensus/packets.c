@@ -15,22 +15,69 @@
 /* An entry must fit into one packet, beside the message around it. */
 #define ENTRY_BYTES_MAX (PACKET_BYTES_MAX - 4096u)
 
+struct stream packets_log_stream(unsigned group)
+{
+    return (struct stream){.kind = PACKET_RAFT, .group = group};
+}
+
+uint64_t packets_stream_key(const struct groups *g, const struct payload *entry)
+{
+    return g->options.stream_of == NULL
+               ? 0
+               : g->options.stream_of(piece_of(entry->bytes, entry->len));
+}
+
+/* Returns the size of the entries or the snapshot in a message. */
+static size_t data_bytes(const struct raft_message *m)
+{
+    size_t bytes = 0;
+
+    if (m->type == RAFT_INSTALL_SNAPSHOT) {
+        bytes = m->install_snapshot.data.len;
+    } else if (m->type == RAFT_APPEND_ENTRIES) {
+        for (unsigned i = 0; i < m->append_entries.n_entries; i++) {
+            bytes += m->append_entries.entries[i].buf.len;
+        }
+    }
+    return bytes;
+}
+
+static void queue_raft(struct member *m, unsigned group,
+                       const struct raft_message *message)
+{
+    struct buf out;
+
+    buf_init(&out, PACKET_BYTES_MAX);
+    raft_message_encode(message, &out);
+    if (out.err == 0) {
+        struct payload *payload = payload_take(&out);
+        (void)bulk_send(m, packets_log_stream(group), payload);
+        payload_unref(payload);
+    }
+    buf_close(&out);
+}
+
 void packets_send_raft(void *data, uint64_t peer, unsigned group,
                        const struct raft_message *message)
 {
     struct groups *g = data;
     struct member *m = groups_member(g, peer);
+    size_t bytes = data_bytes(message);
     struct buf *out;
-    size_t begin;
 
     if (m == NULL || !m->ready ||
         (out = transport_queue(g->transport, peer)) == NULL) {
         return;
     }
-    begin = packet_begin(out, PACKET_RAFT, group);
-    raft_message_encode(message, out);
-    packet_end(out, begin);
-    transport_queued(g->transport, peer);
+    if (bytes == 0 || bulk_may_pass(m, packets_log_stream(group), bytes)) {
+        size_t begin = packet_begin(out, PACKET_RAFT, group);
+        raft_message_encode(message, out);
+        packet_end(out, begin);
+        transport_queued(g->transport, peer);
+        bulk_note_sent(m, bytes);
+    } else {
+        queue_raft(m, group, message);
+    }
     m->sent_ms = groups_now(g);
     group_note_sent(g->groups[group], (unsigned)(m - g->members), message);
 }
@@ -67,8 +114,7 @@ static void take_proposal(struct groups *g, const struct member *from,
     }
     copy = must_alloc(p->len);
     memcpy(copy, p->payload, p->len);
-    group_propose(group, (unsigned)(from - g->members),
-                  payload_new(copy, p->len));
+    intake_add(group, (unsigned)(from - g->members), payload_new(copy, p->len));
 }
 
 static void take_raft(struct groups *g, uint64_t peer, const struct packet *p)
@@ -87,19 +133,19 @@ static void take_raft(struct groups *g, uint64_t peer, const struct packet *p)
     group_recv(g->groups[p->group], &m);
 }
 
-void packets_take(void *data, uint64_t peer, const struct packet *p)
+static void dispatch(struct groups *g, struct member *m, const struct packet *p)
 {
-    struct groups *g = data;
-    struct member *m = groups_member(g, peer);
+    uint64_t peer = m->id;
 
-    if (g->state > GROUPS_DRAINING || !g->booted || m == NULL || !m->ready ||
-        p->kind == PACKET_PING || p->group >= g->options.shards) {
-        return;
-    }
     if (p->kind == PACKET_STANDING) {
         unanimous_told(g, p->payload, p->len);
     } else if (p->kind == PACKET_LINK) {
         links_receive(m, p->payload, p->len);
+        bulk_step(m);
+    } else if (p->kind == PACKET_MARK) {
+        bulk_receive_mark(m, p);
+    } else if (p->kind == PACKET_ECHO) {
+        bulk_receive_echo(m, p);
     } else if (p->kind == PACKET_STORED) {
         early_commit_receive(g->groups[p->group], peer, p->payload, p->len);
     } else if (p->kind == PACKET_RAFT) {
@@ -112,9 +158,27 @@ void packets_take(void *data, uint64_t peer, const struct packet *p)
     }
 }
 
+void packets_take(void *data, uint64_t peer, const struct packet *p)
+{
+    struct groups *g = data;
+    struct member *m = groups_member(g, peer);
+    struct packet whole;
+    struct buf storage;
+
+    if (g->state > GROUPS_DRAINING || !g->booted || m == NULL || !m->ready ||
+        p->kind == PACKET_PING || p->group >= g->options.shards) {
+        return;
+    }
+    if (p->kind != PACKET_FRAGMENT) {
+        dispatch(g, m, p);
+    } else if (bulk_receive_fragment(m, p, &whole, &storage)) {
+        dispatch(g, m, &whole);
+        buf_close(&storage);
+    }
+}
+
 int groups_propose(struct groups *g, unsigned group, struct payload *entry)
 {
-    const struct member *leader;
     struct group *to;
     int rv = 0;
 
@@ -127,13 +191,14 @@ int groups_propose(struct groups *g, unsigned group, struct payload *entry)
     } else if (g->state > GROUPS_DRAINING || !g->booted) {
         rv = ERR_NO_LEADER;
     } else if (core_leads(to->core)) {
-        group_propose(to, g->self, entry);
+        intake_add(to, g->self, entry);
         return 0;
     } else {
-        leader = groups_member(g, to->leader);
+        struct member *leader = groups_member(g, to->leader);
+        struct stream stream = {PACKET_PROPOSE, group,
+                                packets_stream_key(g, entry)};
         if (leader == NULL || !leader->ready ||
-            transport_send(g->transport, leader->id, PACKET_PROPOSE, group,
-                           entry->bytes, entry->len) != 0) {
+            bulk_send(leader, stream, entry) != 0) {
             rv = ERR_NO_LEADER;
         }
     }
@@ -156,5 +221,20 @@ int groups_send(struct groups *g, uint64_t peer, uint8_t kind, unsigned group,
     if (rv == 0) {
         m->sent_ms = groups_now(g);
     }
+    return rv;
+}
+
+int groups_send_bulk(struct groups *g, uint64_t peer, uint8_t kind,
+                     unsigned group, uint64_t key, struct payload *payload)
+{
+    struct member *m = groups_member(g, peer);
+    int rv = ERR_CLOSED;
+
+    assert(kind >= PACKET_NODE && kind <= PACKET_KIND_MAX);
+    assert(payload->len <= PACKET_BYTES_MAX);
+    if (m != NULL && m->ready && g->state <= GROUPS_DRAINING) {
+        rv = bulk_send(m, (struct stream){kind, group, key}, payload);
+    }
+    payload_unref(payload);
     return rv;
 }

@@ -199,6 +199,7 @@ int groups_start(const struct groups_options *options, struct groups **out,
     int rv;
 
     g->options = *options;
+    list_init(&g->intake.waiting);
     rv = check_options(g, why, why_size);
     if (rv == 0) {
         rv = open_secrets(g, why, why_size);

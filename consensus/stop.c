@@ -76,6 +76,7 @@ static void close_transport(struct groups *g)
     g->transport = NULL;
     for (unsigned i = 0; i < g->n_members; i++) {
         g->members[i].up = g->members[i].ready = false;
+        bulk_reset(&g->members[i]);
     }
     transport_stop(transport, LINGER_MS, transport_closed, g);
 }
@@ -91,6 +92,7 @@ static bool writes_are_done(const struct groups *g)
 static void close_cores(struct groups *g)
 {
     g->state = GROUPS_CLOSING_CORES;
+    intake_close(g);
     for (unsigned i = 0; i < g->options.shards; i++) {
         group_close(g->groups[i]);
     }

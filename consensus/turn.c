@@ -25,6 +25,7 @@ static void turn(struct groups *g)
         if (g->options.turn != NULL) {
             g->options.turn(g->options.node);
         }
+        intake_step(g);
         for (unsigned i = 0; g->booted && i < g->options.shards; i++) {
             group_flush(g->groups[i]);
         }
@@ -87,6 +88,11 @@ static void on_timer(uv_timer_t *handle)
     }
     unanimous_tick(g);
     links_tick(g);
+    for (unsigned i = 0; i < g->n_members; i++) {
+        if (g->members[i].ready) {
+            bulk_step(&g->members[i]);
+        }
+    }
     members_ping(g);
     look_at_secrets(g);
     compaction_tick(g);

@@ -552,6 +552,7 @@ void events_fill(struct node *n, struct groups_options *o)
     o->may_go = member_may_leave;
     o->may_vote = member_may_vote;
     o->may_append = catalog_may_append;
+    o->stream_of = proposal_stream;
     o->join = membership_join;
     o->meet = admission_answer;
     o->identified = on_identified;

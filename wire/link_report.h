@@ -9,8 +9,9 @@
 
 #define LINK_REPORT_BYTES 24u
 
-#define LINK_WITNESS 1u /* The sender hosts no database. */
-#define LINK_UNFIT 2u   /* The sender stops or cannot write its log. */
+#define LINK_WITNESS 1u   /* The sender hosts no database. */
+#define LINK_UNFIT 2u     /* The sender stops or cannot write its log. */
+#define LINK_FRAGMENTS 4u /* The sender reads the packets of wire/bulk.h. */
 
 struct link_report {
     uint64_t sent_us; /* The time is on the sender's clock. */

@@ -29,10 +29,13 @@ enum packet_kind {
     PACKET_JOIN = 6,    /* instead of a hello: may I join? (wire/member.h) */
     PACKET_JOINED = 7,  /* its answer; empty: ask again in a moment */
     PACKET_MEET = 8,    /* the same without a number of its own (wire/meet.h) */
-    PACKET_STANDING = 9, /* before a hello or a refusal (wire/standing.h) */
-    PACKET_LINK = 10,    /* the sender's links (wire/link_report.h) */
-    PACKET_STORED = 11,  /* the leader's disk (wire/stored.h) */
-    PACKET_NODE = 32,    /* first of the kinds opaque to consensus/: node/ */
+    PACKET_STANDING = 9,  /* before a hello or a refusal (wire/standing.h) */
+    PACKET_LINK = 10,     /* the sender's links (wire/link_report.h) */
+    PACKET_STORED = 11,   /* the leader's disk (wire/stored.h) */
+    PACKET_FRAGMENT = 12, /* a piece of a large packet (wire/bulk.h) */
+    PACKET_MARK = 13,     /* asks for PACKET_ECHO (wire/bulk.h) */
+    PACKET_ECHO = 14,     /* returns a mark */
+    PACKET_NODE = 32,     /* first of the kinds opaque to consensus/: node/ */
     PACKET_KIND_MAX = 63,
 };
 

@@ -55,6 +55,10 @@ struct core_options {
     /* New entries are ready for a follower. If this returns false, they wait
      * for core_send_waiting(). It may be NULL. */
     bool (*may_send)(void *data, raft_id id);
+    /* Returns true while earlier entries wait for the link to a follower, so
+     * that a message without entries would overtake them. New entries then wait
+     * for core_send_waiting(). It may be NULL. */
+    bool (*is_backlogged)(void *data, raft_id id);
     /* Term, leader, log or members may have changed. */
     void (*changed)(void *data);
     /* Runs after core_close(), when no write is in flight any more. */
@@ -122,7 +126,10 @@ int core_transfer(struct core *c, raft_id id);
 /* Sends the commit index to a server whose log matches up to `match`. Does
  * nothing if the server or the term at `match` is unknown. */
 void core_tell_commit(struct core *c, raft_id id, raft_index match);
-/* Offers the entries that options.may_send has held back again. */
+/* Returns true unless the entries that the leader has yet to send to a server
+ * are known to have at most `bytes`. */
+bool core_lacks_more(struct core *c, raft_id id, uint64_t bytes);
+/* Offers the entries that have been held back again. */
 void core_send_waiting(struct core *c);
 /* Takes a snapshot of the applied state, if that has advanced and
  * core_options.snapshot succeeds. */

@@ -11,11 +11,15 @@
  *   acked    the last index that the server has acknowledged */
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/failpoint.h"
 #include "consensus/event/server.h"
 
 /* The limit of unacknowledged bytes for one server. */
 #define WINDOW_BYTES (16u << 20)
+/* C-Raft asks for a message with each new entry. A backlogged link gets one
+ * at most this often. */
+#define OVERTAKE_MS 50u
 
 static struct flow *find(struct core *c, raft_id id)
 {
@@ -149,6 +153,24 @@ static unsigned next_message(const struct core *c, const struct flow *f,
     return n;
 }
 
+static bool is_backlogged(const struct core *c, const struct flow *f)
+{
+    return c->options.is_backlogged != NULL &&
+           c->options.is_backlogged(c->options.data, f->id);
+}
+
+/* This heartbeat overtakes entries, so it names one that the server has. */
+static void beat_ahead(struct core *c, struct flow *f)
+{
+    uint64_t now = clock_ms();
+
+    if (f->beat && now - f->overtook_ms >= OVERTAKE_MS) {
+        f->overtook_ms = now;
+        f->beat = false;
+        emit(c, f, core_term_of(c, f->acked) != 0 ? f->acked : 0, 0);
+    }
+}
+
 static void pump(struct core *c, struct flow *f)
 {
     bool sent = false;
@@ -159,12 +181,17 @@ static void pump(struct core *c, struct flow *f)
         f->lost = true; /* The entry has been compacted. */
         return;
     }
+    if (is_backlogged(c, f)) {
+        beat_ahead(c, f);
+        return;
+    }
     if (!f->probing && f->next <= f->end && c->options.may_send != NULL &&
         !c->options.may_send(c->options.data, f->id)) {
         return;
     }
     while (!(f->probing && (sent || f->acked + 1 < f->next)) &&
-           f->bytes < WINDOW_BYTES && (n = next_message(c, f, &bytes)) > 0) {
+           f->bytes < WINDOW_BYTES && !is_backlogged(c, f) &&
+           (n = next_message(c, f, &bytes)) > 0) {
         emit(c, f, f->next - 1, n);
         f->next += n;
         f->bytes += bytes;
@@ -192,6 +219,23 @@ void flow_pump(struct core *c)
 void core_send_waiting(struct core *c)
 {
     flow_pump(c);
+}
+
+bool core_lacks_more(struct core *c, raft_id id, uint64_t bytes)
+{
+    const struct flow *f = find(c, id);
+
+    if (f == NULL || f->lost || f->snapshot != 0) {
+        return true;
+    }
+    for (raft_index i = f->next; i <= core_last(c); i++) {
+        const struct raft_entry *e = entries_at(&c->log, i);
+        if (e == NULL || e->buf.len > bytes) {
+            return true;
+        }
+        bytes -= e->buf.len;
+    }
+    return false;
 }
 
 void core_tell_commit(struct core *c, raft_id id, raft_index match)

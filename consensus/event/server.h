@@ -31,12 +31,13 @@ struct flow {
     raft_id id; /* 0: free */
     /* The range of entries to send. It is empty if next is end + 1. */
     raft_index next, end;
-    raft_index acked;    /* The last acknowledged index. */
-    uint64_t bytes;      /* Bytes sent but not acknowledged. */
-    raft_index snapshot; /* The index of the snapshot in flight. */
-    bool lost;           /* The entries must be sent again. */
-    bool probing;        /* Nothing more is sent before an answer. */
-    bool beat;           /* something has to be sent, if only a heartbeat */
+    raft_index acked;     /* The last acknowledged index. */
+    uint64_t bytes;       /* Bytes sent but not acknowledged. */
+    raft_index snapshot;  /* The index of the snapshot in flight. */
+    bool lost;            /* The entries must be sent again. */
+    bool probing;         /* Nothing more is sent before an answer. */
+    bool beat;            /* something has to be sent, if only a heartbeat */
+    uint64_t overtook_ms; /* A heartbeat last overtook entries then. */
 };
 
 /* A snapshot that is being made or received. */

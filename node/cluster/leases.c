@@ -20,6 +20,7 @@
  * that may write has said ALIVE. If the old leader is gone, the PROBE also asks
  * how long that wait has to be (replication/lease/promises.h). */
 #include "node/cluster/leases.h"
+#include "node/cluster/grant_index.h"
 #include "node/core/catalog.h"
 #include "node/core/send.h"
 #include "node/sessions/read_index.h"
@@ -544,7 +545,7 @@ static void send_word(void *data, uint64_t to, enum message_kind kind,
         promise(g, g->proof.term, lease_us(g));
     }
     l->term = g->proof.term;
-    l->index = groups_last_index(g->node->groups, g->group);
+    l->index = grant_index(g, &l->db);
     send_lease_message(g->node, to, (uint8_t)kind, g->group, l);
 }
 

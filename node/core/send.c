@@ -61,8 +61,9 @@ void send_image_message(struct node *n, uint64_t to, uint8_t kind,
     struct buf out;
 
     buf_init(&out, PACKET_BYTES_MAX);
-    if (image_message_encode(m, &out) == 0) {
-        send_to_node(n, to, kind, group, &out);
+    if (image_message_encode(m, &out) == 0 && n->groups != NULL) {
+        (void)groups_send_bulk(n->groups, to, kind, group, m->id,
+                               payload_take(&out));
     }
     buf_close(&out);
 }

@@ -78,7 +78,7 @@ static void run_fill(struct job *job)
 {
     struct transaction *t = LIST_ENTRY(job, struct transaction, job);
 
-    t->images = malloc(PART_BYTES_MAX);
+    t->images = malloc(ENTRY_PAGE_BYTES);
     t->numbers = malloc(t->part_pages * sizeof *t->numbers);
     job->rv =
         t->images == NULL || t->numbers == NULL ? -ENOMEM : t->source->fill(t);
@@ -105,7 +105,7 @@ void transaction_start(struct node *n, struct database *db,
 
     t->source = source;
     t->db = db->m->uuid;
-    t->part_pages = PART_BYTES_MAX / page_size;
+    t->part_pages = ENTRY_PAGE_BYTES / page_size;
     t->proposal = must_alloc(sizeof *t->proposal);
     t->proposal->base = db->m->position;
     t->proposal->token = *token;

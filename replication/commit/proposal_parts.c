@@ -16,6 +16,14 @@
 
 #define ENTRY_BYTES_MAX (PACKET_BYTES_MAX - 4096u)
 
+_Static_assert(ENTRY_PAGE_BYTES % PAGE_SIZE_MAX == 0 &&
+                   ENTRY_PAGE_BYTES >= CHAIN_BYTES_MAX,
+               "an entry holds whole pages, and any transaction of a chain");
+_Static_assert(TXN_BYTES_MAX / ENTRY_PAGE_BYTES +
+                       TXN_BYTES_MAX / PART_BYTES_MAX <
+                   TXN_PARTS_MAX,
+               "each part of a session may end with a short entry");
+
 static struct proposal *proposal_new(struct session *s, uint64_t sequence)
 {
     struct proposal *p = calloc(1, sizeof *p);
@@ -184,7 +192,7 @@ static bool may_lead(struct proposal *p, const struct session_propose *m)
            slot_chains(db->slot, db->env->start) && keeps_schema(p, m);
 }
 
-static int add_part(struct proposal *p, const struct session_propose *m)
+static int add_piece(struct proposal *p, const struct session_propose *m)
 {
     struct database *db = p->session->db;
     int rv = add_pages(p, m);
@@ -203,6 +211,30 @@ static int add_part(struct proposal *p, const struct session_propose *m)
         }
     }
     return rv;
+}
+
+/* Divides a part into entries of at most ENTRY_PAGE_BYTES. */
+static int add_part(struct proposal *p, const struct session_propose *m)
+{
+    struct session_propose rest = *m, piece = *m;
+
+    if (m->count > PART_BYTES_MAX / m->page_size) {
+        return ERR_TOO_BIG;
+    }
+    piece.count = ENTRY_PAGE_BYTES / m->page_size;
+    piece.last = false;
+    piece.db_pages = 0;
+    while (rest.count > piece.count) {
+        int rv = add_piece(p, &piece);
+
+        if (rv != 0) {
+            return rv;
+        }
+        rest.count -= piece.count;
+        rest.numbers = piece.numbers += 4 * (size_t)piece.count;
+        rest.images = piece.images += ENTRY_PAGE_BYTES;
+    }
+    return add_piece(p, &rest);
 }
 
 static int take_part(struct proposal *p, const struct session_propose *m)

@@ -1,14 +1,18 @@
 /* Decides when the entries of proposals are sent to the leader.
  *
  * The parts of a large transaction are proposed only as fast as the log accepts
- * them. Data that is queued for a peer delays other messages to that peer, and
- * is lost if the connection breaks. */
+ * them, about a second ahead. Parts that wait for the log delay other large
+ * transactions, and are lost if the leader changes. */
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "base/hash_table.h"
 #include "base/invariant.h"
 #include "replication/commit/proposals.h"
+#include "wire/entry.h"
 
-#define AHEAD_BYTES ((size_t)8 * PART_BYTES_MAX)
+#define AHEAD_BYTES_MIN ((size_t)PART_BYTES_MAX)
+#define AHEAD_BYTES_MAX ((size_t)8 * PART_BYTES_MAX)
+#define AHEAD_US 1000000u
 #define LOOK_AGAIN_US 2000u
 #define STAMP_AGAIN_US 5000u
 #define GATHER_TURNS 4u /* The total wait, in multiples of gather_us. */
@@ -36,12 +40,13 @@ static uint32_t count_staged(const struct database *db,
     return n;
 }
 
-/* Returns the size of the sent entries that the state machine still lacks. */
-static size_t bytes_ahead(const struct proposal *p, uint32_t staged)
+/* Returns the size of the entries from `first` up to `end`, exclusive. */
+static size_t bytes_between(const struct proposal *p, uint32_t first,
+                            uint32_t end)
 {
     size_t bytes = 0;
 
-    for (uint32_t i = staged; i < p->n_sent; i++) {
+    for (uint32_t i = first; i < end; i++) {
         bytes += p->entries[i]->len;
     }
     return bytes;
@@ -61,13 +66,24 @@ static int propose(struct database *db, const struct proposal *p, bool last)
     return propose_entry(db->env, db->group, &out);
 }
 
+/* Returns how many bytes may be ahead of the log, at its rate so far. */
+static size_t ahead_max(const struct database *db, const struct proposal *p,
+                        uint32_t staged)
+{
+    uint64_t bytes =
+        bytes_between(p, 0, staged) * AHEAD_US / (now(db) - p->since_us + 1);
+
+    return bytes < AHEAD_BYTES_MIN   ? AHEAD_BYTES_MIN
+           : bytes > AHEAD_BYTES_MAX ? AHEAD_BYTES_MAX
+                                     : bytes;
+}
+
 /* Proposes the entries that this leader has not been sent yet. Returns false if
  * the proposal has certainly failed. That is possible only before any copy of
  * the ENTRY_TXN was sent, because parts alone have no effect. */
-static bool send_all(struct database *db, struct proposal *p)
+static bool send_all(struct database *db, struct proposal *p, uint32_t staged)
 {
-    uint32_t staged = count_staged(db, p);
-    size_t ahead;
+    size_t ahead, most = ahead_max(db, p, staged);
     int rv = 0;
 
     ASSERT(!p->accepted && !p->bad);
@@ -75,8 +91,8 @@ static bool send_all(struct database *db, struct proposal *p)
     if (p->n_sent < staged) {
         p->n_sent = staged;
     }
-    ahead = bytes_ahead(p, staged);
-    while (p->n_sent < p->n_entries && ahead < AHEAD_BYTES) {
+    ahead = bytes_between(p, staged, p->n_sent);
+    while (p->n_sent < p->n_entries && ahead < most) {
         bool last = p->complete && p->n_sent == p->n_entries - 1;
         rv = propose(db, p, last);
         if (rv != 0) {
@@ -96,6 +112,17 @@ static bool send_all(struct database *db, struct proposal *p)
         return false;
     }
     return true;
+}
+
+uint64_t proposal_stream(struct piece entry)
+{
+    struct entry e;
+
+    if (entry_decode(entry.bytes, entry.len, &e) != 0 ||
+        (e.kind != ENTRY_PART && e.kind != ENTRY_TXN)) {
+        return 0;
+    }
+    return hash_bytes(e.txn.db.b, sizeof e.txn.db.b);
 }
 
 /* The later proposals depend on `p`, so they are sent again too. */
@@ -119,13 +146,17 @@ void proposal_leader_changed(struct database *db)
     }
 }
 
-/* Returns the transfer time of the bytes that can be in flight at once.
- * Proposing them again sooner would only queue them twice. */
-static uint64_t ahead_us(const struct proposal *p)
+/* Returns true if the sent entries are probably lost. While a slow link may
+ * still be carrying them, proposing them again would only queue them twice. */
+static bool is_overdue(const struct database *db, const struct proposal *p)
 {
-    uint64_t bytes = p->raw_bytes < AHEAD_BYTES ? p->raw_bytes : AHEAD_BYTES;
+    uint64_t bytes =
+        p->raw_bytes < AHEAD_BYTES_MIN ? p->raw_bytes : AHEAD_BYTES_MIN;
+    uint64_t whole_seconds = bytes / SLOW_LINK_BYTES_PER_MS / 1000u;
+    uint64_t since = p->staged_us > p->sent_us ? p->staged_us : p->sent_us;
 
-    return bytes / COMMIT_BYTES_PER_MS * 1000u;
+    return now(db) >=
+           since + db->env->times.propose_again_us + whole_seconds * 1000000u;
 }
 
 /* While the next transaction of its chain is being written, a proposal waits a
@@ -158,11 +189,13 @@ static bool is_too_early(const struct database *db, const struct proposal *p)
            !position_equal(&p->base, &db->m->position);
 }
 
-/* Large ones take their time. */
+/* Large ones take their time, counted from their last progress. */
 uint64_t proposal_deadline_us(const struct database *db,
                               const struct proposal *p)
 {
-    return p->since_us + db->env->times.deadline_us +
+    uint64_t start = p->staged_us > p->since_us ? p->staged_us : p->since_us;
+
+    return start + db->env->times.deadline_us +
            p->raw_bytes / COMMIT_BYTES_PER_MS * 1000u;
 }
 
@@ -199,9 +232,9 @@ static bool stamp(struct database *db, struct proposal *p)
 /* Each proposal is sent only after all earlier ones. */
 struct proposal *proposal_send_due(struct database *db)
 {
-    uint64_t leader = db->env->leader(db->env->data, db->group), t = now(db);
-    uint64_t again = db->env->times.propose_again_us;
+    uint64_t leader = db->env->leader(db->env->data, db->group);
     bool leaving = false;
+    uint32_t staged;
 
     for (struct proposal *p = proposal_next(db, NULL); p != NULL && leader != 0;
          p = proposal_next(db, p)) {
@@ -211,15 +244,20 @@ struct proposal *proposal_send_due(struct database *db)
         if (p->bad || is_too_early(db, p) || (!leaving && gathers(db, p))) {
             return NULL;
         }
+        staged = count_staged(db, p);
+        if (staged > p->n_staged) {
+            p->n_staged = staged;
+            p->staged_us = now(db);
+        }
         if (!stamp(db, p)) {
             return p->bad ? p : NULL;
         }
-        if (leader != p->sent_leader || t >= p->sent_us + again + ahead_us(p)) {
+        if (leader != p->sent_leader || is_overdue(db, p)) {
             p->sent_leader = leader;
             proposal_send_from(db, p);
         }
         leaving = leaving || !p->sent;
-        if (!send_all(db, p)) {
+        if (!send_all(db, p, staged)) {
             return p;
         }
         if (p->n_sent < p->n_entries) {

@@ -18,6 +18,9 @@ struct proposal *proposal_send_due(struct database *db);
 /* Returns the time until which the session waits for the outcome. */
 uint64_t proposal_deadline_us(const struct database *db,
                               const struct proposal *p);
+/* Implements groups_options.stream_of. The transactions of a database stay in
+ * order. All other entries share one stream, and may overtake them. */
+uint64_t proposal_stream(struct piece entry);
 /* Makes `p` and all proposals behind it due again. */
 void proposal_send_from(struct database *db, struct proposal *p);
 /* Call this if sent entries may be lost, or the database has changed shards. */

@@ -114,6 +114,8 @@ struct proposal {
     uint8_t bad_reason;
     bool on_damage; /* One of its pages was corrupt when the session read it. */
     uint64_t since_us, sent_us;
+    uint32_t n_staged;    /* The most parts that the log has had. */
+    uint64_t staged_us;   /* When that number last grew, or 0. */
     uint64_t asked_us;    /* This belongs to outcome_search(). */
     uint32_t n_sent;      /* entries proposed in the current round */
     uint64_t sent_leader; /* The leader that they were sent to. */

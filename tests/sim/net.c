@@ -129,6 +129,23 @@ static struct flying *copy_of(const struct flying *p)
     return q;
 }
 
+/* Returns when a packet that reaches the bottleneck at `at_us` has passed. */
+static uint64_t pass_through(struct net *net, struct rate *r, uint64_t at_us,
+                             size_t len)
+{
+    if (r->bytes_per_s == 0) {
+        return at_us;
+    }
+    if (r->free_us < at_us) {
+        r->free_us = at_us;
+    }
+    if (r->free_us - at_us > net->longest_wait_us) {
+        net->longest_wait_us = r->free_us - at_us;
+    }
+    r->free_us += (PACKET_HEADER_BYTES + len) * SECOND / r->bytes_per_s;
+    return r->free_us;
+}
+
 /* No chance in directed runs: the order of things is theirs. */
 static void launch(struct sim *s, struct flying *p)
 {
@@ -137,6 +154,10 @@ static void launch(struct sim *s, struct flying *p)
     uint64_t us = w->delay_us + draw_between(s, net->low_us, net->high_us);
 
     if (net->orderly) {
+        uint64_t at_us = pass_through(net, &net->uplinks[p->from->number],
+                                      s->now_us, p->len);
+
+        us += pass_through(net, &w->rate, at_us, p->len) - s->now_us;
         if (s->now_us + us <= w->last_us) {
             us = w->last_us + 1 - s->now_us;
         }

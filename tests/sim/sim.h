@@ -272,8 +272,15 @@ struct disk disk_copy(const struct disk *d);
 
 /* ---- net.c --------------------------------------------------------------- */
 
+/* A bottleneck with a queue of any length. Only orderly networks have them. */
+struct rate {
+    uint64_t bytes_per_s; /* 0 means no limit. */
+    uint64_t free_us;     /* It is busy until then. */
+};
+
 /* One direction between two nodes. */
 struct wire {
+    struct rate rate;
     bool blocked;
     uint64_t last_us;  /* when the last packet arrives: FIFO */
     struct list held;  /* packets in a direction that is blocked */
@@ -284,6 +291,8 @@ struct net {
     struct wire wires[SIM_NODES_MAX][SIM_NODES_MAX];    /* from, to */
     uint64_t connections[SIM_NODES_MAX][SIM_NODES_MAX]; /* number; low, high */
     uint64_t next_connection;
+    struct rate uplinks[SIM_NODES_MAX]; /* All wires from a node share one. */
+    uint64_t longest_wait_us;           /* of any packet, in those queues */
     /* how it behaves */
     bool orderly; /* as TCP: nothing is lost, doubled or overtaken */
     uint64_t low_us, high_us;

@@ -79,13 +79,17 @@ static int await(struct guest_client *c, const struct session_message *question,
 {
     struct session_message m;
     uint64_t deadline_us =
-        guest_talk_in_ms(c->answer_ms + bytes / COMMIT_BYTES_PER_MS);
+        guest_talk_in_ms(c->answer_ms + bytes / SLOW_LINK_BYTES_PER_MS);
     int rc;
 
     FAILPOINT("guest.wait");
     rc = c->fd < 0 ? ERR_CLOSED : guest_talk_receive(c, deadline_us, &m);
     if (rc != 0 && rc != -ETIMEDOUT) {
-        rc = resume(c, question, deadline_us, &m);
+        /* A restarted node has no pages to send, so the link does not count. */
+        uint64_t end_us =
+            guest_talk_in_ms(c->answer_ms + bytes / COMMIT_BYTES_PER_MS);
+        rc = resume(c, question, end_us < deadline_us ? end_us : deadline_us,
+                    &m);
     }
     if (rc != 0) {
         return unknown(c, rc == -ETIMEDOUT

@@ -202,14 +202,15 @@ static struct guest *proposing_much(struct world *w)
         guest_part_sized(w, g, 1 + i * count, count, size,
                          i == 15 ? 16 * count : 0);
     }
-    assert_int_equal(world_in_flight(w), 8);
+    assert_int_equal(world_in_flight(w), 3);
     return g;
 }
 
 /* They take longer than a page, and are not queued twice meanwhile. */
 static void large_transactions_have_more_time(void **state)
 {
-    const uint64_t again = 2000000, more = 4000000; /* 8, 16 MiB at 4 MiB/s */
+    const uint64_t again = 4000000; /* 1 MiB on the slowest link */
+    const uint64_t more = 4000000;  /* 16 MiB at 4 MiB/s */
     struct world *w = world_open(0);
     struct guest *g = proposing_much(w);
 
@@ -217,7 +218,7 @@ static void large_transactions_have_more_time(void **state)
     world_pass(w, w->env.times.propose_again_us + again - 1);
     assert_int_equal(world_in_flight(w), 0);
     world_pass(w, 1 + w->env.times.propose_again_us);
-    assert_int_equal(world_in_flight(w), 8);
+    assert_int_equal(world_in_flight(w), 3);
     world_pass(w, w->env.times.deadline_us + more -
                       2 * w->env.times.propose_again_us - again - 1);
     guest_not_told(g);
@@ -235,8 +236,8 @@ static void parts_are_proposed_as_the_log_takes_them(void **state)
     world_deliver(w);
     world_deliver(w);
     world_pass(w, 10000);
-    assert_int_equal(world_in_flight(w), 8);
-    assert_int_equal(world_peek(w, 7).txn.number, 9);
+    assert_int_equal(world_in_flight(w), 24); /* 8 MiB, since the log is fast */
+    assert_int_equal(world_peek(w, 23).txn.number, 25);
     /* What is in the log is not proposed again. */
     world_lose_all(w);
     world_lead(w, NODE_THERE);
@@ -247,6 +248,23 @@ static void parts_are_proposed_as_the_log_takes_them(void **state)
     }
     guest_told(g, SESSION_COMMITTED);
     assert_int_equal(w->n_accepted, 1);
+    world_close(w);
+    (void)state;
+}
+
+static void a_slow_log_extends_the_deadline_while_it_takes_parts(void **state)
+{
+    struct world *w = world_open(0);
+    struct guest *g = proposing_much(w);
+
+    for (unsigned i = 0; i < 16 * 3; i++) {
+        world_pass(w, 1000000);
+        guest_not_told(g);
+        assert_in_range(world_in_flight(w), 1, 3);
+        world_deliver(w);
+    }
+    world_pass(w, 1000000);
+    guest_told(g, SESSION_COMMITTED);
     world_close(w);
     (void)state;
 }
@@ -519,6 +537,7 @@ int main(void)
         T(an_incomplete_transaction_is_proposed_again),
         T(large_transactions_have_more_time),
         T(parts_are_proposed_as_the_log_takes_them),
+        T(a_slow_log_extends_the_deadline_while_it_takes_parts),
         T(at_the_deadline_the_outcome_is_unknown),
         T(what_is_unknown_keeps_the_slot_until_it_is_accepted),
         T(what_is_unknown_keeps_the_slot_until_it_has_lost),
