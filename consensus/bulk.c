@@ -303,7 +303,8 @@ void bulk_receive_echo(struct member *m, const struct packet *p)
                                   .confirmed = mark.position - b->confirmed,
                                   .in_flight = mark.in_flight,
                                   .round_trip_us = now - mark.sent_us,
-                                  .recent_us = links_round_trip_us(m)});
+                                  .recent_us = links_round_trip_us(m),
+                                  .peers = m->all->n_members - 1});
     b->confirmed = mark.position;
     send_queued(m);
 }

@@ -4,6 +4,12 @@
  * share an uplink therefore converge to equal shares. */
 #define SHARE_BYTES 4096u
 
+/* Every supported uplink carries more than this. At a lower rate the delay has
+ * another cause, such as a busy host, and a smaller window would not help. */
+#define SAFE_BYTES_PER_MS 1000u
+/* This bounds the queue if the link is slower after all. */
+#define SAFE_BYTES_MAX ((uint64_t)128 << 10)
+
 static uint64_t smaller(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
@@ -39,6 +45,13 @@ static void grow(struct window *w, uint64_t bytes)
     w->bytes = larger(w->bytes, bytes);
 }
 
+static uint64_t floor_bytes(const struct window_sample *s)
+{
+    uint64_t safe = s->round_trip_us * SAFE_BYTES_PER_MS / 1000 / s->peers;
+
+    return larger(smaller(safe, SAFE_BYTES_MAX), WINDOW_BYTES_MIN);
+}
+
 void window_adjust(struct window *w, const struct window_sample *s)
 {
     uint64_t us = larger(s->round_trip_us, 1), delay_us, fitting;
@@ -47,12 +60,14 @@ void window_adjust(struct window *w, const struct window_sample *s)
     note_round_trip(w, us);
     delay_us = us - w->base_us;
     fitting = SHARE_BYTES + s->in_flight * (w->base_us + WINDOW_DELAY_US) / us;
+    w->at_floor = fitting <= floor_bytes(s);
+    fitting = larger(fitting, floor_bytes(s));
     if (delay_us < WINDOW_DELAY_US / 2) {
         grow(w, w->bytes + s->confirmed);
     } else if (delay_us <= WINDOW_DELAY_US || fitting > w->bytes) {
         grow(w, smaller(fitting, w->bytes + s->confirmed));
     } else {
-        w->bytes = larger(fitting, WINDOW_BYTES_MIN);
+        w->bytes = fitting;
     }
 }
 
@@ -63,7 +78,7 @@ void window_tick(struct window *w, uint64_t now_us)
     if (now_us - w->period_us < WINDOW_PERIOD_US) {
         return;
     }
-    if (!w->full || w->bytes == WINDOW_BYTES_MIN) {
+    if (!w->full || w->at_floor) {
         w->base_us = 0;
     }
     w->bytes = w->peak == 0

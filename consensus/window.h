@@ -26,6 +26,7 @@ struct window {
     uint64_t base_us;   /* The round trip without queues, or 0 if unknown. */
     uint64_t period_us; /* The start of the current period. */
     uint64_t peak;      /* The most bytes in flight during that period. */
+    bool at_floor;      /* The last sample allowed only the smallest size. */
     bool full;          /* Data has waited for it during that period. */
 };
 
@@ -35,6 +36,7 @@ struct window_sample {
     uint64_t in_flight;     /* The bytes in flight when the last one left. */
     uint64_t round_trip_us; /* The time from then to the confirmation. */
     uint64_t recent_us;     /* The shortest recent round trip, or 0. */
+    unsigned peers;         /* This many peers may share the uplink. */
 };
 
 void window_init(struct window *w, uint64_t now_us);

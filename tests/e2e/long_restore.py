@@ -35,7 +35,7 @@ class LongRestore(RestoreCase):
         cluster = self.cluster(nodes, **options)
         self.wait_staged_restores(cluster[1])
         first = make_large(cluster.folder / "first.db", "t", rows)
-        self.succeeds("import", first, node=cluster[1], timeout=900)
+        self.succeeds("import", first, "main", node=cluster[1], timeout=900)
         first.unlink()
         return cluster
 
@@ -43,9 +43,8 @@ class LongRestore(RestoreCase):
         """An unrelated singleton keeps running meanwhile."""
         cluster = self.with_rows(2, MEGABYTES, databases=("main", "role"))
         second = make_large(cluster.folder / "second.db", "u", MEGABYTES - 10)
-        supervisor = singleton.Supervisor(cluster[2], "sleep", "infinity", database="role")
-        self.addCleanup(supervisor.kill)
-        self.assertBecomes(lambda: singleton.role(cluster[2], "role")["code"], 200)
+        self.idle_singleton(cluster[1], "main")
+        supervisor = self.idle_singleton(cluster[2], "role")
         program = supervisor.program()
         started = time.monotonic()
         self.succeeds("restore", "main", second, node=cluster[1], timeout=900)

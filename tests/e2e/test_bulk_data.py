@@ -95,6 +95,7 @@ class SlowLinks(FilesCase, RestoreCase):
     def test_a_staged_restore(self):
         self.start()
         self.wait_staged_restores(self.nodes[1])
+        self.idle_singleton(self.nodes[3], "large.db", self.path(3))
         backup = self.nodes.folder / "backup.db"
         padding = "CREATE TABLE padding AS SELECT zeroblob(30000000)"
         marmot.make_database(backup, f"CREATE TABLE t(b); {FILL}; {padding}", "delete")

@@ -29,6 +29,7 @@ import marmot
 
 HOST = "127.0.0.1"
 CHUNK, CHUNK_WITH_RATE = 1 << 16, 1 << 12
+BURST = 0.1  # A link with a rate makes up for this many seconds that the proxy overslept.
 
 
 class Network:
@@ -75,6 +76,7 @@ class Network:
 class Proxy:
     def __init__(self):
         self.rules, self.changed = {}, asyncio.Event()
+        self.free = {}  # This maps a pair to the time when its rate allows more.
         self.ids = {}  # This maps an advertised address to its node.
         self.connections = {}  # This maps a connection's task to its two pairs.
 
@@ -168,7 +170,10 @@ class Proxy:
 
     async def impair(self, pair, data):
         if rate := self.rule(pair, "rate"):
-            await asyncio.sleep(len(data) / rate)
+            now = time.monotonic()
+            self.free[pair] = max(self.free.get(pair, 0), now - BURST) + len(data) / rate
+            if self.free[pair] > now:
+                await asyncio.sleep(self.free[pair] - now)
         if delay := self.rule(pair, "delay"):
             await asyncio.sleep(delay * random.uniform(0.5, 1.5))
         if random.random() < self.rule(pair, "stall"):

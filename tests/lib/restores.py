@@ -1,6 +1,7 @@
 """Source files and clusters for the tests of import and restore."""
 
 import marmot
+import singleton
 from case import Case
 from marmot import eventually
 
@@ -25,6 +26,13 @@ class RestoreCase(Case):
         done = command(*words, node=node, **options)
         self.assertEqual(done.returncode, 0, done.stdout)
         return done.stdout
+
+    def idle_singleton(self, node, name, database=None):
+        """A restore pauses only the singleton of its database, or all if it has none."""
+        supervisor = singleton.Supervisor(node, "sleep", "infinity", database=database or name)
+        self.addCleanup(supervisor.kill)
+        self.assertBecomes(lambda: singleton.role(node, name)["code"], 200)
+        return supervisor
 
     def assertShortTurns(self, cluster, limit=0.1):
         turns = [longest_turn(node) for node in cluster.nodes]
