@@ -53,6 +53,18 @@ void bulk_reset(struct member *m)
 
 /* ---- questions ----------------------------------------------------------- */
 
+struct stream bulk_log_stream(unsigned group)
+{
+    return (struct stream){.kind = PACKET_RAFT, .group = group};
+}
+
+uint64_t bulk_proposal_key(const struct groups *g, const struct payload *entry)
+{
+    return g->options.stream_of == NULL
+               ? 0
+               : g->options.stream_of(piece_of(entry->bytes, entry->len));
+}
+
 static uint64_t in_flight(const struct bulk *b)
 {
     return b->marked - b->confirmed;

@@ -25,6 +25,7 @@
 /* A packet up to this size is small. It takes 13 ms at 10 Mbit/s. */
 #define BULK_SMALL_BYTES (16u << 10)
 
+struct groups;
 struct member;
 struct bulk_packet;
 
@@ -48,6 +49,11 @@ struct bulk {
     uint64_t assembly_id;
     uint64_t fragment_us; /* The last fragment arrived then, or 0. */
 };
+
+/* Returns the stream of a shard's entries and snapshots. */
+struct stream bulk_log_stream(unsigned group);
+/* Returns the key of a proposal's stream. */
+uint64_t bulk_proposal_key(const struct groups *g, const struct payload *entry);
 
 /* Discards what belongs to the previous connection of `m`, if there was one. */
 void bulk_reset(struct member *m);

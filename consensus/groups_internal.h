@@ -319,11 +319,6 @@ bool founders_let_in(const struct groups *g, const struct raft_message *m);
 void packets_send_raft(void *data, uint64_t peer, unsigned group,
                        const struct raft_message *message);
 void packets_take(void *data, uint64_t peer, const struct packet *p);
-/* Returns the stream of a shard's entries and snapshots. */
-struct stream packets_log_stream(unsigned group);
-/* Returns the key of a proposal's stream. */
-uint64_t packets_stream_key(const struct groups *g,
-                            const struct payload *entry);
 
 /* ---- repair.c ---- */
 

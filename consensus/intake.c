@@ -57,7 +57,7 @@ void intake_add(struct group *g, unsigned slot, struct payload *entry)
     struct intake *in = &g->all->intake;
     bool small = entry->len <= BULK_SMALL_BYTES;
     bool idle = list_empty(&in->waiting);
-    uint64_t key = small && idle ? 0 : packets_stream_key(g->all, entry);
+    uint64_t key = small && idle ? 0 : bulk_proposal_key(g->all, entry);
     struct waiting *w;
 
     g->proposer_until_ms[slot] = groups_now(g->all) + PROPOSER_MS;
@@ -79,7 +79,7 @@ void intake_add(struct group *g, unsigned slot, struct payload *entry)
 static bool keeps_up(const struct group *g, const struct member *m,
                      uint64_t ahead)
 {
-    return !bulk_is_backlogged(m, packets_log_stream(g->number)) &&
+    return !bulk_is_backlogged(m, bulk_log_stream(g->number)) &&
            bulk_is_within_window(m, ahead);
 }
 

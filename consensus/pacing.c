@@ -66,7 +66,7 @@ bool pacing_is_backlogged(void *data, raft_id id)
     struct group *g = data;
     const struct member *m = groups_member(g->all, id);
     bool backlogged =
-        m != NULL && bulk_is_backlogged(m, packets_log_stream(g->number));
+        m != NULL && bulk_is_backlogged(m, bulk_log_stream(g->number));
 
     g->held_back = g->held_back || backlogged;
     return backlogged;

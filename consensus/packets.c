@@ -15,18 +15,6 @@
 /* An entry must fit into one packet, beside the message around it. */
 #define ENTRY_BYTES_MAX (PACKET_BYTES_MAX - 4096u)
 
-struct stream packets_log_stream(unsigned group)
-{
-    return (struct stream){.kind = PACKET_RAFT, .group = group};
-}
-
-uint64_t packets_stream_key(const struct groups *g, const struct payload *entry)
-{
-    return g->options.stream_of == NULL
-               ? 0
-               : g->options.stream_of(piece_of(entry->bytes, entry->len));
-}
-
 /* Returns the size of the entries or the snapshot in a message. */
 static size_t data_bytes(const struct raft_message *m)
 {
@@ -51,7 +39,7 @@ static void queue_raft(struct member *m, unsigned group,
     raft_message_encode(message, &out);
     if (out.err == 0) {
         struct payload *payload = payload_take(&out);
-        (void)bulk_send(m, packets_log_stream(group), payload);
+        (void)bulk_send(m, bulk_log_stream(group), payload);
         payload_unref(payload);
     }
     buf_close(&out);
@@ -69,7 +57,7 @@ void packets_send_raft(void *data, uint64_t peer, unsigned group,
         (out = transport_queue(g->transport, peer)) == NULL) {
         return;
     }
-    if (bytes == 0 || bulk_may_pass(m, packets_log_stream(group), bytes)) {
+    if (bytes == 0 || bulk_may_pass(m, bulk_log_stream(group), bytes)) {
         size_t begin = packet_begin(out, PACKET_RAFT, group);
         raft_message_encode(message, out);
         packet_end(out, begin);
@@ -196,7 +184,7 @@ int groups_propose(struct groups *g, unsigned group, struct payload *entry)
     } else {
         struct member *leader = groups_member(g, to->leader);
         struct stream stream = {PACKET_PROPOSE, group,
-                                packets_stream_key(g, entry)};
+                                bulk_proposal_key(g, entry)};
         if (leader == NULL || !leader->ready ||
             bulk_send(leader, stream, entry) != 0) {
             rv = ERR_NO_LEADER;
