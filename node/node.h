@@ -51,7 +51,7 @@ struct group_state {
         uint64_t pause_us, shards_us; /* not before; said last (shards.c) */
     } move;                           /* move.c */
     struct {
-        uint64_t seen, seen_us; /* That epoch was first needed at this time. */
+        uint64_t seen, seen_us; /* It was first needed, or confirmed, then. */
         bool is_confirmed;      /* All shards have been read since. */
         uint64_t due_us;        /* The first epoch may be proposed again. */
     } epoch;                    /* singleton_fence.c */

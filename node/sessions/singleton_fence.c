@@ -156,6 +156,16 @@ static bool has_ended_in(const struct node *n, const struct uuid *db,
     return false;
 }
 
+static bool is_enrolled(const struct node *n, const struct uuid *db)
+{
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        if (machine_find_uuid(&n->group[i].machine, db) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool is_or_was_enrolled(const struct node *n, const struct uuid *db)
 {
     for (unsigned i = 0; i < n->options->shards; i++) {
@@ -184,16 +194,22 @@ static bool may_hold(const struct node *n, uint64_t generation)
     return false;
 }
 
+/* A drop can hide that the role has passed on under another name. Only a report
+ * after `read_us`, when this node had read all shards, then rules that out. */
 static enum standing standing_of(const struct node *n,
-                                 const struct singleton_instance *i)
+                                 const struct singleton_instance *i,
+                                 uint64_t read_us)
 {
     const struct role *r = reported_role(n, i);
 
+    if (r != NULL && (has_ended(n, &r->state, i->generation) ||
+                      has_ended_in(n, &r->local.db, i->generation))) {
+        return STANDING_DEPOSED;
+    }
     if (r != NULL) {
-        return has_ended(n, &r->state, i->generation) ||
-                       has_ended_in(n, &r->local.db, i->generation)
-                   ? STANDING_DEPOSED
-                   : STANDING_HOLDS;
+        return r->local.reported_us > read_us || is_enrolled(n, &r->local.db)
+                   ? STANDING_HOLDS
+                   : STANDING_UNKNOWN;
     }
     if (!is_or_was_enrolled(n, &i->db)) {
         return STANDING_FOREIGN;
@@ -206,7 +222,7 @@ static enum standing standing_of(const struct node *n,
 bool singleton_is_deposed(void *data, const struct session *s)
 {
     const struct node *n = data;
-    enum standing standing = standing_of(n, &s->singleton);
+    enum standing standing = standing_of(n, &s->singleton, 0);
 
     /* The cluster forgets old drops, so the safe assumption is that a database
      * with a role has replaced the unknown one. */
@@ -220,7 +236,8 @@ bool singleton_is_deposed(void *data, const struct session *s)
 /* ---- stamps -------------------------------------------------------------- */
 
 /* Returns true once this node has applied all that any shard had committed when
- * it first saw the present epoch of `g`. */
+ * it first saw the present epoch of `g`. From then on, g->epoch.seen_us is the
+ * time of that confirmation. */
 static bool confirm_epoch(struct group_state *g)
 {
     struct node *n = g->node;
@@ -237,7 +254,10 @@ static bool confirm_epoch(struct group_state *g)
     for (unsigned i = 0; i < n->options->shards; i++) {
         confirmed &= read_index_confirm(&n->group[i], g->epoch.seen_us, NULL);
     }
-    g->epoch.is_confirmed = confirmed;
+    if (confirmed) {
+        g->epoch.is_confirmed = true;
+        g->epoch.seen_us = lease_clock_us(&n->env);
+    }
     return confirmed;
 }
 
@@ -267,7 +287,7 @@ enum stamp_result singleton_stamp_write(void *data,
     if (!confirm_epoch(g)) {
         return STAMP_PENDING;
     }
-    standing = standing_of(n, writer);
+    standing = standing_of(n, writer, g->epoch.seen_us);
     if (standing == STANDING_UNKNOWN) {
         return STAMP_PENDING;
     }

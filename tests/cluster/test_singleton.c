@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "node/cluster/move.h"
 #include "node/core/catalog_change.h"
 #include "node/core/roles.h"
 #include "node/sessions/singleton_fence.h"
@@ -126,6 +127,31 @@ static void a_commit_in_flight_does_not_follow_the_successor(void **state)
     }
 }
 
+/* C last heard from its supervisor under the former name of the database. */
+static void a_rename_and_a_drop_do_not_hide_the_successor(void **state)
+{
+    struct sim *s = run_on_c(MUTANT_NONE);
+    struct sim_node *a = &s->nodes[A];
+    unsigned shard = node_db(a, ROLE)->group;
+    struct entry_change drop;
+
+    (void)state;
+    begin_transaction(s);
+    cut_off_c(s, true);
+    *candidate_on(s, C) = (struct candidate){.exiting = true};
+    pass(s, 3 * SECOND);
+    move_begin(&a->node.group[shard], node_db(a, ROLE)->m, "shops-1", shard);
+    await_successor(s);
+    assert_string_equal(node_db(a, ROLE)->name, "shops-1");
+    drop = catalog_change_of(CHANGE_DROP, node_db(a, ROLE)->m);
+    catalog_request_begin(&a->node, shard, &drop, NULL);
+    pass(s, SECOND);
+    cut_off_c(s, false);
+    pass(s, 15 * SECOND);
+    assert_int_equal(s->report.drops, 1);
+    sim_free(s);
+}
+
 static void each_rule_of_the_fence_is_needed(void **state)
 {
     (void)state;
@@ -204,6 +230,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_commit_in_flight_does_not_follow_the_successor),
+        cmocka_unit_test(a_rename_and_a_drop_do_not_hide_the_successor),
         cmocka_unit_test(each_rule_of_the_fence_is_needed),
         cmocka_unit_test(the_takeover_of_another_singleton_fails_no_commit),
         cmocka_unit_test(a_drop_in_flight_does_not_follow_the_successor),
