@@ -49,7 +49,7 @@ def launch(program, method):
         "run": [runner, "run", "--", program],
     }.get(method, [program])
     preloads = [libraries / marmot.PRELOAD.name] * (method in ("preload", "compiled-in"))
-    env = marmot.environment(False)
+    env = marmot.environment(False, MARMOT_BEGIN=os.environ.get("MARMOT_BEGIN"))
     if SANITIZED and method:
         preloads.append(libraries / "libasan.so")
         env["UBSAN_OPTIONS"] = log = f"log_path={libraries}/report"

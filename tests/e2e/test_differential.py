@@ -1,11 +1,13 @@
 """A fixed set of seeds of the differential test, and checks of the test itself."""
 
 import contextlib
+import os
 import pathlib
 import subprocess
 import sys
 import tempfile
 import unittest
+from unittest import mock
 
 import marmot
 
@@ -38,6 +40,10 @@ class SameAsPlainSqlite(unittest.TestCase):
 
     def test_with_ld_preload_and_a_shared_sqlite(self):
         self.compare("preload", 1)
+
+    def test_with_reservations(self):
+        with mock.patch.dict(os.environ, MARMOT_BEGIN="reserve"):
+            self.compare("preload", 401)
 
     def test_with_ld_preload_and_a_compiled_in_sqlite(self):
         self.compare("compiled-in", 101)
