@@ -217,7 +217,7 @@ void instance_end_leftovers(struct instance *i, const struct bystanders *b)
     DIR *proc = opendir("/proc");
 
     for (pid_t pid; (pid = next_descendant(proc, b)) != 0;) {
-        if (!i->link->terminated[signals_witness_for(pid)]) {
+        if (!i->link->terminated[signals_sentinel_for(pid)]) {
             kill(pid, SIGTERM);
         }
     }

@@ -6,7 +6,7 @@
  *                 ancestor of the program, it may read the program's memory.
  *       program   Runs in the front's process group, with its terminal,
  *                 descriptors and signal mask.
- *     witnesses   Show which signals have reached the program (signals.h).
+ *     sentinels   Show which signals have reached the program (signals.h).
  *
  * The program may leave children running, and the supervisor then keeps serving
  * them. No process outlives the supervisor, because its unfinished transaction

@@ -23,7 +23,7 @@ enum { START_DONE = 1, START_FAILED };
 
 static void push(struct signal_queue *q, const struct queued_signal *signal)
 {
-    if (q->count < WITNESS_SIGNALS_MAX) {
+    if (q->count < SENTINEL_SIGNALS_MAX) {
         q->list[q->count++] = *signal;
     }
 }
@@ -73,7 +73,7 @@ static bool stops(uint32_t number)
 }
 
 /* SIGCONT and the stop signals discard each other while they are pending, so a
- * witness no longer has the earlier one. */
+ * sentinel no longer has the earlier one. */
 static void discard_opposites(struct signal_queue *q, uint32_t number)
 {
     for (unsigned i = q->count; i-- > 0;) {
@@ -86,7 +86,7 @@ static void discard_opposites(struct signal_queue *q, uint32_t number)
     }
 }
 
-static struct signal_queue *witnessed(struct signals *s, bool is_copy)
+static struct signal_queue *seen_by_sentinel(struct signals *s, bool is_copy)
 {
     return is_copy ? &s->copies : &s->originals;
 }
@@ -97,13 +97,13 @@ static void receive(struct signals *s)
 
     expire(&s->originals);
     expire(&s->copies);
-    while (s->undecided.count < WITNESS_SIGNALS_MAX &&
+    while (s->undecided.count < SENTINEL_SIGNALS_MAX &&
            read(s->source, &next.info, sizeof next.info) ==
                (ssize_t)sizeof next.info) {
         next.is_copy = signal_relay_unwrap(&next.info);
         discard_opposites(&s->undecided, next.info.ssi_signo);
         if (!is_private(&next.info) &&
-            !take_same(witnessed(s, next.is_copy), &next)) {
+            !take_same(seen_by_sentinel(s, next.is_copy), &next)) {
             push(&s->undecided, &next);
         }
     }
@@ -116,23 +116,23 @@ static void cancel(struct signals *s, const struct signalfd_siginfo *info,
     struct queued_signal signal = {*info, clock_ms(), is_copy};
 
     if (!take_same(&s->undecided, &signal)) {
-        push(witnessed(s, is_copy), &signal);
+        push(seen_by_sentinel(s, is_copy), &signal);
     }
 }
 
-int signals_witness_for(pid_t pid)
+int signals_sentinel_for(pid_t pid)
 {
-    return getpgid(pid) == getpgrp() ? WITNESS_IN_GROUP : WITNESS_OUTSIDE;
+    return getpgid(pid) == getpgrp() ? SENTINEL_IN_GROUP : SENTINEL_OUTSIDE;
 }
 
-/* Both witnesses are asked, so that neither keeps an old signal. */
-static void ask_witnesses(struct signals *s)
+/* Both sentinels are asked, so that neither keeps an old signal. */
+static void ask_sentinels(struct signals *s)
 {
-    struct signalfd_siginfo seen[WITNESS_SIGNALS_MAX];
-    int like_program = signals_witness_for(s->program);
+    struct signalfd_siginfo seen[SENTINEL_SIGNALS_MAX];
+    int like_program = signals_sentinel_for(s->program);
 
-    for (int w = 0; w < WITNESSES; w++) {
-        unsigned count = witness_ask(&s->witnesses[w], seen);
+    for (int w = 0; w < SENTINELS; w++) {
+        unsigned count = sentinel_ask(&s->sentinels[w], seen);
 
         for (unsigned i = 0; i < count; i++) {
             if (s->link != NULL && seen[i].ssi_signo == SIGTERM) {
@@ -166,7 +166,7 @@ static bool may_be_running(pid_t pid)
                          : kill(pid, 0) == 0 || errno != ESRCH;
 }
 
-/* Returns true if the sender has had its chance to signal the witnesses. A
+/* Returns true if the sender has had its chance to signal the sentinels. A
  * negative code stands for a call such as sigqueue(), which has one target. The
  * kernel, and a sender outside our pid namespace, have the pid 0. */
 static bool is_due(const struct queued_signal *q)
@@ -190,7 +190,7 @@ static void deliver(pid_t program, const struct signalfd_siginfo *info)
     }
 }
 
-/* The witnesses are asked after a signal has become due, and never before. */
+/* The sentinels are asked after a signal has become due, and never before. */
 int signals_forward(struct signals *s)
 {
     struct signal_queue *q = &s->undecided;
@@ -201,7 +201,7 @@ int signals_forward(struct signals *s)
         unsigned before = q->count;
 
         due = is_due(&q->list[0]);
-        ask_witnesses(s);
+        ask_sentinels(s);
         if (due && q->count == before) {
             deliver(s->program, &q->list[0].info);
             remove_at(q, 0);
@@ -230,11 +230,11 @@ void signals_start(struct signals *s, pid_t program)
     bool started = program > 0;
 
     s->program = program;
-    for (int w = 0; started && w < WITNESSES; w++) {
-        started = witness_start(&s->witnesses[w], s->argv);
+    for (int w = 0; started && w < SENTINELS; w++) {
+        started = sentinel_start(&s->sentinels[w], s->argv);
     }
     if (started) {
-        (void)setpgid(s->witnesses[WITNESS_OUTSIDE].pid, 0);
+        (void)setpgid(s->sentinels[SENTINEL_OUTSIDE].pid, 0);
     }
     (void)eventfd_write(s->started, started ? START_DONE : START_FAILED);
 }
@@ -246,7 +246,7 @@ bool signals_await_start(const struct signals *s)
     return eventfd_read(s->started, &result) == 0 && result == START_DONE;
 }
 
-/* A program may exit before the sender has reached the witnesses. */
+/* A program may exit before the sender has reached the sentinels. */
 static void complete_link(struct signals *s)
 {
     const struct signal_queue *q = &s->undecided;
@@ -255,7 +255,7 @@ static void complete_link(struct signals *s)
     receive(s);
     while (!due) {
         due = q->count == 0 || is_due(&q->list[q->count - 1]);
-        ask_witnesses(s);
+        ask_sentinels(s);
         (void)poll(NULL, 0, due || q->count == 0 ? 0 : ASK_MS);
     }
 }
@@ -265,8 +265,8 @@ void signals_close(struct signals *s)
     if (s->link != NULL) {
         complete_link(s);
     }
-    for (int w = 0; w < WITNESSES; w++) {
-        witness_stop(&s->witnesses[w]);
+    for (int w = 0; w < SENTINELS; w++) {
+        sentinel_stop(&s->sentinels[w]);
     }
     close(s->source);
     close(s->started);

@@ -1,4 +1,4 @@
-#include "shim/run/witness.h"
+#include "shim/run/sentinel.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -11,11 +11,11 @@
 
 #include "shim/run/run.h"
 
-#define NAME "witness"
-#define ANSWER_BYTES (WITNESS_SIGNALS_MAX * sizeof(struct signalfd_siginfo))
+#define NAME "sentinel"
+#define ANSWER_BYTES (SENTINEL_SIGNALS_MAX * sizeof(struct signalfd_siginfo))
 
 /* Replaces "marmot run ... --" in the command line. A search by name then finds
- * the witness if it finds the program, so `pkill marmot` is not mistaken for a
+ * the sentinel if it finds the program, so `pkill marmot` is not mistaken for a
  * signal to the whole group. */
 static void rename_process(char *const argv[])
 {
@@ -46,7 +46,7 @@ static _Noreturn void answer_requests(int socket)
     _exit(0);
 }
 
-bool witness_start(struct witness *w, char *const argv[])
+bool sentinel_start(struct sentinel *w, char *const argv[])
 {
     const struct timeval limit = {.tv_sec = 1};
     int ends[2];
@@ -68,11 +68,11 @@ bool witness_start(struct witness *w, char *const argv[])
         return false;
     }
     (void)setsockopt(ends[0], SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-    *w = (struct witness){.pid = pid, .socket = ends[0]};
+    *w = (struct sentinel){.pid = pid, .socket = ends[0]};
     return true;
 }
 
-void witness_stop(struct witness *w)
+void sentinel_stop(struct sentinel *w)
 {
     if (w->pid != 0) {
         kill(w->pid, SIGKILL);
@@ -82,8 +82,8 @@ void witness_stop(struct witness *w)
     }
 }
 
-unsigned witness_ask(struct witness *w,
-                     struct signalfd_siginfo seen[WITNESS_SIGNALS_MAX])
+unsigned sentinel_ask(struct sentinel *w,
+                      struct signalfd_siginfo seen[SENTINEL_SIGNALS_MAX])
 {
     ssize_t len;
 
