@@ -477,6 +477,38 @@ static void what_is_dropped_ends_with_the_given_transaction(void **state)
     assert_int_equal(p->db.copy.pending_bytes, 0);
 }
 
+/* The last transaction of a staged restore is one short run of copied pages. */
+static void a_short_entry_may_be_too_large_for_the_loop(void **state)
+{
+    const uint32_t most = LOOP_PAGE_BYTES_MAX / 512;
+    struct place *p = *state;
+
+    for (uint32_t pages = most; pages <= most + 1; pages++) {
+        const struct page_run run = {1, pages + 1, pages};
+        const struct entry_txn txn = {
+            .db = {{1}},
+            .token = {.node = 1},
+            .db_pages = pages,
+            .pages = {.page_size = 512, .count = 1, .runs = &run}};
+        struct list parts;
+        struct entry e;
+        struct buf out;
+
+        list_init(&parts);
+        buf_init(&out, PACKET_BYTES_MAX);
+        assert_int_equal(entry_encode_txn(ENTRY_TXN, &txn, NULL, NULL, &out),
+                         0);
+        assert_int_equal(entry_decode(out.data, out.len, &e), 0);
+        pending_add(&p->db, &(struct machine_accept){
+                                .txn = &e.txn,
+                                .entry = piece_of(out.data, out.len),
+                                .parts = &parts});
+        assert_int_equal(pending_fits_loop(&p->db.copy.pending), pages == most);
+        pending_drop(&p->db, UINT64_MAX);
+        buf_close(&out);
+    }
+}
+
 int main(void)
 {
 #define T(name) \
@@ -508,6 +540,7 @@ int main(void)
         T(what_an_order_replaces_is_kept_aside_everywhere),
         T(of_what_was_another_database_nothing_stays),
         T(what_is_dropped_ends_with_the_given_transaction),
+        T(a_short_entry_may_be_too_large_for_the_loop),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
