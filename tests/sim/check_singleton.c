@@ -60,6 +60,11 @@ void check_started(const struct supervisor *v)
     uint64_t key = instance_key(&v->candidate.seen.role);
 
     c->singleton.place = v->place;
+    /* A drop can lose the later generations. One that has never run then starts
+     * as the first instance of the new database's role, with its own fence. */
+    if (!uuid_equal(&v->taken_in, &v->instance.db)) {
+        put(&c->singleton.succeeded, key, 0);
+    }
     while ((key = map_get(&c->singleton.predecessors, key)) != 0 &&
            map_get(&c->singleton.succeeded, key) == 0) {
         put(&c->singleton.succeeded, key, 1);

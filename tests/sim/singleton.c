@@ -111,6 +111,7 @@ static uint64_t ask(struct supervisor *v, struct database *db, uint64_t now)
     struct buf text;
 
     if (proposes && request->role.generation != c->seen.role.generation) {
+        v->taken_in = c->seen.db;
         check_role_wanted(v->node->sim, &c->seen.role, &request->role);
     }
     request->generation = c->running ? c->generation : 0;

@@ -22,6 +22,7 @@ struct supervisor {
     uint64_t paused_until_us;
     uint64_t
         exit_at_us; /* The program has got SIGTERM, and exits then; or 0. */
+    struct uuid taken_in; /* It last proposed to take this database's role. */
 };
 
 /* Starts the supervisor of one host, or those of all hosts. */
