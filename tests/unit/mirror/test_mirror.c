@@ -374,10 +374,9 @@ static void a_host_deposed_during_a_step_stores_nothing(void **state)
 {
     (void)state;
     sqlite3_auto_extension((void (*)(void))trace_writes);
-    step(a);
-    sqlite3_reset_auto_extension();
     start(a);
     pass(2000);
+    sqlite3_reset_auto_extension();
     sh("echo 1 >a/late");
     deposes = true;
     pass(2000);
