@@ -446,6 +446,18 @@ static void release_if_free(struct database *db)
     }
 }
 
+/* A session can leave the lock and retake it without a message. If it commits
+ * nothing, that looks like one endless transaction, so the session is asked to
+ * report the end of this one. */
+static void claim_long_turn(struct database *db)
+{
+    if (db->lease.recalled && db->owner != NULL &&
+        db->owner->turn == TURN_OWNED &&
+        db_now(db) - db->owner->since_us >= db->env->times.keep_us) {
+        (void)slot_claim(db);
+    }
+}
+
 /* Releases the lease if it is unused, or recalled and free. */
 static void release_if_due(struct database *db)
 {
@@ -453,6 +465,7 @@ static void release_if_due(struct database *db)
         return;
     }
     advance_handover(db);
+    claim_long_turn(db);
     track_owed_turn(db);
     if (handover_doubt(db) == DOUBT_UNBOUNDED && handover_is_waiting(db)) {
         return; /* The next holder would fence without waiting. */
