@@ -18,7 +18,7 @@ COUNT = "UPDATE counter SET n = n + 1"
 INSERT = "INSERT INTO rows VALUES('writer', 1)"
 SHORT = ["BEGIN", READ, COUNT, "COMMIT"]
 
-# Each function prints the seconds that it took.
+# Runs the function that the arguments name, and prints the seconds that it took.
 PROGRAM = """
 import sqlite3, sys, threading, time
 
@@ -41,6 +41,15 @@ def read_beside_own_write():
         reader.executescript("BEGIN; SELECT n FROM counter; COMMIT")
         writer.execute("COMMIT")
 
+def poll(begin):
+    db = connect()
+    print("polling", flush=True)
+    while True:
+        db.execute(begin)
+        db.execute("SELECT n FROM counter").fetchall()
+        time.sleep(0.002)
+        db.execute("COMMIT")
+
 def threads():
     def count(db):
         for _ in range(25):
@@ -56,7 +65,7 @@ def threads():
         worker.join()
 
 began = time.monotonic()
-globals()[sys.argv[2]]()
+globals()[sys.argv[2]](*sys.argv[3:])
 print(time.monotonic() - began)
 """
 
@@ -185,6 +194,32 @@ class Reserve(SharedCase):
         time.sleep(0.2)
         count_and_commit(poller)
         writer.receive()
+
+    def test_a_worker_whose_polls_are_brief_stops_reserving_too(self):
+        poller, writer = self.connect(1), self.connect(1)
+        for _ in range(12):
+            begin_reading(poller)
+            time.sleep(0.05)
+            poller.sql("COMMIT")
+        begin_reading(poller)
+        self.assertLess(seconds_of(writer.sql, INSERT), 0.7)
+
+    def test_transactions_that_commit_nothing_do_not_starve_another_host(self):
+        writer = self.connect(2, busy_ms=10000)
+        for begin in "BEGIN", "BEGIN IMMEDIATE":
+            command = [marmot.PYTHON, "-S", "-c", PROGRAM, self.shared[1].path()]
+            with marmot.spawn(
+                [*command, "poll", begin],
+                env=marmot.environment(True, **RESERVE),
+                stdout=subprocess.PIPE,
+            ) as poller:
+                poller.stdout.readline()
+                try:
+                    for _ in range(5):
+                        time.sleep(0.1)  # The poller takes the lock back.
+                        self.assertLess(seconds_of(writer.sql, INSERT), 2)
+                finally:
+                    poller.kill()
 
     def test_a_long_writer_delays_only_the_first_read(self):
         writer, reader = self.connect(1), self.connect(2)

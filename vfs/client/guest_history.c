@@ -3,18 +3,16 @@
 #include <stdatomic.h>
 #include <stddef.h>
 
-#include "vfs/shared/slot_word.h"
-
 #define ENTRIES 512
 /* A shorter transaction delays the writers too little to count. */
-#define LONG_MS 100u
-/* One transaction counts for no more than its reservation, so a single report
- * does not change what happens to the next transaction. */
-#define COUNTED_MS_MAX (SLOT_RESERVATION_US / 1000)
-#define ONLY_READS_MS (2 * (uint64_t)COUNTED_MS_MAX)
+#define LONG_MS 4u
+/* A statement stops reserving after this much time in long transactions without
+ * a write. If it has written before, a short transaction also resets the sum.
+ */
+#define READER_MS 500u
+#define WRITER_MS 2000u
 
-/* An entry has the upper bits of the key, a flag, and the milliseconds of the
- * long read transactions since the last write or short transaction. */
+/* An entry has the upper bits of the key, a flag, and that sum. */
 #define READ_MS 0x7fffull
 #define HAS_WRITTEN 0x8000ull
 #define KEY_BITS (~(READ_MS | HAS_WRITTEN))
@@ -46,13 +44,18 @@ static uint64_t load(uint64_t key)
     return (entry & KEY_BITS) == (key & KEY_BITS) ? entry : key & KEY_BITS;
 }
 
+static uint64_t limit_ms(uint64_t entry)
+{
+    return (entry & HAS_WRITTEN) != 0 ? WRITER_MS : READER_MS;
+}
+
 struct guest_history guest_history_get(uint64_t key)
 {
     uint64_t entry = load(key);
 
     return (struct guest_history){
         .has_written = (entry & HAS_WRITTEN) != 0,
-        .only_reads = (entry & READ_MS) >= ONLY_READS_MS};
+        .only_reads = (entry & READ_MS) >= limit_ms(entry)};
 }
 
 void guest_history_note_write(uint64_t key)
@@ -63,11 +66,13 @@ void guest_history_note_write(uint64_t key)
 void guest_history_note_read(uint64_t key, uint64_t open_us)
 {
     uint64_t entry = load(key), ms = open_us / 1000, total = entry & READ_MS;
+    uint64_t limit = limit_ms(entry);
 
     if (ms < LONG_MS) {
-        total = 0;
-    } else if (total < ONLY_READS_MS) {
-        total += ms < COUNTED_MS_MAX ? ms : COUNTED_MS_MAX;
+        total = (entry & HAS_WRITTEN) != 0 ? 0 : total;
+    } else if (total < limit) {
+        /* A single report does not change the next transaction. */
+        total += ms < limit / 2 ? ms : limit / 2;
     }
     if (total != (entry & READ_MS)) {
         atomic_store(entry_of(key), (entry & ~READ_MS) | total);

@@ -11,7 +11,7 @@
 
 struct guest_history {
     bool has_written; /* One of its transactions has tried to write. */
-    /* Its last transactions all stayed open for long without a write. */
+    /* Its transactions have stayed open for long without a write. */
     bool only_reads;
 };
 
