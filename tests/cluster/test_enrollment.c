@@ -18,6 +18,7 @@
 #define NAME_IN_SAME_SHARD "shops-4"
 #define NAME_IN_OTHER_SHARD "shops-3"
 #define WHOLE_LOG 1000u
+#define SHORT_LOG 4u
 
 enum { A, B, C };
 
@@ -266,6 +267,55 @@ static void the_file_stays_with_an_enrollment_that_commits_late(void **state)
     }
 }
 
+static bool hide_all_logs_from_c(struct sim *s, unsigned from, unsigned to,
+                                 const struct packet *p)
+{
+    (void)s;
+    (void)from;
+    return to != C || p->kind != PACKET_RAFT;
+}
+
+/* C does not crash here. A snapshot replaces both its enrollment and the move,
+ * so the old shard looks as if the proposal had been lost. */
+static void a_snapshot_does_not_make_a_file_enroll_twice(void **state)
+{
+    struct sim *s = start(false, SHORT_LOG);
+    struct sim_node *a = &s->nodes[A], *c = &s->nodes[C];
+    struct uuid id;
+
+    (void)state;
+    file_bring_new(&c->files[0]);
+    attach_on_c(s);
+    while (node_db(c, 0)->copy.state != DB_ENROLLING) {
+        assert_true(sim_step(s, 100 * SECOND));
+    }
+    s->net.gate = hide_all_logs_from_c;
+    pass(s, 2 * SECOND);
+    id = catalog_lookup(&a->node, NAME)->uuid;
+    /* A move needs a majority of copies, and C cannot give its own yet. */
+    node_kill(a, false);
+    file_put(&a->files[0], file_now(&c->files[0]));
+    node_start(a);
+    guests_init(a);
+    pass(s, 5 * SECOND);
+    assert_int_equal(rename_on(a, NAME_IN_OTHER_SHARD), 0);
+    for (unsigned i = 0; i < 10 * SHORT_LOG; i++) {
+        guest_ask(a->guests[1]);
+        guest_ask(a->guests[2]);
+        pass(s, 200 * MS);
+    }
+    hidden_shard = 1;
+    s->net.gate = hide_log_from_c;
+    pass(s, 10 * SECOND);
+    assert_true(s->report.installs > 0);
+    assert_null(node_db(c, 0)->m);
+    s->net.gate = NULL;
+    pass(s, 10 * SECOND);
+    assert_null(catalog_lookup(&a->node, NAME));
+    assert_serves(c, &id);
+    sim_free(s);
+}
+
 static bool isolate_b(struct sim *s, unsigned from, unsigned to,
                       const struct packet *p)
 {
@@ -354,6 +404,7 @@ int main(void)
         cmocka_unit_test(the_file_does_not_follow_an_earlier_rename),
         cmocka_unit_test(the_file_does_not_follow_an_earlier_move),
         cmocka_unit_test(the_file_stays_with_an_enrollment_that_commits_late),
+        cmocka_unit_test(a_snapshot_does_not_make_a_file_enroll_twice),
         cmocka_unit_test(a_node_is_healthy_after_the_first_writer_gives_up),
         cmocka_unit_test(a_withdrawn_import_is_reported_and_can_be_resumed),
     };
