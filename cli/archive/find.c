@@ -149,6 +149,13 @@ static int refuse_missing(const struct selection *s,
 {
     char began[TIMESTAMP_BYTES], first[TIMESTAMP_BYTES];
 
+    if (s->chain.count == 0 && row->state == ROW_DROPPED) {
+        return cli_fail(
+            "the database that was named %s from %s on has no files under that "
+            "name, because it was dropped or renamed before an upload. `marmot "
+            "history` lists what can be restored",
+            row->name, timestamp_local(row->began.ms, began));
+    }
     if (s->chain.count == 0) {
         return cli_fail(
             "%s has no files in the archive, because its first "

@@ -221,6 +221,7 @@ void archiver_free(struct node *n)
         tracked_free(a, t);
     }
     hash_table_close(&a->by_uuid);
+    free(a->past_names.list);
     indexer_free(a);
     wanted_free(a);
     buf_close(&a->reports);

@@ -290,8 +290,26 @@ static void add_database(struct draft *d, struct tracked *t)
     d->result.has_changes = true;
 }
 
+static void add_past_name(struct draft *d, const struct past_name *p)
+{
+    struct index_row row = {.uuid = p->uuid,
+                            .began = {p->began_ms, p->began_ms}};
+
+    memcpy(row.name, p->name, sizeof row.name);
+    begin_history(d, &row);
+    row.database = row.history;
+    index_end_row(d->index, index_add(d->index, &row), ROW_DROPPED,
+                  (struct index_time){p->ended_ms, p->ended_ms});
+    d->result.has_changes |= d->archiver->indexer.standing == STANDING_OWNER;
+}
+
 static void compare_catalog(struct draft *d)
 {
+    const struct past_names *past = &d->archiver->past_names;
+
+    for (size_t i = 0; i < past->count; i++) {
+        add_past_name(d, &past->list[i]);
+    }
     for (size_t i = 0, count = d->index->count; i < count; i++) {
         if (d->index->rows[i].state == ROW_CURRENT) {
             compare_row(d, &d->index->rows[i]);

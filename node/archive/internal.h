@@ -1,6 +1,7 @@
 /* The archiver's state, for the files of this directory, from the lowest up:
  *
  *   common.c        the timer, problems and warnings
+ *   past_names.c    names that came and went since the last record
  *   tracked.c       what the logs say about each database of the cluster
  *   peers.c         offers, and which node archives a database
  *   permissions.c   changes of the local files' permissions
@@ -50,6 +51,18 @@ struct stored_file {
 struct lost_name {
     uint64_t hash;
     int64_t earliest_ms;
+};
+
+/* A database had this name for a period that the index lacks. */
+struct past_name {
+    struct uuid uuid;
+    char name[DB_NAME_MAX + 1];
+    int64_t began_ms, ended_ms;
+};
+
+struct past_names {
+    struct past_name *list; /* It is owned, and the oldest comes first. */
+    size_t count;
 };
 
 /* permissions.c keeps this state of a database's local file. */
@@ -291,6 +304,7 @@ struct archiver {
 
     struct list tracked;
     struct hash_table by_uuid;
+    struct past_names past_names;
     bool
         has_new_commits; /* The cluster has committed since the node's start. */
     struct list behind;  /* It is ordered by behind_since_us. */
@@ -370,6 +384,14 @@ void archiver_notice(struct archiver *a, enum archive_notice kind,
     __attribute__((format(printf, 4, 5)));
 void archiver_notice_loss(struct archiver *a);
 void archiver_expire_notices(struct archiver *a);
+
+/* ---- past_names.c ---- */
+
+/* Call it when the database loses t->name. */
+void past_names_add(struct archiver *a, const struct tracked *t,
+                    int64_t ended_ms);
+/* Call it after indexer.table has changed. */
+void past_names_forget_recorded(struct archiver *a);
 
 /* ---- tracked.c ---- */
 

@@ -58,6 +58,7 @@ static void become(struct archiver *a, enum standing next, struct index *x)
         k->bookmark.complete_ms = h->complete_ms;
     }
     rows_renew(a);
+    past_names_forget_recorded(a);
     wanted_follow_table(a);
     archiver_wake_at(a, 0);
     /* Another node may have lagged behind this one when it wrote the record. */

@@ -90,14 +90,26 @@ static void advance(struct tracked *t, const struct machine_db *m,
     }
 }
 
+/* A node that replays its log, or is behind the index, sees old events at the
+ * wrong times. */
+static void end_name(struct archiver *a, const struct tracked *t,
+                     struct index_time when)
+{
+    if (when.earliest_ms != 0 &&
+        tracked_have_reached(a, &a->indexer.table.header)) {
+        past_names_add(a, t, when.ms);
+    }
+}
+
 /* If another shard also has the database, either name may be the later one. The
  * times are then unknown, and the index records a period instead. */
-static void note_name(const struct archiver *a, struct tracked *t,
+static void note_name(struct archiver *a, struct tracked *t,
                       const struct machine_db *m, struct index_time when)
 {
     const struct machine_db *current;
 
     if (tracked_locate(a, &m->uuid, &current) == 0 && current == m) {
+        end_name(a, t, when);
         memmove(t->lost_names + 1, t->lost_names,
                 sizeof t->lost_names - sizeof *t->lost_names);
         t->lost_names[0] =
@@ -145,6 +157,9 @@ void tracked_drop(struct archiver *a, const struct group_state *g,
     if (t != NULL && t->dropped.ms == 0) {
         t->dropped = time_of_event(g->caught_up && !t->is_unlocated);
         t->successor_us = m->made_anew ? archiver_now_us(a) + SUCCESSOR_US : 0;
+        if (strcmp(t->name, m->name) == 0) {
+            end_name(a, t, t->dropped);
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 import pathlib
 import shutil
+import time
 
 import drill
 import marmot
@@ -214,6 +215,21 @@ class UndoneSwap(RenameCase):
     def test_a_recovery_restores_the_database(self):
         self.recover()
         self.assert_exact()
+
+
+class NameDuringOutage(RenameCase):
+    def test_a_name_that_came_and_went_does_not_restore_another_database(self):
+        with self.without(pathlib.Path(self.url)):
+            self.add(self.node, "a.db", "0")
+            self.note_moment()
+            time.sleep(1)  # The index omits names that last less than a second.
+            self.command("drop", "a.db", "-yes", node=self.node)
+        at = [*self.moments][-1]
+        self.move("other.db", "a.db")
+        flags = "-o", self.output(), f"{self.url}/a.db", "-at", at
+        said = self.command("restore", *flags, status=1)
+        self.assertIn("dropped or renamed before an upload", said)
+        self.assertEqual(self.restore_one("a.db"), self.values["a.db"])
 
 
 class StopDuringOutage(RenameCase):
