@@ -231,6 +231,7 @@ help:
 	@echo "differential  SEEDS=300 lists of random SQLite calls, on a cluster and on plain files"
 	@echo "differential-files  SEEDS=300 lists of creates, copies, renames and deletes"
 	@echo "sim-directory  SEEDS=300 simulated runs of -db-dir with mounts and crashes"
+	@echo "sim-archiver  SEEDS=300 simulated runs of -archive with renames, crashes and outages"
 	@echo "conformance  SQLite's own tests on replicated databases; FILES=wal selects some"
 	@echo "read-your-writes  ROUNDS=10000 writes, each read at once on the other nodes"
 	@echo "soak       MINUTES=30 of faults under load, and what became of the data"

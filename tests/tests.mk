@@ -65,7 +65,7 @@ COMMA := ,
 
 SCALE := $(BUILD)/tests/cluster/test_many_databases
 
-$(filter-out $(SCALE) %/test_directory,$(CLUSTER)) $(BUILD)/tests/sim/sim: $(BUILD)/tests/%: $(TESTS)/obj/tests/%.o $(CLUSTER_WORLD) $(call archives,node)
+$(filter-out $(SCALE) %/test_directory %/test_archiver,$(CLUSTER)) $(BUILD)/tests/sim/sim: $(BUILD)/tests/%: $(TESTS)/obj/tests/%.o $(CLUSTER_WORLD) $(call archives,node)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS) $(CLUSTER_WRAP) -o $@ $^ $(LIBS) -lcmocka
 

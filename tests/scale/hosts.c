@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "consensus/groups_internal.h"
+#include "node/archive/archiver.h"
 #include "node/cluster/membership.h"
 #include "node/copy/control/file_watch.h"
 #include "node/directory/folder.h"
@@ -17,6 +18,7 @@
 #define CLOSE_TURNS_MAX 100000
 
 bool hosts_explicit;
+struct archive_options hosts_archive;
 void (*hosts_after_change)(struct sim_node *n);
 
 struct due {
@@ -93,6 +95,7 @@ static void fill_options(const struct sim_node *n, struct options *o)
     snprintf(o->db_dir, sizeof o->db_dir, "/%u", n->number);
     o->replica = n->founds_as_replica;
     o->rules.explicit_changes = hosts_explicit;
+    o->archive = hosts_archive;
     members_fill(n, o);
 }
 
@@ -109,6 +112,7 @@ void node_boot(struct sim_node *n)
     rv = membership_find(node, why, sizeof why);
     rv = rv == 0 ? process_init(n) : rv;
     raise_limits(node);
+    rv = rv == 0 ? archiver_start(node, why, sizeof why) : rv;
     file_watch_init(node);
     rv = rv == 0 ? folder_watch(node, why, sizeof why) : rv;
     events_fill(node, &g);
@@ -123,10 +127,12 @@ void host_reap(struct sim_node *n)
 {
     assert(n->ended);
     n->dying = true;
+    archiver_close(&n->node);
     folder_close(&n->node);
     file_watch_close(&n->node);
     loop_end_work(n);
     loop_turn(n);
+    archiver_free(&n->node);
     process_free(n);
     n->dying = n->alive = n->turn_queued = false;
     n->life++;

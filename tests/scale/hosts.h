@@ -13,6 +13,8 @@
 
 /* Nodes start with -file-changes explicit while this is set. */
 extern bool hosts_explicit;
+/* Nodes start with these settings. A URL needs tests/archiver/. */
+extern struct archive_options hosts_archive;
 /* If it is set, it is called after each change that a node makes to a disk. */
 extern void (*hosts_after_change)(struct sim_node *n);
 
