@@ -292,8 +292,7 @@ static void add_database(struct draft *d, struct tracked *t)
 
 static void add_past_name(struct draft *d, const struct past_name *p)
 {
-    struct index_row row = {.uuid = p->uuid,
-                            .began = {p->began_ms, p->began_ms}};
+    struct index_row row = {.uuid = p->uuid, .began = bounds_of(d, p->began)};
 
     memcpy(row.name, p->name, sizeof row.name);
     begin_history(d, &row);

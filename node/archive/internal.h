@@ -57,7 +57,8 @@ struct lost_name {
 struct past_name {
     struct uuid uuid;
     char name[DB_NAME_MAX + 1];
-    int64_t began_ms, ended_ms;
+    struct index_time began;
+    int64_t ended_ms;
 };
 
 struct past_names {

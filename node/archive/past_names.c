@@ -5,8 +5,6 @@
  * Each node therefore remembers such names until the index has them. A draft
  * adds each as an ended row without files, which makes a restore refuse or
  * warn. */
-#include <sys/param.h>
-
 #include "base/out_of_memory.h"
 #include "node/archive/internal.h"
 
@@ -20,7 +18,7 @@ static bool is_recorded(const struct index *x, const struct past_name *p)
         if (uuid_equal(&row->uuid, &p->uuid) &&
             strcmp(row->name, p->name) == 0 &&
             row->began.earliest_ms < p->ended_ms &&
-            (!row_has_ended(row) || p->began_ms < row->ended.ms)) {
+            (!row_has_ended(row) || p->began.ms < row->ended.ms)) {
             return true;
         }
     }
@@ -31,12 +29,15 @@ void past_names_add(struct archiver *a, const struct tracked *t,
                     int64_t ended_ms)
 {
     struct past_names *all = &a->past_names;
-    struct past_name p = {.uuid = t->uuid,
-                          .began_ms = MAX(t->began.ms, t->renamed_ms),
-                          .ended_ms = ended_ms};
+    struct past_name p = {
+        .uuid = t->uuid, .began = t->began, .ended_ms = ended_ms};
 
+    if (t->renamed_ms > t->began.ms) {
+        p.began =
+            (struct index_time){t->lost_names[0].earliest_ms, t->renamed_ms};
+    }
     memcpy(p.name, t->name, sizeof p.name);
-    if (t->began.ms == 0 || p.ended_ms - p.began_ms < HELD_MS_MIN ||
+    if (t->began.ms == 0 || p.ended_ms - p.began.ms < HELD_MS_MIN ||
         (t->row != NULL && strcmp(t->row->name, t->name) == 0) ||
         all->count == PAST_NAMES_MAX || is_recorded(&a->indexer.table, &p)) {
         return;

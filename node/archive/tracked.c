@@ -9,6 +9,9 @@
 #include "node/archive/internal.h"
 
 #define SUCCESSOR_US 10000000u
+/* A node that has found a leader again reads what it missed within this time.
+ */
+#define CATCH_UP_US SECOND_US
 
 struct tracked *tracked_find(const struct archiver *a, const struct uuid *uuid)
 {
@@ -54,6 +57,22 @@ static struct index_time time_of_event(bool is_prompt)
     return (struct index_time){is_prompt ? now_ms : 0, now_ms};
 }
 
+/* A node that was cut off applies the missed entries after it has found a
+ * leader again, and may then write the next record. The change of a name must
+ * not look as if it had happened only then. */
+static struct index_time time_of_naming(const struct archiver *a,
+                                        const struct group_state *g,
+                                        struct index_time when)
+{
+    int64_t complete_ms = a->indexer.bookmark.complete_ms;
+
+    if (g->leader_changes > 1 && complete_ms != 0 &&
+        archiver_now_us(a) - g->leader_changed_us < CATCH_UP_US) {
+        when.earliest_ms = MIN(when.earliest_ms, complete_ms);
+    }
+    return when;
+}
+
 static void stamp(struct stamps *s, const struct machine_accept *accept)
 {
     stamps_begin(s, s->bias + accept->position.txid);
@@ -77,9 +96,6 @@ static void advance(struct tracked *t, const struct machine_db *m,
     t->txid = m->position.txid;
     t->pages = m->pages;
     t->changed_ms = when.ms;
-    if (t->began.ms == 0 && t->pages > 0) {
-        t->began = when;
-    }
     states_add(
         &t->states, t->txid,
         (struct state){when.ms, (uint32_t)m->checksum, when.earliest_ms == 0});
@@ -133,6 +149,9 @@ struct tracked *tracked_update(struct archiver *a, const struct group_state *g,
     if (advances) {
         t = t != NULL ? t : add(a, m);
         advance(t, m, accept, when);
+        if (t->began.ms == 0 && t->pages > 0) {
+            t->began = time_of_naming(a, g, when);
+        }
         a->has_new_commits |= when.earliest_ms != 0 && m->pages > 0;
     }
     if (accept != NULL) {
@@ -144,7 +163,7 @@ struct tracked *tracked_update(struct archiver *a, const struct group_state *g,
         t->first_checksum = m->checksum;
     }
     if (m->position.txid == t->txid && strcmp(t->name, m->name) != 0) {
-        note_name(a, t, m, when);
+        note_name(a, t, m, time_of_naming(a, g, when));
     }
     return t;
 }
@@ -155,7 +174,8 @@ void tracked_drop(struct archiver *a, const struct group_state *g,
     struct tracked *t = tracked_find(a, &m->uuid);
 
     if (t != NULL && t->dropped.ms == 0) {
-        t->dropped = time_of_event(g->caught_up && !t->is_unlocated);
+        t->dropped = time_of_naming(
+            a, g, time_of_event(g->caught_up && !t->is_unlocated));
         t->successor_us = m->made_anew ? archiver_now_us(a) + SUCCESSOR_US : 0;
         if (strcmp(t->name, m->name) == 0) {
             end_name(a, t, t->dropped);

@@ -20,8 +20,8 @@
 #include "tests/sim/wrap.h"
 
 /* The node that records a change may have applied it this much later than the
- * first node did. */
-#define LAG_MS 1000
+ * first node did, because it notices only a longer loss of its leader. */
+#define LAG_MS 2000
 #define TIME_STEP_MS_MAX 1500
 
 struct reader {
@@ -157,7 +157,7 @@ static void note_archived(struct run *run)
         t->must_be_recorded |=
             t->to_ms == MODEL_OPEN ||
             (run->disturbed != ALL_HOSTS && t->from_ms >= run->archived_ms &&
-             t->to_ms - t->from_ms >= 2 * LAG_MS);
+             t->to_ms - t->from_ms >= LAG_MS);
     }
     run->archived_ms = timestamp_now();
     run->disturbed = 0;

@@ -1,4 +1,4 @@
-/* A node that restarts reads a database's new shard before its old one. */
+/* The times of names, as a node sees them after a restart or a partition. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -65,11 +65,62 @@ static void without_a_commit_between_them_the_time_is_unknown(void **state)
     assert_int_equal(rename_back(TXID).ms, 0);
 }
 
+static uint64_t now_us(void *node)
+{
+    (void)node;
+    return 100 * SECOND_US;
+}
+
+/* Returns the time of a drop that follows a change of the leader. */
+static struct index_time drop_after_election(uint64_t us)
+{
+    static struct node node = {.env.now_us = now_us};
+    static struct group_state shard = {.caught_up = true, .leader_changes = 2};
+    struct archiver a = {.node = &node,
+                         .indexer.bookmark.complete_ms = LONG_AGO_MS};
+    const struct machine_db m = {.name = "old"};
+    struct index_time when;
+    struct tracked *t;
+
+    list_init(&a.tracked);
+    shard.leader_changed_us = now_us(&node) - us;
+    t = tracked_update(&a, &shard, &m, NULL);
+    tracked_drop(&a, &shard, &m);
+    when = t->dropped;
+    tracked_free(&a, t);
+    hash_table_close(&a.by_uuid);
+    return when;
+}
+
+static void a_node_that_was_cut_off_records_a_period(void **state)
+{
+    struct index_time prompt = drop_after_election(10 * SECOND_US);
+
+    (void)state;
+    assert_int_equal(prompt.earliest_ms, prompt.ms);
+    assert_int_equal(drop_after_election(0).earliest_ms, LONG_AGO_MS);
+}
+
+/* The node has learned of the name from its replayed log. */
+static void a_past_name_keeps_its_unknown_beginning(void **state)
+{
+    const struct tracked t = {.name = "old", .began.ms = LONG_AGO_MS};
+    struct archiver a = {0};
+
+    (void)state;
+    past_names_add(&a, &t, LONG_AGO_MS + 5000);
+    assert_int_equal(a.past_names.count, 1);
+    assert_int_equal(a.past_names.list->began.earliest_ms, 0);
+    free(a.past_names.list);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_older_state_is_no_rename),
         cmocka_unit_test(without_a_commit_between_them_the_time_is_unknown),
+        cmocka_unit_test(a_node_that_was_cut_off_records_a_period),
+        cmocka_unit_test(a_past_name_keeps_its_unknown_beginning),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
