@@ -282,11 +282,12 @@ static void commit_something(struct run *r)
 
     disturb_heal(r);
     (void)sim_pass(r->sim, 5 * SECOND);
-    while (r->model.n_states == states && sim_pass(r->sim, SECOND)) {
+    while (r->model.n_states == states && !r->sim->report.violated) {
         if (r->sim->now_us > until_us) {
             violation(r->sim, "the cluster commits nothing");
         }
         act(r);
+        (void)sim_pass(r->sim, SECOND);
     }
 }
 
