@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/paced_sync.h"
 #include "cli/backup_directory.h"
 #include "cli/check_file.h"
 #include "cli/internal.h"
@@ -235,8 +236,8 @@ static int write_and_publish(const struct call *c, struct backup *b,
 {
     int rv = take(c, b);
 
-    if (rv == 0 && fsync(b->fd) != 0) {
-        rv = cli_fail("%s: %s", b->part, strerror(errno));
+    if (rv == 0 && (rv = file_sync_paced(b->fd)) != 0) {
+        rv = cli_fail("%s: %s", b->part, strerror(-rv));
     }
     if (rv != 0) {
         unlink(b->part);

@@ -11,6 +11,7 @@
 
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/paced_sync.h"
 #include "base/probe.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
@@ -62,9 +63,11 @@ static const char *write_saved(struct restore *r, const char *scratch, int fd)
         return problem;
     }
     (void)rights_copy(fd, r->path, RIGHTS_SAME);
-    rv = fsync(fd) != 0 ? -errno
-                        : saved_file_make(scratch, r->path, SAVED_REPLACED,
-                                          SAVED_BY_RENAME, name);
+    rv = file_sync_paced(fd);
+    if (rv == 0) {
+        rv = saved_file_make(scratch, r->path, SAVED_REPLACED, SAVED_BY_RENAME,
+                             name);
+    }
     if (rv == 0) {
         memcpy(r->saved, name, sizeof r->saved);
         rv = folder_sync_of(name);

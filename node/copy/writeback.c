@@ -27,6 +27,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "node/copy/changed.h"
 #include "node/copy/wal_limit.h"
 #include "node/core/job.h"
@@ -368,10 +369,8 @@ static void start_backfill(struct node *n, struct database *db)
     }
 }
 
-static void start_over(struct database *db)
+static void end_reset(struct database *db, int rv)
 {
-    int rv = apply_start_over(db->apply);
-
     if (rv == ERR_BUSY) {
         wait_for_readers(db);
         return;
@@ -384,6 +383,28 @@ static void start_over(struct database *db)
                  db->path, err_str(rv));
     }
     db->env->wake(db->env->data, db);
+}
+
+static void run_reset(struct job *job)
+{
+    job->rv = apply_start_over(job->db->apply);
+}
+
+static void reset_done(struct job *job)
+{
+    end_reset(job->db, job->rv);
+    free(job);
+}
+
+/* A reset that shortens the WAL syncs it and frees blocks. Both wait for the
+ * disk, for seconds if it is discarding a large file, so the pool does that. */
+static void start_reset(struct node *n, struct database *db)
+{
+    if (apply_has_spare_room(db->apply)) {
+        job_start(n, db, must_alloc(sizeof(struct job)), run_reset, reset_done);
+    } else {
+        end_reset(db, apply_start_over(db->apply));
+    }
 }
 
 static void dequeue(struct database *db)
@@ -430,7 +451,7 @@ void writeback_start(struct node *n, struct database *db, enum writeback what)
 
     dequeue(db);
     if (what == WRITEBACK_RESET) {
-        start_over(db);
+        start_reset(n, db);
         return;
     }
     if (!may_start) {

@@ -11,6 +11,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/new_file.h"
+#include "base/paced_sync.h"
 #include "base/state_file.h"
 #include "cli/copy_database.h"
 #include "cli/import_source.h"
@@ -190,7 +191,7 @@ static int finish_draft(const char *path, const struct pending_import *o)
         put_be32(header + DB_SCHEMA_AT, (uint32_t)o->number >> 2);
         rv = pwrite(fd, header, sizeof header, 0) < 0 ? -errno : 0;
     }
-    rv = rv == 0 && fsync(fd) != 0 ? -errno : rv;
+    rv = rv == 0 ? file_sync_paced(fd) : rv;
     close(fd);
     return rv;
 }

@@ -1,5 +1,7 @@
-"""The last close of a large deleted file is slow, so the event loop avoids it."""
+"""Freeing the blocks of a large file is slow, so the event loop neither closes a large
+deleted file nor shortens a WAL."""
 
+import re
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
@@ -11,11 +13,15 @@ from pane import command
 
 
 class DeletedFiles(FailCase, RestoreCase):
-    def start_traced(self, node):
+    def trace_calls(self, node, call):
         self.trace = node.cluster.folder / "trace"
-        strace = ["strace", "-Dfy", "-o", self.trace, "-e", "trace=close"]
+        strace = ["strace", "-Dfy", "-o", self.trace, "-e", f"trace={call}"]
         node.start_command([*strace, *node.command()])
-        self.wait_staged_restores(node.wait_ready())
+        node.wait_ready()
+
+    def start_traced(self, node):
+        self.trace_calls(node, "close")
+        self.wait_staged_restores(node)
         return make_large(node.cluster.folder / "source.db", "t", 35)
 
     def assert_closed_by_another_thread(self, node, name):
@@ -30,6 +36,20 @@ class DeletedFiles(FailCase, RestoreCase):
         node = self.cluster(1, start=False)[1]
         self.succeeds("import", self.start_traced(node), node=node)
         self.assert_closed_by_another_thread(node, ".marmot-restore-")
+
+    def test_the_wal_of_a_large_commit(self):
+        node = self.cluster(1, start=False)[1]
+        self.trace_calls(node, "ftruncate")
+        session = node.cluster.session(1)
+        session.sql("CREATE TABLE t(b)")  # The first commit does not use the WAL.
+        session.sql("INSERT INTO t VALUES(zeroblob(20000000))")
+
+        def threads():
+            found = re.findall(r"(?m)^(\d+) .*main\.db-wal>, [1-9]", self.trace.read_text())
+            return [int(thread) for thread in found]
+
+        self.assertTrue(eventually(threads))
+        self.assertNotIn(node.process.pid, threads())
 
     def test_the_spool_file_of_an_upload(self):
         archive = self.enterContext(tempfile.TemporaryDirectory())

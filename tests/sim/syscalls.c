@@ -176,6 +176,7 @@ WRAP(int, ftruncate, (int fd, off_t size));
 WRAP(int, fallocate, (int fd, int mode, off_t offset, off_t len));
 WRAP(int, posix_fallocate, (int fd, off_t offset, off_t len));
 WRAP(int, fsync, (int fd));
+WRAP(int, sync_file_range, (int fd, off_t offset, off_t len, unsigned flags));
 WRAP(int, fdatasync, (int fd));
 
 ssize_t sim_pread(int fd, void *out, size_t len, off_t offset)
@@ -291,6 +292,14 @@ int sim_fsync(int fd)
 int sim_fdatasync(int fd)
 {
     return descriptor_of(fd) == NULL ? real_fdatasync(fd) : sim_fsync(fd);
+}
+
+/* The call makes nothing durable. */
+int sim_sync_file_range(int fd, off_t offset, off_t len, unsigned flags)
+{
+    return descriptor_of(fd) == NULL
+               ? real_sync_file_range(fd, offset, len, flags)
+               : 0;
 }
 
 /* ---- attributes and locks ------------------------------------------------ */

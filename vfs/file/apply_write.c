@@ -20,6 +20,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "base/paced_sync.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/shared/sqlite_code.h"
 
@@ -155,6 +156,18 @@ static int drain(struct apply *a)
     return sqlite_code_err(rc);
 }
 
+/* Writes a full buffer. Only a transaction that is far too large for the event
+ * loop reaches the first sync. */
+static int drain_paced(struct apply *a)
+{
+    const struct apply_txn *t = &a->txn;
+    uint32_t piece = UNSYNCED_BYTES_MAX / a->files.page_size;
+    bool ends_piece = t->count / piece != (t->count - t->buffered) / piece;
+    int err = drain(a);
+
+    return err == 0 && ends_piece ? apply_sync(a) : err;
+}
+
 /* Memory for one more frame. Most transactions are small, and there may be many
  * databases: the buffer grows with need. */
 static int grow_buffer(struct apply *a)
@@ -220,7 +233,7 @@ int apply_page(struct apply *a, uint32_t number, const uint8_t *image)
         }
     } else if (t->buffered > 0) {
         seal(a, 0);
-        err = t->buffered == t->capacity_max ? drain(a) : 0;
+        err = t->buffered == t->capacity_max ? drain_paced(a) : 0;
     }
     if (err == 0) {
         err = grow_buffer(a);

@@ -35,6 +35,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/limits.h"
+#include "base/paced_sync.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/tail.h"
 #include "vfs/shared/sqlite_code.h"
@@ -246,10 +247,12 @@ static uint32_t piece_length(const struct moved_page *pages, uint32_t count)
 static int move_in_pieces(struct apply *a, const struct pass *p,
                           const struct moved_page *pages, uint32_t count)
 {
+    uint32_t most = UNSYNCED_BYTES_MAX / a->files.page_size;
     int err = 0;
 
     for (uint32_t n; err == 0 && count > 0; pages += n, count -= n) {
         n = p->paced ? piece_length(pages, count) : count;
+        n = n < most ? n : most;
         err = move_stamped(a, pages, n);
         if (err == 0 && n < count) {
             err = apply_sync_file(a, a->files.db);
@@ -330,6 +333,14 @@ static int publish_backfill(struct apply *a, uint32_t frames)
     return 0;
 }
 
+/* A session does not sync the WAL, so a large backlog may all be unsynced. */
+static int sync_wal(struct apply *a, const struct pass *p, uint32_t after)
+{
+    bool large = p->h->frames - after > UNSYNCED_BYTES_MAX / a->files.page_size;
+
+    return p->paced || large ? apply_sync_paced(a) : apply_sync(a);
+}
+
 /* Write frames after..safe back; READ0 is held exclusively. */
 static int backfill(struct apply *a, const struct pass *p, uint32_t after,
                     uint32_t safe)
@@ -337,9 +348,7 @@ static int backfill(struct apply *a, const struct pass *p, uint32_t after,
     volatile struct wal_index_info *info = wal_index_info(&a->index);
     struct moved_page *pages;
     uint32_t count, held_back = p->complete ? p->held_back : 0;
-    int err = apply_wal_is_cut(a, 0) ? ERR_FOREIGN
-              : p->paced             ? apply_sync_paced(a)
-                                     : apply_sync(a);
+    int err = apply_wal_is_cut(a, 0) ? ERR_FOREIGN : sync_wal(a, p, after);
 
     if (err != 0) {
         return err;
@@ -353,6 +362,11 @@ static int backfill(struct apply *a, const struct pass *p, uint32_t after,
     err = move_in_pieces(a, p, pages, count);
     FAILPOINT("checkpoint.moved");
     free(pages);
+    /* Otherwise the passes over a large WAL would add up to one long sync. */
+    if (err == 0 && !p->paced && !p->complete &&
+        safe - after >= FRAMES_AT_ONCE) {
+        err = apply_sync_file(a, a->files.db);
+    }
     if (err == 0 && p->complete && held_back == 0 &&
         wal_index_unchanged(&a->index, p->h)) {
         err = finish_file(a);

@@ -10,13 +10,10 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/paced_sync.h"
 #include "vfs/file/file_pin.h"
 #include "vfs/shared/rights.h"
 #include "vfs/shared/sqlite_code.h"
-
-/* Each piece waits for the disk, so a large file has larger pieces. */
-#define PIECE_BYTES (128 << 10)
-#define PIECES_MAX 128
 
 struct wal_file {
     sqlite3_file base;
@@ -226,24 +223,17 @@ void wal_file_wake(sqlite3_file *file)
 }
 
 /* The VFS does not reveal its descriptor. If the file cannot be opened again,
- * or the system lacks the call, the sync that follows does all the work. */
+ * the sync that follows does all the work. */
 bool wal_file_write_out(sqlite3_file *file)
 {
-    const unsigned flags = SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
-    int fd = open(wal_of(file)->name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    off_t size, piece;
-    int error = 0;
+    int fd = open(wal_of(file)->name, O_RDONLY | O_NONBLOCK | O_CLOEXEC), rv;
 
     if (fd < 0) {
         return true;
     }
-    size = lseek(fd, 0, SEEK_END);
-    piece = (size / PIECES_MAX / PIECE_BYTES + 1) * PIECE_BYTES;
-    for (off_t at = 0; error == 0 && at + piece < size; at += piece) {
-        error = sync_file_range(fd, at, piece, flags) == 0 ? 0 : errno;
-    }
+    rv = file_write_out(fd);
     close(fd);
-    return error == 0 || error == ENOSYS || error == EPERM || error == EINVAL;
+    return rv == 0;
 }
 
 sqlite3_file *wal_file_inner(sqlite3_file *file)

@@ -8,6 +8,7 @@
 #include <fcntl.h>
 
 #include "base/err.h"
+#include "base/paced_sync.h"
 #include "vfs/file/apply_internal.h"
 
 static int syncs;
@@ -116,6 +117,57 @@ static void a_paced_sync_ends_with_a_sync_unless_a_write_fails(void **state)
     assert_int_equal(syncs, 1);
     assert_int_equal(sync_in_pieces(&p, EIO), ERR_IO);
     assert_nothing_goes_on(&p, &vfs);
+}
+
+static size_t unsynced[ON_NONE], most_unsynced[ON_NONE];
+
+static void add_unsynced(int which, const void *bytes, size_t len, uint64_t at)
+{
+    (void)bytes;
+    (void)at;
+    unsynced[which] += len;
+    if (unsynced[which] > most_unsynced[which]) {
+        most_unsynced[which] = unsynced[which];
+    }
+}
+
+static void clear_unsynced(int which)
+{
+    unsynced[which] = 0;
+}
+
+static void apply_large_transaction(uint32_t page_size)
+{
+    struct pair p;
+    sqlite3_vfs vfs;
+    bool complete;
+
+    front.sync = clear_unsynced;
+    front.write = add_unsynced;
+    most_unsynced[ON_WAL] = most_unsynced[ON_DB] = 0;
+    pieces = piece_error = 0;
+    stand_in_front_of_node(&vfs);
+    pair_start(&p, page_size, 0);
+    run(p.source.db, "CREATE TABLE large AS SELECT zeroblob(36000000)");
+    pair_open(&p);
+    assert_int_equal(follow(&p), 1);
+    assert_in_range(most_unsynced[ON_WAL], 1, UNSYNCED_BYTES_MAX + (1u << 20));
+    assert_int_equal(apply_checkpoint_all(p.a, &complete), 0);
+    assert_true(complete);
+    assert_true(pieces > 1);
+    assert_in_range(most_unsynced[ON_DB], 1, UNSYNCED_BYTES_MAX);
+    assert_identical(&p);
+    pair_end(&p);
+    sqlite3_vfs_unregister(&vfs);
+}
+
+/* Small pages need several passes of the checkpoint, and large ones only one.
+ */
+static void a_large_transaction_reaches_the_disk_in_pieces(void **state)
+{
+    (void)state;
+    apply_large_transaction(4096);
+    apply_large_transaction(65536);
 }
 
 static void fail_the_next_but_one(int which)
@@ -264,6 +316,7 @@ int main(void)
             after_a_failed_sync_of_the_wal_no_page_is_written_back),
         cmocka_unit_test(after_a_failed_sync_of_the_database_the_wal_stays),
         cmocka_unit_test(a_paced_sync_ends_with_a_sync_unless_a_write_fails),
+        cmocka_unit_test(a_large_transaction_reaches_the_disk_in_pieces),
         cmocka_unit_test(what_programs_have_written_is_synced_in_both_files),
     };
 

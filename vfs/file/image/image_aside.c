@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/paced_sync.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "vfs/file/apply.h"
@@ -125,8 +126,8 @@ static int copy_pages(struct page_reader *r, uint32_t page_size, int fd)
                               (uint64_t)(n - 1) * page_size);
         }
     }
-    if (err == 0 && fsync(fd) != 0) {
-        err = -errno;
+    if (err == 0) {
+        err = file_sync_paced(fd);
     }
     free(run);
     return err;
