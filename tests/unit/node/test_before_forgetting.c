@@ -109,7 +109,8 @@ int groups_send(struct groups *g, uint64_t peer, uint8_t kind, unsigned group,
 int groups_send_bulk(struct groups *g, uint64_t peer, uint8_t kind,
                      unsigned group, uint64_t key, struct payload *payload)
 {
-    return groups_send(g, peer, kind, group, key, payload);
+    (void)key;
+    return groups_send(g, peer, kind, group, payload, 0);
 }
 
 void job_start_concurrent(struct node *n, struct database *db, struct job *job,
