@@ -181,13 +181,12 @@ static void on_decided(void *data, struct machine_db *m,
     }
 }
 
-static void on_dropped(void *data, struct machine_db *m)
+static void on_dropped(struct group_state *g, struct machine_db *m,
+                       bool is_logged)
 {
-    struct group_state *g = data;
-
     reports_mark(g->node, g->group, &m->uuid);
     roles_dropped(g, m);
-    archiver_dropped(g, m);
+    archiver_dropped(g, m, is_logged);
     if (m->local != NULL) {
         dropped_now(g->node, m->local);
     } else {
@@ -201,7 +200,7 @@ static void on_drop_entry(void *data, struct machine_db *m)
     const struct group_state *g = data;
 
     changes_dropped(g->node, &m->uuid, m->position.txid);
-    on_dropped(data, m);
+    on_dropped(data, m, true);
 }
 
 void events_find_shard(struct node *n, struct database *db)
@@ -210,7 +209,7 @@ void events_find_shard(struct node *n, struct database *db)
     struct machine_db *last = db_group_step(n, db);
 
     if (last != NULL) {
-        on_dropped(&n->group[db->group], last);
+        on_dropped(&n->group[db->group], last, false);
         free(last);
     }
 }
@@ -395,6 +394,7 @@ static void on_leader(struct node *n, unsigned group, uint64_t leader,
              term);
     n->group[group].leader_changes += leader != 0;
     n->group[group].leader_changed_us = n->env.now_us(n);
+    archiver_leader_changed(&n->group[group], leader);
     read_index_leader_changed(&n->group[group]);
     leases_leader_changed(&n->group[group], leader, term);
     for_group(n, group, leader_changed);

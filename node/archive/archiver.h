@@ -62,10 +62,15 @@ void archiver_permissions_changed(struct node *n, const struct database *db);
 void archiver_changed(const struct group_state *g, const struct machine_db *m);
 void archiver_accepted(const struct group_state *g, const struct machine_db *m,
                        const struct machine_accept *accept);
-void archiver_dropped(const struct group_state *g, const struct machine_db *m);
+/* Without `is_logged`, the node has inferred the drop from a snapshot, and `m`
+ * is only the last state that the node saw. */
+void archiver_dropped(const struct group_state *g, const struct machine_db *m,
+                      bool is_logged);
 /* A snapshot lacks the database, so it has moved or was dropped. */
 void archiver_unlocated(const struct group_state *g,
                         const struct machine_db *m);
+/* `leader` is 0 if the node knows no leader of the shard. */
+void archiver_leader_changed(const struct group_state *g, uint64_t leader);
 
 void archiver_peer(struct node *n, uint64_t peer, bool up);
 /* These receive EXTENSION_ARCHIVE, and MESSAGE_ARCHIVED of a released node. */

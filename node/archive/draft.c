@@ -220,6 +220,10 @@ static void drop(struct draft *d, const struct tracked *t,
         }
     }
     note_missing(d, t, row, INT64_MAX);
+    /* A snapshot shows neither the drop nor the commits before it. */
+    if (row->missing_ms == 0 && (t == NULL || !t->has_last_commit)) {
+        row->missing_ms = tracked_unseen_since(d->archiver, row);
+    }
     index_end_row(d->index, row, ROW_DROPPED, bounds_of(d, when));
     row->stands_in = true;
     d->result.has_changes = true;
@@ -321,11 +325,27 @@ static void compare_catalog(struct draft *d)
     }
 }
 
+/* A superseded row states that the database had its name, and no other commits,
+ * until now. A row therefore waits until the catalog confirms that. */
+static void leave_shared_histories(struct draft *d)
+{
+    for (size_t i = 0; i < d->index->count; i++) {
+        struct index_row *row = &d->index->rows[i];
+        const struct machine_db *m;
+
+        if (row->state == ROW_CURRENT &&
+            row->timeline != d->index->header.timeline &&
+            locate(d, &row->uuid, &m) == 0 && strcmp(m->name, row->name) == 0) {
+            leave_shared_history(d, row);
+        }
+    }
+}
+
 /* ---- the record ---------------------------------------------------------- */
 
 int64_t draft_complete_ms(const struct archiver *a, const struct index *x)
 {
-    int64_t ms = timestamp_now();
+    int64_t ms = tracked_known_until_ms(a);
 
     if (!a->node->env.quorum_fresh(a->node, 0)) {
         return a->indexer.bookmark.complete_ms;
@@ -401,12 +421,7 @@ struct draft_result draft_record(struct archiver *a, struct index *out)
     if (!d.result.is_partial) {
         compare_catalog(&d);
     }
-    for (size_t i = 0; i < out->count; i++) {
-        if (out->rows[i].state == ROW_CURRENT &&
-            out->rows[i].timeline != out->header.timeline) {
-            leave_shared_history(&d, &out->rows[i]);
-        }
-    }
+    leave_shared_histories(&d);
     for_each_row (row, out) {
         if (row->stands_in && !must_stand_in(out, row)) {
             row->stands_in = false;

@@ -56,15 +56,23 @@ void archiver_accepted(const struct group_state *g, const struct machine_db *m,
 void archiver_unlocated(const struct group_state *g, const struct machine_db *m)
 {
     struct archiver *a = writer_of(g->node);
-    struct tracked *t = a != NULL ? tracked_find(a, &m->uuid) : NULL;
 
-    if (t != NULL) {
-        t->is_unlocated = true;
+    if (a != NULL && tracked_find(a, &m->uuid) != NULL) {
         note_catalog_change(a);
     }
 }
 
-void archiver_dropped(const struct group_state *g, const struct machine_db *m)
+void archiver_leader_changed(const struct group_state *g, uint64_t leader)
+{
+    struct archiver *a = writer_of(g->node);
+
+    if (a != NULL) {
+        tracked_note_leader(a, g, leader);
+    }
+}
+
+void archiver_dropped(const struct group_state *g, const struct machine_db *m,
+                      bool is_logged)
 {
     struct archiver *a = writer_of(g->node);
     struct tracked *t = a != NULL ? tracked_find(a, &m->uuid) : NULL;
@@ -72,7 +80,7 @@ void archiver_dropped(const struct group_state *g, const struct machine_db *m)
     if (t == NULL) {
         return;
     }
-    tracked_drop(a, g, m);
+    tracked_drop(a, g, m, is_logged);
     if (t->upload != NULL) {
         upload_abandon(t->upload);
     }

@@ -99,8 +99,7 @@ struct tracked {
      */
     char first_name[DB_NAME_MAX + 1];
     uint64_t first_checksum;
-    bool is_unlocated; /* A snapshot lacks it, and no shard has shown it since.
-                        */
+    bool has_last_commit; /* The node has applied the entry of the drop. */
     /* Another database is to take the dropped one's name until this time. */
     uint64_t successor_us;
     struct stamps stamps;
@@ -148,6 +147,13 @@ struct tracked {
 #define for_each_tracked(t, a) TRACKED_LOOP(t, &(a)->tracked, link)
 #define for_each_behind(t, a) TRACKED_LOOP(t, &(a)->behind, behind_link)
 /* NOLINTEND(bugprone-macro-parentheses) */
+
+/* From the loss of a shard's leader until shortly after the next election, a
+ * node can apply entries that were committed long before. */
+struct leader_gap {
+    int64_t began_ms;
+    uint64_t end_us; /* It is UINT64_MAX while the node knows no leader. */
+};
 
 struct archive_peer {
     uint64_t id;      /* It is 0 in an unused entry. */
@@ -306,6 +312,7 @@ struct archiver {
     struct list tracked;
     struct hash_table by_uuid;
     struct past_names past_names;
+    struct leader_gap leader_gaps[SHARDS_MAX]; /* Each shard has its last. */
     bool
         has_new_commits; /* The cluster has committed since the node's start. */
     struct list behind;  /* It is ordered by behind_since_us. */
@@ -403,7 +410,9 @@ struct tracked *tracked_update(struct archiver *a, const struct group_state *g,
                                const struct machine_db *m,
                                const struct machine_accept *accept);
 void tracked_drop(struct archiver *a, const struct group_state *g,
-                  const struct machine_db *m);
+                  const struct machine_db *m, bool is_logged);
+void tracked_note_leader(struct archiver *a, const struct group_state *g,
+                         uint64_t leader);
 /* It must have no upload, and must not be in the backlog. */
 void tracked_free(struct archiver *a, struct tracked *t);
 
@@ -414,6 +423,8 @@ int tracked_locate(const struct archiver *a, const struct uuid *uuid,
 /* Returns true if the node has applied all that the record's writers had. */
 bool tracked_have_reached(const struct archiver *a,
                           const struct index_header *h);
+/* Returns the time before which the node has seen the entries of all shards. */
+int64_t tracked_known_until_ms(const struct archiver *a);
 
 /* Returns the period from the loss of the row's name to the last rename, or
  * zeros if it is unknown. The index does not get the names in between. */
@@ -433,6 +444,10 @@ int64_t tracked_seen_since(const struct tracked *t,
 /* The same, but in place of 0 it returns the earliest possible time. */
 int64_t tracked_since(const struct archiver *a, const struct tracked *t,
                       const struct index_row *row);
+/* Returns the earliest time of a commit that `row` lacks and that this node has
+ * not seen. */
+int64_t tracked_unseen_since(const struct archiver *a,
+                             const struct index_row *row);
 
 /* ---- peers.c ---- */
 

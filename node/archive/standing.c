@@ -162,8 +162,8 @@ static bool is_earlier_fork(const struct archiver *a, const struct index *x)
     for_each_row (row, x) {
         const struct tracked *t = tracked_find(a, &row->uuid);
 
-        if (row->state == ROW_CURRENT && progress_has_txid(&row->progress) &&
-            t != NULL &&
+        if (row->state == ROW_CURRENT && row->timeline == x->header.timeline &&
+            progress_has_txid(&row->progress) && t != NULL &&
             !row_lacks(t->row, progress_txid(&row->progress) + 1)) {
             return true;
         }

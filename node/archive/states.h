@@ -13,9 +13,10 @@
 
 struct state {
     int64_t time_ms; /* The node learnt of the state at this time. */
+    /* The state was committed at this time or later. It is 0 for a state from
+     * a replayed log or a snapshot. */
+    int64_t earliest_ms;
     uint32_t checksum;
-    /* It came from an old log entry or a snapshot, and may be much older. */
-    bool is_late;
 };
 
 /* A zeroed struct is empty. */

@@ -57,6 +57,42 @@ static struct index_time time_of_event(bool is_prompt)
     return (struct index_time){is_prompt ? now_ms : 0, now_ms};
 }
 
+void tracked_note_leader(struct archiver *a, const struct group_state *g,
+                         uint64_t leader)
+{
+    struct leader_gap *gap = &a->leader_gaps[g->group];
+    uint64_t now = archiver_now_us(a);
+
+    if (!g->caught_up) {
+        return; /* No entry counts as new yet. */
+    }
+    if (now >= gap->end_us) {
+        gap->began_ms = timestamp_now();
+    }
+    gap->end_us = leader != 0 ? now + CATCH_UP_US : UINT64_MAX;
+}
+
+static bool is_in_gap(const struct archiver *a, unsigned shard)
+{
+    return archiver_now_us(a) < a->leader_gaps[shard].end_us;
+}
+
+/* Returns the earliest time of an entry that the node has yet to apply. */
+static int64_t known_until_ms(const struct archiver *a, unsigned shard)
+{
+    return is_in_gap(a, shard) ? a->leader_gaps[shard].began_ms : INT64_MAX;
+}
+
+/* Another node may have acknowledged a commit just before the leader was lost,
+ * or while this node was cut off. */
+static struct index_time time_of_commit(const struct archiver *a,
+                                        const struct group_state *g,
+                                        struct index_time when)
+{
+    when.earliest_ms = MIN(when.earliest_ms, known_until_ms(a, g->group));
+    return when;
+}
+
 /* A node that was cut off applies the missed entries after it has found a
  * leader again, and may then write the next record. The change of a name must
  * not look as if it had happened only then. */
@@ -66,8 +102,7 @@ static struct index_time time_of_naming(const struct archiver *a,
 {
     int64_t complete_ms = a->indexer.bookmark.complete_ms;
 
-    if (g->leader_changes > 1 && complete_ms != 0 &&
-        archiver_now_us(a) - g->leader_changed_us < CATCH_UP_US) {
+    if (is_in_gap(a, g->group) && complete_ms != 0) {
         when.earliest_ms = MIN(when.earliest_ms, complete_ms);
     }
     return when;
@@ -98,7 +133,7 @@ static void advance(struct tracked *t, const struct machine_db *m,
     t->changed_ms = when.ms;
     states_add(
         &t->states, t->txid,
-        (struct state){when.ms, (uint32_t)m->checksum, when.earliest_ms == 0});
+        (struct state){when.ms, when.earliest_ms, (uint32_t)m->checksum});
     if (accept != NULL) {
         stamp(&t->stamps, accept);
     } else {
@@ -148,7 +183,7 @@ struct tracked *tracked_update(struct archiver *a, const struct group_state *g,
 
     if (advances) {
         t = t != NULL ? t : add(a, m);
-        advance(t, m, accept, when);
+        advance(t, m, accept, time_of_commit(a, g, when));
         if (t->began.ms == 0 && t->pages > 0) {
             t->began = time_of_naming(a, g, when);
         }
@@ -157,7 +192,6 @@ struct tracked *tracked_update(struct archiver *a, const struct group_state *g,
     if (accept != NULL) {
         return t;
     }
-    t->is_unlocated = false;
     if (m->position.txid == 0 && t->first_name[0] == '\0') {
         memcpy(t->first_name, m->name, sizeof t->first_name);
         t->first_checksum = m->checksum;
@@ -169,13 +203,14 @@ struct tracked *tracked_update(struct archiver *a, const struct group_state *g,
 }
 
 void tracked_drop(struct archiver *a, const struct group_state *g,
-                  const struct machine_db *m)
+                  const struct machine_db *m, bool is_logged)
 {
     struct tracked *t = tracked_find(a, &m->uuid);
 
     if (t != NULL && t->dropped.ms == 0) {
-        t->dropped = time_of_naming(
-            a, g, time_of_event(g->caught_up && !t->is_unlocated));
+        t->dropped =
+            time_of_naming(a, g, time_of_event(g->caught_up && is_logged));
+        t->has_last_commit = is_logged;
         t->successor_us = m->made_anew ? archiver_now_us(a) + SUCCESSOR_US : 0;
         if (strcmp(t->name, m->name) == 0) {
             end_name(a, t, t->dropped);
@@ -221,6 +256,16 @@ bool tracked_have_reached(const struct archiver *a,
     return true;
 }
 
+int64_t tracked_known_until_ms(const struct archiver *a)
+{
+    int64_t ms = timestamp_now();
+
+    for (unsigned i = 0; i < a->node->options->shards; i++) {
+        ms = MIN(ms, known_until_ms(a, i));
+    }
+    return ms;
+}
+
 /* A rename from before the row began concerns an earlier use of the name. */
 struct index_time tracked_renamed(const struct tracked *t,
                                   const struct index_row *row)
@@ -261,21 +306,42 @@ struct archived_state tracked_archived(const struct tracked *t)
                                         : row_newest_state(t->row);
 }
 
-/* A transaction that keeps the checksum, such as a fence, is no change. */
-int64_t tracked_seen_since(const struct tracked *t, const struct index_row *row)
+/* Returns the time of the first change that `row` lacks. It is INT64_MAX if
+ * there is none, and zero if the node has no record of it. A transaction that
+ * keeps the checksum, such as a fence, is no change. */
+static struct index_time first_change(const struct tracked *t,
+                                      const struct index_row *row)
 {
     if (row == NULL || !progress_has_txid(&row->progress)) {
-        return 0;
+        return (struct index_time){0};
     }
     for (uint64_t txid = progress_txid(&row->progress) + 1; txid <= t->txid;
          txid++) {
         const struct state *s = states_get(&t->states, txid);
 
-        if (s == NULL || s->checksum != (uint32_t)row->progress.checksum) {
-            return s == NULL || s->is_late ? 0 : s->time_ms;
+        if (s == NULL) {
+            return (struct index_time){0};
+        }
+        if (s->checksum != (uint32_t)row->progress.checksum) {
+            return (struct index_time){s->earliest_ms, s->time_ms};
         }
     }
-    return INT64_MAX;
+    return (struct index_time){INT64_MAX, INT64_MAX};
+}
+
+int64_t tracked_seen_since(const struct tracked *t, const struct index_row *row)
+{
+    struct index_time when = first_change(t, row);
+
+    return when.earliest_ms == when.ms ? when.ms : 0;
+}
+
+int64_t tracked_unseen_since(const struct archiver *a,
+                             const struct index_row *row)
+{
+    return row->progress.point == 0
+               ? row->began.earliest_ms
+               : MAX(row->progress.time_ms, a->indexer.bookmark.complete_ms);
 }
 
 /* A node that was cut off has seen the commit later than its peers. */
@@ -290,10 +356,7 @@ int64_t tracked_since(const struct archiver *a, const struct tracked *t,
     if (t->peer_since_ms != 0 && t->peer_point == row->progress.point) {
         return ms != 0 ? MIN(ms, t->peer_since_ms) : t->peer_since_ms;
     }
-    if (row->progress.point == 0) {
-        return row->began.earliest_ms;
-    }
-    return ms != 0
-               ? ms
-               : MAX(row->progress.time_ms, a->indexer.bookmark.complete_ms);
+    return ms != 0 ? ms
+                   : MAX(first_change(t, row).earliest_ms,
+                         tracked_unseen_since(a, row));
 }

@@ -11,6 +11,14 @@
 #define TXID 7
 #define LONG_AGO_MS 1
 
+static uint64_t clock_us = 100 * SECOND_US;
+
+static uint64_t now_us(void *node)
+{
+    (void)node;
+    return clock_us;
+}
+
 static void put(struct group_state *g, struct machine_db *m)
 {
     hash_table_put(&g->machine.by_uuid, &m->by_uuid,
@@ -22,7 +30,8 @@ static struct index_time rename_back(uint64_t replayed_txid)
 {
     static struct group_state shards[2];
     static const struct options options = {.shards = 2};
-    static struct node node = {.options = &options, .group = shards};
+    static struct node node = {
+        .options = &options, .group = shards, .env.now_us = now_us};
     struct archiver a = {.node = &node};
     struct machine_db before = {.name = "old", .position.txid = replayed_txid};
     struct machine_db after = {.name = "new", .position.txid = TXID};
@@ -65,17 +74,11 @@ static void without_a_commit_between_them_the_time_is_unknown(void **state)
     assert_int_equal(rename_back(TXID).ms, 0);
 }
 
-static uint64_t now_us(void *node)
-{
-    (void)node;
-    return 100 * SECOND_US;
-}
-
 /* Returns the time of a drop that follows a change of the leader. */
 static struct index_time drop_after_election(uint64_t us)
 {
     static struct node node = {.env.now_us = now_us};
-    static struct group_state shard = {.caught_up = true, .leader_changes = 2};
+    static struct group_state shard = {.caught_up = true};
     struct archiver a = {.node = &node,
                          .indexer.bookmark.complete_ms = LONG_AGO_MS};
     const struct machine_db m = {.name = "old"};
@@ -83,9 +86,10 @@ static struct index_time drop_after_election(uint64_t us)
     struct tracked *t;
 
     list_init(&a.tracked);
-    shard.leader_changed_us = now_us(&node) - us;
+    tracked_note_leader(&a, &shard, 1);
+    clock_us += us;
     t = tracked_update(&a, &shard, &m, NULL);
-    tracked_drop(&a, &shard, &m);
+    tracked_drop(&a, &shard, &m, true);
     when = t->dropped;
     tracked_free(&a, t);
     hash_table_close(&a.by_uuid);
