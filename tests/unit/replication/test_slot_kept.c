@@ -324,8 +324,22 @@ static void a_slot_is_not_kept_when_the_lease_was_given_away(void **state)
     assert_int_equal(w->n_released, 0);
     world_pass(w, 1);
     assert_int_equal(w->n_released, 1);
-    assert_true(guest_leave(w, g, UNLOCK_NOTHING, true));
+    assert_false(guest_leave(w, g, UNLOCK_NOTHING, true));
     assert_false(guest_retake(w, g));
+}
+
+static void a_recalled_lease_leaves_a_session_that_commits_nothing(void **state)
+{
+    struct world *w = *state;
+    struct guest *g = guest_owner(w);
+    unsigned turns = 0;
+
+    world_recall(w, 1);
+    do {
+        world_pass(w, w->env.times.keep_us);
+        assert_true(++turns < 20);
+    } while (guest_leave(w, g, UNLOCK_NOTHING, true) && guest_retake(w, g));
+    assert_int_equal(w->n_released, 1);
 }
 
 static void a_recalled_lease_is_given_back_although_the_slot_is_kept(
@@ -506,6 +520,7 @@ int main(void)
         T(a_slot_is_not_kept_without_lease_or_quorum),
         T(a_slot_is_not_kept_beyond_the_lease),
         T(a_slot_is_not_kept_when_the_lease_was_given_away),
+        T(a_recalled_lease_leaves_a_session_that_commits_nothing),
         T(a_recalled_lease_is_given_back_although_the_slot_is_kept),
         T(a_recalled_lease_waits_for_a_keeper_that_writes),
         T(a_keeper_that_asks_is_granted_as_any_other),
