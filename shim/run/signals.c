@@ -60,11 +60,13 @@ static void expire(struct signal_queue *q)
 
 /* ---- receiving ----------------------------------------------------------- */
 
-/* The kernel sends these because of the receiver's own children and pipes. */
+/* The kernel sends these because of the receiver's own children and writes. */
 static bool is_private(const struct signalfd_siginfo *info)
 {
-    return info->ssi_signo == SIGCHLD ? info->ssi_code > 0
-                                      : (pid_t)info->ssi_pid == getpid();
+    if (info->ssi_signo == SIGPIPE || info->ssi_signo == SIGXFSZ) {
+        return (pid_t)info->ssi_pid == getpid();
+    }
+    return info->ssi_signo == SIGCHLD && info->ssi_code > 0;
 }
 
 static bool stops(uint32_t number)
