@@ -179,9 +179,10 @@ bool apply_wal_is_read(struct apply *a);
 bool apply_is_read(struct apply *a);
 
 /* When all frames are in the database and nobody reads, start the WAL over and
- * give back room that its file has taken: at most 64 MiB a call. Takes no time.
- * Only while no session has the slot. 0 also when not all is written back;
- * ERR_BUSY while somebody reads; ERR_FOREIGN as in apply_begin. */
+ * give back room that its file has taken: at most 64 MiB a call. That can wait
+ * for the disk. Only while no session has the slot. 0 also when not all is
+ * written back; ERR_BUSY while somebody reads; ERR_FOREIGN as in apply_begin.
+ */
 int apply_start_over(struct apply *a);
 
 /* Would writing back and starting over make a file smaller? */
