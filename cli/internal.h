@@ -3,6 +3,7 @@
  *   cli.c      what is typed
  *   call.c     the flags that a command has received
  *   config.c   the node's configuration file
+ *   host_node.c the nodes of this host
  *   print.c    what all commands say things with
  *   commands.c all commands, flags.c all flags: the reference
  *   help.c     help, version

@@ -14,7 +14,6 @@
 
 #include "base/forward_ports.h"
 #include "base/local_files.h"
-#include "cli/config.h"
 #include "cli/internal.h"
 #include "cli/setup/connection.h"
 #include "cli/setup/disconnect.h"
@@ -172,15 +171,16 @@ static bool check_settings(const struct connect *k)
     if (k->was_hosted) {
         /* Nothing in the configuration changes. */
     } else if (top == NULL) {
-        fits = system_fail(CONFIG_PATH
-                           " needs the line: db-dir " SETTINGS_DATABASES);
+        fits = system_fail("%s needs the line: db-dir %s",
+                           node_service_node()->config,
+                           node_service_node()->databases);
     } else if (!connection_is_directory(c) && named != NULL) {
         fits = system_fail(
             "this host already has the database %s. Give this one another "
             "name on every host, as in NAME=%s",
             named, c->path);
     } else if (connection_is_directory(c) &&
-               strcmp(top, SETTINGS_DATABASES) != 0) {
+               strcmp(top, node_service_node()->databases) != 0) {
         fits = system_fail(
             "a node has one directory of databases, and this one has %s. "
             "Connect a single file, or a directory below that one",
@@ -444,7 +444,8 @@ static bool switch_path(struct connect *k)
     }
     k->has_switched = true;
     settings = connection_add_to(&k->connection, k->settings);
-    done = placement_save_local(p) && system_write(CONFIG_PATH, settings);
+    done = placement_save_local(p) &&
+           system_write(node_service_node()->config, settings);
     free(settings);
     return done;
 }

@@ -10,7 +10,7 @@
 #include "cli/setup/node_service.h"
 #include "cli/setup/settings.h"
 
-#define RECORD_PREFIX NODE_DROP_INS "/connect-"
+#define RECORD_PREFIX "/connect-"
 #define RECORD_SUFFIX ".conf"
 
 void connection_directory(const struct connection *c, char out[PATH_MAX])
@@ -32,8 +32,8 @@ static void record_path(const struct connection *c, char out[PATH_MAX])
     if (c->number > 0) {
         snprintf(number, sizeof number, "+%u", c->number);
     }
-    snprintf(out, PATH_MAX, RECORD_PREFIX "%s%s" RECORD_SUFFIX, c->unit.name,
-             number);
+    snprintf(out, PATH_MAX, "%s" RECORD_PREFIX "%s%s" RECORD_SUFFIX,
+             node_service_node()->drop_ins, c->unit.name, number);
 }
 
 static void take_value(const char *text, const char *key, char *out,
@@ -98,12 +98,15 @@ struct connection *connection_list(const struct unit *unit, unsigned *count)
 {
     glob_t found = {0};
     struct connection *all;
+    char pattern[PATH_MAX];
 
-    (void)glob(RECORD_PREFIX "*" RECORD_SUFFIX, 0, NULL, &found);
+    snprintf(pattern, sizeof pattern, "%s" RECORD_PREFIX "*" RECORD_SUFFIX,
+             node_service_node()->drop_ins);
+    (void)glob(pattern, 0, NULL, &found);
     all = must_alloc((found.gl_pathc + 1) * sizeof *all);
     *count = 0;
     for (size_t i = 0; i < found.gl_pathc; i++) {
-        char *rest = found.gl_pathv[i] + strlen(RECORD_PREFIX);
+        char *rest = strrchr(found.gl_pathv[i], '/') + strlen(RECORD_PREFIX);
         struct connection *c = &all[*count];
         const char *name;
 
@@ -145,7 +148,7 @@ bool connection_is_below_top(const struct connection *c, const char *settings)
         top != NULL && strncmp(c->path, top, len) == 0 && c->path[len] == '/';
 
     free(top);
-    return is || strcmp(c->path, SETTINGS_DATABASES) == 0;
+    return is || strcmp(c->path, node_service_node()->databases) == 0;
 }
 
 bool connection_is_in(const struct connection *c, const char *settings)
@@ -182,7 +185,7 @@ char *connection_add_to(const struct connection *c, const char *settings)
         return set_file(c, settings, true);
     }
     moved = settings_set(settings, "db-dir", "", c->path);
-    all = settings_set(moved, "socket-dir", "", "/run/marmot");
+    all = settings_set(moved, "socket-dir", "", node_service_node()->sockets);
     free(moved);
     return all;
 }
@@ -190,6 +193,7 @@ char *connection_add_to(const struct connection *c, const char *settings)
 char *connection_remove_from(const struct connection *c, const char *settings)
 {
     return connection_is_directory(c)
-               ? settings_set(settings, "db-dir", c->path, SETTINGS_DATABASES)
+               ? settings_set(settings, "db-dir", c->path,
+                              node_service_node()->databases)
                : set_file(c, settings, false);
 }

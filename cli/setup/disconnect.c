@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/config.h"
 #include "cli/setup/connection.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/placement.h"
@@ -20,7 +19,7 @@ bool disconnect_release(const struct connection *c, struct placement *p)
     if (done && connection_is_in(c, settings)) {
         rest = connection_remove_from(c, settings);
         done = placement_check_unused(p) && placement_park(p) &&
-               system_write(CONFIG_PATH, rest);
+               system_write(node_service_node()->config, rest);
     }
     free(rest);
     free(settings);
@@ -35,7 +34,7 @@ static bool allow_separate_files(void)
     char *rest = settings != NULL
                      ? settings_set(settings, "unconnected-dir", "", NULL)
                      : NULL;
-    bool done = rest != NULL && system_write(CONFIG_PATH, rest);
+    bool done = rest != NULL && system_write(node_service_node()->config, rest);
 
     free(rest);
     free(settings);
@@ -126,7 +125,7 @@ static bool disconnect_all(const struct connection *all, unsigned count)
     for (unsigned i = 0; done && i < count; i++) {
         done = connection_remove(&all[i]);
     }
-    return done && system_reload_units(NODE_SERVICE);
+    return done && system_reload_units(node_service_node()->unit);
 }
 
 bool setup_disconnect(const struct call *call)

@@ -7,6 +7,7 @@
 #include "base/out_of_memory.h"
 #include "cli/library.h"
 #include "cli/program_environment.h"
+#include "cli/setup/node_service.h"
 
 #define BLANKS " \t\r"
 /* These characters before a command change how systemd runs it. */
@@ -190,10 +191,11 @@ char *drop_in_text(const struct drop_in *d)
 
     /* With Wants=, a restarting service would start the node while a command
      * moves its files. */
-    fputs(DROP_IN_MARK
-          ", and marmot disconnect removes it.\n"
-          "[Unit]\nAfter=marmot.service\n",
-          out);
+    fprintf(out,
+            DROP_IN_MARK
+            ", and marmot disconnect removes it.\n"
+            "[Unit]\nAfter=%s\n",
+            node_service_node()->unit);
     fputs(d->singleton != NULL ? "StartLimitIntervalSec=0\n" : "", out);
     fputs("\n[Service]\n", out);
     print_preload(out, d);

@@ -9,7 +9,6 @@
 
 #include "archive/s3_settings.h"
 #include "cli/cli.h"
-#include "cli/config.h"
 #include "cli/setup/install.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/peers.h"
@@ -19,7 +18,6 @@
 #include "cli/setup/token.h"
 
 #define PACKAGE_TEMPLATE "/usr/share/marmot/marmot.conf"
-#define RAFT_LOG SETTINGS_RAFT "/store.db"
 
 /* ---- the token of this host ---------------------------------------------- */
 
@@ -43,8 +41,8 @@ static bool read_own(const char *settings, struct token_content *t)
         .secret = read_setting_file(settings, "secret-file"),
         .user = system_format("%s", user.name),
         .archive_keys = read_setting_file(settings, "archive-keys")};
-    return t->secret != NULL ||
-           system_fail("cannot read the secret-file of " CONFIG_PATH);
+    return t->secret != NULL || system_fail("cannot read the secret-file of %s",
+                                            node_service_node()->config);
 }
 
 bool setup_token(const struct call *c)
@@ -57,7 +55,8 @@ bool setup_token(const struct call *c)
         t.settings = settings_shared(settings, c->node->is_host_flag);
         token = token_encode(&t);
         done = token != NULL ? puts(token) >= 0
-                             : system_fail(CONFIG_PATH " is not UTF-8 text");
+                             : system_fail("%s is not UTF-8 text",
+                                           node_service_node()->config);
     }
     free(token);
     token_content_close(&t);
@@ -105,9 +104,8 @@ static bool check_same_cluster(const char *settings,
                          !is_same_setting(settings, t->settings, "archive")))) {
         same = system_fail(
             "this host is already set up, with the user %s and the archive "
-            "that " CONFIG_PATH
-            " names. Edit that file, or run marmot uninstall first",
-            own.user);
+            "that %s names. Edit that file, or run marmot uninstall first",
+            own.user, node_service_node()->config);
     }
     token_content_close(&own);
     return same;
@@ -117,10 +115,20 @@ static bool check_same_cluster(const char *settings,
 static bool has_databases(void)
 {
     glob_t found = {0};
-    bool has = glob(SETTINGS_DATABASES "/*", GLOB_NOSORT, NULL, &found) == 0;
+    char *pattern = system_format("%s/*", node_service_node()->databases);
+    bool has = glob(pattern, GLOB_NOSORT, NULL, &found) == 0;
 
     globfree(&found);
+    free(pattern);
     return has;
+}
+
+static bool has_log(void)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/store.db", node_service_node()->raft);
+    return system_exists(path);
 }
 
 /* Sets *keeps if the present configuration stays. A node that has no cluster
@@ -128,21 +136,22 @@ static bool has_databases(void)
 static bool check_present(const struct token_content *t, bool creates,
                           bool *keeps)
 {
-    char *settings = system_read_text(CONFIG_PATH);
+    char *settings = system_read_text(node_service_node()->config);
     bool ours = settings != NULL && settings_are_ours(settings), fits = true;
 
-    *keeps = ours && system_exists(RAFT_LOG);
+    *keeps = ours && has_log();
     if (*keeps) {
         fits = check_same_cluster(settings, t, creates);
     } else if (settings != NULL && !ours && !is_package_template(settings)) {
-        fits = system_fail(CONFIG_PATH
-                           " exists, and marmot init or join did not write it. "
-                           "If no node uses it, move it away and try again");
-    } else if (system_exists(RAFT_LOG) || (!ours && has_databases())) {
         fits = system_fail(
-            SETTINGS_STATE
-            " has the log or the databases of an earlier node. Restore its "
-            "configuration, or move that directory away and try again");
+            "%s exists, and marmot init or join did not write it. "
+            "If no node uses it, move it away and try again",
+            node_service_node()->config);
+    } else if (has_log() || (!ours && has_databases())) {
+        fits = system_fail(
+            "%s has the log or the databases of an earlier node. Restore its "
+            "configuration, or move that directory away and try again",
+            node_service_node()->state);
     }
     free(settings);
     return fits;
@@ -155,15 +164,17 @@ static bool find_user(const char *name, struct account *out)
     if (system_find_account(name, out)) {
         return true;
     }
-    if (strcmp(name, NODE_DEFAULT_USER) != 0) {
+    if (strcmp(name, node_service_node()->stem) != 0) {
         return system_fail(
             "/etc/passwd has no user %s, as which the node should run. Install "
             "the application on this host first, or run: useradd -r %s",
             name, name);
     }
-    *out = (struct account){.name = NODE_DEFAULT_USER};
-    return system_run(NULL, WORDS("useradd", "-r", "-U", "-d", SETTINGS_STATE,
-                                  "-s", "/usr/sbin/nologin", name)) &&
+    *out = (struct account){.uid = 0};
+    snprintf(out->name, sizeof out->name, "%s", name);
+    return system_run(NULL, WORDS("useradd", "-r", "-U", "-d",
+                                  node_service_node()->state, "-s",
+                                  "/usr/sbin/nologin", name)) &&
            (system_is_dry_run() || system_find_account(name, out));
 }
 
@@ -187,8 +198,8 @@ static char *compose(const struct call *c, const struct token_content *t,
     }
     free(peers);
     peers_bind_for(advertise != NULL ? advertise : "0.0.0.0", bind);
-    return valid ? settings_compose(t->settings, bind, advertise,
-                                    t->archive_keys != NULL)
+    return valid ? settings_compose(node_service_node(), t->settings, bind,
+                                    advertise, t->archive_keys != NULL)
                  : NULL;
 }
 
@@ -197,17 +208,19 @@ static bool write_settings(const char *settings, const struct token_content *t,
                            const struct account *user)
 {
     char *archive = settings_get(t->settings, "archive", "/");
-    bool done =
-        (!node_service_has_systemd() ||
-         (system_reload_units(NODE_SERVICE) &&
-          system_run(NULL, WORDS("systemctl", "stop", NODE_SERVICE)))) &&
-        node_service_set_user(user, archive) &&
-        system_write_secret(SETTINGS_SECRET, t->secret, user->gid) &&
-        (t->archive_keys == NULL ||
-         system_write_secret(SETTINGS_ARCHIVE_KEYS, t->archive_keys,
-                             user->gid)) &&
-        system_run(NULL, WORDS("chown", "-RhP", user->name, SETTINGS_STATE)) &&
-        system_write(CONFIG_PATH, settings);
+    bool done = (!node_service_has_systemd() ||
+                 (system_reload_units(node_service_node()->unit) &&
+                  system_run(NULL, WORDS("systemctl", "stop",
+                                         node_service_node()->unit)))) &&
+                node_service_set_user(user, archive) &&
+                system_write_secret(node_service_node()->secret, t->secret,
+                                    user->gid) &&
+                (t->archive_keys == NULL ||
+                 system_write_secret(node_service_node()->archive_keys,
+                                     t->archive_keys, user->gid)) &&
+                system_run(NULL, WORDS("chown", "-RhP", user->name,
+                                       node_service_node()->state)) &&
+                system_write(node_service_node()->config, settings);
 
     free(archive);
     return done;
@@ -216,17 +229,17 @@ static bool write_settings(const char *settings, const struct token_content *t,
 static bool start(const struct account *user)
 {
     if (node_service_has_systemd()) {
-        return system_run(NULL,
-                          WORDS("systemctl", "-q", "enable", NODE_SERVICE)) &&
+        return system_run(NULL, WORDS("systemctl", "-q", "enable",
+                                      node_service_node()->unit)) &&
                node_service_start();
     }
     printf(
         "This host has no systemd. Start the node with:\n"
-        "setpriv --reuid %s --regid %u --init-groups %s -config " CONFIG_PATH
-        "\n",
-        user->name, (unsigned)user->gid, install_program());
-    return system_run(
-        user, WORDS(install_program(), "-claim", "-config", CONFIG_PATH));
+        "setpriv --reuid %s --regid %u --init-groups %s -config %s\n",
+        user->name, (unsigned)user->gid, install_program(),
+        node_service_node()->config);
+    return system_run(user, WORDS(install_program(), "-claim", "-config",
+                                  node_service_node()->config));
 }
 
 static bool set_up(const struct call *c, const struct token_content *t,
@@ -297,7 +310,7 @@ static bool take_archive(const struct call *c, struct token_content *t)
 /* A repeated init must keep the secret that other hosts may already have. */
 static char *choose_secret(void)
 {
-    char *secret = system_read_text(SETTINGS_SECRET), *made;
+    char *secret = system_read_text(node_service_node()->secret), *made;
 
     if (secret != NULL) {
         return secret;
@@ -357,8 +370,9 @@ bool setup_init(const struct call *c)
     struct token_content t = {
         .settings =
             settings_recommended(c->argv, c->argc, call_value(c, "archive")),
-        .user = system_format("%s", call_has(c, "user") ? call_value(c, "user")
-                                                        : NODE_DEFAULT_USER)};
+        .user = system_format("%s", call_has(c, "user")
+                                        ? call_value(c, "user")
+                                        : node_service_node()->stem)};
     bool done = check_hosts(c) && take_archive(c, &t) &&
                 (t.secret = choose_secret()) != NULL && set_up(c, &t, true) &&
                 finish_init(c);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cli/files.h"
+#include "cli/setup/node_service.h"
 #include "cli/setup/settings.h"
 #include "mirror/files_db.h"
 #include "mirror/tree.h"
@@ -31,8 +32,8 @@ static bool place_database(struct mirrored *m, const struct connection *c,
     }
     m->writable = settings_get(settings, "db-dir", "");
     if (m->writable == NULL) {
-        return system_fail(
-            "-files needs a node with db-dir " SETTINGS_DATABASES);
+        return system_fail("-files needs a node with db-dir %s",
+                           node_service_node()->databases);
     }
     snprintf(m->options.files_db, sizeof m->options.files_db,
              "%s/%s" MIRROR_DB_SUFFIX, m->writable, c->name);

@@ -1,5 +1,6 @@
 #include "cli/setup/node_service.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -7,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/addresses.h"
 #include "base/clock.h"
 #include "cli/config.h"
 #include "cli/internal.h"
@@ -14,10 +16,6 @@
 #include "cli/setup/settings.h"
 #include "pane/health_words.h"
 
-#define USER_DROP_IN NODE_DROP_INS "/setup.conf"
-/* This file hides the package's, which would give the directories back to the
- * user marmot at each boot. */
-#define TMPFILES "/etc/tmpfiles.d/marmot.conf"
 #define STEP_US 200000u
 #define PROGRESS_MS 3000u
 /* The node gets this long to reach the hosts that are running. */
@@ -25,6 +23,20 @@
 #define CATCH_UP_MS 10000u
 
 static unsigned timeout_s;
+static struct host_node selected;
+
+void node_service_select(const struct host_node *n)
+{
+    selected = *n;
+}
+
+const struct host_node *node_service_node(void)
+{
+    if (selected.name[0] == '\0') {
+        (void)host_node_init(&selected, NULL);
+    }
+    return &selected;
+}
 
 void node_service_set_timeout(unsigned seconds)
 {
@@ -38,7 +50,7 @@ bool node_service_has_systemd(void)
 
 char *node_service_settings(void)
 {
-    char *text = system_read_text(CONFIG_PATH);
+    char *text = system_read_text(node_service_node()->config);
 
     if (text != NULL && settings_are_ours(text)) {
         return text;
@@ -51,10 +63,66 @@ char *node_service_settings(void)
     return NULL;
 }
 
+/* Derives a name that no node of this host has from the name of a unit. */
+static void suggest_name(const char *unit, struct host_node *out)
+{
+    char name[HOST_NODE_NAME_MAX + 1];
+    size_t len = 0;
+
+    for (; len < HOST_NODE_NAME_MAX - 4 && strchr(".@", unit[len]) == NULL;
+         len++) {
+        int c = (unsigned char)unit[len];
+
+        name[len] = isalnum(c) ? (char)tolower(c) : '-';
+    }
+    name[len] = '\0';
+    if (!host_node_init(out, name) || !out->is_named) {
+        len = (size_t)snprintf(name, sizeof name, "app");
+    }
+    for (unsigned i = 2;
+         host_node_init(out, name) && system_exists(out->config); i++) {
+        snprintf(name + len, sizeof name - len, "-%u", i);
+    }
+}
+
+char *node_service_init_command(const char *unit, const char *user)
+{
+    char peers[PATH_MAX] = "HOST...", host[ADDRESS_MAX], *rest = peers,
+         *command;
+    struct host_node own;
+
+    suggest_name(unit, &own);
+    command = system_format("marmot init -name %s -user %s", own.name, user);
+    (void)host_node_setting(node_service_node(), "peers", peers);
+    for (const char *peer; (peer = strtok_r(rest, ", ", &rest)) != NULL;) {
+        char *longer;
+
+        peers_without_port(peer, host);
+        longer = system_format("%s %s", command, host);
+        free(command);
+        command = longer;
+    }
+    return command;
+}
+
 /* ---- the unit ------------------------------------------------------------ */
+
+struct unit_files {
+    char drop_in[PATH_MAX];
+    /* For the default node, this file hides the package's, which would give the
+     * directories back to the user marmot at each boot. */
+    char tmpfiles[PATH_MAX];
+};
+
+static void find_unit_files(const struct host_node *n, struct unit_files *out)
+{
+    snprintf(out->drop_in, PATH_MAX, "%s" HOST_NODE_USER_DROP_IN, n->drop_ins);
+    snprintf(out->tmpfiles, PATH_MAX, "/etc/tmpfiles.d/%s.conf", n->stem);
+}
 
 bool node_service_set_user(const struct account *user, const char *archive)
 {
+    const struct host_node *n = node_service_node();
     char *drop_in = system_format(
         "# marmot init or marmot join wrote this file.\n"
         "[Service]\nUser=%s\nGroup=%u\n%s%s%s",
@@ -62,15 +130,17 @@ bool node_service_set_user(const struct account *user, const char *archive)
         archive != NULL ? "ReadWritePaths=-" : "",
         archive != NULL ? archive : "", archive != NULL ? "\n" : "");
     char *tmpfiles = system_format(
-        "d " SETTINGS_STATE " 0755 %1$s %2$u\nd " SETTINGS_DATABASES
-        " 2770 %1$s %2$u\nd " SETTINGS_RAFT " 0700 %1$s %2$u\n",
-        user->name, (unsigned)user->gid);
-    bool done = system_write(USER_DROP_IN, drop_in) &&
-                system_write(TMPFILES, tmpfiles) &&
-                system_make_directory(SETTINGS_STATE, user, 0755) &&
-                system_make_directory(SETTINGS_DATABASES, user, 02770) &&
-                system_make_directory(SETTINGS_RAFT, user, 0700);
+        "d %3$s 0755 %1$s %2$u\nd %4$s 2770 %1$s %2$u\nd %5$s 0700 %1$s %2$u\n",
+        user->name, (unsigned)user->gid, n->state, n->databases, n->raft);
+    struct unit_files files = {0};
+    bool done;
 
+    find_unit_files(n, &files);
+    done = system_write(files.drop_in, drop_in) &&
+           system_write(files.tmpfiles, tmpfiles) &&
+           system_make_directory(n->state, user, 0755) &&
+           system_make_directory(n->databases, user, 02770) &&
+           system_make_directory(n->raft, user, 0700);
     free(tmpfiles);
     free(drop_in);
     return done;
@@ -78,27 +148,30 @@ bool node_service_set_user(const struct account *user, const char *archive)
 
 bool node_service_user(struct account *out)
 {
-    char *text = system_read_text(USER_DROP_IN);
-    char *name = text != NULL ? settings_get(text, "User", "") : NULL;
-    bool found = name != NULL && system_find_account(name, out);
+    const struct host_node *n = node_service_node();
+    char name[PATH_MAX];
 
-    free(name);
-    free(text);
-    return found || system_fail("cannot find the node's user in " USER_DROP_IN
-                                ". Repeat marmot init or marmot join");
+    return (host_node_user(n, name) && system_find_account(name, out)) ||
+           system_fail(
+               "cannot find the node's user in %s" HOST_NODE_USER_DROP_IN
+               ". Repeat marmot init or marmot join",
+               n->drop_ins);
 }
 
 bool node_service_unset_user(void)
 {
-    return system_remove(TMPFILES) && system_remove(USER_DROP_IN) &&
-           system_remove(NODE_DROP_INS);
+    struct unit_files files = {0};
+
+    find_unit_files(node_service_node(), &files);
+    return system_remove(files.tmpfiles) && system_remove(files.drop_in) &&
+           system_remove(node_service_node()->drop_ins);
 }
 
 bool node_service_start(void)
 {
-    return system_reload_units(NODE_SERVICE) &&
-           system_run(NULL,
-                      WORDS("systemctl", "start", "--no-block", NODE_SERVICE));
+    return system_reload_units(node_service_node()->unit) &&
+           system_run(NULL, WORDS("systemctl", "start", "--no-block",
+                                  node_service_node()->unit));
 }
 
 bool node_service_stop(void)
@@ -106,8 +179,9 @@ bool node_service_stop(void)
     if (!system_is_dry_run()) {
         puts("Stopping the node.");
     }
-    return system_reload_units(NODE_SERVICE) &&
-           system_run(NULL, WORDS("systemctl", "stop", NODE_SERVICE));
+    return system_reload_units(node_service_node()->unit) &&
+           system_run(NULL,
+                      WORDS("systemctl", "stop", node_service_node()->unit));
 }
 
 void node_service_print_journal(const char *unit)
@@ -129,7 +203,7 @@ static json_t *ask(const char *path, bool any)
     static struct config config;
     struct call call = {.quiet = true, .timeout_s = 5};
 
-    if (config_read(&config, CONFIG_PATH) != 0) {
+    if (config_read(&config, node_service_node()->config) != 0) {
         return NULL;
     }
     call.pane = config.pane;
@@ -190,8 +264,9 @@ static bool is_current(const json_t *status)
 
 static bool has_failed(void)
 {
-    char *state = system_ask(NULL, WORDS("systemctl", "show", "--value", "-p",
-                                         "SubState", NODE_SERVICE));
+    char *state =
+        system_ask(NULL, WORDS("systemctl", "show", "--value", "-p", "SubState",
+                               node_service_node()->unit));
     bool failed = state != NULL && (strcmp(state, "failed") == 0 ||
                                     strcmp(state, "auto-restart") == 0);
 
@@ -250,7 +325,7 @@ static bool judge(struct waiting *w, const json_t *status,
         explain_missing(status);
         *result = NODE_WAIT_FOR_HOSTS;
     } else if (status == NULL && has_failed()) {
-        node_service_print_journal(NODE_SERVICE);
+        node_service_print_journal(node_service_node()->unit);
         system_fail("the node does not start. Fix the cause above");
     } else if (now >= w->deadline_ms) {
         explain_missing(status);

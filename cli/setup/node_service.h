@@ -1,16 +1,22 @@
-/* This host's node: its user, its unit, and waiting for it. A function that
- * returns bool prints the reason for false. */
+/* The node that a setup command works on: its user, its unit, and waiting for
+ * it. A function that returns bool prints the reason for false. */
 #ifndef CLI_SETUP_NODE_SERVICE_H
 #define CLI_SETUP_NODE_SERVICE_H
 
 #include <jansson.h>
 #include <stdbool.h>
 
+#include "cli/host_node.h"
 #include "cli/setup/system.h"
 
-#define NODE_SERVICE "marmot.service"
-#define NODE_DROP_INS "/etc/systemd/system/" NODE_SERVICE ".d"
-#define NODE_DEFAULT_USER "marmot"
+/* All other functions use the selected node, which at first is the default
+ * node. setup_run() selects the node that the command line means. */
+void node_service_select(const struct host_node *n);
+const struct host_node *node_service_node(void);
+
+/* Returns the marmot init command that gives the service `unit` of `user` its
+ * own node on the hosts of the selected node. The caller frees it. */
+char *node_service_init_command(const char *unit, const char *user);
 
 /* Prints nothing. */
 bool node_service_has_systemd(void);

@@ -48,6 +48,15 @@ bool peers_check_name(const char *host)
     return true;
 }
 
+void peers_without_port(const char *host, char out[ADDRESS_MAX])
+{
+    if (address_with_port(host, PEER_PORT, out) && strchr(out, ':') != NULL) {
+        *strrchr(out, ':') = '\0';
+    } else {
+        snprintf(out, ADDRESS_MAX, "%s", host);
+    }
+}
+
 /* A route to an address of this machine has that address as its source. */
 static bool is_local(const struct addrinfo *a)
 {

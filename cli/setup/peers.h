@@ -10,6 +10,9 @@
 /* Returns false, after a message, if the name does not resolve. */
 bool peers_check_name(const char *host);
 
+/* Writes `host` without its port. An IPv6 address keeps its brackets. */
+void peers_without_port(const char *host, char out[ADDRESS_MAX]);
+
 /* Finds the host of the comma-separated `list` that has an address of this
  * machine. Returns the number of such hosts, and writes the first to `out`. */
 unsigned peers_find_own(const char *list, char out[ADDRESS_MAX]);

@@ -19,6 +19,7 @@
 #include "cli/copy_database.h"
 #include "cli/internal.h"
 #include "cli/setup/install.h"
+#include "cli/setup/node_service.h"
 #include "cli/setup/settings.h"
 #include "vfs/file/folder_names.h"
 #include "vfs/file/image/image.h"
@@ -44,10 +45,11 @@ void placement_init(struct placement *p, const struct connection *c,
                             .is_directory = connection_is_directory(c)};
     snprintf(p->local, sizeof p->local, "%s", c->path);
     if (p->is_directory) {
-        snprintf(p->parked, sizeof p->parked, SETTINGS_DATABASES);
+        snprintf(p->parked, sizeof p->parked, "%s",
+                 node_service_node()->databases);
     } else {
         snprintf(p->parked, sizeof p->parked, "%s/%s",
-                 top != NULL ? top : SETTINGS_DATABASES,
+                 top != NULL ? top : node_service_node()->databases,
                  folder_names_decode(c->name, file) ? file : c->name);
     }
     (void)saved_file_name("", SAVED_REPLACED, 1, saved);
@@ -157,7 +159,8 @@ static bool is_parked(const char *path)
 
     snprintf(first, sizeof first, "/%.*s", (int)len, file);
     return fnmatch("*" MIRROR_DB_SUFFIX, file, 0) != 0 &&
-           (fnmatch(SETTINGS_DATABASES "/*", path, 0) == 0 ||
+           (strncmp(path, node_service_node()->databases,
+                    strlen(node_service_node()->databases)) == 0 ||
             (file[len] == '-' && system_exists(first)));
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/out_of_memory.h"
 #include "base/text.h"
+#include "cli/host_node.h"
 #include "cli/setup/system.h"
 
 #define MARK "# marmot init or marmot join wrote this file."
@@ -79,29 +80,30 @@ char *settings_recommended(char *const hosts[], int count, const char *archive)
     return archive != NULL ? append(text, "archive", archive) : text;
 }
 
-char *settings_compose(const char *shared, const char *bind,
-                       const char *advertise, bool has_archive_keys)
+char *settings_compose(const struct host_node *n, const char *shared,
+                       const char *bind, const char *advertise,
+                       bool has_archive_keys)
 {
     char *text = system_format(
         MARK
         " You may edit it, and\n"
-        "# then run: systemctl restart marmot. See marmot.conf(5).\n\n"
+        "# then run: systemctl restart %.*s. See marmot.conf(5).\n\n"
         "# All hosts have these settings. marmot token passes them on.\n%s\n"
         "# These settings belong to this host.\n",
-        shared);
+        (int)strcspn(n->unit, "."), n->unit, shared);
 
     text = append(text, "bind", bind);
     if (advertise != NULL) {
         text = append(text, "advertise", advertise);
     }
-    text = append(text, "secret-file", SETTINGS_SECRET);
+    text = append(text, "secret-file", n->secret);
     if (has_archive_keys) {
-        text = append(text, "archive-keys", SETTINGS_ARCHIVE_KEYS);
+        text = append(text, "archive-keys", n->archive_keys);
     }
     text = append(text, "write-through", ""); /* It may become a replica. */
-    text = append(text, "raft-path", SETTINGS_RAFT);
-    text = append(text, "unconnected-dir", SETTINGS_DATABASES);
-    return append(text, "db-dir", SETTINGS_DATABASES);
+    text = append(text, "raft-path", n->raft);
+    text = append(text, "unconnected-dir", n->databases);
+    return append(text, "db-dir", n->databases);
 }
 
 bool settings_are_ours(const char *text)

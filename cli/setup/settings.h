@@ -5,21 +5,16 @@
 
 #include <stdbool.h>
 
-#define SETTINGS_STATE "/var/lib/marmot"
-#define SETTINGS_RAFT SETTINGS_STATE "/raft"
-/* This is -db-dir, unless a unit is connected with a directory. It holds this
- * host's copy of each database that has no other path here. */
-#define SETTINGS_DATABASES SETTINGS_STATE "/databases"
-#define SETTINGS_SECRET "/etc/marmot/secret"
-#define SETTINGS_ARCHIVE_KEYS "/etc/marmot/archive-keys"
+struct host_node;
 
 /* Returns the lines that all hosts of a new cluster share. `archive` may be
  * NULL. */
 char *settings_recommended(char *const hosts[], int count, const char *archive);
 
 /* Returns a whole configuration. `advertise` may be NULL. */
-char *settings_compose(const char *shared, const char *bind,
-                       const char *advertise, bool has_archive_keys);
+char *settings_compose(const struct host_node *n, const char *shared,
+                       const char *bind, const char *advertise,
+                       bool has_archive_keys);
 
 /* Returns true if settings_compose() has written `text`, edited or not. */
 bool settings_are_ours(const char *text);

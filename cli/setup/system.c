@@ -136,7 +136,8 @@ static int make_parents(const char *path)
     return 0;
 }
 
-static int replace(const char *path, const char *text, mode_t mode, gid_t group)
+static int replace(const char *path, const char *text, mode_t mode,
+                   const struct account *owner)
 {
     char draft[PATH_MAX];
     int rv = make_parents(path), fd;
@@ -149,8 +150,9 @@ static int replace(const char *path, const char *text, mode_t mode, gid_t group)
         return rv != 0 ? rv : -errno;
     }
     rv = file_write_all(fd, text, strlen(text));
-    if (rv == 0 && (fchown(fd, 0, group) != 0 || fchmod(fd, mode) != 0 ||
-                    fsync(fd) != 0 || rename(draft, path) != 0)) {
+    if (rv == 0 &&
+        (fchown(fd, owner->uid, owner->gid) != 0 || fchmod(fd, mode) != 0 ||
+         fsync(fd) != 0 || rename(draft, path) != 0)) {
         rv = -errno;
     }
     close(fd);
@@ -159,13 +161,13 @@ static int replace(const char *path, const char *text, mode_t mode, gid_t group)
 }
 
 static bool write_file(const char *path, const char *text, mode_t mode,
-                       gid_t group)
+                       const struct account *owner)
 {
     char *old = system_read_text(path);
     struct stat st;
     bool same = old != NULL && strcmp(old, text) == 0 && stat(path, &st) == 0 &&
-                st.st_gid == group;
-    int rv = same || dry_run ? 0 : replace(path, text, mode, group);
+                st.st_uid == owner->uid && st.st_gid == owner->gid;
+    int rv = same || dry_run ? 0 : replace(path, text, mode, owner);
 
     free(old);
     if (rv != 0) {
@@ -179,12 +181,18 @@ static bool write_file(const char *path, const char *text, mode_t mode,
 
 bool system_write(const char *path, const char *text)
 {
-    return write_file(path, text, 0644, 0);
+    return write_file(path, text, 0644, &(struct account){.uid = 0});
 }
 
 bool system_write_secret(const char *path, const char *text, gid_t group)
 {
-    return write_file(path, text, 0640, group);
+    return write_file(path, text, 0640, &(struct account){.gid = group});
+}
+
+bool system_write_private(const char *path, const char *text,
+                          const struct account *owner)
+{
+    return write_file(path, text, 0400, owner);
 }
 
 bool system_remove(const char *path)

@@ -37,9 +37,12 @@ bool system_exists(const char *path);
 char *system_read_text(const char *path);
 
 /* Replaces the file atomically unless it has this content, and creates its
- * directory. Only root and `group` can read a secret file. */
+ * directory. Only root and `group` can read a secret file, and only root and
+ * `owner` a private one. */
 bool system_write(const char *path, const char *text);
 bool system_write_secret(const char *path, const char *text, gid_t group);
+bool system_write_private(const char *path, const char *text,
+                          const struct account *owner);
 
 /* Removes a file or an empty directory, if it exists. */
 bool system_remove(const char *path);

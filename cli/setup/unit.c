@@ -79,7 +79,7 @@ bool unit_property_is(const struct unit *u, const char *name, const char *value)
 
 static bool check_kind(const struct unit *u, bool singleton)
 {
-    if (strcmp(u->name, NODE_SERVICE) == 0) {
+    if (strcmp(u->name, node_service_node()->unit) == 0) {
         return system_fail("name the application's service, not the node's");
     }
     if (!unit_property_is(u, "LoadState", "loaded")) {

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/version.h"
-#include "cli/config.h"
 #include "cli/internal.h"
 #include "cli/setup/connection.h"
 #include "cli/setup/disconnect.h"
@@ -120,7 +119,8 @@ static bool stop_all(const struct connection *all, unsigned count)
     }
     node_service_try_to_catch_up();
     return node_service_stop() &&
-           system_run(NULL, WORDS("systemctl", "-q", "disable", NODE_SERVICE));
+           system_run(NULL, WORDS("systemctl", "-q", "disable",
+                                  node_service_node()->unit));
 }
 
 /* -cleanup refuses if a file lacks a commit of this node's log. */
@@ -130,7 +130,7 @@ static bool release_all(const struct connection *all, unsigned count)
 
     if (!node_service_user(&user) ||
         !system_run(&user, WORDS(install_program(), "-cleanup", "-config",
-                                 CONFIG_PATH))) {
+                                 node_service_node()->config))) {
         return system_fail(
             "the node and its services are stopped, and nothing was removed. "
             "To go back, run: systemctl enable --now marmot");
@@ -158,18 +158,19 @@ static bool release_databases(void)
     unsigned count;
     bool done;
 
-    if (!system_exists(CONFIG_PATH)) {
+    if (!system_exists(node_service_node()->config)) {
         return true;
     }
     settings = node_service_settings();
     all = connection_list(NULL, &count);
     done = settings != NULL && stop_all(all, count) &&
-           release_all(all, count) && system_remove(CONFIG_PATH);
+           release_all(all, count) &&
+           system_remove(node_service_node()->config);
     if (done && !system_is_dry_run()) {
         char *top = settings_get(settings, "db-dir", "");
 
         printf("Databases without a service remain in %s.\n",
-               top != NULL ? top : SETTINGS_DATABASES);
+               top != NULL ? top : node_service_node()->databases);
         free(top);
     }
     free(all);
@@ -182,13 +183,15 @@ bool setup_uninstall(const struct call *c)
     bool has_package = install_has_package();
 
     (void)c;
-    if (!release_databases() || !system_remove(SETTINGS_SECRET) ||
-        !system_remove(SETTINGS_ARCHIVE_KEYS) ||
-        !system_remove("/etc/marmot") || !node_service_unset_user()) {
+    if (!release_databases() || !system_remove(node_service_node()->secret) ||
+        !system_remove(node_service_node()->archive_keys) ||
+        !system_remove(node_service_node()->config_dir) ||
+        !node_service_unset_user()) {
         return false;
     }
     if (!install_remove() ||
-        (node_service_has_systemd() && !system_reload_units(NODE_SERVICE))) {
+        (node_service_has_systemd() &&
+         !system_reload_units(node_service_node()->unit))) {
         return false;
     }
     if (!system_is_dry_run()) {

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "cli/setup/drop_in.h"
+#include "cli/setup/node_service.h"
 #include "cli/setup/settings.h"
 #include "cli/setup/system.h"
 #include "cli/setup/token.h"
@@ -74,7 +75,8 @@ static bool is_host_flag(const char *name)
 static void a_token_passes_on_only_the_shared_settings(void **state)
 {
     char *own =
-        settings_compose("peers a, b\ndb-subdirs\n", "0.0.0.0:1", "a", true);
+        settings_compose(node_service_node(), "peers a, b\ndb-subdirs\n",
+                         "0.0.0.0:1", "a", true);
     char *edited = system_format(
         "%sdb-path x=/x\n-saved-keep=7d # a note\r\n#role replica\nnode-id 4",
         own);
