@@ -25,7 +25,7 @@ ORDER_cdc         := rows sinks
 ORDER_vfs         := shared file+file/image client+capture+chain
 ORDER_shim        := . syscall names preload run
 ORDER_consensus   := store transport event .
-ORDER_cli         := .+changes+archive+dev+setup
+ORDER_cli         := .+changes+archive+dev+setup+companion
 ORDER_replication := fsm .+copy+lease+commit
 ORDER_node        := core peers options changes copy+import transfer sessions catalog+directory archive copy/control cluster files admin .
 
