@@ -15,6 +15,7 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/internal.h"
+#include "cli/setup/node_service.h"
 #include "cli/setup/settings.h"
 #include "mirror/options.h"
 #include "node/options/options.h"
@@ -154,6 +155,7 @@ static void every_row_names_commands_that_exist(void **state)
 static void a_token_omits_the_settings_of_one_host(void **state)
 {
     char *own = settings_compose(
+        node_service_node(),
         "peers a\nlead never\nrole replica\nnode-id 4\nsaved-keep 7d\n",
         "0.0.0.0:1", "a", true);
     char *shared = settings_shared(own, node_flag_is_of_host);
