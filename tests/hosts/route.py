@@ -2,9 +2,11 @@
 
 import itertools
 import json
+import os
 import pathlib
 import re
 import shutil
+import tempfile
 import threading
 import time
 import unittest
@@ -19,6 +21,7 @@ BASE = "/var/cache/marmot/route-13"
 PACKAGES = "python3 sqlite3 iproute2 strace python3-django gunicorn"
 TOKEN = re.compile(r"^marmot-token-\S+$", re.MULTILINE)
 PAUSE_SECONDS_MAX = 30
+RELEASED = "fea86da5"
 
 
 def make_base():
@@ -30,6 +33,43 @@ def make_base():
         do("chroot", BASE, "env", "DEBIAN_FRONTEND=noninteractive", "sh", "-ec", script)
         made.write_text(PACKAGES, "utf-8")
     booted.make_base(BASE)
+
+
+class Layer:
+    """The hosts' Debian with more software, which a shell script installs once."""
+
+    def __init__(self, name, script):
+        self.root, self.script = pathlib.Path(f"{BASE}-{name}"), script
+
+    def make(self):
+        made = pathlib.Path(f"{self.root}.made")
+        recipe = f"{PACKAGES} {booted.PACKAGES}\n{self.script}"
+        if made.exists() and made.read_text("utf-8") == recipe:
+            return
+        print(f"installing {self.root}", flush=True)
+        do("rm", "-rf", "--one-file-system", self.root, made)
+        do("cp", "-a", f"{BASE}-booted", self.root)
+        no_starts = self.root / "usr/sbin/policy-rc.d"
+        no_starts.write_text("#!/bin/sh\nexit 101\n", "ascii")
+        no_starts.chmod(0o755)
+        inside = "chroot", self.root, "env", "DEBIAN_FRONTEND=noninteractive"
+        do(*inside, "sh", "-ec", f"apt-get update -q\n{self.script}")
+        no_starts.unlink()
+        made.write_text(recipe, "utf-8")
+
+
+def released_tarball():
+    """Returns the tarball of 1.0.0. The first call builds it, and needs the network."""
+    cache = pathlib.Path(f"/var/cache/marmot/tarball-{RELEASED}")
+    if not any(cache.glob("*.tar.gz")):
+        print(f"building the tarball of {RELEASED}", flush=True)
+        with tempfile.TemporaryDirectory() as source:
+            do("git", "clone", "-q", "--no-checkout", hosts.ROOT, source)
+            do("git", "-C", source, "checkout", "-q", RELEASED)
+            do("make", "-C", source, f"-j{os.cpu_count()}", "tarball", "DIST_OPT=-O1")
+            shutil.copytree(f"{source}/build/dist", cache, dirs_exist_ok=True)
+    (path,) = cache.glob("*.tar.gz")
+    return path
 
 
 def tarball():
@@ -57,8 +97,16 @@ class Client(threading.Thread):
 
 
 class Route(unittest.TestCase):
+    layer = None
+
+    @classmethod
+    def prepare(cls):
+        """Gets what these tests need, before run.py leaves the machine's network."""
+        if cls.layer is not None:
+            cls.layer.make()
+
     def setUp(self):
-        self.network = hosts.Lan(f"{BASE}-booted")
+        self.network = hosts.Lan(self.layer.root if self.layer else f"{BASE}-booted")
         self.addCleanup(self.network.close)
         self.balancer = self.client = self.token = None
 

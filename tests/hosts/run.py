@@ -97,25 +97,43 @@ def make_base(base, package):
 
 
 def prepare_packages(given):
+    build_pocketbase()
     package = given.package or make_package()
     make_base(given.base, package)
     booted.make_base(given.base)
     return package, given.old or make_released_package(given.base)
 
 
-def prepare_route():
+def each_test(suite):
+    for member in suite:
+        yield from each_test(member) if isinstance(member, unittest.TestSuite) else [member]
+
+
+def select_tests(given):
+    loader = unittest.defaultTestLoader
+    loader.testNamePatterns = [f"*{p}*" for p in given.patterns] or None
+    tests = list(each_test(loader.discover(ROOT / "tests/hosts")))
+    if loader.errors:
+        sys.exit("".join(loader.errors))
+    with_tarball = [] if given.no_route else [t for t in tests if isinstance(t, route.Route)]
+    with_package = [] if given.route else [t for t in tests if not isinstance(t, route.Route)]
+    return with_tarball, with_package
+
+
+def prepare_route(tests):
     route.make_base()
     subprocess.run(["make", "-s", "-C", ROOT, "tarball"], check=True)
-    hosts.do(ROOT / "scripts/get-archive-tool", "minio")
+    for kind in dict.fromkeys(map(type, tests)):
+        kind.prepare()
 
 
 def main():
     given = options()
+    with_tarball, with_package = select_tests(given)
     if INSIDE not in os.environ:
-        build_pocketbase()
-        if not given.no_route:
-            prepare_route()
-        os.environ[INSIDE] = os.pathsep.join(("", "") if given.route else prepare_packages(given))
+        if with_tarball:
+            prepare_route(with_tarball)
+        os.environ[INSIDE] = os.pathsep.join(prepare_packages(given) if with_package else ("", ""))
         os.execvp(
             "unshare",
             [
@@ -134,22 +152,9 @@ def main():
             ],
         )
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    import test_guide
-    import test_hosts
-    import test_package
-    import test_route
-    import test_route_steps
-    import test_singleton
-    import test_steps
-
     hosts.package, hosts.old = os.environ[INSIDE].split(os.pathsep)
     hosts.base = given.base
-    tests = unittest.defaultTestLoader
-    tests.testNamePatterns = [f"*{p}*" for p in given.patterns] or None
-    modules = [] if given.no_route else [test_route, test_route_steps, test_guide]
-    if not given.route:
-        modules += [test_hosts, test_package, test_steps, test_singleton]
-    suite = unittest.TestSuite(map(tests.loadTestsFromModule, modules))
+    suite = unittest.TestSuite(with_tarball + with_package)
     result = unittest.TextTestRunner(verbosity=2, stream=sys.stdout).run(suite)
     # These tests run as root on hosts made for them, so no skip is expected.
     bad = result.failures + result.errors + result.skipped

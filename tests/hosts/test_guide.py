@@ -2,6 +2,7 @@
 
 import shutil
 
+import hosts
 import manual
 from hosts import eventually
 from shop_route import NAMES, SHOP, ShopRoute
@@ -13,6 +14,10 @@ ORDERS = ["1|tea", "2|milk"]
 
 
 class Guide(ShopRoute):
+    @classmethod
+    def prepare(cls):
+        hosts.do(hosts.ROOT / "scripts/get-archive-tool", "minio")
+
     def set_up_shop(self):
         self.start_balancer()
         three = self.three_hosts()

@@ -163,6 +163,10 @@ class Django(ShopRoute):
 
 
 class PocketBase(route.Route):
+    @classmethod
+    def prepare(cls):
+        build_pocketbase()
+
     def install_application(self, host):
         shutil.copy(build_pocketbase(), host.path("/usr/bin/pocketbase"))
         host.write("/etc/systemd/system/pocketbase.service", POCKETBASE)
