@@ -5,14 +5,15 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/addresses.h"
 #include "base/flags.h"
 #include "base/out_of_memory.h"
 #include "cli/commands.h"
-#include "cli/config.h"
 #include "cli/database_argument.h"
 #include "cli/internal.h"
+#include "cli/node_choice.h"
 #include "cli/singleton_pause.h"
+#include "cli/status_nodes.h"
+#include "cli/target.h"
 #include "mirror/options.h"
 
 #define TIMEOUT_MAX_S 86400u
@@ -20,8 +21,7 @@
 /* The texts that a call borrows. */
 struct storage {
     json_t *status; /* It has the names that replace paths in the arguments. */
-    struct config config;
-    char pane[ADDRESS_MAX];
+    struct target target;
     struct mirror_flags files;
 };
 
@@ -140,58 +140,38 @@ int cli_parse(struct call *c, int argc, char **argv)
     return read_timeout(c);
 }
 
-/* Flags take precedence over the environment, and the environment over the
- * package's files. The service's key goes only to the service's own pane. */
-static int find_pane(struct call *c, struct storage *s)
-{
-    const struct config *config = &s->config;
-    const char *variable = getenv("MARMOT_PANE");
-    const char *config_path = call_value(c, "config");
-
-    c->pane = call_value(c, "pane");
-    c->ca = call_value(c, "ca");
-    if (c->pane == NULL && config_path == NULL && variable != NULL &&
-        variable[0] != '\0') {
-        c->pane = variable;
-    }
-    c->key = getenv("AUTH_KEY");
-    if (c->pane == NULL && strcmp(config->pane, "none") == 0) {
-        if (config_path != NULL) {
-            return cli_fail(
-                "%s has \"bind-pane none\", so commands cannot reach this "
-                "node. Ask another node with -pane HOST",
-                config_path);
-        }
-        c->pane = "localhost"; /* Another node may run on this host. */
-    } else if (c->pane == NULL) {
-        c->pane = config->pane;
-        c->key = c->key != NULL && c->key[0] != '\0' ? c->key : config->key;
-        c->pinned = c->ca == NULL && config->certificate[0] != '\0';
-        c->ca = c->pinned ? config->certificate : c->ca;
-    }
-    if (strlen(c->pane) > 512) {
-        cli_fail("-pane: too long");
-        return 2;
-    }
-    if (strchr(c->pane, '/') == NULL &&
-        address_with_port(c->pane, PANE_PORT, s->pane)) {
-        c->pane = s->pane;
-    }
-    return 0;
-}
-
+/* The default node of a host without others may have no readable file. */
 static int prepare_requests(struct call *c, struct storage *s)
 {
-    int rv = config_read(&s->config, call_value(c, "config"));
+    struct host_node node;
+    bool chosen;
+    int rv = node_choice_for_request(c, &node, &chosen);
 
     if (rv == 0) {
-        rv = find_pane(c, s);
+        bool needs_file = chosen && (node.is_named || call_has(c, "name") ||
+                                     host_node_count() > 1);
+
+        rv = target_set(c, &s->target,
+                        needs_file ? node.config : call_value(c, "config"));
     }
     if (rv == 0) {
         waiting_for_start(c);
         rv = database_arguments_resolve(c, &s->status);
     }
     return rv;
+}
+
+static int run(struct call *c, struct storage *s)
+{
+    int status = 0;
+
+    if (status_nodes_apply(c)) {
+        return status_nodes_show(c);
+    }
+    if ((c->command->traits & COMMAND_ASKS_NODE) != 0) {
+        status = prepare_requests(c, s);
+    }
+    return status == 0 ? c->command->run(c) : status;
 }
 
 /* A pipe is exempt, because a reader such as `head` may close it early. */
@@ -207,7 +187,7 @@ int cli_main(int argc, char **argv, const struct cli_node *node)
     struct storage storage = {0};
     struct call c = {.command = command,
                      .node = node,
-                     .config = &storage.config,
+                     .config = &storage.target.config,
                      .files = &storage.files};
     int status;
 
@@ -220,10 +200,7 @@ int cli_main(int argc, char **argv, const struct cli_node *node)
         return 0;
     }
     status = cli_parse(&c, argc - 1, argv + 1);
-    if (status == 0 && (command->traits & COMMAND_ASKS_NODE) != 0) {
-        status = prepare_requests(&c, &storage);
-    }
-    status = status == 0 ? command->run(&c) : status < 0 ? 0 : status;
+    status = status == 0 ? run(&c, &storage) : status < 0 ? 0 : status;
     singleton_resume();
     if (status == 0 && output_is_lost()) {
         cli_fail("cannot write to the standard output. Check its disk space");
@@ -243,7 +220,9 @@ static int flag_words(const char *word)
 
     for (const struct command_flag *f = command_flags; f->text.name != NULL;
          f++) {
-        if (name != word && f->tolerated && strlen(f->text.name) == len &&
+        if (name != word &&
+            (f->tolerated || strcmp(f->text.name, "name") == 0) &&
+            strlen(f->text.name) == len &&
             strncmp(f->text.name, name, len) == 0) {
             return f->text.value[0] != '\0' && name[len] == '\0' ? 2 : 1;
         }

@@ -38,14 +38,16 @@ const struct command commands[] = {
      .run = dev_run, .most = ANY, .traits = COMMAND_STARTS_PROGRAM},
     {"init", "HOST...", "install and start the first node of a cluster",
      "Run it as root on one of the hosts, from the tarball or the package. It "
-     "writes the recommended settings, and prints a token for marmot join.",
+     "writes the recommended settings, and prints a token for marmot join. "
+     "With -name, it adds a separate node for one more application.",
      SETUP(setup_init), .least = 1, .most = NODES_MAX},
     {"join", "[FILE]", "install and start another node of a cluster",
      "Run it as root. It reads the token from FILE, the terminal or a pipe, "
      "and waits until it has reached the other hosts that are running.",
      SETUP(setup_join), .most = 1},
     {"token", "", "print the token for marmot join",
-     "The token has the shared settings of this host and the cluster's secret.",
+     "The token has the node's name and ports, the settings that all hosts "
+     "share, and the cluster's secret.",
      SETUP(setup_token), .traits = COMMAND_REPORTS},
     {"connect", "UNIT [NAME=]PATH",
      "replicate the database of a systemd service",
@@ -58,20 +60,22 @@ const struct command commands[] = {
      "The service stays stopped, and its databases become ordinary SQLite "
      "files. The node keeps its own copies.",
      SETUP(setup_disconnect), .least = 1, .most = 1},
-    {"upgrade", "", "install this tarball, and restart the node",
+    {"upgrade", "", "install this tarball, and restart the nodes",
      "Run it as root from the new tarball, on one host at a time. If the "
      "restart would cost the majority because another host is down, it needs "
      "-yes.",
      SETUP(setup_upgrade)},
     {"uninstall", "", "remove Marmot from this host, and keep its databases",
      "The connected services stay stopped, and all databases become ordinary "
-     "SQLite files.",
+     "SQLite files. On a host with several nodes, it removes the node of "
+     "-name, and the program goes with the last node.",
      SETUP(setup_uninstall)},
     {"status", "[TEXT]", "show the state of the cluster and its databases",
      "The first line is the verdict: healthy, degraded or unhealthy. The "
      "tables list up to 20 databases, those with a problem first, or all of "
      "them with -all. TEXT selects the databases whose names contain it. "
-     "Another table lists the programs that use them on this host.",
+     "Another table lists the programs that use them on this host. On a host "
+     "with several nodes, it shows each of them.",
      .run = show_status, .most = ANY, .traits = CLIENT | COMMAND_REPORTS,
      .databases = DATABASE_FIRST},
     {"info", "", "show this node's id, role and addresses", "",
@@ -229,7 +233,8 @@ const struct command commands[] = {
      "standby "
      "accepts "
      "the role, the program keeps running.",
-     .run = switchover_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .run = switchover_command, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
      .databases = DATABASE_FIRST},
     {"retire", "DB", "stop monitoring a singleton that is no longer needed",
      "Stop marmot run -singleton on all hosts first. The database is not "
@@ -238,7 +243,8 @@ const struct command commands[] = {
      .databases = DATABASE_FIRST},
     {"recover", "", "continue after the permanent loss of the majority",
      "Run it on the host of a stopped node. It finds the node through "
-     "-raft-path, -config or /etc/marmot/marmot.conf, and asks for "
+     "-raft-path, -config, -name or the host's only configuration, and asks "
+     "for "
      "confirmation unless you pass -yes.\n"
      "Without -from, the node becomes a cluster of one with a new cluster id. "
      "Commits that only the other nodes had are lost, and unacknowledged "

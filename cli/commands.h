@@ -20,6 +20,7 @@ enum command_trait {
     COMMAND_TOLERANT = 1 << 3, /* See `tolerated` below. */
     COMMAND_IN_ORDER = 1 << 4, /* The first argument ends the flags. */
     COMMAND_STARTS_PROGRAM = 1 << 5, /* The words after -- are call.program. */
+    COMMAND_TAKES_APPLICATION = 1 << 6, /* The first argument may name one. */
 };
 
 /* Which arguments name a database, so that its path can replace them. */

@@ -101,7 +101,7 @@ static void unquote(const char *value, char *out, size_t size)
 
 static void read_key(struct config *c)
 {
-    FILE *file = fopen(CONFIG_KEY_PATH, "re");
+    FILE *file = fopen(c->node.environment, "re");
     char line[2 * sizeof c->key], *value;
 
     if (file == NULL) {
@@ -125,6 +125,7 @@ int config_read(struct config *c, const char *path)
     int rv = text_read(&text, path != NULL ? path : usual, &bytes);
 
     memset(c, 0, sizeof *c);
+    host_node_of_config(&c->node, path != NULL ? path : usual);
     take_settings(c, rv == 0 ? &text : NULL);
     if (rv == 0) {
         read_key(c);

@@ -5,13 +5,14 @@
 #include <limits.h>
 
 #include "base/limits.h"
+#include "cli/host_node.h"
 
-/* The files of the Debian package. */
+/* The configuration of the default node. */
 #define CONFIG_PATH "/etc/marmot/marmot.conf"
-#define CONFIG_KEY_PATH "/etc/default/marmot"
 
 /* A text is empty if the configuration does not set it. */
 struct config {
+    struct host_node node;       /* See host_node_of_config(). */
     char pane[ADDRESS_MAX + 16]; /* HOST:PORT, https://HOST:PORT or "none" */
     char certificate[PATH_MAX];  /* The pane presents this certificate. */
     char key[1024];              /* The service has this AUTH_KEY. */

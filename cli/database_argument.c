@@ -9,8 +9,7 @@
 #include "cli/commands.h"
 #include "vfs/file/folder_names.h"
 
-/* Returns true if argument `i` of the command stands for a database. */
-static bool is_database(const struct call *c, int i)
+bool database_argument_is(const struct call *c, int i)
 {
     switch (c->command->databases) {
     case DATABASE_FIRST:
@@ -63,7 +62,7 @@ int database_arguments_resolve(struct call *c, json_t **status)
     for (int i = 0; i < c->argc; i++) {
         const char *name;
 
-        if (strchr(c->argv[i], '/') == NULL || !is_database(c, i)) {
+        if (strchr(c->argv[i], '/') == NULL || !database_argument_is(c, i)) {
             continue;
         }
         if (*status == NULL &&

@@ -10,4 +10,7 @@
  * the exit status after a message. */
 int database_arguments_resolve(struct call *c, json_t **status);
 
+/* Returns true if argument `i` of the command stands for a database. */
+bool database_argument_is(const struct call *c, int i);
+
 #endif

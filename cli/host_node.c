@@ -13,6 +13,8 @@
 #include "vfs/shared/path.h"
 
 #define NAMED_CONFIG_PREFIX "/etc/marmot-"
+/* The files of companions begin with marmot-companion. */
+#define RESERVED "companion"
 #define LETTERS "abcdefghijklmnopqrstuvwxyz"
 
 static void place(char out[HOST_NODE_TEXT_BYTES], const char *parent,
@@ -28,7 +30,8 @@ bool host_node_init(struct host_node *n, const char *name)
     const char *own = is_named ? given : "";
 
     if (strspn(given, LETTERS) == 0 || strlen(given) > HOST_NODE_NAME_MAX ||
-        given[strspn(given, LETTERS "0123456789-_")] != '\0') {
+        given[strspn(given, LETTERS "0123456789-_")] != '\0' ||
+        strncmp(given, RESERVED, strlen(RESERVED)) == 0) {
         return false;
     }
     *n = (struct host_node){.is_named = is_named};
@@ -48,6 +51,18 @@ bool host_node_init(struct host_node *n, const char *name)
     place(n->databases, "/var/lib", n->stem, "/databases");
     place(n->sockets, "/run", n->stem, "");
     return true;
+}
+
+void host_node_of_config(struct host_node *n, const char *path)
+{
+    size_t skipped = strnlen(path, strlen(NAMED_CONFIG_PREFIX));
+    char name[HOST_NODE_NAME_MAX + 1];
+
+    snprintf(name, sizeof name, "%.*s", (int)strcspn(path + skipped, "/"),
+             path + skipped);
+    if (!host_node_init(n, name) || strcmp(n->config, path) != 0) {
+        (void)host_node_init(n, NULL);
+    }
 }
 
 /* ---- the configuration --------------------------------------------------- */
@@ -108,48 +123,62 @@ bool host_node_user(const struct host_node *n, char out[PATH_MAX])
     return find_value(file, "User", NULL, NULL, out);
 }
 
-static bool contains(const char *top, const char *path)
+static bool overlaps(const char *a, const char *b)
 {
-    char *real = top[0] == '/' ? path_resolve(top) : NULL;
-    size_t len = real != NULL ? strlen(real) : 0;
-    bool does;
+    size_t len = 0;
 
-    while (len > 0 && real[len - 1] == '/') {
-        len--;
+    while (a[len] != '\0' && a[len] == b[len]) {
+        len++;
     }
-    does = real != NULL && strncmp(path, real, len) == 0 &&
-           (path[len] == '\0' || path[len] == '/');
+    if (a[len] != '\0' && b[len] != '\0') {
+        return false;
+    }
+    /* One text has ended, and the other must continue with a new component. */
+    return len > 0 && (a[len] == b[len] || a[len] == '/' || b[len] == '/' ||
+                       a[len - 1] == '/');
+}
+
+/* `value` is PATH or NAME=PATH. */
+static bool overlaps_path(const char *value, const char *path)
+{
+    size_t name_len = strcspn(value, "=/");
+    const char *own = value[name_len] == '=' ? value + name_len + 1 : value;
+    char *real = own[0] == '/' ? path_resolve(own) : NULL;
+    bool does = real != NULL && overlaps(real, path);
+
     free(real);
     return does;
 }
 
-/* `value` is [NAME=]PATH. */
-static bool is_database_at(const char *value, const char *path)
-{
-    size_t name_len = strcspn(value, "=/");
-
-    return contains(value[name_len] == '=' ? value + name_len + 1 : value,
-                    path);
-}
-
-bool host_node_has_path(const struct host_node *n, const char *path)
+bool host_node_overlaps(const struct host_node *n, const char *path)
 {
     char value[PATH_MAX];
 
-    return find_value(n->config, "db-dir", contains, path, value) ||
-           find_value(n->config, "db-path", is_database_at, path, value);
+    return find_value(n->config, "db-dir", overlaps_path, path, value) ||
+           find_value(n->config, "db-path", overlaps_path, path, value);
+}
+
+bool host_node_overlaps_archive(const struct host_node *n, const char *url)
+{
+    char value[PATH_MAX];
+
+    return find_value(n->config, "archive", overlaps, url, value);
 }
 
 /* ---- all nodes ----------------------------------------------------------- */
 
-/* The Debian package installs a template for the default node, with which no
- * node starts. It does not count beside named nodes. */
-static bool has_default(const struct host_node *n, bool has_named)
+bool host_node_is_configured(const struct host_node *n)
 {
     char value[PATH_MAX];
 
-    return has_named ? host_node_setting(n, "peers", value) ||
-                           host_node_setting(n, "node-id", value)
+    return host_node_setting(n, "peers", value) ||
+           host_node_setting(n, "node-id", value);
+}
+
+/* The package's template does not count beside named nodes. */
+static bool has_default(const struct host_node *n, bool has_named)
+{
+    return has_named ? host_node_is_configured(n)
                      : probe_path(n->config) != ERR_NOT_FOUND;
 }
 
@@ -175,4 +204,12 @@ struct host_node *host_node_list(unsigned *count)
         memmove(all, all + 1, named * sizeof *all);
     }
     return all;
+}
+
+unsigned host_node_count(void)
+{
+    unsigned count;
+
+    free(host_node_list(&count));
+    return count;
 }

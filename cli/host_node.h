@@ -45,15 +45,24 @@ struct host_ports {
 
 #define HOST_NODE_NAME_RULE                                                \
     "must be 1 to 24 lowercase letters, digits, - or _, and begin with a " \
-    "letter"
+    "letter, but not with \"companion\""
 
 /* Returns false if `name` breaks HOST_NODE_NAME_RULE. NULL stands for the
  * default node. The node need not exist. */
 bool host_node_init(struct host_node *n, const char *name);
 
+/* Finds the named node whose configuration is `path`, or else the default
+ * node. */
+void host_node_of_config(struct host_node *n, const char *path);
+
+/* Returns false for the Debian package's template, with which no node starts.
+ */
+bool host_node_is_configured(const struct host_node *n);
+
 /* Returns the nodes that have a configuration, the default node first, and
  * their number. The caller frees the array. */
 struct host_node *host_node_list(unsigned *count);
+unsigned host_node_count(void);
 
 /* Writes the last value of `flag` in the node's configuration. Returns false,
  * and leaves `out` untouched, if there is none. */
@@ -65,8 +74,11 @@ struct host_ports host_node_ports(const struct host_node *n);
 /* Writes the user that marmot init or join has chosen, if there is one. */
 bool host_node_user(const struct host_node *n, char out[PATH_MAX]);
 
-/* Returns true if `path` is one of the node's databases, its directory of
- * databases, or below that directory. `path` has no symbolic links. */
-bool host_node_has_path(const struct host_node *n, const char *path);
+/* Returns true if `path` is, contains or lies below one of the node's databases
+ * or its directory of databases. `path` has no symbolic links. */
+bool host_node_overlaps(const struct host_node *n, const char *path);
+
+/* The same for the node's archive. */
+bool host_node_overlaps_archive(const struct host_node *n, const char *url);
 
 #endif

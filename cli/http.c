@@ -11,6 +11,7 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/limits.h"
+#include "cli/config.h"
 #include "cli/internal.h"
 
 #define ANSWER_BYTES_MAX (64u << 20)
@@ -155,6 +156,10 @@ static void complain(const struct call *c, const json_t *document, long status)
 
 static void out_of_reach(const struct call *c, CURLcode rv)
 {
+    const char *unit = c->config != NULL && c->config->node.is_named
+                           ? c->config->node.unit
+                           : "marmot";
+
     if (c->quiet) {
         return;
     }
@@ -166,8 +171,8 @@ static void out_of_reach(const struct call *c, CURLcode rv)
         cli_fail(
             "cannot reach the pane of a node at %s: %s. If the node is "
             "running, its disk may be full or stalled. Read its log, for "
-            "example with journalctl -u marmot",
-            c->pane, curl_easy_strerror(rv));
+            "example with journalctl -u %.*s",
+            c->pane, curl_easy_strerror(rv), (int)strcspn(unit, "."), unit);
     } else {
         cli_fail(
             "cannot reach the pane of a node at %s: %s; start the node, or "

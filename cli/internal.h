@@ -4,6 +4,7 @@
  *   call.c     the flags that a command has received
  *   config.c   the node's configuration file
  *   host_node.c the nodes of this host
+ *   node_choice.c, target.c which node a command asks
  *   print.c    what all commands say things with
  *   commands.c all commands, flags.c all flags: the reference
  *   help.c     help, version
@@ -133,6 +134,9 @@ json_t *http_status_of(const struct call *c, const char *name);
 
 /* ---- status.c ---- */
 
+/* Returns the document that marmot status shows, as http_get() does. */
+json_t *status_fetch(const struct call *c);
+void status_print(const struct call *c, const json_t *document);
 int show_status(const struct call *c);
 int show_info(const struct call *c);
 int show_list(const struct call *c);

@@ -386,21 +386,14 @@ static json_t *get_selected(const struct call *c, uint32_t limit)
     return http_get(c, path, false);
 }
 
-int show_status(const struct call *c)
+json_t *status_fetch(const struct call *c)
 {
-    json_t *document;
+    return get_selected(c, c->all || c->json ? UINT32_MAX : DATABASES_SHOWN);
+}
 
-    if (has_usage_error(c, "status")) {
-        return 2;
-    }
-    document =
-        get_selected(c, c->all || c->json ? UINT32_MAX : DATABASES_SHOWN);
-    if (document == NULL) {
-        return 1;
-    }
-    if (c->json) {
-        show_json(document);
-    } else if (!waiting_print(document) && !print_removed(document, c->all)) {
+void status_print(const struct call *c, const json_t *document)
+{
+    if (!waiting_print(document) && !print_removed(document, c->all)) {
         print_node(document, c->all);
         putchar('\n');
         print_databases(json_object_get(document, "databases"),
@@ -415,6 +408,24 @@ int show_status(const struct call *c)
                      json_object_get(document, "databases"));
         sinks_print(document);
         archive_print(document);
+    }
+}
+
+int show_status(const struct call *c)
+{
+    json_t *document;
+
+    if (has_usage_error(c, "status")) {
+        return 2;
+    }
+    document = status_fetch(c);
+    if (document == NULL) {
+        return 1;
+    }
+    if (c->json) {
+        show_json(document);
+    } else {
+        status_print(c, document);
     }
     json_decref(document);
     return 0;

@@ -13,8 +13,8 @@
 #include "base/err.h"
 #include "base/flags.h"
 #include "base/probe.h"
-#include "cli/config.h"
 #include "cli/internal.h"
+#include "cli/node_choice.h"
 #include "cli/node_name.h"
 #include "consensus/store/recover.h"
 #include "node/core/owner.h"
@@ -25,6 +25,7 @@
 #include "wire/entry.h"
 
 struct recovery {
+    struct host_node installed; /* `config` may point into it. */
     const char *config, *raft_path;
     const char *node;        /* The value of -node-id may be NULL. */
     struct options options;  /* They come from `config`, if it is read. */
@@ -67,13 +68,19 @@ static int take_flags(const struct call *c, struct recovery *r)
     if (r->node != NULL && !node_name_valid(r->node)) {
         return complain("-node-id: must be a positive number or a host name");
     }
-    if (r->raft_path == NULL && r->config == NULL) {
+    if (r->raft_path == NULL && r->config == NULL && !call_has(c, "name")) {
         r->raft_path = environment_flag("raft-path");
         r->config = environment_flag("config");
     }
-    if (r->raft_path == NULL && r->config == NULL &&
-        probe_path(CONFIG_PATH) != ERR_NOT_FOUND) {
-        r->config = CONFIG_PATH;
+    if (call_has(c, "name") ||
+        (r->raft_path == NULL && r->config == NULL && host_node_count() > 0)) {
+        int status =
+            node_choice_make(c, (node_test_fn *const[]){NULL}, &r->installed);
+
+        if (status != 0) {
+            return status;
+        }
+        r->config = r->installed.config;
     }
     if (r->raft_path == NULL && r->config == NULL) {
         return complain(

@@ -8,8 +8,11 @@
 #include <unistd.h>
 
 #include "archive/s3_settings.h"
+#include "base/addresses.h"
+#include "base/flags.h"
 #include "cli/cli.h"
 #include "cli/setup/install.h"
+#include "cli/setup/neighbours.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/peers.h"
 #include "cli/setup/settings.h"
@@ -18,6 +21,8 @@
 #include "cli/setup/token.h"
 
 #define PACKAGE_TEMPLATE "/usr/share/marmot/marmot.conf"
+#define OWN_NODE \
+    "To add a node for another application, give marmot init a new -name"
 
 /* ---- the token of this host ---------------------------------------------- */
 
@@ -52,7 +57,11 @@ bool setup_token(const struct call *c)
     bool done = settings != NULL && read_own(settings, &t);
 
     if (done) {
-        t.settings = settings_shared(settings, c->node->is_host_flag);
+        const struct host_node *n = node_service_node();
+
+        t.name = n->is_named ? system_format("%s", n->name) : NULL;
+        t.settings =
+            settings_shared(settings, n->is_named, c->node->is_host_flag);
         token = token_encode(&t);
         done = token != NULL ? puts(token) >= 0
                              : system_fail("%s is not UTF-8 text",
@@ -97,14 +106,17 @@ static bool check_same_cluster(const char *settings,
         (strcmp(own.secret, t->secret) != 0 ||
          (creates && !is_same_setting(settings, t->settings, "peers")))) {
         same = system_fail(
-            "this host already belongs to another cluster. To leave that "
-            "cluster, run marmot uninstall first");
+            "this host's node %s already belongs to another cluster. To leave "
+            "that "
+            "cluster, run marmot uninstall first. " OWN_NODE,
+            node_service_node()->name);
     } else if (same && (strcmp(own.user, t->user) != 0 ||
                         (creates &&
                          !is_same_setting(settings, t->settings, "archive")))) {
         same = system_fail(
             "this host is already set up, with the user %s and the archive "
-            "that %s names. Edit that file, or run marmot uninstall first",
+            "that %s names. Edit that file, or run marmot uninstall "
+            "first. " OWN_NODE,
             own.user, node_service_node()->config);
     }
     token_content_close(&own);
@@ -178,15 +190,33 @@ static bool find_user(const char *name, struct account *out)
            (system_is_dry_run() || system_find_account(name, out));
 }
 
+/* A named node that is not listed, or has -advertise HOST, uses the port of the
+ * first listed host. */
+static const char *with_port(const char *host, const char *peers,
+                             char out[ADDRESS_MAX])
+{
+    char first[ADDRESS_MAX], ignored[ADDRESS_MAX];
+    const char *port;
+
+    if (!node_service_node()->is_named || peers == NULL) {
+        return host;
+    }
+    snprintf(first, sizeof first, "%.*s", (int)strcspn(peers, ", "), peers);
+    port = address_split(first, ignored);
+    return port != NULL && address_with_port(host, port, out) ? out : host;
+}
+
 /* Returns the configuration, or NULL after a message. */
 static char *compose(const struct call *c, const struct token_content *t,
                      bool creates)
 {
     char *peers = settings_get(t->settings, "peers", "");
-    char own[ADDRESS_MAX] = "", bind[ADDRESS_MAX];
+    char own[ADDRESS_MAX] = "", bind[ADDRESS_MAX], any[ADDRESS_MAX];
     unsigned count = peers != NULL ? peers_find_own(peers, own) : 0;
     const char *given = call_value(c, "advertise");
-    const char *advertise = given != NULL ? given : count == 1 ? own : NULL;
+    const char *advertise = given != NULL ? with_port(given, peers, own)
+                            : count == 1  ? own
+                                          : NULL;
     bool valid =
         advertise != NULL ? system_is_plain(advertise) : !creates && count == 0;
 
@@ -196,11 +226,21 @@ static char *compose(const struct call *c, const struct token_content *t,
             "them, or say how the others reach this host with -advertise HOST",
             peers != NULL ? peers : "the hosts");
     }
+    peers_bind_for(
+        advertise != NULL ? advertise : with_port("0.0.0.0", peers, any), bind);
     free(peers);
-    peers_bind_for(advertise != NULL ? advertise : "0.0.0.0", bind);
     return valid ? settings_compose(node_service_node(), t->settings, bind,
                                     advertise, t->archive_keys != NULL)
                  : NULL;
+}
+
+/* The users of several nodes may share a group. */
+static bool write_secret(const char *path, const char *text,
+                         const struct account *user)
+{
+    return node_service_node()->is_named || neighbours_exist()
+               ? system_write_private(path, text, user)
+               : system_write_secret(path, text, user->gid);
 }
 
 /* The node reads its configuration only when it starts. */
@@ -213,11 +253,10 @@ static bool write_settings(const char *settings, const struct token_content *t,
                   system_run(NULL, WORDS("systemctl", "stop",
                                          node_service_node()->unit)))) &&
                 node_service_set_user(user, archive) &&
-                system_write_secret(node_service_node()->secret, t->secret,
-                                    user->gid) &&
+                write_secret(node_service_node()->secret, t->secret, user) &&
                 (t->archive_keys == NULL ||
-                 system_write_secret(node_service_node()->archive_keys,
-                                     t->archive_keys, user->gid)) &&
+                 write_secret(node_service_node()->archive_keys,
+                              t->archive_keys, user)) &&
                 system_run(NULL, WORDS("chown", "-RhP", user->name,
                                        node_service_node()->state)) &&
                 system_write(node_service_node()->config, settings);
@@ -242,23 +281,65 @@ static bool start(const struct account *user)
                                   node_service_node()->config));
 }
 
+/* All nodes run one program, and only marmot upgrade restarts them. */
+static bool install(const struct release *r)
+{
+    return (!neighbours_exist() || !system_exists(install_program()) ||
+            install_check_same(r)) &&
+           install_files(r);
+}
+
+static bool create(const struct call *c, const struct token_content *t,
+                   bool creates, const struct release *release,
+                   struct account *user)
+{
+    char *settings = compose(c, t, creates);
+    bool done = settings != NULL &&
+                neighbours_check_settings(settings, creates) &&
+                find_user(t->user, user) && neighbours_check_user(user) &&
+                install(release) && write_settings(settings, t, user);
+
+    free(settings);
+    return done;
+}
+
 static bool set_up(const struct call *c, const struct token_content *t,
                    bool creates)
 {
     struct release release;
     struct account user;
-    char *settings = NULL;
     bool keeps = false;
-    bool done =
-        install_find_release(&release) && check_present(t, creates, &keeps) &&
-        (keeps || (settings = compose(c, t, creates)) != NULL) &&
-        find_user(t->user, &user) &&
-        (keeps ||
-         (install_files(&release) && write_settings(settings, t, &user))) &&
-        start(&user);
 
-    free(settings);
-    return done;
+    return install_find_release(&release) &&
+           check_present(t, creates, &keeps) &&
+           (keeps ? find_user(t->user, &user)
+                  : create(c, t, creates, &release, &user)) &&
+           start(&user);
+}
+
+static bool select_node(const char *name)
+{
+    struct host_node n;
+
+    if (!host_node_init(&n, name)) {
+        return system_fail("%.64s: the name of a node " HOST_NODE_NAME_RULE,
+                           name);
+    }
+    node_service_select(&n);
+    return true;
+}
+
+static void print_ports(void)
+{
+    const struct host_node *n = node_service_node();
+    struct host_ports ports = host_node_ports(n);
+
+    if (n->is_named && !system_is_dry_run()) {
+        printf(
+            "The node %s uses TCP port %u between the hosts, and port %u for "
+            "health checks. Open both in your firewall.\n",
+            n->name, ports.peers, ports.monitor);
+    }
 }
 
 /* ---- init ---------------------------------------------------------------- */
@@ -354,6 +435,7 @@ static bool finish_init(const struct call *c)
     if (result == NODE_WAIT_CURRENT) {
         node_service_print_summary();
     }
+    print_ports();
     if (!call_has(c, "archive")) {
         puts(
             "There are no backups yet. The manual's page BACKUPS.md shows how "
@@ -365,18 +447,49 @@ static bool finish_init(const struct call *c)
     return setup_token(c);
 }
 
+/* A repeated init keeps the ports that other hosts may already have. */
+static bool choose_port(const struct call *c, unsigned *out)
+{
+    const struct host_node *n = node_service_node();
+    const char *given = call_value(c, "port");
+    unsigned pane = host_node_ports(n).pane;
+    uint64_t port = 0;
+
+    if (given != NULL &&
+        (!n->is_named ||
+         !flags_number(given, 1024, UINT16_MAX + 1 - NEIGHBOURS_PORTS,
+                       &port))) {
+        return system_fail(
+            "-port needs -name, and a number from 1024 to 65533");
+    }
+    if (given == NULL && n->is_named) {
+        port = system_exists(n->config) && pane >= NEIGHBOURS_PORTS
+                   ? pane + 1 - NEIGHBOURS_PORTS
+                   : neighbours_find_ports();
+    }
+    *out = (unsigned)port;
+    return port != 0 || !n->is_named ||
+           system_fail(
+               "all ports from 21000 to 21999 are in use. Choose others with "
+               "-port");
+}
+
 bool setup_init(const struct call *c)
 {
-    struct token_content t = {
-        .settings =
-            settings_recommended(c->argv, c->argc, call_value(c, "archive")),
-        .user = system_format("%s", call_has(c, "user")
-                                        ? call_value(c, "user")
-                                        : node_service_node()->stem)};
-    bool done = check_hosts(c) && take_archive(c, &t) &&
-                (t.secret = choose_secret()) != NULL && set_up(c, &t, true) &&
-                finish_init(c);
+    struct token_content t = {0};
+    unsigned port = 0;
+    bool done = select_node(call_value(c, "name")) && check_hosts(c) &&
+                choose_port(c, &port);
 
+    if (done) {
+        t.settings = settings_recommended(c->argv, c->argc,
+                                          call_value(c, "archive"), port);
+        t.user = system_format("%s", call_has(c, "user")
+                                         ? call_value(c, "user")
+                                         : node_service_node()->stem);
+        done = take_archive(c, &t) && (t.secret = choose_secret()) != NULL &&
+               set_up(c, &t, true) && finish_init(c);
+    }
     token_content_close(&t);
     return done;
 }
@@ -439,11 +552,28 @@ static unsigned missing_max(const struct token_content *t)
     return commas > 0 ? commas - 1 : 0;
 }
 
+/* A token of version 1.0.0 can have settings of the host that printed it. */
+static void keep_shared(const struct call *c, struct token_content *t)
+{
+    char *shared =
+        settings_shared(t->settings, t->name != NULL, c->node->is_host_flag);
+
+    free(t->settings);
+    t->settings = shared;
+}
+
 bool setup_join(const struct call *c)
 {
     struct token_content t = {0};
-    bool done = read_token(c, &t) && set_up(c, &t, false);
+    bool done = read_token(c, &t) && select_node(t.name);
 
+    if (done) {
+        keep_shared(c, &t);
+        done = set_up(c, &t, false);
+    }
+    if (done) {
+        print_ports();
+    }
     if (done && node_service_has_systemd()) {
         enum node_wait result = node_service_wait(missing_max(&t));
 

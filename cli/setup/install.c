@@ -18,8 +18,10 @@
 #define PACKAGE_PROGRAM "/usr/bin/marmot"
 #define PROGRAM INSTALL_PREFIX "/bin/marmot"
 #define PROGRAM_LINK "/usr/local/bin/marmot"
-#define UNIT_IN_TARBALL "/systemd/marmot.service"
-#define UNIT "/etc/systemd/system/marmot.service"
+#define UNITS_IN_TARBALL "/systemd/"
+#define UNITS "/etc/systemd/system/"
+#define DEFAULT_UNIT "marmot.service"
+#define NAMED_UNIT "marmot@.service"
 #define OPEN_DIRECTORIES 16
 
 bool install_has_package(void)
@@ -45,7 +47,7 @@ bool install_find_release(struct release *out)
         out->top, sizeof out->top, "%.*s",
         (int)(len > strlen("/bin/marmot") ? len - strlen("/bin/marmot") : 0),
         self);
-    snprintf(unit, sizeof unit, "%s" UNIT_IN_TARBALL, out->top);
+    snprintf(unit, sizeof unit, "%s" UNITS_IN_TARBALL DEFAULT_UNIT, out->top);
     return (out->top[0] != '\0' && system_exists(unit)) ||
            system_fail(
                "%s is neither in an unpacked tarball nor from the Debian "
@@ -188,25 +190,30 @@ static void link_program(void)
 }
 
 /* The unit of the installed release tells whether the user has edited it. */
-static bool write_unit(const struct release *r)
+static bool write_unit(const struct release *r, const char *name)
 {
-    char *path = system_format("%s" UNIT_IN_TARBALL, r->top);
-    char *shipped = system_read_text(path), *present = system_read_text(UNIT);
-    char *former = system_read_text(INSTALL_PREFIX UNIT_IN_TARBALL);
+    char path[2 * PATH_MAX], unit[PATH_MAX], installed[PATH_MAX];
+    char *shipped, *present, *former;
     bool done = true;
 
+    snprintf(path, sizeof path, "%s" UNITS_IN_TARBALL "%s", r->top, name);
+    snprintf(unit, sizeof unit, UNITS "%s", name);
+    snprintf(installed, sizeof installed, INSTALL_PREFIX UNITS_IN_TARBALL "%s",
+             name);
+    shipped = system_read_text(path);
+    present = system_read_text(unit);
+    former = system_read_text(installed);
     if (shipped == NULL) {
         done = system_fail("cannot read %s. Unpack the tarball again", path);
     } else if (present == NULL ||
                (former != NULL && strcmp(present, former) == 0)) {
-        done = system_write(UNIT, shipped);
+        done = system_write(unit, shipped);
     } else if (strcmp(present, shipped) != 0) {
-        printf("Kept the edited " UNIT ". This release's unit is %s.\n", path);
+        printf("Kept the edited %s. This release's unit is %s.\n", unit, path);
     }
     free(former);
     free(present);
     free(shipped);
-    free(path);
     return done;
 }
 
@@ -215,11 +222,28 @@ bool install_files(const struct release *r)
     if (r->is_package) {
         return true;
     }
-    if (!write_unit(r) || !copy_tree(r->top)) {
+    if (!write_unit(r, DEFAULT_UNIT) || !write_unit(r, NAMED_UNIT) ||
+        !copy_tree(r->top)) {
         return false;
     }
     link_program();
     return true;
+}
+
+bool install_check_same(const struct release *r)
+{
+    char *installed = system_ask(NULL, WORDS(install_program(), "version"));
+    char *own = system_ask(NULL, WORDS("/proc/self/exe", "version"));
+    bool same = r->is_package || (installed != NULL && own != NULL &&
+                                  strcmp(installed, own) == 0);
+
+    free(own);
+    free(installed);
+    return same || system_fail(
+                       "the other nodes of this host run another version of "
+                       "Marmot. Run %s/bin/marmot upgrade first, or use the "
+                       "installed program, " PROGRAM,
+                       r->top);
 }
 
 /* ---- removing ------------------------------------------------------------ */
@@ -258,7 +282,8 @@ bool install_remove(void)
     if (install_has_package()) {
         return true;
     }
-    if (!system_remove(UNIT)) {
+    if (!system_remove(UNITS DEFAULT_UNIT) ||
+        !system_remove(UNITS NAMED_UNIT)) {
         return false;
     }
     if (!system_is_dry_run()) {

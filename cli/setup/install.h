@@ -18,10 +18,13 @@ bool install_has_package(void);
 /* Finds the release that this program belongs to, or prints why it has none. */
 bool install_find_release(struct release *out);
 
-/* Installs a tarball's files and its unit. Each file is replaced atomically, so
- * running programs keep their libraries. Pages of the manual that the tarball
- * lacks are removed. */
+/* Installs a tarball's files and its units. Each file is replaced atomically,
+ * so running programs keep their libraries. Pages of the manual that the
+ * tarball lacks are removed. */
 bool install_files(const struct release *r);
+
+/* Checks that the installed release is `r`. */
+bool install_check_same(const struct release *r);
 
 /* Removes what install_files() has written. */
 bool install_remove(void);

@@ -177,7 +177,10 @@ bool node_service_start(void)
 bool node_service_stop(void)
 {
     if (!system_is_dry_run()) {
-        puts("Stopping the node.");
+        const struct host_node *n = node_service_node();
+
+        printf("Stopping the node%s%s.\n", n->is_named ? " " : "",
+               n->is_named ? n->name : "");
     }
     return system_reload_units(node_service_node()->unit) &&
            system_run(NULL,

@@ -4,12 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/addresses.h"
 #include "base/out_of_memory.h"
 #include "base/text.h"
 #include "cli/host_node.h"
 #include "cli/setup/system.h"
 
 #define MARK "# marmot init or marmot join wrote this file."
+#define MONITOR_PORT 6011u
 
 struct line {
     const char *start, *end; /* `end` is the start of the next line. */
@@ -59,23 +61,49 @@ static char *append(char *text, const char *name, const char *value)
     return longer;
 }
 
-char *settings_recommended(char *const hosts[], int count, const char *archive)
+/* Takes `text`. */
+static char *append_address(char *text, const char *name, const char *host,
+                            unsigned port)
 {
-    char *text = system_format("peers %s", hosts[0]);
-    char expect[16];
+    char address[ADDRESS_MAX + 16];
 
-    for (int i = 1; i < count; i++) {
-        char *longer = system_format("%s, %s", text, hosts[i]);
+    snprintf(address, sizeof address, "%s:%u", host, port);
+    return append(text, name, address);
+}
+
+static char *peers_line(char *const hosts[], int count, unsigned port)
+{
+    char *text = system_format("peers"), number[16], address[ADDRESS_MAX];
+
+    snprintf(number, sizeof number, "%u", port);
+    for (int i = 0; i < count; i++) {
+        bool has_port =
+            port != 0 && address_with_port(hosts[i], number, address);
+        char *longer = system_format("%s%s %s", text, i > 0 ? "," : "",
+                                     has_port ? address : hosts[i]);
 
         free(text);
         text = longer;
     }
+    return text;
+}
+
+char *settings_recommended(char *const hosts[], int count, const char *archive,
+                           unsigned port)
+{
+    char *text = peers_line(hosts, count, port);
+    char expect[16];
+
     snprintf(expect, sizeof expect, "%d", count);
     text = append(text, "expect", expect);
     text = append(text, "file-changes", "explicit");
     text = append(text, "db-subdirs", "");
     text = append(text, "read-your-writes", "always");
-    text = append(text, "bind-monitor", "0.0.0.0:6011");
+    text = append_address(text, "bind-monitor", "0.0.0.0",
+                          port != 0 ? port + 1 : MONITOR_PORT);
+    if (port != 0) {
+        text = append_address(text, "bind-pane", "localhost", port + 2);
+    }
     text = append(text, "stop-delay", "3s");
     return archive != NULL ? append(text, "archive", archive) : text;
 }
@@ -111,13 +139,42 @@ bool settings_are_ours(const char *text)
     return strstr(text, MARK) != NULL;
 }
 
-char *settings_shared(const char *text, bool (*is_host_flag)(const char *name))
+static bool is_on_every_host(const char *host)
+{
+    return strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0 ||
+           host[0] == '\0' || strcmp(host, "localhost") == 0 ||
+           strcmp(host, "127.0.0.1") == 0 || strcmp(host, "::1") == 0;
+}
+
+/* Takes `shared`, and appends the address of `l` in a form that suits any host.
+ * A pane for other hosts needs a key, which the token lacks. */
+static char *append_listener(char *shared, const struct line *l, bool is_pane)
+{
+    char host[ADDRESS_MAX], address[ADDRESS_MAX];
+    bool has_host = address_with_port(l->value, "", address);
+    const char *port = has_host ? address_split(address, host) : NULL;
+
+    if (port == NULL || strcmp(l->value, "none") == 0 ||
+        (!is_pane && is_on_every_host(host))) {
+        return append(shared, l->name, l->value);
+    }
+    snprintf(host, sizeof host, "%s%s%.16s", is_pane ? "localhost" : "0.0.0.0",
+             port[0] != '\0' ? ":" : "", port);
+    return append(shared, l->name, host);
+}
+
+char *settings_shared(const char *text, bool is_named,
+                      bool (*is_host_flag)(const char *name))
 {
     struct line l = {.end = text};
     char *shared = must_alloc(1);
 
     while (next_line(&l)) {
-        if (l.name[0] != '\0' && !is_host_flag(l.name)) {
+        bool is_pane = is_named && strcmp(l.name, "bind-pane") == 0;
+
+        if (is_pane || strcmp(l.name, "bind-monitor") == 0) {
+            shared = append_listener(shared, &l, is_pane);
+        } else if (l.name[0] != '\0' && !is_host_flag(l.name)) {
             shared = append(shared, l.name, l.value);
         }
     }

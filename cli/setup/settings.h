@@ -8,8 +8,9 @@
 struct host_node;
 
 /* Returns the lines that all hosts of a new cluster share. `archive` may be
- * NULL. */
-char *settings_recommended(char *const hosts[], int count, const char *archive);
+ * NULL. `port` is the first port of a named node, or 0 for the default node. */
+char *settings_recommended(char *const hosts[], int count, const char *archive,
+                           unsigned port);
 
 /* Returns a whole configuration. `advertise` may be NULL. */
 char *settings_compose(const struct host_node *n, const char *shared,
@@ -19,8 +20,10 @@ char *settings_compose(const struct host_node *n, const char *shared,
 /* Returns true if settings_compose() has written `text`, edited or not. */
 bool settings_are_ours(const char *text);
 
-/* Returns the lines of `text` that do not belong to one host. */
-char *settings_shared(const char *text, bool (*is_host_flag)(const char *name));
+/* Returns the lines of `text` that do not belong to one host. Of the
+ * addresses for monitoring and for a named node's pane, the ports remain. */
+char *settings_shared(const char *text, bool is_named,
+                      bool (*is_host_flag)(const char *name));
 
 /* Returns the first value of `name` that begins with `prefix`, or NULL. */
 char *settings_get(const char *text, const char *name, const char *prefix);

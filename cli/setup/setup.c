@@ -11,6 +11,7 @@
 #include "cli/commands.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/proof.h"
+#include "cli/setup/selection.h"
 #include "cli/setup/system.h"
 
 #define LOCK_PATH "/run/marmot-setup.lock"
@@ -24,6 +25,13 @@ static bool is_alone(void)
            system_fail(
                "another marmot command is changing this host. Wait for it, "
                "and try again");
+}
+
+/* These commands create a node, or cover all nodes. */
+static bool selects_itself(const struct call *c)
+{
+    return c->command->setup == setup_init || c->command->setup == setup_join ||
+           (c->command->setup == setup_upgrade && !call_has(c, "name"));
 }
 
 int setup_run(const struct call *c)
@@ -51,5 +59,8 @@ int setup_run(const struct call *c)
     environment_name("config", variable);
     unsetenv(variable);
     unsetenv("MARMOT_REQUIRE");
-    return (s->setup == setup_token || is_alone()) && s->setup(c) ? 0 : 1;
+    return (s->setup == setup_token || is_alone()) &&
+                   (selects_itself(c) || selection_make(c)) && s->setup(c)
+               ? 0
+               : 1;
 }

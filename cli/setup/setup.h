@@ -7,6 +7,8 @@
  *   upgrade.c       upgrade, uninstall
  *   token.c         what a new host needs to know
  *   peers.c         the listed hosts, and which of them this one is
+ *   selection.c     which node of this host a command means
+ *   neighbours.c    the ports and secrets of the host's other nodes
  *   settings.c      the text of the node's configuration
  *   install.c       the files of a release
  *   node_service.c  the node's unit, and waiting for the node

@@ -14,6 +14,8 @@
 
 #define KIND "marmot-token-"
 #define PREFIX KIND "1."
+/* A version that knows no names must refuse the token of a named node. */
+#define NAMED_PREFIX KIND "2."
 #define CHECK_DIGITS 8
 
 static void check_of(const char *body, size_t len, char out[CHECK_DIGITS + 1])
@@ -25,8 +27,9 @@ static void check_of(const char *body, size_t len, char out[CHECK_DIGITS + 1])
 char *token_encode(const struct token_content *t)
 {
     json_t *document =
-        json_pack("{s:s, s:s, s:s, s:s*}", "settings", t->settings, "secret",
-                  t->secret, "user", t->user, "archive_keys", t->archive_keys);
+        json_pack("{s:s, s:s, s:s, s:s*, s:s*}", "settings", t->settings,
+                  "secret", t->secret, "user", t->user, "archive_keys",
+                  t->archive_keys, "name", t->name);
     char *json = json_dumps(document, JSON_COMPACT), *body, *token;
     char check[CHECK_DIGITS + 1];
     size_t len;
@@ -39,7 +42,8 @@ char *token_encode(const struct token_content *t)
     body = must_alloc(len / 3 * 4 + 5);
     EVP_EncodeBlock((unsigned char *)body, (unsigned char *)json, (int)len);
     check_of(body, strlen(body), check);
-    token = system_format(PREFIX "%s.%s", body, check);
+    token = system_format("%s%s.%s", t->name != NULL ? NAMED_PREFIX : PREFIX,
+                          body, check);
     free(body);
     free(json);
     return token;
@@ -62,22 +66,25 @@ static char *copy_of(const char *text)
     return text != NULL ? system_format("%s", text) : NULL;
 }
 
-static bool decode_body(const char *body, size_t len, struct token_content *out)
+static bool decode_body(const char *body, size_t len, bool is_named,
+                        struct token_content *out)
 {
-    const char *settings, *secret, *user, *keys = NULL;
+    const char *settings, *secret, *user, *keys = NULL, *name = NULL;
     char *json = must_alloc(len + 1);
     json_t *document =
         EVP_DecodeBlock((unsigned char *)json, (const unsigned char *)body,
                         (int)len) > 0
             ? json_loads(json, 0, NULL)
             : NULL;
-    bool valid = json_unpack(document, "{s:s, s:s, s:s, s?s}", "settings",
+    bool valid = json_unpack(document, "{s:s, s:s, s:s, s?s, s?s}", "settings",
                              &settings, "secret", &secret, "user", &user,
-                             "archive_keys", &keys) == 0;
+                             "archive_keys", &keys, "name", &name) == 0 &&
+                 (name != NULL) == is_named;
 
     if (valid) {
-        *out = (struct token_content){copy_of(settings), copy_of(secret),
-                                      copy_of(user), copy_of(keys)};
+        *out =
+            (struct token_content){copy_of(settings), copy_of(secret),
+                                   copy_of(user), copy_of(keys), copy_of(name)};
     }
     json_decref(document);
     free(json);
@@ -91,12 +98,14 @@ static const char *decode_word(const char *word, struct token_content *out)
         "marmot token prints it on any host of the cluster";
     const char *start = strstr(word, KIND), *body, *dot;
     char check[CHECK_DIGITS + 1];
+    bool is_named;
 
     if (start == NULL) {
         return "this is not a token. A token begins with " KIND
                ", and marmot token prints it on any host of the cluster";
     }
-    if (strncmp(start, PREFIX, strlen(PREFIX)) != 0) {
+    is_named = strncmp(start, NAMED_PREFIX, strlen(NAMED_PREFIX)) == 0;
+    if (!is_named && strncmp(start, PREFIX, strlen(PREFIX)) != 0) {
         return strchr(start, '.') == NULL
                    ? damaged
                    : "the token is from a newer version of Marmot. Use that "
@@ -106,7 +115,7 @@ static const char *decode_word(const char *word, struct token_content *out)
     dot = body + strcspn(body, ".");
     check_of(body, (size_t)(dot - body), check);
     return *dot == '.' && strncmp(dot + 1, check, CHECK_DIGITS) == 0 &&
-                   decode_body(body, (size_t)(dot - body), out)
+                   decode_body(body, (size_t)(dot - body), is_named, out)
                ? NULL
                : damaged;
 }
@@ -125,5 +134,6 @@ void token_content_close(struct token_content *t)
     free(t->settings);
     free(t->secret);
     free(t->user);
+    free(t->name);
     free(t->archive_keys);
 }

@@ -11,6 +11,7 @@ struct token_content {
     char *secret;       /* This is the content of -secret-file. */
     char *user;         /* The node runs as this user. */
     char *archive_keys; /* This is the content of -archive-keys, or NULL. */
+    char *name;         /* It is NULL for the default node. */
 };
 
 /* The caller frees the result. It is NULL if a text is not UTF-8. */

@@ -3,11 +3,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/out_of_memory.h"
 #include "base/version.h"
 #include "cli/internal.h"
 #include "cli/setup/connection.h"
 #include "cli/setup/disconnect.h"
 #include "cli/setup/install.h"
+#include "cli/setup/neighbours.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/settings.h"
 #include "cli/setup/setup.h"
@@ -60,17 +62,96 @@ static bool check_others(void)
 
         fits = !json_is_false(json_object_get(peer, "connected")) ||
                system_fail(
-                   "%s is down, so a restart of this node would stop all "
+                   "%s is down, so a restart of %s would stop all "
                    "writes. Start that host first, or pass -yes",
-                   show_text(peer, "address", room));
+                   show_text(peer, "address", room),
+                   node_service_node()->is_named ? node_service_node()->unit
+                                                 : "this node");
     }
     json_decref(status);
     return fits;
 }
 
+/* The caller frees the array. */
+static struct host_node *nodes_to_restart(const struct call *c, unsigned *count)
+{
+    struct host_node *nodes;
+
+    if (!call_has(c, "name") && host_node_count() > 0) {
+        return host_node_list(count);
+    }
+    nodes = must_alloc(sizeof *nodes);
+    nodes[0] = *node_service_node();
+    *count = 1;
+    return nodes;
+}
+
+static bool restart(void)
+{
+    const struct host_node *n = node_service_node();
+
+    if (!node_service_stop() || !node_service_start() ||
+        !node_service_wait_current()) {
+        return false;
+    }
+    if (!system_is_dry_run()) {
+        printf(
+            "%s%s runs version %s. Applications load the new library at their "
+            "next start.\n",
+            n->is_named ? "The node " : "This host", n->is_named ? n->name : "",
+            version_text);
+        node_service_print_summary();
+    }
+    return true;
+}
+
+/* A new version that fails in one node must not take the others down. */
+static bool restart_all(const struct host_node *nodes, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        node_service_select(&nodes[i]);
+        if (!restart()) {
+            return i + 1 < count &&
+                   system_fail(
+                       "the nodes from %s on still run the old version. Repeat "
+                       "the command, or upgrade each of them with -name",
+                       nodes[i + 1].name);
+        }
+    }
+    return true;
+}
+
+static bool upgrade(const struct call *c, const struct release *release,
+                    const struct host_node *nodes, unsigned count)
+{
+    for (unsigned i = 0; !call_has(c, "yes") && i < count; i++) {
+        node_service_select(&nodes[i]);
+        if (!check_others()) {
+            return false;
+        }
+    }
+    if (!install_files(release)) {
+        return false;
+    }
+    if (!node_service_has_systemd()) {
+        printf("Restart the node%s to complete the upgrade.\n",
+               count > 1 ? "s" : "");
+        return true;
+    }
+    if (call_has(c, "name") && neighbours_exist()) {
+        puts(
+            "The other nodes of this host get the new version at their next "
+            "start.");
+    }
+    return restart_all(nodes, count);
+}
+
 bool setup_upgrade(const struct call *c)
 {
     struct release release;
+    struct host_node *nodes;
+    unsigned count;
+    bool done;
 
     if (!install_find_release(&release)) {
         return false;
@@ -83,26 +164,10 @@ bool setup_upgrade(const struct call *c)
         return system_fail("Marmot is not installed in " INSTALL_PREFIX
                            ". Use marmot init or marmot join");
     }
-    if (!check_versions() || !(call_has(c, "yes") || check_others()) ||
-        !install_files(&release)) {
-        return false;
-    }
-    if (!node_service_has_systemd()) {
-        puts("Restart the node to complete the upgrade.");
-        return true;
-    }
-    if (!node_service_stop() || !node_service_start() ||
-        !node_service_wait_current()) {
-        return false;
-    }
-    if (!system_is_dry_run()) {
-        printf(
-            "This host runs version %s. Applications load the new library "
-            "at their next start.\n",
-            version_text);
-        node_service_print_summary();
-    }
-    return true;
+    nodes = nodes_to_restart(c, &count);
+    done = check_versions() && upgrade(c, &release, nodes, count);
+    free(nodes);
+    return done;
 }
 
 /* ---- uninstall ----------------------------------------------------------- */
@@ -133,7 +198,8 @@ static bool release_all(const struct connection *all, unsigned count)
                                  node_service_node()->config))) {
         return system_fail(
             "the node and its services are stopped, and nothing was removed. "
-            "To go back, run: systemctl enable --now marmot");
+            "To go back, run: systemctl enable --now %s",
+            node_service_node()->unit);
     }
     for (unsigned i = 0; i < count; i++) {
         if (!unit_disable(&all[i].unit) ||
@@ -178,20 +244,20 @@ static bool release_databases(void)
     return done;
 }
 
+/* The program stays while another node needs it. */
 bool setup_uninstall(const struct call *c)
 {
-    bool has_package = install_has_package();
+    const struct host_node *n = node_service_node();
+    bool has_package = install_has_package(), is_last = !neighbours_exist();
 
     (void)c;
-    if (!release_databases() || !system_remove(node_service_node()->secret) ||
-        !system_remove(node_service_node()->archive_keys) ||
-        !system_remove(node_service_node()->config_dir) ||
-        !node_service_unset_user()) {
+    if (!release_databases() || !system_remove(n->secret) ||
+        !system_remove(n->archive_keys) || !node_service_unset_user() ||
+        !system_remove(n->config_dir)) {
         return false;
     }
-    if (!install_remove() ||
-        (node_service_has_systemd() &&
-         !system_reload_units(node_service_node()->unit))) {
+    if ((is_last && !install_remove()) ||
+        (node_service_has_systemd() && !system_reload_units(n->unit))) {
         return false;
     }
     if (!system_is_dry_run()) {
@@ -199,8 +265,10 @@ bool setup_uninstall(const struct call *c)
             "The databases are ordinary SQLite files.\nIf the cluster "
             "continues, run marmot remove for this host "
             "on another one.\n%s",
-            has_package ? "To remove the program, run: apt remove marmot\n"
-                        : "");
+            !is_last
+                ? "Marmot stays installed for the other nodes of this host.\n"
+            : has_package ? "To remove the program, run: apt remove marmot\n"
+                          : "");
     }
     return true;
 }

@@ -317,7 +317,8 @@ const struct node_flag node_flags[] = {
       "serve only /health and /metrics here, without a key",
       "Use it for load balancers and Prometheus on other hosts. It speaks "
       "plain HTTP, and shows the names and paths of databases."},
-     ADDRESS_OR_NONE(monitor, "6011")},
+     ADDRESS_OR_NONE(monitor, "6011"),
+     .of_host = true},
     {{"stop-delay", "DURATION", "0",
       "how long /health reports 503 before the node stops",
       "The node works normally meanwhile. Set it to more than your load "

@@ -24,8 +24,9 @@ static void assert_text(char *actual, const char *expected)
 
 static char *make_token(void)
 {
-    return token_encode(&(struct token_content){
-        (char *)"peers a, b\n", (char *)"s3cret\n", (char *)"shop", NULL});
+    return token_encode(&(struct token_content){(char *)"peers a, b\n",
+                                                (char *)"s3cret\n",
+                                                (char *)"shop", NULL, NULL});
 }
 
 static void a_token_survives_wrapping_and_surrounding_text(void **state)
@@ -61,7 +62,7 @@ static void every_changed_or_missing_character_is_noticed(void **state)
         assert_non_null(token_decode(token, &t));
         *at = own;
     }
-    assert_non_null(strstr(token_decode("marmot-token-2.e30=.0", &t), "newer"));
+    assert_non_null(strstr(token_decode("marmot-token-3.e30=.0", &t), "newer"));
     free(token);
 }
 
@@ -84,7 +85,7 @@ static void a_token_passes_on_only_the_shared_settings(void **state)
     (void)state;
     assert_true(settings_are_ours(edited));
     assert_false(settings_are_ours("peers a, b\n"));
-    assert_text(settings_shared(edited, is_host_flag),
+    assert_text(settings_shared(edited, false, is_host_flag),
                 "peers a, b\ndb-subdirs\nsaved-keep 7d\n");
     free(edited);
     free(own);

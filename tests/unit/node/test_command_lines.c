@@ -158,7 +158,7 @@ static void a_token_omits_the_settings_of_one_host(void **state)
         node_service_node(),
         "peers a\nlead never\nrole replica\nnode-id 4\nsaved-keep 7d\n",
         "0.0.0.0:1", "a", true);
-    char *shared = settings_shared(own, node_flag_is_of_host);
+    char *shared = settings_shared(own, false, node_flag_is_of_host);
 
     (void)state;
     assert_string_equal(shared, "peers a\nsaved-keep 7d\n");
