@@ -265,7 +265,8 @@ help:
 	@echo "dist-test dist-e2e dist-speed dist-cross  the tests of the portable release"
 	@echo "kubernetes the Helm chart on a real cluster; ONLY=PATTERN; kubernetes-up kubernetes-down"
 	@echo "upgrade    rolling upgrades under load, from 0.5.0 or FROM=COMMIT"
-	@echo "release-check  every long suite, with one table of results; it resumes"
+	@echo "release-check  the release gate: fixed seeds, and one table of results"
+	@echo "explore    MINUTES=60 of new seeds, fuzzing and long suites"
 	@echo "deb        a Debian package of this state, beside the folder"
 	@echo "format lint compile_commands.json install uninstall clean"
 

@@ -1,7 +1,7 @@
-"""Run the end-to-end suites: run.py [--short|--long] [PATTERN...]
+"""Run the end-to-end suites: run.py [--short|--expensive|--long] [PATTERN...]
 
 The suites are the files test_*.py. --short omits their tests that are marked
-@marmot.expensive. --long runs those tests and the files long_*.py.
+@marmot.expensive, and --expensive runs only those. --long adds the files long_*.py.
 
 A pattern selects tests whose name (test_file.Class.test) contains it. Prints
 what each test took, the logs of the nodes behind a failure, and totals; appends
@@ -41,7 +41,7 @@ def is_expensive(test):
 
 
 def select_tests(directory, option):
-    """Returns the tests for "--short", "--long" or None."""
+    """Returns the tests for "--short", "--expensive", "--long" or None."""
 
     def discover(files):
         return list(tests_in(unittest.TestLoader().discover(str(directory), files)))
@@ -49,9 +49,10 @@ def select_tests(directory, option):
     tests = discover("test_*.py")
     if option == "--short":
         return [test for test in tests if not is_expensive(test)]
-    if option == "--long":
-        return discover("long_*.py") + [test for test in tests if is_expensive(test)]
-    return tests
+    if option is None:
+        return tests
+    long = discover("long_*.py") if option == "--long" else []
+    return long + [test for test in tests if is_expensive(test)]
 
 
 def apart(tests):
@@ -124,7 +125,7 @@ def main(patterns):
         return 1
     signal.signal(signal.SIGTERM, interrupt)
     option = None
-    if patterns[:1] in (["--short"], ["--long"]):
+    if patterns[:1] in (["--short"], ["--expensive"], ["--long"]):
         option, *patterns = patterns
     chosen = [test for test in select_tests(pathlib.Path(__file__).parent, option)
               if not patterns or any(p in test.id() for p in patterns)]

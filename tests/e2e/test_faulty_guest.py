@@ -130,7 +130,7 @@ class FaultyGuest(Case):
         self.assertSamePages(cluster)
         data = marmot.pages(cluster[1].path())
         pages = [data[i:i + SIZE] for i in range(0, len(data), SIZE)]
-        seed = random.randrange(1 << 32)
+        seed = int(os.environ.get("MARMOT_KILL_SEED", "0")) or random.randrange(1 << 32)
         chance = random.Random(seed)
         crew = [None] * 6
         for _ in range(4000):

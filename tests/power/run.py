@@ -149,7 +149,8 @@ def arguments():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("cuts", type=int, nargs="?", default=20)
     parser.add_argument("--seed", type=int,
-                        default=random.SystemRandom().randrange(10**6))
+                        default=os.environ.get("MARMOT_POWER_SEED") or
+                        random.SystemRandom().randrange(10**6))
     parser.add_argument("--keep", action="store_true",
                         help="keep the folder in any case")
     return parser.parse_args()

@@ -1,6 +1,9 @@
 release-check:
 	scripts/release-check $(SUITES)
 
+explore:
+	/usr/bin/python3 tests/release/explore.py $(or $(MINUTES),60) $(SUITES)
+
 # Rolling upgrades under load, from version 0.5.0 or from the commit FROM.
 upgrade: export MARMOT_BEFORE = build/release$(FROM:%=-%)
 upgrade: all
@@ -9,4 +12,4 @@ upgrade: all
 	scripts/run-tests e2e test_upgrade
 	scripts/run-tests e2e --long long_upgrade
 
-.PHONY: release-check upgrade
+.PHONY: explore release-check upgrade
