@@ -4,6 +4,11 @@ Each test file gets a new cluster. If a test fails, the file runs again on plain
 SQLite in WAL mode. A failure is explained if the test fails there too, or if
 reasons.txt lists it. A crash, a hang, a difference between replicas or a failed
 node is never explained. The logs are in build/conformance/logs/FILE/.
+
+The TCL files run under LD_PRELOAD, and mptest and threadtest3 with both a shared and a
+compiled-in SQLite. The copies are compared page by page before a test deletes a
+database, and at the end. The driver turns that deletion into a drop, checkpoints before
+a test reads or copies a database file, and ignores hexio_write on a replicated file.
 """
 
 import argparse

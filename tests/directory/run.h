@@ -3,7 +3,12 @@
  * Programs create, write, rename and delete databases while nodes crash. On one
  * host, the victim, files and the whole directory also change behind the node's
  * back. A model follows only the programs' calls, and every host must end with
- * the model's databases at the model's paths. */
+ * the model's databases at the model's paths.
+ *
+ * Some runs add a crash while a host imports a backup under a former name, a
+ * host that misses a rename, or a rename while the importer is down. Half of
+ * the crashes leave the records of release 6c5132bc, and the node can crash
+ * again while it converts them. */
 #ifndef TESTS_DIRECTORY_RUN_H
 #define TESTS_DIRECTORY_RUN_H
 

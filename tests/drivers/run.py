@@ -2,6 +2,9 @@
 
 Runs scenario.py with the drivers of table.py. Each driver has its own database
 in one cluster, so all of them go through the same restart and the same outage.
+Every node must have all acknowledged rows, and the healthy cluster must cause no more
+errors than the plain file. The table of DRIVERS.md must agree with the programs, and
+with the report of marmot doctor -run.
 """
 
 import contextlib

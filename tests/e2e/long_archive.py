@@ -1,7 +1,15 @@
 """The archive against a real S3 server and the real Litestream.
 
-The sizes are variables, and TESTING.md lists them. Ratios of speed hold only
-on a quiet machine."""
+The server is a local `rclone serve s3`, which checks signatures. Ratios of speed
+hold only on a quiet machine. These variables, after MARMOT_ARCHIVE_, set the sizes:
+
+    TXIDS      random txids that Marmot and Litestream restore (100)
+    SECONDS    length of a measurement of the commit rate (2)
+    ROUNDS     number of those measurements (75)
+    MIB        size of the restored database (1024)
+    DATABASES  number of databases (2000)
+    RATE       their -archive-rate (50)
+"""
 
 import collections
 import hashlib

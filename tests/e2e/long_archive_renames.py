@@ -1,4 +1,7 @@
-"""More seeds for the generated tests in test_archive_renames.py."""
+"""More seeds for the generated tests in test_archive_renames.py.
+
+They move databases among three names, also during outages of the archive, and compare
+restores by name, by history and with -all with a model at every past time."""
 
 import pathlib
 import shlex

@@ -9,7 +9,17 @@
  * --checkpoints adds programs' checkpoints, unwritten pages and role changes;
  * --singleton adds a singleton;
  * --mutant=N and --off=N make the mistakes of enum sim_mutant and take out the
- * rules of tests/unit/consensus/rules_off.h. */
+ * rules of tests/unit/consensus/rules_off.h.
+ *
+ * Without options, the seed chooses among the workloads: three seeds in seven
+ * crowd one database, one in seven has bursts, one in 30 has many writers, a
+ * third has checkpoints, and three in ten have a singleton. Polling replaces
+ * the futex, so no run can find a lost wake-up.
+ *
+ * In a report, `direct` counts the commits through the chain buffer, `reserved`
+ * the turns reserved without the node, and `ahead` is the most transactions
+ * that a chain had beyond its file. `singleton` counts the starts, their
+ * commits and the entries that were rejected for their stamp. */
 #include <inttypes.h>
 #include <malloc.h>
 #include <signal.h>

@@ -1,7 +1,20 @@
 """One seed: a recommended deployment goes through ordinary events under load.
 
 run.py starts this program with a directory and the options as JSON. The exit status
-is 0 only if no oracle found a fault. TESTING.md describes the run.
+is 0 only if no oracle found a fault. Each oracle_*.py states its rules.
+
+Each of three hosts has its own network namespace and ext4 disk, an archive, change
+events and four clients (programs.py). A round has one or two events (events.py), an
+outage of up to 24 s, and a recovery, while chores (chores.py) change whole databases.
+Odd seeds use short Raft logs. A seed does not fix the timing, so a failure may need
+several attempts to recur.
+
+A FAULT line fails the seed, and so does a process that crashes or hangs. A NOTE line
+reports a gap in the change events, a corrupt saved copy, a removal that needed a second
+attempt, or an error message from a restore that was nevertheless complete.
+
+The directory of a failed seed has the diary, every transaction in history/, the
+archive, and for each host node.log, library.log and its files in disk.tar.
 """
 
 import collections
