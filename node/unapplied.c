@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/out_of_memory.h"
+#include "node/core/catalog.h"
 #include "replication/fsm/state_machine.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/checksum.h"
@@ -151,8 +152,7 @@ static const struct machine_db *find_newest(struct unapplied *u,
 
     for (uint32_t i = 0; i < u->shards; i++) {
         const struct machine_db *db = machine_find_uuid(&u->machines[i], id);
-        if (db != NULL &&
-            (newest == NULL || db->position.txid > newest->position.txid)) {
+        if (db != NULL && shard_state_is_newer(db, newest)) {
             newest = db;
         }
     }

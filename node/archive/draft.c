@@ -6,7 +6,6 @@
 #include <sys/param.h>
 
 #include "archive/timestamp.h"
-#include "base/err.h"
 #include "node/archive/internal.h"
 #include "node/catalog/db_group.h"
 #include "node/core/catalog.h"
@@ -113,33 +112,28 @@ static bool must_stand_in(const struct index *x, const struct index_row *old)
 
 /* ---- the catalog --------------------------------------------------------- */
 
-static int locate(const struct draft *d, const struct uuid *uuid,
-                  const struct machine_db **out)
+static enum db_whereabouts locate(const struct draft *d,
+                                  const struct uuid *uuid,
+                                  struct shard_match *out)
 {
     const struct tracked *t = tracked_find(d->archiver, uuid);
-    int rv;
 
-    if (t != NULL && t->dropped.ms != 0) {
-        return ERR_NOT_FOUND;
-    }
-    rv = tracked_locate(d->archiver, uuid, out);
-    return rv == ERR_NOT_FOUND &&
-                   !db_group_absence_is_certain(d->archiver->node)
-               ? ERR_BUSY
-               : rv;
+    return t != NULL && t->dropped.ms != 0
+               ? DB_DROPPED
+               : db_group_locate(d->archiver->node, uuid, out);
 }
 
 /* If one rename were left out, two rows could get the same name. */
 static bool catalog_is_settled(const struct draft *d)
 {
-    const struct machine_db *m;
+    struct shard_match at;
 
     if (!tracked_have_reached(d->archiver, &d->index->header)) {
         return false;
     }
     for_each_row (row, d->index) {
         if (row->state == ROW_CURRENT &&
-            locate(d, &row->uuid, &m) == ERR_BUSY) {
+            locate(d, &row->uuid, &at) == DB_MOVING) {
             return false;
         }
     }
@@ -250,21 +244,21 @@ static void displace_unrestored(struct draft *d, const struct index_row *by)
 static void compare_row(struct draft *d, struct index_row *row)
 {
     const struct tracked *t = tracked_find(d->archiver, &row->uuid);
-    const struct machine_db *m = NULL;
+    struct shard_match at;
 
-    if (locate(d, &row->uuid, &m) != 0) {
+    if (locate(d, &row->uuid, &at) != DB_FOUND) {
         drop(d, t, row);
         return;
     }
-    if (strcmp(row->name, m->name) != 0) {
+    if (strcmp(row->name, at.m->name) != 0) {
         row = split(d, row, ROW_RENAMED,
                     bounds_of(d, t != NULL ? tracked_renamed(t, row)
                                            : (struct index_time){0}));
-        memcpy(row->name, m->name, sizeof row->name);
+        memcpy(row->name, at.m->name, sizeof row->name);
         displace_unrestored(d, row);
         d->result.has_changes = true;
     }
-    describe(d, m, row);
+    describe(d, at.m, row);
 }
 
 /* The row comes before the first upload, so that all nodes use one directory.
@@ -272,24 +266,24 @@ static void compare_row(struct draft *d, struct index_row *row)
 static void add_database(struct draft *d, struct tracked *t)
 {
     struct index_row row = {.state = ROW_CURRENT, .uuid = t->uuid};
-    const struct machine_db *m = NULL;
-    int rv = locate(d, &t->uuid, &m);
+    struct shard_match at;
+    enum db_whereabouts where = locate(d, &t->uuid, &at);
 
-    if (rv == ERR_NOT_FOUND && t->dropped.ms == 0) {
+    if (where == DB_DROPPED && t->dropped.ms == 0) {
         t->dropped.ms = d->now_ms;
     }
-    if (rv != 0 || m->pages == 0) {
-        d->result.is_partial |= rv == ERR_BUSY;
+    if (where != DB_FOUND || at.m->pages == 0) {
+        d->result.is_partial |= where == DB_MOVING;
         return;
     }
-    memcpy(row.name, m->name, sizeof row.name);
-    row.access = machine_access(m);
+    memcpy(row.name, at.m->name, sizeof row.name);
+    row.access = machine_access(at.m);
     row.began = bounds_of(d, t->began);
     row.began.ms = MAX(row.began.ms, t->renamed_ms);
     row.missing_ms = row.began.earliest_ms;
     begin_history(d, &row);
     row.database = row.history;
-    describe(d, m, &row);
+    describe(d, at.m, &row);
     displace_unrestored(d, index_add(d->index, &row));
     d->result.has_changes = true;
 }
@@ -331,11 +325,12 @@ static void leave_shared_histories(struct draft *d)
 {
     for (size_t i = 0; i < d->index->count; i++) {
         struct index_row *row = &d->index->rows[i];
-        const struct machine_db *m;
+        struct shard_match at;
 
         if (row->state == ROW_CURRENT &&
             row->timeline != d->index->header.timeline &&
-            locate(d, &row->uuid, &m) == 0 && strcmp(m->name, row->name) == 0) {
+            locate(d, &row->uuid, &at) == DB_FOUND &&
+            strcmp(at.m->name, row->name) == 0) {
             leave_shared_history(d, row);
         }
     }

@@ -416,10 +416,6 @@ void tracked_note_leader(struct archiver *a, const struct group_state *g,
 /* It must have no upload, and must not be in the backlog. */
 void tracked_free(struct archiver *a, struct tracked *t);
 
-/* Sets *out to the database's state in the catalog. Returns 0, ERR_NOT_FOUND,
- * or ERR_BUSY if the shards that this node has read disagree about it. */
-int tracked_locate(const struct archiver *a, const struct uuid *uuid,
-                   const struct machine_db **out);
 /* Returns true if the node has applied all that the record's writers had. */
 bool tracked_have_reached(const struct archiver *a,
                           const struct index_header *h);

@@ -17,6 +17,7 @@
 
 #include "node/archive/wanted.h"
 #include "node/catalog/db_group.h"
+#include "node/core/catalog.h"
 #include "node/sessions/read_index.h"
 
 enum verdict { VERDICT_OURS, VERDICT_FOREIGN, VERDICT_UNDECIDED };
@@ -176,11 +177,11 @@ static bool contradicts_log(const struct archiver *a,
 {
     const struct tracked *t = tracked_find(a, &row->uuid);
     const struct archive_progress *p = &row->progress;
-    const struct machine_db *m;
+    struct shard_match at;
     const struct state *s;
 
     if (row->state != ROW_CURRENT || !progress_has_txid(p) || t == NULL ||
-        tracked_locate(a, &row->uuid, &m) != 0 || m->frozen) {
+        db_group_locate(a->node, &row->uuid, &at) != DB_FOUND || at.m->frozen) {
         return false;
     }
     s = states_get(&t->states, progress_txid(p));

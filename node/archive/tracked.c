@@ -4,9 +4,9 @@
 #include <sys/param.h>
 
 #include "archive/timestamp.h"
-#include "base/err.h"
 #include "base/out_of_memory.h"
 #include "node/archive/internal.h"
+#include "node/core/catalog.h"
 
 #define SUCCESSOR_US 10000000u
 /* A node that has found a leader again reads what it missed within this time.
@@ -157,9 +157,9 @@ static void end_name(struct archiver *a, const struct tracked *t,
 static void note_name(struct archiver *a, struct tracked *t,
                       const struct machine_db *m, struct index_time when)
 {
-    const struct machine_db *current;
+    struct shard_match newest = shard_search(a->node, &m->uuid, NULL);
 
-    if (tracked_locate(a, &m->uuid, &current) == 0 && current == m) {
+    if (newest.m == m && !newest.is_tied) {
         end_name(a, t, when);
         memmove(t->lost_names + 1, t->lost_names,
                 sizeof t->lost_names - sizeof *t->lost_names);
@@ -219,29 +219,6 @@ void tracked_drop(struct archiver *a, const struct group_state *g,
 }
 
 /* ---- queries ------------------------------------------------------------- */
-
-/* During a move, the old shard has a frozen state until the new one has taken
- * the database. */
-int tracked_locate(const struct archiver *a, const struct uuid *uuid,
-                   const struct machine_db **out)
-{
-    const struct machine_db *found[2] = {NULL, NULL};
-    unsigned count[2] = {0, 0};
-    bool frozen;
-
-    for (unsigned i = 0; i < a->node->options->shards; i++) {
-        const struct machine_db *m =
-            machine_find_uuid(&a->node->group[i].machine, uuid);
-
-        if (m != NULL) {
-            found[m->frozen] = m;
-            count[m->frozen]++;
-        }
-    }
-    frozen = count[false] == 0;
-    *out = found[frozen];
-    return *out == NULL ? ERR_NOT_FOUND : count[frozen] > 1 ? ERR_BUSY : 0;
-}
 
 bool tracked_have_reached(const struct archiver *a,
                           const struct index_header *h)

@@ -3,11 +3,8 @@
  * A database can move to another shard (cluster/move.c). A node reads each
  * shard's log separately, so it may see the departure before the arrival. In
  * between, the database uses a copy of its last state (db->limbo). The shard
- * with the newest state owns the database, because its transactions form a
- * single chain, whichever shards accepted them.
- *
- * A database that a snapshot lacks is in limbo too. It counts as dropped only
- * when db_group_absence_is_certain(). */
+ * with the newest state owns the database. A database that a snapshot lacks is
+ * in limbo too, until db_group_locate() finds it or proves its drop. */
 #include "node/catalog/db_group.h"
 
 #include <inttypes.h>
@@ -23,12 +20,17 @@
 #include "replication/copy/file_position.h"
 #include "replication/lease/lease.h"
 
-/* Compares two states of one database. Returns true if `a` is later, or if the
- * txids are equal and only `b` is frozen. */
-static bool is_later(const struct machine_db *a, const struct machine_db *b)
+/* After a restart, only the log of the database's shard is sure to locate the
+ * file, and only from the shard's present state on. The member file must
+ * record an earlier position, and one that another shard's log has supplied. */
+static void record_position(struct node *n, struct database *db,
+                            unsigned found_in)
 {
-    return b == NULL || a->position.txid > b->position.txid ||
-           (a->position.txid == b->position.txid && b->frozen && !a->frozen);
+    if (db->copy.located &&
+        (found_in != db->group ||
+         db->copy.at.position.txid < db->m->position.txid)) {
+        forgetting_note(n, db);
+    }
 }
 
 static struct machine_db *take_limbo(struct database *db)
@@ -54,8 +56,8 @@ static void bind_first_shard(struct group_state *g, struct database *db,
     known_positions_place(g, db, NULL); /* The state came from a snapshot. */
     if (db->copy.located) {
         forgetting_unread(g->node, db);
-        forgetting_note(g->node, db);
     }
+    record_position(g->node, db, g->group);
 }
 
 void db_group_note_jump(struct database *db)
@@ -72,15 +74,13 @@ void db_group_place(struct node *n, struct database *db)
     for (unsigned i = 0; i < n->options->shards && !db->copy.located; i++) {
         known_positions_place(&n->group[i], db, NULL);
         known_positions_place(&n->group[i], db, &old->position);
-        if (db->copy.located && i != db->group) {
-            /* That shard compacts its log without regard to this file. */
-            forgetting_note(n, db);
-        }
+        record_position(n, db, i);
     }
     /* No entry names the state of the node's own last snapshot. */
     if (!db->copy.located && db->m != NULL && old->position.txid > 0) {
         (void)file_position_claim(db, &old->position, old->checksum,
                                   old->pages);
+        record_position(n, db, db->group);
     }
 }
 
@@ -109,16 +109,13 @@ static void change_group(struct group_state *g, struct database *db,
     lease_moved(db);
     proposal_judge(db);
     proposal_send_again(db);
-    if (db->copy.located && db->copy.at.position.txid < m->position.txid) {
-        /* The log in which the file's position was found may be compacted. */
-        forgetting_note(n, db);
-    }
+    record_position(n, db, g->group);
 }
 
 void db_group_attach(struct group_state *g, struct database *db,
                      struct machine_db *m)
 {
-    if (copy_is_leaving(db) || db->m == m || !is_later(m, db->m)) {
+    if (copy_is_leaving(db) || db->m == m || !shard_state_is_newer(m, db->m)) {
         return;
     }
     if (db->m == NULL) {
@@ -130,17 +127,26 @@ void db_group_attach(struct group_state *g, struct database *db,
     node_wake(g->node, db);
 }
 
-static void seek(struct node *n, struct database *db, const struct uuid *uuid)
+enum db_whereabouts db_group_locate(struct node *n, const struct uuid *id,
+                                    struct shard_match *out)
 {
-    /* `uuid` may point into db->limbo, which the loop can free. */
-    const struct uuid wanted = *uuid;
-
-    for (unsigned i = 0; i < n->options->shards; i++) {
-        struct machine_db *m = machine_find_uuid(&n->group[i].machine, &wanted);
-        if (m != NULL) {
-            db_group_attach(&n->group[i], db, m);
-        }
+    *out = shard_search(n, id, NULL);
+    if (out->m != NULL) {
+        return out->is_tied ? DB_MOVING : DB_FOUND;
     }
+    return db_group_absence_is_certain(n) ? DB_DROPPED : DB_MOVING;
+}
+
+static enum db_whereabouts seek(struct node *n, struct database *db,
+                                const struct uuid *id)
+{
+    struct shard_match newest;
+    enum db_whereabouts where = db_group_locate(n, id, &newest);
+
+    if (newest.m != NULL) {
+        db_group_attach(newest.shard, db, newest.m);
+    }
+    return where;
 }
 
 bool db_group_all_read(const struct node *n)
@@ -175,20 +181,6 @@ void db_group_restored(struct node *n)
     n->catalog.departure_us = lease_clock_us(&n->env);
 }
 
-/* seek() cannot order two frozen states, so it may miss a database that a
- * snapshot shows in its next move. */
-static bool was_dropped(struct node *n, const struct uuid *uuid)
-{
-    for (unsigned i = 0; i < n->options->shards; i++) {
-        const struct moves *v = &n->group[i].machine.moves;
-
-        if (v->active && uuid_equal(&v->db, uuid)) {
-            return false;
-        }
-    }
-    return db_group_absence_is_certain(n);
-}
-
 /* The database stays in limbo until the destination's log has been read. */
 void db_group_left(struct group_state *g, struct machine_db *m)
 {
@@ -212,22 +204,18 @@ void db_group_left(struct group_state *g, struct machine_db *m)
     db->limbo = copy;
     database_bind(db, db->group, copy);
     log_debug("left", "db=%s from=%u", db->name, g->group);
-    seek(g->node, db, &copy->uuid);
+    (void)seek(g->node, db, &copy->uuid);
     node_wake(g->node, db);
 }
 
 struct machine_db *db_group_step(struct node *n, struct database *db)
 {
-    if (db->limbo != NULL) {
-        seek(n, db, &db->limbo->uuid);
-    }
-    if (db->limbo == NULL) {
-        return NULL;
-    }
-    if (was_dropped(n, &db->limbo->uuid)) {
+    if (db->limbo != NULL && seek(n, db, &db->limbo->uuid) == DB_DROPPED) {
         return take_limbo(db);
     }
-    db_wake_after(db, DB_GROUP_SEEK_US);
+    if (db->limbo != NULL) {
+        db_wake_after(db, DB_GROUP_SEEK_US);
+    }
     return NULL;
 }
 
@@ -236,7 +224,7 @@ void db_group_moved(struct node *n, const struct uuid *uuid)
     struct database *db = catalog_find_uuid(n, uuid);
 
     if (db != NULL) {
-        seek(n, db, uuid);
+        (void)seek(n, db, uuid);
         proposal_judge(db);
         proposal_send_again(db);
         node_wake(n, db);

@@ -21,6 +21,17 @@ void db_group_moved(struct node *n, const struct uuid *uuid);
 
 /* ---- local events and queries ---- */
 
+struct shard_match;
+
+enum db_whereabouts {
+    DB_FOUND,  /* One shard has the newest state, which may be frozen. */
+    DB_MOVING, /* The logs that the node has read do not tell. Ask again. */
+    DB_DROPPED
+};
+
+/* Locates a database that was once enrolled, and always sets *out. */
+enum db_whereabouts db_group_locate(struct node *n, const struct uuid *id,
+                                    struct shard_match *out);
 /* Returns true if the node has caught up with every shard once since its start.
  * It may lag again, so this does not prove that a database is gone. */
 bool db_group_all_read(const struct node *n);

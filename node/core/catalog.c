@@ -243,21 +243,33 @@ bool catalog_has_release(const struct node *n, const char *name)
     return false;
 }
 
+struct shard_match shard_search(const struct node *n, const struct uuid *id,
+                                const char *name)
+{
+    struct shard_match best = {0};
+
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        struct group_state *g = &n->group[i];
+        struct machine_db *m = id != NULL ? machine_find_uuid(&g->machine, id)
+                                          : machine_find(&g->machine, name);
+
+        if (m != NULL && shard_state_is_newer(m, best.m)) {
+            best = (struct shard_match){g, m, false};
+        } else if (m != NULL) {
+            best.is_tied |= !shard_state_is_newer(best.m, m);
+        }
+    }
+    return best;
+}
+
 struct machine_db *catalog_lookup(const struct node *n, const char *name)
 {
-    struct group_state *g = catalog_group(n, name);
-
-    return g == NULL ? NULL : machine_find(&g->machine, name);
+    return shard_search(n, NULL, name).m;
 }
 
 struct group_state *catalog_group(const struct node *n, const char *name)
 {
-    for (unsigned i = 0; i < n->options->shards; i++) {
-        if (machine_find(&n->group[i].machine, name) != NULL) {
-            return &n->group[i];
-        }
-    }
-    return NULL;
+    return shard_search(n, NULL, name).shard;
 }
 
 int catalog_report_unknown(const struct node *n, const char *holder,

@@ -46,6 +46,27 @@ bool catalog_is_awaited(const struct node *n, const struct uuid *uuid);
 /* Finds the database whose path names this file now. */
 struct database *catalog_find_inode(const struct node *n, uint64_t device,
                                     uint64_t inode);
+
+struct shard_match {
+    struct group_state *shard; /* NULL if no shard has the database. */
+    struct machine_db *m;
+    bool is_tied; /* A shard with a higher number has an equally new state. */
+};
+
+/* A database's transactions form one chain across shards, so the higher txid is
+ * newer. At one txid, a move freezes the older state. `than` may be NULL. */
+static inline bool shard_state_is_newer(const struct machine_db *m,
+                                        const struct machine_db *than)
+{
+    return than == NULL || m->position.txid > than->position.txid ||
+           (m->position.txid == than->position.txid && than->frozen &&
+            !m->frozen);
+}
+
+/* Finds the newest state of `id`, or of `name` if `id` is NULL. Each log is
+ * read separately, so several shards can have a database that moves. */
+struct shard_match shard_search(const struct node *n, const struct uuid *id,
+                                const char *name);
 /* Returns the shard that knows this name, or NULL. */
 struct group_state *catalog_group(const struct node *n, const char *name);
 /* Returns the cluster's database of this name, or NULL. */

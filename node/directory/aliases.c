@@ -164,16 +164,12 @@ static const struct alias *find_alias(struct node *n, const struct database *db)
  * name, a flag with the former name asks for a new database. */
 static const struct machine_db *resolve(struct node *n, const struct alias *a)
 {
-    for (unsigned i = 0; i < n->options->shards; i++) {
-        const struct machine_db *m =
-            machine_find_uuid(&n->group[i].machine, &a->database);
+    const struct machine_db *m = shard_search(n, &a->database, NULL).m;
 
-        if (m != NULL &&
-            (a->flag[0] == '\0' ? m->path[0] == '\0' : m->local == NULL)) {
-            return m;
-        }
-    }
-    return NULL;
+    return m != NULL &&
+                   (a->flag[0] == '\0' ? m->path[0] == '\0' : m->local == NULL)
+               ? m
+               : NULL;
 }
 
 static void refuse(struct database *db, const struct alias *a,
