@@ -35,7 +35,7 @@ static void on_tick(uv_timer_t *timer)
             peers_send(a);
         }
         auto_restore_dispatch(a);
-        archiver_expire_notices(a);
+        warnings_log_changes(a);
     }
     if (a->node->stopping) {
         node_wake(a->node, NULL);
@@ -225,14 +225,6 @@ void archiver_free(struct node *n)
     indexer_free(a);
     wanted_free(a);
     buf_close(&a->reports);
-    free(a->auto_restores.problem);
-    free(a->upkeep.problem);
-    for (unsigned i = 0; i < PROBLEMS; i++) {
-        free(a->problems[i]);
-    }
-    for (unsigned i = 0; i < NOTICES; i++) {
-        free(a->notices[i]);
-    }
     free(a);
 }
 

@@ -11,6 +11,7 @@
 #include "archive/timestamp.h"
 #include "base/err.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "node/archive/former_names.h"
 #include "node/archive/wanted.h"
 #include "node/catalog/db_group.h"
@@ -31,18 +32,22 @@ static struct auto_restore *auto_restore_of(struct task *task)
     return LIST_ENTRY(task, struct auto_restore, task);
 }
 
-void auto_restore_failed(struct archiver *a, const char *name, const char *why)
+void auto_restore_failed(struct archiver *a, struct wanted *w, const char *why)
 {
     struct auto_restores *all = &a->auto_restores;
-    char text[TEXT_MAX + DB_NAME_MAX + 16];
+    size_t size = strlen(why) + DB_NAME_MAX + sizeof ": ";
 
-    if (all->problem == NULL || archiver_now_us(a) >= all->log_us) {
+    if (archiver_now_us(a) >= all->log_us) {
         all->log_us = archiver_now_us(a) + 10 * SECOND_US;
         log_error("archive_restore_failed", "db=%s why=\"%s\"",
-                  name[0] != '\0' ? name : "-", why);
+                  w != NULL ? w->row.name : "-", why);
     }
-    snprintf(text, sizeof text, "%s%s%s", name, name[0] ? ": " : "", why);
-    (void)archiver_set_text(&all->problem, text);
+    if (w == NULL) {
+        snprintf(all->read_failure, sizeof all->read_failure, "%s", why);
+    } else {
+        w->failure = must_grow(w->failure, size);
+        snprintf(w->failure, size, "%s: %s", w->row.name, why);
+    }
 }
 
 /* ---- what a local database waits for ------------------------------------- */
@@ -92,7 +97,7 @@ bool archiver_may_supply(void *node, const struct database *db, char *why,
     if (why == NULL) {
         return true;
     }
-    problem = a->auto_restores.problem;
+    problem = auto_restore_problem(a);
     snprintf(why, size, "it is being looked up in the archive%s%s",
              problem != NULL ? "; " : "", problem != NULL ? problem : "");
     for (unsigned i = 0; i < AUTO_RESTORES_MAX; i++) {
@@ -166,7 +171,7 @@ static void on_downloaded(struct task *task)
         stamps_close(&d->stamps);
     }
     if (task->rv != 0 && !atomic_load(&task->cancelled)) {
-        auto_restore_failed(a, w->row.name, task->storage->why);
+        auto_restore_failed(a, w, task->storage->why);
         w->retry_us = archiver_now_us(a) +
                       (task->rv == ERR_IO ? SECOND_US : OTHER_RETRY_US);
     }
@@ -197,8 +202,7 @@ void archiver_download(struct node *n, struct database *db)
 /* ---- names and paths ----------------------------------------------------- */
 
 /* The path is attached again under the row's name, and keeps any file. */
-static void take_name(struct archiver *a, struct database *db,
-                      const struct wanted *w)
+static void take_name(struct archiver *a, struct database *db, struct wanted *w)
 {
     const struct database *holder = catalog_find(a->node, w->row.name);
     char why[TEXT_MAX];
@@ -219,11 +223,12 @@ static void take_name(struct archiver *a, struct database *db,
                  "the archive has this database as %s, but that name is in use "
                  "for %.1000s. Stop the node, and remove that file or its flag",
                  w->row.file, holder->path);
-        auto_restore_failed(a, w->row.name, why);
+        auto_restore_failed(a, w, why);
     }
 }
 
-static void refuse_file(struct archiver *a, const struct database *db)
+static void refuse_file(struct archiver *a, const struct database *db,
+                        struct wanted *w)
 {
     char why[TEXT_MAX];
 
@@ -234,7 +239,7 @@ static void refuse_file(struct archiver *a, const struct database *db)
         "container's image. To keep the file, start without "
         "-archive-restore",
         db->path);
-    auto_restore_failed(a, db->name, why);
+    auto_restore_failed(a, w, why);
 }
 
 void auto_restore_step(struct archiver *a, struct database *db)
@@ -253,7 +258,7 @@ void auto_restore_step(struct archiver *a, struct database *db)
         db_wake_after(db, SECOND_US);
         take_name(a, db, w);
     } else if (!is_vacant(db)) {
-        refuse_file(a, db);
+        refuse_file(a, db, w);
     } else if (archiver_now_us(a) < w->retry_us) {
         db_wake_after(db, SECOND_US);
     } else if (list_empty(&w->queue_link) && !a->node->env.replica) {
@@ -281,6 +286,21 @@ unsigned auto_restore_count(const struct archiver *a)
                  catalog_find(a->node, w->row.name) != NULL;
     }
     return count;
+}
+
+const char *auto_restore_problem(const struct archiver *a)
+{
+    const struct auto_restores *all = &a->auto_restores;
+
+    for_each_wanted (w, a) {
+        if (w->failure != NULL &&
+            (belongs_in_directory(a, w) ||
+             catalog_find(a->node, w->row.name) != NULL)) {
+            return w->failure;
+        }
+    }
+    return !all->is_loaded && all->read_failure[0] != '\0' ? all->read_failure
+                                                           : NULL;
 }
 
 /* Returns true if more files may be waiting. */
@@ -370,13 +390,10 @@ static void on_surveyed(struct task *task)
                      err_str(rv));
     }
     if (rv == 0) {
-        if (v->adoption.warning[0] != '\0') {
-            archiver_notice(a, NOTICE_INCOMPLETE, "-", "%s",
-                            v->adoption.warning);
-        }
+        memcpy(a->findings.adoption, v->adoption.warning, STORAGE_WHY_BYTES);
         wanted_load(a, &v->head);
     } else if (!a->stopped) {
-        auto_restore_failed(a, "", task->storage->why);
+        auto_restore_failed(a, NULL, task->storage->why);
         a->auto_restores.retry_us = archiver_now_us(a) + SECOND_US;
     }
     index_survey_close(v);
@@ -415,8 +432,6 @@ void auto_restore_dispatch(struct archiver *a)
     } else if (auto_restore_count(a) > 0) {
         all->retry_us = now + SECOND_US;
         archiver_wake_at(a, all->retry_us);
-    } else {
-        (void)archiver_set_text(&all->problem, NULL);
     }
 }
 
@@ -429,9 +444,9 @@ bool archiver_is_restoring(const struct node *n, char *why, size_t size)
         complete_volume_is_recorded(a)) {
         return false;
     }
-    if (a->auto_restores.problem != NULL) {
+    if (auto_restore_problem(a) != NULL) {
         snprintf(why, size, "-archive-restore has failed: %s",
-                 a->auto_restores.problem);
+                 auto_restore_problem(a));
     } else {
         snprintf(why, size, "-archive-restore is reading the archive");
     }
@@ -453,6 +468,6 @@ bool archiver_delays_service(const struct node *n, char *why, size_t size)
     const struct archiver *a = n->archiver;
 
     return archiver_is_restoring(n, why, size) &&
-           ((a->auto_restores.is_loaded && a->auto_restores.problem == NULL) ||
+           ((a->auto_restores.is_loaded && auto_restore_problem(a) == NULL) ||
             !hosts_a_database(n));
 }

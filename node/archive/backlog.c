@@ -30,9 +30,6 @@ static void leave(struct archiver *a, struct tracked *t)
 {
     a->n_behind -= !list_empty(&t->behind_link);
     list_remove(&t->behind_link);
-    if (uuid_equal(&a->problem_of, &t->uuid)) {
-        archiver_succeeded(a, PROBLEM_UPLOAD);
-    }
 }
 
 static uint64_t next_round_us(struct archiver *a)

@@ -1,7 +1,6 @@
 /* A record is the previous one, corrected by the present catalog and by this
  * node's uploads. No event needs to be queued: whatever one record misses, the
  * next comparison finds, on any node. */
-#include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
 
@@ -231,13 +230,10 @@ static void displace_unrestored(struct draft *d, const struct index_row *by)
         }
         index_end_row(d->index, row, ROW_DROPPED, by->began);
         row->stands_in = true;
-        d->archiver->replaced_history = row->history;
-        archiver_notice(
-            d->archiver, NOTICE_NEW_HISTORY, row->name,
-            "database %s replaces one in the archive that was not restored. If "
-            "you need its data, run within -archive-keep: marmot restore %s %s "
-            "-history %016" PRIx64,
-            row->name, row->name, d->archiver->url, row->history);
+        if (d->archiver->findings.replaced_history != row->history) {
+            d->archiver->findings.replaced_history = row->history;
+            warnings_log(d->archiver, WARNING_REPLACED, row->name);
+        }
     }
 }
 

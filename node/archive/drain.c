@@ -222,11 +222,11 @@ bool archiver_drain(struct node *n)
         peers_send(a);
     }
     if (n->exit_status == 0 && has_application(a) && !n->watch.exec_released &&
-        a->auto_restores.problem != NULL) {
+        auto_restore_problem(a) != NULL) {
         log_error("fatal",
                   "the application has not started, because -archive-restore "
                   "has failed: %s",
-                  a->auto_restores.problem);
+                  auto_restore_problem(a));
         n->exit_status = 1;
     }
     a->drain_us = archiver_now_us(a);

@@ -159,6 +159,7 @@ void archiver_peer(struct node *n, uint64_t peer, bool up)
     }
     *p = (struct archive_peer){.id = up ? peer : 0};
     others = ~(UINT64_C(1) << (p - a->peers));
+    a->unseen_peers &= others;
     for_each_tracked (t, a) {
         t->offering &= others;
         t->good &= others;

@@ -87,10 +87,6 @@ bool former_names_report_doubt(struct archiver *a, const char *name)
         find_record(a, FROM_START, path) == 0) {
         return false;
     }
-    archiver_notice(a, NOTICE_INCOMPLETE, name,
-                    "%s was not restored, because the cluster may have dropped "
-                    "or renamed it before this node joined. If you need it, "
-                    "use marmot restore",
-                    name);
+    warnings_log(a, WARNING_SKIPPED, name);
     return true;
 }

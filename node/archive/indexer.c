@@ -155,26 +155,13 @@ static void note_failure(struct archiver *a)
     k->retry_us = archiver_retry_us(a, ++k->failures);
     k->poll_us = k->checked_us = 0;
     if (a->restores_own && !a->auto_restores.is_loaded) {
-        auto_restore_failed(a, "", k->task.storage->why);
+        auto_restore_failed(a, NULL, k->task.storage->why);
     }
     if (!k->wants_survey || !k->survey.recovers) {
-        archiver_failed(a, PROBLEM_INDEX,
-                        TRACKED_AFTER(&a->behind, &a->behind, behind_link),
-                        k->task.storage->why);
-    }
-}
-
-/* The warning stays long enough for a monitor to see it, and until nothing has
- * waited for an upload since about the time of the loss. */
-static void end_loss_notice(struct archiver *a)
-{
-    const struct tracked *oldest =
-        TRACKED_AFTER(&a->behind, &a->behind, behind_link);
-    uint64_t archived_us =
-        oldest != NULL ? oldest->behind_since_us : archiver_now_us(a);
-
-    if (archived_us >= a->noticed_us[NOTICE_OTHER_DIRECTORY] + 20 * SECOND_US) {
-        (void)archiver_set_text(&a->notices[NOTICE_OTHER_DIRECTORY], NULL);
+        warnings_note_failure(
+            a, &a->index_failure,
+            TRACKED_AFTER(&a->behind, &a->behind, behind_link),
+            k->task.storage->why);
     }
 }
 
@@ -187,8 +174,6 @@ static void note_success(struct archiver *a)
     k->found_us = lease_clock_us(&a->node->env);
     if (!k->has_failed_to_write) {
         k->failures = 0;
-        archiver_succeeded(a, PROBLEM_INDEX);
-        end_loss_notice(a);
     }
 }
 

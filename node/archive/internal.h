@@ -1,6 +1,6 @@
 /* The archiver's state, for the files of this directory, from the lowest up:
  *
- *   common.c        the timer, problems and warnings
+ *   common.c        the timer
  *   past_names.c    names that came and went since the last record
  *   tracked.c       what the logs say about each database of the cluster
  *   peers.c         offers, and which node archives a database
@@ -174,6 +174,7 @@ enum standing {
 /* What the node knows of other timelines. rivals.c owns it. */
 struct rivals {
     bool exist;
+    bool are_unrestored; /* This cluster began empty beside their databases. */
     bool displaced_by_copy; /* A record with this cluster's id displaced it. */
     uint64_t older; /* A rival that began before this cluster's data; or 0. */
     uint64_t
@@ -254,7 +255,6 @@ struct upkeep {
     struct retention swept;
     size_t next_row; /* The next audit begins with this row. */
     bool is_last;    /* The audit of a stopping node has begun. */
-    char *problem;   /* The last sweep failed for this reason; or NULL. */
 
     /* The tasks own the remaining fields while they run. */
     struct task sweep, audit;
@@ -277,25 +277,47 @@ struct auto_restores {
     struct hash_table by_name, by_file;
     uint64_t retry_us, log_us;
     bool from_start; /* This process has added USED_NAMES_FROM_START. */
-    char *problem;   /* The last attempt failed for this reason; or NULL. */
+    char read_failure[STORAGE_WHY_BYTES]; /* It counts until `is_loaded`. */
     struct index_survey
         survey; /* The first slot reads -archive-restore-from. */
     struct auto_restore slots[AUTO_RESTORES_MAX];
 };
 
-/* The first three warnings end with their cause. Data that a recovery lacked
- * stays missing, so that warning lasts as long as the process. No event shows
- * whether an empty archive was expected, so the last warning expires. */
-enum archive_notice {
-    NOTICE_NOT_SHARED,
-    NOTICE_OTHER_DIRECTORY,
-    NOTICE_NEW_HISTORY,
-    NOTICE_INCOMPLETE,
-    NOTICE_NOTHING_RESTORED,
-    NOTICES
+enum archive_warning {
+    WARNING_CONFLICT,
+    WARNING_NOT_SHARED,
+    WARNING_LOSS,
+    WARNING_SWEEP,
+    WARNING_NEW_TIMELINE,
+    WARNING_REPLACED,
+    /* Data that a recovery lacked stays missing, so the next three never end.
+     */
+    WARNING_ADOPTION,
+    WARNING_LACKS_COMMITS,
+    WARNING_SKIPPED,
+    WARNING_NOTHING_FOUND,
+    WARNINGS
 };
 
-enum archive_problem { PROBLEM_INDEX, PROBLEM_UPLOAD, PROBLEMS };
+/* The last finding of each kind. A field is zero if there was none. */
+struct findings {
+    char db[WARNINGS][DB_NAME_MAX + 1]; /* The database concerned, or "". */
+    bool is_logged[WARNINGS];
+    uint64_t loss_us;        /* When files were found to be missing. */
+    uint64_t empty_until_us; /* The end of WARNING_NOTHING_FOUND. */
+    uint64_t replaced_history;
+    int64_t lacking_ms;               /* The first commit a recovery lacked. */
+    char adoption[STORAGE_WHY_BYTES]; /* The warning of released_adopt(). */
+    char sweep[STORAGE_WHY_BYTES];    /* Why a sweep failed, */
+    int64_t expired_ms;               /* and this field of the index then. */
+};
+
+/* The last failure of one kind. warnings_failure() tells if it still counts. */
+struct archive_failure {
+    char text[STORAGE_WHY_BYTES + DB_NAME_MAX + 16];
+    struct uuid db;
+    uint64_t at_us, logged_us;
+};
 
 struct archiver {
     struct node *node;
@@ -324,6 +346,8 @@ struct archiver {
     uint64_t saturated_us;
 
     struct archive_peer peers[NODES_MAX];
+    uint64_t
+        unseen_peers; /* Bit i: the directory lacks a record of peers[i]. */
     bool has_publishing_peer;
     struct archive_place announced;
     struct buf reports; /* The next tick sends them to all peers. */
@@ -337,12 +361,8 @@ struct archiver {
 
     unsigned upload_failures; /* This counts consecutive failures. */
     uint64_t paused_until_us;
-    char *problems[PROBLEMS]; /* Each is owned, or NULL. */
-    struct uuid problem_of;   /* PROBLEM_UPLOAD concerns this database. */
-    uint64_t logged_us;
-    char *notices[NOTICES];       /* Each is owned, or NULL. */
-    uint64_t noticed_us[NOTICES]; /* Each last occurred at this time. */
-    uint64_t replaced_history;    /* NOTICE_NEW_HISTORY last named it; or 0. */
+    struct archive_failure index_failure, upload_failure;
+    struct findings findings;
     uint64_t files, bytes, failures;
 
     uv_signal_t stop_signal; /* It receives NOTIFY_STOP_SIGNAL. */
@@ -380,18 +400,18 @@ uint64_t archiver_retry_us(const struct archiver *a, unsigned failures);
 /* Returns a random number other than 0. */
 uint64_t archiver_random_id(void);
 
-/* Replaces an owned text; `text` may be NULL. Returns true if it differs. */
-bool archiver_set_text(char **owned, const char *text);
+/* ---- warnings.c ---- */
+
+/* Logs the warnings that have begun, and the end of a failure. */
+void warnings_log_changes(struct archiver *a);
+/* Logs a further occurrence at once. Record its cause first. `db` may be "". */
+void warnings_log(struct archiver *a, enum archive_warning w, const char *db);
+void warnings_add_conditions(const struct archiver *a, struct conditions *out);
 /* `t` may be NULL. */
-void archiver_failed(struct archiver *a, enum archive_problem kind,
-                     const struct tracked *t, const char *why);
-void archiver_succeeded(struct archiver *a, enum archive_problem kind);
-/* Logs a warning about `db`, and shows the first of its kind in health. */
-void archiver_notice(struct archiver *a, enum archive_notice kind,
-                     const char *db, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
-void archiver_notice_loss(struct archiver *a);
-void archiver_expire_notices(struct archiver *a);
+void warnings_note_failure(struct archiver *a, struct archive_failure *f,
+                           const struct tracked *t, const char *why);
+/* Returns why the node cannot archive now, or NULL. */
+const char *warnings_failure(const struct archiver *a);
 
 /* ---- past_names.c ---- */
 
@@ -509,8 +529,11 @@ int64_t draft_complete_ms(const struct archiver *a, const struct index *x);
 
 /* ---- auto_restore.c ---- */
 
-/* Reports why the archive cannot be read; `name` may be "". */
-void auto_restore_failed(struct archiver *a, const char *name, const char *why);
+/* Records why `w` cannot be restored, or with NULL why the index is unreadable.
+ */
+void auto_restore_failed(struct archiver *a, struct wanted *w, const char *why);
+/* Returns a failure that still holds up the restore, or NULL. */
+const char *auto_restore_problem(const struct archiver *a);
 void auto_restore_step(struct archiver *a, struct database *db);
 void auto_restore_dispatch(struct archiver *a);
 /* Counts the databases that this node still waits for. */
@@ -520,9 +543,6 @@ unsigned auto_restore_count(const struct archiver *a);
 
 /* Returns the id of a cluster's next timeline. FORMATS.md defines the seed. */
 uint64_t rivals_timeline_id(const struct uuid *cluster, uint64_t seed);
-void rivals_add_condition(const struct archiver *a, struct conditions *found);
-/* Call it after the standing has become STANDING_DISPLACED. */
-void rivals_note_displaced(struct archiver *a, bool by_copy);
 /* Call these before, in and after a job of the indexer. A search that fails
  * changes nothing. */
 void rivals_plan_search(struct archiver *a, uint64_t interval_us);

@@ -107,18 +107,11 @@ void peers_check_shared(struct archiver *a)
 
         if (!uses_archive(a, p) || p->place.timeline != h->timeline ||
             p->place.number < h->number || p->place.checksum == h->checksum) {
-            continue;
+            a->unseen_peers &= ~(UINT64_C(1) << i);
+        } else if (p->moved_us < a->indexer.started_us) {
+            a->unseen_peers |= UINT64_C(1) << i;
         }
-        if (p->moved_us < a->indexer.started_us) {
-            archiver_notice(a, NOTICE_NOT_SHARED, "-",
-                            "this node cannot read what another node has "
-                            "archived. Mount the same directory at %s on every "
-                            "host",
-                            a->url);
-        }
-        return;
     }
-    (void)archiver_set_text(&a->notices[NOTICE_NOT_SHARED], NULL);
 }
 
 /* ---- sending ------------------------------------------------------------- */

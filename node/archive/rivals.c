@@ -5,13 +5,9 @@
  * rare. A clone that starts behind the archive never writes to this cluster's
  * timeline, but the id of its own timeline is predictable. One read in each
  * interval therefore looks for that timeline's first record. */
-#include <inttypes.h>
-#include <stdio.h>
 #include <xxhash.h>
 
-#include "base/log.h"
 #include "node/archive/internal.h"
-#include "pane/conditions.h"
 
 #define POLLS_PER_LISTING 60u
 /* A container's predecessor may add a timeline after any outage. */
@@ -21,71 +17,6 @@ uint64_t rivals_timeline_id(const struct uuid *cluster, uint64_t seed)
 {
     return XXH3_64bits_withSeed(cluster, sizeof *cluster, seed);
 }
-
-/* ---- the warning --------------------------------------------------------- */
-
-static void describe(const struct archiver *a, char text[TEXT_MAX])
-{
-    const struct indexer *k = &a->indexer;
-    uint64_t own = k->standing == STANDING_FOUNDER ? k->next_timeline
-                                                   : k->table.header.timeline;
-
-    if (k->standing == STANDING_DISPLACED) {
-        snprintf(text, TEXT_MAX,
-                 "the archive has newer transactions than this node, from %s. "
-                 "This cluster archives its own commits in timeline %016" PRIx64
-                 ". Stop the unwanted cluster, or give it another prefix",
-                 k->rivals.displaced_by_copy
-                     ? "a copy of this cluster or from before a rollback"
-                     : "another cluster",
-                 k->next_timeline);
-    } else if (k->rivals.older != 0) {
-        snprintf(
-            text, TEXT_MAX,
-            "this cluster began without the older data of another cluster in "
-            "the archive, so a recovery would need a choice. "
-            "To get the older data, recover on empty directories with "
-            "-archive-restore=%016" PRIx64
-            ". To keep this cluster's data and let the older data expire, "
-            "restart this node with -archive-restore=%016" PRIx64
-            ". If the other cluster still runs, use another prefix instead",
-            k->rivals.older, own);
-    } else {
-        snprintf(text, TEXT_MAX,
-                 "another cluster or a copy of this cluster also writes to the "
-                 "archive, so a recovery would need a choice. To keep this "
-                 "cluster's data, stop the other one, and restart this node "
-                 "with -archive-restore=%016" PRIx64,
-                 own);
-    }
-}
-
-static void log_rivals(const struct archiver *a)
-{
-    char text[TEXT_MAX];
-
-    describe(a, text);
-    log_warn("archive_other_writer", "db=- why=\"%s\"", text);
-}
-
-void rivals_add_condition(const struct archiver *a, struct conditions *found)
-{
-    char text[TEXT_MAX];
-
-    if (a->indexer.rivals.exist) {
-        describe(a, text);
-        conditions_add(found, CONDITION_ARCHIVE_CONFLICT, "%s", text);
-    }
-}
-
-void rivals_note_displaced(struct archiver *a, bool by_copy)
-{
-    a->indexer.rivals =
-        (struct rivals){.exist = true, .displaced_by_copy = by_copy};
-    log_rivals(a);
-}
-
-/* ---- the search ---------------------------------------------------------- */
 
 void rivals_plan_search(struct archiver *a, uint64_t interval_us)
 {
@@ -150,12 +81,9 @@ void rivals_take_search(struct archiver *a)
         return;
     }
     k->rivals = *found;
-    if (!found->exist) {
-        if (index_find_history(&k->table, a->replaced_history) == NULL) {
-            (void)archiver_set_text(&a->notices[NOTICE_NEW_HISTORY], NULL);
-        }
-    } else if (!before.exist || before.older != found->older ||
-               before.compared_with != found->compared_with) {
-        log_rivals(a);
+    k->rivals.are_unrestored = before.are_unrestored && found->exist;
+    if (found->exist && (before.older != found->older ||
+                         before.compared_with != found->compared_with)) {
+        warnings_log(a, WARNING_CONFLICT, "");
     }
 }

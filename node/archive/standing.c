@@ -127,7 +127,10 @@ static void yield_to(struct archiver *a, const struct index *other)
     a->has_new_commits |= was_writing || k->has_lease;
     become(a, STANDING_DISPLACED,
            k->standing == STANDING_UNKNOWN ? &k->survey.remembered : &k->table);
-    rivals_note_displaced(a, is_of_cluster(a, other));
+    k->rivals = (struct rivals){.exist = true,
+                                .are_unrestored = k->rivals.are_unrestored,
+                                .displaced_by_copy = is_of_cluster(a, other)};
+    warnings_log(a, WARNING_CONFLICT, "");
 }
 
 /* ---- a newer record ------------------------------------------------------ */
@@ -274,12 +277,7 @@ static void begin_beside(struct archiver *a, struct index *other)
         h->timeline = XXH3_64bits(&h->cluster, sizeof h->cluster);
         index_copy(&k->rival, other);
     }
-    archiver_notice(a, NOTICE_NEW_HISTORY, "-",
-                    "this cluster began a new timeline in the archive, and the "
-                    "databases of another cluster there were not restored. If "
-                    "you need them, run marmot history %s, and marmot restore "
-                    "with -history ID",
-                    a->url);
+    k->rivals.are_unrestored = true;
     k->survey.has_chosen = false;
     k->bookmark.complete_ms = 0;
     continue_record(a, STANDING_FOUNDER, &empty);
@@ -291,10 +289,10 @@ void standing_take_survey(struct archiver *a)
     struct index_survey *v = &k->survey;
 
     if (v->was_emptied) {
-        archiver_notice_loss(a);
+        a->findings.loss_us = archiver_now_us(a);
     }
     if (v->adoption.warning[0] != '\0') {
-        archiver_notice(a, NOTICE_INCOMPLETE, "-", "%s", v->adoption.warning);
+        memcpy(a->findings.adoption, v->adoption.warning, STORAGE_WHY_BYTES);
     }
     if (v->result == SURVEY_OWN || v->result == SURVEY_TAKEN) {
         index_move(&k->found, &v->head);

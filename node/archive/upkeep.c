@@ -78,7 +78,6 @@ static void on_swept(struct task *task)
 
     log_pruned(&k->retention);
     if (task->rv == 0) {
-        (void)archiver_set_text(&k->problem, NULL);
         k->swept = k->retention;
         k->has_swept =
             k->sweeping.header.timeline == a->indexer.table.header.timeline;
@@ -86,9 +85,8 @@ static void on_swept(struct task *task)
     } else if (!a->stopped && !k->retention.needs_space &&
                a->indexer.failures == 0) {
         k->sweep_us = after_ms(a, SWEEP_RETRY_MS);
-        if (archiver_set_text(&k->problem, task->storage->why)) {
-            log_warn("archive_upkeep_failed", "why=\"%s\"", k->problem);
-        }
+        memcpy(a->findings.sweep, task->storage->why, STORAGE_WHY_BYTES);
+        a->findings.expired_ms = a->indexer.table.header.expired_ms;
     }
     index_close(&k->sweeping);
     archiver_wake_at(a, 0);
@@ -126,9 +124,6 @@ static void dispatch_sweep(struct archiver *a)
         is_due = a->indexer.standing == STANDING_OWNER && !k->has_swept &&
                  (uint64_t)llabs(before_ms - table->header.expired_ms) >=
                      at_most_keep_ms(a, SWEEP_EVERY_MS);
-        if (!is_due) {
-            (void)archiver_set_text(&k->problem, NULL);
-        }
     }
     archiver_wake_at(a, k->sweep_us);
     if (!(reclaims || is_due) || !peers_is_first(a)) {
@@ -191,7 +186,7 @@ static void on_audited(struct task *task)
         }
         t->is_confirmed = true;
         if (k->presences[i] == LTX_MISSING) {
-            archiver_notice_loss(a);
+            a->findings.loss_us = archiver_now_us(a);
         }
         if (k->presences[i] != LTX_PRESENT) {
             t->wants_full = true;

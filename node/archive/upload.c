@@ -73,8 +73,7 @@ static void fail(struct upload *u, const char *why)
         t->failed_us = archiver_now_us(a);
         t->due_us = archiver_retry_us(a, UINT_MAX);
         if (why != NULL && !atomic_load(&u->task.cancelled)) {
-            archiver_failed(a, PROBLEM_UPLOAD, t, why);
-            a->problem_of = t->uuid;
+            warnings_note_failure(a, &a->upload_failure, t, why);
         }
     }
     end(u);
@@ -433,7 +432,7 @@ static void on_checked(struct task *task)
         return;
     }
     if (u->presence == LTX_MISSING) {
-        archiver_notice_loss(u->archiver);
+        u->archiver->findings.loss_us = archiver_now_us(u->archiver);
     }
     t->wants_full = t->wants_full || u->presence != LTX_PRESENT;
     backlog_review(u->archiver, t);

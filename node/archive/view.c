@@ -51,20 +51,14 @@ static bool is_stretched(const struct archiver *a)
            oldest_behind_ms(a) > (uint64_t)tolerance_ms;
 }
 
-static const char *failure_of(const struct archiver *a)
-{
-    return a->problems[a->problems[PROBLEM_INDEX] != NULL ? PROBLEM_INDEX
-                                                          : PROBLEM_UPLOAD];
-}
-
 static const char *problem_of(const struct archiver *a)
 {
-    if (a->auto_restores.problem != NULL) {
-        return a->auto_restores.problem;
+    const char *why = auto_restore_problem(a);
+
+    if (why == NULL) {
+        why = tasks_are_stuck(&a->tasks) ? STUCK : warnings_failure(a);
     }
-    return tasks_are_stuck(&a->tasks) ? STUCK
-           : failure_of(a) != NULL    ? failure_of(a)
-                                      : "";
+    return why != NULL ? why : "";
 }
 
 bool archiver_see(struct node *n, struct pane_archive *out)
@@ -138,30 +132,19 @@ void archiver_locate(const struct node *n, const struct database *db,
 
 void archiver_conditions(const struct node *n, struct conditions *found)
 {
-    static const enum condition of_notice[NOTICES] = {
-        [NOTICE_NOT_SHARED] = CONDITION_ARCHIVE_FAILING,
-        [NOTICE_OTHER_DIRECTORY] = CONDITION_ARCHIVE_CHANGED,
-        [NOTICE_NEW_HISTORY] = CONDITION_ARCHIVE_NOT_RESTORED,
-        [NOTICE_INCOMPLETE] = CONDITION_ARCHIVE_NOT_RESTORED,
-        [NOTICE_NOTHING_RESTORED] = CONDITION_ARCHIVE_NOT_RESTORED};
     const struct archiver *a = n->archiver;
 
     if (a == NULL) {
         return;
     }
-    if (a->auto_restores.problem != NULL) {
+    if (auto_restore_problem(a) != NULL) {
         conditions_add(found, CONDITION_ARCHIVE_RESTORE_WAITING,
                        "-archive-restore is waiting: %s",
-                       a->auto_restores.problem);
+                       auto_restore_problem(a));
     }
-    if (failure_of(a) != NULL) {
+    if (warnings_failure(a) != NULL) {
         conditions_add(found, CONDITION_ARCHIVE_FAILING,
-                       "this node cannot archive %s", failure_of(a));
-    }
-    if (a->upkeep.problem != NULL) {
-        conditions_add(found, CONDITION_ARCHIVE_NOT_EXPIRING,
-                       "expired files may remain in the archive: %s",
-                       a->upkeep.problem);
+                       "this node cannot archive %s", warnings_failure(a));
     }
     if (tasks_are_stuck(&a->tasks)) {
         conditions_add(found, CONDITION_ARCHIVE_FAILING, STUCK);
@@ -176,12 +159,7 @@ void archiver_conditions(const struct node *n, struct conditions *found)
                        "interval has stretched to %" PRIu64 " s",
                        a->n_behind, oldest_behind_ms(a) / 1000);
     }
-    rivals_add_condition(a, found);
-    for (unsigned i = 0; i < NOTICES; i++) {
-        if (a->notices[i] != NULL) {
-            conditions_add(found, of_notice[i], "%s", a->notices[i]);
-        }
-    }
+    warnings_add_conditions(a, found);
 }
 
 static void hurry(struct archiver *a, struct tracked *t, bool full)

@@ -1,6 +1,7 @@
 #include "node/archive/wanted.h"
 
-#include "archive/timestamp.h"
+#include <sys/param.h>
+
 #include "base/out_of_memory.h"
 #include "node/core/catalog.h"
 #include "node/directory/location.h"
@@ -23,6 +24,7 @@ void wanted_free(struct archiver *a)
         struct wanted *w = LIST_ENTRY(l, struct wanted, link);
 
         stamps_close(&w->stamps);
+        free(w->failure);
         free(w);
     }
     hash_table_close(&all->by_name);
@@ -102,14 +104,12 @@ static void add(struct archiver *a, const struct index_row *row)
     hash_table_put(&all->by_file, &w->by_file, hash_text(file));
 }
 
+/* No event shows whether that was expected, so the warning expires. */
 static void warn_of_nothing(struct archiver *a, const char *name)
 {
-    archiver_notice(a, NOTICE_NOTHING_RESTORED, name[0] ? name : "-",
-                    "-archive-restore found no database%s%s in %s. That is "
-                    "normal for a first deployment. For a recovery, check the "
-                    "URL and the mount, and repeat it with empty directories",
-                    name[0] ? " " : "", name,
-                    a->auto_restores.slots[0].task.storage->url);
+    a->findings.empty_until_us =
+        archiver_now_us(a) + 1000 * MIN(a->options->keep_ms, 3600000u);
+    warnings_log(a, WARNING_NOTHING_FOUND, name);
 }
 
 static void match_flag(struct archiver *a, const struct index *x,
@@ -141,15 +141,10 @@ static void warn_if_incomplete(struct archiver *a, const struct index *x,
         row->progress.point == 0 &&
         (a->restores_own ? row->record > x->header.number && row_has_ended(row)
                          : !row_has_ended(row));
-    char when[TIMESTAMP_BYTES];
 
     if (row->missing_ms != 0 && (was_lost || row->state == ROW_UNRESTORED)) {
-        archiver_notice(
-            a, NOTICE_INCOMPLETE, row->name,
-            "the archive lacks the commits of %s from %s on, because "
-            "their upload did not finish. If a disk of the earlier "
-            "cluster survives, import the file from there",
-            row->name, timestamp_utc(row->missing_ms, when));
+        a->findings.lacking_ms = row->missing_ms;
+        warnings_log(a, WARNING_LACKS_COMMITS, row->name);
     }
 }
 
@@ -176,8 +171,7 @@ void wanted_load(struct archiver *a, const struct index *x)
         warn_of_nothing(a, "");
     }
     a->auto_restores.is_loaded = true;
-    a->auto_restores.retry_us = 0;
-    (void)archiver_set_text(&a->auto_restores.problem, NULL);
+    a->auto_restores.retry_us = a->auto_restores.log_us = 0;
     for_each_database (db, a->node) {
         if (db->m == NULL) {
             db_wake(db);

@@ -13,6 +13,7 @@ struct wanted {
     /* A -db-path has this former name of the database; or NULL. */
     const char *flag;
     uint64_t retry_us;
+    char *failure; /* Why the last attempt failed, or NULL. It is owned. */
     struct stamps stamps; /* They describe the downloaded files. */
 };
 
