@@ -21,10 +21,6 @@
 #include "base/log.h"
 #include "consensus/groups_internal.h"
 
-/* Nodes search refusals for these texts, so they cannot change. */
-#define SUSPECTED "is still connected from another process"
-#define PROVEN "is running twice"
-
 /* A node that has moved dials the old addresses of its peers in this time. */
 #define MOVED_WAIT_MS 2000u
 /* A refused node dials both addresses of the peer again in this time. */
@@ -91,7 +87,7 @@ static void on_marked(struct store_write *write)
     groups_fatal(write->data, why);
 }
 
-void duplicates_refused(struct member *m, const char *why)
+void duplicates_refused(struct member *m, enum refusal reason)
 {
     struct groups *g = m->all;
     struct duplicate_self *self = &g->duplicate;
@@ -100,9 +96,9 @@ void duplicates_refused(struct member *m, const char *why)
     if (m->now.node_id != 0 || self->proven || g->state != GROUPS_RUNNING) {
         return;
     }
-    if (strstr(why, SUSPECTED) != NULL) {
+    if (reason == REFUSED_SUSPECTED) {
         m->duplicate.suspects_until_ms = groups_now(g) + SUSPICION_MS;
-    } else if (strstr(why, PROVEN) != NULL) {
+    } else if (reason == REFUSED_DUPLICATE) {
         self->proven = true;
         self->write = (struct store_write){.kind = STORE_NOTE,
                                            .key = STORE_DUPLICATE,
@@ -153,14 +149,14 @@ static void refuse_second_process(struct member *m, const struct hello *peer,
     if (d->starts != peer->starts ||
         !links_ran_after(m, d->seen_us + ECHO_MARGIN_US)) {
         snprintf(why, size,
-                 "node %" PRIu64 " " SUSPECTED
+                 "node %" PRIu64 " " REFUSAL_SUSPECTED
                  ". After a restart, that connection ends within seconds",
                  m->id);
         return;
     }
     d->seen_us = 0;
     snprintf(why, size,
-             "node %" PRIu64 " " PROVEN
+             "node %" PRIu64 " " REFUSAL_DUPLICATE
              ". The connected process remains the member. Stop the other one, "
              "which advertises %s and has a copy of the Raft directory",
              m->id, peer->advertise);

@@ -10,6 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "consensus/refusal.h"
 #include "consensus/store/store.h"
 #include "wire/hello.h"
 
@@ -42,6 +43,6 @@ bool duplicates_accept(struct member *m, const struct hello *peer, char *why,
                        size_t size);
 
 /* Takes a refusal that `m` has sent. */
-void duplicates_refused(struct member *m, const char *why);
+void duplicates_refused(struct member *m, enum refusal reason);
 
 #endif

@@ -33,6 +33,7 @@
 #include "consensus/event/core.h"
 #include "consensus/groups.h"
 #include "consensus/links.h"
+#include "consensus/refusal.h"
 #include "consensus/store/store.h"
 #include "consensus/transport/transport.h"
 
@@ -47,9 +48,6 @@
  * index of those before it, and nothing is pushed. */
 #define PUSH_MS 2u
 #define PUSH_US (PUSH_MS * (uint64_t)1000)
-
-/* A refusal with this text blames its sender. Released nodes search for it. */
-#define REFUSAL_OF_ITSELF "says of itself that it "
 
 /* A member of the cluster, this node included. */
 struct member {
@@ -73,6 +71,7 @@ struct member {
     uint64_t features; /* The FEATURE_* bits of its current connection. */
     bool eager;        /* See groups_set_eager(). */
     uint64_t refused_ms;
+    enum refusal refusal;   /* The reason in `refused`. */
     bool knows_other_store; /* It has met another store under our node id. */
     enum groups_conflict conflict;
     bool in_cluster; /* Its last accepted hello had a cluster id. */

@@ -18,17 +18,11 @@
 #include "base/out_of_memory.h"
 #include "base/status.h"
 #include "consensus/groups_internal.h"
-#include "consensus/refusal.h"
 #include "consensus/store/starts.h"
 #include "consensus/unanimous.h"
 #include "wire/features.h"
 
 #define REFUSED_PAUSE_MS 10000u
-/* Released nodes search refusals for these texts, so they cannot change. */
-#define OLD_COPY                                                               \
-    "joined with an old copy of its store; its latest votes are gone: remove " \
-    "and add it again"
-#define OTHER_STORE "joined with another store"
 
 /* ---- who is there -------------------------------------------------------- */
 
@@ -180,7 +174,8 @@ static bool same_plan(const struct groups *g, const struct hello *peer,
 static bool refuse_ourselves(struct member *m, char *why, size_t size)
 {
     m->old_ms = groups_now(m->all);
-    return refuse(why, size, "node %" PRIu64 " " REFUSAL_OF_ITSELF OLD_COPY,
+    return refuse(why, size,
+                  "node %" PRIu64 " " REFUSAL_OF_ITSELF REFUSAL_OLD_COPY,
                   m->all->options.node_id);
 }
 
@@ -189,7 +184,7 @@ static bool same_beginning(struct member *m, const struct hello *peer,
                            char *why, size_t size)
 {
     if (groups_was_cluster(m->all, &peer->cluster)) {
-        return refuse(why, size, "node %" PRIu64 " " OLD_COPY, m->id);
+        return refuse(why, size, "node %" PRIu64 " " REFUSAL_OLD_COPY, m->id);
     }
     return !unanimous_stands_back(m->all) || refuse_ourselves(m, why, size);
 }
@@ -202,7 +197,7 @@ static bool same_store(struct groups *g, struct member *m,
     }
     if (!uuid_equal(&m->store.store, &peer->store)) {
         return refuse(why, size,
-                      "node %" PRIu64 " " OTHER_STORE
+                      "node %" PRIu64 " " REFUSAL_OTHER_STORE
                       "; its votes are gone: start "
                       "it with the -raft-path that it had, or remove and add "
                       "it again (marmot remove, empty its -raft-path, restart "
@@ -212,13 +207,13 @@ static bool same_store(struct groups *g, struct member *m,
     if (starts_are_older(peer->starts, m->store.starts)) {
         m->old_ms = groups_now(g);
         return refuse(why, size,
-                      "node %" PRIu64 " " OLD_COPY " (start %" PRIu64
+                      "node %" PRIu64 " " REFUSAL_OLD_COPY " (start %" PRIu64
                       " after start %" PRIu64 ")",
                       m->id, store_start_count(peer->starts),
                       store_start_count(m->store.starts));
     }
     if (starts_were_others(&g->identity, peer->features)) {
-        members_refused(g, m->id, "this node " OLD_COPY);
+        members_refused(g, m->id, "this node " REFUSAL_OLD_COPY);
         return refuse_ourselves(m, why, size);
     }
     return true;
@@ -296,6 +291,24 @@ bool members_accept(void *data, const struct hello *peer, char *why,
            same_plan(g, peer, why, size) && same_store(g, m, peer, why, size);
 }
 
+/* Nothing else reads the text of a refusal. */
+static enum refusal decode_refusal(const char *why, bool *blames_sender)
+{
+    static const char *const phrases[] = {
+        [REFUSED_OLD_COPY] = REFUSAL_OLD_COPY,
+        [REFUSED_OTHER_STORE] = REFUSAL_OTHER_STORE,
+        [REFUSED_SUSPECTED] = REFUSAL_SUSPECTED,
+        [REFUSED_DUPLICATE] = REFUSAL_DUPLICATE,
+        [REFUSED_REMOVED] = REFUSAL_REMOVED};
+    enum refusal reason = REFUSED_REMOVED;
+
+    *blames_sender = strstr(why, REFUSAL_OF_ITSELF) != NULL;
+    while (reason != REFUSED_OTHER && strstr(why, phrases[reason]) == NULL) {
+        reason--;
+    }
+    return reason;
+}
+
 /* A node that is refused cannot vote or commit, so it may go on trying: the
  * others may be put right. */
 void members_refused(void *data, uint64_t peer, const char *why)
@@ -303,23 +316,25 @@ void members_refused(void *data, uint64_t peer, const char *why)
     struct groups *g = data;
     struct member *m = groups_member(g, peer);
     uint64_t now = groups_now(g);
+    bool blames_sender;
+    enum refusal reason = decode_refusal(why, &blames_sender);
 
-    if (m != NULL && strstr(why, OLD_COPY) != NULL) {
+    if (m != NULL && reason == REFUSED_OLD_COPY) {
         m->old_ms = now;
     }
-    if (m == NULL || strstr(why, REFUSAL_OF_ITSELF) != NULL) {
+    if (m == NULL || blames_sender) {
         return; /* it is not we who are in the way */
     }
     if (m->refused[0] == '\0' || now - m->refused_ms >= REFUSED_PAUSE_MS) {
         m->refused_ms = now;
         log_error("refused", "node=%" PRIu64 " why=\"%s\"", peer, why);
     }
-    if (strstr(why, OLD_COPY) != NULL) {
+    if (reason == REFUSED_OLD_COPY) {
         unanimous_told_old(g);
     }
-    duplicates_refused(m, why);
-    /* As with OLD_COPY, released peers send the reason only as this phrase. */
-    m->knows_other_store |= strstr(why, OTHER_STORE) != NULL;
+    duplicates_refused(m, reason);
+    m->knows_other_store |= reason == REFUSED_OTHER_STORE;
+    m->refusal = reason;
     snprintf(m->refused, sizeof m->refused, "%s", why);
 }
 
@@ -327,8 +342,7 @@ bool groups_refused_as_removed(struct groups *g, uint64_t id)
 {
     const struct member *m = groups_member(g, id);
 
-    return m != NULL && !m->ready &&
-           strstr(m->refused, REFUSAL_REMOVED) != NULL;
+    return m != NULL && !m->ready && m->refusal == REFUSED_REMOVED;
 }
 
 bool members_doubt_store(const struct groups *g)
@@ -360,6 +374,7 @@ static void become_ready(struct member *m)
     m->conflict = CONFLICT_NONE;
     m->old_ms = 0;
     m->refused[0] = '\0';
+    m->refusal = REFUSED_OTHER;
     for (unsigned i = 0; i < g->options.shards; i++) {
         group_peer_is_new(g->groups[i], (unsigned)(m - g->members));
     }

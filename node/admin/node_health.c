@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "consensus/refusal.h"
 #include "consensus/view.h"
 #include "node/admin/blocked_writers.h"
 #include "node/admin/member_conditions.h"
@@ -275,10 +276,7 @@ static bool is_stopping(const struct node *n)
 static bool is_removed(const struct node *n)
 {
     for (unsigned i = 0; !n->removed && i < n->n_members; i++) {
-        struct peer_status peer;
-
-        groups_view_peer(n->groups, n->members[i].id, &peer);
-        if (strstr(peer.refused, REFUSAL_REMOVED) != NULL) {
+        if (groups_refused_as_removed(n->groups, n->members[i].id)) {
             return member_spare_votes(n, 0) < 0;
         }
     }

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "replication/lease/lease.h"
 #include "wire/features.h"
@@ -156,16 +157,6 @@ static bool has_ended_in(const struct node *n, const struct uuid *db,
     return false;
 }
 
-static bool is_enrolled(const struct node *n, const struct uuid *db)
-{
-    for (unsigned i = 0; i < n->options->shards; i++) {
-        if (machine_find_uuid(&n->group[i].machine, db) != NULL) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool is_or_was_enrolled(const struct node *n, const struct uuid *db)
 {
     for (unsigned i = 0; i < n->options->shards; i++) {
@@ -207,7 +198,8 @@ static enum standing standing_of(const struct node *n,
         return STANDING_DEPOSED;
     }
     if (r != NULL) {
-        return r->local.reported_us > read_us || is_enrolled(n, &r->local.db)
+        return r->local.reported_us > read_us ||
+                       shard_search(n, &r->local.db, NULL).m != NULL
                    ? STANDING_HOLDS
                    : STANDING_UNKNOWN;
     }

@@ -43,6 +43,7 @@ static enum answer ask(struct guest_client *c,
     int rc;
 
     c->parked = false; /* An offer of the write lock may be skipped here. */
+    c->timed_out = false;
     rc = guest_client_await_ready(c, hello, &wait.timeout_ms);
     if (rc == 0 && !guest_checkpoint_is_supported(c, hello)) {
         return ANSWER_NONE;
@@ -52,7 +53,7 @@ static enum answer ask(struct guest_client *c,
                               &complete);
     }
     if (rc != 0) {
-        return guest_talk_timed_out(c, rc) ? ANSWER_LATE : ANSWER_NONE;
+        return c->timed_out ? ANSWER_LATE : ANSWER_NONE;
     }
     if (strcmp(text, SESSION_CHECKPOINT_DELAYED) == 0) {
         return ANSWER_DELAYED;

@@ -118,6 +118,7 @@ struct guest_client {
     struct buf in, out;
     size_t used; /* bytes of `in` that the last message took */
     char text[CLIENT_TEXT_BYTES];
+    bool timed_out;      /* The node was slow. Clear it before a request. */
     struct list clients; /* all of the process: guest_fork.c */
 };
 

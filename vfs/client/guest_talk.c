@@ -178,6 +178,7 @@ int guest_talk_refused(struct guest_client *c, const struct session_refused *r)
 int guest_talk_broken(struct guest_client *c, int err)
 {
     guest_client_drop(c);
+    c->timed_out = err == -ETIMEDOUT;
     if (err == ERR_VERSION) {
         return guest_talk_fail(
             c, ERR_VERSION,
@@ -188,11 +189,6 @@ int guest_talk_broken(struct guest_client *c, int err)
         err == -ETIMEDOUT ? NO_ANSWER : "the connection to the node broke");
 }
 
-bool guest_talk_timed_out(const struct guest_client *c, int err)
-{
-    return err == ERR_NOT_FOUND && strcmp(c->text, NO_ANSWER) == 0;
-}
-
 /* Also of a greeting that was sent earlier. */
 static int hear_welcome(struct guest_client *c, uint64_t wait_ms,
                         struct session_welcome *welcome)
@@ -200,11 +196,10 @@ static int hear_welcome(struct guest_client *c, uint64_t wait_ms,
     struct session_message m;
     int rc = guest_talk_receive(c, guest_talk_in_ms(wait_ms), &m);
 
-    if (rc == -ETIMEDOUT) {
-        c->greeting = true;
+    c->greeting = c->timed_out = rc == -ETIMEDOUT;
+    if (c->timed_out) {
         return guest_talk_fail(c, ERR_NOT_FOUND, NO_ANSWER);
     }
-    c->greeting = false;
     if (rc != 0) {
         return guest_talk_broken(c, rc);
     }

@@ -48,7 +48,4 @@ int guest_talk_receive(struct guest_client *c, uint64_t deadline_us,
 int guest_talk_connect(struct guest_client *c, uint64_t wait_ms,
                        struct session_welcome *welcome);
 
-/* Returns true if `err`, the last result, means that the node is slow. */
-bool guest_talk_timed_out(const struct guest_client *c, int err);
-
 #endif
