@@ -200,7 +200,7 @@ install: all
 	install -m 644 docs/man/marmot.conf.5 $(DESTDIR)$(MANDIR)/man5/
 	install -m 644 cli/marmot.bash \
 	    $(DESTDIR)$(PREFIX)/share/bash-completion/completions/marmot
-	install -D -m 644 -t $(DESTDIR)$(DOCDIR) README.md CHANGELOG.md
+	install -D -m 644 -t $(DESTDIR)$(DOCDIR) README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md
 	for dir in docs docs/reference docs/internals; do \
 	    install -D -m 644 -t $(DESTDIR)$(DOCDIR)/$$dir $$dir/*.* || exit; \
 	done

@@ -21,6 +21,8 @@ from node_process import NodeProcess, problems, require_none
 PAGES = [
     marmot.ROOT / "README.md",
     marmot.ROOT / "CHANGELOG.md",
+    marmot.ROOT / "CONTRIBUTING.md",
+    marmot.ROOT / "SECURITY.md",
     *sorted((marmot.ROOT / "docs").rglob("*.md")),
 ]
 PARTS = re.compile(r"^```(\w*)\n(.*?)^```$|^#+ ([^\n]*)", re.DOTALL | re.MULTILINE)
