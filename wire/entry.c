@@ -11,6 +11,7 @@
 #include "wire/features.h"
 #include "wire/pack.h"
 #include "wire/page.h"
+#include "wire/provisional.h"
 #include "wire/unpack.h"
 
 /* Elements of the outer array, kind and version included. */
@@ -362,6 +363,7 @@ int entry_decode(const void *bytes, size_t len, struct entry *e)
     struct entry read;
     uint32_t fields;
     uint64_t kind, version;
+    const uint8_t *version_at;
     int rc;
 
     if (len > PACKET_BYTES_MAX) {
@@ -370,6 +372,7 @@ int entry_decode(const void *bytes, size_t len, struct entry *e)
     unpack_init(&u, bytes, len);
     fields = unpack_array(&u);
     kind = unpack_uint(&u, UINT64_MAX);
+    version_at = u.at;
     version = unpack_uint(&u, UINT64_MAX);
     rc = u.err ? u.err : check_kind(kind, version);
     if (rc != 0) {
@@ -379,10 +382,13 @@ int entry_decode(const void *bytes, size_t len, struct entry *e)
     read.kind = (enum entry_kind)kind;
     if (version == ENTRY_VERSION_STAMPED) {
         read.stamp = unpack_uint(&u, EPOCH_MAX);
-        if (read.stamp == 0) {
+        if (read.stamp < EPOCH_FIRST) {
             return u.err ? u.err : ERR_CORRUPT;
         }
         fields--;
+    } else if (entry_kind_has_stamps(kind) &&
+               u.at - version_at == PROVISIONAL_VERSION_BYTES) {
+        read.stamp = STAMP_PROVISIONAL;
     }
     rc = decode_fields(&u, fields, &read);
     if (rc == 0) {

@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "wire/entry.h"
 #include "wire/pack.h"
+#include "wire/provisional.h"
 
 enum { EPOCH_FIELDS = 4 };
 
@@ -44,10 +45,14 @@ int entry_encode_stamped(const void *entry, size_t len, uint64_t epoch,
     if (out->err != 0) {
         return out->err;
     }
-    pack_array(out, fields + 1);
+    pack_array(out, fields + (epoch != STAMP_PROVISIONAL));
     pack_uint(out, kind);
-    pack_uint(out, ENTRY_VERSION_STAMPED);
-    pack_uint(out, epoch);
+    if (epoch == STAMP_PROVISIONAL) {
+        (void)buf_append(out, PROVISIONAL_VERSION, PROVISIONAL_VERSION_BYTES);
+    } else {
+        pack_uint(out, ENTRY_VERSION_STAMPED);
+        pack_uint(out, epoch);
+    }
     (void)buf_append(out, u.at, (size_t)(u.end - u.at));
     return out->err;
 }

@@ -62,31 +62,59 @@ static bool enable(const struct node *n, uint64_t features)
     return propose_entry(&n->env, 0, &out) == 0;
 }
 
+/* Returns false if a member with these features is known to lack `feature`,
+ * which is beyond the hello. Its announcement may still be on its way. */
+static bool may_support(uint64_t features, uint64_t feature)
+{
+    return (features & ~FEATURES_IN_HELLO) == 0
+               ? (features & FEATURE_EXTENSION) != 0
+               : (features & feature) != 0;
+}
+
+/* Returns the features that all members support. Singletons wait for the
+ * epochs that fence them, unless a member is known to lack those. */
+static uint64_t common_features(const struct node *n)
+{
+    const struct registry *r = &n->group[0].machine.registry;
+    uint64_t common = features_supported();
+    bool expects_epochs = (common & FEATURE_EPOCHS) != 0;
+
+    for (unsigned i = 0; i < r->n; i++) {
+        uint64_t features = groups_features(n->groups, r->members[i].info.id);
+
+        common &= features;
+        expects_epochs &= may_support(features, FEATURE_EPOCHS);
+    }
+    if (expects_epochs && (common & FEATURE_EPOCHS) == 0) {
+        common &= ~FEATURE_APPLICATIONS;
+    }
+    return common;
+}
+
 /* Only the leader proposes, because only its registry is sure to list every
  * node that votes. */
 void features_step(struct node *n)
 {
     const struct registry *r = &n->group[0].machine.registry;
-    uint64_t common = features_supported();
+    uint64_t common;
 
     if (n->groups == NULL || n->stopping || !n->group[0].caught_up ||
         r->n == 0 || groups_leader(n->groups, 0) != n->env.node_id ||
         !groups_is_level(n->groups, 0)) {
         return;
     }
-    for (unsigned i = 0; i < r->n; i++) {
-        common &= groups_features(n->groups, r->members[i].info.id);
-    }
+    common = common_features(n);
     /* Without FEATURE_CATALOG a member cannot read the entry itself. */
     if ((common & FEATURE_CATALOG) == 0) {
         return;
     }
     /* Enabling FEATURE_EXTENSION excludes earlier releases, so it waits until a
      * later feature needs it. It then gets an entry before that feature,
-     * because those releases cannot decode a bit above 31. */
+     * because those releases cannot decode a bit above 31. The second entry
+     * can be lost, so singletons and their epochs are both in that one. */
     if ((common & ~FEATURES_IN_HELLO) == 0) {
         (void)enable(n, common & ~FEATURE_EXTENSION);
-    } else if (enable(n, common & FEATURES_IN_HELLO)) {
+    } else if (enable(n, common & FEATURES_IN_HELLO & ~FEATURE_APPLICATIONS)) {
         (void)enable(n, common);
     }
 }

@@ -36,6 +36,7 @@ struct role {
     struct crash_loop crashes;
     /* node/sessions/singleton_fence.c raises the epochs for this holder. */
     struct role_fence {
+        struct uuid db;
         uint64_t generation, instance;
         struct uuid id;   /* Its entries have this id. */
         uint64_t due_us;  /* They are proposed again at this time. */

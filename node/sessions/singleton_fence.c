@@ -6,12 +6,14 @@
 #include "node/core/features.h"
 #include "replication/lease/lease.h"
 #include "wire/features.h"
+#include "wire/provisional.h"
 
 #define PROPOSE_AGAIN_US 300000u
 
 static void propose_epoch(struct node *n, unsigned shard, const struct uuid *id)
 {
-    struct entry_epoch e = {*id, n->group[shard].machine.epoch + 1};
+    uint64_t seen = n->group[shard].machine.epoch;
+    struct entry_epoch e = {*id, seen != 0 ? seen + 1 : EPOCH_FIRST};
     struct buf out;
 
     buf_init(&out, PACKET_BYTES_MAX);
@@ -39,12 +41,16 @@ static bool has_all_shards(const struct node *n)
 
 /* ---- the successor ------------------------------------------------------- */
 
+/* A drop can give the role back to a holder, in another database. Others may
+ * have run since that holder last raised the epochs. */
 static bool begin_fence(struct role *r)
 {
-    struct role_fence f = {.generation = r->state.generation,
+    struct role_fence f = {.db = r->db,
+                           .generation = r->state.generation,
                            .instance = r->state.instance};
 
-    if (r->fence.generation == f.generation &&
+    if (uuid_equal(&r->fence.db, &f.db) &&
+        r->fence.generation == f.generation &&
         r->fence.instance == f.instance) {
         return true;
     }
@@ -253,6 +259,34 @@ static bool confirm_epoch(struct group_state *g)
     return confirmed;
 }
 
+/* Returns false if the shard has no epoch yet, and proposes one if possible.
+ * The shard is then new, or an instance is older than the feature. */
+static bool require_epoch(struct group_state *g)
+{
+    if (g->machine.epoch == 0 && features_enabled(g->node, FEATURE_EPOCHS) &&
+        g->caught_up && is_due(g->node, &g->epoch.due_us)) {
+        propose_epoch(g->node, g->group, &(struct uuid){{1}});
+    }
+    return g->machine.epoch != 0;
+}
+
+/* Returns true if a copy with this stamp may still be accepted. A provisional
+ * stamp survives a move, so it lasts until every shard has an epoch. */
+static bool is_alive(struct node *n, const struct epoch_stamp *stamp,
+                     unsigned shard)
+{
+    bool is_rejected_everywhere = true;
+
+    if (stamp->epoch != STAMP_PROVISIONAL) {
+        return stamp->epoch != 0 && stamp->shard == shard &&
+               stamp->epoch == n->group[shard].machine.epoch;
+    }
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        is_rejected_everywhere &= require_epoch(&n->group[i]);
+    }
+    return !is_rejected_everywhere;
+}
+
 enum stamp_result singleton_stamp_write(void *data,
                                         const struct singleton_instance *writer,
                                         unsigned shard,
@@ -262,21 +296,14 @@ enum stamp_result singleton_stamp_write(void *data,
     struct group_state *g = &n->group[shard];
     enum standing standing;
 
-    if (stamp->epoch != 0 && stamp->shard == shard &&
-        stamp->epoch == g->machine.epoch) {
+    if (is_alive(n, stamp, shard)) {
         return STAMP_VALID;
     }
-    if (!features_enabled(n, FEATURE_EPOCHS)) {
-        return n->group[0].caught_up ? STAMP_VALID : STAMP_PENDING;
+    if (!features_enabled(n, FEATURE_EPOCHS) && n->group[0].caught_up) {
+        *stamp = (struct epoch_stamp){STAMP_PROVISIONAL, shard};
+        return STAMP_VALID;
     }
-    /* The shard is new, or the instance is older than the feature. */
-    if (g->machine.epoch == 0) {
-        if (g->caught_up && is_due(n, &g->epoch.due_us)) {
-            propose_epoch(n, shard, &(struct uuid){{1}});
-        }
-        return STAMP_PENDING;
-    }
-    if (!confirm_epoch(g)) {
+    if (!require_epoch(g) || !confirm_epoch(g)) {
         return STAMP_PENDING;
     }
     standing = standing_of(n, writer, g->epoch.seen_us);

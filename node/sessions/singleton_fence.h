@@ -17,8 +17,11 @@
  * by rule 2 alone. An instance of another singleton gets a new stamp, and its
  * write is proposed again.
  *
- * Until FEATURE_EPOCHS is enabled, a node only refuses the instances that it
- * knows to be deposed. */
+ * A role can exist without FEATURE_EPOCHS only if the cluster has had a member
+ * of an older release (node/core/features.c). A node then refuses only the
+ * instances that it knows to be deposed. It stamps the other writes
+ * provisionally, so that the first successor with the feature excludes them
+ * too (wire/provisional.h). */
 #ifndef NODE_SESSIONS_SINGLETON_FENCE_H
 #define NODE_SESSIONS_SINGLETON_FENCE_H
 

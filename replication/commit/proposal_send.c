@@ -200,16 +200,14 @@ uint64_t proposal_deadline_us(const struct database *db,
 }
 
 /* Returns false if the transaction of a singleton may not be sent now. It is
- * marked as bad if it never will be. A copy without a stamp can be accepted at
- * any time, so a transaction that was sent without one never gets one. */
+ * marked as bad if it never will be. */
 static bool stamp(struct database *db, struct proposal *p)
 {
     const struct db_env *env = db->env;
     struct epoch_stamp was = p->stamp;
     enum stamp_result result;
 
-    if (p->writer.generation == 0 || !p->complete ||
-        (p->sent && was.epoch == 0)) {
+    if (p->writer.generation == 0 || !p->complete) {
         return true;
     }
     result = env->stamp_write(env->data, &p->writer, db->group, &p->stamp);

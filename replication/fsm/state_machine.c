@@ -13,6 +13,7 @@
 #include "replication/fsm/state_machine_internal.h"
 #include "wire/features.h"
 #include "wire/page.h"
+#include "wire/provisional.h"
 
 void machine_init(struct machine *m, const struct machine_events *events)
 {
@@ -406,7 +407,9 @@ static void apply_txn(struct machine *m, const struct entry_txn *e,
 
 static void apply_epoch(struct machine *m, const struct entry_epoch *e)
 {
-    m->epoch = e->least > m->epoch ? e->least : m->epoch + 1;
+    uint64_t next = m->epoch != 0 ? m->epoch + 1 : EPOCH_FIRST;
+
+    m->epoch = e->least > next ? e->least : next;
     if (m->events->epoch_raised != NULL) {
         m->events->epoch_raised(m->events->data, &e->id);
     }

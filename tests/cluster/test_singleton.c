@@ -6,10 +6,12 @@
 #include "base/err.h"
 #include "node/cluster/move.h"
 #include "node/core/catalog_change.h"
+#include "node/core/features.h"
 #include "node/core/roles.h"
 #include "node/sessions/singleton_fence.h"
 #include "tests/cluster/calm.h"
 #include "tests/sim/singleton.h"
+#include "wire/features.h"
 
 #define ROLE 0
 #define STEPS_MAX 400000
@@ -35,13 +37,23 @@ static void commit(struct sim *s, struct guest *g)
     assert_true(guest_is_idle(g));
 }
 
-/* The instance runs on C, and A and B are standbys. */
-static struct sim *run_on_c(enum sim_mutant mutant)
+/* The other nodes do not learn of these features of B. */
+static struct sim *cluster_without(uint64_t features)
 {
-    struct sim *s = cluster(3, 1);
+    struct sim *s = create(3, 0);
+
+    singleton_hide_features(&s->nodes[B], features, 1000 * SECOND);
+    file_bring_new(file_of(s, A));
+    write_on(start(s), A, 1);
+    assert_converges(s);
+    return s;
+}
+
+/* The instance runs on C, and A and B are standbys. */
+static struct sim *start_on_c(struct sim *s)
+{
     struct sim_node *c = &s->nodes[C];
 
-    s->plan.mutant = mutant;
     s->plan.steady = true;
     for (data = 1; node_db(c, data)->group == node_db(c, ROLE)->group; data++) {
         assert_true(data + 1 < SIM_DBS);
@@ -54,6 +66,14 @@ static struct sim *run_on_c(enum sim_mutant mutant)
     pass(s, 2 * SECOND);
     assert_true(candidate_on(s, C)->running);
     return s;
+}
+
+static struct sim *run_on_c(enum sim_mutant mutant)
+{
+    struct sim *s = cluster(3, 1);
+
+    s->plan.mutant = mutant;
+    return start_on_c(s);
 }
 
 static void begin_transaction(struct sim *s)
@@ -96,6 +116,7 @@ static bool hide_role_from_c(struct sim *s, unsigned from, unsigned to,
 static void return_late(struct sim *s, bool hides_role)
 {
     begin_transaction(s);
+    singleton_show_features(s);
     cut_off_c(s, true);
     await_successor(s);
     s->net.orderly = !hides_role;
@@ -125,6 +146,55 @@ static void a_commit_in_flight_does_not_follow_the_successor(void **state)
         commit(s, program_on(s, candidate_on(s, A)->running ? A : B));
         sim_free(s);
     }
+}
+
+/* The last node is upgraded just as C is cut off. */
+static void a_commit_from_before_the_upgrade_is_fenced_too(void **state)
+{
+    (void)state;
+    for (int hides_role = 0; hides_role <= 1; hides_role++) {
+        struct sim *s = start_on_c(cluster_without(FEATURE_EPOCHS));
+
+        return_late(s, hides_role);
+        pass(s, 0);
+        assert_true(features_enabled(&s->nodes[A].node, FEATURE_EPOCHS));
+        assert_true(!hides_role || s->report.stale > 0);
+        commit(s, program_on(s, candidate_on(s, A)->running ? A : B));
+        sim_free(s);
+    }
+}
+
+static void an_upgrade_fails_no_commit_of_the_instance(void **state)
+{
+    struct sim *s = start_on_c(cluster_without(FEATURE_EPOCHS));
+    struct guest *g = program_on(s, C);
+    uint64_t commits = guest_commits(g);
+
+    (void)state;
+    begin_transaction(s);
+    singleton_show_features(s);
+    cut_off_c(s, true);
+    pass(s, 300 * MS);
+    cut_off_c(s, false);
+    pass(s, 2 * SECOND);
+    commit(s, g);
+    assert_true(features_enabled(&s->nodes[C].node, FEATURE_EPOCHS));
+    assert_int_equal(guest_commits(g), commits + 2);
+    sim_free(s);
+}
+
+static void a_new_cluster_runs_no_instance_without_the_fence(void **state)
+{
+    struct sim *s = cluster_without(~FEATURES_IN_HELLO);
+
+    (void)state;
+    supervisor_start(&s->nodes[C], ROLE);
+    pass(s, 5 * SECOND);
+    assert_int_equal(s->report.instances, 0);
+    singleton_show_features(s);
+    pass(s, 3 * SECOND);
+    assert_int_equal(s->report.instances, 1);
+    sim_free(s);
 }
 
 /* C last heard from its supervisor under the former name of the database. */
@@ -230,6 +300,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_commit_in_flight_does_not_follow_the_successor),
+        cmocka_unit_test(a_commit_from_before_the_upgrade_is_fenced_too),
+        cmocka_unit_test(an_upgrade_fails_no_commit_of_the_instance),
+        cmocka_unit_test(a_new_cluster_runs_no_instance_without_the_fence),
         cmocka_unit_test(a_rename_and_a_drop_do_not_hide_the_successor),
         cmocka_unit_test(each_rule_of_the_fence_is_needed),
         cmocka_unit_test(the_takeover_of_another_singleton_fails_no_commit),

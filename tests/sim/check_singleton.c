@@ -1,7 +1,8 @@
 /* Once an instance of a singleton has started, no database accepts a commit of
  * its predecessors, and its host has all that they have committed.
  *
- * The predecessor of an instance is the holder that its supervisor replaced. */
+ * The predecessor of an instance is the holder that its supervisor replaced.
+ * A start in a cluster with a node of release 1.0.0 promises neither. */
 #include <inttypes.h>
 #include <xxhash.h>
 
@@ -32,13 +33,20 @@ void check_role_wanted(struct sim *s, const struct singleton *was,
     put(&s->check->singleton.succeeded, instance_key(next), 0);
 }
 
+/* A drop can lose the later generations. One that has never run then becomes
+ * the first instance of the new database's role, until it has a successor. */
+void check_role_restored(struct sim *s, const struct singleton *role)
+{
+    put(&s->check->singleton.succeeded, instance_key(role), 0);
+}
+
 void check_may_start(const struct supervisor *v, const struct singleton *role)
 {
     struct sim *s = v->node->sim;
     uint64_t before =
         map_get(&s->check->singleton.predecessors, instance_key(role));
 
-    for (unsigned i = 0; before != 0 && i < SIM_DBS; i++) {
+    for (unsigned i = 0; before != 0 && !v->is_unfenced && i < SIM_DBS; i++) {
         const struct database *db = node_db(v->node, i);
         const struct model_db *m = db == NULL || db->m == NULL
                                        ? NULL
@@ -60,12 +68,8 @@ void check_started(const struct supervisor *v)
     uint64_t key = instance_key(&v->candidate.seen.role);
 
     c->singleton.place = v->place;
-    /* A drop can lose the later generations. One that has never run then starts
-     * as the first instance of the new database's role, with its own fence. */
-    if (!uuid_equal(&v->taken_in, &v->instance.db)) {
-        put(&c->singleton.succeeded, key, 0);
-    }
-    while ((key = map_get(&c->singleton.predecessors, key)) != 0 &&
+    while (!v->is_unfenced &&
+           (key = map_get(&c->singleton.predecessors, key)) != 0 &&
            map_get(&c->singleton.succeeded, key) == 0) {
         put(&c->singleton.succeeded, key, 1);
     }

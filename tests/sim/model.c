@@ -10,6 +10,7 @@
 #include "tests/sim/check.h"
 #include "tests/sim/file_faults.h"
 #include "vfs/shared/db_header.h"
+#include "wire/provisional.h"
 
 const struct model_state *model_state(const struct model_db *m, uint64_t txid)
 {
@@ -416,8 +417,10 @@ void model_apply(struct sim *s, unsigned group, const void *bytes, size_t len)
     if (entry_decode(bytes, len, &e) != 0) {
         violation(s, "an entry in the log that does not parse");
     } else if (e.kind == ENTRY_EPOCH) {
-        trace(s, 0, "epoch", group, ++*epoch, 0);
-    } else if (e.stamp != 0 && e.stamp != *epoch) {
+        *epoch = *epoch == 0 ? EPOCH_FIRST : *epoch + 1;
+        trace(s, 0, "epoch", group, *epoch, 0);
+    } else if (e.stamp != 0 &&
+               e.stamp != (*epoch == 0 ? STAMP_PROVISIONAL : *epoch)) {
         trace(s, 0, "stale", group, e.stamp, *epoch);
         s->report.stale++;
     } else if (e.kind == ENTRY_CHANGE) {

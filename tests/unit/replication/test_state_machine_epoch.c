@@ -8,6 +8,7 @@
 
 #include "base/err.h"
 #include "tests/unit/replication/machine_world.h"
+#include "wire/provisional.h"
 #include "wire/snapshot.h"
 
 static void raise_epoch(struct world *w, uint64_t least)
@@ -52,14 +53,40 @@ static void a_transaction_needs_the_present_epoch_or_no_stamp(void **state)
 
     raise_epoch(w, 1);
     put_txn(w, db, db->position, 1, 0);
-    assert_true(accepts(w, db, 1));
-    raise_epoch(w, 1);
-    assert_false(accepts(w, db, 1));
-    assert_int_equal(w->verdict, VERDICT_STALE);
     assert_true(accepts(w, db, 2));
+    raise_epoch(w, 1);
+    assert_false(accepts(w, db, 2));
+    assert_int_equal(w->verdict, VERDICT_STALE);
+    assert_true(accepts(w, db, 3));
     raise_epoch(w, 7);
     assert_false(accepts(w, db, 6));
     assert_true(accepts(w, db, 7));
+}
+
+static void the_first_epoch_ends_the_provisional_stamp(void **state)
+{
+    struct world *w = *state;
+    struct machine_db *db = enroll(w, "main", 1);
+
+    put_txn(w, db, db->position, 1, 0);
+    assert_true(accepts(w, db, STAMP_PROVISIONAL));
+    raise_epoch(w, 0);
+    assert_false(accepts(w, db, STAMP_PROVISIONAL));
+    assert_int_equal(w->verdict, VERDICT_STALE);
+}
+
+static void a_provisional_stamp_adds_no_field_and_no_version(void **state)
+{
+    static const uint8_t plain[] = {0x93, ENTRY_TXN, 1, 9};
+    static const uint8_t stamped[] = {0x93, ENTRY_TXN, 0xcc, 1, 9};
+    struct buf out;
+
+    (void)state;
+    buf_init(&out, PACKET_BYTES_MAX);
+    entry_encode_stamped(plain, sizeof plain, STAMP_PROVISIONAL, &out);
+    assert_int_equal(out.len, sizeof stamped);
+    assert_memory_equal(out.data, stamped, sizeof stamped);
+    buf_close(&out);
 }
 
 static void a_stale_command_gets_no_verdict(void **state)
@@ -119,6 +146,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_transaction_needs_the_present_epoch_or_no_stamp),
+        TEST(the_first_epoch_ends_the_provisional_stamp),
+        TEST(a_provisional_stamp_adds_no_field_and_no_version),
         TEST(a_stale_command_gets_no_verdict),
         TEST(a_snapshot_keeps_the_epoch),
         TEST(other_entries_and_the_epoch_0_are_no_stamps),
