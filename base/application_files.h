@@ -7,6 +7,9 @@
 #include <stdbool.h>
 
 #define APPLICATION_NAME_MAX 100
+/* With an application's name, this names its companion's unit and directories.
+ */
+#define COMPANION_PREFIX "marmot-companion-"
 
 /* The state of an application on one host. The numbers are part of the
  * singleton details (FORMATS.md). */

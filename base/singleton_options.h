@@ -1,10 +1,11 @@
-/* The flags of `marmot run -singleton`. The commands read them, and pass them
- * to the supervisor in the library (shim/run/run.h). */
+/* The flags of `marmot run -singleton` or a companion. The commands read them,
+ * and pass them to the supervisor in the library (shim/run/run.h). */
 #ifndef BASE_SINGLETON_OPTIONS_H
 #define BASE_SINGLETON_OPTIONS_H
 
 #include <stddef.h>
 
+#include "base/check_target.h"
 #include "base/forward_ports.h"
 
 struct singleton_options {
@@ -14,6 +15,14 @@ struct singleton_options {
     struct forward_ports forward;
     /* The mirror process gets these arguments. It is NULL without -files. */
     char *const *mirror_argv;
+    struct check_target check;
+    /* Only a companion sets this (wire/companion_control.h). */
+    struct {
+        const char *application;
+        int controller;
+        bool on_all_hosts;  /* Some units run without the role. */
+        bool needs_no_role; /* All of them do. */
+    } companion;
 };
 
 #endif

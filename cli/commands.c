@@ -7,6 +7,7 @@
 #include "cli/archive/archive.h"
 #include "cli/changes/changes.h"
 #include "cli/cli.h"
+#include "cli/companion/companion.h"
 #include "cli/dev/dev.h"
 #include "cli/files.h"
 #include "cli/internal.h"
@@ -227,8 +228,26 @@ const struct command commands[] = {
      "-o names. The command needs no node.",
      .run = files_command, .most = ANY,
      .traits = COMMAND_TOLERANT | COMMAND_REPORTS},
+    {"companion", "FILE", "hold an application's role, and watch its units",
+     "systemd runs this command in a unit that marmot connect creates. FILE is "
+     "the description of the application.",
+     .run = companion_command, .least = 1, .most = 1},
+    {"stop", "APPLICATION", "stop an application on all hosts for maintenance",
+     "The application stays stopped, also after a reboot, until you run marmot "
+     "resume. The nodes keep running, and other programs can write. For marmot "
+     "run -singleton, name the database.",
+     .run = stop_command, .least = 1, .most = 1,
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
+     .databases = DATABASE_FIRST},
+    {"resume", "APPLICATION", "start an application again after marmot stop",
+     "The command waits until the application runs. A singleton prefers the "
+     "host on which it ran last.",
+     .run = resume_command, .least = 1, .most = 1,
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
+     .databases = DATABASE_FIRST},
     {"switchover", "DB [NODE]", "move a singleton program to another host",
-     "Stops the active instance of marmot run -singleton DB, and waits until "
+     "DB is an application, or the database of marmot run -singleton. The "
+     "command stops the active instance, and waits until "
      "the standby on NODE, or any standby, has run the program for 5 s. If no "
      "standby "
      "accepts "
@@ -239,7 +258,8 @@ const struct command commands[] = {
     {"retire", "DB", "stop monitoring a singleton that is no longer needed",
      "Stop marmot run -singleton on all hosts first. The database is not "
      "changed.",
-     .run = retire_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .run = retire_command, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
      .databases = DATABASE_FIRST},
     {"recover", "", "continue after the permanent loss of the majority",
      "Run it on the host of a stopped node. It finds the node through "

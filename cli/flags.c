@@ -99,6 +99,11 @@ const struct command_flag command_flags[] = {
       "the active program, which listens on the second."},
      .commands = "connect run",
      .tolerated = true},
+    {{"check", "URL|PORT|PATH", "", "check that the application works",
+      "An HTTP URL must answer with a status below 400, and a TCP port or a "
+      "Unix socket must accept a connection. /health includes the result. A "
+      "singleton that fails for 30 s is restarted, and then moved."},
+     .commands = "connect run"},
     {{"online", "", "", "do not stop any singleton",
       "Use it only if no singleton keeps rows of that database in memory."},
      .commands = "restore",

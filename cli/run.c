@@ -18,6 +18,7 @@ static bool check_files(const struct call *c)
 int run_command(const struct call *c)
 {
     const char *forward = call_value(c, "forward");
+    const char *check = call_value(c, "check");
     struct library_runner runner;
     char database[PATH_MAX];
     struct singleton_options options = {
@@ -28,6 +29,12 @@ int run_command(const struct call *c)
     if (forward != NULL && (!call_has(c, "singleton") ||
                             !forward_ports_parse(forward, &options.forward))) {
         cli_fail(FORWARD_PORTS_USAGE);
+        return 2;
+    }
+    if (check != NULL && (!call_has(c, "singleton") ||
+                          !check_target_parse(check, &options.check))) {
+        cli_fail(call_has(c, "singleton") ? CHECK_TARGET_USAGE
+                                          : "-check needs -singleton");
         return 2;
     }
     if (!check_files(c)) {

@@ -2,11 +2,13 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/limits.h"
 #include "base/local_files.h"
+#include "cli/companion/companion.h"
 #include "cli/internal.h"
 #include "cli/node_name.h"
 #include "cli/scratch.h"
@@ -176,7 +178,7 @@ bool singleton_runs_on(const struct call *c, uint64_t node)
 
 struct role {
     uint64_t node, generation;
-    bool requested, moving;
+    bool requested, moving, maintenance;
     bool stopped;  /* The program is known not to run on a fit host. */
     bool starting; /* It does not listen on the port of -forward yet. */
     char local_files[TEXT_MAX]; /* Only the former holder has these files. */
@@ -218,6 +220,7 @@ static int get_role(const struct call *c, struct role *out)
         .generation = show_number(role, "generation"),
         .requested = strcmp(state, "requested") == 0,
         .moving = strcmp(state, "leaving") == 0 || strcmp(state, "vacant") == 0,
+        .maintenance = strcmp(state, "stopped") == 0,
         .starting = json_is_true(json_object_get(role, "starting")),
         .stopped = json_is_false(json_object_get(role, "running"))};
     snprintf(out->local_files, sizeof out->local_files, "%s",
@@ -333,17 +336,13 @@ static void warn_of_failed_mirrors(const struct call *c)
     json_decref(health);
 }
 
-int switchover_command(const struct call *c)
+static int switch_over(const struct call *c)
 {
     struct role role;
     struct named_node target = {.id = 0};
     uint64_t to, from;
     int status;
 
-    if (c->argc < 1 || c->argc > 2 || !is_name(c->argv[0])) {
-        cli_fail("usage: marmot switchover DB [NODE]");
-        return 2;
-    }
     if (c->argc == 2 && (status = node_find(c, c->argv[1], &target)) != 0) {
         return status;
     }
@@ -352,6 +351,11 @@ int switchover_command(const struct call *c)
         return 1;
     }
     from = role.node;
+    if (role.maintenance) {
+        return cli_fail(
+            "%s is stopped for maintenance. Run marmot resume first",
+            c->argv[0]);
+    }
     if (from == 0) {
         return cli_fail(
             "%s has no active instance. Use a singleton's name from marmot "
@@ -391,16 +395,12 @@ int switchover_command(const struct call *c)
     return 0;
 }
 
-int retire_command(const struct call *c)
+static int retire(const struct call *c)
 {
     char path[DB_NAME_MAX + 16];
     struct call quiet = *c;
     json_t *answer;
 
-    if (c->argc != 1 || !is_name(c->argv[0])) {
-        cli_fail("usage: marmot retire DB");
-        return 2;
-    }
     snprintf(path, sizeof path, "/retire/%s", c->argv[0]);
     answer = http_post(c, path);
     if (answer == NULL) {
@@ -417,4 +417,37 @@ int retire_command(const struct call *c)
         c->json ? "{\"retired\": \"%s\"}\n" : "%s no longer has a singleton\n",
         c->argv[0]);
     return 0;
+}
+
+/* Runs `command` with the role's database in place of an application's name. */
+static int run_on_role(const struct call *c,
+                       int (*command)(const struct call *c))
+{
+    char *argv[] = {application_find_role(c, c->argv[0]),
+                    c->argc > 1 ? c->argv[1] : NULL};
+    struct call call = *c;
+    int status;
+
+    call.argv = argv;
+    status = argv[0] != NULL ? command(&call) : 1;
+    free(argv[0]);
+    return status;
+}
+
+int switchover_command(const struct call *c)
+{
+    if (c->argc < 1 || c->argc > 2 || !is_name(c->argv[0])) {
+        cli_fail("usage: marmot switchover DB [NODE]");
+        return 2;
+    }
+    return run_on_role(c, switch_over);
+}
+
+int retire_command(const struct call *c)
+{
+    if (c->argc != 1 || !is_name(c->argv[0])) {
+        cli_fail("usage: marmot retire DB");
+        return 2;
+    }
+    return run_on_role(c, retire);
 }

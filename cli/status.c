@@ -6,6 +6,7 @@
 #include "base/limits.h"
 #include "cli/archive/archive.h"
 #include "cli/changes/changes.h"
+#include "cli/companion/companion.h"
 #include "cli/internal.h"
 #include "cli/status_health.h"
 #include "cli/table.h"
@@ -60,6 +61,7 @@ static void print_node(const json_t *document, bool all)
         health,
         json_object_get(json_object_get(document, "overview"), "verdict"));
     overview_print(document);
+    applications_print(document);
     singletons_print(document);
     status_print_conditions(health, all);
 }

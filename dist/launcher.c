@@ -15,7 +15,8 @@
 static const char synopsis[] =
     "usage: marmot-run [-singleton PATH] [-forward PORT:PORT] [-timeout "
     "SECONDS]\n"
-    "    [-files DIR] [-files-exclude PATTERN] [-files-db PATH] -- PROGRAM "
+    "    [-check URL|PORT|PATH] [-files DIR] [-files-exclude PATTERN] "
+    "[-files-db PATH] -- PROGRAM "
     "[ARGUMENT]...";
 
 static int usage(const char *why)
@@ -45,11 +46,31 @@ static int start(struct singleton_options options,
                : marmot_preload_supervise(&options, program);
 }
 
+/* Returns NULL, or what is wrong. */
+static const char *take_values(struct singleton_options *o, const char *forward,
+                               const char *check)
+{
+    if (o->database != NULL && strchr(o->database, '/') == NULL) {
+        return "-singleton needs the path of a database, with a slash";
+    }
+    if (forward != NULL &&
+        (o->database == NULL || !forward_ports_parse(forward, &o->forward))) {
+        return FORWARD_PORTS_USAGE;
+    }
+    if (check != NULL && o->database == NULL) {
+        return "-check needs -singleton";
+    }
+    return check == NULL || check_target_parse(check, &o->check)
+               ? NULL
+               : CHECK_TARGET_USAGE;
+}
+
 static int launch(int argc, char **argv)
 {
     static const struct option known[] = {
         {"singleton", required_argument, NULL, 's'},
         {"forward", required_argument, NULL, 'f'},
+        {"check", required_argument, NULL, 'c'},
         {"files", required_argument, NULL, 'm'},
         {"files-exclude", required_argument, NULL, 'x'},
         {"files-db", required_argument, NULL, 'd'},
@@ -62,7 +83,7 @@ static int launch(int argc, char **argv)
     struct flags flags = {
         .known = known, .repeatable = repeatable, .in_order = true};
     struct singleton_options options = {.size = sizeof options};
-    const char *database = NULL, *forward = NULL;
+    const char *database = NULL, *forward = NULL, *check = NULL, *wrong;
     uint64_t grace_s = GRACE_S;
     char why[512];
     int flag;
@@ -78,6 +99,8 @@ static int launch(int argc, char **argv)
             database = optarg;
         } else if (flag == 'f') {
             forward = optarg;
+        } else if (flag == 'c') {
+            check = optarg;
         } else if (flag != 't') {
             mirror_flags_add(&files,
                              flag == 'm'   ? MIRROR_FLAG_FILES
@@ -88,17 +111,14 @@ static int launch(int argc, char **argv)
             return usage("-timeout must be a duration from 1s to 1d");
         }
     }
-    if (database != NULL && strchr(database, '/') == NULL) {
-        return usage("-singleton needs the path of a database, with a slash");
-    }
-    if (forward != NULL &&
-        (database == NULL || !forward_ports_parse(forward, &options.forward))) {
-        return usage(FORWARD_PORTS_USAGE);
+    options.database = database;
+    wrong = take_values(&options, forward, check);
+    if (wrong != NULL) {
+        return usage(wrong);
     }
     if (optind == argc) {
         return usage("the program is missing");
     }
-    options.database = database;
     options.grace_s = (unsigned)grace_s;
     return start(options, &files, argv + optind);
 }

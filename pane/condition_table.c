@@ -84,7 +84,30 @@ static const struct condition_info table[CONDITIONS] = {
          "date",
          "Start the other voters, and check the network",
          .severity = SEVERITY_UNHEALTHY},
+    [CONDITION_APPLICATION_DOWN] =
+        {"application-down",
+         "an application on this host is down or fails its check",
+         "Read its log", .severity = SEVERITY_UNHEALTHY, .own_advice = true},
 
+    [CONDITION_APPLICATION_STOPPED] =
+        {"application-stopped", "an application is stopped for maintenance",
+         "Run marmot resume", .severity = SEVERITY_DEGRADED,
+         .own_advice = true},
+    [CONDITION_APPLICATION_UNWATCHED] =
+        {"application-unwatched",
+         "an application's companion on this host does not report",
+         "Start the unit in the message, and read its log",
+         .severity = SEVERITY_DEGRADED, .own_advice = true},
+    [CONDITION_APPLICATION_FAULT] =
+        {"application-fault",
+         "a unit or a check of an application fails on some host",
+         "Read the log of the unit on that host", .severity = SEVERITY_DEGRADED,
+         .own_advice = true},
+    [CONDITION_APPLICATION_STARTING] =
+        {"application-starting",
+         "an application has not finished starting on some host",
+         "If this lasts, read its log, and try the address of -check",
+         .severity = SEVERITY_DEGRADED, .own_advice = true},
     [CONDITION_SINGLETON_CRASHING] =
         {"singleton-crashing", "a singleton keeps exiting soon after its start",
          "Read the output of its program", .severity = SEVERITY_DEGRADED},

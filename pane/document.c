@@ -8,6 +8,7 @@
 #include "base/addresses.h"
 #include "base/version.h"
 #include "pane/answer.h"
+#include "pane/application.h"
 #include "pane/archive.h"
 #include "pane/conditions.h"
 #include "pane/health.h"
@@ -450,6 +451,7 @@ json_t *document_status(const struct pane_source *s,
         status.groups, "databases", listing_take(&status.databases), "sinks",
         listing_take(&status.sinks), "archive", archive_document(s),
         "singletons", singletons_json(s));
+    json_object_set_new(document, "applications", applications_json(s));
     conditions_close(&status.found);
     return document;
 }

@@ -11,6 +11,7 @@
 #include "base/buf.h"
 #include "base/version.h"
 #include "pane/answer.h"
+#include "pane/application.h"
 #include "pane/archive.h"
 #include "pane/conditions.h"
 #include "pane/health.h"
@@ -195,6 +196,7 @@ static void metrics_write(const struct pane_source *s, uint32_t databases_max,
     put_groups(rows, out);
     archive_metrics(s, out);
     singleton_metrics(s, out);
+    application_metrics(s, out);
     metrics_put_databases(s, databases_max, n.single_copies, out);
     free(rows);
 }

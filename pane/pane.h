@@ -20,6 +20,7 @@
 #include "base/status.h"
 
 struct conditions;
+struct pane_application;
 struct summary;
 struct node; /* what is shown; never looked into here */
 struct pane;
@@ -109,7 +110,14 @@ struct pane_singleton {
 };
 
 struct pane_singleton_change {
-    enum { PANE_SWITCHOVER, PANE_PAUSE, PANE_RESUME, PANE_RETIRE } kind;
+    enum {
+        PANE_SWITCHOVER,
+        PANE_PAUSE,
+        PANE_RESUME,
+        PANE_RETIRE,
+        PANE_STOP,
+        PANE_START
+    } kind;
     const char *db;
     uint64_t to;         /* The target node, or 0 for any standby. */
     uint64_t generation; /* If not 0, only this generation is asked to stop. */
@@ -403,6 +411,11 @@ struct pane_source {
                        void (*each)(void *arg,
                                     const struct pane_singleton *role),
                        void *arg);
+    /* Calls `each` for the applications of this host (pane/application.h). */
+    void (*applications)(struct node *n,
+                         void (*each)(void *arg,
+                                      const struct pane_application *a),
+                         void *arg);
     /* Proposes one step. Returns 0, or an error with a line in `why`. */
     int (*change_singleton)(struct node *n,
                             struct pane_singleton_change *change, char *why,

@@ -36,6 +36,8 @@ static const struct {
     {"/pause/", ROUTE_PAUSE, true},
     {"/resume/", ROUTE_RESUME, true},
     {"/retire/", ROUTE_RETIRE, true},
+    {"/stop/", ROUTE_STOP, true},
+    {"/start/", ROUTE_START, true},
     {"/archive/", ROUTE_ARCHIVE, true},
 };
 

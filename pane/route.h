@@ -31,6 +31,8 @@ enum route_kind {
     ROUTE_PAUSE,
     ROUTE_RESUME,
     ROUTE_RETIRE,
+    ROUTE_STOP,
+    ROUTE_START,
     ROUTE_SWITCHOVER, /* ?to=&generation= */
     ROUTE_RESTORED,   /* ?path= */
     ROUTE_RENAME,     /* ?to= */

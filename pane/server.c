@@ -11,6 +11,7 @@
 #include "base/addresses.h"
 #include "base/err.h"
 #include "pane/answer.h"
+#include "pane/application.h"
 #include "pane/archive.h"
 #include "pane/document.h"
 #include "pane/download.h"
@@ -62,18 +63,26 @@ static enum MHD_Result health(struct pane *p, struct MHD_Connection *c,
         MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "check");
     const char *singleton =
         MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "singleton");
+    bool of_reads = check != NULL && strcmp(check, "reads") == 0;
+    const char *refusal;
     unsigned status;
     json_t *json;
 
     if (singleton != NULL) {
         return singleton_answer_health(&p->options, c, singleton);
     }
-    if (check != NULL && strcmp(check, "reads") != 0) {
-        return answer_error(c, MHD_HTTP_BAD_REQUEST,
-                            "unknown check: use /health?check=reads");
+    if (check != NULL && !of_reads && strcmp(check, "node") != 0) {
+        return answer_error(
+            c, MHD_HTTP_BAD_REQUEST,
+            "unknown check: use /health?check=reads or /health?check=node");
     }
-    json = check != NULL ? document_reads(p->options.source, &status)
-                         : document_health(p->options.source, &status);
+    json = of_reads ? document_reads(p->options.source, &status)
+                    : document_health(p->options.source, &status);
+    if (check == NULL && status == MHD_HTTP_OK &&
+        (refusal = applications_refusal(p->options.source)) != NULL) {
+        status = MHD_HTTP_SERVICE_UNAVAILABLE;
+        json_object_set_new(json, "status", json_string(refusal));
+    }
     return health_age_serve(p, c, status, json, &request->age_check);
 }
 
@@ -195,6 +204,8 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
     case ROUTE_PAUSE:
     case ROUTE_RESUME:
     case ROUTE_RETIRE:
+    case ROUTE_STOP:
+    case ROUTE_START:
         return singleton_answer_change(s, c, r);
     case ROUTE_SHUFFLE:
         return shuffle(p, c);

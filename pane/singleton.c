@@ -129,6 +129,10 @@ static const char *parse_change(struct MHD_Connection *c, enum route_kind route,
         out->kind = PANE_RETIRE;
         return NULL;
     }
+    if (route == ROUTE_STOP || route == ROUTE_START) {
+        out->kind = route == ROUTE_STOP ? PANE_STOP : PANE_START;
+        return NULL;
+    }
     if (route == ROUTE_SWITCHOVER) {
         out->kind = PANE_SWITCHOVER;
         return read_number(c, "to", &out->to) &&

@@ -54,6 +54,9 @@
  * stamps the writes of singletons. */
 #define FEATURE_EPOCHS (UINT64_C(1) << 17)
 
+/* The node keeps its supervisors from taking a role during maintenance. */
+#define FEATURE_MAINTENANCE (UINT64_C(1) << 18)
+
 /* The other bits of the hello's field have other meanings (wire/hello.h). */
 #define FEATURES_IN_HELLO UINT64_C(0xff8)
 

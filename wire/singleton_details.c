@@ -5,10 +5,23 @@
 #include "base/bytes.h"
 
 enum { HEAD_BYTES = 12, STARTING = 1, SHORT_LEASE = 2, DIRECTORY = 8 };
+enum { TAKES_REQUESTS = 1, NEEDS_NO_ROLE = 2, WORKS = 4, MIGRATING = 8 };
 
 static void put_text(struct buf *out, const char *text)
 {
     (void)buf_append(out, text, strlen(text) + 1);
+}
+
+static void put_application(struct buf *out, const struct application_report *a)
+{
+    const uint8_t tail[] = {
+        (uint8_t)a->state,
+        (uint8_t)(a->takes_requests * TAKES_REQUESTS +
+                  a->needs_no_role * NEEDS_NO_ROLE + a->works * WORKS +
+                  a->migrating * MIGRATING)};
+
+    put_text(out, a->name);
+    (void)buf_append(out, tail, sizeof tail);
 }
 
 int singleton_details_encode(const struct singleton_details *d, struct buf *out)
@@ -26,6 +39,7 @@ int singleton_details_encode(const struct singleton_details *d, struct buf *out)
     for (unsigned i = 0; i < SINGLETON_PROBLEMS; i++) {
         put_text(out, d->problems[i]);
     }
+    put_application(out, &d->application);
     return out->err;
 }
 
@@ -40,6 +54,25 @@ static bool take_text(const uint8_t **at, const uint8_t *end, char *out,
     }
     memcpy(out, *at, len);
     *at += len + 1;
+    return true;
+}
+
+static bool take_application(const uint8_t *at, const uint8_t *end,
+                             struct application_report *a)
+{
+    if (!take_text(&at, end, a->name, sizeof a->name)) {
+        return false;
+    }
+    if (a->name[0] != '\0' && !application_name_valid(a->name)) {
+        return false;
+    }
+    if (end - at >= 2) {
+        a->state = at[0] < APPLICATION_STATES ? at[0] : APPLICATION_UNKNOWN;
+        a->takes_requests = (at[1] & TAKES_REQUESTS) != 0;
+        a->needs_no_role = (at[1] & NEEDS_NO_ROLE) != 0;
+        a->works = (at[1] & WORKS) != 0;
+        a->migrating = (at[1] & MIGRATING) != 0;
+    }
     return true;
 }
 
@@ -67,6 +100,7 @@ bool singleton_details_decode(const void *text, size_t len,
     for (unsigned i = 0; valid && i < SINGLETON_PROBLEMS; i++) {
         valid = take_text(&at, end, d.problems[i], sizeof d.problems[i]);
     }
+    valid = valid && take_application(at, end, &d.application);
     if (valid) {
         *out = d;
     }

@@ -5,17 +5,18 @@
 #ifndef WIRE_SINGLETON_DETAILS_H
 #define WIRE_SINGLETON_DETAILS_H
 
+#include "base/application_files.h"
 #include "base/buf.h"
 #include "base/forward_ports.h"
 
-/* A problem makes the verdict `degraded`, but does not move the role. Add new
- * kinds at the end. */
+/* A problem makes the verdict `degraded`, but does not move the role. */
 enum singleton_problem {
     SINGLETON_PROBLEM_FORWARD,
     SINGLETON_PROBLEM_FILES_SKIPPED,
     SINGLETON_PROBLEM_FILES_FAILED,
     SINGLETON_PROBLEM_FILES_LAGGING,
     SINGLETON_PROBLEM_FILES_SAVED, /* This one is only a warning. */
+    SINGLETON_PROBLEM_APPLICATION, /* A unit or the check fails. */
     SINGLETON_PROBLEMS
 };
 
@@ -23,6 +24,19 @@ enum singleton_problem {
 #define SINGLETON_FAILURE_BYTES 64u
 /* A start has failed if the program exits by itself within this time. */
 #define SINGLETON_STABLE_US 45000000u
+
+/* What a companion, or a supervisor with -check, says about its application. */
+struct application_report {
+    char name[APPLICATION_NAME_MAX + 1]; /* It is "" without a companion. */
+    enum application_state state;
+    bool takes_requests; /* A load balancer should use this host. */
+    bool needs_no_role;  /* All units run on all hosts. */
+    /* The singleton works on this host. In the answer, it works on the host
+     * that has the role. */
+    bool works;
+    /* In the answer, a long write transaction makes progress on this host. */
+    bool migrating;
+};
 
 struct singleton_details {
     /* A supervisor listens here for -forward. In the node's answer, this is the
@@ -40,6 +54,7 @@ struct singleton_details {
     char local_files[SINGLETON_PROBLEM_BYTES];
     /* Each has a cause and a remedy while the problem lasts, or is "". */
     char problems[SINGLETON_PROBLEMS][SINGLETON_PROBLEM_BYTES];
+    struct application_report application;
 };
 
 /* Appends the details, which begin with a zero byte. Returns out->err. */

@@ -23,9 +23,7 @@
 #define APPLICATION_PATHS_MAX 256
 #define APPLICATION_GROUPS_MAX 32
 
-/* With the application's name, this names the companion's unit, and RUNTIME and
- * STATE in /run and /var/lib. */
-#define COMPANION_PREFIX "marmot-companion-"
+/* These files are in RUNTIME and STATE, which are in /run and /var/lib. */
 #define COMPANION_ACTIVE "active"
 #define COMPANION_ENVIRONMENT "environment"
 #define COMPANION_STATE "state"

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "consensus/view.h"
+#include "node/admin/application_status.h"
 #include "node/admin/member_conditions.h"
 #include "node/admin/overview.h"
 #include "node/admin/singleton_status.h"
@@ -257,6 +258,7 @@ enum pane_health node_conditions(struct node *n, struct conditions *found)
     n->pane_source.sinks(n, "", 0, check_receiver, found);
     program_conditions(n, found);
     singleton_conditions(n, found);
+    application_conditions(n, found);
     changes_conditions(n, found);
     archiver_conditions(n, found);
     descriptors_conditions(n, found);

@@ -8,6 +8,7 @@
 #include "pane/conditions.h"
 #include "replication/lease/lease.h"
 #include "wire/features.h"
+#include "wire/maintenance.h"
 
 /* This is longer than any lease, so a holder that still has the role after
  * such a silence renews it through other nodes. */
@@ -19,6 +20,9 @@ static const char *state_of(const struct node *n, const struct role *r)
                                         [SINGLETON_REQUESTED] = "requested",
                                         [SINGLETON_LEAVING] = "leaving"};
 
+    if (!role_is_held(n, r) && maintenance_is_on(&r->state)) {
+        return "stopped";
+    }
     if (!role_is_held(n, r)) {
         return r->state.phase == SINGLETON_VACANT ? "vacant" : "expired";
     }
@@ -42,6 +46,9 @@ static struct problem problem_of(const struct node *n, const struct role *r)
 {
     bool held = role_is_held(n, r);
 
+    if (maintenance_is_on(&r->state)) {
+        return (struct problem){.text = NULL}; /* It has its own condition. */
+    }
     if (crash_loop_text(&r->crashes) != NULL) {
         return (struct problem){"keeps crashing", CONDITION_SINGLETON_CRASHING,
                                 crash_loop_text(&r->crashes)};
@@ -63,18 +70,18 @@ static struct problem problem_of(const struct node *n, const struct role *r)
                                 "Run marmot status on a host in the majority"};
     }
     if (!held) {
-        return (struct problem){
-            "runs nowhere", CONDITION_SINGLETON_DOWN,
-            "Start marmot run -singleton on a fit host, or use marmot retire "
-            "if the program is no longer needed"};
+        return (struct problem){"runs nowhere", CONDITION_SINGLETON_DOWN,
+                                "Start its companion or marmot run -singleton "
+                                "on a fit host, or use marmot retire "
+                                "if the program is no longer needed"};
     }
     if (!features_enabled(n, FEATURE_SINGLETON_HOSTS)) {
         return (struct problem){.text = NULL};
     }
     if (!role_is_served(n, r)) {
-        return (struct problem){
-            "runs nowhere", CONDITION_SINGLETON_DOWN,
-            "See the output of marmot run on the host that has the role"};
+        return (struct problem){"runs nowhere", CONDITION_SINGLETON_DOWN,
+                                "See the output of its companion or of marmot "
+                                "run on the host that has the role"};
     }
     if (role_standbys(n, r) == 0 && n->n_members > 1) {
         return (struct problem){"has no standby",
@@ -88,6 +95,7 @@ static void describe(const struct node *n, const struct role *r,
 {
     uint64_t self = n->env.node_id;
     const struct singleton_report *here = role_report_of(n, r, self);
+    bool fails = false;
 
     out->name = r->name;
     out->state = state_of(n, r);
@@ -109,12 +117,13 @@ static void describe(const struct node *n, const struct role *r,
         }
         if (host != NULL && id == out->node) {
             out->starting = host->details.starting;
+            fails = host->details.application.state == APPLICATION_FAILED;
         }
         if (host != NULL && host->details.local_files[0] != '\0') {
             out->local_files = host->details.local_files;
         }
     }
-    out->running = role_is_served(n, r) && !holder_is_unfit(n, r);
+    out->running = role_is_served(n, r) && !holder_is_unfit(n, r) && !fails;
 }
 
 void singleton_describe(const struct database *db, struct pane_singleton *out)
@@ -251,7 +260,7 @@ static void add_host_problems(const struct node *n, const struct role *r,
                        "another host. Give every host the same -files",
                        r->name, label);
     }
-    for (unsigned i = 0; i < SINGLETON_PROBLEMS; i++) {
+    for (unsigned i = 0; i < SINGLETON_PROBLEM_APPLICATION; i++) {
         bool is_no_route = i == SINGLETON_PROBLEM_FORWARD &&
                            id == n->env.node_id && forwards_to_holder(n, r);
 

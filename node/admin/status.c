@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "consensus/view.h"
 #include "node/admin/actions.h"
+#include "node/admin/application_status.h"
 #include "node/admin/database_status.h"
 #include "node/admin/node_conditions.h"
 #include "node/admin/overview.h"
@@ -234,6 +235,7 @@ static void fill_source(struct node *n)
         .restored = log_restored,
         .singleton = singleton_find,
         .singletons = singleton_list,
+        .applications = application_list,
         .change_singleton = singleton_command,
         .request_result = catalog_request_result,
         .request_close = catalog_request_close,

@@ -6,8 +6,11 @@
 
 #include "base/err.h"
 #include "node/core/catalog.h"
+#include "node/core/features.h"
 #include "node/core/members.h"
 #include "node/core/roles.h"
+#include "wire/features.h"
+#include "wire/maintenance.h"
 
 /* ---- switchover ---------------------------------------------------------- */
 
@@ -17,6 +20,12 @@ static int switch_over(struct node *n, const struct role *r,
 {
     const struct singleton *role = &r->state;
 
+    if (maintenance_is_on(role)) {
+        snprintf(why, size,
+                 "%s is stopped for maintenance. Run marmot resume first",
+                 r->name);
+        return ERR_MISMATCH;
+    }
     if (singleton_is_paused(role)) {
         snprintf(why, size, "%s is paused for a restore. Try again afterwards",
                  r->name);
@@ -75,7 +84,7 @@ static int retire(struct node *n, const struct role *r, bool *done, char *why,
         snprintf(why, size,
                  "node %" PRIu64
                  " has the role of %s. Stop marmot run -singleton on all hosts "
-                 "first",
+                 "first, or the companions",
                  r->state.node, r->name);
         return ERR_MISMATCH;
     }
@@ -86,15 +95,41 @@ static int retire(struct node *n, const struct role *r, bool *done, char *why,
     return 0;
 }
 
+/* ---- maintenance --------------------------------------------------------- */
+
+static int set_maintenance(struct node *n, struct role *r,
+                           struct pane_singleton_change *c, char *why,
+                           size_t size)
+{
+    if (!singleton_is_used(&r->state) && !maintenance_is_on(&r->state) &&
+        role_report_of(n, r, n->env.node_id) == NULL) {
+        snprintf(why, size,
+                 "%s is neither an application nor a singleton. marmot status "
+                 "lists both",
+                 r->name);
+        return ERR_NOT_FOUND;
+    }
+    if (!features_enabled(n, FEATURE_MAINTENANCE)) {
+        snprintf(why, size,
+                 "not all nodes are known to support maintenance yet. Start or "
+                 "upgrade the other nodes");
+        return ERR_MISMATCH;
+    }
+    c->done = role_set_maintenance(n, r, c->kind == PANE_STOP);
+    return 0;
+}
+
 int singleton_command(struct node *n, struct pane_singleton_change *change,
                       char *why, size_t size)
 {
     uint64_t instance = singleton_pause_instance(change->token);
-    const struct role *r;
+    struct role *r;
 
     if (role_find(n, change->db) == NULL &&
         catalog_group(n, change->db) == NULL) {
-        snprintf(why, size, "this node has no database %s. See marmot list",
+        snprintf(why, size,
+                 "this node has no database %s. See marmot list, or marmot "
+                 "status for the names of applications",
                  change->db);
         return ERR_NOT_FOUND;
     }
@@ -111,6 +146,9 @@ int singleton_command(struct node *n, struct pane_singleton_change *change,
     case PANE_RESUME:
         change->done = role_resume(n, r, instance);
         return 0;
+    case PANE_STOP:
+    case PANE_START:
+        return set_maintenance(n, r, change, why, size);
     default:
         return retire(n, r, &change->done, why, size);
     }

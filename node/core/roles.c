@@ -12,9 +12,12 @@
 #include "node/core/send.h"
 #include "replication/lease/lease.h"
 #include "wire/features.h"
+#include "wire/maintenance.h"
 
 #define REPORT_AGAIN_US 500000u
 #define REPORT_VALID_US 2000000u
+#define APPLICATION_VALID_US 3000000u
+#define ENROLL_US 1000000u
 
 struct role *role_find(const struct node *n, const char *name)
 {
@@ -164,7 +167,8 @@ void roles_tick(struct node *n)
         next = role_after(n, &r->link);
         refresh(n, r);
         if (r->state.version == 0 && !role_is_held(n, r) &&
-            role_report_of(n, r, n->env.node_id) == NULL) {
+            role_report_of(n, r, n->env.node_id) == NULL &&
+            role_application(n, r) == NULL) {
             list_remove(&r->link);
             free(r);
         } else if (n->groups != NULL && is_left_behind(n, r)) {
@@ -199,6 +203,16 @@ void role_propose(struct node *n, const struct role *r,
     buf_init(&out, PACKET_BYTES_MAX);
     (void)entry_encode_singleton(&e, &out);
     (void)propose_entry(&n->env, r->shard, &out);
+}
+
+void role_request_database(struct node *n, struct role *r)
+{
+    struct database *db = catalog_find(n, r->name);
+
+    r->local.enroll_until_us = lease_clock_us(&n->env) + ENROLL_US;
+    if (db != NULL) {
+        db_wake(db);
+    }
 }
 
 bool roles_unavailable(const struct node *n, unsigned shard, char *why,
@@ -249,17 +263,18 @@ bool role_pause(struct node *n, const struct role *r, uint64_t instance)
     bool held = role_is_held(n, r);
 
     if (held && next.instance != instance) {
-        if (!singleton_is_paused(&next) &&
+        if (!singleton_is_paused(&next) && !maintenance_is_on(&next) &&
             next.successor != SINGLETON_FOR_PAUSE) {
             role_propose_phase(n, r, SINGLETON_LEAVING, SINGLETON_FOR_PAUSE);
         }
         return false;
     }
     if (!held) {
-        next = (struct singleton){.generation = next.generation + 1,
-                                  .node = n->env.node_id,
-                                  .instance = instance,
-                                  .successor = next.node};
+        next = (struct singleton){
+            .generation = next.generation + 1,
+            .node = n->env.node_id,
+            .instance = instance,
+            .successor = maintenance_is_on(&next) ? next.successor : next.node};
     }
     next.phase = SINGLETON_HELD;
     next.renewal = lease_clock_us(&n->env);
@@ -273,6 +288,29 @@ bool role_resume(struct node *n, const struct role *r, uint64_t instance)
         return true;
     }
     role_propose_phase(n, r, SINGLETON_VACANT, r->state.successor);
+    return false;
+}
+
+/* ---- maintenance --------------------------------------------------------- */
+
+/* A holder is asked to leave, and a pause goes on. Otherwise a new generation
+ * records the change, which also deposes a holder whose lease has expired. */
+bool role_set_maintenance(struct node *n, struct role *r, bool on)
+{
+    struct singleton next = r->state;
+
+    if (maintenance_is_on(&next) == on && (!on || next.version != 0)) {
+        return true;
+    }
+    if (!role_is_held(n, r)) {
+        next = (struct singleton){.generation = next.generation + 1,
+                                  .node = next.node};
+    } else if (!singleton_is_paused(&next)) {
+        next.phase = SINGLETON_LEAVING;
+    }
+    next.successor = on ? SINGLETON_FOR_MAINTENANCE : next.node;
+    role_request_database(n, r);
+    role_propose(n, r, &next);
     return false;
 }
 
@@ -301,6 +339,8 @@ void role_report(struct node *n, struct role *r,
 
     if (until_us - own->until_us < REPORT_AGAIN_US &&
         own->report.serving == report->serving &&
+        own->report.details.application.state ==
+            report->details.application.state &&
         own->report.details.failed == report->details.failed &&
         (own->report.unfit[0] == '\0') == (report->unfit[0] == '\0')) {
         return;
@@ -355,6 +395,24 @@ const struct singleton_report *role_report_of(const struct node *n,
         }
     }
     return NULL;
+}
+
+void role_note_application(const struct node *n, struct role *r,
+                           const struct application_report *report)
+{
+    if (report->state != APPLICATION_UNKNOWN) {
+        r->local.application = *report;
+        r->local.application_until_us =
+            lease_clock_us(&n->env) + APPLICATION_VALID_US;
+    }
+}
+
+const struct application_report *role_application(const struct node *n,
+                                                  const struct role *r)
+{
+    return lease_clock_us(&n->env) < r->local.application_until_us
+               ? &r->local.application
+               : NULL;
 }
 
 bool role_is_served(const struct node *n, const struct role *r)

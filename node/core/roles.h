@@ -56,6 +56,9 @@ struct role {
         uint64_t unfit_since_us;    /* This is 0 while the host is fit. */
         uint64_t enroll_until_us;   /* The role waits for a database. */
         uint64_t log_full_until_us; /* The Raft log was full a moment ago. */
+        /* Unlike `hosts`, this is kept up to date without a majority too. */
+        struct application_report application;
+        uint64_t application_until_us;
         bool short_lease;   /* The supervisor may be counting a short lease. */
         bool read_only;     /* The program has lost a connection for writes. */
         struct stat denied; /* It was refused the file with these attributes. */
@@ -94,6 +97,8 @@ void roles_close(struct node *n);
 /* Proposes `next` as the successor of r->state. The proposal may be lost. */
 void role_propose(struct node *n, const struct role *r,
                   const struct singleton *next);
+/* Makes the cluster enroll the role's database, even if that has no file. */
+void role_request_database(struct node *n, struct role *r);
 void role_propose_phase(struct node *n, const struct role *r,
                         enum singleton_phase phase, uint64_t successor);
 /* Proposes the next step of a pause, or renews it. Returns true once the
@@ -101,6 +106,9 @@ void role_propose_phase(struct node *n, const struct role *r,
 bool role_pause(struct node *n, const struct role *r, uint64_t instance);
 /* Proposes to end a pause. Returns true once `instance` has lost the role. */
 bool role_resume(struct node *n, const struct role *r, uint64_t instance);
+/* Proposes to begin or end maintenance (wire/maintenance.h). Returns true once
+ * the role has that state. */
+bool role_set_maintenance(struct node *n, struct role *r, bool on);
 /* Proposes that the database has no singleton any more. */
 void role_retire(struct node *n, const struct role *r);
 
@@ -123,6 +131,12 @@ void roles_heard(struct node *n, uint64_t peer, const void *body, size_t len);
 const struct singleton_report *role_report_of(const struct node *n,
                                               const struct role *r,
                                               uint64_t id);
+/* Records what a supervisor of this host says about its application. */
+void role_note_application(const struct node *n, struct role *r,
+                           const struct application_report *report);
+/* Returns that report, or NULL if there is no recent one. */
+const struct application_report *role_application(const struct node *n,
+                                                  const struct role *r);
 /* Returns true if the holder reports that its program runs. */
 bool role_is_served(const struct node *n, const struct role *r);
 /* Returns where the active program gets forwarded connections. The port is 0

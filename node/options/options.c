@@ -255,6 +255,8 @@ int options_parse(struct options *o, int argc, char **argv, char *why,
         read_words(&p, argc, argv, options_take) != 0) {
         return -1;
     }
+    snprintf(o->config, sizeof o->config, "%s",
+             p.config != NULL ? p.config : "");
     return o->help ? 0 : finish(&p);
 }
 

@@ -67,6 +67,7 @@ struct options {
     bool rejoin;
     unsigned shards;
     bool shards_given;
+    char config[PATH_MAX]; /* This is the file of -config, or "". */
     char raft_path[PATH_MAX];
     bool replica;
     bool witness; /* The node is a voter that hosts no database. */

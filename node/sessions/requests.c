@@ -271,7 +271,8 @@ static void on_singleton(struct session *s, const struct session_message *m)
         s->is_helper = m->singleton.ready;
     } else if (!c->supervises && conn_may(c) != MAY_WRITE) {
         refuse_user(s, "write");
-    } else if (!c->supervises && !db_env_may_write(s->db->env)) {
+    } else if (!c->supervises && !db_env_may_write(s->db->env) &&
+               !singleton_is_companion(m)) {
         session_refuse(s, REASON_READONLY,
                        "this node is a read-only replica. Run the program on "
                        "the hosts of voters");

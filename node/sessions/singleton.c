@@ -3,12 +3,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/sessions/freshness.h"
 #include "node/sessions/singleton_fence.h"
 #include "node/sessions/singleton_fitness.h"
+#include "replication/commit/idle_writer.h"
 #include "replication/lease/lease.h"
 #include "wire/features.h"
+#include "wire/maintenance.h"
 
 /* A host gives up the role after it has been unfit for this long. */
 #define UNFIT_US 2000000u
@@ -18,6 +21,10 @@
 #define RENAMING_US 3000000u
 /* A stopping node waits at most this long for long leases. */
 #define LENGTHEN_US 1000000u
+
+/* A write transaction may be a migration if it is this old, and its program
+ * has used the processor within that time. */
+#define MIGRATION_US 2000000u
 
 /* A full Raft log frees its reserve, and then works again for moments. */
 #define LOG_FULL_US 5000000u
@@ -151,6 +158,7 @@ static void assess_host(struct database *db, struct role *r,
         answer->unfit = note_fitness(db, &r->local, fitness);
         answer->restart = answer->ready && asked->active_ms != 0 &&
                           r->local.read_only && !renaming;
+        role_note_application(n, r, &details->application);
         report_host(n, r, asked, details, answer);
     }
     /* Nodes of earlier releases do not report their standbys. */
@@ -163,13 +171,17 @@ static void assess_host(struct database *db, struct role *r,
 static void propose(struct database *db, struct role *r,
                     const struct session_singleton *asked)
 {
+    if (maintenance_is_on(&r->state)) {
+        /* This carries the state over to a database that has been recreated. */
+        (void)role_set_maintenance(db->env->data, r, true);
+    }
     if (!uuid_equal(&asked->db, &r->db) ||
-        asked->role.version != r->state.version + 1) {
+        asked->role.version != r->state.version + 1 ||
+        maintenance_is_on(&asked->role) != maintenance_is_on(&r->state)) {
         return;
     }
     if (uuid_is_none(&r->db)) {
-        r->local.enroll_until_us = lease_clock_us(db->env) + REQUEST_VALID_US;
-        db_wake(db);
+        role_request_database(db->env->data, r);
     } else {
         role_propose(db->env->data, r, &asked->role);
     }
@@ -207,13 +219,44 @@ static uint8_t required_directories(const struct node *n, const struct role *r)
     return most;
 }
 
-static void append_details(const struct node *n, struct role *r,
+static bool is_migrating(struct node *n)
+{
+    for_each_active (db, n) {
+        const struct session *writer = session_writing(db);
+
+        if (writer != NULL && !writer->is_helper &&
+            writer->turn == TURN_OWNED &&
+            db_now(db) - writer->since_us >= MIGRATION_US &&
+            writer_idle_us(db) < MIGRATION_US) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The databases are searched only while the application does not work. */
+static struct application_report advise_recovery(struct node *n,
+                                                 const struct role *r)
+{
+    const struct singleton_report *holder = role_report_of(n, r, r->state.node);
+    bool works = role_is_served(n, r) &&
+                 (holder->details.application.works ||
+                  holder->details.application.state == APPLICATION_UNKNOWN);
+
+    return (struct application_report){
+        .works = works,
+        .migrating = !works && r->state.node == n->env.node_id &&
+                     role_is_served(n, r) && is_migrating(n)};
+}
+
+static void append_details(struct node *n, struct role *r,
                            struct session_singleton *answer, struct buf *text)
 {
     struct singleton_details details = {
         .forward = role_forward_target(n, r),
         .directories = required_directories(n, r),
-        .short_lease = advises_short_lease(n, r)};
+        .short_lease = advises_short_lease(n, r),
+        .application = advise_recovery(n, r)};
 
     r->local.short_lease = details.short_lease || singleton_is_short(&r->state);
     (void)buf_append(text, answer->why, answer->why_len);
@@ -240,13 +283,21 @@ void singleton_request(struct session *s, const struct session_message *m)
         r->local.log_full_until_us = lease_clock_us(db->env) + LOG_FULL_US;
     }
     if (roles_unavailable(n, db->group, why, sizeof why)) {
+        if (r != NULL) {
+            role_note_application(n, r, &details.application);
+        }
         session_refuse(s, REASON_BUSY, why);
         return;
     }
     r = role_get(n, db->m != NULL ? db->m->name : db->name);
     answer.singleton = (struct session_singleton){
         .db = r->db, .role = r->state, .node = n->env.node_id};
-    assess_host(db, r, &m->singleton, &details, &answer.singleton, why);
+    if (details.application.needs_no_role) {
+        role_note_application(n, r, &details.application);
+        report_host(n, r, &m->singleton, &details, &answer.singleton);
+    } else {
+        assess_host(db, r, &m->singleton, &details, &answer.singleton, why);
+    }
     propose(db, r, &m->singleton);
     if (m->kind == SESSION_SINGLETON) {
         /* This supervisor gives up at once if the host is not ready. */
@@ -260,6 +311,15 @@ void singleton_request(struct session *s, const struct session_message *m)
     }
     db->env->session_send(n, s, &answer);
     buf_close(&text);
+}
+
+bool singleton_is_companion(const struct session_message *m)
+{
+    struct singleton_details details;
+
+    return singleton_details_decode(m->singleton.why, m->singleton.why_len,
+                                    &details) &&
+           details.application.name[0] != '\0';
 }
 
 bool singleton_delays_stop(struct node *n)

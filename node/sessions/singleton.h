@@ -13,6 +13,10 @@
  * user's permissions. */
 void singleton_request(struct session *s, const struct session_message *m);
 
+/* Returns true if a companion has sent that message. It also watches units on
+ * the host of a read-only replica, which never takes the role. */
+bool singleton_is_companion(const struct session_message *m);
+
 /* Returns true while a stopping node waits for the active supervisors of this
  * host to get a long lease. */
 bool singleton_delays_stop(struct node *n);

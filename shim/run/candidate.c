@@ -1,5 +1,7 @@
 #include "shim/run/candidate.h"
 
+#include "wire/maintenance.h"
+
 #define RENEW_US 1000000u
 #define SHORT_RENEW_US 250000u
 #define PROPOSE_AGAIN_US 300000u
@@ -102,7 +104,8 @@ static bool decide_as_holder(const struct candidate *c, uint64_t now_us,
         return true;
     }
     if (next->phase == SINGLETON_HELD && c->seen.has_standby &&
-        (c->seen.unfit || c->lacks_space || is_start_overdue(c, now_us))) {
+        (c->seen.unfit || c->lacks_space || c->failing ||
+         is_start_overdue(c, now_us))) {
         next->phase = SINGLETON_REQUESTED;
         return true;
     }
@@ -134,7 +137,7 @@ static bool decide_as_standby(const struct candidate *c, uint64_t now_us,
 {
     uint64_t node = c->seen.node;
 
-    if (c->running || c->exiting || !c->seen.ready) {
+    if (c->running || c->exiting || !c->seen.ready || maintenance_is_on(next)) {
         return false;
     }
     /* A successor may still be copying the last files of its predecessor. */

@@ -7,8 +7,8 @@
  *      +--------holder releases------------------ LEAVING <--------+
  *
  * Only a fit host takes or accepts the role. A holder requests a switchover
- * itself if it is unfit, lacks space for its files, or cannot start the program
- * in time. It therefore keeps the role if no other host can do better.
+ * itself if it is unfit, lacks space for its files, or cannot make the program
+ * start or work. It therefore keeps the role if no other host can do better.
  *
  * The holder counts its lease from the time at which it asked for a renewal.
  * A standby counts from the later time at which it saw that renewal, and takes
@@ -36,7 +36,8 @@ struct candidate {
     bool wants_short;      /* The node advises a short lease. */
     bool running;          /* A process of that generation may still exist. */
     bool started;          /* Its program no longer waits for the write lock. */
-    bool lacks_program;    /* This host could not execute the program. */
+    bool lacks_program;    /* The program could not start or work here. */
+    bool failing;          /* It runs here, but a restart did not help it. */
     bool lacks_files;      /* The directories of -files are not current. */
     bool lacks_space;      /* The disk of one of them takes no writes. */
     uint64_t taken_us;     /* When the present generation was first seen. */

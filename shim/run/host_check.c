@@ -137,24 +137,24 @@ static bool is_same_file(const struct stat *a, const struct stat *b)
            a->st_ctim.tv_nsec == b->st_ctim.tv_nsec;
 }
 
-bool host_check_program(struct host_check *h, const char *program)
+bool host_check_program(struct host_program *h, const char *program)
 {
     char path[PATH_MAX];
     const char *why;
     struct stat st;
 
     if (!program_file_find(program, path) || stat(path, &st) != 0) {
-        h->program = (struct stat){0};
-        snprintf(h->program_problem, sizeof h->program_problem,
+        h->file = (struct stat){0};
+        snprintf(h->problem, sizeof h->problem,
                  "the program is missing or not executable");
-    } else if (!is_same_file(&st, &h->program)) {
-        h->program = st;
-        h->program_problem[0] = '\0';
+    } else if (!is_same_file(&st, &h->file)) {
+        h->file = st;
+        h->problem[0] = '\0';
         why = unfiltered_is_required() ? unfiltered_obstacle(path) : NULL;
         if (why != NULL) {
-            snprintf(h->program_problem, sizeof h->program_problem,
+            snprintf(h->problem, sizeof h->problem,
                      "the program %s. " PROGRAM_FILE_REMEDY, why);
         }
     }
-    return h->program_problem[0] == '\0';
+    return h->problem[0] == '\0';
 }

@@ -15,8 +15,12 @@ struct host_check {
     struct caller user;
     bool knows_user;
     uint64_t search_at_us;
-    struct stat program; /* This file of the program was examined last. */
-    char program_problem[320];
+};
+
+/* A zeroed one is valid. */
+struct host_program {
+    struct stat file; /* This file of the program was examined last. */
+    char problem[320];
 };
 
 /* Returns 0 if the program could write the database at the absolute `path`, and
@@ -24,8 +28,8 @@ struct host_check {
 int host_check_database(struct host_check *h, const char *path, pid_t instance);
 void host_check_close(struct host_check *h);
 
-/* Returns false, with the reason in h->program_problem, if execvp() would not
+/* Returns false, with the reason in h->problem, if execvp() would not
  * find `program` or this kernel cannot replicate it. */
-bool host_check_program(struct host_check *h, const char *program);
+bool host_check_program(struct host_program *h, const char *program);
 
 #endif

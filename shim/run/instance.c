@@ -24,8 +24,9 @@
  * the role's own database even while an earlier release keeps the cluster from
  * using node/sessions/singleton_fence.h. A database without content has no file
  * to lock, and the program must be the one that creates it. */
-static void wait_for_current_copy(const char *path, int messages)
+void instance_await_turn(const char *path, int messages, int gate)
 {
+    struct pollfd opened = {.fd = gate, .events = POLLIN};
     struct role_link link;
     bool reported = false;
     int rv;
@@ -42,12 +43,13 @@ static void wait_for_current_copy(const char *path, int messages)
         (void)poll(NULL, 0, RETRY_MS);
     }
     role_link_close(&link);
+    while (gate >= 0 && poll(&opened, 1, -1) != 1) {
+    }
 }
 
 static int run_child(const struct instance_options *o, pid_t parent,
                      int preparing, struct signal_link *link)
 {
-    struct pollfd gate = {.fd = o->gate, .events = POLLIN};
     char db[UUID_TEXT_BYTES], value[UUID_TEXT_BYTES + 24];
 
     prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -57,9 +59,7 @@ static int run_child(const struct instance_options *o, pid_t parent,
     service_adopt(o->service);
     (void)setrlimit(RLIMIT_NOFILE, &o->files);
     sigprocmask(SIG_SETMASK, o->signals, NULL);
-    wait_for_current_copy(o->path, o->messages);
-    while (o->gate >= 0 && poll(&gate, 1, -1) != 1) {
-    }
+    instance_await_turn(o->path, o->messages, o->gate);
     close(preparing);
     uuid_text(&o->db, db);
     snprintf(value, sizeof value, "%" PRIu64 ":%s", o->generation, db);

@@ -44,6 +44,10 @@ struct instance {
     struct signal_link *link; /* Owned; NULL after instance_end_leftovers(). */
 };
 
+/* Blocks until a run may start: its predecessor has no transaction in the
+ * database at `path`, and `gate` is readable or -1. */
+void instance_await_turn(const char *path, int messages, int gate);
+
 /* Starts a child that waits until the local copy is current, and then runs the
  * program as `marmot run` does. Returns 0 or -errno. */
 int instance_start(struct instance *i, const struct instance_options *options);

@@ -85,6 +85,7 @@ void routing_update(struct routing *r, const struct candidate *c, bool active,
     struct forwarder_status status;
 
     if (!is_enabled(r)) {
+        report->starting = false;
         return;
     }
     forwarder_direct(

@@ -54,7 +54,7 @@ int run_program(char *const argv[], pid_t owner, struct signal_link *link,
                 _Atomic pid_t *pid);
 
 /* Like marmot_preload_run(), but runs the program only while this host has the
- * singleton role (singleton.c). */
+ * singleton role (singleton.c). A companion passes NULL for `argv`. */
 __attribute__((visibility("default"))) int marmot_preload_supervise(
     const struct singleton_options *options, char *const argv[]);
 

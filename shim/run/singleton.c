@@ -1,8 +1,9 @@
-/* `marmot run -singleton`: runs the program only while this host has the role.
+/* The supervisor of `marmot run -singleton` and of a companion: it runs a
+ * workload (workload.h) only while this host has the role.
  *
- * The supervisor polls its node for the role, lets candidate.h decide, and
- * starts and stops the program (instance.h). Nothing here waits for the node
- * near the end of the lease, so the signals come on time even if it hangs. */
+ * The supervisor polls its node for the role, and lets candidate.h decide.
+ * Nothing here waits for the node near the end of the lease, so the signals
+ * come on time even if it hangs. */
 #include <errno.h>
 #include <inttypes.h>
 #include <libgen.h>
@@ -20,15 +21,18 @@
 #include "base/err.h"
 #include "base/local_files.h"
 #include "shim/no_sqlite.h"
+#include "shim/run/application_monitor.h"
 #include "shim/run/candidate.h"
 #include "shim/run/host_check.h"
-#include "shim/run/instance.h"
 #include "shim/run/messages.h"
 #include "shim/run/mirror_link.h"
+#include "shim/run/role_link.h"
 #include "shim/run/routing.h"
 #include "shim/run/run.h"
+#include "shim/run/workload.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/shared/path.h"
+#include "wire/maintenance.h"
 
 #define ASK_US 100000u
 /* After a proposal and before a start, the answer is expected soon. */
@@ -42,28 +46,29 @@
 /* An announcement is repeated, and must not delay the program's signals. */
 #define ANNOUNCE_MS 50
 #define LIST_FILES_MS 300u
-#define WATCHDOG_US 500000u
 
 struct supervisor {
-    struct instance_options options;
-    uint64_t grace_us; /* The time between SIGTERM and SIGKILL. */
+    const struct singleton_options *options;
+    const char *path; /* This is the resolved path of the database. */
+    struct workload *workload;
+    struct singleton_instance instance; /* The last run belongs to it. */
+    uint64_t started_us;                /* That run began at this time. */
     struct candidate candidate;
     struct role_link link;
-    struct instance instance;
     struct host_check host;
-    struct service service;
     struct routing routing;
     struct mirror_link mirror;
-    struct bystanders bystanders;
+    struct application_monitor monitor;
     struct singleton_details details; /* Each request reports them. */
-    uint64_t started_us; /* The last instance was started at this time. */
+    const char *lacks; /* The workload could not start for this reason. */
     int signals;
     int messages; /* This is the queue of messages.h. */
-    uint64_t ask_at_us, watchdog_at_us;
+    uint64_t ask_at_us;
     bool sent_active; /* The last request was sent while the program served. */
+    enum application_state sent_state;
     struct {
         bool by_supervisor;  /* The supervisor goes on as a standby. */
-        bool leftovers_told; /* The remaining processes have got SIGTERM. */
+        bool exit_noted;     /* The workload's exit has been handled. */
         bool files_listed;   /* details.local_files is valid. */
         uint64_t kill_at_us; /* 0 until the program is being stopped. */
     } stop;
@@ -77,7 +82,7 @@ __attribute__((format(printf, 2, 3))) static void report(struct supervisor *s,
                                                          const char *format,
                                                          ...)
 {
-    char line[sizeof s->reported], status[sizeof line + 16];
+    char line[sizeof s->reported];
     va_list args;
 
     va_start(args, format);
@@ -85,9 +90,7 @@ __attribute__((format(printf, 2, 3))) static void report(struct supervisor *s,
     va_end(args);
     if (strcmp(line, s->reported) != 0) {
         memcpy(s->reported, line, sizeof line);
-        messages_print(s->messages, s->options.path, line);
-        snprintf(status, sizeof status, "STATUS=%s", line);
-        service_notify(&s->service, status);
+        messages_print(s->messages, s->path, line);
     }
 }
 
@@ -112,15 +115,15 @@ static void on_failure(struct supervisor *s, int rv)
            s->link.why);
     /* In the directory of -db-dir, a new or dropped database has no socket. */
     if (rv == ERR_NOT_FOUND) {
-        (void)guest_folder_tell_within(s->options.path, ANNOUNCE_MS,
-                                       s->link.why, sizeof s->link.why);
+        (void)guest_folder_tell_within(s->path, ANNOUNCE_MS, s->link.why,
+                                       sizeof s->link.why);
     }
 }
 
-static bool is_active(struct supervisor *s)
+static bool is_active(const struct supervisor *s)
 {
-    return s->candidate.running && s->instance.pid != 0 &&
-           s->stop.kill_at_us == 0 && instance_has_started(&s->instance);
+    return s->candidate.running && s->workload->started &&
+           !s->workload->exited && s->stop.kill_at_us == 0;
 }
 
 /* Returns why this host accepts no switchover although it may be fit, or "". */
@@ -129,10 +132,12 @@ static const char *obstacle(const struct supervisor *s, uint64_t now)
     const struct candidate *c = &s->candidate;
 
     if (s->routing.drain_until_us != 0) {
-        return "marmot run is exiting";
+        return s->options->companion.application != NULL
+                   ? "the companion is exiting"
+                   : "marmot run is exiting";
     }
     if (c->lacks_program) {
-        return s->host.program_problem;
+        return s->lacks;
     }
     if (c->lacks_space && !c->running) {
         return "the disk of -files is full or read-only";
@@ -151,15 +156,19 @@ static void ask(struct supervisor *s, uint64_t now)
     struct candidate *c = &s->candidate;
     struct session_singleton request = {
         .db = c->seen.db,
-        .origin = s->options.db,
-        .error = (uint16_t)host_check_database(&s->host, s->options.path,
-                                               s->instance.pid)};
+        .origin = s->instance.db,
+        .error =
+            (uint16_t)host_check_database(&s->host, s->path, s->workload->pid)};
     uint64_t until = candidate_terminate_at_us(c);
     bool soon;
     int rv;
 
-    c->lacks_program =
-        !c->running && !host_check_program(&s->host, s->options.argv[0]);
+    s->lacks = c->running ? NULL
+               : recovery_refuses_role(&s->monitor.recovery, now)
+                   ? "the application has failed here even after a restart, "
+                     "and has not worked on another host for 45 s since"
+                   : s->workload->obstacle(s->workload);
+    c->lacks_program = s->lacks != NULL;
     c->lacks_files = mirror_link_lacks_files(&s->mirror, now);
     c->lacks_space = s->mirror.report.lacks_space;
     request.why = obstacle(s, now);
@@ -169,7 +178,9 @@ static void ask(struct supervisor *s, uint64_t now)
     if (s->sent_active && until > now) {
         request.active_ms = (uint32_t)((until - now) / 1000);
     }
-    soon = candidate_propose(c, now, &request.role) ||
+    s->sent_state = s->details.application.state;
+    soon = (!s->options->companion.needs_no_role &&
+            candidate_propose(c, now, &request.role)) ||
            (candidate_holds(c) && !c->running);
     s->ask_at_us = now + (soon ? ASK_SOON_US : ASK_US);
     rv = role_link_ask(&s->link, &request, &s->details);
@@ -183,7 +194,8 @@ static void ask(struct supervisor *s, uint64_t now)
 static bool is_request_due(struct supervisor *s, uint64_t now)
 {
     return !s->link.asked &&
-           (now >= s->ask_at_us || is_active(s) != s->sent_active);
+           (now >= s->ask_at_us || is_active(s) != s->sent_active ||
+            s->details.application.state != s->sent_state);
 }
 
 static const char *first_problem(const struct singleton_details *d)
@@ -204,6 +216,11 @@ static void report_role(struct supervisor *s)
         report(s, "active, but this host is not fit: %s", c->seen.why);
     } else if (first_problem(&s->details) != NULL) {
         report(s, "%s", first_problem(&s->details));
+    } else if (s->details.application.state == APPLICATION_STOPPED) {
+        report(s, "stopped for maintenance. marmot resume starts it again");
+    } else if (s->options->companion.needs_no_role) {
+        report(s, maintenance_is_on(&c->seen.role) ? "stopping for maintenance"
+                                                   : "running");
     } else if (is_active(s)) {
         report(s, "active, generation %" PRIu64, c->generation);
     } else if (c->running || c->exiting) {
@@ -233,7 +250,7 @@ static void list_local_files(struct supervisor *s)
         s->details.local_files[0] = '\0';
     } else if (!s->stop.files_listed) {
         s->stop.files_listed = true;
-        snprintf(directory, sizeof directory, "%s", s->options.path);
+        snprintf(directory, sizeof directory, "%s", s->path);
         local_files_list(dirname(directory), LIST_FILES_MS,
                          s->details.local_files, sizeof s->details.local_files);
     }
@@ -257,6 +274,7 @@ static void receive(struct supervisor *s)
     c->wants_short = details.short_lease;
     s->routing.remote = details.forward;
     s->mirror.required = details.directories;
+    s->monitor.answer = details.application;
     list_local_files(s);
     report_role(s);
 }
@@ -265,14 +283,16 @@ static void receive(struct supervisor *s)
 
 static void start(struct supervisor *s)
 {
+    struct workload *w = s->workload;
     int rv;
 
-    s->options.db = s->candidate.seen.db;
-    s->options.generation = s->candidate.generation;
+    s->instance = (struct singleton_instance){s->candidate.seen.db,
+                                              s->candidate.generation};
+    w->started = w->exited = w->expired = w->ended = false;
     s->started_us = clock_boot_us();
     memset(&s->stop, 0, sizeof s->stop);
     mirror_link_begin_run(&s->mirror, &s->candidate);
-    rv = instance_start(&s->instance, &s->options);
+    rv = w->start(w, &s->instance);
     if (rv != 0) {
         report(s, "cannot start the program: %s", err_str(rv));
         s->candidate.running = false;
@@ -281,9 +301,14 @@ static void start(struct supervisor *s)
 }
 
 /* Returns the reason to stop the program now, or NULL. */
-static const char *reason_to_stop(const struct candidate *c, uint64_t now)
+static const char *reason_to_stop(const struct supervisor *s, uint64_t now)
 {
+    const struct candidate *c = &s->candidate;
+
     if (now < candidate_terminate_at_us(c)) {
+        if (s->monitor.recovery.action == RECOVERY_RESTART) {
+            return "it does not work, so it is restarted";
+        }
         if (c->seen.restart) {
             return "a connection of it can no longer write, so it is restarted";
         }
@@ -297,6 +322,12 @@ static const char *reason_to_stop(const struct candidate *c, uint64_t now)
     }
     if (c->seen.role.successor == SINGLETON_FOR_PAUSE) {
         return "a database is about to be restored";
+    }
+    if (maintenance_is_on(&c->seen.role)) {
+        return "marmot stop has begun maintenance";
+    }
+    if (c->failing) {
+        return "a standby takes over, because a restart has not helped";
     }
     if (c->lacks_space) {
         return "a standby takes over, because a disk of the mirrored files is "
@@ -318,18 +349,19 @@ static const char *reason_to_stop(const struct candidate *c, uint64_t now)
 static uint64_t grace_us(const struct supervisor *s)
 {
     const struct session_singleton *seen = &s->candidate.seen;
+    uint64_t us = s->options->grace_s * UINT64_C(1000000);
+    bool hurries = seen->unfit || seen->restart ||
+                   s->monitor.recovery.action != RECOVERY_NONE;
 
-    return (seen->unfit || seen->restart) && s->grace_us > UNFIT_GRACE_US
-               ? UNFIT_GRACE_US
-               : s->grace_us;
+    return hurries && us > UNFIT_GRACE_US ? UNFIT_GRACE_US : us;
 }
 
 /* The supervisor exits with its program, so the nodes count failed starts. */
 static void note_failed_start(struct supervisor *s, uint64_t now)
 {
-    int status = s->instance.status;
+    int status = s->workload->status;
 
-    s->details.failed = s->options.generation;
+    s->details.failed = s->instance.generation;
     snprintf(s->details.failure, sizeof s->details.failure, "%s %d after %u s",
              WIFEXITED(status) ? "exited with status" : "was killed by signal",
              WIFEXITED(status) ? WEXITSTATUS(status) : WTERMSIG(status),
@@ -338,53 +370,51 @@ static void note_failed_start(struct supervisor *s, uint64_t now)
 
 static void on_program_exit(struct supervisor *s, uint64_t now)
 {
+    s->stop.by_supervisor |= s->workload->expired;
     if (!s->stop.by_supervisor && !s->candidate.exiting &&
         now - s->started_us < SINGLETON_STABLE_US) {
         note_failed_start(s, now);
     }
     if (!s->stop.by_supervisor) {
-        exit_with(s, s->instance.status);
+        exit_with(s, s->workload->status);
     }
     if (s->stop.kill_at_us == 0) {
         s->stop.kill_at_us = now + LEFTOVERS_US;
     }
-    s->stop.leftovers_told = true;
-    mirror_link_note_exit(&s->mirror, s->instance.status);
-    instance_end_leftovers(&s->instance, &s->bystanders);
+    s->stop.exit_noted = true;
+    mirror_link_note_exit(&s->mirror, s->workload->status);
 }
 
 static void watch_program(struct supervisor *s, uint64_t now)
 {
-    bool all_exited = instance_reap(&s->instance, &s->bystanders);
+    struct workload *w = s->workload;
     const char *reason;
 
-    s->candidate.started = instance_has_started(&s->instance);
-    if (s->instance.pid == 0 && !s->stop.leftovers_told) {
+    s->candidate.started = w->started;
+    if (w->exited && !s->stop.exit_noted) {
         on_program_exit(s, now);
     }
-    if (all_exited && !mirror_link_end_run(&s->mirror, &s->candidate, now)) {
+    if (w->ended && !mirror_link_end_run(&s->mirror, &s->candidate, now)) {
         return;
     }
-    if (all_exited) {
+    if (w->ended) {
         s->candidate.running = false;
         s->ask_at_us = 0;
         return;
     }
-    if (s->stop.kill_at_us == 0 &&
-        (reason = reason_to_stop(&s->candidate, now)) != NULL) {
+    if (s->stop.kill_at_us == 0 && (reason = reason_to_stop(s, now)) != NULL) {
         report(s, "stopping the program: %s", reason);
         s->stop.by_supervisor = true;
         s->stop.kill_at_us = now + grace_us(s);
-        instance_terminate(&s->instance);
+        w->terminate(w);
     }
     if (s->stop.kill_at_us != 0 &&
         (now >= s->stop.kill_at_us ||
          now >= candidate_kill_at_us(&s->candidate))) {
-        instance_signal_all(SIGKILL, &s->bystanders);
+        w->kill(w);
     }
 }
 
-/* A standby ignores signals such as SIGHUP, which ask a program to reload. */
 static void on_signal(struct supervisor *s, const struct signalfd_siginfo *info,
                       uint64_t now)
 {
@@ -394,27 +424,33 @@ static void on_signal(struct supervisor *s, const struct signalfd_siginfo *info,
     if (number == SIGCHLD) {
         return;
     }
-    if (s->instance.pid != 0 && (ends || instance_has_started(&s->instance))) {
-        instance_forward(&s->instance, info);
-    }
+    s->workload->signal(s->workload, info, ends);
     if (ends && !s->candidate.exiting) {
         exit_with(s, number);
     }
     if (number == SIGTERM && s->candidate.running && s->stop.kill_at_us == 0) {
-        s->stop.kill_at_us = now + s->grace_us;
+        s->stop.kill_at_us = now + s->options->grace_s * UINT64_C(1000000);
     }
 }
 
 /* ---- the loop ------------------------------------------------------------ */
 
-/* The program feeds the service manager's watchdog only while it runs. */
-static void feed_watchdog(struct supervisor *s, uint64_t now)
+static void tell_workload(struct supervisor *s)
 {
-    if (!is_active(s) && now >= s->watchdog_at_us &&
-        getenv("WATCHDOG_USEC") != NULL) {
-        service_notify(&s->service, "WATCHDOG=1");
-        s->watchdog_at_us = now + WATCHDOG_US;
-    }
+    const struct candidate *c = &s->candidate;
+    const char *problem = s->details.problems[SINGLETON_PROBLEM_APPLICATION];
+    struct workload_news news = {
+        .kill_at_us = c->running ? candidate_kill_at_us(c) : 0,
+        .active = is_active(s),
+        .replaced = s->stop.by_supervisor,
+        .maintenance = c->seen.node == 0 ? COMPANION_MAINTENANCE_UNKNOWN
+                       : maintenance_is_on(&c->seen.role)
+                           ? COMPANION_MAINTENANCE_ON
+                           : COMPANION_MAINTENANCE_OFF,
+        .state = s->details.application.state,
+        .text = problem[0] != '\0' ? problem : s->reported};
+
+    s->workload->tell(s->workload, &news);
 }
 
 static bool is_done(struct supervisor *s, uint64_t now)
@@ -434,51 +470,52 @@ static bool is_done(struct supervisor *s, uint64_t now)
 
 static void wait_for_events(struct supervisor *s, uint64_t now)
 {
-    int preparing = s->candidate.running ? s->instance.preparing : -1;
+    const int *fds = s->workload->descriptors;
     struct pollfd p[] = {{.fd = s->signals, .events = POLLIN},
                          {.fd = s->link.fd, .events = POLLIN},
-                         {.fd = s->service.relay, .events = POLLIN},
-                         {.fd = preparing, .events = POLLIN},
-                         {.fd = s->mirror.fd, .events = POLLIN}};
+                         {.fd = fds[0], .events = POLLIN},
+                         {.fd = fds[1], .events = POLLIN},
+                         {.fd = s->mirror.fd, .events = POLLIN},
+                         check_descriptor(&s->monitor.check)};
     uint64_t wait_us = s->link.asked        ? ASK_US / 2
                        : s->ask_at_us > now ? s->ask_at_us - now
                                             : 0;
     struct signalfd_siginfo info;
 
-    (void)poll(p, 5, (int)((wait_us + 999) / 1000));
+    (void)poll(p, sizeof p / sizeof *p, (int)((wait_us + 999) / 1000));
     while (read(s->signals, &info, sizeof info) == (ssize_t)sizeof info) {
         on_signal(s, &info, clock_boot_us());
     }
-    if (s->stop.by_supervisor) {
-        service_discard(&s->service); /* STOPPING=1 would stop the service */
-    } else {
-        service_forward(&s->service, s->instance.pid);
-    }
     if (p[1].revents != 0) {
         receive(s);
-    }
-    if (p[3].revents != 0) {
-        (void)instance_has_started(&s->instance); /* closes the pipe */
     }
 }
 
 static void supervise_role(struct supervisor *s)
 {
+    struct candidate *c = &s->candidate;
+
     for (;;) {
         uint64_t now = clock_boot_us();
 
-        if (candidate_start(&s->candidate, now)) {
+        if (candidate_start(c, now)) {
             start(s);
         }
-        if (s->candidate.running) {
+        s->workload->poll(s->workload);
+        if (c->running) {
             watch_program(s, now);
         }
         if (is_done(s, now)) {
             return;
         }
-        mirror_link_update(&s->mirror, &s->candidate, now, &s->details);
-        routing_update(&s->routing, &s->candidate, is_active(s), &s->details);
-        feed_watchdog(s, now);
+        if (!s->options->companion.needs_no_role) {
+            mirror_link_update(&s->mirror, c, now, &s->details);
+        }
+        routing_update(&s->routing, c, is_active(s), &s->details);
+        application_monitor_update(&s->monitor, c, is_active(s), now,
+                                   &s->details);
+        c->failing = c->running && s->monitor.recovery.action == RECOVERY_MOVE;
+        tell_workload(s);
         if (is_request_due(s, now)) {
             ask(s, now);
         }
@@ -498,14 +535,19 @@ static int prepare(struct supervisor *s, sigset_t *program_signals)
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, program_signals);
     signal(SIGCHLD, SIG_DFL); /* if it were ignored, exits would be missed */
-    s->bystanders.mirror = &s->mirror.pid;
-    bystanders_find(&s->bystanders);
     s->messages = messages_open();
     if (s->messages < 0) {
         return s->messages;
     }
     s->signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
-    return s->signals < 0 ? -errno : service_open(&s->service);
+    if (s->signals < 0) {
+        return -errno;
+    }
+    return s->workload->open(
+        s->workload, &(struct workload_setup){.path = s->path,
+                                              .messages = s->messages,
+                                              .signals = program_signals,
+                                              .mirror = &s->mirror});
 }
 
 static void serve(struct supervisor *s, const struct forward_ports *ports)
@@ -520,8 +562,6 @@ static void serve(struct supervisor *s, const struct forward_ports *ports)
         exit_with(s, EXIT_FAILURE << 8);
         return;
     }
-    /* A standby may never start its program, and systemd must not wait. */
-    service_notify(&s->service, "READY=1");
     supervise_role(s);
     routing_close(&s->routing);
 }
@@ -545,62 +585,34 @@ static char *wait_for_directory(const char *database)
     return path;
 }
 
-static int run_singleton(const struct singleton_options *options,
-                         char *const argv[])
+int singleton_supervise(const struct singleton_options *options,
+                        struct workload *w)
 {
-    struct supervisor s = {.grace_us = (uint64_t)options->grace_s * 1000000u};
-    const char *database = options->database;
-    char *path = wait_for_directory(database);
+    char *path = wait_for_directory(options->database);
+    struct supervisor s = {.options = options, .path = path, .workload = w};
     sigset_t program_signals;
     int rv = path == NULL ? -ENOMEM : prepare(&s, &program_signals);
 
     rv = rv != 0 ? rv : mirror_link_open(&s.mirror, path, options->mirror_argv);
     if (rv != 0) {
-        fprintf(stderr, "marmot: singleton %s: %s\n", database, err_str(rv));
+        fprintf(stderr, "marmot: singleton %s: %s\n", options->database,
+                err_str(rv));
         free(path);
         return EXIT_FAILURE;
     }
-    s.options = (struct instance_options){.argv = argv,
-                                          .path = path,
-                                          .messages = s.messages,
-                                          .gate = s.mirror.gate,
-                                          .program = s.mirror.program,
-                                          .signals = &program_signals,
-                                          .service = &s.service};
-    (void)getrlimit(RLIMIT_NOFILE, &s.options.files);
     no_sqlite();
     role_link_init(&s.link, path);
+    application_monitor_init(&s.monitor, options, w);
     serve(&s, &options->forward);
     if (mirror_link_warn_at_exit(&s.mirror, s.messages)) {
         s.status = EXIT_FAILURE << 8;
     }
+    application_monitor_close(&s.monitor);
     mirror_link_close(&s.mirror);
     role_link_close(&s.link);
     host_check_close(&s.host);
-    service_close(&s.service);
+    w->close(w);
     messages_close(s.messages);
     free(path);
     return exit_like(s.status);
-}
-
-int marmot_preload_supervise(const struct singleton_options *options,
-                             char *const argv[])
-{
-    if (options->size != sizeof *options) {
-        fputs(
-            "marmot: this command and its libmarmot-preload.so have different "
-            "versions. Install both again\n",
-            stderr);
-        return EXIT_FAILURE;
-    }
-    return run_singleton(options, argv);
-}
-
-int marmot_preload_singleton(const char *database, unsigned grace_s,
-                             char *const argv[])
-{
-    struct singleton_options options = {.database = database,
-                                        .grace_s = grace_s};
-
-    return run_singleton(&options, argv);
 }

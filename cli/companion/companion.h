@@ -1,0 +1,19 @@
+/* The commands of applications. */
+#ifndef CLI_COMPANION_COMPANION_H
+#define CLI_COMPANION_COMPANION_H
+
+#include "cli/internal.h"
+
+int companion_command(const struct call *c);
+int stop_command(const struct call *c);
+int resume_command(const struct call *c);
+
+/* Returns the name of the database that has the role of `name`, which is an
+ * application or already such a database. Returns NULL after printing an error.
+ * The caller frees the text. */
+char *application_find_role(const struct call *c, const char *name);
+
+/* Prints a line for each application in the document of /status. */
+void applications_print(const json_t *status);
+
+#endif

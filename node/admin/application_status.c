@@ -1,0 +1,121 @@
+#include "node/admin/application_status.h"
+
+#include "node/core/applications.h"
+#include "node/core/members.h"
+#include "pane/application.h"
+#include "pane/conditions.h"
+#include "wire/maintenance.h"
+
+struct listing {
+    void (*each)(void *arg, const struct pane_application *a);
+    void *arg;
+};
+
+static void list_silent(void *arg, const char *name)
+{
+    const struct listing *l = arg;
+
+    l->each(l->arg, &(struct pane_application){.name = name});
+}
+
+static void describe_others(const struct node *n, const struct role *r,
+                            struct pane_application *out)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        uint64_t id = n->members[i].id;
+        const struct singleton_report *report = role_report_of(n, r, id);
+        struct pane_application_host *host = &out->others[out->n_others];
+
+        if (id != n->env.node_id) {
+            host->node = id;
+            host->state = report != NULL ? report->details.application.state
+                                         : APPLICATION_UNKNOWN;
+            member_label(n, id, host->label);
+            out->n_others++;
+        }
+    }
+}
+
+void application_list(struct node *n,
+                      void (*each)(void *arg, const struct pane_application *a),
+                      void *arg)
+{
+    for_each_role (r, n) {
+        const struct application_report *report = role_application(n, r);
+        struct pane_application a = {.database = r->name};
+
+        if (report != NULL) {
+            a.name = report->name[0] != '\0' ? report->name : r->name;
+            a.state = report->state;
+            a.takes_requests = report->takes_requests;
+            describe_others(n, r, &a);
+            each(arg, &a);
+        }
+    }
+    applications_each_silent(n, list_silent, &(struct listing){each, arg});
+}
+
+/* ---- conditions ---------------------------------------------------------- */
+
+static void add_silent(void *found, const char *name)
+{
+    conditions_add(found, CONDITION_APPLICATION_UNWATCHED,
+                   "the companion of %1$s does not report to this node. See "
+                   "systemctl status " COMPANION_PREFIX "%1$s",
+                   name);
+}
+
+static const char *name_of(const struct node *n, const struct role *r)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        const struct singleton_report *host =
+            role_report_of(n, r, n->members[i].id);
+
+        if (host != NULL && host->details.application.name[0] != '\0') {
+            return host->details.application.name;
+        }
+    }
+    return r->name;
+}
+
+static void check_host(const struct node *n, const struct role *r, uint64_t id,
+                       struct conditions *found)
+{
+    const struct singleton_report *host = role_report_of(n, r, id);
+    const char *problem =
+        host != NULL ? host->details.problems[SINGLETON_PROBLEM_APPLICATION]
+                     : "";
+    char label[NODE_LABEL_BYTES];
+
+    if (problem[0] != '\0') {
+        enum application_state state = host->details.application.state;
+
+        conditions_add(found,
+                       state == APPLICATION_STARTING
+                           ? CONDITION_APPLICATION_STARTING
+                       : state == APPLICATION_FAILED && id == n->env.node_id
+                           ? CONDITION_APPLICATION_DOWN
+                           : CONDITION_APPLICATION_FAULT,
+                       "application %s on %s: %s", name_of(n, r),
+                       member_label(n, id, label), problem);
+    }
+}
+
+void application_conditions(struct node *n, struct conditions *found)
+{
+    for_each_role (r, n) {
+        if (maintenance_is_on(&r->state)) {
+            conditions_add(found, CONDITION_APPLICATION_STOPPED,
+                           "application %1$s is stopped for maintenance. To "
+                           "start it again, run marmot resume %1$s",
+                           name_of(n, r));
+        }
+        for (unsigned i = 0; i < n->n_members; i++) {
+            check_host(n, r, n->members[i].id, found);
+        }
+    }
+    /* A node that does not serve its databases receives no reports. */
+    if (conditions_failing(found) == CONDITIONS) {
+        applications_each_silent(n, add_silent, found);
+    }
+}

@@ -1,0 +1,14 @@
+/* The applications in /health and /status (node/core/applications.h). */
+#ifndef NODE_ADMIN_APPLICATION_STATUS_H
+#define NODE_ADMIN_APPLICATION_STATUS_H
+
+#include "node/node.h"
+
+/* This is pane_source.applications. */
+void application_list(struct node *n,
+                      void (*each)(void *arg, const struct pane_application *a),
+                      void *arg);
+
+void application_conditions(struct node *n, struct conditions *found);
+
+#endif

@@ -1,0 +1,23 @@
+/* The applications of this host, as the node knows them.
+ *
+ * An application is expected here if it has a description beside the node's
+ * configuration (base/application_files.h). The node reads only the names of
+ * those files. Everything else comes from the reports of the companions, which
+ * the roles store (roles.h). `marmot run -singleton -check` reports in the same
+ * way, without a name. */
+#ifndef NODE_CORE_APPLICATIONS_H
+#define NODE_CORE_APPLICATIONS_H
+
+#include "node/core/roles.h"
+
+/* Calls `each` for the expected applications whose companion does not report.
+ */
+void applications_each_silent(const struct node *n,
+                              void (*each)(void *arg, const char *name),
+                              void *arg);
+
+/* Returns true if this host has applications or supervisors, and all of them
+ * are standbys, so that none of their programs runs here. */
+bool applications_all_standby(const struct node *n);
+
+#endif

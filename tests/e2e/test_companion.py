@@ -1,0 +1,272 @@
+"""marmot companion, stop and resume, and -check. tests/hosts/test_companion.py has
+the cases that need a real systemd."""
+
+import http.client
+import os
+import signal
+import time
+
+import marmot
+from case import ROWS, Case
+from companion import WEB, Application, start_nodes
+from marmot import eventually
+from ports import free_port
+from singleton import Supervisor, role
+
+import pane
+
+GENERATIONS = "SELECT DISTINCT generation, node FROM log ORDER BY rowid"
+BOTH = ["web", "worker"]
+
+
+def health(node, query=""):
+    answer = pane.ask(node, "/health" + query)
+    return answer.status, answer.json()["verdict"]
+
+
+def conditions(node):
+    return {c["name"]: c["text"] for c in pane.ask(node, "/health").json()["conditions"]}
+
+
+class Companions(Case):
+    def nodes(self, count=3, **options):
+        cluster = self.cluster(count, start=False, **options)
+        marmot.make_database(cluster[1].path(), ROWS)
+        return start_nodes(cluster)
+
+    def application(self, node, **options):
+        application = Application(node, **options)
+        self.addCleanup(application.kill)
+        return application
+
+    def singleton(self, cluster, **options):
+        """Returns the application on each host. The first host is active."""
+        hosts = [self.application(node, **options) for node in cluster.nodes]
+        self.assertBecomes(hosts[0].start().state, "running")
+        for host in hosts[1:]:
+            host.start()
+        for host in hosts[1:]:
+            self.assertBecomes(host.state, "standby")
+        return hosts
+
+    def succeeds(self, node, *words):
+        done = pane.command(*words, node=node)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        return done.stdout
+
+    def assertCondition(self, node, name, pattern):
+        eventually(lambda: name in conditions(node))
+        self.assertRegex(conditions(node).get(name, str(conditions(node))), pattern)
+
+
+class Role(Companions):
+    def test_the_units_follow_the_role(self):
+        cluster = self.nodes()
+        first, second, third = self.singleton(cluster)
+        self.assertSees(cluster[3], [(1, 1)], GENERATIONS)
+        self.assertBecomes(lambda: health(cluster[1]), (200, "healthy"))
+        self.assertBecomes(lambda: health(cluster[2]), (503, "healthy"))
+        self.assertEqual(pane.ask(cluster[2], "/health").json()["status"], "standby")
+        self.assertEqual(health(cluster[2], "?check=node"), (200, "healthy"))
+        self.assertEqual((first.running(), second.running()), (BOTH, []))
+        self.assertRegex(
+            self.succeeds(cluster[2], "status"),
+            r"application shop: standby here; running on .*, standby on ",
+        )
+
+        first.process.terminate()
+        self.assertEqual(first.process.wait(marmot.DEADLINE), 0)
+        self.assertEqual(first.running(), [])
+        self.assertTrue(eventually(lambda: BOTH in (second.running(), third.running())))
+        self.assertCondition(cluster[1], "application-unwatched", "companion-shop")
+        self.assertEqual(health(cluster[1]), (503, "degraded"))
+
+    @marmot.expensive
+    def test_a_switchover_and_a_restore_stop_the_units_first(self):
+        cluster = self.nodes()
+        first, second, _ = self.singleton(cluster)
+        self.assertSees(cluster[3], [(1, 1)], GENERATIONS)
+        backup = cluster.folder / "backup.db"
+        self.succeeds(cluster[1], "backup", "main", backup)
+        self.succeeds(cluster[3], "switchover", "shop", "2")
+        self.assertEqual((first.running(), second.running()), ([], BOTH))
+        self.assertSees(cluster[3], [(1, 1), (2, 2)], GENERATIONS)
+        self.succeeds(cluster[3], "restore", "-yes", "main", backup)
+        self.assertSees(cluster[3], [(1, 1), (4, 2)], GENERATIONS)
+
+    def test_the_units_die_with_the_supervisor(self):
+        (only,) = self.singleton(self.nodes(1))
+        os.kill(only.supervisor(), signal.SIGKILL)
+        self.assertEqual(only.process.wait(marmot.DEADLINE), 1)
+        self.assertEqual(only.running(), [])
+
+    @marmot.expensive
+    def test_the_units_of_a_paused_supervisor_die_before_a_takeover(self):
+        cluster = self.nodes()
+        first, second, third = self.singleton(cluster)
+        supervisor = first.supervisor()
+        os.kill(supervisor, signal.SIGSTOP)
+        self.assertTrue(eventually(lambda: second.running() or third.running()))
+        self.assertEqual(first.running(), [])
+        os.kill(supervisor, signal.SIGCONT)
+        self.assertBecomes(first.state, "standby")
+
+    def test_a_companion_and_a_wrapped_program_share_a_role(self):
+        cluster = self.nodes()
+        wrapped = Supervisor(cluster[1])
+        self.addCleanup(wrapped.kill)
+        self.assertSees(cluster[3], [(1, 1)], GENERATIONS)
+        second = self.application(cluster[2]).start()
+        self.assertBecomes(second.state, "standby")
+        wrapped.process.terminate()
+        self.assertSees(cluster[3], [(1, 1), (2, 2)], GENERATIONS)
+        self.assertEqual(health(cluster[3])[0], 200)  # It has no application.
+
+    def test_a_standby_with_forward_takes_requests(self):
+        cluster = self.nodes()
+        hosts = [self.application(node) for node in cluster.nodes[:2]]
+        ports = free_port(), free_port()
+        for host, port, state in zip(hosts, ports, ("running", "standby")):
+            with open(host.description, "a") as description:
+                description.write(f"\nforward {port}:{host.port}\n")
+            self.assertBecomes(host.start().state, state)
+        self.assertBecomes(lambda: health(cluster[2])[0], 200)
+        client = http.client.HTTPConnection("127.0.0.1", ports[1], timeout=20)
+        self.addCleanup(client.close)
+        client.request("GET", "/")
+        self.assertEqual(client.getresponse().read(), str(hosts[0].port).encode())
+
+    def test_a_description_that_others_could_change_is_refused(self):
+        only = self.application(self.cluster(1, start=False)[1])
+        for path, mode in (only.description, 0o664), (only.description.parent, 0o777):
+            before = path.stat().st_mode
+            path.chmod(mode)
+            self.assertEqual(only.start().process.wait(marmot.DEADLINE), 1)
+            path.chmod(before)
+        self.assertEqual(only.log().count("another user could change"), 2)
+
+
+class Maintenance(Companions):
+    def test_a_singleton_stays_stopped_through_a_restore_and_restarts(self):
+        cluster = self.nodes()
+        hosts = self.singleton(cluster)
+        self.assertSees(cluster[3], [(1, 1)], GENERATIONS)
+        self.assertIn("shop is stopped", self.succeeds(cluster[2], "stop", "shop"))
+        self.assertEqual([host.running() for host in hosts], [[]] * 3)
+        backup = cluster.folder / "backup.db"
+        self.succeeds(cluster[1], "backup", "main", backup)
+        self.succeeds(cluster[3], "restore", "-yes", "main", backup)
+        for host in hosts:
+            host.kill()
+            (host.env["RUNTIME_DIRECTORY"] / "state").unlink()
+        cluster.stop()
+        start_nodes(cluster)
+        for host in hosts:
+            self.assertBecomes(host.start().state, "stopped")
+        self.assertCondition(cluster[3], "application-stopped", "marmot resume shop")
+        self.assertBecomes(lambda: health(cluster[1]), (503, "degraded"))
+        self.assertIn(
+            "stopped for maintenance",
+            pane.command("switchover", "shop", node=cluster[1]).stdout,
+        )
+        self.assertEqual([host.running() for host in hosts], [[]] * 3)
+        self.succeeds(cluster[3], "resume", "shop")
+        self.assertEqual(sorted(host.running() for host in hosts), [[], [], BOTH])
+
+    def test_units_on_all_hosts_stop_too_and_a_late_host_follows(self):
+        cluster = self.nodes(2, replicas=1)
+        hosts = [self.application(node, singletons=()) for node in cluster.nodes]
+        for host in hosts:
+            host.systemctl("start", *BOTH)
+        for host in hosts[0], hosts[2]:
+            self.assertBecomes(host.start().state, "running")
+        self.assertEqual(pane.status(cluster[1])["singletons"], [])
+        said = self.succeeds(cluster[1], "stop", "shop")
+        self.assertEqual(said.count("warning: no companion of shop"), 1, said)
+        self.assertEqual([host.running() for host in hosts], [[], BOTH, []])
+        self.assertBecomes(hosts[1].start().state, "stopped")
+        hosts[0].systemctl("start", *BOTH)
+        self.assertEqual([host.running() for host in hosts], [[]] * 3)
+        self.succeeds(cluster[2], "resume", "shop")
+        self.assertEqual([host.running() for host in hosts], [BOTH] * 3)
+        self.assertEqual(pane.status(cluster[1])["singletons"], [])
+
+    def test_only_an_application_can_be_stopped(self):
+        node = self.nodes(1)[1]
+        for name, saying in ("main", "neither an application"), ("x", "no database"):
+            done = pane.command("stop", name, node=node)
+            self.assertEqual(done.returncode, 1)
+            self.assertIn(saying, done.stdout)
+
+
+class Health(Companions):
+    def test_the_check_decides_about_requests_and_a_worker_does_not(self):
+        cluster = self.nodes()
+        hosts = [
+            self.application(node, singletons=("worker",)) for node in cluster.nodes[:2]
+        ]
+        self.assertBecomes(hosts[0].start().state, "failed")
+        self.assertCondition(cluster[1], "application-down", "web.service is not run")
+        for host in hosts:
+            host.systemctl("start", *BOTH)
+        self.assertBecomes(hosts[1].start().state, "running")
+        self.assertBecomes(lambda: health(cluster[1]), (200, "healthy"))
+        self.assertEqual([host.running() for host in hosts], [BOTH, ["web"]])
+
+        hosts[1].answer.write_text("500")
+        self.assertBecomes(lambda: health(cluster[2]), (503, "unhealthy"))
+        self.assertCondition(cluster[1], "application-fault", "has the status 500")
+        self.assertEqual(health(cluster[1]), (200, "degraded"))
+        hosts[1].answer.unlink()
+        self.assertBecomes(lambda: health(cluster[2]), (200, "healthy"))
+
+        os.kill(hosts[0].pid("worker"), signal.SIGKILL)
+        self.assertCondition(cluster[3], "application-fault", "worker.service has fail")
+        self.assertEqual(health(cluster[1]), (200, "degraded"))
+
+    @marmot.expensive
+    def test_a_hung_singleton_is_restarted_and_then_moved(self):
+        cluster = self.nodes()
+        first, second, third = self.singleton(cluster)
+        hung, began = first.pid("web"), time.monotonic()
+        os.kill(hung, signal.SIGSTOP)
+        self.assertCondition(cluster[2], "application-fault", "no answer within 5 s")
+
+        def serves_again():
+            verdict = health(cluster[2])[1]
+            if first.pid("web") in (0, hung):
+                self.assertNotEqual(verdict, "healthy")
+                return False
+            return health(cluster[1])[0] == 200
+
+        self.assertTrue(eventually(serves_again, 60))
+        self.assertTrue(30 < time.monotonic() - began < 60)
+        first.answer.write_text("500")
+        self.assertTrue(eventually(lambda: second.running() or third.running(), 50))
+        self.assertEqual(first.running(), [])
+        self.assertCondition(cluster[2], "singleton-host-unfit", "even after a restart")
+
+    def test_marmot_run_takes_a_check_too(self):
+        node = self.nodes(1)[1]
+        port, answer = free_port(), node.folder / "answer"
+        answer.write_text("503")
+        program = marmot.PYTHON, "-S", "-c", WEB, port, answer
+        flags = "-check", f"http://shop.example:{port}/up"
+        supervisor = Supervisor(node, *program, flags=flags)
+        self.addCleanup(supervisor.kill)
+        self.assertCondition(node, "application-starting", "has not passed yet")
+        self.assertEqual(health(node), (503, "degraded"))
+        self.assertTrue(role(node)["starting"])
+        answer.unlink()
+        self.assertBecomes(lambda: health(node), (200, "healthy"))
+        self.succeeds(node, "stop", "main")
+        self.assertEqual(supervisor.pids(), [supervisor.process.pid])
+
+    def test_a_wrong_check_is_refused(self):
+        for flags, saying in (
+            (("-check", "80"), "-check needs -singleton"),
+            (("-singleton", "/a", "-check", "https://a/"), "For HTTPS, give the port"),
+        ):
+            done = pane.command("run", *flags, "--", "true")
+            self.assertEqual(done.returncode, 2)
+            self.assertIn(saying, done.stdout)
