@@ -88,6 +88,7 @@ struct node {
     struct catalog_index catalog; /* core/catalog.c */
     struct descriptors descriptors;
     struct pace pace;
+    uint64_t scrub_booked_us; /* copy/scrub.c */
     struct disks disks;
     struct list roles;                        /* core/roles.c */
     struct file_watch *file_watch;            /* copy/control/file_watch.c */

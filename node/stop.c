@@ -13,6 +13,7 @@
 #include "node/changes/changes.h"
 #include "node/copy/applier.h"
 #include "node/copy/control/restore.h"
+#include "node/copy/saved_hashes.h"
 #include "node/core/catalog.h"
 #include "node/files/file_request.h"
 #include "node/node.h"
@@ -80,6 +81,10 @@ static void close_files(struct node *n)
         /* A transaction of an image must not outlive the file. */
         image_fetch_cancel(db);
         restore_at_stop(db);
+        saved_hashes_prepare(db);
+    }
+    for_each_database (db, n) {
+        saved_hashes_write(n, db);
         if (many && has_empty_wal(db)) {
             applier_release(db);
         } else {

@@ -207,8 +207,12 @@ struct db_image {
 struct db_scrub {
     uint32_t next; /* page; 0: between rounds */
     uint64_t due_us;
-    unsigned found; /* The round has found this many corrupt pages. */
-    bool reading;   /* A step is under way. */
+    unsigned found;  /* The round has found this many corrupt pages. */
+    bool reading;    /* A step is under way. */
+    bool booked;     /* The node's pace has a place for a step at `due_us`. */
+    bool unread;     /* The hashes are from the last stop, and not verified. */
+    bool mismatched; /* A page has differed from its hash since the last scan
+                        or the last round that found nothing. */
 };
 
 /* Pauses for a large WAL (node/copy/wal_limit.c). */

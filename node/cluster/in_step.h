@@ -30,8 +30,9 @@ struct in_step {
      * its copy is in use here, and otherwise has peers to wait for. */
     struct list readers, writers;
     struct in_step_peer peers[NODES_MAX];
-    bool eager;  /* The peers were told that this node has readers. */
-    bool queued; /* Some peer has records to be sent. */
+    bool eager;   /* The peers were told that this node has readers. */
+    bool queued;  /* Some peer has records to be sent. */
+    bool standby; /* No connected application can run on this host now. */
 };
 
 void in_step_init(struct node *n);

@@ -17,6 +17,8 @@
 #include "base/out_of_memory.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "node/copy/saved_hashes.h"
+#include "node/copy/scrub.h"
 #include "node/copy/socket_path.h"
 #include "node/core/job.h"
 #include "node/core/unattached.h"
@@ -125,6 +127,7 @@ struct open_job {
     uint32_t page_size;
     struct apply *apply; /* It was already open, or the job has opened it. */
     struct checksum checksum;
+    bool unread; /* The hashes are those that the last stop has saved. */
     /* It is set if access to the file is denied. */
     struct file_activity activity;
 };
@@ -271,7 +274,9 @@ static void run_open(struct job *job)
     FAILPOINT("file.opened");
     if (job->rv == 0 && o->apply != NULL) {
         let_writers_connect(job->db->path);
-        job->rv = checksum_scan(&o->checksum, o->apply);
+        o->unread =
+            saved_hashes_take(job->node, job->db, o->apply, &o->checksum);
+        job->rv = o->unread ? 0 : checksum_scan(&o->checksum, o->apply);
     }
     if (o->expendable && (job->rv == ERR_CORRUPT ||
                           (job->rv == 0 && o->kind == FILE_NOT_SQLITE))) {
@@ -416,6 +421,7 @@ static void open_done(struct job *job)
         changed_forget_file(db);
     }
     applier_take_checksum(db, &o->checksum);
+    scrub_opened(db, o->unread);
     /* A rollback-mode file differs in its header from any copy in the group:
      * its checksum matches nothing. */
     if (o->kind == FILE_ROLLBACK) {

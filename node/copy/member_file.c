@@ -150,6 +150,8 @@ static void remove_file(const struct options *o, const char *name)
 
     member_record_path(o->raft_path, name, path);
     unlink(path);
+    member_record_hashes_path(o->raft_path, name, path);
+    unlink(path);
 }
 
 void member_file_forget(const struct options *o, const char *name)

@@ -1,9 +1,9 @@
 /* A page is corrupt if its bytes on the disk are not what was written.
  *
- * The hash of every page is in memory. A start reads the whole file and finds
- * corruption as a version that the log does not know; a node that runs for
- * months finds it here. Each step reads a few pages from a snapshot of its own,
- * so that no read mark is held for long. */
+ * The hash of every page is in memory. A start that reads the whole file finds
+ * corruption as a version that the log does not know. A start with saved hashes
+ * finds it here, and so does a node that runs for months. Each step reads a few
+ * pages from a snapshot of its own, so that no read mark is held for long. */
 #include "node/copy/scrub.h"
 
 #include <stdlib.h>
@@ -16,7 +16,9 @@
 
 #define HOUR_US 3600000000u
 #define STEP_BYTES (4u << 20)
-#define STEP_US 250000u      /* The scrub reads at most 16 MiB/s. */
+#define STEP_US 250000u /* A node reads at most 16 MiB/s. */
+#define AFTER_START_US \
+    5000000u                 /* Programs have the disk to themselves first. */
 #define PUT_OFF_US 60000000u /* It waits this long after a failure. */
 
 struct scrub_read {
@@ -35,6 +37,16 @@ static void next_in(struct database *db, uint64_t us)
     db->scrub.due_us = db_now(db) + us;
     if (db->scrub.next != 0) { /* scrub_is_due covers the long wait. */
         db_wake_after(db, us);
+    }
+}
+
+void scrub_opened(struct database *db, bool unread)
+{
+    db->scrub.unread = unread;
+    db->scrub.mismatched = false;
+    if (unread) {
+        db->scrub.next = 1;
+        next_in(db, AFTER_START_US);
     }
 }
 
@@ -57,6 +69,7 @@ void scrub_report(struct node *n, struct database *db)
 {
     FAILPOINT("scrub.found");
     db->scrub.found += db->copy.n_corrupt;
+    db->scrub.mismatched = true;
     for (unsigned i = 0; i < db->copy.n_corrupt; i++) {
         log_warn("damaged", "db=%s path=%s page=%u: the page is corrupt; %s",
                  db->name, db->path, db->copy.corrupt[i],
@@ -93,7 +106,7 @@ static void step_done(struct consistent_read *r, int rv)
     } else if (db->copy.state == DB_READY && db->scrub.next == r->check_first) {
         /* Otherwise the step is repeated, or a new round has begun. */
         db->scrub.next += s->found.covered;
-        next_in(db, STEP_US);
+        next_in(db, 0);
         copy_pages_corrupt(db, s->numbers, s->found.count);
     }
     consistent_read_end(r);
@@ -113,13 +126,28 @@ static void on_closed(struct consistent_read *r, int rv)
     free(scrub_of(r));
 }
 
-static void start_step(struct node *n, struct database *db)
+/* The databases of a node share the pace, in the order of their requests. */
+static void book_step(struct node *n, struct database *db)
 {
-    struct scrub_read *s = must_alloc(sizeof *s);
+    uint64_t now = db_now(db), bytes;
+    uint64_t start_us = n->scrub_booked_us > now ? n->scrub_booked_us : now;
 
     if (db->scrub.next == 0) {
         db->scrub.next = 1;
     }
+    bytes =
+        (uint64_t)(db->copy.at.pages - db->scrub.next + 1) * db->copy.page_size;
+    bytes = bytes < STEP_BYTES ? bytes : STEP_BYTES;
+    n->scrub_booked_us = start_us + bytes * STEP_US / STEP_BYTES;
+    db->scrub.booked = true;
+    next_in(db, start_us - now);
+}
+
+static void start_step(struct node *n, struct database *db)
+{
+    struct scrub_read *s = must_alloc(sizeof *s);
+
+    db->scrub.booked = false;
     db->scrub.reading = true;
     s->read.opened = on_opened;
     s->read.closed = on_closed;
@@ -132,10 +160,15 @@ static void start_step(struct node *n, struct database *db)
 static void end_round(struct node *n, struct database *db)
 {
     db->scrub.next = 0;
+    db->scrub.booked = db->scrub.unread = false;
+    db->scrub.mismatched = db->scrub.found > 0;
     next_in(db, n->options->scrub_hours * HOUR_US);
     log_info("scrubbed", "db=%s pages=%u damaged=%u", db->name,
              db->copy.at.pages, db->scrub.found);
     db->scrub.found = 0;
+    if (n->options->scrub_hours == 0) {
+        db->scrub.due_us = 0;
+    }
 }
 
 bool scrub_is_due(const struct database *db)
@@ -148,8 +181,8 @@ void scrub_step(struct node *n, struct database *db)
 {
     uint64_t now = db_now(db);
 
-    if (n->options->scrub_hours == 0 || n->stopping || db->apply == NULL ||
-        db->scrub.reading) {
+    if ((n->options->scrub_hours == 0 && !db->scrub.unread) || n->stopping ||
+        db->apply == NULL || db->scrub.reading) {
         return;
     }
     if (db->scrub.due_us == 0) { /* The start has read every page. */
@@ -162,6 +195,8 @@ void scrub_step(struct node *n, struct database *db)
         next_in(db, db->scrub.due_us - now);
     } else if (db->scrub.next > db->copy.at.pages) {
         end_round(n, db);
+    } else if (!db->scrub.booked) {
+        book_step(n, db);
     } else {
         start_step(n, db);
     }

@@ -4,6 +4,9 @@
 
 #include "node/node.h"
 
+/* Call this when the file has been opened. If its hashes were loaded instead of
+ * computed (`unread`), a round begins soon, even with -scrub-hours 0. */
+void scrub_opened(struct database *db, bool unread);
 void scrub_step(struct node *n, struct database *db);
 /* For db_env.page_damaged. */
 bool scrub_suspect(void *data, struct database *db, uint32_t number);

@@ -41,7 +41,8 @@ struct archive_options {
 enum read_your_writes {
     READ_YOUR_WRITES_AUTO,
     READ_YOUR_WRITES_ALWAYS,
-    READ_YOUR_WRITES_NEVER
+    READ_YOUR_WRITES_NEVER,
+    READ_YOUR_WRITES_SERVING
 };
 
 struct options {

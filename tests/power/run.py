@@ -129,10 +129,43 @@ def loses_what_was_not_synced(device):
     return kept[:5000] == b"x" * 5000 and b"y" not in kept
 
 
+def forgets_saved_hashes(device):
+    """A checkpoint can survive a cut without the new time of its file, so the
+    hashes of the last stop must be gone by then."""
+    cluster = marmot.Cluster(1)
+    node = cluster[1]
+    node.folder = device.mount / "restarted"
+    node.raft = node.folder / "raft"
+    marmot.make_database(node.path(), "CREATE TABLE t(a, b);"
+                         "INSERT INTO t VALUES(1, zeroblob(2000000))")
+    try:
+        node.start().wait_ready().stop()
+        saved = (node.raft / "main.hashes").exists()
+        device.call("sync", "-f", device.mount)
+        session = cluster.session(node.start().wait_ready().id)
+        session.sql("UPDATE t SET a = 2")
+        session.sql("PRAGMA wal_checkpoint(TRUNCATE)")
+        node.process.exit_expected = True
+        device.cut()
+        node.kill()
+        session.kill()
+        device.restore()
+        forgotten = not (node.raft / "main.hashes").exists()
+        node.start().wait_ready()
+        rows = marmot.read_plain(node.path(), "SELECT a FROM t")
+    finally:
+        cluster.close()
+    shutil.rmtree(node.folder)
+    return saved and forgotten and rows == [(2,)]
+
+
 def run(args, world, report):
     world.cluster.failed = True  # until shown otherwise: keep the folder
     if not loses_what_was_not_synced(world.cluster.devices[1]):
         report.problems.append("the rig keeps what was never synced")
+        return
+    if not forgets_saved_hashes(world.cluster.devices[1]):
+        report.problems.append("a power cut after a clean restart left stale hashes")
         return
     world.start()
     nemesis = Nemesis(world, ["none of them"])
