@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/internal.h"
+#include "cli/node_name.h"
 #include "cli/table.h"
 
 /* What is on its way all the time is not worth a word. */
@@ -32,22 +33,23 @@ static void remark(const json_t *copy, char *out, size_t size)
     }
 }
 
-static void add_nodes(struct table *t, const json_t *copies)
+static void add_nodes(struct table *t, const json_t *copies,
+                      const json_t *peers)
 {
-    char text[2048] = "", about[64], room[32];
+    char text[2048] = "", about[64], room[32], host[NODE_LABEL_BYTES];
     size_t i, used = 0;
     json_t *copy;
 
     json_array_foreach(copies, i, copy)
     {
         if (strcmp(show_text(copy, "state", room), "none") == 0 ||
-            used + 128 > sizeof text) {
+            used + sizeof host + sizeof about + 2 > sizeof text) {
             continue;
         }
         remark(copy, about, sizeof about);
-        used += (size_t)snprintf(text + used, sizeof text - used, "%s%s%s",
-                                 used == 0 ? "" : ", ",
-                                 show_text(copy, "node", room), about);
+        used += (size_t)snprintf(
+            text + used, sizeof text - used, "%s%s%s", used == 0 ? "" : ", ",
+            node_cell(peers, show_number(copy, "node"), host), about);
     }
     table_add(t, json_array_size(copies) == 0 ? "-" : text);
 }
@@ -75,12 +77,13 @@ static void add_count(struct table *t, const json_t *copies)
     table_add(t, json_array_size(copies) == 0 ? "-" : text);
 }
 
-void copies_add_cells(struct table *t, const json_t *database)
+void copies_add_cells(struct table *t, const json_t *database,
+                      const json_t *peers)
 {
     const json_t *copies = json_object_get(database, "copies");
     char room[32];
 
     add_count(t, copies);
     table_add(t, show_text(database, "may_lose", room));
-    add_nodes(t, copies);
+    add_nodes(t, copies, peers);
 }

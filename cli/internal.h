@@ -145,7 +145,8 @@ int show_list(const struct call *c);
 
 struct table;
 /* Adds the cells COPIES, FAILURES-TOLERATED and ON-NODES. */
-void copies_add_cells(struct table *t, const json_t *database);
+void copies_add_cells(struct table *t, const json_t *database,
+                      const json_t *peers);
 
 /* ---- overview.c ---- */
 

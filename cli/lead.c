@@ -142,12 +142,12 @@ static int print_spread(const struct call *c)
     {
         uint64_t id = show_number(peer, "id");
         unsigned leads = 0;
-        char text[32];
+        char text[NODE_LABEL_BYTES];
         json_array_foreach(json_object_get(document, "groups"), k, group)
         {
             leads += show_number(group, "leader") == id;
         }
-        table_add(&t, show_text(peer, "id", text));
+        table_add(&t, node_cell(json_object_get(document, "peers"), id, text));
         snprintf(text, sizeof text, "%u", leads);
         table_add(&t, text);
     }

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "cli/internal.h"
+#include "cli/node_name.h"
 #include "cli/table.h"
 
 #define EVENTS_SHOWN 8u
@@ -168,10 +169,12 @@ static bool is_first(const json_t *peers, size_t at)
     return true;
 }
 
-/* "versions: 0.1.0 on 1 2, 0.2.0 on 3"; nothing when all have the same. */
+/* "versions: 0.1.0 on db1 db2, 0.2.0 on db3"; nothing when all have the same.
+ */
 static void print_versions(const json_t *peers)
 {
     size_t n = json_array_size(peers), kinds = 0, shown = 0;
+    char host[NODE_LABEL_BYTES];
 
     for (size_t i = 0; i < n; i++) {
         kinds += is_first(peers, i);
@@ -185,7 +188,7 @@ static void print_versions(const json_t *peers)
         for (size_t k = i; k < n; k++) {
             const json_t *p = json_array_get(peers, k);
             if (strcmp(version_of(p), version) == 0) {
-                printf(" %" PRIu64, show_number(p, "id"));
+                printf(" %s", node_cell(peers, show_number(p, "id"), host));
             }
         }
     }
@@ -223,6 +226,38 @@ void overview_print(const json_t *document)
     print_versions(peers);
 }
 
+/* Returns the member in a field of a log line, such as peer=2, or 0. */
+static uint64_t member_in(const char *field)
+{
+    static const char *const keys[] = {"node=", "peer=", "leader="};
+
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+        if (strncmp(field, keys[i], strlen(keys[i])) == 0) {
+            return strtoull(field + strlen(keys[i]), NULL, 10);
+        }
+    }
+    return 0;
+}
+
+/* Copies the fields of a log line, and writes peer=2 as peer=2 (db2). */
+static void name_hosts(const json_t *peers, const char *fields, char *out,
+                       size_t size)
+{
+    out[0] = '\0';
+    while (*fields != '\0') {
+        size_t len = strcspn(fields, " "), used = strlen(out);
+        uint64_t id = member_in(fields);
+        char room[NODE_LABEL_BYTES];
+        const char *host = node_cell(peers, id, room);
+        bool is_named = id != 0 && host[strspn(host, "0123456789")] != '\0';
+
+        snprintf(out + used, size - used, "%.*s%s%s%s%.1s", (int)len, fields,
+                 is_named ? " (" : "", is_named ? host : "",
+                 is_named ? ")" : "", fields + len);
+        fields += len + (fields[len] == ' ');
+    }
+}
+
 void overview_events(const json_t *document)
 {
     const json_t *events =
@@ -248,7 +283,8 @@ void overview_events(const json_t *document)
         strftime(text, sizeof text, "%m-%d %H:%M:%S", &parts);
         table_add(&t, text);
         table_add(&t, show_text(e, "event", room));
-        snprintf(text, sizeof text, "%s", show_text(e, "text", room));
+        name_hosts(json_object_get(document, "peers"),
+                   show_text(e, "text", room), text, sizeof text);
         if (more > 0) {
             size_t used = strlen(text);
             snprintf(text + used, sizeof text - used, " (and %" PRIu64 " more)",

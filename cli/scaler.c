@@ -13,6 +13,7 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "cli/internal.h"
+#include "cli/node_name.h"
 #include "cli/scaler_plan.h"
 
 #define RUNNING_POLL_S 2
@@ -106,13 +107,13 @@ static void carry_out(const struct call *pane, struct scaler_step step,
                                            [SCALER_DEMOTE] = "demote",
                                            [SCALER_REMOVE] = "remove"};
     const char *command = commands[step.action];
-    char path[64];
+    char path[64], label[NODE_LABEL_BYTES];
 
     if (command == NULL) {
         return;
     }
-    fprintf(stderr, "marmot: %" PRIu64 " replicas: %s node %" PRIu64 "\n",
-            replicas, command, step.node);
+    fprintf(stderr, "marmot: %" PRIu64 " replicas: %s %s\n", replicas, command,
+            node_label(pane, step.node, label));
     snprintf(path, sizeof path, "/%s/node/%" PRIu64, command, step.node);
     json_decref(http_post(pane, path));
 }

@@ -109,17 +109,19 @@ int singleton_path(const struct call *c, char *out, size_t size)
                                 c->pane);
 }
 
-static void print_role(const json_t *named, const json_t *role)
+static void print_role(const json_t *named, const json_t *role,
+                       const json_t *status)
 {
     const char *here = json_string_value(json_object_get(role, "here"));
     const char *problem = json_string_value(json_object_get(role, "problem"));
     uint64_t standbys = show_number(role, "standbys");
-    char name[32], node[32], state[32];
+    char name[32], node[NODE_LABEL_BYTES], state[32];
 
     printf("singleton %s: %s", show_text(named, "name", name),
            show_text(role, "state", state));
     if (show_number(role, "node") != 0) {
-        printf(" on node %s", show_text(role, "node", node));
+        printf(" on %s", node_label_in(json_object_get(status, "peers"),
+                                       show_number(role, "node"), node));
     }
     printf(", generation %" PRIu64, show_number(role, "generation"));
     if (here != NULL) {
@@ -140,14 +142,14 @@ void singletons_print(const json_t *status)
 
     json_array_foreach(roles, i, one)
     {
-        print_role(one, one);
+        print_role(one, one, status);
     }
     /* An older node shows a role only as a part of its database. */
     json_array_foreach(json_object_get(status, "databases"), i, one)
     {
         if (roles == NULL &&
             json_is_object(json_object_get(one, "singleton"))) {
-            print_role(one, json_object_get(one, "singleton"));
+            print_role(one, json_object_get(one, "singleton"), status);
         }
     }
 }
@@ -156,7 +158,7 @@ bool singleton_runs_on(const struct call *c, uint64_t node)
 {
     json_t *status = http_get(c, "/status?limit=0", false), *role;
     bool runs = false;
-    char name[32];
+    char name[32], label[NODE_LABEL_BYTES];
     size_t i;
 
     json_array_foreach(json_object_get(status, "singletons"), i, role)
@@ -166,10 +168,10 @@ bool singleton_runs_on(const struct call *c, uint64_t node)
         }
         runs = true;
         if (show_number(role, "standbys") == 0) {
-            fprintf(stderr,
-                    "warning: singleton %s runs on node %" PRIu64
-                    ", and no standby is known\n",
-                    show_text(role, "name", name), node);
+            fprintf(
+                stderr,
+                "warning: singleton %s runs on %s, and no standby is known\n",
+                show_text(role, "name", name), node_label(c, node, label));
         }
     }
     json_decref(status);
@@ -185,18 +187,20 @@ struct role {
     char unfit[TEXT_MAX]; /* This has a line for each host that is not fit. */
 };
 
-static void list_unfit(const json_t *role, char *out, size_t size)
+static void list_unfit(const struct call *c, const json_t *role, char *out,
+                       size_t size)
 {
     const json_t *host;
-    char room[32];
+    char room[32], label[NODE_LABEL_BYTES];
     size_t i;
 
     json_array_foreach(json_object_get(role, "unfit"), i, host)
     {
         size_t used = strlen(out);
 
-        snprintf(out + used, size - used, "\nnode %" PRIu64 " is not fit: %s",
-                 show_number(host, "node"), show_text(host, "why", room));
+        snprintf(out + used, size - used, "\n%s is not fit: %s",
+                 node_label(c, show_number(host, "node"), label),
+                 show_text(host, "why", room));
     }
 }
 
@@ -225,7 +229,7 @@ static int get_role(const struct call *c, struct role *out)
         .stopped = json_is_false(json_object_get(role, "running"))};
     snprintf(out->local_files, sizeof out->local_files, "%s",
              files != NULL ? files : "");
-    list_unfit(role, out->unfit, sizeof out->unfit);
+    list_unfit(c, role, out->unfit, sizeof out->unfit);
     json_decref(health);
     return rv;
 }
@@ -255,16 +259,16 @@ static int move_role(const struct call *c, uint64_t to, struct role *role)
 {
     uint64_t until_ms = clock_ms() + singleton_handover_ms(c);
     uint64_t generation = role->generation, sent_ms = 0;
+    char label[NODE_LABEL_BYTES];
     bool requested = false;
 
     do {
         if (!role->requested && !role->moving && requested) {
             return cli_fail(
-                "%s stays on node %" PRIu64
-                ", because no standby accepted "
+                "%s stays on %s, because no standby accepted "
                 "the role. Check that marmot run -singleton runs on the "
                 "target host, and that the host is fit%s",
-                c->argv[0], role->node, role->unfit);
+                c->argv[0], node_label(c, role->node, label), role->unfit);
         }
         requested = requested || role->requested;
         if (!requested && clock_ms() - sent_ms >= REQUEST_AGAIN_MS) {
@@ -289,6 +293,7 @@ static int move_role(const struct call *c, uint64_t to, struct role *role)
 static int await_program(const struct call *c, struct role *role)
 {
     uint64_t began_ms = clock_ms(), stopped_ms = began_ms;
+    char label[NODE_LABEL_BYTES];
     struct role now;
 
     do {
@@ -308,10 +313,9 @@ static int await_program(const struct call *c, struct role *role)
     } while (stopped_ms - began_ms <
              (now.starting ? singleton_handover_ms(c) : START_MS));
     return cli_fail(
-        "node %" PRIu64
-        " got the role of %s, but the program is not %s there. See marmot "
+        "%s got the role of %s, but the program is not %s there. See marmot "
         "status, and the output of marmot run on that host%s",
-        role->node, c->argv[0],
+        node_label(c, role->node, label), c->argv[0],
         now.starting && now.generation == role->generation ? "listening"
                                                            : "running",
         now.unfit);
@@ -367,19 +371,19 @@ static int switch_over(const struct call *c)
     }
     if (role.node == 0 || (to != 0 ? role.node != to : role.node == from)) {
         return cli_fail(
-            "%s was stopped on node %" PRIu64
-            ", but the standby did not get or did not keep the role. A restore "
+            "%s was stopped on %s, but the standby did not get or did not keep "
+            "the role. A restore "
             "may have intervened. See marmot status",
-            c->argv[0], from);
+            c->argv[0], node_label(c, from, target.label));
     }
     status = await_program(c, &role);
     warn_of_failed_mirrors(c);
     if (!c->json && from != role.node && role.local_files[0] != '\0') {
         fprintf(stderr,
-                "warning: node %" PRIu64
-                " has files beside the database that other hosts do not get: "
+                "warning: %s has files beside the database that other hosts do "
+                "not get: "
                 "%s. " LOCAL_FILES_REMEDY "\n",
-                from, role.local_files);
+                node_label(c, from, target.label), role.local_files);
     }
     if (status != 0) {
         return status;

@@ -8,6 +8,7 @@
 #include "cli/changes/changes.h"
 #include "cli/companion/companion.h"
 #include "cli/internal.h"
+#include "cli/node_name.h"
 #include "cli/status_health.h"
 #include "cli/table.h"
 
@@ -49,10 +50,12 @@ static void print_node(const json_t *document, bool all)
 {
     const json_t *node = json_object_get(document, "node");
     const json_t *health = json_object_get(document, "health");
-    char room[32];
+    char room[32], label[NODE_LABEL_BYTES];
 
     overview_verdict(document);
-    printf("node %s, %s, ", show_text(node, "id", room),
+    printf("%s, %s, ",
+           node_label_in(json_object_get(document, "peers"),
+                         show_number(node, "id"), label),
            json_string_value(json_object_get(node, "role")));
     printf("version %s, up ", show_text(node, "version", room));
     print_time(json_number_value(json_object_get(node, "uptime_seconds")));
@@ -166,8 +169,10 @@ static bool is_idle(const json_t *group, const json_t *databases)
     return !json_is_true(json_object_get(group, "by_hand"));
 }
 
-static void print_groups(const json_t *groups, const json_t *databases)
+static void print_groups(const json_t *groups, const json_t *databases,
+                         const json_t *peers)
 {
+    char host[NODE_LABEL_BYTES];
     struct table t;
     unsigned idle = 0, asleep = 0;
     json_t *g;
@@ -182,7 +187,7 @@ static void print_groups(const json_t *groups, const json_t *databases)
             continue;
         }
         add(&t, g, "shard");
-        add(&t, g, "leader");
+        table_add(&t, node_cell(peers, show_number(g, "leader"), host));
         add(&t, g, "quorum");
         add(&t, g, "term");
         add(&t, g, "commit");
@@ -257,7 +262,8 @@ static void add_position(struct table *t, const json_t *copy)
         t, locating && strncmp(position, "0:", 2) == 0 ? "unknown" : position);
 }
 
-static void print_databases(const json_t *databases, const json_t *groups)
+static void print_databases(const json_t *databases, const json_t *groups,
+                            const json_t *peers)
 {
     struct table t;
     char room[32];
@@ -280,7 +286,7 @@ static void print_databases(const json_t *databases, const json_t *groups)
         }
         add_bytes(&t,
                   show_number(copy, "page_size") * show_number(copy, "pages"));
-        copies_add_cells(&t, d);
+        copies_add_cells(&t, d, peers);
         add_position(&t, copy);
         table_add(&t, trouble(d));
     }
@@ -399,7 +405,8 @@ void status_print(const struct call *c, const json_t *document)
         print_node(document, c->all);
         putchar('\n');
         print_databases(json_object_get(document, "databases"),
-                        json_object_get(document, "groups"));
+                        json_object_get(document, "groups"),
+                        json_object_get(document, "peers"));
         print_omitted(document);
         print_programs(json_object_get(document, "databases"));
         putchar('\n');
@@ -407,7 +414,8 @@ void status_print(const struct call *c, const json_t *document)
         overview_events(document);
         putchar('\n');
         print_groups(json_object_get(document, "groups"),
-                     json_object_get(document, "databases"));
+                     json_object_get(document, "databases"),
+                     json_object_get(document, "peers"));
         sinks_print(document);
         archive_print(document);
     }

@@ -7,22 +7,24 @@
 #include "base/limits.h"
 #include "cli/archive/archive.h"
 #include "cli/internal.h"
+#include "cli/node_name.h"
 #include "cli/table.h"
 
 #define PATIENCE_S 86400u /* large ones take their time; silence is noticed */
 
-static void print_pages(const json_t *node)
+static void print_pages(const json_t *node, const json_t *peers)
 {
     const json_t *pages = json_object_get(node, "damaged_pages");
     uint64_t damaged = show_number(node, "damaged");
-    char room[32];
+    char label[NODE_LABEL_BYTES];
     json_t *page;
     size_t i;
 
     if (damaged == 0) {
         return;
     }
-    printf("node %s, corrupt pages:", show_text(node, "node", room));
+    printf("%s, corrupt pages:",
+           node_label_in(peers, show_number(node, "node"), label));
     json_array_foreach(pages, i, page)
     {
         printf(" %lld", (long long)json_integer_value(page));
@@ -55,8 +57,11 @@ static void print_copies(const json_t *answer)
     }
 }
 
-static void print_nodes(const json_t *answer)
+static void print_nodes(const struct call *c, const json_t *answer)
 {
+    json_t *status = http_get(c, "/status?limit=0", false);
+    const json_t *peers = json_object_get(status, "peers");
+    char host[NODE_LABEL_BYTES];
     const json_t *nodes = json_object_get(answer, "nodes");
     const char *name = json_string_value(json_object_get(answer, "database"));
     struct table t;
@@ -67,7 +72,7 @@ static void print_nodes(const json_t *answer)
     json_array_foreach(nodes, i, node)
     {
         table_add(&t, name == NULL ? "-" : name);
-        add(&t, node, "node");
+        table_add(&t, node_cell(peers, show_number(node, "node"), host));
         add(&t, node, "state");
         add(&t, node, "pages");
         add(&t, node, "damaged");
@@ -77,9 +82,10 @@ static void print_nodes(const json_t *answer)
     table_print(&t, stdout);
     json_array_foreach(nodes, i, node)
     {
-        print_pages(node);
+        print_pages(node, peers);
     }
     print_copies(answer);
+    json_decref(status);
 }
 
 /* ---- how far it is ------------------------------------------------------- */
@@ -159,7 +165,7 @@ static int verify(const struct call *c, const char *name)
     if (c->json) {
         show_json(answer);
     } else {
-        print_nodes(answer);
+        print_nodes(c, answer);
     }
     json_decref(answer);
     return rv;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "cli/changes/changes.h"
+#include "cli/node_name.h"
 #include "cli/table.h"
 
 static void add_number(struct table *t, const json_t *object, const char *key)
@@ -26,13 +27,13 @@ static void add_files(struct table *t, const json_t *database)
     table_add(t, "-");
 }
 
-static void add_sink(struct table *t, const json_t *sink)
+static void add_sink(struct table *t, const json_t *sink, const json_t *peers)
 {
-    char text[64], room[32];
+    char text[64], room[32], host[NODE_LABEL_BYTES];
 
     table_add(t, show_text(sink, "database", room));
     table_add(t, show_text(sink, "url", room));
-    add_number(t, sink, "node");
+    table_add(t, node_cell(peers, show_number(sink, "node"), host));
     add_number(t, sink, "txid");
     snprintf(text, sizeof text, "%s (%.0f s)", show_text(sink, "behind", room),
              json_number_value(json_object_get(sink, "behind_seconds")));
@@ -58,7 +59,7 @@ void sinks_print(const json_t *document)
     }
     json_array_foreach(json_object_get(document, "sinks"), i, one)
     {
-        add_sink(&t, one);
+        add_sink(&t, one, json_object_get(document, "peers"));
     }
     if (any) {
         putchar('\n');

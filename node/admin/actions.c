@@ -71,10 +71,10 @@ static int check(const struct node *n, uint64_t group, uint64_t to, char *why,
         return ERR_READONLY;
     }
     if (groups_never_leads(n->groups, to)) {
-        snprintf(why, size,
-                 "node %" PRIu64
-                 " is a witness or runs with -lead never. Choose another voter",
-                 to);
+        snprintf(
+            why, size,
+            "%s is a witness or runs with -lead never. Choose another voter",
+            member_label(n, to, label));
         return ERR_READONLY;
     }
     leader = groups_leader(n->groups, (unsigned)group);

@@ -147,12 +147,12 @@ static void check_redundancy(struct node *n, struct conditions *found)
     const struct database *first;
     uint64_t on = 0;
     unsigned count = copies_on_one_node(n, &first, &on);
-    char why[512];
+    char why[512], label[NODE_LABEL_BYTES];
 
     if (first != NULL) {
         conditions_add(found, CONDITION_ONE_COPY,
-                       "database %s has one copy only, on node %" PRIu64,
-                       first->name, on);
+                       "database %s has one copy only, on %s", first->name,
+                       member_label(n, on, label));
         conditions_add_more(found, CONDITION_ONE_COPY, count - 1);
     }
     count = redundancy_single_copies(n, why, sizeof why);

@@ -80,12 +80,14 @@ int singleton_evacuate(struct node *n, uint64_t id, char *why, size_t size)
 static int retire(struct node *n, const struct role *r, bool *done, char *why,
                   size_t size)
 {
+    char label[NODE_LABEL_BYTES];
+
     if (role_is_held(n, r)) {
-        snprintf(why, size,
-                 "node %" PRIu64
-                 " has the role of %s. Stop marmot run -singleton on all hosts "
-                 "first, or the companions",
-                 r->state.node, r->name);
+        snprintf(
+            why, size,
+            "%s has the role of %s. Stop marmot run -singleton on all hosts "
+            "first, or the companions",
+            member_label(n, r->state.node, label), r->name);
         return ERR_MISMATCH;
     }
     *done = !singleton_is_used(&r->state);

@@ -106,10 +106,10 @@ static void describe(const struct node *n, unsigned group,
 {
     uint64_t txid = horizon(n, group, m);
     struct census c = count(n, group, m, txid);
-    char who[48] = "no voter";
+    char who[NODE_LABEL_BYTES + 8] = "no voter", label[NODE_LABEL_BYTES];
 
     if (c.holder != 0) {
-        snprintf(who, sizeof who, "only node %" PRIu64, c.holder);
+        snprintf(who, sizeof who, "only %s", member_label(n, c.holder, label));
     }
     snprintf(
         why, size,

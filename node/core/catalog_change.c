@@ -12,6 +12,7 @@
 #include "base/out_of_memory.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
+#include "node/core/members.h"
 #include "node/node.h"
 #include "wire/features.h"
 
@@ -232,17 +233,17 @@ static void finish_rejected(struct catalog_request *r,
     const struct machine_db *db =
         machine_find_uuid(&r->node->group[r->group].machine, &e->db);
     const char *reason = reason_for(e, verdict);
-    char text[192];
+    char text[NODE_LABEL_BYTES + 192], label[NODE_LABEL_BYTES];
 
     if (verdict == CHANGE_NOT_ADOPTED && db != NULL &&
         machine_only_importer_holds(db) &&
         db->enrolled_by != r->node->env.node_id &&
         catalog_lookup(r->node, e->new_name) == NULL) {
         snprintf(text, sizeof text,
-                 "the database keeps its name, because node %" PRIu64
-                 " imported it, and no other node has a copy. Check that the "
+                 "the database keeps its name, because %s imported it, and no "
+                 "other node has a copy. Check that the "
                  "node is running, and try again",
-                 db->enrolled_by);
+                 member_label(r->node, db->enrolled_by, label));
         reason = text;
     }
     finish(r, verdict == CHANGE_BUSY ? ERR_BUSY : ERR_MISMATCH, reason);

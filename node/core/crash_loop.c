@@ -1,21 +1,18 @@
 #include "node/core/crash_loop.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 
 #define FAILURES_MIN 3u
 
-void crash_loop_note(struct crash_loop *c, uint64_t node,
+void crash_loop_note(struct crash_loop *c, const char *node,
                      const struct singleton_report *report, uint64_t now_us)
 {
     if (report->details.failed > c->failed) {
         c->failed = report->details.failed;
         c->failures++;
-        snprintf(
-            c->text, sizeof c->text,
-            "%u starts in a row have failed. The last one, on node %" PRIu64
-            ", %s",
-            c->failures, node, report->details.failure);
+        snprintf(c->text, sizeof c->text,
+                 "%u starts in a row have failed. The last one, on %s, %s",
+                 c->failures, node, report->details.failure);
     }
     if (report->serving == 0) {
         return;

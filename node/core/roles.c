@@ -9,6 +9,7 @@
 #include "base/out_of_memory.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
+#include "node/core/members.h"
 #include "node/core/send.h"
 #include "replication/lease/lease.h"
 #include "wire/features.h"
@@ -330,6 +331,15 @@ static struct role_host *entry_for(struct role *r, uint64_t id)
     return oldest;
 }
 
+static void note_crashes(struct node *n, struct role *r, uint64_t id,
+                         const struct singleton_report *report)
+{
+    char label[NODE_LABEL_BYTES];
+
+    crash_loop_note(&r->crashes, member_label(n, id, label), report,
+                    lease_clock_us(&n->env));
+}
+
 void role_report(struct node *n, struct role *r,
                  const struct singleton_report *report)
 {
@@ -346,7 +356,7 @@ void role_report(struct node *n, struct role *r,
         return;
     }
     *own = (struct role_host){n->env.node_id, until_us, *report};
-    crash_loop_note(&r->crashes, own->node, report, lease_clock_us(&n->env));
+    note_crashes(n, r, own->node, report);
     buf_init(&out, PACKET_BYTES_MAX);
     (void)singleton_report_encode(report, &out);
     for (unsigned i = 0; out.err == 0 && i < n->n_members; i++) {
@@ -382,7 +392,7 @@ void roles_heard(struct node *n, uint64_t peer, const void *body, size_t len)
         (r = role_find(n, h.report.name)) != NULL) {
         complete_endpoint(n, peer, &h.report.details.forward);
         *entry_for(r, peer) = h;
-        crash_loop_note(&r->crashes, peer, &h.report, lease_clock_us(&n->env));
+        note_crashes(n, r, peer, &h.report);
     }
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "node/copy/member_file.h"
+#include "node/core/members.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/image_fetch.h"
 
@@ -38,13 +39,14 @@ static void say_what_to_do(const struct node *n, const struct database *db,
                  "the flag",
                  who, old, db->path);
     } else if (n->n_members > 1 && machine_only_importer_holds(db->m)) {
+        char label[NODE_LABEL_BYTES];
+
         snprintf(why, size,
-                 "%s. Node %" PRIu64
-                 " imported it, and no other node has "
+                 "%s. It was imported by %s, and no other node has "
                  "received it. Start that node with the imported file under "
                  "this name, import a copy with marmot recover -from, or "
                  "cancel the import with marmot drop %s",
-                 who, db->m->enrolled_by, db->m->name);
+                 who, member_label(n, db->m->enrolled_by, label), db->m->name);
     } else {
         snprintf(why, size, "%s: %simport a copy with marmot recover -from",
                  who,

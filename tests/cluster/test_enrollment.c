@@ -365,7 +365,7 @@ static void a_withdrawn_import_is_reported_and_can_be_resumed(void **state)
     node_start(c);
     pass(s, 20 * SECOND);
     why = copy_blocked_text(&node_db(a, 0)->copy);
-    assert_non_null(strstr(why, "Node 3 imported it"));
+    assert_non_null(strstr(why, "imported by node 3"));
     assert_non_null(strstr(why, "marmot drop " NAME));
     attach_on_c(s);
     pass(s, 20 * SECOND);
@@ -389,7 +389,8 @@ static void a_refused_rename_names_the_missing_importer(void **state)
                      0);
     pass(s, 20 * SECOND);
     assert_true(catalog_request_result(r, NULL, NULL, why, sizeof why) < 0);
-    assert_non_null(strstr(why, "node 3 imported it"));
+    assert_non_null(strstr(why, "because node 3 "));
+    assert_non_null(strstr(why, " imported it"));
     catalog_request_close(r);
     sim_free(s);
 }

@@ -113,7 +113,8 @@ class Singleton(Case):
         self.assertRole(cluster[2], code=503, node=1, here="standby")
         self.assertSees(cluster[3], [(1, 1)], GENERATIONS)
         self.assertIn(
-            "singleton main: active on node 1, generation 1; this host is standby",
+            f"singleton main: active on node 1 ({cluster[1].address()}), generation 1; "
+            "this host is standby",
             pane.command("status", node=cluster[2]).stdout,
         )
 
@@ -195,7 +196,7 @@ class Singleton(Case):
         for number in 2, 1:
             disks[number].fill()
         self.fails(
-            cluster[1], "switchover", "main", saying="node 2 is not fit: .* full"
+            cluster[1], "switchover", "main", saying="node 2 .* is not fit: .* full"
         )
         self.assertRole(cluster[1], code=503, generation=1, running=False, standbys=0)
         self.assertEqual(first.program(), program)
@@ -326,7 +327,7 @@ class Singleton(Case):
         self.assertIn(
             b"Stop it first", pane.ask(cluster[2], "/detach/main", "POST").body
         )
-        self.fails(cluster[3], "retire", "main", saying="node 1 has the role")
+        self.fails(cluster[3], "retire", "main", saying="node 1 .* has the role")
         for supervisor in reversed(supervisors):
             supervisor.process.terminate()
             supervisor.process.wait(marmot.DEADLINE)
@@ -356,7 +357,7 @@ class Singleton(Case):
             self.assertRole(node, running=True, standbys=1)
             self.assertRegex(
                 pane.command("status", node=node).stdout,
-                "(?s)^degraded: singleton main keeps crashing.*node 1, exited with status 7",
+                "(?s)^degraded: singleton main keeps crashing.*node 1 .*, exited with status 7",
             )
 
     def test_the_health_line_follows_the_verdict(self):

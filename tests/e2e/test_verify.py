@@ -104,8 +104,8 @@ class Verify(Case):
         for _ in range(2):
             done = command("verify", node=cluster[1])
             self.assertEqual(done.returncode, 1)
-            self.assertRegex(done.stdout, r"(?m)^main +1 +damaged ")
-            self.assertIn("node 1, corrupt pages: 9\n", done.stdout)
+            self.assertRegex(done.stdout, r"(?m)^main +127.0.0.1 +damaged ")
+            self.assertRegex(done.stdout, r"node 1 \(.*\), corrupt pages: 9\n")
 
     def test_a_node_that_is_away_is_said(self):
         """The others are verified all the same."""

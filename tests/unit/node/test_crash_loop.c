@@ -14,7 +14,7 @@ static const char *note(struct crash_loop *c, uint64_t serving, uint64_t failed,
     struct singleton_report report = {
         .serving = serving, .details = {.failed = failed, .failure = "exited"}};
 
-    crash_loop_note(c, 2, &report, now_us);
+    crash_loop_note(c, "node 2 (db2)", &report, now_us);
     return crash_loop_text(c);
 }
 
@@ -29,7 +29,7 @@ static void a_loop_lasts_from_three_failures_to_a_stable_run(void **state)
     }
     assert_string_equal(
         note(&c, 0, 3, 0),
-        "3 starts in a row have failed. The last one, on node 2, exited");
+        "3 starts in a row have failed. The last one, on node 2 (db2), exited");
     assert_non_null(note(&c, 4, 0, 0));
     assert_non_null(note(&c, 5, 0, 1));
     assert_non_null(note(&c, 5, 0, SINGLETON_STABLE_US));
