@@ -101,7 +101,7 @@ class Host(hosts.Host):
         if "ssh.service" not in journal:
             return [f"{self.name} has no journal: {journal[-200:]}"]
         exits = re.findall(
-            r"marmot\.service: (?:Main process exited|Scheduled restart).*", journal
+            r"marmot(?:@\S+)?\.service: (?:Main process exited|Scheduled restart).*", journal
         )
         return [f"{self.name} {line}" for line in exits] + problems(self.name, [], journal)
 
