@@ -9,6 +9,7 @@
 #include "cli/companion/companion.h"
 #include "cli/internal.h"
 #include "cli/node_name.h"
+#include "cli/plain_programs.h"
 #include "cli/status_health.h"
 #include "cli/table.h"
 
@@ -396,7 +397,11 @@ static json_t *get_selected(const struct call *c, uint32_t limit)
 
 json_t *status_fetch(const struct call *c)
 {
-    return get_selected(c, c->all || c->json ? UINT32_MAX : DATABASES_SHOWN);
+    json_t *document =
+        get_selected(c, c->all || c->json ? UINT32_MAX : DATABASES_SHOWN);
+
+    plain_programs_add(c, document);
+    return document;
 }
 
 void status_print(const struct call *c, const json_t *document)

@@ -317,6 +317,12 @@ static const struct condition_info table[CONDITIONS] = {
          "the node cannot apply -idle-seconds to a long transaction",
          "Upgrade the program's library, and mount /proc in its container",
          .severity = SEVERITY_WARNING},
+    [CONDITION_WRITE_REFUSED] =
+        {"write-refused",
+         "the library has refused a write in the last 10 minutes, because it "
+         "could not replicate it",
+         "Fix the cause in the message", .severity = SEVERITY_WARNING,
+         .own_advice = true},
     [CONDITION_HARD_LINK] = {"hard-link", "a database file has a hard link",
                              "Remove the link, and copy the file instead",
                              .severity = SEVERITY_WARNING},
@@ -340,6 +346,12 @@ static const struct condition_info table[CONDITIONS] = {
          "Move them elsewhere, or set -saved-keep",
          .severity = SEVERITY_WARNING, .own_advice = true},
 
+    [CONDITION_WITHOUT_MARMOT] = {"without-marmot",
+                                  "a program without Marmot had a database "
+                                  "open, and has exited in the last 10 minutes",
+                                  "If the program must write, connect its unit "
+                                  "or start it with marmot run",
+                                  .severity = SEVERITY_NOTICE},
     [CONDITION_OTHER_FILES] =
         {"other-files",
          "files in -db-dir are not databases, so other hosts lack them",

@@ -21,6 +21,7 @@
 #include "node/directory/unconnected.h"
 #include "node/node.h"
 #include "node/sessions/program.h"
+#include "node/sessions/refused_programs.h"
 #include "node/transfer/copies.h"
 #include "pane/conditions.h"
 
@@ -257,6 +258,7 @@ enum pane_health node_conditions(struct node *n, struct conditions *found)
     check_links(n, found);
     n->pane_source.sinks(n, "", 0, check_receiver, found);
     program_conditions(n, found);
+    refused_programs_conditions(found);
     singleton_conditions(n, found);
     application_conditions(n, found);
     changes_conditions(n, found);

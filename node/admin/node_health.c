@@ -23,6 +23,7 @@
 #include "node/directory/folder.h"
 #include "node/directory/unconnected.h"
 #include "node/node.h"
+#include "node/sessions/program_list.h"
 #include "node/transfer/copies.h"
 #include "pane/conditions.h"
 #include "replication/lease/lease.h"
@@ -507,6 +508,7 @@ static void on_time(uv_timer_t *timer)
     report_to_manager(n);
     release_application(n);
     recent_look(n);
+    program_list_tick(n);
     pane_files_look(n);
     changes_tick(n);
     malloc_trim(0);

@@ -7,8 +7,9 @@
 
 #include "base/clock.h"
 #include "base/out_of_memory.h"
+#include "base/process_facts.h"
 #include "node/core/catalog.h"
-#include "node/sessions/process_facts.h"
+#include "node/sessions/refused_programs.h"
 #include "node/sessions/server_internal.h"
 #include "vfs/file/other_users.h"
 
@@ -27,12 +28,17 @@ void program_list_close(struct program_list *l)
     *l = (struct program_list){0};
 }
 
+static bool has_exited(pid_t pid)
+{
+    return kill(pid, 0) != 0 && errno == ESRCH;
+}
+
 static void forget_exited(struct program_list *l)
 {
     unsigned kept = 0;
 
     for (unsigned i = 0; i < l->count; i++) {
-        if (kill(l->known[i].pid, 0) == 0 || errno != ESRCH) {
+        if (!has_exited(l->known[i].pid)) {
             l->known[kept++] = l->known[i];
         }
     }
@@ -79,6 +85,43 @@ void program_list_add(struct session *s)
 
     if (is_of_program(c) && s->seen_pid != 0) {
         remember(&c->server->programs, (pid_t)s->seen_pid, method_of(c));
+    }
+}
+
+/* ---- programs without Marmot --------------------------------------------- */
+
+/* Returns 0 if there is none, or if a job has the file. */
+static pid_t first_holder(struct database *db)
+{
+    return !copy_is_busy(db) && db->apply != NULL
+               ? (pid_t)other_users_first_connected(db->apply)
+               : 0;
+}
+
+/* A process is examined once, when it is seen for the second time. A refused
+ * writer usually waits that long, and most readers do not. */
+static void look_at(struct database *db, struct lock_holder *last)
+{
+    pid_t pid = first_holder(db);
+
+    if (pid != last->pid) {
+        if (last->lacks_marmot && has_exited(last->pid)) {
+            refused_programs_add_exited(db->path, last->facts.name, last->pid);
+        }
+        *last = (struct lock_holder){.pid = pid};
+    } else if (pid != 0 && !last->is_examined) {
+        last->is_examined = true;
+        last->lacks_marmot = process_facts_lacks_marmot(pid) &&
+                             process_facts_get(pid, &last->facts);
+    }
+}
+
+void program_list_tick(struct node *n)
+{
+    for_each_active (db, n) {
+        if (db->server != NULL && !copy_is_busy(db)) {
+            look_at(db, &((struct server *)db->server)->programs.holder);
+        }
     }
 }
 
@@ -159,18 +202,16 @@ void program_list_see(struct node *n, const char *name,
     struct database *db = catalog_find(n, name);
     struct listing l = {.each = each, .arg = arg};
     struct program_list *programs;
-    uint32_t holder;
+    pid_t holder;
 
     if (db == NULL || db->server == NULL) {
         return;
     }
     programs = &((struct server *)db->server)->programs;
     /* The holder is remembered, because a job often has the file. */
-    holder = !copy_is_busy(db) && db->apply != NULL
-                 ? other_users_first_connected(db->apply)
-                 : 0;
+    holder = first_holder(db);
     if (holder != 0) {
-        remember(programs, (pid_t)holder, METHOD_UNKNOWN);
+        remember(programs, holder, METHOD_UNKNOWN);
     }
     for (struct list *s = db->sessions.next; s != &db->sessions; s = s->next) {
         list_session(&l, conn_of(LIST_ENTRY(s, struct session, link)));

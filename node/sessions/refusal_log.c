@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "node/sessions/refused_programs.h"
 
 #define PERIOD_MS 10000
 #define WHY_BYTES 512
@@ -25,4 +26,5 @@ void refusal_log_add(struct refusal_log *log, const char *path,
         }
     }
     log_warn("write_refused", "path=%s why=\"%s\"", path, why);
+    refused_programs_add_report(path, why);
 }

@@ -64,6 +64,26 @@ class Programs(Case):
         printed = pane.command("status", node=self.node).stdout
         self.assertRegex(printed, r"(?m)^python3 +main +none \(cannot write\)")
 
+    def test_status_finds_a_program_without_marmot_behind_the_application(self):
+        application, worker = self.hosts.session(1), self.hosts.session(1, preload=False)
+        self.writes(application, INSERT)
+        worker.sql(READ)
+        printed = pane.command("status", node=self.node).stdout
+        self.assertRegex(printed, rf"(?m)^python3 +main +vfs +{application.process.pid}$")
+        self.assertRegex(printed, rf"(?m)^python3 +main +none \(cannot write\) +{worker.process.pid}$")
+
+    def test_a_refused_job_is_named_once_after_it_has_exited(self):
+        def notices():
+            return pane.status(self.node)["health"]["notices"]
+
+        for _ in range(2):
+            job = ["sqlite3", "-cmd", ".timeout 4000", self.node.path(), INSERT]
+            with marmot.spawn(job, stderr=subprocess.DEVNULL, env=marmot.environment(False)) as run:
+                self.assertNotEqual(run.wait(), 0)
+            said = f"sqlite3 (pid {run.pid}) had {self.node.path()} open without Marmot"
+            self.assertBecomes(lambda said=said: [said in text for text in notices()], [True])
+        self.assertRegex(pane.command("status", node=self.node).stdout, "(?s)^healthy.*marmot run")
+
     def test_a_reader_with_marmot_is_not_taken_for_one_without(self):
         for method in "shared", "supervised":
             session = session_with(self, method, self.node.path())

@@ -10,6 +10,7 @@ import subprocess
 import unittest
 
 import marmot
+import pane
 from case import ROWS, Case
 
 RUN = [marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD"]
@@ -139,6 +140,10 @@ class Refusals(Case):
         if "run" in way and not reason.endswith("_mode"):
             self.assertRegex(said, f"marmot: .*{reason}")
         self.node.wait_log(rf'write_refused path={path} why="python3 \(pid {pid}\): .*{reason}')
+        self.assertRegex(
+            pane.command("status", "-all", node=self.node).stdout,
+            rf"(?m)^warning: a write to {path} was refused for python3 \(pid {pid}\): .*{reason}",
+        )
 
     def test_raw_writes_fail_whether_the_node_is_up_or_down(self):
         for way in self.ways.values():

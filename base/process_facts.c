@@ -1,4 +1,4 @@
-#include "node/sessions/process_facts.h"
+#include "base/process_facts.h"
 
 #include <fcntl.h>
 #include <limits.h>

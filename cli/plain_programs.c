@@ -1,0 +1,119 @@
+#include "cli/plain_programs.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/process_facts.h"
+#include "cli/internal.h"
+
+static bool is_local(const char *pane)
+{
+    const char *scheme_end = strstr(pane, "://");
+    const char *host = scheme_end != NULL ? scheme_end + 3 : pane;
+
+    return strncmp(host, "localhost:", 10) == 0 ||
+           strncmp(host, "127.", 4) == 0 || strncmp(host, "[::1]", 5) == 0;
+}
+
+/* Returns an object whose keys are the processes that hold a lock as SQLite
+ * does. A line of /proc/locks is "1: POSIX ADVISORY READ PID ...". */
+static json_t *lock_holders(void)
+{
+    json_t *holders = json_object();
+    FILE *locks = fopen("/proc/locks", "re");
+    char line[256], pid[16];
+
+    while (locks != NULL && fgets(line, sizeof line, locks) != NULL) {
+        if (sscanf(line, "%*s POSIX %*s %*s %15[0-9]", pid) == 1) {
+            json_object_set_new(holders, pid, json_true());
+        }
+    }
+    if (locks != NULL) {
+        fclose(locks);
+    }
+    return holders;
+}
+
+/* The node may have listed the process already, without knowing its method. */
+static void add_program(json_t *database, pid_t pid)
+{
+    json_t *programs = json_object_get(database, "programs"), *program;
+    struct process_facts facts;
+    size_t i;
+
+    if (!process_facts_lacks_marmot(pid) || !process_facts_get(pid, &facts)) {
+        return;
+    }
+    json_array_foreach(programs, i, program)
+    {
+        if (show_number(program, "pid") == (uint64_t)pid) {
+            json_object_set_new(program, "method", json_string("none"));
+            return;
+        }
+    }
+    json_array_append_new(
+        programs, json_pack("{s:s, s:i, s:s}", "name", facts.name, "pid",
+                            (int)pid, "method", "none"));
+}
+
+/* A process with other mounts may have another file at the same path. */
+static bool is_same_file(int directory, const char *link, const char *path)
+{
+    struct stat opened, own;
+
+    return fstatat(directory, link, &opened, 0) == 0 && stat(path, &own) == 0 &&
+           opened.st_dev == own.st_dev && opened.st_ino == own.st_ino;
+}
+
+static void examine(const char *pid, const json_t *by_path)
+{
+    char path[PATH_MAX];
+    DIR *descriptors;
+
+    snprintf(path, sizeof path, "/proc/%s/fd", pid);
+    descriptors = opendir(path);
+    if (descriptors == NULL) {
+        return;
+    }
+    for (const struct dirent *e; (e = readdir(descriptors)) != NULL;) {
+        ssize_t len =
+            readlinkat(dirfd(descriptors), e->d_name, path, sizeof path - 1);
+        json_t *database;
+
+        path[len > 0 ? len : 0] = '\0';
+        database = json_object_get(by_path, path);
+        if (database != NULL &&
+            is_same_file(dirfd(descriptors), e->d_name, path)) {
+            add_program(database, (pid_t)strtol(pid, NULL, 10));
+        }
+    }
+    closedir(descriptors);
+}
+
+void plain_programs_add(const struct call *c, json_t *status)
+{
+    json_t *by_path = json_object(), *holders = NULL, *value;
+    const char *pid;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "databases"), i, value)
+    {
+        json_object_set(
+            by_path, json_string_value(json_object_get(value, "path")), value);
+    }
+    if (is_local(c->pane) && json_object_size(by_path) > 0) {
+        holders = lock_holders();
+    }
+    json_object_foreach(holders, pid, value)
+    {
+        examine(pid, by_path);
+    }
+    json_decref(holders);
+    json_decref(by_path);
+}
