@@ -40,6 +40,9 @@ int singleton_details_encode(const struct singleton_details *d, struct buf *out)
         put_text(out, d->problems[i]);
     }
     put_application(out, &d->application);
+    if (d->holder[0] != '\0') {
+        put_text(out, d->holder);
+    }
     return out->err;
 }
 
@@ -57,21 +60,24 @@ static bool take_text(const uint8_t **at, const uint8_t *end, char *out,
     return true;
 }
 
-static bool take_application(const uint8_t *at, const uint8_t *end,
+static bool take_application(const uint8_t **at, const uint8_t *end,
                              struct application_report *a)
 {
-    if (!take_text(&at, end, a->name, sizeof a->name)) {
+    if (!take_text(at, end, a->name, sizeof a->name)) {
         return false;
     }
     if (a->name[0] != '\0' && !application_name_valid(a->name)) {
         return false;
     }
-    if (end - at >= 2) {
-        a->state = at[0] < APPLICATION_STATES ? at[0] : APPLICATION_UNKNOWN;
-        a->takes_requests = (at[1] & TAKES_REQUESTS) != 0;
-        a->needs_no_role = (at[1] & NEEDS_NO_ROLE) != 0;
-        a->works = (at[1] & WORKS) != 0;
-        a->migrating = (at[1] & MIGRATING) != 0;
+    if (end - *at >= 2) {
+        const uint8_t *tail = *at;
+
+        *at += 2;
+        a->state = tail[0] < APPLICATION_STATES ? tail[0] : APPLICATION_UNKNOWN;
+        a->takes_requests = (tail[1] & TAKES_REQUESTS) != 0;
+        a->needs_no_role = (tail[1] & NEEDS_NO_ROLE) != 0;
+        a->works = (tail[1] & WORKS) != 0;
+        a->migrating = (tail[1] & MIGRATING) != 0;
     }
     return true;
 }
@@ -100,8 +106,9 @@ bool singleton_details_decode(const void *text, size_t len,
     for (unsigned i = 0; valid && i < SINGLETON_PROBLEMS; i++) {
         valid = take_text(&at, end, d.problems[i], sizeof d.problems[i]);
     }
-    valid = valid && take_application(at, end, &d.application);
+    valid = valid && take_application(&at, end, &d.application);
     if (valid) {
+        (void)take_text(&at, end, d.holder, sizeof d.holder);
         *out = d;
     }
     return valid;

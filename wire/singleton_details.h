@@ -22,6 +22,7 @@ enum singleton_problem {
 
 #define SINGLETON_PROBLEM_BYTES 384u
 #define SINGLETON_FAILURE_BYTES 64u
+#define SINGLETON_HOLDER_BYTES 128u
 /* A start has failed if the program exits by itself within this time. */
 #define SINGLETON_STABLE_US 45000000u
 
@@ -55,6 +56,8 @@ struct singleton_details {
     /* Each has a cause and a remedy while the problem lasts, or is "". */
     char problems[SINGLETON_PROBLEMS][SINGLETON_PROBLEM_BYTES];
     struct application_report application;
+    /* In the answer, this names the holder for people: "node 2 (db2)". */
+    char holder[SINGLETON_HOLDER_BYTES];
 };
 
 /* Appends the details, which begin with a zero byte. Returns out->err. */

@@ -5,6 +5,7 @@
 
 #include "node/core/catalog.h"
 #include "node/core/features.h"
+#include "node/core/members.h"
 #include "node/sessions/freshness.h"
 #include "node/sessions/singleton_fence.h"
 #include "node/sessions/singleton_fitness.h"
@@ -257,7 +258,13 @@ static void append_details(struct node *n, struct role *r,
         .directories = required_directories(n, r),
         .short_lease = advises_short_lease(n, r),
         .application = advise_recovery(n, r)};
+    char label[NODE_LABEL_BYTES];
 
+    if (r->state.node != 0) {
+        snprintf(details.holder, sizeof details.holder, "%.*s",
+                 (int)sizeof details.holder - 1,
+                 member_label(n, r->state.node, label));
+    }
     r->local.short_lease = details.short_lease || singleton_is_short(&r->state);
     (void)buf_append(text, answer->why, answer->why_len);
     if (singleton_details_encode(&details, text) == 0) {

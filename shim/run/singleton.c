@@ -74,7 +74,9 @@ struct supervisor {
     } stop;
     int status;          /* The wait status to exit with. */
     uint64_t exit_at_us; /* 0 until only the release is left to do. */
-    char reported[512];  /* The last line on stderr. */
+    char holder[SINGLETON_HOLDER_BYTES]; /* It names the node that has the role.
+                                          */
+    char reported[512];                  /* The last line on stderr. */
 };
 
 /* Prints a line unless it is the same as the last one. */
@@ -234,7 +236,7 @@ static void report_role(struct supervisor *s)
     } else if (singleton_is_paused(&c->seen.role)) {
         report(s, "waiting: a database is being restored");
     } else if (c->seen.role.phase != SINGLETON_VACANT) {
-        report(s, "standby, node %" PRIu64 " has the role", c->seen.role.node);
+        report(s, "standby, %s has the role", s->holder);
     }
 }
 
@@ -271,6 +273,12 @@ static void receive(struct supervisor *s)
         return;
     }
     candidate_observe(c, &answer, clock_boot_us());
+    /* A node of version 1.0.0 sends no label. */
+    if (details.holder[0] == '\0') {
+        snprintf(details.holder, sizeof details.holder, "node %" PRIu64,
+                 answer.role.node);
+    }
+    memcpy(s->holder, details.holder, sizeof s->holder);
     c->wants_short = details.short_lease;
     s->routing.remote = details.forward;
     s->mirror.required = details.directories;

@@ -355,7 +355,7 @@ class Changes(Case):
         env = {"NOTIFY_SOCKET": cluster.folder / "notify"}
         standby = self.supervise(cluster[2], env=env)
         self.assertEqual(manager.recv(100), b"READY=1")
-        self.assertEqual(manager.recv(100), b"STATUS=standby, node 1 has the role")
+        self.assertRegex(manager.recv(100), rb"^STATUS=standby, node 1 \(\S+\) has the role$")
         standby.process.send_signal(signal.SIGHUP)
         self.assertEqual(
             pane.command("switchover", "main", node=cluster[1]).returncode, 0
