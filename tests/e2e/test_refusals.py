@@ -10,8 +10,9 @@ import subprocess
 import unittest
 
 import marmot
-import pane
 from case import ROWS, Case
+
+import pane
 
 RUN = [marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD"]
 INSERT = "INSERT INTO rows VALUES('x', 1)"
