@@ -1,18 +1,21 @@
 #include "base/local_files.h"
 
 #include <dirent.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 
-#define MIRROR_MARK "/.marmot-files"
+#define MARK_ATTRIBUTE "user.marmot.mirrored"
+#define MARK_DIRECTORY ".marmot-files" /* Version 1.0.0 always has it. */
 #define DEPTH_MAX 16u
 #define MORE ", ..."
 
@@ -24,15 +27,42 @@ static bool exists_with(const char *path, size_t len, const char *suffix)
     return access(other, F_OK) == 0;
 }
 
+void local_files_mark_mirrored(int fd)
+{
+    if (fgetxattr(fd, MARK_ATTRIBUTE, NULL, 0) > 0 ||
+        fsetxattr(fd, MARK_ATTRIBUTE, "1", 1, 0) == 0) {
+        (void)unlinkat(fd, MARK_DIRECTORY, AT_REMOVEDIR);
+    } else {
+        (void)mkdirat(fd, MARK_DIRECTORY, 0700);
+    }
+}
+
+bool local_files_has_mark(const char *directory)
+{
+    return getxattr(directory, MARK_ATTRIBUTE, NULL, 0) > 0 ||
+           exists_with(directory, strlen(directory), "/" MARK_DIRECTORY);
+}
+
 bool local_files_is_mirrored(const char *path)
 {
-    for (size_t len = strlen(path); len > 0; len--) {
-        if ((path[len] == '/' || path[len] == '\0') &&
-            exists_with(path, len, MIRROR_MARK)) {
-            return true;
+    char directory[PATH_MAX];
+
+    snprintf(directory, sizeof directory, "%s", path);
+    while (!local_files_has_mark(directory)) {
+        char *slash = strrchr(directory, '/');
+
+        if (slash == NULL || slash == directory) {
+            return false;
         }
+        *slash = '\0';
     }
-    return false;
+    return true;
+}
+
+bool local_files_is_upload(const char *path)
+{
+    return !exists_with(path, strlen(path), SIDECAR_SOCKET) &&
+           local_files_is_mirrored(path);
 }
 
 static bool matches_any(const char *text, const char *const *patterns)

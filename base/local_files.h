@@ -11,8 +11,21 @@
     "If the application needs them after a failover, mirror them with " \
     "-singleton and -files DIR, or use shared storage"
 
+/* The state directories of -files have names with this prefix. */
+#define LOCAL_FILES_STATE_PREFIX ".marmot-mirror-"
+
+/* Marks the open directory as mirrored, with an extended attribute. Where that
+ * fails, an empty subdirectory is the mark. */
+void local_files_mark_mirrored(int fd);
+/* Returns true if the directory itself has that mark. */
+bool local_files_has_mark(const char *directory);
+
 /* Returns true if the absolute `path` is, or is below, a mirrored directory. */
 bool local_files_is_mirrored(const char *path);
+
+/* Returns true for a path in a mirrored directory that has no node's socket. A
+ * SQLite file there stays an ordinary file until a program writes to it. */
+bool local_files_is_upload(const char *path);
 
 /* Returns true if the absolute `path` is such a file, and not a temporary one.
  */

@@ -8,9 +8,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/local_files.h"
 #include "cli/internal.h"
 #include "mirror/files_db.h"
 #include "mirror/tree.h"
+#include "vfs/shared/managed.h"
 
 /* ---- import -------------------------------------------------------------- */
 
@@ -19,8 +21,12 @@ bool files_request_import(const char *directory, bool requested)
     struct failure failure = {0};
     struct tree tree;
 
-    if (tree_open_unlocked(&tree, directory, &failure)) {
+    if (tree_open(&tree, directory, TREE_FAIL, &failure)) {
         tree_set_marker(&tree, TREE_IMPORT, requested);
+        /* The node must not take the files for databases meanwhile. */
+        if (requested && managed_claim_find(tree.resolved) > 0) {
+            local_files_mark_mirrored(tree.fd);
+        }
     }
     tree_close(&tree);
     return !failure.set || cli_fail("%s", failure.why) == 0;

@@ -45,6 +45,11 @@ void file_chunk_hash(const void *bytes, size_t len,
     SHA256_Final(hash, &context);
 }
 
+bool file_path_is_top(const char *path)
+{
+    return strcmp(path, MIRROR_TOP) == 0;
+}
+
 bool file_path_is_valid(const char *path)
 {
     for (;; path++) {

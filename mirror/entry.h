@@ -15,11 +15,19 @@
 #define MIRROR_CHUNK_BYTES (1 << 19)
 #define MIRROR_HASH_BYTES 32
 
+/* This is the path of the mirrored directory itself. */
+#define MIRROR_TOP "."
+
+/* These flags are part of an entry's mode. */
+#define ENTRY_OUTDATED (INT64_C(1) << 32) /* A newer version was refused. */
+#define ENTRY_HAS_ACL (INT64_C(1) << 33)
+
 struct file_entry {
     char path[MIRROR_PATH_BYTES]; /* It is relative to the directory. */
     int64_t version;
-    int64_t mode; /* It is 0 if nothing is at the path. */
-    int64_t uid, gid, mtime_ns, size;
+    int64_t mode;     /* It is 0 if nothing is at the path. */
+    int64_t uid, gid; /* See owners.h. */
+    int64_t mtime_ns, size;
     /* A file has the hashes of its chunks, and a link has its target. */
     size_t content_len;
     uint8_t content[MIRROR_FILE_MAX / MIRROR_CHUNK_BYTES * MIRROR_HASH_BYTES];
@@ -34,6 +42,8 @@ int64_t file_entry_digest(const struct file_entry *e);
 
 void file_chunk_hash(const void *bytes, size_t len,
                      uint8_t hash[MIRROR_HASH_BYTES]);
+
+bool file_path_is_top(const char *path);
 
 /* Returns true if `path` is relative, and has no empty name, "." or "..". */
 bool file_path_is_valid(const char *path);

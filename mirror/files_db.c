@@ -8,6 +8,8 @@
 #define FORMAT_VERSION 1
 #define COLLECT_BYTES (32 << 20)
 #define COLLECT_CHUNKS 512
+/* Version 1.0.0 ignores this path, but would refuse MIRROR_TOP. */
+#define STORED_TOP ".marmot-top"
 #define HASH_LEN ((size_t)MIRROR_HASH_BYTES)
 
 #define SELECT_ENTRY                                                      \
@@ -153,7 +155,34 @@ const char *files_db_other_location(struct files_db *db, const char *path,
     return row != NULL && sql_integer(row, 0) == 0 ? sql_text(row, 1) : NULL;
 }
 
+/* ---- names of owners and groups ------------------------------------------ */
+
+int64_t files_db_add_name(struct files_db *db, const char *name)
+{
+    sql_script(&db->sql,
+               "CREATE TABLE IF NOT EXISTS names(id INTEGER PRIMARY KEY, "
+               "name TEXT UNIQUE)");
+    sql_run(&db->sql, "INSERT OR IGNORE INTO names(name) VALUES(?)", "t", name);
+    return sql_integer(sql_run(&db->sql, "SELECT id FROM names WHERE name = ?",
+                               "t", name),
+                       0) &
+           INT32_MAX;
+}
+
+const char *files_db_name(struct files_db *db, int64_t id)
+{
+    sqlite3_stmt *row =
+        sql_run(&db->sql, "SELECT name FROM names WHERE id = ?", "i", id);
+
+    return row != NULL ? sql_text(row, 0) : "";
+}
+
 /* ---- reading ------------------------------------------------------------- */
+
+static const char *stored_path(const char *path)
+{
+    return file_path_is_top(path) ? STORED_TOP : path;
+}
 
 static bool fail_entry(struct files_db *db, const char *path)
 {
@@ -186,6 +215,12 @@ static bool read_entry(struct files_db *db, sqlite3_stmt *row,
         strlen(e->path) != (size_t)sqlite3_column_bytes(row, 0)) {
         return fail_entry(db, e->path);
     }
+    if (strcmp(e->path, STORED_TOP) == 0) {
+        if (!S_ISDIR(e->mode)) {
+            return fail_entry(db, e->path);
+        }
+        memcpy(e->path, MIRROR_TOP, sizeof MIRROR_TOP);
+    }
     if (content != NULL) {
         memcpy(e->content, content, len);
         e->content_len = len;
@@ -199,7 +234,7 @@ bool files_db_get(struct files_db *db, const char *path, struct file_entry *e)
     return db->directory != 0 &&
            read_entry(db,
                       sql_run(&db->sql, SELECT_ENTRY "path = ?2 AND mode <> 0",
-                              "it", db->directory, path),
+                              "it", db->directory, stored_path(path)),
                       e);
 }
 
@@ -208,7 +243,7 @@ int64_t files_db_mode(struct files_db *db, const char *path)
     return sql_integer(
         sql_run(&db->sql,
                 "SELECT mode FROM entries WHERE directory = ? AND path = ?",
-                "it", db->directory, path),
+                "it", db->directory, stored_path(path)),
         0);
 }
 
@@ -229,7 +264,7 @@ static bool next_entry(struct files_db *db, const char *after,
     return read_entry(
         db,
         sql_run(&db->sql, SELECT_ENTRY "path > ?2 AND mode <> 0 ORDER BY path",
-                "it", db->directory, after),
+                "it", db->directory, stored_path(after)),
         e);
 }
 
@@ -249,7 +284,9 @@ void files_db_list(struct files_db *db, files_db_visit_cb *visit, void *arg)
         db->directory = sql_integer(row, 0);
         snprintf(name, sizeof name, "%s", sql_text(row, 1));
         for (e.path[0] = '\0'; next_entry(db, e.path, &e);) {
-            visit(arg, name, &e);
+            if (!file_path_is_top(e.path)) {
+                visit(arg, name, &e);
+            }
         }
     }
     sql_end(&db->sql);
@@ -301,7 +338,7 @@ void files_db_add_chunk(struct files_db *db, struct file_entry *e,
 static void count_uses(struct files_db *db, const struct file_entry *e,
                        int64_t change)
 {
-    db->head.entries += e->mode != 0 ? change : 0;
+    db->head.entries += e->mode != 0 && !file_path_is_top(e->path) ? change : 0;
     for (size_t at = 0; S_ISREG(e->mode) && at + HASH_LEN <= e->content_len;
          at += HASH_LEN) {
         sql_run(&db->sql,
@@ -317,8 +354,9 @@ static void replace(struct files_db *db, const struct file_entry *old,
     count_uses(db, e, 1);
     count_uses(db, old, -1);
     sql_run(&db->sql, "REPLACE INTO entries VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?)",
-            "itiiiiiib", db->directory, e->path, ++db->head.version, e->mode,
-            e->uid, e->gid, e->mtime_ns, e->size, e->content, e->content_len);
+            "itiiiiiib", db->directory, stored_path(e->path),
+            ++db->head.version, e->mode, e->uid, e->gid, e->mtime_ns, e->size,
+            e->content, e->content_len);
 }
 
 /* The character after the slash is "0". */

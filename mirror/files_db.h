@@ -48,6 +48,11 @@ void files_db_add_location(struct files_db *db, const char *path,
 const char *files_db_other_location(struct files_db *db, const char *path,
                                     const char *relative);
 
+/* Returns the id of the name of a user or group, which it adds if necessary. */
+int64_t files_db_add_name(struct files_db *db, const char *name);
+/* The result is valid until the next call on `db`. */
+const char *files_db_name(struct files_db *db, int64_t id);
+
 /* If nothing is at `path`, returns false and makes *e a deletion. */
 bool files_db_get(struct files_db *db, const char *path, struct file_entry *e);
 /* Returns the mode of `path`, or 0 if nothing is there. */
@@ -56,7 +61,8 @@ int64_t files_db_mode(struct files_db *db, const char *path);
 bool files_db_next_change(struct files_db *db, int64_t version,
                           struct file_entry *e);
 
-/* Calls `visit` for each entry of each directory, in the order of the paths. */
+/* Calls `visit` for each entry of each directory, in the order of the paths.
+ * It leaves out MIRROR_TOP. */
 typedef void files_db_visit_cb(void *arg, const char *name,
                                const struct file_entry *e);
 void files_db_list(struct files_db *db, files_db_visit_cb *visit, void *arg);

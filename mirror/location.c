@@ -45,8 +45,8 @@ void location_check(struct mirror *m)
     char relative[PATH_MAX];
     const char *other;
 
-    if (m->root->is_named || m->index.position.version != 0 ||
-        !m->db.head.complete) {
+    if (m->root->is_named || !m->db.head.complete ||
+        m->index.position.location == location_hash(m)) {
         return;
     }
     relative_path(m, relative);
@@ -57,4 +57,10 @@ void location_check(struct mirror *m)
                     "program does use this directory here, write -files %s=%s",
                     m->root->path, other, m->root->name, m->root->path);
     }
+    m->index.position.location = location_hash(m);
+}
+
+int64_t location_hash(const struct mirror *m)
+{
+    return (int64_t)hash_text(m->root->path) | 1;
 }

@@ -1,14 +1,19 @@
 /* Decides in which direction the files move.
  *
+ * While the program runs, its directory is right: the mirror stores whatever
+ * happens there, and changes nothing. At any other time the mirror is right,
+ * and local differences are saved and undone. Only a change of the mounts is
+ * not the program's doing; it ends the mirroring for that run.
+ *
  * Before the program starts, its host claims the directory with a commit, and
  * applies all earlier commits. It is then the "source" until it sees a commit
- * of another host. Only the source stores its local changes, and other hosts
- * undo theirs. A claim needs a valid lease, and records the role's generation.
- * Every other transaction must directly follow the host's own last commit, so a
- * deposed host stores nothing once its successor has claimed the directory.
+ * of another host, and keeps the changes that it has queued. A claim needs a
+ * valid lease, and records the role's generation. Every other transaction must
+ * directly follow the host's own last commit, so a deposed host stores nothing
+ * once its successor has claimed the directory.
  *
- * After a crash, any file may be half written. The source then also undoes the
- * changes that it had not yet queued. */
+ * After a crash, any file may be half written, so no further change is queued.
+ */
 #include "mirror/mirror.h"
 
 #include <errno.h>
@@ -16,6 +21,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/local_files.h"
 #include "base/out_of_memory.h"
 #include "mirror/state.h"
 
@@ -26,8 +32,10 @@
 #define BEHIND_MS 2000
 #define IMPORT_SETTLE_MS 600
 #define UNWATCHED_SCAN_MS 10000
-
-/* ---- opening ------------------------------------------------------------- */
+#define FLAWS_MS 3000
+/* inotify misses a write through a hard link that is outside the directory, or
+ * is deleted at once. A stop scans for those, unless that would take long. */
+#define FINAL_SCAN_ENTRIES_MAX 20000
 
 struct mirror *mirror_new(const struct mirror_options *options,
                           const struct mirror_root *root)
@@ -37,88 +45,20 @@ struct mirror *mirror_new(const struct mirror_options *options,
     m->options = options;
     m->root = root;
     m->db.sql.failure = &m->failure;
-    m->tree.fd = m->tree.state_fd = m->large.fd = -1;
+    m->tree.fd = m->state.fd = m->large.fd = -1;
     watcher_init(&m->watcher, &options->rules);
-    snprintf(m->index_path, sizeof m->index_path,
-             "%s/" MIRROR_STATE "/.marmot-index", root->path);
     return m;
-}
-
-static void close_directory(struct mirror *m)
-{
-    upload_cancel(m);
-    sql_close(&m->index.sql);
-    watcher_close(&m->watcher);
-    tree_close(&m->tree);
-    m->started_run = 0;
-    m->caught_up = false;
-    m->current_ms = m->now_ms;
 }
 
 void mirror_free(struct mirror *m)
 {
-    close_directory(m);
-    sql_close(&m->db.sql);
+    opening_close(m);
     free(m);
-}
-
-static bool is_open(const struct sql *s, const struct stat *opened)
-{
-    struct stat st;
-
-    return s->db != NULL && stat(s->path, &st) == 0 &&
-           st.st_ino == opened->st_ino && st.st_dev == opened->st_dev;
-}
-
-/* A mount or a deletion can replace the directory at any time. */
-static bool open_directory(struct mirror *m)
-{
-    bool intact = is_open(&m->index.sql, &m->index_file);
-
-    if (!intact && swap_is_unfinished(m)) {
-        return false;
-    }
-    m->intact_ms = m->now_ms;
-    if (intact || is_open(&m->index.sql, &m->index_file)) {
-        return true;
-    }
-    close_directory(m);
-    if (!tree_open(&m->tree, m->root->path, &m->failure) ||
-        !index_open(&m->index, m->index_path, &m->failure)) {
-        close_directory(m);
-        return false;
-    }
-    (void)stat(m->index_path, &m->index_file);
-    return true;
-}
-
-static bool open_database(struct mirror *m)
-{
-    const struct mirror_options *o = m->options;
-    struct sql *s = &m->db.sql;
-
-    if (is_open(s, &m->db_file)) {
-        return true;
-    }
-    sql_close(s);
-    if (!sql_open(s, o->files_db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE,
-                  o->vfs, &m->failure)) {
-        m->failure.set = false;
-        return failure_set(
-            &m->failure,
-            "cannot open %s for the mirrored files. It must be "
-            "writable, and in -db-dir or a -db-path of the node. "
-            "-files-db chooses another path",
-            o->files_db);
-    }
-    (void)stat(o->files_db, &m->db_file);
-    /* Otherwise a deletion would replicate as many pages as the file had. */
-    sql_script(s, "PRAGMA secure_delete = OFF; PRAGMA temp_store = MEMORY");
-    return !m->failure.set;
 }
 
 static void begin(struct mirror *m, bool writes)
 {
+    m->owners.count = 0;
     files_db_begin(&m->db, m->root->name, writes);
     index_begin(&m->index);
 }
@@ -152,10 +92,12 @@ static bool is_application_new(struct mirror *m)
 /* Fails unless this host may supply the first content. */
 static bool check_import(struct mirror *m)
 {
-    if (tree_has_marker(&m->tree, TREE_IMPORT)) {
+    if (tree_has_marker(&m->tree, TREE_IMPORT) ||
+        (mirror_is_live(m) && m->db.head.version != 0 &&
+         m->db.head.generation == (int64_t)m->request.generation)) {
         return true;
     }
-    if (m->db.head.version == 0 && m->index.position.version != 0) {
+    if (m->db.head.version == 0 && local_files_has_mark(m->root->path)) {
         return failure_set(&m->failure,
                            "%s belongs to another mirror than %s. Check the "
                            "database of -singleton. To begin a new mirror with "
@@ -278,23 +220,12 @@ static bool scan(struct mirror *m, enum scan_policy policy, bool all)
         m->scan_ms = m->now_ms + UNWATCHED_SCAN_MS;
     }
     scan_changes(m, policy, all);
+    opening_check_mounts(m); /* An unmount must not pass for deletions. */
     m->watcher.needs_scan |= !end(m);
     if (m->import_ms == 0 && !m->failure.set) {
         m->import_ms = m->now_ms;
     }
     return !m->failure.set;
-}
-
-/* The policy for changes that were made while the program did not run here. */
-static enum scan_policy idle_policy(struct mirror *m)
-{
-    if (!m->db.head.complete) {
-        return SCAN_RECORD;
-    }
-    return m->index.position.is_source &&
-                   !tree_has_marker(&m->tree, TREE_RUNNING)
-               ? SCAN_RESUME
-               : SCAN_REVERT;
 }
 
 /* The steps return true if work is left. */
@@ -308,10 +239,14 @@ static bool step_as_standby(struct mirror *m)
         return false;
     }
     end_import(m);
+    opening_mark(m);
     if (!follow(m)) {
         return end(m);
     }
-    m->caught_up = scan(m, idle_policy(m), false);
+    if (m->now_ms >= m->flaws_ms && !download_flawed(m)) {
+        m->flaws_ms = m->now_ms + FLAWS_MS;
+    }
+    m->caught_up = scan(m, SCAN_REVERT, false);
     return false;
 }
 
@@ -347,12 +282,14 @@ static bool claim(struct mirror *m)
     m->import_requested = tree_has_marker(&m->tree, TREE_IMPORT);
     check_source(m);
     imports =
-        !m->db.head.complete && !m->index.position.is_source && check_import(m);
+        !m->db.head.complete && check_import(m) && !m->index.position.is_source;
     if (imports) {
-        tree_set_marker(&m->tree, TREE_IMPORT, true);
+        tree_set_marker(&m->tree, TREE_IMPORT, m->tree.fd >= 0);
         files_db_clear(&m->db);
         index_clear(&m->index);
-        m->index.position = (struct index_position){.is_source = true};
+        m->index.position =
+            (struct index_position){.is_source = true, .mounts = m->run_mounts};
+        m->import_ms = 0;
         m->watcher.needs_scan = true;
     }
     location_check(m);
@@ -367,30 +304,35 @@ static bool claim(struct mirror *m)
         return false;
     }
     m->claimed_run = m->request.run;
-    m->started_run = 0;
+    opening_mark(m);
     return true;
 }
 
-/* If the program already runs, the directory, the database or the mirror
- * process was replaced. The program then keeps the files that only it has.
- * An import can be large, so its scan follows the start of the program. */
+/* If the directory is live already, the index, the database or the mirror
+ * process was replaced. An import can be large, so its scan follows the start
+ * of the program. */
 static void become_source(struct mirror *m)
 {
-    bool starting = m->request.phase == MIRROR_STARTING;
+    struct index_position *p = &m->index.position;
+    bool reverts = m->db.head.complete && !mirror_is_live(m);
 
     index_restart_clock(&m->index, m->now_ms);
     m->import_ms = 0;
     if (!m->request.crashed && (m->db.head.complete || !m->import_requested)) {
-        scan(m, starting ? idle_policy(m) : SCAN_RECORD,
+        scan(m, reverts ? SCAN_REVERT : SCAN_RECORD,
              m->request.phase != MIRROR_RUNNING);
     }
     if (end(m) && !m->request.crashed) {
-        tree_set_marker(&m->tree, TREE_RUNNING,
-                        m->request.phase != MIRROR_STOPPING);
-        m->index.position.is_source = true;
+        p->is_source = true;
+        p->exited = false;
+        p->mounts = m->run_mounts;
     }
     m->caught_up = index_end(&m->index);
-    m->started_run = m->caught_up ? m->request.run : 0;
+    if (m->caught_up) {
+        m->started_run = m->request.run;
+        /* Version 1.0.0 did not store it. */
+        watcher_add_hint(&m->watcher, MIRROR_TOP, m->now_ms);
+    }
 }
 
 /* A file that had just changed at the scan joins its queue a moment later. */
@@ -447,31 +389,42 @@ static bool step_as_active(struct mirror *m)
 /* The program's changes are queued even while the database is unavailable. */
 static bool record_changes(struct mirror *m)
 {
+    struct index_position *p = &m->index.position;
     enum mirror_phase phase = m->request.phase;
     bool exited = phase == MIRROR_STOPPING || phase == MIRROR_STANDBY;
 
-    if (m->started_run == 0 || m->started_run != m->request.run ||
-        m->request.crashed || !m->index.position.is_source) {
+    if (m->started_run == 0 || m->request.crashed || !p->is_source) {
         return true;
     }
-    if (exited) {
-        tree_set_marker(&m->tree, TREE_RUNNING, false);
+    if (phase == MIRROR_STANDBY && p->exited) {
+        return true;
     }
-    if (phase == MIRROR_STANDBY) {
-        m->started_run = 0;
-    }
+    m->watcher.needs_scan |=
+        exited && !p->exited && m->db.head.entries <= FINAL_SCAN_ENTRIES_MAX;
     index_begin(&m->index);
+    p->exited = exited;
     return scan(m, SCAN_RECORD, exited);
 }
 
 /* ---- one step ------------------------------------------------------------ */
+
+/* Unless the program has exited in order, the next scan must see all files. */
+static void end_run(struct mirror *m)
+{
+    m->watcher.needs_scan |= m->started_run != 0 && !m->index.position.exited;
+    m->started_run = 0;
+}
 
 static bool try_step(struct mirror *m)
 {
     bool more;
 
     m->failure.set = false;
-    more = open_directory(m) && record_changes(m) && open_database(m) &&
+    more = opening_directory(m) && record_changes(m);
+    if (m->request.phase == MIRROR_STANDBY) {
+        end_run(m);
+    }
+    more = more && opening_database(m) &&
            (m->request.phase == MIRROR_STANDBY ? step_as_standby(m)
                                                : step_as_active(m));
     if (!m->failure.set) {
@@ -489,7 +442,9 @@ static bool try_step(struct mirror *m)
 static bool is_ready(const struct mirror *m, bool more)
 {
     if (m->request.phase == MIRROR_STOPPING) {
-        return m->failure.set ? m->now_ms - m->failed_ms >= GIVE_UP_MS : !more;
+        return m->failure.set
+                   ? m->remounted || m->now_ms - m->failed_ms >= GIVE_UP_MS
+                   : !more;
     }
     if (m->request.phase == MIRROR_STANDBY) {
         return !m->failure.set && m->caught_up &&
@@ -509,8 +464,8 @@ bool mirror_step(struct mirror *m, const struct mirror_request *request,
     /* A connection belongs to the instance under which it was opened. */
     if (request->run != m->request.run) {
         sql_close(&m->db.sql);
+        end_run(m);
     }
-    m->watcher.needs_scan |= request->crashed && !m->request.crashed;
     m->request = *request;
     m->now_ms = now_ms;
     more = now_ms >= m->retry_ms && try_step(m);

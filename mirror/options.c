@@ -88,6 +88,20 @@ static bool add_root(struct mirror_options *o, const char *value,
                        value);
 }
 
+static bool set_database(struct mirror_options *o, const char *path,
+                         struct failure *failure)
+{
+    int len;
+
+    if (!make_absolute(path, o->files_db)) {
+        return failure_set(failure, "-files-db %s: give the path of a database",
+                           path);
+    }
+    len = (int)(strrchr(o->files_db, '/') - o->files_db);
+    snprintf(o->state_parent, PATH_MAX, "%.*s", len > 0 ? len : 1, o->files_db);
+    return true;
+}
+
 static bool take_flag(struct mirror_options *o, const char *name,
                       const char *value, struct failure *failure)
 {
@@ -95,9 +109,7 @@ static bool take_flag(struct mirror_options *o, const char *name,
         return add_root(o, value, failure);
     }
     if (strcmp(name, MIRROR_FLAG_DB) == 0) {
-        return make_absolute(value, o->files_db) ||
-               failure_set(failure, "-files-db %s: give the path of a database",
-                           value);
+        return set_database(o, value, failure);
     }
     return directory_rules_add(&o->rules, value) ||
            failure_set(failure,
@@ -133,6 +145,8 @@ static bool check_pair(const struct mirror_options *o,
 bool mirror_options_parse(struct mirror_options *o, const char *database,
                           const struct mirror_flags *f, struct failure *failure)
 {
+    char beside[PATH_MAX];
+
     *o = (struct mirror_options){.database = database, .vfs = "marmot"};
     if (f->count == 0) {
         return true;
@@ -147,7 +161,8 @@ bool mirror_options_parse(struct mirror_options *o, const char *database,
         return failure_set(failure, "give at most %d directories and patterns",
                            MIRROR_FLAGS_MAX);
     }
-    snprintf(o->files_db, sizeof o->files_db, "%s" MIRROR_DB_SUFFIX, database);
+    snprintf(beside, sizeof beside, "%s" MIRROR_DB_SUFFIX, database);
+    set_database(o, beside, failure);
     for (unsigned i = 0; i < f->count && !failure->set; i++) {
         take_flag(o, f->list[i].name, f->list[i].value, failure);
     }

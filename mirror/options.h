@@ -30,6 +30,7 @@ struct mirror_root {
 struct mirror_options {
     const char *database; /* This is the path of the singleton's database. */
     char files_db[PATH_MAX];
+    char state_parent[PATH_MAX]; /* This is the directory of `files_db`. */
     const char *vfs;
     /* Unless it is NULL, a step calls this for each file that it visits. */
     void (*on_progress)(void *arg);

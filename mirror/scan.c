@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/sidecar.h"
 #include "mirror/filter.h"
 #include "mirror/state.h"
 
@@ -21,6 +22,7 @@ struct scan {
     struct mirror *m;
     enum scan_policy policy;
     bool all;
+    int64_t linked; /* The other names of this signature have hints. */
 };
 
 /* One path, as the tree and the index have it. */
@@ -45,20 +47,35 @@ static void record(struct mirror *m, const struct finding *f,
     bool waited = f->indexed && state != INDEX_DELETED &&
                   f->row.state != INDEX_STORED && f->row.state != INDEX_REFUSED;
     struct index_row row = {.state = state,
-                            .signature = f->file.signature,
                             .since_ms = waited ? f->row.since_ms : m->now_ms,
                             .error = error};
 
-    snprintf(row.path, sizeof row.path, "%s", f->file.path);
+    index_row_describe(&row, &f->file);
     index_put(&m->index, &row);
+}
+
+static bool is_refused(const struct finding *f)
+{
+    return f->indexed && f->row.state == INDEX_REFUSED;
+}
+
+static bool was_busy_database(const struct finding *f)
+{
+    return is_refused(f) && f->row.error == EBUSY &&
+           S_ISREG(f->file.st.st_mode);
 }
 
 /* After a crash, the source keeps the files that it had seen closed. It forgets
  * its deletions, because each may be one half of a rename. */
 static bool is_settled(const struct scan *s, const struct finding *f)
 {
+    const struct index_position *p = &s->m->index.position;
+
     if (!f->indexed) {
         return f->file.error == ENOENT;
+    }
+    if (was_busy_database(f)) {
+        return s->policy == SCAN_REVERT;
     }
     if (f->row.signature != f->file.signature) {
         return false;
@@ -68,9 +85,9 @@ static bool is_settled(const struct scan *s, const struct finding *f)
         return true;
     case INDEX_SMALL:
     case INDEX_LARGE:
-        return s->m->index.position.is_source;
+        return p->is_source;
     case INDEX_DELETED:
-        return s->policy != SCAN_REVERT;
+        return s->policy == SCAN_RECORD || (p->is_source && p->exited);
     case INDEX_REFUSED:
         return f->file.error == 0 && !S_ISDIR(f->file.st.st_mode);
     default:
@@ -78,16 +95,9 @@ static bool is_settled(const struct scan *s, const struct finding *f)
     }
 }
 
-static bool reverts(const struct scan *s, const struct finding *f)
-{
-    return s->policy == SCAN_REVERT ||
-           (s->policy == SCAN_RESUME && f->indexed &&
-            f->row.signature == SIGNATURE_UNSYNCED);
-}
-
 static void resolve(const struct scan *s, const struct finding *f)
 {
-    if (reverts(s, f)) {
+    if (s->policy == SCAN_REVERT) {
         download_path(s->m, f->file.path);
     } else if (f->file.error == ENOENT) {
         record(s->m, f, INDEX_DELETED, 0);
@@ -99,16 +109,47 @@ static void resolve(const struct scan *s, const struct finding *f)
     }
 }
 
-/* Returns the errno for which the file cannot be mirrored, or 0. */
-static int refusal(const struct tree_file *f)
+/* The file stays in place. If the mirror may have an earlier version, the
+ * refusal passes through a queue, so that the other hosts learn of it. */
+static void refuse(const struct scan *s, const struct finding *f, int error)
 {
-    if (f->error != 0) {
-        return f->error == ENOENT ? 0 : f->error;
+    struct mirror *m = s->m;
+    bool is_new = f->file.error == 0 && !is_refused(f);
+
+    if (s->policy == SCAN_RECORD) {
+        record(m, f, is_new && f->indexed ? INDEX_SMALL : INDEX_REFUSED, error);
+    } else if (is_new && (!m->index.position.is_source || error == ENXIO) &&
+               files_db_mode(&m->db, f->file.path) != 0) {
+        download_path(m, f->file.path);
+    } else {
+        record(m, f, INDEX_REFUSED, error);
     }
-    if (strlen(f->path) > MIRROR_PATH_MAX) {
-        return ENAMETOOLONG;
+}
+
+/* inotify reports a change only under the name that the program has used. */
+static void hint_other_names(struct scan *s, int64_t inode, const char *path)
+{
+    struct index_row row = {.inode = inode};
+
+    while (inode != 0 && index_next_link(&s->m->index, &row)) {
+        if (strcmp(row.path, path) != 0) {
+            watcher_add_hint(&s->m->watcher, row.path, s->m->now_ms);
+        }
     }
-    return f->st.st_size > MIRROR_FILE_MAX ? EFBIG : 0;
+}
+
+static void hint_links(struct scan *s, const struct finding *f)
+{
+    const struct stat *st = &f->file.st;
+
+    if (f->indexed && f->row.inode != (int64_t)st->st_ino) {
+        hint_other_names(s, f->row.inode, f->file.path);
+    }
+    if (S_ISREG(st->st_mode) && st->st_nlink > 1 &&
+        f->file.signature != s->linked) {
+        s->linked = f->file.signature;
+        hint_other_names(s, (int64_t)st->st_ino, f->file.path);
+    }
 }
 
 static bool has_just_changed(const struct stat *st)
@@ -161,7 +202,7 @@ static bool is_unfinished(const struct scan *s, const struct finding *f,
 {
     int fd, error;
 
-    if (!S_ISREG(f->file.st.st_mode) || (s->all && reverts(s, f))) {
+    if (!S_ISREG(f->file.st.st_mode) || (s->all && s->policy == SCAN_REVERT)) {
         return false;
     }
     if (hint == NULL && !s->all &&
@@ -207,44 +248,120 @@ static void examine_directory(struct scan *s, const struct finding *f,
     }
 }
 
-/* Returns false if the file is still being written. Two quick writes can leave
- * the same timestamps, so a small file that was closed is always read again. */
+/* A SQLite database that stays in use is refused, so that a crash does not
+ * undo its commits. Returns as examine(). */
+static bool examine_file(struct scan *s, const struct finding *f,
+                         const struct hint *hint)
+{
+    struct mirror *m = s->m;
+    bool busy = mirror_is_busy_database(&m->tree, &f->file);
+
+    if (!busy && !is_unfinished(s, f, hint)) {
+        resolve(s, f);
+        return true;
+    }
+    if (s->policy == SCAN_REVERT
+            ? !busy
+            : !mirror_is_sqlite(&m->tree, &f->file) ||
+                  !(s->all || was_busy_database(f) ||
+                    (hint != NULL &&
+                     m->now_ms - hint->since_ms >= MIRROR_LAGGING_MS))) {
+        return false;
+    }
+    refuse(s, f, EBUSY);
+    return true;
+}
+
+/* The mirror forgets what has become a database or a directory of Marmot's. A
+ * commit to a database that is not replicated may change only its -wal. */
+static void examine_skipped(struct scan *s, struct finding *f)
+{
+    size_t len = mirror_find_own_directory(&s->m->tree, &f->file);
+    const char *suffix = strrchr(f->file.path, '-');
+    char other[MIRROR_PATH_BYTES];
+    struct index_row row;
+
+    if (len == 0 && suffix != NULL && strcmp(suffix, SIDECAR_WAL) == 0) {
+        len = (size_t)(suffix - f->file.path);
+    }
+    snprintf(other, sizeof other, "%.*s", (int)len, f->file.path);
+    if (len != 0 && f->file.path[len] != '\0' &&
+        index_get(&s->m->index, other, &row)) {
+        watcher_add_hint(&s->m->watcher, other, s->m->now_ms);
+    }
+    if (f->indexed &&
+        (f->row.state != INDEX_DELETED || s->policy == SCAN_REVERT)) {
+        f->file.error = ENOENT;
+        resolve(s, f);
+    }
+}
+
+/* Two quick writes can leave the same timestamps, so a small file that was
+ * closed is always read again. */
+static bool is_unchanged(struct scan *s, struct finding *f,
+                         const struct hint *hint)
+{
+    if (S_ISDIR(f->file.st.st_mode) || !is_settled(s, f)) {
+        return false;
+    }
+    if (f->indexed && f->row.inode == 0 && S_ISREG(f->file.st.st_mode)) {
+        f->row.inode = (int64_t)f->file.st.st_ino; /* 1.0.0 wrote this row. */
+        index_put(&s->m->index, &f->row);
+    }
+    return s->policy == SCAN_REVERT || hint == NULL || f->file.error != 0 ||
+           !((hint->closed && f->file.st.st_size <= MIRROR_CHUNK_BYTES) ||
+             mirror_is_busy_database(&s->m->tree, &f->file));
+}
+
+/* Returns false if the file is still being written. */
 static bool examine(struct scan *s, const char *path, const struct hint *hint)
 {
     struct mirror *m = s->m;
     struct finding f;
-    bool rewritten;
 
     mirror_note_progress(m);
     find(m, path, &f);
-    rewritten = s->policy == SCAN_RECORD && hint != NULL && hint->closed &&
-                f.file.error == 0 && f.file.st.st_size <= MIRROR_CHUNK_BYTES;
-    if (!S_ISDIR(f.file.st.st_mode) && !rewritten && is_settled(s, &f)) {
+    if (file_path_is_top(path)) {
+        if (f.file.error == 0 && !is_settled(s, &f)) {
+            resolve(s, &f);
+        }
+        return true;
+    }
+    if (is_unchanged(s, &f, hint)) {
         return true;
     }
     if (mirror_skips_file(&m->tree, &f.file)) {
-        f.file.error = ENOENT; /* An empty file may have become a database. */
-        if (f.indexed) {
-            resolve(s, &f);
-        }
-    } else if (refusal(&f.file) != 0) {
-        record(m, &f, INDEX_REFUSED, refusal(&f.file));
+        examine_skipped(s, &f);
+        return true;
+    }
+    if (hint == NULL || hint->reported) {
+        hint_links(s, &f);
+    }
+    if (mirror_refusal(&f.file) != 0) {
+        refuse(s, &f, mirror_refusal(&f.file));
     } else if (S_ISDIR(f.file.st.st_mode)) {
         examine_directory(s, &f, hint == NULL || hint->deep);
-    } else if (is_unfinished(s, &f, hint)) {
-        return false;
     } else {
-        resolve(s, &f);
+        return examine_file(s, &f, hint);
     }
     return true;
+}
+
+static bool is_draft(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+
+    return strcmp(slash != NULL ? slash + 1 : path, TREE_DRAFT) == 0;
 }
 
 static void scan_path(void *arg, const char *path)
 {
     struct scan *s = arg;
 
-    if (!mirror_skips_path(&s->m->options->rules, path) &&
-        !examine(s, path, NULL)) {
+    if (s->policy == SCAN_REVERT && is_draft(path)) {
+        tree_remove(&s->m->tree, path, false); /* A crash has left it. */
+    } else if (!mirror_skips_path(&s->m->options->rules, path) &&
+               !examine(s, path, NULL)) {
         watcher_add_hint(&s->m->watcher, path, s->m->now_ms);
     }
 }
@@ -272,22 +389,39 @@ static bool on_hint(void *arg, const struct hint *hint)
     return finished;
 }
 
+/* A directory that the program has deleted has no files. */
+static void scan_all(struct scan *s)
+{
+    struct tree *t = &s->m->tree;
+    int fd = tree_open_directory(t, "");
+
+    if (fd < 0 && t->fd >= 0) {
+        tree_fail(t, "list", "", -fd);
+        return;
+    }
+    watcher_begin_scan(&s->m->watcher);
+    if (fd >= 0) {
+        scan_directory(s, fd, "");
+        scan_path(s, MIRROR_TOP);
+    }
+    scan_missing(s, "");
+}
+
 void scan_changes(struct mirror *m, enum scan_policy policy, bool all)
 {
-    struct scan s = {m, policy, all};
+    struct scan s = {.m = m, .policy = policy, .all = all};
     struct watcher *w = &m->watcher;
 
+    if (mirror_is_archive(&m->tree, MIRROR_TOP)) {
+        failure_set(&m->failure,
+                    "%s is an archive, which cannot be mirrored. Give -archive "
+                    "a directory of its own",
+                    m->root->path);
+        return;
+    }
     watcher_read(w, m->now_ms);
     if (w->needs_scan) {
-        int fd = tree_open_directory(&m->tree, "");
-
-        if (fd < 0) {
-            tree_fail(&m->tree, "list", "", -fd);
-            return;
-        }
-        watcher_begin_scan(w);
-        scan_directory(&s, fd, "");
-        scan_missing(&s, "");
+        scan_all(&s);
     }
     watcher_deliver(w, m->now_ms, all, on_hint, &s);
 }

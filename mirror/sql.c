@@ -22,8 +22,14 @@ static bool fail(struct sql *s)
 bool sql_open(struct sql *s, const char *path, int flags, const char *vfs,
               struct failure *failure)
 {
+    return sql_open_as(s, path, path, flags, vfs, failure);
+}
+
+bool sql_open_as(struct sql *s, const char *name, const char *path, int flags,
+                 const char *vfs, struct failure *failure)
+{
     *s = (struct sql){.path = path, .failure = failure};
-    if (sqlite3_open_v2(path, &s->db, flags, vfs) != SQLITE_OK) {
+    if (sqlite3_open_v2(name, &s->db, flags, vfs) != SQLITE_OK) {
         fail(s);
         sql_close(s);
         return false;

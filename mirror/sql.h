@@ -8,7 +8,7 @@
 
 #include "mirror/failure.h"
 
-#define SQL_STATEMENTS_MAX 48
+#define SQL_STATEMENTS_MAX 64
 
 struct sql {
     sqlite3 *db; /* It is NULL while the connection is closed. */
@@ -25,6 +25,9 @@ struct sql {
 /* Borrows `path` and `failure`. `flags` and `vfs` are those of SQLite. */
 bool sql_open(struct sql *s, const char *path, int flags, const char *vfs,
               struct failure *failure);
+/* Opens `name`, and calls it `path` in messages. */
+bool sql_open_as(struct sql *s, const char *name, const char *path, int flags,
+                 const char *vfs, struct failure *failure);
 void sql_close(struct sql *s);
 
 /* Runs one statement, whose text must be a literal. Each letter of `types`

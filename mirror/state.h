@@ -9,9 +9,16 @@
 
 #include "mirror/files_db.h"
 #include "mirror/index.h"
+#include "mirror/mounts.h"
 #include "mirror/options.h"
+#include "mirror/owners.h"
+#include "mirror/saved.h"
 #include "mirror/tree.h"
 #include "mirror/watcher.h"
+
+/* A file that has waited this long for the mirror is reported. */
+#define MIRROR_LAGGING_S 30
+#define MIRROR_LAGGING_MS (MIRROR_LAGGING_S * INT64_C(1000))
 
 struct upload {
     int fd; /* It is -1 unless a file is being read. */
@@ -25,7 +32,9 @@ struct mirror {
     struct failure failure;
     struct tree tree;
     struct watcher watcher;
+    struct state_directory state;
     struct file_index index;
+    struct owners owners;
     struct files_db db;
     struct upload large; /* upload.c stores it over several transactions. */
     struct {
@@ -37,18 +46,24 @@ struct mirror {
         space_ms; /* It last found space to mirror in this run then; or 0. */
     uint8_t chunk[MIRROR_CHUNK_BYTES]; /* Any step may use this buffer. */
 
+    /* opening.c owns these fields. */
+    char index_path[PATH_MAX + 64];
+    struct stat index_file, db_file; /* These files are the open ones. */
+    struct mounts mounts;
+    int64_t run_mounts; /* The program has started with this hash; or 0. */
+    bool remounted;     /* The hash has changed since. */
+    bool marked;        /* The open tree has the mark of local_files.h. */
+
     /* mirror.c owns the remaining fields. */
     struct mirror_request request;
     int64_t now_ms;
-    char index_path[PATH_MAX + 64];
-    struct stat index_file, db_file; /* These files are the open ones. */
     uint64_t claimed_run;  /* This host has become the writer for this run. */
-    uint64_t started_run;  /* The directory has been current for this run. */
+    uint64_t started_run;  /* This run may use the directory; or 0. */
     bool import_requested; /* TREE_IMPORT existed before the last claim. */
     bool caught_up;        /* The directory has been equal to the mirror. */
     int64_t import_ms;     /* The first content was queued then; or 0. */
     int64_t current_ms;    /* The directory last had all changes then. */
-    int64_t intact_ms;     /* The index was last seen at its path then. */
+    int64_t flaws_ms;      /* Missing attributes are next set again then. */
     int64_t scan_ms;       /* Without inotify, the next scan is due then. */
     int64_t retry_ms;      /* No step runs earlier, because one has failed. */
     int64_t failed_ms; /* All steps have failed since then, unless it is 0. */
@@ -61,7 +76,41 @@ static inline void mirror_note_progress(const struct mirror *m)
     }
 }
 
+/* Returns true while the directory is right, and must not be changed: from the
+ * moment at which the program may start until its last changes are queued. */
+static inline bool mirror_is_live(const struct mirror *m)
+{
+    return m->request.phase >= MIRROR_RUNNING || m->started_run != 0;
+}
+
+/* ---- opening.c ---- */
+
+/* These open the tree and the index, or the files database, or open them again
+ * if other files are at their paths. */
+bool opening_directory(struct mirror *m);
+bool opening_database(struct mirror *m);
+void opening_close(struct mirror *m);
+
+/* Fails if a mount of the directory is missing, or has changed while the
+ * directory is live. */
+bool opening_check_mounts(struct mirror *m);
+
+/* Lets nodes and programs know that the directory is mirrored. */
+void opening_mark(struct mirror *m);
+
+/* ---- conversion.c ---- */
+
+/* Call these before and after the index is opened. */
+bool conversion_begin(struct mirror *m);
+bool conversion_finish(struct mirror *m);
+
+/* Returns true if saved files of version 1.0.0 are still in the directory. */
+bool conversion_has_left_files(const struct mirror *m);
+
 /* ---- download.c ---- */
+
+/* While the directory is live, the first two functions change only the index,
+ * so that the next scan stores the local files instead. */
 
 /* Applies some of the mirror's changes. Returns true if none is left. */
 bool download_changes(struct mirror *m);
@@ -72,11 +121,13 @@ void download_restart(struct mirror *m);
 /* Makes one path equal to the mirror. */
 void download_path(struct mirror *m, const char *path);
 
+/* Sets missing attributes again. Returns true if more may be possible. */
+bool download_flawed(struct mirror *m);
+
 /* ---- scan.c ---- */
 
 enum scan_policy {
     SCAN_RECORD, /* Local changes are queued for the mirror. */
-    SCAN_RESUME, /* The same, except for what a power cut may have damaged. */
     SCAN_REVERT  /* Local changes are saved and undone. */
 };
 
@@ -102,12 +153,6 @@ void upload_cancel(struct mirror *m);
 /* Returns since when the oldest file has been queued, or INT64_MAX. */
 int64_t upload_oldest_ms(struct mirror *m);
 
-/* ---- swap.c ---- */
-
-/* Call this if the index has left its path. Returns true while the program is
- * exchanging the directory's entries, and afterwards puts the index back. */
-bool swap_is_unfinished(struct mirror *m);
-
 /* ---- git_order.c ---- */
 
 /* Returns true if the file, as it was before this call, is a Git reference that
@@ -119,9 +164,11 @@ bool git_reference_must_wait(struct mirror *m, const char *path);
 /* Records in a write transaction where this host has the directory. */
 void location_record(struct mirror *m);
 
-/* Fails if a new copy without NAME= is at a path that no active host has had,
- * neither absolutely nor relative to the singleton's database. */
+/* Fails if a directory without NAME= is at a new path that no active host has
+ * had, neither absolutely nor relative to the singleton's database. */
 void location_check(struct mirror *m);
+
+int64_t location_hash(const struct mirror *m);
 
 /* ---- problems.c ---- */
 

@@ -5,81 +5,31 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/statvfs.h>
-#include <time.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 #include <xxhash.h>
 
-/* The node ignores names that begin with ".marmot". */
-#define DRAFT ".marmot-draft"
+#include "mirror/path.h"
+
 #define RESERVE_BYTES (256u << 20)
-#define SAVE_ATTEMPTS 1000u
+#define LOCK_OFFSET 0x4d524d46 /* No application locks this byte. */
 #define NS_PER_S 1000000000
 #define DIRECTORY_FLAGS (O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
 bool tree_fail(struct tree *t, const char *verb, const char *path, int error)
 {
-    return failure_set(t->failure, "cannot %s %s/%.150s: %s. %s", verb, t->path,
-                       path, strerror(error),
-                       error == ENOSPC || error == EDQUOT
-                           ? "Free some disk space"
-                           : "Check that path and its permissions");
+    return failure_set(
+        t->failure, "cannot %s %s/%.150s: %s. %s", verb, t->path, path,
+        strerror(error),
+        error == ENOSPC || error == EDQUOT ? "Free some disk space"
+        : error == EXDEV
+            ? "It is on another file system, so add -files-exclude for that "
+              "mount on all hosts, and give it its own -files"
+            : "Check that path and its permissions");
 }
 
 /* ---- the directory ------------------------------------------------------- */
-
-static void make_parents(const char *path)
-{
-    char parent[PATH_MAX];
-
-    for (const char *end = path; (end = strchr(end + 1, '/')) != NULL;) {
-        snprintf(parent, sizeof parent, "%.*s", (int)(end - path), path);
-        (void)mkdir(parent, 0777);
-    }
-}
-
-bool tree_open_unlocked(struct tree *t, const char *path,
-                        struct failure *failure)
-{
-    struct stat st;
-
-    *t = (struct tree){
-        .path = path, .failure = failure, .fd = -1, .state_fd = -1};
-    t->fd = open(path, O_DIRECTORY | O_CLOEXEC);
-    if (t->fd < 0 || fstat(t->fd, &st) != 0) {
-        return tree_fail(t, "open", "", errno);
-    }
-    t->device = st.st_dev;
-    return true;
-}
-
-bool tree_open(struct tree *t, const char *path, struct failure *failure)
-{
-    make_parents(path);
-    if (mkdir(path, 0770) != 0 && errno != EEXIST) {
-        failure_set(failure,
-                    "cannot create %s: %s. Create it for the program's user",
-                    path, strerror(errno));
-    }
-    if (!tree_open_unlocked(t, path, failure)) {
-        return false;
-    }
-    if ((mkdirat(t->fd, MIRROR_STATE, 0700) != 0 && errno != EEXIST) ||
-        (t->state_fd = openat(t->fd, MIRROR_STATE, DIRECTORY_FLAGS)) < 0) {
-        return tree_fail(t, "create", MIRROR_STATE, errno);
-    }
-    if (flock(t->state_fd, LOCK_EX | LOCK_NB) != 0) {
-        return failure_set(
-            failure,
-            "cannot lock %s: %s. Give each marmot run a local "
-            "directory of its own",
-            path,
-            errno == EAGAIN ? "another process mirrors it" : strerror(errno));
-    }
-    (void)unlinkat(t->state_fd, DRAFT, 0);
-    return true;
-}
 
 static void close_if_open(int fd)
 {
@@ -88,19 +38,66 @@ static void close_if_open(int fd)
     }
 }
 
+bool tree_open(struct tree *t, const char *path,
+               enum tree_if_missing if_missing, struct failure *failure)
+{
+    int fd;
+
+    *t = (struct tree){.path = path, .failure = failure, .fd = -1};
+    fd = path_open(path, if_missing == TREE_CREATE, t->resolved);
+    if (fd < 0) {
+        return (if_missing == TREE_STAY_CLOSED && fd == -ENOENT) ||
+               path_fail(failure, path, fd);
+    }
+    t->fd = openat(fd, ".", DIRECTORY_FLAGS);
+    if (t->fd < 0 || fstat(t->fd, &t->top) != 0) {
+        tree_fail(t, "open", "", errno);
+        tree_close(t);
+    }
+    close(fd);
+    return t->fd >= 0;
+}
+
 void tree_close(struct tree *t)
 {
     close_if_open(t->fd);
-    close_if_open(t->state_fd);
-    t->fd = t->state_fd = -1;
+    t->fd = -1;
+}
+
+bool tree_is_at_path(const struct tree *t)
+{
+    struct stat st;
+
+    return t->fd >= 0 && stat(t->path, &st) == 0 &&
+           st.st_ino == t->top.st_ino && st.st_dev == t->top.st_dev;
+}
+
+bool tree_fail_shared(struct tree *t)
+{
+    return failure_set(t->failure,
+                       "cannot lock %s: another process mirrors it. Give each "
+                       "marmot run a local directory of its own",
+                       t->path);
+}
+
+/* A directory can only have read locks, so each mirror looks for another's. */
+bool tree_lock(struct tree *t)
+{
+    struct flock own = {.l_type = F_RDLCK, .l_start = LOCK_OFFSET, .l_len = 1};
+    struct flock other = own;
+
+    other.l_type = F_WRLCK;
+    return t->fd < 0 || fcntl(t->fd, F_OFD_SETLK, &own) != 0 ||
+           fcntl(t->fd, F_OFD_GETLK, &other) != 0 || other.l_type == F_UNLCK ||
+           tree_fail_shared(t);
 }
 
 bool tree_has_marker(struct tree *t, const char *marker)
 {
-    struct stat st;
+    struct tree_file f;
 
-    return fstatat(t->fd, marker, &st, AT_SYMLINK_NOFOLLOW) == 0 ||
-           (errno != ENOENT && tree_fail(t, "examine", marker, errno));
+    return tree_stat(t, marker, &f) ||
+           (f.error != ENOENT && tree_fail(t, "examine", marker, f.error));
 }
 
 void tree_set_marker(struct tree *t, const char *marker, bool present)
@@ -154,7 +151,7 @@ static int descend(const struct tree *t, int fd, const char *name, int flags)
     if (next < 0) {
         return error == ENOTDIR || error == ELOOP ? -ENOENT : -error;
     }
-    if (fstat(next, &st) != 0 || st.st_dev != t->device) {
+    if (fstat(next, &st) != 0 || st.st_dev != t->top.st_dev) {
         close(next);
         return -EXDEV;
     }
@@ -166,7 +163,7 @@ int tree_open_parent(const struct tree *t, const char *path, const char **name)
     int fd = fcntl(t->fd, F_DUPFD_CLOEXEC, 0);
     char part[MIRROR_PATH_BYTES];
 
-    fd = fd < 0 ? -errno : fd;
+    fd = t->fd < 0 ? -ENOENT : fd < 0 ? -errno : fd;
     for (const char *end; fd >= 0 && (end = strchr(path, '/')) != NULL;
          path = end + 1) {
         snprintf(part, sizeof part, "%.*s", (int)(end - path), path);
@@ -283,73 +280,164 @@ bool tree_read_link(const struct tree *t, struct file_entry *e)
     return len > 0;
 }
 
+bool tree_has_acl(const struct tree *t, const char *path)
+{
+    char name[32 + MIRROR_PATH_BYTES];
+
+    snprintf(name, sizeof name, "/proc/self/fd/%d/%s", t->fd, path);
+    return lgetxattr(name, "system.posix_acl_access", NULL, 0) > 0;
+}
+
 /* ---- changing ------------------------------------------------------------ */
 
-/* Returns a negative number if the change must not or cannot be made. */
-static int open_for_change(struct tree *t, const char *path, const char **name)
+static int open_for_change(const struct tree *t, const char *path,
+                           struct tree_change *c)
 {
-    int parent = t->failure->set ? -ECANCELED : tree_open_parent(t, path, name);
+    struct stat st;
 
-    if (parent < 0) {
-        tree_fail(t, "reach", path, -parent);
+    c->mode = 0;
+    c->parent = tree_open_parent(t, path, &c->name);
+    if (c->parent >= 0 && fstat(c->parent, &st) == 0 &&
+        (st.st_mode & S_IWUSR) == 0 && geteuid() != 0 &&
+        fchmodat(c->parent, ".", (st.st_mode & 07777) | S_IWUSR, 0) == 0) {
+        c->mode = st.st_mode;
     }
-    return parent;
+    return c->parent;
 }
 
-/* A directory stays writable for its owner, so that files can follow. */
-static void set_attributes(int fd, const struct file_entry *e)
+bool tree_begin_change(struct tree *t, const char *path, struct tree_change *c)
 {
-    int64_t ns = (e->mtime_ns % NS_PER_S + NS_PER_S) % NS_PER_S;
-    const struct timespec times[] = {
-        {.tv_nsec = UTIME_OMIT},
-        {e->mtime_ns / NS_PER_S - (e->mtime_ns % NS_PER_S < 0), ns}};
+    return !t->failure->set && (open_for_change(t, path, c) >= 0 ||
+                                tree_fail(t, "reach", path, -c->parent));
+}
+
+void tree_end_change(const struct tree_change *c)
+{
+    if (c->mode != 0) {
+        (void)!fchmodat(c->parent, ".", c->mode & 07777, 0);
+    }
+    close(c->parent);
+}
+
+/* The files database must not make root create a program that gains privileges.
+ * Any other user must remain able to read its copy. */
+static mode_t permitted_mode(const struct file_entry *e)
+{
+    mode_t mode = (mode_t)(e->mode & 07777);
 
     if (geteuid() == 0) {
-        (void)!fchown(fd, (uid_t)e->uid, (gid_t)e->gid);
+        return S_ISDIR(e->mode) ? mode : mode & ~(mode_t)(S_ISUID | S_ISGID);
     }
-    if (S_ISDIR(e->mode)) {
-        (void)fchmod(fd, (mode_t)(e->mode & 03777) | S_IRWXU);
-    } else {
-        (void)fchmod(fd, (mode_t)(e->mode & 0777));
-        (void)futimens(fd, times);
-    }
+    return mode | (S_ISDIR(e->mode) ? S_IRUSR | S_IXUSR : S_IRUSR);
 }
 
-void tree_set_attributes(struct tree *t, const struct file_entry *e)
+static struct timespec modification_time(const struct file_entry *e)
 {
-    int fd = t->failure->set ? -1 : tree_open_file(t, e->path);
+    int64_t ns = e->mtime_ns % NS_PER_S;
 
-    if (fd >= 0) {
-        set_attributes(fd, e);
-        close(fd);
+    return (struct timespec){e->mtime_ns / NS_PER_S - (ns < 0),
+                             ns < 0 ? ns + NS_PER_S : ns};
+}
+
+/* Changes only what differs: a chmod would clear an inherited set-group-id bit
+ * if the user is not in the group. Returns as tree_set_attributes(). */
+static bool set_attributes(int fd, const struct file_entry *e)
+{
+    const struct timespec times[] = {{.tv_nsec = UTIME_OMIT},
+                                     modification_time(e)};
+    uid_t uid = geteuid() == 0 ? (uid_t)e->uid : (uid_t)-1;
+    bool owner, mode, time;
+    struct stat st;
+
+    if (fstat(fd, &st) != 0 || (st.st_mode & S_IFMT) != (e->mode & S_IFMT)) {
+        return false;
     }
+    if (e->uid == geteuid() && e->uid != 0 && st.st_uid != e->uid) {
+        return false;
+    }
+    owner =
+        st.st_gid != (gid_t)e->gid || (uid != (uid_t)-1 && st.st_uid != uid);
+    mode = !S_ISLNK(st.st_mode) && (st.st_mode & 07777) != (e->mode & 07777);
+    time = S_ISREG(st.st_mode) && (st.st_mtim.tv_sec != times[1].tv_sec ||
+                                   st.st_mtim.tv_nsec != times[1].tv_nsec);
+    if (!S_ISDIR(st.st_mode) && st.st_nlink > 1) {
+        return !owner && !mode && !time;
+    }
+    if (owner && fchownat(fd, "", uid, (gid_t)e->gid, AT_EMPTY_PATH) == 0) {
+        mode = !S_ISLNK(st.st_mode); /* A chown clears set-id bits. */
+    } else {
+        mode &= (st.st_mode & 07777) != permitted_mode(e);
+    }
+    if (mode) {
+        (void)fchmod(fd, permitted_mode(e));
+    }
+    if (time) {
+        (void)futimens(fd, times);
+    }
+    return true;
+}
+
+static bool set_attributes_at(int parent, const char *name,
+                              const struct file_entry *e)
+{
+    int fd = openat(parent, name,
+                    (S_ISLNK(e->mode) ? O_PATH : O_RDONLY | O_NONBLOCK) |
+                        O_NOFOLLOW | O_CLOEXEC);
+    bool done = fd >= 0 && set_attributes(fd, e);
+
+    close_if_open(fd);
+    return done;
+}
+
+bool tree_set_attributes(struct tree *t, const struct file_entry *e)
+{
+    const char *name;
+    int parent = t->failure->set ? -1 : tree_open_parent(t, e->path, &name);
+    bool done = parent >= 0 && set_attributes_at(parent, name, e);
+
+    close_if_open(parent);
+    return done;
+}
+
+/* Returns a descriptor, 0 for a link, or -1 and sets errno. */
+static int create_draft(int parent, const struct file_entry *e)
+{
+    char target[PATH_MAX];
+
+    if (!S_ISLNK(e->mode)) {
+        return openat(parent, TREE_DRAFT,
+                      O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    }
+    snprintf(target, sizeof target, "%.*s", (int)e->content_len,
+             (const char *)e->content);
+    return symlinkat(target, parent, TREE_DRAFT);
 }
 
 int tree_create_draft(struct tree *t, const struct file_entry *e)
 {
-    char target[PATH_MAX];
-    int fd = -1, rv;
+    struct tree_change c;
+    int rv;
 
-    if (t->failure->set) {
+    if (!tree_begin_change(t, e->path, &c)) {
         return -1;
     }
-    if (S_ISLNK(e->mode)) {
-        snprintf(target, sizeof target, "%.*s", (int)e->content_len,
-                 (const char *)e->content);
-        rv = symlinkat(target, t->state_fd, DRAFT);
-    } else {
-        rv = fd = openat(t->state_fd, DRAFT,
-                         O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    rv = create_draft(c.parent, e);
+    if (rv < 0 && errno == EEXIST && unlinkat(c.parent, TREE_DRAFT, 0) == 0) {
+        rv = create_draft(c.parent, e);
     }
     if (rv < 0) {
         tree_fail(t, "create", e->path, errno);
+    } else if (S_ISLNK(e->mode)) {
+        (void)set_attributes_at(c.parent, TREE_DRAFT, e);
+        rv = -1;
     }
-    return fd;
+    tree_end_change(&c);
+    return rv;
 }
 
 void tree_finish_draft(struct tree *t, const struct file_entry *e, int fd)
 {
-    set_attributes(fd, e);
+    (void)set_attributes(fd, e);
     if (close(fd) != 0) {
         tree_fail(t, "write", e->path, errno);
     }
@@ -357,91 +445,50 @@ void tree_finish_draft(struct tree *t, const struct file_entry *e, int fd)
 
 void tree_publish_draft(struct tree *t, const char *path)
 {
-    const char *name;
-    int parent = open_for_change(t, path, &name);
+    struct tree_change c;
 
-    if (parent >= 0 && renameat(t->state_fd, DRAFT, parent, name) != 0) {
+    if (open_for_change(t, path, &c) < 0) {
+        tree_fail(t, "reach", path, -c.parent);
+        return;
+    }
+    if (!t->failure->set &&
+        renameat(c.parent, TREE_DRAFT, c.parent, c.name) != 0) {
         tree_fail(t, "write", path, errno);
     }
     if (t->failure->set) {
-        (void)unlinkat(t->state_fd, DRAFT, 0);
+        (void)unlinkat(c.parent, TREE_DRAFT, 0);
     }
-    close_if_open(parent);
+    tree_end_change(&c);
 }
 
-void tree_make_directory(struct tree *t, const char *path)
+/* The directory gets its mode at once; see set_attributes(). */
+void tree_make_directory(struct tree *t, const struct file_entry *e)
 {
-    const char *name;
-    int parent = open_for_change(t, path, &name);
+    struct tree_change c;
+    mode_t mask;
 
-    if (parent >= 0 && mkdirat(parent, name, 0700) != 0 && errno != EEXIST) {
-        tree_fail(t, "create", path, errno);
-    }
-    close_if_open(parent);
-}
-
-void tree_remove(struct tree *t, const struct tree_file *f)
-{
-    const char *name;
-    int parent = open_for_change(t, f->path, &name);
-
-    if (parent >= 0 &&
-        unlinkat(parent, name, S_ISDIR(f->st.st_mode) ? AT_REMOVEDIR : 0) !=
-            0 &&
-        errno != ENOENT && errno != ENOTEMPTY && errno != EBUSY) {
-        tree_fail(t, "delete", f->path, errno);
-    }
-    close_if_open(parent);
-}
-
-/* Moves a file to `to` in the state directory. Returns 0, EEXIST if an earlier
- * saved file is in the way, or another errno. */
-static int move_to_saved(const struct tree *t, int parent, const char *name,
-                         char *to)
-{
-    int fd = fcntl(t->state_fd, F_DUPFD_CLOEXEC, 0), error = errno;
-    struct stat st;
-
-    while (fd >= 0 && strchr(to, '/') != NULL) {
-        const char *part = strsep(&to, "/");
-
-        error = mkdirat(fd, part, 0700) == 0 ? EEXIST : errno;
-        fd = descend(t, fd, part, O_PATH);
-    }
-    if (fd >= 0) {
-        error = fstatat(fd, to, &st, AT_SYMLINK_NOFOLLOW) == 0 ? EEXIST
-                : renameat(parent, name, fd, to) == 0          ? 0
-                                                               : errno;
-        close(fd);
-    }
-    return error;
-}
-
-void tree_save(struct tree *t, const char *path)
-{
-    char stamp[32], top[sizeof t->saved], to[sizeof top + MIRROR_PATH_BYTES];
-    const char *name;
-    int parent = open_for_change(t, path, &name), error = EEXIST;
-    time_t now = time(NULL);
-    struct tm local;
-
-    if (parent < 0) {
+    if (!tree_begin_change(t, e->path, &c)) {
         return;
     }
-    strftime(stamp, sizeof stamp, "%Y%m%d-%H%M", localtime_r(&now, &local));
-    for (unsigned i = 1; error == EEXIST && i < SAVE_ATTEMPTS; i++) {
-        snprintf(top, sizeof top, "saved/%s-%u", stamp, i);
-        snprintf(to, sizeof to, "%s/%s", top, path);
-        error = move_to_saved(t, parent, name, to);
+    mask = umask(0);
+    if (mkdirat(c.parent, c.name, permitted_mode(e)) != 0 && errno != EEXIST) {
+        tree_fail(t, "create", e->path, errno);
     }
-    close(parent);
-    if (error != 0) {
-        tree_fail(t, "save", path, error);
-    } else if (strcmp(top, t->saved) != 0) {
-        memcpy(t->saved, top, sizeof top);
-        fprintf(stderr,
-                "marmot: files %s: the mirror lacks this host's version of %s. "
-                "Such files are saved in %s/" MIRROR_STATE "/%s\n",
-                t->path, path, t->path, top);
+    umask(mask);
+    (void)set_attributes_at(c.parent, c.name, e);
+    tree_end_change(&c);
+}
+
+void tree_remove(struct tree *t, const char *path, bool is_directory)
+{
+    struct tree_change c;
+
+    if (!tree_begin_change(t, path, &c)) {
+        return;
     }
+    if (unlinkat(c.parent, c.name, is_directory ? AT_REMOVEDIR : 0) != 0 &&
+        errno != ENOENT && errno != ENOTEMPTY && errno != EBUSY) {
+        tree_fail(t, "delete", path, errno);
+    }
+    tree_end_change(&c);
 }

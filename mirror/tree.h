@@ -14,15 +14,17 @@
 
 /* This file asks the host to supply the first content. */
 #define TREE_IMPORT ".marmot-import"
-/* This file exists from the program's start until its orderly exit. */
-#define TREE_RUNNING MIRROR_STATE "/running"
+/* A new file has this name in its directory until it is whole. */
+#define TREE_DRAFT ".marmot-draft"
 
 struct tree {
     const char *path;
     struct failure *failure;
-    int fd, state_fd; /* Both are -1 while the tree is closed. */
-    dev_t device;
-    char saved[64]; /* Files were last saved in this directory. */
+    int fd; /* It is -1 while the tree is closed, and no file exists then. */
+    struct stat top;
+    char resolved[PATH_MAX]; /* See path_open(). */
+    /* filter.c has found that no directory of this path is Marmot's own. */
+    char ordinary[MIRROR_PATH_BYTES];
 };
 
 struct tree_file {
@@ -34,14 +36,21 @@ struct tree_file {
     int64_t signature;
 };
 
-/* Creates the directory if it is missing, and locks it. Borrows `path`. */
-bool tree_open(struct tree *t, const char *path, struct failure *failure);
-/* Opens an existing directory, only to read it or to set TREE_IMPORT. */
-bool tree_open_unlocked(struct tree *t, const char *path,
-                        struct failure *failure);
+enum tree_if_missing { TREE_CREATE, TREE_FAIL, TREE_STAY_CLOSED };
+
+/* Borrows `path` and `failure`. */
+bool tree_open(struct tree *t, const char *path,
+               enum tree_if_missing if_missing, struct failure *failure);
 void tree_close(struct tree *t);
 
-/* `marker` is TREE_IMPORT or TREE_RUNNING. */
+/* Returns true if the tree is open, and is still at its path. */
+bool tree_is_at_path(const struct tree *t);
+
+/* Fails if another mirror has the directory. The application can still lock it
+ * with flock(2). */
+bool tree_lock(struct tree *t);
+bool tree_fail_shared(struct tree *t);
+
 bool tree_has_marker(struct tree *t, const char *marker);
 void tree_set_marker(struct tree *t, const char *marker, bool present);
 
@@ -67,24 +76,42 @@ int tree_probe_writers(int fd);
 /* Reads the target of the link at e->path into e->content. */
 bool tree_read_link(const struct tree *t, struct file_entry *e);
 
+/* Returns true if the file or directory has an access control list. */
+bool tree_has_acl(const struct tree *t, const char *path);
+
 /* Fails unless the disk of `path` can take `bytes`, and then still has a
  * reserve for the application. */
 bool tree_check_space(struct failure *failure, const char *path, int64_t bytes);
 
-/* A draft is a file or link that atomically replaces `path` once it is whole.
+/* A change of the name `name` in the directory `parent`, which is writable
+ * meanwhile if this user owns it. */
+struct tree_change {
+    int parent;
+    const char *name;
+    mode_t mode; /* The directory gets this mode back, unless it is 0. */
+};
+
+/* Returns false if the change must not or cannot be made. Borrows `path`. */
+bool tree_begin_change(struct tree *t, const char *path, struct tree_change *c);
+void tree_end_change(const struct tree_change *c);
+
+/* The remaining functions take entries with this host's owners (owners.h), and
+ * set attributes as far as they may. Root sets no set-id bit on a file.
+ *
+ * A draft is a file or link that atomically replaces e->path once it is whole.
  * tree_create_draft() returns a descriptor for a regular file, or else -1.
- * tree_finish_draft() closes that descriptor. */
+ * tree_finish_draft() closes that descriptor. After a failure,
+ * tree_publish_draft() deletes the draft. */
 int tree_create_draft(struct tree *t, const struct file_entry *e);
 void tree_finish_draft(struct tree *t, const struct file_entry *e, int fd);
 void tree_publish_draft(struct tree *t, const char *path);
 
-void tree_make_directory(struct tree *t, const char *path);
-/* Gives the file at e->path the attributes of `e`, as far as permitted. */
-void tree_set_attributes(struct tree *t, const struct file_entry *e);
+void tree_make_directory(struct tree *t, const struct file_entry *e);
+/* Returns false if only a new file can get them, because this one has another
+ * name too, or belongs to another user. */
+bool tree_set_attributes(struct tree *t, const struct file_entry *e);
 /* A directory that is not empty remains. */
-void tree_remove(struct tree *t, const struct tree_file *f);
-/* Moves a file below MIRROR_STATE/saved, and reports that. */
-void tree_save(struct tree *t, const char *path);
+void tree_remove(struct tree *t, const char *path, bool is_directory);
 
 /* Records that `verb` has failed for `path` with this errno. Returns false. */
 bool tree_fail(struct tree *t, const char *verb, const char *path, int error);

@@ -32,16 +32,46 @@ void upload_cancel(struct mirror *m)
     close_upload(&m->large);
 }
 
+/* If a directory is moved away and back, its files keep their signatures. They
+ * must not count as stored once the mirror has deleted them. */
+static void store_entry(struct mirror *m, const struct file_entry *e)
+{
+    struct index_row row = {.path = ""};
+
+    files_db_put(&m->db, e);
+    while (!S_ISDIR(e->mode) && index_next_below(&m->index, e->path, &row)) {
+        index_remove(&m->index, row.path);
+    }
+}
+
+/* The other hosts keep an earlier version of a refused file, and report it. */
+static void outdate_entry(struct mirror *m, struct upload *u, int error)
+{
+    if (!files_db_get(&m->db, u->row.path, &u->entry)) {
+        return;
+    }
+    if (error == ENXIO || !S_ISREG(u->entry.mode)) {
+        file_entry_init(&u->entry, u->row.path, NULL);
+    } else {
+        u->entry.mode |= ENTRY_OUTDATED;
+    }
+    store_entry(m, &u->entry);
+}
+
 /* Takes the file out of its queue. EAGAIN means that it has changed. */
 static void give_up(struct mirror *m, struct upload *u, int error)
 {
-    if (error == EAGAIN || error == ENOENT || error == ELOOP) {
+    if (error == ENOENT && file_path_is_top(u->row.path)) {
+        u->row.state = INDEX_STORED; /* The mirror keeps its attributes. */
+        u->row.signature = SIGNATURE_UNKNOWN;
+    } else if (error == EAGAIN || error == ENOENT || error == ELOOP) {
         u->row.state = INDEX_CHANGING;
         u->row.error = 0;
         watcher_add_hint(&m->watcher, u->row.path, m->now_ms);
     } else {
         u->row.state = INDEX_REFUSED;
         u->row.error = error;
+        outdate_entry(m, u, error);
     }
     index_put(&m->index, &u->row);
     close_upload(u);
@@ -62,7 +92,15 @@ static bool accepts_newer(struct mirror *m, const struct tree_file *f)
 {
     return !m->request.crashed && S_ISREG(f->st.st_mode) &&
            f->st.st_size <= MIRROR_CHUNK_BYTES &&
-           !mirror_skips_file(&m->tree, f);
+           !mirror_is_busy_database(&m->tree, f);
+}
+
+static void make_entry(struct mirror *m, const struct tree_file *f,
+                       struct file_entry *e)
+{
+    file_entry_init(e, f->path, &f->st);
+    owners_encode(&m->owners, &m->db, e);
+    e->mode |= tree_has_acl(&m->tree, f->path) ? ENTRY_HAS_ACL : 0;
 }
 
 /* Prepares to store the file of u->row. Returns 0 or an errno. */
@@ -72,20 +110,26 @@ static int begin_file(struct mirror *m, struct upload *u)
     bool is_newer;
 
     u->fd = -1;
+    file_entry_init(&u->entry, u->row.path, NULL);
     if (!tree_stat(&m->tree, u->row.path, &f)) {
         return f.error;
+    }
+    if (mirror_skips_file(&m->tree, &f)) {
+        return EAGAIN;
+    }
+    if (u->row.state == INDEX_SMALL && u->row.error != 0) {
+        return (int)u->row.error; /* The scan has refused it. */
     }
     is_newer = f.signature != u->row.signature;
     if (is_newer && !accepts_newer(m, &f)) {
         return EAGAIN;
     }
-    u->row.signature = f.signature;
-    u->row.ctime = f.st.st_ctime;
-    if (m->db.head.entries >= MIRROR_ENTRIES_MAX &&
+    index_row_describe(&u->row, &f);
+    if (m->db.head.entries >= MIRROR_ENTRIES_MAX && !file_path_is_top(f.path) &&
         files_db_mode(&m->db, f.path) == 0) {
         return EDQUOT;
     }
-    file_entry_init(&u->entry, f.path, &f.st);
+    make_entry(m, &f, &u->entry);
     if (S_ISLNK(f.st.st_mode)) {
         return tree_read_link(&m->tree, &u->entry) ? 0 : EAGAIN;
     }
@@ -141,25 +185,13 @@ static bool store_parents(struct mirror *m, const char *path)
         if (!tree_stat(&m->tree, row.path, &f) || !S_ISDIR(f.st.st_mode)) {
             return false;
         }
-        file_entry_init(&e, row.path, &f.st);
+        make_entry(m, &f, &e);
         files_db_put(&m->db, &e);
         row.signature = f.signature;
         row.digest = file_entry_digest(&e);
         index_put(&m->index, &row);
     }
     return true;
-}
-
-/* If a directory is moved away and back, its files keep their signatures. They
- * must not count as stored once the mirror has deleted them. */
-static void store_entry(struct mirror *m, const struct file_entry *e)
-{
-    struct index_row row = {.path = ""};
-
-    files_db_put(&m->db, e);
-    while (!S_ISDIR(e->mode) && index_next_below(&m->index, e->path, &row)) {
-        index_remove(&m->index, row.path);
-    }
 }
 
 /* Stores the next chunks of a file, and after the last one its entry. */
@@ -182,6 +214,7 @@ static void advance(struct mirror *m, struct upload *u)
     }
     store_entry(m, &u->entry);
     u->row.state = INDEX_STORED;
+    u->row.error = FLAW_NONE;
     u->row.digest = file_entry_digest(&u->entry);
     index_put(&m->index, &u->row);
     close_upload(u);

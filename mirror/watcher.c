@@ -212,6 +212,7 @@ static void note(struct watcher *w, const char *path, uint32_t mask,
         hash_table_put(&w->hints_by_path, &h->by_path, hash_text(path));
         list_push(&w->hints, &h->link);
     }
+    h->reported |= mask != 0;
     h->deep |= (mask & IN_ISDIR) != 0 && (mask & NAME_EVENTS) != 0;
     h->writing |= (mask & IN_MODIFY) != 0;
     if ((mask & (IN_CLOSE_WRITE | IN_DELETE | IN_MOVE)) != 0) {
@@ -239,6 +240,8 @@ static void on_event(struct watcher *w, const struct inotify_event *e,
         w->needs_scan = true;
     } else if ((e->mask & IN_IGNORED) != 0) {
         forget_watch(w, e->wd);
+    } else if (watch != NULL && e->len == 0 && watch->path[0] == '\0') {
+        note(w, MIRROR_TOP, 0, now_ms);
     } else if (watch != NULL && e->len > 0) {
         snprintf(path, sizeof path, "%s%s%s", watch->path,
                  watch->path[0] != '\0' ? "/" : "", e->name);
@@ -270,12 +273,15 @@ void watcher_deliver(struct watcher *w, int64_t now_ms, bool all,
 {
     for (struct list *l = w->hints.next, *next; l != &w->hints; l = next) {
         struct hint *h = LIST_ENTRY(l, struct hint, link);
+        bool finished;
 
         next = l->next;
         if (!all && now_ms < h->due_ms && now_ms < h->latest_ms) {
             continue;
         }
-        if (examine(arg, h)) {
+        finished = examine(arg, h);
+        next = l->next; /* It may have added a hint. */
+        if (finished) {
             hash_table_remove(&w->hints_by_path, &h->by_path);
             list_remove(l);
             free(h);

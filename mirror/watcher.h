@@ -17,6 +17,7 @@ struct hint {
     struct list link;
     int64_t since_ms, due_ms;
     int64_t latest_ms; /* Further events do not delay it beyond this. */
+    bool reported;     /* inotify has reported this path. */
     bool deep;         /* A directory has appeared or vanished at the path. */
     bool writing;      /* The file has not been closed since its last write. */
     bool closed;       /* It has been closed since it was last examined. */

@@ -45,6 +45,8 @@ struct mirror_report {
      * release the role. */
     bool ready;
     bool lacks_space; /* The role should move to a host with more space. */
+    bool remounted;   /* The running program has lost its files. */
+    bool incomplete;  /* The mirror lacks the content of some file. */
     /* Each text is empty, or has a problem and its remedy. */
     char skipped[MIRROR_TEXT_BYTES];
     char failed[MIRROR_TEXT_BYTES];

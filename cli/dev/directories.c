@@ -58,8 +58,7 @@ static void copy_entry(struct copy *c, const struct tree_file *f)
 
     file_entry_init(e, f->path, &f->st);
     if (S_ISDIR(e->mode)) {
-        tree_make_directory(&c->to, e->path);
-        tree_set_attributes(&c->to, e);
+        tree_make_directory(&c->to, e);
         copy_directory(c, f->path);
     } else if (S_ISREG(e->mode) || tree_read_link(&c->from, e)) {
         fd = tree_create_draft(&c->to, e);
@@ -81,6 +80,7 @@ static void copy_path(void *arg, const char *path)
     } else if (!mirror_skips_path(c->rules, path) &&
                tree_stat(&c->from, path, &f) &&
                !mirror_skips_file(&c->from, &f) &&
+               !mirror_is_busy_database(&c->from, &f) &&
                (f.st.st_ino != c->own.st_ino || f.st.st_dev != c->own.st_dev)) {
         copy_entry(c, &f);
     }
@@ -114,8 +114,8 @@ static void prepare_root(const struct hosts *all, const char *source,
     for (unsigned i = 0; i < HOSTS && !c->failure.set; i++) {
         host_path(all, &all->list[i], "data", data);
         snprintf(to, sizeof to, "%s/%s", data, below);
-        if (tree_open(&c->to, to, &c->failure) && placed == NULL) {
-            if (tree_open_unlocked(&c->from, root->path, &c->failure)) {
+        if (tree_open(&c->to, to, TREE_CREATE, &c->failure) && placed == NULL) {
+            if (tree_open(&c->from, root->path, TREE_FAIL, &c->failure)) {
                 copy_directory(c, "");
             }
             tree_close(&c->from);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/local_files.h"
 #include "cli/files.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/settings.h"
@@ -118,7 +119,7 @@ bool mirrored_check(struct mirrored *m, const struct placement *p,
                 "%s does not exist. Check the path, or create the directory",
                 root->path);
         }
-        if (!m->imports[i] && its_rows && !has_file(root, MIRROR_STATE)) {
+        if (!m->imports[i] && its_rows && !local_files_has_mark(root->path)) {
             return system_fail(
                 "the cluster already has files for %s, which would replace "
                 "this "

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/local_files.h"
 #include "base/log.h"
 #include "node/catalog/allowed_file.h"
 #include "node/catalog/attach.h"
@@ -21,6 +22,7 @@
 #include "vfs/file/image/image.h"
 #include "vfs/file/locked_files.h"
 #include "vfs/shared/db_header.h"
+#include "vfs/shared/managed.h"
 
 #define LOOK_US 1000u /* how long the loop waits for a locked file */
 #define SAY_US 10000000u
@@ -330,13 +332,23 @@ static bool is_excluded(const struct folder *f, const char *file)
            !folder_walk_has_socket(path);
 }
 
+/* A program that cannot reach the node marks its new database. */
+static bool is_left_to_mirror(const struct folder *f, const char *file)
+{
+    char path[FOLDER_PATH_BYTES];
+
+    folder_path_of(f, file, path);
+    return local_files_is_upload(path) && managed_lacks_own_mark(path) != 0;
+}
+
 int folder_consider(struct folder *f, const char *file,
                     enum folder_source source, char why[FOLDER_WHY_BYTES])
 {
     const char *refusal = folder_name_refusal(f, file);
     char name[DB_NAME_MAX + 1];
 
-    if (is_hosted(f, file)) {
+    if (is_hosted(f, file) ||
+        (source == BY_SCAN && is_left_to_mirror(f, file))) {
         return record(f, file, 0, "");
     }
     if (is_excluded(f, file)) { /* Only an earlier library asks for it. */

@@ -11,6 +11,7 @@
 
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "base/local_files.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/changes/changes.h"
@@ -259,6 +260,7 @@ static void run_install(struct job *job)
         if (job->rv != 0 &&
             !(i->differs &&
               (job->node->options->accept_cluster_copy || db->copy.foreign ||
+               local_files_is_mirrored(db->path) ||
                (job->node->options->archive.restore && copy_is_blank(db))))) {
             return;
         }

@@ -14,6 +14,7 @@
 
 #include "base/err.h"
 #include "base/linux_calls.h"
+#include "base/local_files.h"
 #include "base/saved_file.h"
 #include "shim/names/internal.h"
 #include "shim/syscall/unlocked.h"
@@ -198,7 +199,7 @@ static int find_import(const char *path, const char *unused)
     const char *name = strrchr(path, '/') + 1;
 
     if (name[0] == '.' || saved_file_matches(name) ||
-        managed_claim_find(path) == 0) {
+        managed_claim_find(path) == 0 || local_files_is_upload(path)) {
         return 0;
     }
     return is_directory(path) ? each_entry(path, unused, find_import) > 0
@@ -242,7 +243,8 @@ static int find_future_import(const char *path, const char *target)
 {
     const char *name = strrchr(target, '/') + 1;
 
-    if (name[0] == '.' || saved_file_matches(name)) {
+    if (name[0] == '.' || saved_file_matches(name) ||
+        local_files_is_upload(target)) {
         return 0;
     }
     return is_directory(path)

@@ -10,6 +10,7 @@
 #include "base/err.h"
 #include "base/limits.h"
 #include "base/linux_calls.h"
+#include "base/local_files.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
@@ -410,7 +411,8 @@ static int rename_file(const char *from, const char *to, unsigned flags)
     bool database = local_is_database(from);
     int rv;
 
-    if (!database && !local_has_node(to) && managed_claim_find(to) == 0) {
+    if (!database && !local_has_node(to) &&
+        (managed_claim_find(to) == 0 || local_files_is_upload(to))) {
         return NAMES_PASS;
     }
     rv = local_check_rename(from, to, flags);

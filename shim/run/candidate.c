@@ -105,7 +105,7 @@ static bool decide_as_holder(const struct candidate *c, uint64_t now_us,
     }
     if (next->phase == SINGLETON_HELD && c->seen.has_standby &&
         (c->seen.unfit || c->lacks_space || c->failing ||
-         is_start_overdue(c, now_us))) {
+         (c->lacks_files && c->started) || is_start_overdue(c, now_us))) {
         next->phase = SINGLETON_REQUESTED;
         return true;
     }

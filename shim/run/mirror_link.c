@@ -191,8 +191,7 @@ bool mirror_link_end_run(struct mirror_link *l, const struct candidate *c,
             return false;
         }
         l->gave_up = silent || (is_ready(l) && l->report.failed[0] != '\0');
-        l->incomplete =
-            l->gave_up || !is_ready(l) || l->report.skipped[0] != '\0';
+        l->incomplete = l->gave_up || !is_ready(l) || l->report.incomplete;
     }
     l->request.phase = MIRROR_STANDBY;
     return true;
@@ -214,8 +213,9 @@ bool mirror_link_lacks_files(const struct mirror_link *l, uint64_t now_us)
     if (l->argv == NULL || l->lacks_flag) {
         return l->lacks_flag;
     }
-    return l->request.phase <= MIRROR_STARTING &&
-           (!is_ready(l) || now_us >= l->heard_us + BUSY_US);
+    return l->request.phase <= MIRROR_STARTING
+               ? !is_ready(l) || now_us >= l->heard_us + BUSY_US
+               : l->report.remounted;
 }
 
 /* A restarted mirror needs the request again. */
@@ -276,8 +276,7 @@ static const char *failure(const struct mirror_link *l, uint64_t now_us)
     }
     if (l->gave_up) {
         return "the program was stopped before all its files were mirrored. "
-               "Copy them from .marmot-files/saved in the directory of -files "
-               "to the active host, and "
+               "Copy them from this host's saved files to the active host, and "
                "then restart marmot run on this host";
     }
     return now_us < l->heard_us + SILENT_US

@@ -53,7 +53,8 @@ void mirror_link_update(struct mirror_link *l, const struct candidate *c,
 /* Returns true, and prints why, if the exit of the supervisor is a failure. */
 bool mirror_link_warn_at_exit(const struct mirror_link *l, int messages);
 
-/* Returns true if the program could not start now, for lack of its files. */
+/* Returns true if the program could not start now for lack of its files, or has
+ * lost them while it runs. */
 bool mirror_link_lacks_files(const struct mirror_link *l, uint64_t now_us);
 
 #endif

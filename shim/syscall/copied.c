@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/local_files.h"
 #include "shim/syscall/delivered.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/unlocked.h"
@@ -45,7 +46,7 @@ __attribute__((noinline)) static void share(int fd)
     char path[PATH_MAX];
 
     if (files_path(fd, path) && managed_confirm_absence(path) > 0 &&
-        unlocked_is_sqlite(path)) {
+        unlocked_is_sqlite(path) && !local_files_is_upload(path)) {
         guest_private_share(path);
         delivered_record(path, DELIVERY_COPY);
         replace_latest(strdup(path));

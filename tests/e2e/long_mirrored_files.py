@@ -1,4 +1,4 @@
-"""`-files` at its limits, and under random operations and faults for MARMOT_SEEDS seeds."""
+"""`-files` at its limits, and under random operations and faults (MARMOT_SEEDS=FIRST-LAST)."""
 
 import os
 import pathlib
@@ -9,7 +9,8 @@ import singleton
 from mirrored_files import FilesCase, start_node, tree
 from small_disk import SmallDisk
 
-SEEDS = int(os.environ.get("MARMOT_SEEDS", "10"))
+BOUNDS = os.environ.get("MARMOT_SEEDS", "1-10").split("-")
+SEEDS = range(int(BOUNDS[0]), int(BOUNDS[-1]) + 1)
 SEEDS_PER_CLUSTER = 10
 
 
@@ -73,7 +74,7 @@ class Limits(FilesCase):
         said = self.command("switchover", app.name, 2, node=node)
         self.assertIn("before all its files were mirrored", said)
         self.assertVerdict(node, "degraded", "before all its files were mirrored")
-        self.assertEqual(len(list(app.directory().glob(".marmot-files/saved/*/x"))), 1)
+        self.assertEqual(len(list(app.saved(app.active).glob("*/x"))), 1)
         app.wait_for_start()
         (app.directory() / "y").write_text("1")
         self.assertEqual(self.stop(app), 1)
@@ -85,11 +86,11 @@ class Seeds(FilesCase):
 
 
 def add_test(first):
-    seeds = range(first, min(first + SEEDS_PER_CLUSTER, SEEDS + 1))
+    seeds = range(first, min(first + SEEDS_PER_CLUSTER, SEEDS.stop))
     setattr(Seeds, f"test_seeds_from_{first:03}", lambda self: self.run_seeds(seeds))
 
 
-for seed in range(1, SEEDS + 1, SEEDS_PER_CLUSTER):
+for seed in SEEDS[::SEEDS_PER_CLUSTER]:
     add_test(seed)
 
 

@@ -35,9 +35,40 @@ class Files(FilesCase):
         app.start(cluster[1]).wait_for_start()
         self.assertEqual((app.generation, app.active.id), (1, 1))
         self.assertBecomes((app.directory(cluster[2]) / "key").exists, True)
-        listed = self.command("files", "list", "-json", f"{app.database(app.active)}.files")
+        listed = self.command(
+            "files", "list", "-json", f"{app.database(app.active)}.files"
+        )
         self.assertEqual(json.loads(listed)["path"], "db/key")
         self.assertVerdict(cluster[3], "healthy")
+
+    def test_an_uploaded_sqlite_file_is_a_database_only_once_it_is_written(self):
+        cluster = self.hosts()
+        app = self.running(cluster, directory="db/uploads")
+        source, uploads = cluster.folder / "upload", app.directory()
+        marmot.make_database(source, "CREATE TABLE t(a)", journal="delete")
+        source.chmod(0o600)
+        script = (
+            'cp -p "$0" "$1/copied" && cp -p "$0" "$0.1" && mv "$0.1" "$1/moved" && '
+            'mkdir "$0.d" && cp -p "$0" "$0.d/x" && mv "$0.d" "$1/d" && '
+            'sqlite3 -readonly "$1/copied" "SELECT * FROM t" && '
+            'mkdir "$1/../z" && cp "$0" "$1/../z/scanned.db"'
+        )
+        marmot.run(
+            ["sh", "-c", script, source, uploads], env=marmot.environment(True)
+        ).check_returncode()
+        self.assertBecomes((cluster[2].folder / "db/z/scanned.db").exists, True)
+        self.assertArrives(app, cluster[2])
+        for name in "copied", "moved", "d/x":
+            copy = app.directory(cluster[2]) / name
+            self.assertEqual(copy.read_bytes(), source.read_bytes())
+            self.assertEqual(copy.stat().st_mode, source.stat().st_mode)
+        self.assertNotIn("uploads", self.command("list", node=cluster[1]))
+
+        marmot.cli(uploads / "moved", "INSERT INTO t VALUES(7)", timeout_ms=20000)
+        copy = app.directory(cluster[2]) / "moved"
+        self.assertBecomes(copy.with_name("moved-marmot").exists, True)
+        self.assertBecomes(lambda: marmot.cli(copy, "SELECT a FROM t").stdout, "7\n")
+        self.assertVerdict(cluster[2], "healthy")
 
     def test_a_stop_stores_what_the_program_writes_while_it_exits(self):
         cluster = self.hosts()
@@ -57,7 +88,7 @@ class Files(FilesCase):
         os.kill(app.supervisors[cluster[1]].program(), signal.SIGKILL)
         self.assertEqual(contents(app.wait_for_start()), {"x": b"whole"})
         app.supervisors[cluster[1]].process.wait(marmot.DEADLINE)
-        saved = app.start(cluster[1]).directory(cluster[1]) / ".marmot-files/saved"
+        saved = app.start(cluster[1]).saved(cluster[1])
         self.assertVerdict(cluster[3], "healthy", f"{saved} has files")
         shutil.rmtree(saved)
         self.assertBecomes(
@@ -155,7 +186,9 @@ class Files(FilesCase):
             disk.fill()
             self.assertVerdict(cluster[1], "degraded", f"{disk.folder}/app is full")
         self.assertEqual(singleton.role(cluster[1], app.name)["code"], 200)
-        self.assertEqual(contents(app.start(cluster[3]).wait_for_start()), {"key": b"1"})
+        self.assertEqual(
+            contents(app.start(cluster[3]).wait_for_start()), {"key": b"1"}
+        )
         self.assertEqual((app.generation, app.active.id), (2, 3))
 
     def test_an_entrypoint_starts_before_the_node_and_keeps_its_logger(self):
@@ -189,4 +222,6 @@ class Files(FilesCase):
             ("-singleton ./a -files x -files-exclude /x", "relative"),
             ("-singleton ./a" + " -files x" * 17, "at most 16"),
         ):
-            self.assertIn(message, self.command("run", *flags.split(), "true", status=2))
+            self.assertIn(
+                message, self.command("run", *flags.split(), "true", status=2)
+            )

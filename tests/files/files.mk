@@ -3,8 +3,8 @@
 
 mirrored-files: SEEDS = 200
 mirrored-files: all $(BUILD)/tests/mirror/test_mirror_random
-	MARMOT_SEEDS=$(SEEDS) $(BUILD)/tests/mirror/test_mirror_random
-	MARMOT_SEEDS=$(SEEDS) scripts/run-tests e2e --long long_mirrored_files
+	MARMOT_SEEDS=1-$(SEEDS) $(BUILD)/tests/mirror/test_mirror_random
+	MARMOT_SEEDS=1-$(SEEDS) scripts/run-tests e2e --long long_mirrored_files
 
 bench-files: all
 	PYTHONPATH=tests/lib /usr/bin/python3 tests/files/bench.py $(FILES)

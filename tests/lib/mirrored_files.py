@@ -4,6 +4,7 @@ import contextlib
 import os
 import random
 import shutil
+import subprocess
 import time
 
 import marmot
@@ -16,10 +17,31 @@ import pane
 # Records which files it finds at its start. The test then writes in its place.
 PROGRAM = 'cp -a "$0" "$1/new$2" && mv "$1/new$2" "$1/${MARMOT_SINGLETON%:*}.$2"'
 LOSS_SECONDS = 2
+USER = 64990
+# The program's tools, with its directory as $0. Each round begins with the backup.
+BACKUP = 'tar cf "$0.tar" -C "$0" . && rm -rf "$0.copy" && cp -a "$0" "$0.copy"'
+GIT = (
+    'git init -q --bare --template= "$0/git" && cd "$0/git" && '
+    "printf 'commit refs/heads/b%s\\ncommitter a <a> 1 +0000\\ndata 0\\n' $1 | "
+    "git --git-dir . fast-import --quiet && git --git-dir . -c pack.threads=1 gc -q"
+)
+TOOLS = (
+    'rm -r "$0" && mkdir "$0"',
+    'rm -r "$0" && mkdir "$0" && tar xpf "$0.tar" -C "$0"',
+    'find "$0" -mindepth 1 -delete && cp -a "$0.copy/." "$0"',
+    'find "$0" -type f -delete',
+    'rsync -ac --delete "$0.copy/" "$0"',
+    GIT,
+)
+
+
+def attributes(path):
+    status = os.lstat(path)
+    return status.st_mode, status.st_uid, status.st_gid
 
 
 def tree(top, prefix=""):
-    """Maps each path to its mode, and to its content or target."""
+    """Maps each path to its mode and owners, and to its content or target."""
     found = {}
     with contextlib.suppress(FileNotFoundError), os.scandir(top) as entries:
         for entry in entries:
@@ -33,7 +55,7 @@ def tree(top, prefix=""):
             elif entry.is_file():
                 with open(entry, "rb") as file:
                     content = file.read()
-            found[prefix + entry.name] = os.lstat(entry).st_mode, content
+            found[prefix + entry.name] = attributes(entry), content
     return found
 
 
@@ -58,6 +80,10 @@ class Application:
     def database(self, node):
         return node.folder / "db" / self.name
 
+    def saved(self, node):
+        name = self.directory(node).name
+        return node.folder / f"db/.marmot-mirror-{self.name}.files/{name}/saved"
+
     def start(self, *nodes, files=True):
         for node in nodes or self.cluster.nodes:
             script = f"{self.program} && exec sleep infinity"
@@ -65,6 +91,7 @@ class Application:
                 node,
                 *("sh", "-c", script, self.directory(node), self.starts, node.id),
                 database=self.database(node),
+                launcher=(node.program,),
                 flags=["-files", self.directory(node), *self.flags] if files else [],
             )
         return self
@@ -94,7 +121,9 @@ class Application:
             return singleton.role(self.active, self.name)
 
         count = len(self.supervisors) - 1
-        assert marmot.eventually(lambda: role().get("standbys") == count, timeout), role()
+        assert marmot.eventually(lambda: role().get("standbys") == count, timeout), (
+            role()
+        )
 
     def request_switchover(self, node):
         path = f"/switchover/{self.name}?to={node.id}&generation={self.generation}"
@@ -122,8 +151,8 @@ class Model:
         return "/".join([*parents, self.random.choice("dxyz")])
 
     def operate(self):
-        kinds = "write", "replace", "rename", "delete", "link", "chmod"
-        [kind] = self.random.choices(kinds, (5, 3, 4, 2, 1, 1))
+        kinds = "write", "replace", "rename", "delete", "link", "chmod", "chown"
+        [kind] = self.random.choices(kinds, (5, 3, 4, 2, 1, 1, 1))
         [size] = self.random.choices((0, 60, 5000, 600000), (5, 50, 40, 1))
         arguments = self.path(), self.path(), self.random.randbytes(size)
         before = tree(self.plain)
@@ -146,17 +175,27 @@ class Model:
         elif kind == "link":
             path.symlink_to(f"nowhere/{other}")
         elif kind == "chmod":
-            path.chmod(0o750)
+            path.chmod(0o2750 if path.is_dir() else 0o750)
+        elif kind == "chown":
+            os.lchown(path, USER, USER + len(other))
         elif path.is_dir():
             shutil.rmtree(path)
         else:
             path.unlink()
 
+    def run_tool(self, script):
+        """The tool runs while the mirror does, so its steps have no history."""
+        number = str(self.random.getrandbits(32))
+        for top in self.app.directory(), self.plain:
+            subprocess.run(["sh", "-c", script, top, number], check=True)
+
     def check(self, found, since=float("inf")):
         """Each path must be as in the plain directory at some time after `since`."""
         trees = [tree(self.plain), *(t for t, end in self.history if end >= since)]
         for path in set(found).union(*trees) - {"temporary"}:
-            ages = [since - e for t, e in self.history if t.get(path) == found.get(path)]
+            ages = [
+                since - e for t, e in self.history if t.get(path) == found.get(path)
+            ]
             assert found.get(path) in [t.get(path) for t in trees], (
                 f"seed {self.seed}: {path} is {str(found.get(path))[:80]}, "
                 f"which is too old by {ages[-1:]} s at load {os.getloadavg()[0]:.0f}"
@@ -164,7 +203,7 @@ class Model:
 
     def continue_from_active(self):
         shutil.rmtree(self.plain)
-        shutil.copytree(self.app.directory(), self.plain, symlinks=True)
+        subprocess.run(["cp", "-a", self.app.directory(), self.plain], check=True)
         self.history.clear()
 
     def lose_mount(self, node):
@@ -219,6 +258,7 @@ class FilesCase(Case):
         models = [Model(self.application(cluster, f"s{s}").start(), s) for s in seeds]
         for model in models:
             model.app.wait_for_start()
+            model.continue_from_active()
         for fault in chance.sample(faults, len(faults)):
             victim = chance.choice(cluster.nodes)
             for model in models:
@@ -234,10 +274,16 @@ class FilesCase(Case):
             if model.random.random() < 0.4:
                 model.lose_mount(node)
             app.wait_for_standbys()
-            for _ in range(20):
-                model.operate()
+            for script in BACKUP, model.random.choice(TOOLS):
+                for _ in range(10):
+                    model.operate()
+                model.run_tool(script)
             app.check_role_stayed()
+            model.history.clear()
             model.check(app.switch_to(node))
+            assert attributes(app.directory()) == attributes(model.plain), (
+                f"seed {model.seed}: the directory has other attributes"
+            )
 
     def crash(self, models, victim, fault):
         end = time.monotonic() + LOSS_SECONDS + 1

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/local_files.h"
 #include "vfs/shared/managed.h"
 
 #define EXPLICIT "explicit\n"
@@ -47,7 +48,8 @@ bool directory_rules_exclude(const struct directory_rules *r, const char *file)
 {
     char pattern[sizeof r->patterns];
 
-    if (matches(MIRROR_STATE, file)) {
+    if (matches(MIRROR_STATE, file) ||
+        matches(LOCAL_FILES_STATE_PREFIX "*", file)) {
         return true;
     }
     for (const char *at = r->patterns, *end; (end = strchr(at, '\n')) != NULL;

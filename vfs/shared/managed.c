@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/linux_calls.h"
+#include "base/local_files.h"
 #include "base/sidecar.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/directory_rules.h"
@@ -223,7 +224,8 @@ static size_t find_claim(const char *path, int *err)
                        : 0;
         }
     }
-    return strstr(path, "/" MIRROR_STATE "/") != NULL
+    return strstr(path, "/" MIRROR_STATE "/") != NULL ||
+                   strstr(path, "/" LOCAL_FILES_STATE_PREFIX) != NULL
                ? 0
                : find_hidden_claim(path, name, own);
 }

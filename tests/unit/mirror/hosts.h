@@ -7,6 +7,7 @@
 #include "tests/unit/folder.h"
 
 #include <fcntl.h>
+#include <grp.h>
 #include <signal.h>
 #include <sqlite3.h>
 #include <string.h>
@@ -16,6 +17,11 @@
 #include "mirror/mirror.h"
 
 #define STEP_MS 100
+#define USER 64990
+#define SAME "diff -r --no-dereference "
+/* These follow the name of a host. */
+#define STATE ".state/.marmot-mirror-app.db.files/data"
+#define SAVED STATE "/saved"
 
 struct host {
     char path[2];
@@ -36,6 +42,23 @@ static inline void sh(const char *command)
 {
     if (system(command) != 0) {
         fail_msg("%s", command);
+    }
+}
+
+/* If the test is root, it continues as USER, who is also in the next group. */
+static inline void become_ordinary(void)
+{
+    if (geteuid() == 0) {
+        assert_int_equal(setgroups(1, (gid_t[]){USER + 1}), 0);
+        assert_int_equal(setresgid(USER, USER, 0), 0);
+        assert_int_equal(setresuid(USER, USER, 0), 0);
+    }
+}
+
+static inline void says(const char *text, const char *part)
+{
+    if (strstr(text, part) == NULL) {
+        fail_msg("\"%s\" lacks \"%s\"", text, part);
     }
 }
 
@@ -79,6 +102,13 @@ static inline void pass(int64_t ms)
             }
         }
     }
+}
+
+/* Runs a command, and gives the mirrors time to follow. */
+static inline void change(const char *command)
+{
+    sh(command);
+    pass(2000);
 }
 
 static inline void enter(struct host *h, enum mirror_phase phase)
@@ -128,9 +158,17 @@ static inline int set_up(void **state)
         assert_true(
             mirror_options_parse(&h->options, "app.db", &flags, &failure));
         h->options.vfs = "unix";
+        snprintf(h->options.state_parent, PATH_MAX, "%s.state", h->path);
+        assert_int_equal(mkdir(h->options.state_parent, 0755), 0);
         boot(h);
     }
     return 0;
+}
+
+static inline int set_up_ordinary(void **state)
+{
+    become_ordinary();
+    return set_up(state);
 }
 
 static inline int tear_down(void **state)
@@ -139,6 +177,11 @@ static inline int tear_down(void **state)
     halt(a);
     halt(b);
     halt(c);
+    if (setresuid(0, 0, 0) == 0) {
+        (void)!setresgid(0, 0, 0);
+    } else {
+        sh("chmod -R u+rwx .");
+    }
     assert_int_equal(chdir("/"), 0);
     drop_folder(folder);
     return 0;

@@ -3,9 +3,6 @@
 
 #include <sys/wait.h>
 
-#define SAME "diff -r --no-dereference -x '.marmot*' "
-#define SAVED "/.marmot-files/saved"
-
 static int64_t count(const char *text)
 {
     sqlite3_stmt *s;
@@ -19,20 +16,6 @@ static int64_t count(const char *text)
     sqlite3_finalize(s);
     sqlite3_close(db);
     return value;
-}
-
-static void says(const char *text, const char *part)
-{
-    if (strstr(text, part) == NULL) {
-        fail_msg("\"%s\" lacks \"%s\"", text, part);
-    }
-}
-
-/* Runs a command, and gives the mirrors time to follow. */
-static void change(const char *command)
-{
-    sh(command);
-    pass(2000);
 }
 
 static int begin_to_write(const char *path)
@@ -132,7 +115,7 @@ static void a_copy_does_not_begin_a_second_mirror_by_itself(void **state)
     start(a);
     change("touch a/x");
     boot(b);
-    strcpy(b->options.files_db, "wrong.db.files");
+    strcpy(b->options.files_db, "./wrong.db.files");
     pass(4000);
     assert_false(b->report.ready);
     says(b->report.failed, "belongs to another mirror");
@@ -140,18 +123,117 @@ static void a_copy_does_not_begin_a_second_mirror_by_itself(void **state)
     assert_true(b->report.ready);
 }
 
-static void databases_and_excluded_files_are_left_alone(void **state)
+static void replicated_and_excluded_files_are_left_alone(void **state)
 {
     (void)state;
     start(a);
     change(": >a/x.db");
+    sh("for db in a/x.db b/own.db; do perl -MIO::Socket::UNIX "
+       "-e 'IO::Socket::UNIX->new(Local => shift, Listen => 1)' $db-marmot; "
+       "done");
     run_sql("a/x.db", "CREATE TABLE t(a)");
     run_sql("b/own.db", "CREATE TABLE t(a)");
     change(
         "echo 1 | tee a/x.db-wal a/a.log b/b.log >b/own.db-journal && "
-        "mkfifo a/pipe && mkdir a/raft && touch a/raft/store.ring a/raft/m");
-    sh("test -z \"$(ls c)\" && test $(ls b | wc -l) = 3");
+        "mkdir a/raft && touch a/raft/store.ring a/raft/m");
+    sh("test -z \"$(ls c)\" && test $(ls b | wc -l) = 4");
     sh("test $(ls a | wc -l) = 5");
+    assert_string_equal(a->report.skipped, "");
+}
+
+static void an_archive_is_left_alone_even_if_it_begins_later(void **state)
+{
+    (void)state;
+    start(a);
+    change("mkdir -p a/backups/db && echo 1 >a/backups/db/1.ltx");
+    change("mkdir a/backups/@index && echo 2 >a/backups/db/2.ltx");
+    change("echo 3 | tee a/backups/db/3.ltx >a/backups/@index/1.json");
+    sh("test -z \"$(ls b)\" && test $(ls a/backups/db | wc -l) = 3");
+    sh("mkdir a/@index");
+    pass(4000);
+    says(a->report.failed, "is an archive");
+}
+
+static void an_uploaded_sqlite_file_keeps_its_bytes(void **state)
+{
+    (void)state;
+    start(a);
+    run_sql("upload", "CREATE TABLE t(a)");
+    change("cp upload a/map.gpkg && touch a/.marmots a/x-marmot-slot.png");
+    sh(SAME "a b && cmp upload b/map.gpkg");
+}
+
+static void a_local_database_in_use_is_named_and_survives_a_crash(void **state)
+{
+    (void)state;
+    start(a);
+    run_sql("a/cache.db", "PRAGMA journal_mode = WAL; CREATE TABLE t(a)");
+    pass(2000);
+    sh("sqlite3 a/cache.db '.dbconfig no_ckpt_on_close on' "
+       "'INSERT INTO t VALUES(7)' >/dev/null");
+    pass(32000);
+    says(a->report.skipped,
+         "cache.db is not mirrored: it is a SQLite database");
+    says(b->report.skipped, "cache.db is outdated");
+    boot(a);
+    start(a);
+    sh("test -s a/cache.db-wal -a ! -e b/cache.db-wal -a ! -e a" SAVED);
+    stop(a);
+    start(b);
+    change("sqlite3 b/cache.db 'INSERT INTO t VALUES(8)'");
+    sh(SAME "a b && test $(sqlite3 a" SAVED
+            "/*/cache.db 'SELECT a FROM t') = 7");
+    assert_string_equal(c->report.skipped, "");
+}
+
+static void a_pipe_is_named_and_replaces_its_file(void **state)
+{
+    (void)state;
+    start(a);
+    change("touch a/x");
+    change("rm a/x && mkfifo a/x a/y");
+    says(a->report.skipped,
+         "it is a socket, a pipe or a device. Nor is 1 more");
+    sh("test ! -e b/x");
+    stop(a);
+    assert_false(a->report.incomplete);
+    start(b);
+    change("touch b/x b/y");
+    sh(SAME "a b");
+}
+
+static void a_file_that_outgrows_the_limit_is_reported_everywhere(void **state)
+{
+    (void)state;
+    start(a);
+    change("echo old >a/x");
+    change("truncate -s 1073741825 a/x");
+    halt(a);
+    says(b->report.skipped, "b/x is outdated");
+    start(b);
+    pass(2000);
+    says(b->report.skipped, "b/x is outdated");
+    change("touch b/x");
+    assert_string_equal(b->report.skipped, "");
+    assert_string_equal(c->report.skipped, "");
+}
+
+static void a_change_reaches_every_hard_link(void **state)
+{
+    (void)state;
+    start(a);
+    change("mkdir a/d && echo 1 >a/x && ln a/x a/d/y && ln a/x a/z");
+    change("echo 2 >>a/x");
+    sh(SAME "a b");
+    change("echo 3 >>a/z && rm a/z");
+    sh(SAME "a b && ln a/x outside && echo 4 >>outside");
+    stop(a);
+    start(b);
+    sh(SAME "a b");
+    change("chmod 600 b/x");
+    sh("test $(stat -c %a a/x) = 600 -a $(stat -c %a a/d/y) != 600");
+    change("echo 5 >b/d/y");
+    sh(SAME "a b && test ! -e a" SAVED);
 }
 
 static void a_removed_exclusion_brings_the_files(void **state)
@@ -203,15 +285,16 @@ static void an_interrupted_import_continues_only_on_its_host(void **state)
     sh("cmp a/big b/big");
 }
 
-static void an_empty_mount_point_deletes_nothing(void **state)
+static void a_directory_that_is_replaced_at_rest_is_refilled(void **state)
 {
     (void)state;
     start(a);
     change("echo right >a/key && echo 1 >a/old");
-    change("mv a disk && mkdir a && echo wrong >a/key && echo 2 >a/new");
-    sh(SAME "a b && grep -q right b/key && test -e b/old -a -e b/new");
-    change("mv a empty && mv disk a");
-    sh(SAME "a b && test -e a/new");
+    stop(a);
+    change("mv a disk && mkdir a && echo wrong >a/key && rm -r b");
+    start(a);
+    sh(SAME "a b && grep -q right a/key && test -e a/old");
+    sh("grep -q wrong a" SAVED "/*/key");
 }
 
 static void a_standby_saves_and_undoes_its_own_changes(void **state)
@@ -231,7 +314,8 @@ static void a_stored_path_cannot_leave_the_directory(void **state)
     halt(b);
     start(a);
     change("echo 1 >a/x");
-    run_sql("app.db.files", "UPDATE entries SET path = '../x'");
+    run_sql("app.db.files",
+            "UPDATE entries SET path = '../x' WHERE path = 'x'");
     boot(b);
     pass(4000);
     says(b->report.failed, "invalid entry");
@@ -413,17 +497,33 @@ static void the_source_keeps_its_backlog_through_a_crash(void **state)
     sh("test -e b/x");
 }
 
-static void the_source_keeps_edits_made_while_it_was_stopped(void **state)
+static void edits_after_a_stop_are_saved_and_undone(void **state)
 {
     (void)state;
     start(a);
     sh("echo 1 >a/x");
     stop(a);
-    boot(a);
     change("echo 2 >a/x");
     start(a);
     pass(1000);
-    sh("grep -q 2 b/x");
+    sh("grep -q 1 a/x && grep -q 1 b/x && grep -q 2 a" SAVED "/*/x");
+}
+
+static void a_deletion_survives_a_stop_without_the_database(void **state)
+{
+    (void)state;
+    start(a);
+    change("touch a/x");
+    run_sql("app.db.files",
+            "CREATE TRIGGER t BEFORE INSERT ON commits BEGIN "
+            "SELECT raise(FAIL, 'x'); END");
+    sh("rm a/x");
+    stop(a);
+    boot(a);
+    run_sql("app.db.files", "DROP TRIGGER t");
+    start(a);
+    pass(2000);
+    sh("test ! -e a/x -a ! -e b/x");
 }
 
 static void a_file_that_a_power_cut_has_emptied_is_restored(void **state)
@@ -433,7 +533,7 @@ static void a_file_that_a_power_cut_has_emptied_is_restored(void **state)
     sh("echo 1 >a/x");
     stop(a);
     boot(a);
-    run_sql("a/.marmot-files/.marmot-index", "UPDATE position SET boot = 'x'");
+    run_sql("a" STATE "/.marmot-index", "UPDATE position SET boot = 'x'");
     sh(": >a/x");
     start(a);
     sh("grep -q 1 a/x");
@@ -445,30 +545,45 @@ static void a_corrupt_index_is_rebuilt(void **state)
     start(a);
     change("echo 1 >a/x");
     boot(b);
-    change("seq 1000 >b/.marmot-files/.marmot-index && echo 2 >a/y");
+    change("seq 1000 >b" STATE "/.marmot-index && echo 2 >a/y");
     sh(SAME "a b && test ! -e b" SAVED);
 }
 
-static void a_program_can_swap_the_entries_of_its_directory(void **state)
+static void a_program_can_restore_its_own_backup(void **state)
 {
     (void)state;
     start(a);
     change("mkdir a/d && echo 1 >a/d/x");
-    change("cp -r a backup && echo 2 | tee a/d/x >a/d/later");
-    change("mkdir a/old && mv a/.marmot-files a/d a/old");
-    change("mv -T backup/.marmot-files a/.marmot-files");
-    change("mv -T backup/d a/d && rm -r a/old");
-    sh(SAME "a b && grep -q 1 b/d/x && test ! -e b/d/later -a ! -e a" SAVED);
+    change("tar cf backup a && echo 2 | tee a/d/x >a/d/later");
+    change("rm -r a");
+    sh("test ! -e a -a -z \"$(ls -A b)\"");
+    change("tar xf backup");
+    sh(SAME "a b && grep -q 1 b/d/x && test ! -e b/d/later");
+    change("mkdir new && touch new/y && mv a old && mv new a");
+    sh(SAME "a b && test $(ls -A b) = y -a ! -e a" SAVED);
 }
 
-static void an_unfinished_swap_deletes_nothing(void **state)
+static void a_running_program_keeps_its_files_without_the_index(void **state)
 {
     (void)state;
     start(a);
-    change("echo 1 >a/x");
-    change("mkdir a/old && mv a/.marmot-files a/x a/old");
-    pass(30000);
-    sh(SAME "a b && grep -q 1 a/x");
+    change("echo 1 | tee a/x a/kept >a/deleted");
+    change("rm -r a" STATE " a/deleted && echo 2 | tee a/x >a/new");
+    sh(SAME "a b && grep -q 2 b/x && test -e b/new -a ! -e b/deleted");
+    run_sql("app.db.files", "VACUUM INTO 'backup'");
+    change("rm a/kept && echo 3 | tee a/x >a/later");
+    change("sqlite3 app.db.files '.restore backup'");
+    sh(SAME "a b && grep -q 3 b/x && test -e b/later -a ! -e b/kept");
+    sh("test ! -e a" SAVED);
+}
+
+static void the_state_leaves_a_directory_that_has_the_database(void **state)
+{
+    (void)state;
+    strcpy(a->options.state_parent, "a");
+    start(a);
+    change("touch a/x");
+    sh("test $(ls -A a) = x -a -d .marmot-mirror-app.db.files/data");
 }
 
 static void a_restore_saves_the_newer_files(void **state)
@@ -500,7 +615,7 @@ static void a_long_absent_host_learns_of_forgotten_deletions(void **state)
             "UPDATE commits SET version = version + 100000 "
             "WHERE version = (SELECT max(version) FROM commits)");
     change("touch a/z");
-    assert_int_equal(count("SELECT count(*) FROM entries"), 2);
+    assert_int_equal(count("SELECT count(*) FROM entries"), 3);
     boot(b);
     pass(1000);
     sh(SAME "a b && test ! -e b" SAVED);
@@ -545,11 +660,17 @@ int main(void)
         TEST(git_references_never_precede_their_objects),
         TEST(a_new_copy_at_another_path_needs_a_name),
         TEST(a_copy_does_not_begin_a_second_mirror_by_itself),
-        TEST(databases_and_excluded_files_are_left_alone),
+        TEST(replicated_and_excluded_files_are_left_alone),
+        TEST(an_archive_is_left_alone_even_if_it_begins_later),
+        TEST(an_uploaded_sqlite_file_keeps_its_bytes),
+        TEST(a_local_database_in_use_is_named_and_survives_a_crash),
+        TEST(a_pipe_is_named_and_replaces_its_file),
+        TEST(a_file_that_outgrows_the_limit_is_reported_everywhere),
+        TEST(a_change_reaches_every_hard_link),
         TEST(a_removed_exclusion_brings_the_files),
         TEST(an_existing_application_waits_for_an_import),
         TEST(an_interrupted_import_continues_only_on_its_host),
-        TEST(an_empty_mount_point_deletes_nothing),
+        TEST(a_directory_that_is_replaced_at_rest_is_refilled),
         TEST(a_standby_saves_and_undoes_its_own_changes),
         TEST(a_stored_path_cannot_leave_the_directory),
         TEST(an_open_file_is_reported_until_it_is_closed),
@@ -562,11 +683,13 @@ int main(void)
         TEST(a_host_deposed_during_a_step_stores_nothing),
         TEST(a_claim_needs_a_valid_lease),
         TEST(the_source_keeps_its_backlog_through_a_crash),
-        TEST(the_source_keeps_edits_made_while_it_was_stopped),
+        TEST(edits_after_a_stop_are_saved_and_undone),
+        TEST(a_deletion_survives_a_stop_without_the_database),
         TEST(a_file_that_a_power_cut_has_emptied_is_restored),
         TEST(a_corrupt_index_is_rebuilt),
-        TEST(a_program_can_swap_the_entries_of_its_directory),
-        TEST(an_unfinished_swap_deletes_nothing),
+        TEST(a_program_can_restore_its_own_backup),
+        TEST(a_running_program_keeps_its_files_without_the_index),
+        TEST(the_state_leaves_a_directory_that_has_the_database),
         TEST(a_restore_saves_the_newer_files),
         TEST(a_long_absent_host_learns_of_forgotten_deletions),
         TEST(an_overflow_of_inotify_loses_nothing),
