@@ -1,5 +1,7 @@
 /* Events only update the queues and set the one timer. Its tick starts whatever
  * is due, so an idle database costs neither a timer nor a request. */
+#include "node/archive/archiver.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
@@ -16,6 +18,9 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "node/archive/complete_volume.h"
+#include "node/archive/drain.h"
+#include "node/archive/upload_queue.h"
 #include "node/archive/wanted.h"
 #include "node/core/notify.h"
 
@@ -29,7 +34,7 @@ static void on_tick(uv_timer_t *timer)
     a->timer_us = 0;
     if (!a->stopped && a->node->groups != NULL) {
         if (a->url[0] != '\0') {
-            turns_dispatch(a);
+            upload_queue_dispatch(a);
             indexer_dispatch(a);
             upkeep_dispatch(a);
             peers_send(a);
@@ -138,7 +143,7 @@ int archiver_start(struct node *n, char *why, size_t size)
         snprintf(why, size, "-archive: %s", reason);
         return -EINVAL;
     }
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
     if (o->url[0] == '\0') {
         return 0;
     }
@@ -232,7 +237,7 @@ void archiver_free(struct node *n)
 void archiver_remove_state(const char *raft_path)
 {
     static const char *const patterns[] = {
-        ARCHIVER_RESTORED_FILE,    BOOKMARK_FILE,
+        COMPLETE_VOLUME_FILE,      BOOKMARK_FILE,
         "????????????????.used",   "[0-9]*.ending",
         "????????????????.branch", "????????????????.name"};
     DIR *dir = opendir(raft_path);

@@ -5,6 +5,8 @@
  *
  * Several nodes do this at once and get equal files. If the cluster learns the
  * name meanwhile, the work is cancelled and the copy is fetched from a peer. */
+#include "node/archive/auto_restore.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -12,6 +14,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "node/archive/complete_volume.h"
 #include "node/archive/former_names.h"
 #include "node/archive/wanted.h"
 #include "node/catalog/db_group.h"
@@ -179,7 +182,7 @@ static void on_downloaded(struct task *task)
         copy_downloaded(r->request.db);
     }
     copy_release(&r->request);
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
 }
 
 void archiver_download(struct node *n, struct database *db)
@@ -263,7 +266,7 @@ void auto_restore_step(struct archiver *a, struct database *db)
         db_wake_after(db, SECOND_US);
     } else if (list_empty(&w->queue_link) && !a->node->env.replica) {
         list_push(&a->auto_restores.queue, &w->queue_link);
-        archiver_wake_at(a, archiver_now_us(a) + RECHECK_US);
+        timing_wake_at(a, archiver_now_us(a) + RECHECK_US);
     }
 }
 
@@ -341,7 +344,7 @@ static void wake_queued(struct archiver *a)
         }
     }
     if (!list_empty(queue)) {
-        archiver_wake_at(a, archiver_now_us(a) + RECHECK_US);
+        timing_wake_at(a, archiver_now_us(a) + RECHECK_US);
     }
 }
 
@@ -397,7 +400,7 @@ static void on_surveyed(struct task *task)
         a->auto_restores.retry_us = archiver_now_us(a) + SECOND_US;
     }
     index_survey_close(v);
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
 }
 
 static void read_other_archive(struct archiver *a)
@@ -405,7 +408,7 @@ static void read_other_archive(struct archiver *a)
     struct auto_restores *all = &a->auto_restores;
 
     if (!db_group_absence_is_certain(a->node)) {
-        archiver_wake_at(a, archiver_now_us(a) + RECHECK_US);
+        timing_wake_at(a, archiver_now_us(a) + RECHECK_US);
     } else if (!task_is_running(&all->slots[0].task)) {
         all->survey = (struct index_survey){.choice = a->options->choice,
                                             .recovers = true};
@@ -424,14 +427,14 @@ void auto_restore_dispatch(struct archiver *a)
     }
     wake_queued(a);
     if (now < all->retry_us) {
-        archiver_wake_at(a, all->retry_us);
+        timing_wake_at(a, all->retry_us);
     } else if (!all->is_loaded) {
         read_other_archive(a);
     } else if (host_files(a)) {
-        archiver_wake_at(a, 0);
+        timing_wake_at(a, 0);
     } else if (auto_restore_count(a) > 0) {
         all->retry_us = now + SECOND_US;
-        archiver_wake_at(a, all->retry_us);
+        timing_wake_at(a, all->retry_us);
     }
 }
 

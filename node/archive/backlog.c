@@ -1,9 +1,11 @@
 /* A hosted database is in the backlog from its first unarchived commit until
  * the index has all of them, whichever node uploads. */
+#include "node/archive/backlog.h"
+
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "node/archive/internal.h"
+#include "node/archive/state.h"
 #include "node/core/catalog.h"
 
 /* After a failure, a node leaves the database to its peers for this long. */
@@ -34,7 +36,7 @@ static void leave(struct archiver *a, struct tracked *t)
 
 static uint64_t next_round_us(struct archiver *a)
 {
-    uint64_t now = archiver_now_us(a), interval_us = archiver_interval_us(a);
+    uint64_t now = archiver_now_us(a), interval_us = timing_interval_us(a);
 
     if (a->round_us <= now) {
         bool continues = a->round_us != 0 && a->round_us + interval_us > now;
@@ -65,7 +67,7 @@ static void enter(struct archiver *a, struct tracked *t, uint64_t since_us)
         /* A first file waits only for the peers' offers. */
         t->due_us = MIN(t->due_us, since_us + SECOND_US);
     }
-    archiver_wake_at(a, t->due_us);
+    timing_wake_at(a, t->due_us);
 }
 
 /* Returns the time as of which the index has the database, if it has advanced.
@@ -156,5 +158,5 @@ void backlog_hurry(struct archiver *a, struct tracked *t)
 {
     backlog_review(a, t);
     t->due_us = 0;
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
 }

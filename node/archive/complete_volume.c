@@ -1,6 +1,8 @@
 /* RAFT/restored records that -archive-restore has finished on this volume. The
  * application of -exec then starts without an answer from the archive. The Raft
  * log alone cannot show that, since a restore may have been interrupted. */
+#include "node/archive/complete_volume.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,13 +13,13 @@
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/state_file.h"
-#include "node/archive/internal.h"
+#include "node/archive/state.h"
 
 #define RECORD_BYTES (UUID_TEXT_BYTES + 17)
 
 static void path_of(const struct archiver *a, char path[PATH_MAX + 16])
 {
-    snprintf(path, PATH_MAX + 16, "%s/" ARCHIVER_RESTORED_FILE,
+    snprintf(path, PATH_MAX + 16, "%s/" COMPLETE_VOLUME_FILE,
              a->node->options->raft_path);
 }
 

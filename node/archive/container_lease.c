@@ -13,6 +13,8 @@
  * do, and then checks that the token is unchanged. A required lease is renewed
  * in the opposite order: the token, and then a look for the next generation's
  * object. One of the two containers therefore notices the other. */
+#include "node/archive/container_lease.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
@@ -30,7 +32,7 @@
 #include "base/new_file.h"
 #include "base/probe.h"
 #include "base/state_file.h"
-#include "node/archive/internal.h"
+#include "node/archive/state.h"
 #include "wire/ids.h"
 
 #define KEY "@container.json"

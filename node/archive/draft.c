@@ -1,11 +1,14 @@
 /* A record is the previous one, corrected by the present catalog and by this
  * node's uploads. No event needs to be queued: whatever one record misses, the
  * next comparison finds, on any node. */
+#include "node/archive/draft.h"
+
 #include <stdio.h>
 #include <sys/param.h>
 
 #include "archive/timestamp.h"
-#include "node/archive/internal.h"
+#include "base/bytes.h"
+#include "node/archive/state.h"
 #include "node/catalog/db_group.h"
 #include "node/core/catalog.h"
 #include "node/directory/location.h"
@@ -17,6 +20,14 @@ struct draft {
     int64_t now_ms;
     struct draft_result result;
 };
+
+uint64_t draft_random_id(void)
+{
+    struct uuid random = {{0}};
+
+    (void)uuid_random(&random); /* The node has checked it at its start. */
+    return MAX(get_le64(random.b), 1);
+}
 
 /* Fills in what the node has not seen of an event. */
 static struct index_time bounds_of(const struct draft *d, struct index_time t)
@@ -64,7 +75,7 @@ static void add_file(struct draft *d, struct index_row *row)
 static void begin_history(const struct draft *d, struct index_row *row)
 {
     memcpy(row->directory, row->name, sizeof row->directory);
-    row->history = archiver_random_id();
+    row->history = draft_random_id();
     row->timeline = d->index->header.timeline;
     row->progress = (struct archive_progress){
         .writer = index_writer_of(&d->index->header.cluster)};

@@ -1,6 +1,9 @@
 /* The last uploads and the last record of a stopping node. */
+#include "node/archive/drain.h"
+
 #include "base/log.h"
-#include "node/archive/internal.h"
+#include "node/archive/backlog.h"
+#include "node/archive/state.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
 
@@ -25,7 +28,7 @@ static void hurry_all(struct archiver *a)
     for_each_behind (t, a) {
         t->due_us = 0;
     }
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
 }
 
 void archiver_expect_stop(struct node *n)
@@ -79,7 +82,7 @@ static void begin(struct archiver *a)
     hurry_all(a);
     if (archiver_has_directory(a) ||
         options_is_single_container(a->node->options)) {
-        archiver_poll_now(a);
+        timing_poll_now(a);
     }
     if (a->node->watch.exec_released) {
         folder_scan_now(a->node);
@@ -199,9 +202,9 @@ static bool must_wait(struct archiver *a)
     }
     if (missing == NULL && a->indexer.record_us != UINT64_MAX &&
         !a->indexer.is_partial) {
-        archiver_record_by(a, 0);
+        timing_record_by(a, 0);
     }
-    archiver_wake_at(a, archiver_now_us(a) + RECHECK_US);
+    timing_wake_at(a, archiver_now_us(a) + RECHECK_US);
     return true;
 }
 

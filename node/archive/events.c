@@ -1,7 +1,10 @@
 /* What the archiver receives from the logs, the databases and the peers. */
 #include <sys/param.h>
 
+#include "node/archive/backlog.h"
+#include "node/archive/container_lease.h"
 #include "node/archive/former_names.h"
+#include "node/archive/rows.h"
 #include "node/archive/wanted.h"
 #include "node/core/catalog.h"
 #include "replication/commit/slot.h"
@@ -18,11 +21,11 @@ static struct archiver *writer_of(const struct node *n)
 
 static void note_catalog_change(struct archiver *a)
 {
-    archiver_record_by(a, archiver_now_us(a) +
-                              MIN(archiver_interval_us(a), SECOND_US) +
-                              (peers_is_first(a) ? 0 : PEER_PATIENCE_US));
+    timing_record_by(a, archiver_now_us(a) +
+                            MIN(timing_interval_us(a), SECOND_US) +
+                            (peers_is_first(a) ? 0 : PEER_PATIENCE_US));
     if (a->indexer.wants_survey) {
-        archiver_wake_at(a, 0);
+        timing_wake_at(a, 0);
     }
 }
 
@@ -168,7 +171,7 @@ void archiver_peer(struct node *n, uint64_t peer, bool up)
         }
     }
     a->announced.url = 0; /* The place is announced again. */
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
 }
 
 static void take_place(struct archiver *a, struct archive_peer *p,
@@ -184,7 +187,7 @@ static void take_place(struct archiver *a, struct archive_peer *p,
         }
     }
     p->place = *place;
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
     if (!has_moved || place->timeline == 0 || place->checksum == h->checksum) {
         return;
     }
@@ -192,7 +195,7 @@ static void take_place(struct archiver *a, struct archive_peer *p,
     if (place->timeline != h->timeline) {
         k->wants_survey |= place->depth > h->depth || h->number == 0;
     } else if (place->number >= h->number) {
-        archiver_poll_now(a);
+        timing_poll_now(a);
     }
 }
 

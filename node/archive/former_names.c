@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/probe.h"
+#include "node/archive/state.h"
 #include "node/core/catalog.h"
 
 #define PATH_BYTES (PATH_MAX + 32)

@@ -8,7 +8,9 @@
 #ifndef NODE_ARCHIVE_FORMER_NAMES_H
 #define NODE_ARCHIVE_FORMER_NAMES_H
 
-#include "node/archive/internal.h"
+#include <stdbool.h>
+
+struct archiver;
 
 /* The cluster has a database of this name. */
 void former_names_add(const struct archiver *a, const char *name);

@@ -1,6 +1,8 @@
 /* One job at a time works on the index: a survey, or a poll that may be
  * followed by an append. Any node of the cluster may append. If a peer was
  * first, the node takes that record, and drafts its own again. */
+#include "node/archive/indexer.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +11,10 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "node/archive/internal.h"
+#include "node/archive/container_lease.h"
+#include "node/archive/draft.h"
+#include "node/archive/rows.h"
+#include "node/archive/state.h"
 #include "node/catalog/db_group.h"
 #include "replication/lease/lease.h"
 
@@ -152,7 +157,7 @@ static void note_failure(struct archiver *a)
 {
     struct indexer *k = &a->indexer;
 
-    k->retry_us = archiver_retry_us(a, ++k->failures);
+    k->retry_us = timing_retry_us(a, ++k->failures);
     k->poll_us = k->checked_us = 0;
     if (a->restores_own && !a->auto_restores.is_loaded) {
         auto_restore_failed(a, NULL, k->task.storage->why);
@@ -179,14 +184,14 @@ static void note_success(struct archiver *a)
 
 static void on_directory_created(struct task *task)
 {
-    archiver_wake_at(archiver_of(task), 0);
+    timing_wake_at(archiver_of(task), 0);
 }
 
 static void on_surveyed(struct task *task)
 {
     struct archiver *a = archiver_of(task);
 
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
     if (a->stopped) {
         return;
     }
@@ -228,7 +233,7 @@ static void on_updated(struct task *task)
     struct archiver *a = archiver_of(task);
     struct indexer *k = &a->indexer;
 
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
     if (a->stopped) {
         return;
     }
@@ -237,7 +242,7 @@ static void on_updated(struct task *task)
         note_appended(a);
     } else if (k->draft.header.timeline != 0) {
         index_close(&k->draft);
-        archiver_record_by(a, 0);
+        timing_record_by(a, 0);
     }
     if (task->rv == 0) {
         note_success(a);
@@ -298,7 +303,7 @@ static void begin_survey(struct archiver *a)
     bool is_first = k->standing == STANDING_UNKNOWN;
 
     if (uuid_is_none(&cluster) || !db_group_all_read(a->node)) {
-        archiver_wake_at(a, archiver_now_us(a) + RECHECK_US);
+        timing_wake_at(a, archiver_now_us(a) + RECHECK_US);
         return;
     }
     index_survey_close(&k->survey);
@@ -351,7 +356,7 @@ static void prepare_draft(struct archiver *a)
                     (k->has_failed_to_write && k->standing == STANDING_OWNER);
     }
     if (result.is_partial) {
-        archiver_record_by(a, archiver_now_us(a) + RECHECK_US);
+        timing_record_by(a, archiver_now_us(a) + RECHECK_US);
     }
     k->is_partial = result.is_partial;
     if (!is_needed) {
@@ -416,15 +421,15 @@ void indexer_dispatch(struct archiver *a)
 
     if (task_is_running(&k->task)) {
         /* The peers must learn of it if the job hangs. */
-        archiver_wake_at(a, now + SECOND_US);
+        timing_wake_at(a, now + SECOND_US);
         return;
     }
     if (k->found.header.number != 0 && !standing_take_found(a)) {
-        archiver_wake_at(a, now + RECHECK_US);
+        timing_wake_at(a, now + RECHECK_US);
         return;
     }
     if (now < k->retry_us) {
-        archiver_wake_at(a, k->retry_us);
+        timing_wake_at(a, k->retry_us);
         return;
     }
     if (k->wants_survey) {
@@ -441,8 +446,7 @@ void indexer_dispatch(struct archiver *a)
     if (k->is_appending || (polls && now >= k->poll_us)) {
         begin_update(a);
     } else {
-        archiver_wake_at(a,
-                         polls ? MIN(k->poll_us, k->record_us) : k->record_us);
+        timing_wake_at(a, polls ? MIN(k->poll_us, k->record_us) : k->record_us);
     }
 }
 
@@ -461,7 +465,7 @@ bool indexer_admits(struct archiver *a, const struct tracked *t)
         k->wants_claim |= !k->has_claimed;
         /* If the catalog is not settled, another attempt is planned already. */
         if (!is_busy && !k->is_partial) {
-            archiver_record_by(a, 0);
+            timing_record_by(a, 0);
         }
         return false;
     }
@@ -469,7 +473,7 @@ bool indexer_admits(struct archiver *a, const struct tracked *t)
         return true;
     }
     if (!is_busy) {
-        archiver_poll_now(a);
+        timing_poll_now(a);
     }
     return false;
 }
@@ -495,7 +499,7 @@ int indexer_start(struct archiver *a, char *why, size_t size)
 
     k->at_start = k->saved = k->bookmark;
     k->io.storage = k->task.storage;
-    k->process = archiver_random_id();
+    k->process = draft_random_id();
     k->wants_survey = true;
     /* A directory that should have an archive must not read as empty. */
     if (rv == 0 && archiver_has_directory(a) && !a->restores_own &&

@@ -5,8 +5,10 @@
  * Each node therefore remembers such names until the index has them. A draft
  * adds each as an ended row without files, which makes a restore refuse or
  * warn. */
+#include "node/archive/past_names.h"
+
 #include "base/out_of_memory.h"
-#include "node/archive/internal.h"
+#include "node/archive/state.h"
 
 /* Programs use shorter names for files that they are building. */
 #define HELD_MS_MIN 1000

@@ -2,7 +2,9 @@
  * connected nodes with the best offer, the one with the lowest id. If two nodes
  * archive at once, they write overlapping files of one history, which is
  * harmless. Nodes also announce each record, so that their peers read it. */
-#include "node/archive/internal.h"
+#include "node/archive/peers.h"
+
+#include "node/archive/state.h"
 #include "node/core/features.h"
 #include "node/core/send.h"
 #include "node/peers/candidate.h"
@@ -184,5 +186,5 @@ void peers_report(struct archiver *a, const struct tracked *t, bool asks,
         peers_send(a);
     }
     (void)archived_encode(&report, &a->reports);
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
 }

@@ -2,7 +2,9 @@
  * therefore writes it to the index, and the last change wins. When a node first
  * looks at a file, a difference from the index may be older than a peer's
  * change. It then counts only if it is stricter, or if there are no peers. */
-#include "node/archive/internal.h"
+#include "node/archive/permissions.h"
+
+#include "node/archive/state.h"
 #include "node/core/catalog.h"
 #include "vfs/file/restricted.h"
 
@@ -64,7 +66,7 @@ void permissions_review(struct archiver *a, struct tracked *t)
     }
     recorded = t->row->access;
     if (permissions_apply(t, &recorded)) {
-        archiver_record_by(a, archiver_now_us(a) + SECOND_US);
+        timing_record_by(a, archiver_now_us(a) + SECOND_US);
     } else if (!a->indexer.is_appending || !task_is_running(&a->indexer.task)) {
         t->permissions.state = PERMISSIONS_RECORDED;
     }

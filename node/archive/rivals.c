@@ -5,9 +5,11 @@
  * rare. A clone that starts behind the archive never writes to this cluster's
  * timeline, but the id of its own timeline is predictable. One read in each
  * interval therefore looks for that timeline's first record. */
+#include "node/archive/rivals.h"
+
 #include <xxhash.h>
 
-#include "node/archive/internal.h"
+#include "node/archive/state.h"
 
 #define POLLS_PER_LISTING 60u
 /* A container's predecessor may add a timeline after any outage. */

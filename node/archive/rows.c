@@ -1,7 +1,10 @@
 /* A row belongs to the database with its uuid. A restored database has a new
  * uuid and begins at txid 0. It takes the unrestored row that has the name and
  * the checksum of its enrollment, and the row's offset continues the points. */
-#include "node/archive/internal.h"
+#include "node/archive/rows.h"
+
+#include "node/archive/backlog.h"
+#include "node/archive/state.h"
 
 static bool has_content(const struct tracked *t)
 {

@@ -11,10 +11,13 @@
  *
  * A copy of the cluster has the same id. Its records give it away by a log
  * position or a checksum that this cluster never had, or by this node's id. */
+#include "node/archive/standing.h"
+
 #include <stdlib.h>
 #include <sys/param.h>
 #include <xxhash.h>
 
+#include "node/archive/rows.h"
 #include "node/archive/wanted.h"
 #include "node/catalog/db_group.h"
 #include "node/core/catalog.h"
@@ -61,10 +64,10 @@ static void become(struct archiver *a, enum standing next, struct index *x)
     rows_renew(a);
     past_names_forget_recorded(a);
     wanted_follow_table(a);
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
     /* Another node may have lagged behind this one when it wrote the record. */
     if (h->process != k->process || next != STANDING_OWNER) {
-        archiver_record_by(
+        timing_record_by(
             a, archiver_now_us(a) + (peers_is_first(a) ? 0 : PEER_PATIENCE_US));
     }
 }

@@ -1,11 +1,13 @@
 /* Every node with -archive tracks every database by its id, so that it can take
  * over. The shards are read independently, so the events of a database that has
  * moved can arrive out of order. */
+#include "node/archive/tracked.h"
+
 #include <sys/param.h>
 
 #include "archive/timestamp.h"
 #include "base/out_of_memory.h"
-#include "node/archive/internal.h"
+#include "node/archive/state.h"
 #include "node/core/catalog.h"
 
 #define SUCCESSOR_US 10000000u

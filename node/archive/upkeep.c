@@ -2,6 +2,8 @@
  * audit checks that the newest files of idle databases exist, since no upload
  * would notice their loss. Requests to a bucket cost money, so there a node
  * checks only files that it has not written or seen. */
+#include "node/archive/upkeep.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -9,7 +11,8 @@
 #include "archive/timestamp.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
-#include "node/archive/internal.h"
+#include "node/archive/backlog.h"
+#include "node/archive/state.h"
 
 #define SWEEP_CHECK_MS 60000u
 #define SWEEP_EVERY_MS 86400000u
@@ -81,7 +84,7 @@ static void on_swept(struct task *task)
         k->swept = k->retention;
         k->has_swept =
             k->sweeping.header.timeline == a->indexer.table.header.timeline;
-        archiver_record_by(a, 0);
+        timing_record_by(a, 0);
     } else if (!a->stopped && !k->retention.needs_space &&
                a->indexer.failures == 0) {
         k->sweep_us = after_ms(a, SWEEP_RETRY_MS);
@@ -89,7 +92,7 @@ static void on_swept(struct task *task)
         a->findings.expired_ms = a->indexer.table.header.expired_ms;
     }
     index_close(&k->sweeping);
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
 }
 
 /* The copy also has the missing commits that no record could report. */
@@ -125,7 +128,7 @@ static void dispatch_sweep(struct archiver *a)
                  (uint64_t)llabs(before_ms - table->header.expired_ms) >=
                      at_most_keep_ms(a, SWEEP_EVERY_MS);
     }
-    archiver_wake_at(a, k->sweep_us);
+    timing_wake_at(a, k->sweep_us);
     if (!(reclaims || is_due) || !peers_is_first(a)) {
         return;
     }
@@ -195,7 +198,7 @@ static void on_audited(struct task *task)
     }
     index_close(&k->auditing);
     free(k->presences);
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
 }
 
 static bool needs_audit(const struct archiver *a, const struct index_row *row)
@@ -222,7 +225,7 @@ static void dispatch_audit(struct archiver *a)
         begin = 0;
         end = archiver_has_directory(a) ? table->count : 0;
     }
-    k->audit_us = now + MAX(archiver_interval_us(a), SECOND_US);
+    k->audit_us = now + MAX(timing_interval_us(a), SECOND_US);
     k->next_row = end < table->count ? end : 0;
     k->auditing.header = table->header;
     for (size_t i = begin; i < MIN(end, table->count); i++) {

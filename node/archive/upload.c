@@ -6,6 +6,8 @@
  * The snapshot ends with the spooling, so a slow store never holds up the
  * checkpoints. Any failure ends the turn, and the next file covers more. The
  * file counts once a record of the index names it. */
+#include "node/archive/upload.h"
+
 #include <inttypes.h>
 #include <sys/param.h>
 
@@ -14,7 +16,8 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
-#include "node/archive/internal.h"
+#include "node/archive/backlog.h"
+#include "node/archive/state.h"
 #include "node/core/catalog.h"
 #include "node/core/work.h"
 
@@ -60,7 +63,7 @@ static void end(struct upload *u)
         t->upload = NULL;
         backlog_review(a, t);
     }
-    archiver_wake_at(a, 0);
+    timing_wake_at(a, 0);
 }
 
 /* `why` is NULL if the archive did not cause the failure. */
@@ -71,7 +74,7 @@ static void fail(struct upload *u, const char *why)
 
     if (t != NULL) {
         t->failed_us = archiver_now_us(a);
-        t->due_us = archiver_retry_us(a, UINT_MAX);
+        t->due_us = timing_retry_us(a, UINT_MAX);
         if (why != NULL && !atomic_load(&u->task.cancelled)) {
             warnings_note_failure(a, &a->upload_failure, t, why);
         }
@@ -85,10 +88,10 @@ static void fail_in_storage(struct upload *u)
     struct archiver *a = u->archiver;
 
     if (u->tracked != NULL) {
-        a->paused_until_us = archiver_retry_us(a, ++a->upload_failures);
+        a->paused_until_us = timing_retry_us(a, ++a->upload_failures);
         a->indexer.has_claimed = false;
         a->indexer.wants_claim = a->upkeep.needs_space = true;
-        archiver_record_by(a, 0);
+        timing_record_by(a, 0);
     }
     fail(u, u->task.storage->why);
 }
@@ -171,7 +174,7 @@ static void on_stored(struct task *task)
     struct upload *u = upload_of(task);
     struct archiver *a = u->archiver;
     struct tracked *t = u->tracked;
-    uint64_t delay_us = MIN(archiver_interval_us(a) / 2, RECORD_DELAY_US_MAX);
+    uint64_t delay_us = MIN(timing_interval_us(a) / 2, RECORD_DELAY_US_MAX);
 
     if (task->rv == ERR_CONFLICT && t != NULL) {
         /* If another record succeeds, the file belongs to no timeline. */
@@ -192,9 +195,9 @@ static void on_stored(struct task *task)
              "archived", "db=%s txid=%" PRIu64 " level=%u bytes=%" PRIu64,
              t->name, progress_txid(&u->result.row.progress), u->file.level,
              u->spool.file.bytes);
-    archiver_record_by(a, backlog_is_urgent(t) && a->drain_us == 0
-                              ? 0
-                              : archiver_now_us(a) + delay_us);
+    timing_record_by(a, backlog_is_urgent(t) && a->drain_us == 0
+                            ? 0
+                            : archiver_now_us(a) + delay_us);
     a->has_unrecorded_files = true;
     end(u);
 }

@@ -4,7 +4,8 @@
 #include <sys/param.h>
 
 #include "base/err.h"
-#include "node/archive/internal.h"
+#include "node/archive/backlog.h"
+#include "node/archive/state.h"
 #include "node/catalog/db_group.h"
 #include "node/core/catalog.h"
 #include "pane/archive.h"
@@ -169,7 +170,7 @@ static void hurry(struct archiver *a, struct tracked *t, bool full)
     a->paused_until_us = a->indexer.retry_us = 0;
     backlog_hurry(a, t);
     if (a->indexer.record_us != UINT64_MAX) {
-        archiver_record_by(a, 0);
+        timing_record_by(a, 0);
     }
 }
 
@@ -228,7 +229,7 @@ int archiver_now(struct node *n, const char *name, struct pane_archive_now *now,
     a->indexer.wants_claim |=
         !is_recorded(a, t) && a->indexer.standing != STANDING_OWNER;
     if (a->indexer.wants_claim) {
-        archiver_record_by(a, 0);
+        timing_record_by(a, 0);
     }
     return 0;
 }

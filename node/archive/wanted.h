@@ -2,7 +2,7 @@
 #ifndef NODE_ARCHIVE_WANTED_H
 #define NODE_ARCHIVE_WANTED_H
 
-#include "node/archive/internal.h"
+#include "node/archive/state.h"
 
 /* Downloads and detach_begin() borrow from it, so it stays until the stop. */
 struct wanted {

@@ -1,13 +1,15 @@
 /* Derives the archive's warnings from the archiver's state. The other files
  * record what they have found, and nothing clears a warning: holds() decides at
  * each request whether the cause remains. */
+#include "node/archive/warnings.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
 
 #include "archive/timestamp.h"
 #include "base/log.h"
-#include "node/archive/internal.h"
+#include "node/archive/state.h"
 #include "pane/conditions.h"
 
 #define LOG_AGAIN_US 600000000u

@@ -14,7 +14,7 @@
 
 #include "archive/timestamp.h"
 #include "cli/archive/internal.h"
-#include "node/archive/internal.h"
+#include "node/archive/state.h"
 #include "tests/archiver/bucket.h"
 #include "tests/archiver/run.h"
 #include "tests/sim/wrap.h"

@@ -9,7 +9,7 @@
 
 #include "archive/timestamp.h"
 #include "base/out_of_memory.h"
-#include "node/archive/internal.h"
+#include "node/archive/state.h"
 #include "node/catalog/db_group.h"
 #include "node/cluster/move.h"
 #include "node/core/catalog.h"

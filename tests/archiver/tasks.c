@@ -4,7 +4,8 @@
 #include <ucontext.h>
 #include <unistd.h>
 
-#include "node/archive/internal.h"
+#include "node/archive/drain.h"
+#include "node/archive/state.h"
 #include "tests/sim/wrap.h"
 
 #define STACK_BYTES (256u << 10)

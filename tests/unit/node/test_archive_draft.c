@@ -9,7 +9,8 @@
 #include "archive/timestamp.h"
 #include "base/out_of_memory.h"
 #include "consensus/groups_internal.h"
-#include "node/archive/internal.h"
+#include "node/archive/draft.h"
+#include "node/archive/state.h"
 
 #define TXID 7
 #define TIMELINE 1

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "node/archive/internal.h"
+#include "node/archive/state.h"
 
 #define TXID 7
 #define LONG_AGO_MS 1

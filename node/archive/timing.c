@@ -1,13 +1,13 @@
-/* The archiver's timer. */
+#include "node/archive/timing.h"
+
 #include <sys/param.h>
 
-#include "base/bytes.h"
-#include "node/archive/internal.h"
+#include "node/archive/state.h"
 
 #define FIRST_PAUSE_US UINT64_C(125000)
 #define PAUSE_DOUBLINGS_MAX 7u
 
-void archiver_wake_at(struct archiver *a, uint64_t us)
+void timing_wake_at(struct archiver *a, uint64_t us)
 {
     uint64_t now = archiver_now_us(a);
 
@@ -21,44 +21,36 @@ void archiver_wake_at(struct archiver *a, uint64_t us)
     }
 }
 
-void archiver_record_by(struct archiver *a, uint64_t us)
+void timing_record_by(struct archiver *a, uint64_t us)
 {
     if (us < a->indexer.record_us) {
         a->indexer.record_us = us;
-        archiver_wake_at(a, us);
+        timing_wake_at(a, us);
     }
 }
 
-void archiver_poll_now(struct archiver *a)
+void timing_poll_now(struct archiver *a)
 {
     if (a->indexer.poll_us != 0) {
         a->indexer.poll_us = 0;
-        archiver_wake_at(a, 0);
+        timing_wake_at(a, 0);
     }
 }
 
-uint64_t archiver_interval_us(const struct archiver *a)
+uint64_t timing_interval_us(const struct archiver *a)
 {
     uint64_t us = a->options->every_ms * 1000;
 
     return atomic_load(&a->expects_stop) ? MIN(us, SECOND_US) : us;
 }
 
-uint64_t archiver_retry_us(const struct archiver *a, unsigned failures)
+uint64_t timing_retry_us(const struct archiver *a, unsigned failures)
 {
     bool programs_wait = a->restores_own && !a->auto_restores.is_loaded;
     uint64_t longest_us =
-        programs_wait ? SECOND_US : MAX(archiver_interval_us(a), SECOND_US);
+        programs_wait ? SECOND_US : MAX(timing_interval_us(a), SECOND_US);
 
     return archiver_now_us(a) +
            MIN(FIRST_PAUSE_US << MIN(failures, PAUSE_DOUBLINGS_MAX),
                longest_us);
-}
-
-uint64_t archiver_random_id(void)
-{
-    struct uuid random = {{0}};
-
-    (void)uuid_random(&random); /* The node has checked it at its start. */
-    return MAX(get_le64(random.b), 1);
 }

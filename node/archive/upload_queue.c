@@ -1,8 +1,11 @@
 /* Gives the free uploads to the databases that are due: first the urgent ones,
  * and then those that have waited longest. */
+#include "node/archive/upload_queue.h"
+
 #include <sys/param.h>
 
-#include "node/archive/internal.h"
+#include "node/archive/backlog.h"
+#include "node/archive/state.h"
 
 #define OVERDUE_EXTRA_US 5000000u
 
@@ -24,7 +27,7 @@ static uint64_t remind_peer(struct archiver *a, struct tracked *t, uint64_t now)
         if (t->overdue_us != 0) {
             peers_report(a, t, true, t->txid);
         }
-        t->overdue_us = now + 3 * archiver_interval_us(a) + OVERDUE_EXTRA_US;
+        t->overdue_us = now + 3 * timing_interval_us(a) + OVERDUE_EXTRA_US;
     }
     return t->overdue_us;
 }
@@ -52,7 +55,7 @@ static bool serve(struct archiver *a, bool urgent)
             upload_begin(find_unused(a), t);
         }
     }
-    archiver_wake_at(a, next_us);
+    timing_wake_at(a, next_us);
     return true;
 }
 
@@ -67,13 +70,13 @@ static bool round_has_ended(const struct archiver *a)
     return true;
 }
 
-void turns_dispatch(struct archiver *a)
+void upload_queue_dispatch(struct archiver *a)
 {
     if (!serve(a, true) || !serve(a, false)) {
         a->saturated_us = archiver_now_us(a);
     }
     if (a->has_unrecorded_files && round_has_ended(a)) {
         a->has_unrecorded_files = false;
-        archiver_record_by(a, 0);
+        timing_record_by(a, 0);
     }
 }
