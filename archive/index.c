@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "base/bytes.h"
+#include "base/invariant.h"
 #include "base/out_of_memory.h"
 
 void index_close(struct index *x)
@@ -15,6 +16,7 @@ void index_close(struct index *x)
 
 void index_copy(struct index *to, const struct index *from)
 {
+    ASSERT(to != from);
     index_close(to);
     to->header = from->header;
     if (from->count > 0) {
@@ -26,6 +28,7 @@ void index_copy(struct index *to, const struct index *from)
 
 void index_move(struct index *to, struct index *from)
 {
+    ASSERT(to != from);
     index_close(to);
     *to = *from;
     *from = (struct index){0};
@@ -53,6 +56,7 @@ void index_touch(const struct index *x, struct index_row *row)
 void index_end_row(const struct index *x, struct index_row *row,
                    enum row_state state, struct index_time when)
 {
+    ASSERT(state > ROW_UNRESTORED);
     row->state = state;
     row->ended.ms = MAX(when.ms, row->began.ms);
     row->ended.earliest_ms = MAX(when.earliest_ms, row->began.ms);

@@ -1,9 +1,25 @@
-/* The index of an archive: a table of the databases that it has, with their
- * names over time and their newest files (FORMATS.md, "The archive").
- * archive/timeline.h stores its versions. Pure functions.
+/* The index of an archive: a table of its databases, with their names over time
+ * and their newest files. Pure functions. FORMATS.md, "The archive", has the
+ * layout, and node/archive/archiver.c describes how nodes write it.
  *
- * A point is the LAST number in the name of an LTX file. Times are in
- * milliseconds since 1970. */
+ *   point     A state of a database that can be restored. It is numbered
+ *             offset + txid + 1. The offset lets the points go on when a
+ *             recovery begins the txids again.
+ *   file      An LTX file with the pages written from one point to another. A
+ *             full file has all pages.
+ *   history   A directory with the files of one database, whose points ascend.
+ *             It lasts through renames and recoveries.
+ *   row       A period in which a database had one name and one history. A
+ *             rename ends a row and begins another.
+ *   record    A numbered version of the index (archive/timeline.h).
+ *   timeline  A sequence of records, which one cluster at a time extends. A
+ *             cluster that meets another writer begins a new timeline.
+ *   ambiguous The archive has several timelines, and the operator has not
+ *             chosen one.
+ *   recovery  A new cluster's restore of all databases (-archive-restore).
+ *   released  The layout of the versions before the index (archive/released/).
+ *
+ * Times are in milliseconds since 1970. */
 #ifndef ARCHIVE_INDEX_H
 #define ARCHIVE_INDEX_H
 

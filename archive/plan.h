@@ -1,7 +1,5 @@
-/* Chooses the LTX files that restore a database. Pure functions.
- *
- * Numbers here are those in the files' names. A "point" is the last number of a
- * file: a state that can be restored. */
+/* Chooses the LTX files that restore a database to a point (archive/index.h).
+ * Pure functions. */
 #ifndef ARCHIVE_PLAN_H
 #define ARCHIVE_PLAN_H
 

@@ -97,7 +97,8 @@ static bool is_discarded(const struct sweep *w, const struct index *x)
            timeline_rejects(&w->own->header, &x->header);
 }
 
-/* Timelines share the histories from before their fork. */
+/* Timelines share the histories from before their fork, so all of them count.
+ */
 static bool is_needed(const struct sweep *w, uint64_t history, uint64_t except)
 {
     for (size_t i = 0; i < w->all.count; i++) {

@@ -7,6 +7,7 @@
 #include "archive/record.h"
 #include "archive/timestamp.h"
 #include "base/err.h"
+#include "base/invariant.h"
 #include "base/out_of_memory.h"
 
 /* Each multiple of this number is a complete record. */
@@ -213,8 +214,9 @@ int timeline_read_newest(struct timeline_io *io, uint64_t timeline,
     return rv;
 }
 
-/* Records are deleted in ascending order. If one is missing and its predecessor
- * exists afterwards, that predecessor was therefore the newest. */
+/* A missing record may be one that was trimmed. Trimming goes in ascending
+ * order, so if the previous record still exists afterwards, it is the newest.
+ */
 int timeline_poll(struct timeline_io *io, const struct index_header *known,
                   struct index *out)
 {
@@ -241,8 +243,10 @@ int timeline_poll(struct timeline_io *io, const struct index_header *known,
 
 /* ---- writing ------------------------------------------------------------- */
 
-/* A complete record follows when the partial ones have cost as much. Without
- * conditional writes a base could be overwritten, so all are complete. */
+/* A record has all rows, or only those that differ from a complete record, its
+ * base. A new base follows when the partial records have cost as much as one.
+ * Without conditional writes a base could be overwritten, so all are complete.
+ */
 static void choose_base(const struct timeline_io *io, struct index *x)
 {
     struct index_header *h = &x->header;
@@ -287,6 +291,7 @@ int timeline_append(struct timeline_io *io, struct index *x)
     struct buf text;
     int rv;
 
+    ASSERT(h->timeline != 0);
     if (io->condition == STORAGE_CONDITION_UNKNOWN) {
         io->condition = storage_probe_condition(s, "@probe");
     }

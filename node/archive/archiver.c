@@ -1,5 +1,62 @@
-/* Events only update the queues and set the one timer. Its tick starts whatever
- * is due, so an idle database costs neither a timer nor a request. */
+/* The archiver copies the cluster's commits to a bucket or a directory.
+ *
+ * archive/index.h defines what is stored: point, history, row, record and
+ * timeline. A node adds these terms:
+ *
+ *   table     The last record that the node has read or written.
+ *   standing  Whose record that is: this cluster's, an earlier cluster's that
+ *             this one continues, or one that another writer has continued.
+ *   survey    A read of all timelines, which finds the table at the start.
+ *   poll      A read that looks for a record after the table.
+ *   draft     The next record: the table, corrected by the catalog and by the
+ *             node's uploads.
+ *   claim     A record that a process appends before it uploads, so that any
+ *             other writer, even a copy of this host, notices the process.
+ *   bookmark  The table's timeline and number, saved in -raft-path.
+ *   rival     A timeline of another writer that the operator has not rejected.
+ *   stray     A file that no record names, from a writer that was lost or
+ *             displaced.
+ *   stamp     The txid that last wrote a page.
+ *   backlog   The hosted databases whose newest commits the table lacks.
+ *   round     The databases of the backlog become due together, once in each
+ *             interval (-archive-every), so that one record serves them all.
+ *   offer     A node's report of how well it could archive a database.
+ *   place     A node's report of its table.
+ *   task      Blocking work on the storage, in a thread of its own.
+ *
+ * Nothing about the archive is in the Raft log. Each node does the following:
+ *
+ * 1. It follows all databases in the logs, and stamps the pages of each commit
+ *    (events.c, tracked.c). A commit puts a hosted database into the backlog
+ *    (backlog.c).
+ * 2. It exchanges offers with its peers. The node with the best offer, and then
+ *    the lowest id, archives the database (peers.c).
+ * 3. In each round, that node takes a snapshot, and uploads the pages stamped
+ *    after the previous file (upload_queue.c, upload.c, schedule.c).
+ * 4. It drafts a record (draft.c), and appends it with a conditional write
+ *    (indexer.c). Only then is the file part of the archive. If a peer was
+ *    first, the node reads the peer's record and drafts its own again.
+ * 5. It polls in each interval and before its uploads. If a record comes from
+ *    another cluster or from a copy of this one, the cluster continues in a new
+ *    timeline (standing.c), and warns while a rival exists (rivals.c).
+ *
+ * Beside that, upkeep.c deletes expired files, auto_restore.c downloads what a
+ * new cluster lacks, drain.c finishes the work at a stop, and warnings.c and
+ * view.c report. Events only update state and set one timer, whose tick starts
+ * the tasks that are due. An idle database costs no timer and no upload.
+ *
+ * The invariants:
+ *
+ * - A row is stored before its first file is, so all nodes use one directory.
+ * - Only one timeline adds files to a history.
+ * - A file continues or overlaps its history's newest point, and has all pages
+ *   written in its range. Two nodes may therefore archive a database at once.
+ * - A node changes a name or records a drop only after it has applied all that
+ *   the table's writers had, and never while a database's shard is unknown.
+ * - The table is replaced only between the indexer's tasks. A task works on
+ *   copies, and t->row is renewed with the table.
+ * - The log has no times. If a node learns of a change late, it records the
+ *   earliest and the latest possible time, and a restore refuses or warns. */
 #include "node/archive/archiver.h"
 
 #include <dirent.h>

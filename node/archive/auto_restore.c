@@ -12,6 +12,7 @@
 
 #include "archive/timestamp.h"
 #include "base/err.h"
+#include "base/invariant.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/archive/complete_volume.h"
@@ -189,6 +190,8 @@ void archiver_download(struct node *n, struct database *db)
 {
     struct auto_restore *r = find_unused(n->archiver);
 
+    ASSERT(r != NULL && r->request.db == NULL);
+    ASSERT(db->m == NULL && is_placed(db));
     r->wanted = wanted_for(n->archiver, db);
     list_remove(&r->wanted->queue_link);
     r->download = (struct download){.storage = r->task.storage,
@@ -361,7 +364,9 @@ static int run_survey(struct task *task)
     return rv;
 }
 
-/* The cluster cannot record its drops and renames in this archive. */
+/* Marks the rows to restore: those whose names this cluster has never used. The
+ * cluster cannot record its drops and renames in an archive that it only reads.
+ */
 static int select_unused(struct archiver *a, struct index *x)
 {
     former_names_note_start(a);

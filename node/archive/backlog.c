@@ -5,12 +5,15 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/invariant.h"
 #include "node/archive/state.h"
 #include "node/core/catalog.h"
 
 /* After a failure, a node leaves the database to its peers for this long. */
 #define FAILURE_MEMORY_US 60000000u
 
+/* Also updates t->is_hosted. A node that would need a full file leaves the
+ * database to a peer whose stamps reach back to the newest file. */
 static enum archive_offer offer_of(const struct archiver *a, struct tracked *t)
 {
     const struct database *db = catalog_find_uuid(a->node, &t->uuid);
@@ -32,8 +35,10 @@ static void leave(struct archiver *a, struct tracked *t)
 {
     a->n_behind -= !list_empty(&t->behind_link);
     list_remove(&t->behind_link);
+    ASSERT((a->n_behind == 0) == list_empty(&a->behind));
 }
 
+/* Rounds keep their rhythm unless a whole interval has passed without one. */
 static uint64_t next_round_us(struct archiver *a)
 {
     uint64_t now = archiver_now_us(a), interval_us = timing_interval_us(a);
@@ -51,6 +56,8 @@ static void enter(struct archiver *a, struct tracked *t, uint64_t since_us)
 {
     struct list *before = a->behind.prev;
 
+    ASSERT(list_empty(&t->behind_link));
+    ASSERT(t->is_hosted && t->dropped.ms == 0);
     while (before != &a->behind &&
            LIST_ENTRY(before, struct tracked, behind_link)->behind_since_us >
                since_us) {
@@ -70,8 +77,8 @@ static void enter(struct archiver *a, struct tracked *t, uint64_t since_us)
     timing_wake_at(a, t->due_us);
 }
 
-/* Returns the time as of which the index has the database, if it has advanced.
- */
+/* Handles a row that has advanced since the last review. Returns the time from
+ * which any remaining commits count as waiting. */
 static uint64_t note_progress(struct archiver *a, struct tracked *t)
 {
     struct archive_progress p = {0};
@@ -97,7 +104,7 @@ static uint64_t note_progress(struct archiver *a, struct tracked *t)
         if (archiver_now_us(a) - t->failed_us >= FAILURE_MEMORY_US) {
             t->failed_us = 0;
         }
-        /* The first read of the index shows old progress. */
+        /* What the first read of the index shows is not new progress. */
         if (is_own || t->reviewed_point != 0) {
             leave(a, t);
         }
@@ -114,6 +121,9 @@ void backlog_review(struct archiver *a, struct tracked *t)
     uint64_t as_of_us = note_progress(a, t);
     enum archive_offer offer = offer_of(a, t), before = t->offer;
 
+    ASSERT(t->upload == NULL || t->stored == NULL);
+    ASSERT(t->row == NULL || t->row->state == ROW_CURRENT);
+    ASSERT(t->row == NULL || uuid_equal(&t->row->uuid, &t->uuid));
     if (offer != before) {
         t->offer = offer;
         peers_report(a, t, before == OFFER_NONE, 0);
@@ -135,7 +145,7 @@ void backlog_take_state(struct archiver *a, struct tracked *t,
 
     if (a->announced.is_failing && state->next_txid > known) {
         t->peer_state = *state;
-        /* The first report may show old progress. */
+        /* What the first report shows is not new progress. */
         if (known != 0) {
             leave(a, t);
         }

@@ -9,11 +9,10 @@
 #define BOOKMARK_FILE "archive.position"
 
 struct bookmark {
-    uint64_t url;              /* It is a hash of -archive. */
-    uint64_t timeline, number; /* They are 0 if the node has no place yet. */
-    uint64_t process; /* This process may have written the record after it. */
-    struct uuid
-        owner; /* The node's cluster last wrote with this id; or none. */
+    uint64_t url;              /* A hash of -archive. */
+    uint64_t timeline, number; /* The last record seen, or zeros. */
+    uint64_t process;          /* The process that may have written the next. */
+    struct uuid owner;   /* The cluster's id when it last wrote, or none. */
     int64_t complete_ms; /* The archive has every change before this time. */
 };
 

@@ -8,6 +8,7 @@
 
 #include "archive/timestamp.h"
 #include "base/bytes.h"
+#include "base/invariant.h"
 #include "node/archive/state.h"
 #include "node/catalog/db_group.h"
 #include "node/core/catalog.h"
@@ -29,7 +30,8 @@ uint64_t draft_random_id(void)
     return MAX(get_le64(random.b), 1);
 }
 
-/* Fills in what the node has not seen of an event. */
+/* Replaces the unknown bounds of an event: it happened by now, and not before
+ * the archive was last complete. */
 static struct index_time bounds_of(const struct draft *d, struct index_time t)
 {
     int64_t complete_ms = d->archiver->indexer.bookmark.complete_ms;
@@ -41,6 +43,7 @@ static struct index_time bounds_of(const struct draft *d, struct index_time t)
     return t;
 }
 
+/* Records since when the row lacks commits, if that is before `before_ms`. */
 static void note_missing(const struct draft *d, const struct tracked *t,
                          struct index_row *row, int64_t before_ms)
 {
@@ -56,6 +59,7 @@ static void note_missing(const struct draft *d, const struct tracked *t,
 
 /* ---- files --------------------------------------------------------------- */
 
+/* Adds this node's upload, unless a peer's record is as far already. */
 static void add_file(struct draft *d, struct index_row *row)
 {
     const struct tracked *t = tracked_find(d->archiver, &row->uuid);
@@ -87,22 +91,27 @@ static struct index_row *split(struct draft *d, struct index_row *row,
 {
     struct index_row next = *row;
 
+    ASSERT(row->state == ROW_CURRENT);
+    ASSERT(state == ROW_RENAMED || state == ROW_SUPERSEDED);
     index_end_row(d->index, row, state, when);
     row->stands_in = state == ROW_SUPERSEDED;
     next.began = row->ended;
     return index_add(d->index, &next);
 }
 
-/* Two timelines must not add files to one directory. */
+/* Continues the database in a new history, because another timeline may add
+ * files to the present one. */
 static void leave_shared_history(struct draft *d, struct index_row *row)
 {
+    ASSERT(row->timeline != d->index->header.timeline);
     note_missing(d, tracked_find(d->archiver, &row->uuid), row, INT64_MAX);
     begin_history(d, split(d, row, ROW_SUPERSEDED,
                            (struct index_time){d->now_ms, d->now_ms}));
     d->result.has_changes |= d->archiver->indexer.standing == STANDING_OWNER;
 }
 
-/* Returns true while the successor of an ended row has no file. */
+/* Returns true while a recovery still needs an ended row, because the row that
+ * has taken its name or its database has no file yet. */
 static bool must_stand_in(const struct index *x, const struct index_row *old)
 {
     bool has_successor = false;
@@ -133,7 +142,8 @@ static enum db_whereabouts locate(const struct draft *d,
                : db_group_locate(d->archiver->node, uuid, out);
 }
 
-/* If one rename were left out, two rows could get the same name. */
+/* Returns true if the catalog is at least as new as the table, and locates all
+ * databases. With one rename left out, two rows could get the same name. */
 static bool catalog_is_settled(const struct draft *d)
 {
     struct shard_match at;
@@ -150,8 +160,9 @@ static bool catalog_is_settled(const struct draft *d)
     return true;
 }
 
-/* Hosts may use different paths, so a path that replaces another causes at most
- * the first record of a process. */
+/* Records the path that `marmot connect` has connected. Hosts may use different
+ * paths and must not keep overwriting each other, so a difference alone causes
+ * a record only once in each process. */
 static void note_connection(struct draft *d, const struct database *db,
                             struct index_row *row)
 {
@@ -171,8 +182,8 @@ static void note_connection(struct draft *d, const struct database *db,
     index_touch(d->index, row);
 }
 
-/* The catalog has a path only after a rename. Otherwise the first node that
- * knows the file supplies it. */
+/* Updates the row's paths and permissions. The catalog has a path only after a
+ * rename. Otherwise the first node that hosts the file supplies it. */
 static void describe(struct draft *d, const struct machine_db *m,
                      struct index_row *row)
 {
@@ -199,7 +210,8 @@ static void describe(struct draft *d, const struct machine_db *m,
     }
 }
 
-/* The import of a large file drops a database, and enrolls another. */
+/* The import of a large file drops a database, and enrolls another under its
+ * name. Both go into one record, so that a recovery always finds the name. */
 static bool awaits_successor(const struct archiver *a, const struct tracked *t)
 {
     const struct machine_db *m = catalog_lookup(a->node, t->name);
@@ -213,6 +225,7 @@ static void drop(struct draft *d, const struct tracked *t,
 {
     struct index_time when = {0};
 
+    ASSERT(row->state == ROW_CURRENT);
     if (t != NULL && awaits_successor(d->archiver, t)) {
         d->result.is_partial = true;
         return;
@@ -233,6 +246,7 @@ static void drop(struct draft *d, const struct tracked *t,
     d->result.has_changes = true;
 }
 
+/* Ends the rows of an earlier cluster whose name the row `by` has taken. */
 static void displace_unrestored(struct draft *d, const struct index_row *by)
 {
     for_each_row (row, d->index) {
@@ -252,8 +266,10 @@ static void compare_row(struct draft *d, struct index_row *row)
 {
     const struct tracked *t = tracked_find(d->archiver, &row->uuid);
     struct shard_match at;
+    enum db_whereabouts where = locate(d, &row->uuid, &at);
 
-    if (locate(d, &row->uuid, &at) != DB_FOUND) {
+    ASSERT(where != DB_MOVING); /* See catalog_is_settled(). */
+    if (where != DB_FOUND) {
         drop(d, t, row);
         return;
     }
@@ -276,6 +292,7 @@ static void add_database(struct draft *d, struct tracked *t)
     struct shard_match at;
     enum db_whereabouts where = locate(d, &t->uuid, &at);
 
+    ASSERT(t->row == NULL);
     if (where == DB_DROPPED && t->dropped.ms == 0) {
         t->dropped.ms = d->now_ms;
     }
@@ -410,6 +427,8 @@ struct draft_result draft_record(struct archiver *a, struct index *out)
 {
     struct draft d = {.archiver = a, .index = out, .now_ms = timestamp_now()};
 
+    ASSERT(a->indexer.standing != STANDING_UNKNOWN);
+    ASSERT(out != &a->indexer.table);
     index_copy(out, &a->indexer.table);
     begin_header(&d);
     for_each_row (row, out) {
@@ -431,5 +450,6 @@ struct draft_result draft_record(struct archiver *a, struct index *out)
         }
     }
     finish_header(&d);
+    ASSERT(out->header.timeline != 0);
     return d.result;
 }

@@ -1,6 +1,7 @@
 /* The last uploads and the last record of a stopping node. */
 #include "node/archive/drain.h"
 
+#include "base/invariant.h"
 #include "base/log.h"
 #include "node/archive/backlog.h"
 #include "node/archive/state.h"
@@ -68,6 +69,7 @@ void drain_finish(struct archiver *a)
  */
 static void begin(struct archiver *a)
 {
+    ASSERT(a->drain_us == 0 && !a->stopped);
     a->drain_us = archiver_now_us(a);
     a->fewest_missing = UINT_MAX;
     atomic_store(&a->expects_stop, true);
@@ -107,7 +109,8 @@ static const struct database *find_unenrolled(const struct archiver *a)
     return NULL;
 }
 
-/* Without a fork, the next container would restore another writer's data. An
+/* A single container polls once more. If it was displaced, it must begin its
+ * own timeline, or the next container would restore the other writer's data. An
  * outage of the bucket delays the stop only briefly. */
 static bool awaits_fork(const struct archiver *a)
 {

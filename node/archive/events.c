@@ -216,7 +216,8 @@ static void take_report(struct archiver *a, uint64_t bit,
         t->peer_since_ms = r->since_ms;
     }
     if (r->overdue > t->txid && list_empty(&t->behind_link)) {
-        t->failed_us = archiver_now_us(a); /* This node lacks the log. */
+        /* The peer has commits that this node lacks, so weaken the offer. */
+        t->failed_us = archiver_now_us(a);
     }
     backlog_take_state(a, t, &r->state);
     backlog_review(a, t);
@@ -259,7 +260,8 @@ void archiver_heard_publisher(struct node *n)
     }
 }
 
-/* Such a peer gets no offers, so it goes on archiving every database itself. */
+/* A peer that writes the layout of archive/released/ gets no offers, so it goes
+ * on archiving every database itself. */
 void archiver_heard_released(struct node *n, uint64_t peer, const void *payload,
                              size_t len)
 {

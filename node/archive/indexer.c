@@ -1,6 +1,5 @@
-/* One job at a time works on the index: a survey, or a poll that may be
- * followed by an append. Any node of the cluster may append. If a peer was
- * first, the node takes that record, and drafts its own again. */
+/* A task is a survey, or a poll that may be followed by an append. Any node may
+ * append, because nodes can host different databases. */
 #include "node/archive/indexer.h"
 
 #include <inttypes.h>
@@ -10,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "base/err.h"
+#include "base/invariant.h"
 #include "base/log.h"
 #include "node/archive/container_lease.h"
 #include "node/archive/draft.h"
@@ -18,7 +18,8 @@
 #include "node/catalog/db_group.h"
 #include "replication/lease/lease.h"
 
-/* An upload begins only this soon after the timeline was seen to be ours. */
+/* An upload begins only within this time after a poll has found no other
+ * writer. */
 #define FRESH_US SECOND_US
 /* An idle node renews its bookmark this often. */
 #define BOOKMARK_EVERY_MS 60000
@@ -64,7 +65,8 @@ static void save_bookmark(struct archiver *a)
     }
 }
 
-/* The other writer may have replaced the file already. */
+/* Deletes the file only if it is still this node's, and not the other writer's.
+ */
 static int delete_stray(struct storage *s, const struct index_row *row)
 {
     struct ltx_file f = index_newest_file(row);
@@ -82,7 +84,8 @@ static int delete_stray(struct storage *s, const struct index_row *row)
                : rv;
 }
 
-/* A peer may have begun the timeline. It is then read into `found`. */
+/* Runs before the first record of a timeline. If a peer has begun that timeline
+ * already, its newest record is read into `found`. */
 static int prepare_timeline(struct indexer *k)
 {
     int rv = 0;
@@ -112,6 +115,7 @@ static int append(struct archiver *a)
     bool probes = k->io.condition == STORAGE_CONDITION_UNKNOWN;
     int rv = timeline_append(&k->io, &k->draft);
 
+    ASSERT(k->found.header.number == 0);
     k->has_tried_append = true;
     if (probes && k->io.condition > STORAGE_CONDITION_ENFORCED) {
         log_warn("archive",
@@ -204,8 +208,8 @@ static void on_surveyed(struct task *task)
     standing_take_survey(a);
 }
 
-/* The record may have been stored, so its files must stay. Only another record
- * can show that this node writes again. */
+/* The record may have been stored despite the error, so its files must stay.
+ * The failure lasts until an append succeeds. */
 static void note_failed_append(struct archiver *a)
 {
     a->indexer.has_failed_to_write = a->upkeep.needs_space = true;
@@ -223,6 +227,7 @@ static void note_appended(struct archiver *a)
     if (k->draft.header.expired_ms == a->upkeep.swept.before_ms) {
         a->upkeep.has_swept = false;
     }
+    ASSERT(k->draft.header.process == k->process);
     standing_take_own(a, &k->draft);
     k->has_claimed = true;
     k->wants_claim = k->has_failed_to_write = false;
@@ -320,8 +325,8 @@ static void begin_survey(struct archiver *a)
     start(a, run_survey, on_surveyed);
 }
 
-/* A displaced cluster takes back the files that it could not record. Returns
- * false while uploads are still running. */
+/* Lists the files that a displaced cluster could not record, for deletion from
+ * the other writer's histories. Returns false while uploads are running. */
 static bool collect_strays(struct archiver *a)
 {
     for (unsigned i = 0; i < UPLOADS_MAX; i++) {
@@ -346,6 +351,7 @@ static void prepare_draft(struct archiver *a)
     struct draft_result result = {.is_partial = true};
     bool is_needed = false;
 
+    ASSERT(!task_is_running(&k->task) && k->draft.count == 0);
     k->record_us = UINT64_MAX;
     if (!standing_may_write(a)) {
         return;
@@ -402,10 +408,15 @@ static void begin_update(struct archiver *a)
     if (k->draft.header.timeline != 0) {
         k->bookmark.process = k->process;
     }
-    /* Otherwise the catalog has changes that no draft has seen. */
+    /* While a draft is pending, the time of the first missing change is
+     * unknown. */
     if (k->record_us == UINT64_MAX) {
         renew_bookmark(a);
     }
+    ASSERT(k->found.header.number == 0 && !k->wants_survey);
+    ASSERT(k->draft.header.number == 0 ||
+           (k->draft.header.timeline == k->table.header.timeline &&
+            k->draft.header.number == k->table.header.number));
     k->known = k->table.header;
     k->to_save = k->bookmark;
     k->has_tried_append = false;
@@ -420,7 +431,7 @@ void indexer_dispatch(struct archiver *a)
     bool polls;
 
     if (task_is_running(&k->task)) {
-        /* The peers must learn of it if the job hangs. */
+        /* If the task hangs, a later tick reports that to the peers. */
         timing_wake_at(a, now + SECOND_US);
         return;
     }
@@ -501,7 +512,8 @@ int indexer_start(struct archiver *a, char *why, size_t size)
     k->io.storage = k->task.storage;
     k->process = draft_random_id();
     k->wants_survey = true;
-    /* A directory that should have an archive must not read as empty. */
+    /* If an archive is expected there, a missing directory must stay an error.
+     */
     if (rv == 0 && archiver_has_directory(a) && !a->restores_own &&
         k->bookmark.url != a->url_hash) {
         task_start(&k->task, run_create_directory, on_directory_created);

@@ -10,7 +10,7 @@
 #include "base/out_of_memory.h"
 #include "node/archive/state.h"
 
-/* Programs use shorter names for files that they are building. */
+/* A name that is held for less time belongs to a file that is being built. */
 #define HELD_MS_MIN 1000
 #define PAST_NAMES_MAX 1024u
 

@@ -4,6 +4,7 @@
  * harmless. Nodes also announce each record, so that their peers read it. */
 #include "node/archive/peers.h"
 
+#include "base/invariant.h"
 #include "node/archive/state.h"
 #include "node/core/features.h"
 #include "node/core/send.h"
@@ -29,6 +30,7 @@ uint64_t peers_archiver_of(const struct archiver *a, const struct tracked *t)
     struct candidate best = {a->node->env.node_id,
                              rank(t->offer, a->announced.is_failing)};
 
+    ASSERT((t->good & ~t->offering) == 0);
     for (uint64_t rest = t->offering; rest != 0; rest &= rest - 1) {
         int i = __builtin_ctzll(rest);
         struct candidate peer = {
@@ -36,6 +38,7 @@ uint64_t peers_archiver_of(const struct archiver *a, const struct tracked *t)
             rank((t->good >> i & 1) != 0 ? OFFER_GOOD : OFFER_WEAK,
                  a->peers[i].place.is_failing)};
 
+        ASSERT(peer.node != 0);
         if (candidate_precedes(peer, best)) {
             best = peer;
         }

@@ -1,5 +1,4 @@
-/* A rival is a timeline that this cluster does not write, and that the operator
- * has not rejected. While one exists, the archive is ambiguous.
+/* While a rival exists, the archive is ambiguous.
  *
  * Only a listing finds all rivals, and listings are expensive, so they are
  * rare. A clone that starts behind the archive never writes to this cluster's

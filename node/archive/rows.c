@@ -3,6 +3,7 @@
  * the checksum of its enrollment, and the row's offset continues the points. */
 #include "node/archive/rows.h"
 
+#include "base/invariant.h"
 #include "node/archive/backlog.h"
 #include "node/archive/state.h"
 
@@ -11,7 +12,7 @@ static bool has_content(const struct tracked *t)
     return t->began.ms != 0;
 }
 
-/* marmot recover changes the id of the cluster, and not those of its databases.
+/* `marmot recover` changes the cluster id, but keeps the ids of the databases.
  */
 static bool was_recovered(const struct archiver *a, const struct index *x)
 {
@@ -43,7 +44,8 @@ bool rows_match_cluster(const struct archiver *a, const struct index *x)
     return has_match;
 }
 
-/* The database may never have had the newest state, so a full file follows. */
+/* Makes the next file a full one, above all points so far. That is needed if
+ * the database may never have had the newest archived state. */
 static void break_chain(struct archive_progress *p)
 {
     p->offset = p->point;
@@ -90,6 +92,8 @@ void rows_inherit(const struct archiver *a, struct index *x)
 static void bind_row(struct archiver *a, struct tracked *t,
                      struct index_row *row)
 {
+    ASSERT(t->row == NULL);
+    ASSERT(row_is_recoverable(row) || row->state == ROW_UNRESTORED);
     row->state = ROW_CURRENT;
     row->stands_in = false;
     row->ended = (struct index_time){0};
@@ -99,7 +103,7 @@ static void bind_row(struct archiver *a, struct tracked *t,
     t->row = row;
 }
 
-/* If the node has missed the enrollment, only the name is left to go by. */
+/* If the node has missed the enrollment, it can compare only the name. */
 static void bind_restored(struct archiver *a, struct tracked *t,
                           struct index_row *row)
 {

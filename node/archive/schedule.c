@@ -48,7 +48,7 @@ struct next_file schedule_next(const struct archive_progress *p,
 void schedule_stored(struct archive_progress *p, const struct next_file *file,
                      uint64_t checksum, int64_t time_ms)
 {
-    assert(file->last >= p->point);
+    assert(file->last >= p->point && file->first <= p->point + 1);
     if (file->level == LEVEL_INTERVAL) {
         p->after[0] = file->last;
         p->files[0]++;

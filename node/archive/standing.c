@@ -9,14 +9,19 @@
  *                another writer's record --> DISPLACED <-----+  |
  *                                                  +--a new timeline
  *
- * A copy of the cluster has the same id. Its records give it away by a log
- * position or a checksum that this cluster never had, or by this node's id. */
+ * A later survey, as after the archive was emptied, can lead from any standing
+ * to any other but UNKNOWN.
+ *
+ * A copy of the cluster has the same cluster id. Its records are recognized by
+ * a log position or a checksum that this cluster never had, or by having this
+ * node's id although this node did not write them. */
 #include "node/archive/standing.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
 #include <xxhash.h>
 
+#include "base/invariant.h"
 #include "node/archive/rows.h"
 #include "node/archive/wanted.h"
 #include "node/catalog/db_group.h"
@@ -32,13 +37,18 @@ static bool is_of_cluster(const struct archiver *a, const struct index *x)
     return uuid_equal(&x->header.cluster, &cluster);
 }
 
-/* Takes `x`, which may be the table itself. */
+/* Changes the standing, and moves `x`, which may be the table itself, into the
+ * table. */
 static void become(struct archiver *a, enum standing next, struct index *x)
 {
     struct indexer *k = &a->indexer;
     const struct index_header *h = &k->table.header;
     bool is_new = next != k->standing || x->header.timeline != h->timeline;
 
+    ASSERT(next != STANDING_UNKNOWN);
+    ASSERT(!task_is_running(&k->task));
+    ASSERT(x->header.number != 0 || next == STANDING_FOUNDER ||
+           next == STANDING_DISPLACED);
     if (x != &k->table) {
         if (!is_of_cluster(a, x)) {
             rows_inherit(a, x);
@@ -72,8 +82,10 @@ static void become(struct archiver *a, enum standing next, struct index *x)
     }
 }
 
-/* All nodes of a cluster derive the same id, so they need not agree on one.
- * A choice gets another id than a displaced copy of the cluster has taken. */
+/* Derives the id of the cluster's next timeline from the cluster id and the
+ * parent, so that all nodes get the same one without a message. A displaced
+ * copy of the cluster derives that id too. A timeline that follows the
+ * operator's choice (-archive-restore=ID) therefore uses another seed. */
 static void plan_timeline(struct archiver *a, const struct index_header *parent)
 {
     struct uuid cluster = groups_cluster(a->node->groups);
@@ -84,7 +96,9 @@ static void plan_timeline(struct archiver *a, const struct index_header *parent)
     a->indexer.next_depth = parent->timeline != 0 ? parent->depth + 1 : 0;
 }
 
-/* A choice, and a container's claim to the archive, are recorded at once. */
+/* Continues `x`, in a new timeline if `x` was never stored or if the operator
+ * has chosen it. A choice, and a single container's takeover, need a record at
+ * once. */
 static void continue_record(struct archiver *a, enum standing next,
                             struct index *x)
 {
@@ -112,10 +126,15 @@ bool standing_may_write(const struct archiver *a)
            (a->indexer.standing != STANDING_DISPLACED || a->has_new_commits);
 }
 
-/* A running cluster forks at once, or the other writer would pass for its
- * successor. A container that has lost its lease does have a successor, and
- * forks only to save commits. A cluster that starts behind the archive may
- * itself be the copy. */
+/* Leaves the timeline to the writer of `other`, and decides when to begin a new
+ * one:
+ *
+ * - A running cluster does so at once. Otherwise a recovery would take the
+ *   other writer for its successor.
+ * - A container that has lost its lease does have a successor. It begins a
+ *   timeline only if it has commits to save.
+ * - A cluster that starts behind the archive may itself be the copy. It waits
+ *   for its first commit. */
 static void yield_to(struct archiver *a, const struct index *other)
 {
     struct indexer *k = &a->indexer;
@@ -138,7 +157,9 @@ static void yield_to(struct archiver *a, const struct index *other)
 
 /* ---- a newer record ------------------------------------------------------ */
 
-/* The previous process may have had one more record on its way. */
+/* Returns true if a record has this node's id, but comes from a copy of this
+ * host. This node's previous process may have written one record that its
+ * bookmark lacks. */
 static bool is_of_twin(const struct archiver *a, const struct index_header *h)
 {
     const struct indexer *k = &a->indexer;
@@ -155,8 +176,9 @@ static bool is_of_twin(const struct archiver *a, const struct index_header *h)
            !(is_previous && h->number == k->at_start.number + 1);
 }
 
-/* Every displaced copy of the cluster derives the same next timeline. If a peer
- * has begun it, then it lacks nothing that this cluster had archived before. */
+/* Returns true if another displaced copy of the cluster has begun the timeline
+ * that this cluster was about to begin. A peer's record there would lack
+ * nothing that the table has. */
 static bool is_earlier_fork(const struct archiver *a, const struct index *x)
 {
     const struct index_header *own = &a->indexer.table.header;
@@ -178,6 +200,7 @@ static bool is_earlier_fork(const struct archiver *a, const struct index *x)
     return false;
 }
 
+/* Returns true if the row has a state that the database never had here. */
 static bool contradicts_log(const struct archiver *a,
                             const struct index_row *row)
 {
@@ -195,8 +218,8 @@ static bool contradicts_log(const struct archiver *a,
            (s != NULL && s->checksum != (uint32_t)p->checksum);
 }
 
-/* Returns true if the node has applied all that was committed before the read.
- */
+/* Returns true if the node has applied all that its cluster had committed when
+ * the record was read. */
 static bool is_up_to_date(const struct archiver *a)
 {
     struct node *n = a->node;
@@ -243,6 +266,7 @@ bool standing_take_found(struct archiver *a)
     struct indexer *k = &a->indexer;
     enum verdict verdict = judge(a, &k->found);
 
+    ASSERT(k->found.header.number != 0);
     if (verdict == VERDICT_UNDECIDED) {
         return false;
     }
@@ -256,7 +280,7 @@ bool standing_take_found(struct archiver *a)
     return true;
 }
 
-/* ---- the first look ------------------------------------------------------ */
+/* ---- a survey ------------------------------------------------------------ */
 
 static bool has_databases(const struct index *x)
 {
@@ -268,7 +292,8 @@ static bool has_databases(const struct index *x)
     return false;
 }
 
-/* Released histories become a timeline, so that they remain a candidate. */
+/* Begins an empty timeline beside the unrelated data in `other`. If that data
+ * has no index, it gets a timeline too, so that a recovery can choose it. */
 static void begin_beside(struct archiver *a, struct index *other)
 {
     struct indexer *k = &a->indexer;

@@ -28,6 +28,8 @@ static bool is_own(const struct index_survey *v, const struct index *x)
     return x != NULL && uuid_equal(&x->header.cluster, &v->cluster);
 }
 
+/* Returns the timeline that this cluster has used, according to a peer, the
+ * bookmark or the cluster id, or NULL. */
 static struct index *find_place(const struct index_survey *v,
                                 const struct timelines *all)
 {
@@ -135,6 +137,7 @@ static int refuse_mount_point(struct storage *s)
 
 /* ---- the survey ---------------------------------------------------------- */
 
+/* Adds rows for the histories that have no index (archive/released/). */
 static int adopt(struct storage *s, struct index_survey *v)
 {
     v->adoption = (struct adoption){.choice = v->choice};
@@ -144,6 +147,7 @@ static int adopt(struct storage *s, struct index_survey *v)
     return released_adopt(s, &v->adoption, &v->head);
 }
 
+/* Handles a cluster that has used the timeline `place`. */
 static int resume(struct timeline_io *io, struct index_survey *v,
                   const struct timelines *all, struct index *place)
 {
@@ -174,6 +178,7 @@ static int resume(struct timeline_io *io, struct index_survey *v,
     return rv;
 }
 
+/* Handles a cluster that has used none of the timelines. */
 static int arrive(struct storage *s, struct index_survey *v,
                   const struct timelines *all)
 {

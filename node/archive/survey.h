@@ -1,5 +1,5 @@
-/* A node's first look at an archive: it finds the record that the node's
- * cluster continues or restores. It may run in any one thread. */
+/* Reads all timelines, and finds the record that the node's cluster continues
+ * or restores. It may run in any one thread. */
 #ifndef NODE_ARCHIVE_SURVEY_H
 #define NODE_ARCHIVE_SURVEY_H
 

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "archive/timestamp.h"
+#include "base/invariant.h"
 #include "base/out_of_memory.h"
 #include "node/archive/state.h"
 #include "node/core/catalog.h"
@@ -42,6 +43,8 @@ static struct tracked *add(struct archiver *a, const struct machine_db *m)
 
 void tracked_free(struct archiver *a, struct tracked *t)
 {
+    ASSERT(t->upload == NULL);
+    ASSERT(a->stopped || list_empty(&t->behind_link));
     list_remove(&t->link);
     hash_table_remove(&a->by_uuid, &t->by_uuid);
     stamps_close(&t->stamps);
@@ -52,6 +55,7 @@ void tracked_free(struct archiver *a, struct tracked *t)
 
 /* ---- events -------------------------------------------------------------- */
 
+/* `is_prompt` is false for an event from a replayed log or a snapshot. */
 static struct index_time time_of_event(bool is_prompt)
 {
     int64_t now_ms = timestamp_now();
@@ -85,8 +89,8 @@ static int64_t known_until_ms(const struct archiver *a, unsigned shard)
     return is_in_gap(a, shard) ? a->leader_gaps[shard].began_ms : INT64_MAX;
 }
 
-/* Another node may have acknowledged a commit just before the leader was lost,
- * or while this node was cut off. */
+/* Widens the time of a commit that arrives in a leader gap. Another node may
+ * have acknowledged it as early as the start of the gap. */
 static struct index_time time_of_commit(const struct archiver *a,
                                         const struct group_state *g,
                                         struct index_time when)
@@ -95,9 +99,9 @@ static struct index_time time_of_commit(const struct archiver *a,
     return when;
 }
 
-/* A node that was cut off applies the missed entries after it has found a
- * leader again, and may then write the next record. The change of a name must
- * not look as if it had happened only then. */
+/* Widens the time of a creation, rename or drop that arrives in a leader gap.
+ * The node may have been cut off, so the event may be as old as the last moment
+ * at which the archive was complete. */
 static struct index_time time_of_naming(const struct archiver *a,
                                         const struct group_state *g,
                                         struct index_time when)
@@ -130,6 +134,8 @@ static void stamp(struct stamps *s, const struct machine_accept *accept)
 static void advance(struct tracked *t, const struct machine_db *m,
                     const struct machine_accept *accept, struct index_time when)
 {
+    ASSERT(m->position.txid >= t->txid);
+    ASSERT(accept == NULL || accept->position.txid == m->position.txid);
     t->txid = m->position.txid;
     t->pages = m->pages;
     t->changed_ms = when.ms;
@@ -143,8 +149,8 @@ static void advance(struct tracked *t, const struct machine_db *m,
     }
 }
 
-/* A node that replays its log, or is behind the index, sees old events at the
- * wrong times. */
+/* Remembers the lost name, unless the node is replaying its log or is behind
+ * the index, and so sees an old event at the wrong time. */
 static void end_name(struct archiver *a, const struct tracked *t,
                      struct index_time when)
 {
@@ -154,8 +160,8 @@ static void end_name(struct archiver *a, const struct tracked *t,
     }
 }
 
-/* If another shard also has the database, either name may be the later one. The
- * times are then unknown, and the index records a period instead. */
+/* If another shard has an equally new state, either name may be the later one.
+ * The times are then unknown, and the index records a period instead. */
 static void note_name(struct archiver *a, struct tracked *t,
                       const struct machine_db *m, struct index_time when)
 {

@@ -1,7 +1,7 @@
-/* Two periodic jobs. The sweep deletes what has expired, on the first node. The
- * audit checks that the newest files of idle databases exist, since no upload
- * would notice their loss. Requests to a bucket cost money, so there a node
- * checks only files that it has not written or seen. */
+/* Two periodic tasks. The sweep deletes what has expired, on the first node.
+ * The audit checks that the newest files of idle databases exist, since no
+ * upload would notice their loss. Requests to a bucket cost money, so there a
+ * node checks only files that it has not written or seen. */
 #include "node/archive/upkeep.h"
 
 #include <inttypes.h>
@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "archive/timestamp.h"
+#include "base/invariant.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/archive/backlog.h"
@@ -95,7 +96,8 @@ static void on_swept(struct task *task)
     timing_wake_at(a, 0);
 }
 
-/* The copy also has the missing commits that no record could report. */
+/* Copies the table for a sweep. If appends are failing, the copy shows since
+ * when each row lacks commits, although no record does. */
 static void copy_table(const struct archiver *a, struct index *out)
 {
     index_copy(out, &a->indexer.table);
@@ -121,6 +123,7 @@ static void dispatch_sweep(struct archiver *a)
     int64_t before_ms = window_start_ms(a->options);
     bool reclaims = k->needs_space && now >= k->reclaim_us, is_due = false;
 
+    ASSERT(table->header.number != 0 && a->drain_us == 0);
     k->needs_space = false;
     if (now >= k->sweep_us) {
         k->sweep_us = after_ms(a, SWEEP_CHECK_MS);
@@ -225,6 +228,7 @@ static void dispatch_audit(struct archiver *a)
         begin = 0;
         end = archiver_has_directory(a) ? table->count : 0;
     }
+    ASSERT(k->auditing.count == 0);
     k->audit_us = now + MAX(timing_interval_us(a), SECOND_US);
     k->next_row = end < table->count ? end : 0;
     k->auditing.header = table->header;

@@ -1,10 +1,10 @@
-/* One database's turn:
+/* The stages of an upload:
  *
  *   check ----> the gate grants a snapshot --> spool --> store
  *   (thread)              (loop)              (thread)  (thread)
  *
  * The snapshot ends with the spooling, so a slow store never holds up the
- * checkpoints. Any failure ends the turn, and the next file covers more. The
+ * checkpoints. Any failure ends the upload, and the next file covers more. The
  * file counts once a record of the index names it. */
 #include "node/archive/upload.h"
 
@@ -14,6 +14,7 @@
 #include "archive/prune.h"
 #include "archive/timestamp.h"
 #include "base/err.h"
+#include "base/invariant.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/archive/backlog.h"
@@ -33,7 +34,7 @@ static struct upload *upload_of(struct task *task)
     return LIST_ENTRY(task, struct upload, task);
 }
 
-/* ---- the end of a turn --------------------------------------------------- */
+/* ---- the end of an upload ------------------------------------------------ */
 
 static void end_snapshot(struct upload *u)
 {
@@ -53,6 +54,8 @@ static void end(struct upload *u)
     struct archiver *a = u->archiver;
     struct tracked *t = u->tracked;
 
+    ASSERT(u->busy && !task_is_running(&u->task));
+    ASSERT(t == NULL || t->upload == u);
     end_snapshot(u);
     if (u->spool.file.fd >= 0) {
         work_close(a->node->loop, u->spool.file.fd);
@@ -82,7 +85,8 @@ static void fail(struct upload *u, const char *why)
     end(u);
 }
 
-/* If the next record fails too, the peers take over all databases. */
+/* Pauses all uploads, and tests the storage with a record. If that fails too,
+ * the node announces its failure, and the peers take over its databases. */
 static void fail_in_storage(struct upload *u)
 {
     struct archiver *a = u->archiver;
@@ -154,6 +158,8 @@ static void keep_result(struct upload *u)
     const struct ltx_header *h = &u->spool.header;
     struct tracked *t = u->tracked;
 
+    ASSERT(t->stored == NULL);
+    ASSERT(h->last == u->file.last);
     if (h->time_ms < p->time_ms) {
         clock_steps_add(&p->steps, h->last);
     }
@@ -177,7 +183,8 @@ static void on_stored(struct task *task)
     uint64_t delay_us = MIN(timing_interval_us(a) / 2, RECORD_DELAY_US_MAX);
 
     if (task->rv == ERR_CONFLICT && t != NULL) {
-        /* If another record succeeds, the file belongs to no timeline. */
+        /* Another writer's file has the key. If this node can still append a
+         * record, that file is a stray, and may be replaced. */
         t->overwrites = true;
         a->indexer.has_claimed = false;
         end(u);
@@ -379,6 +386,8 @@ static bool on_granted(struct copy_request *request)
     if (page_reader_open(request->db->apply, &u->spool.reader) != 0) {
         return false;
     }
+    ASSERT(u->file.first <= p->point + 1 && u->file.last >= p->point);
+    ASSERT(u->file.level != LEVEL_FULL || u->file.pages == at->pages);
     u->large = large;
     u->result.read_us = archiver_now_us(u->archiver);
     write_header(u, page_size);
@@ -418,13 +427,15 @@ static int run_check(struct task *task)
     if (rv == 0 && u->confirms && row->progress.point != 0) {
         rv = ltx_chain_find_file(&c, index_newest_file(row), &u->presence);
     }
-    /* The cluster that creates a row enters itself as the writer. */
+    /* If an earlier cluster wrote the newest file, it may have left strays. */
     return rv == 0 && row->progress.writer != u->writer
                ? prune_strays(&c, u->writer, INT64_MAX, &deleted)
                : rv;
 }
 
-/* Litestream reads one layout, so it also needs a full file after a move. */
+/* A full file follows if the previous file is missing. It also follows if the
+ * archive has moved between a bucket and a directory, because Litestream reads
+ * only one of the two layouts. */
 static void on_checked(struct task *task)
 {
     struct upload *u = upload_of(task);
@@ -453,6 +464,10 @@ void upload_begin(struct upload *u, struct tracked *t)
 {
     struct archiver *a = u->archiver;
 
+    ASSERT(!u->busy && t->upload == NULL && t->stored == NULL);
+    ASSERT(a->indexer.has_claimed && standing_may_write(a));
+    ASSERT(t->row->timeline == a->indexer.table.header.timeline);
+    ASSERT(t->row->record <= a->indexer.table.header.number);
     u->busy = true;
     u->tracked = t;
     t->upload = u;

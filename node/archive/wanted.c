@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "base/invariant.h"
 #include "base/out_of_memory.h"
 #include "node/core/catalog.h"
 #include "node/directory/location.h"
@@ -85,13 +86,14 @@ bool wanted_fits_path(const struct archiver *a, const struct wanted *w,
 
 /* ---- loading ------------------------------------------------------------- */
 
-/* If the row has no usable file, its name gives the path. */
+/* If the row has no usable path, the path is derived from its name. */
 static void add(struct archiver *a, const struct index_row *row)
 {
     struct auto_restores *all = &a->auto_restores;
     struct wanted *w = must_alloc(sizeof *w);
     char *file = w->row.file;
 
+    ASSERT(row->state == ROW_UNRESTORED && wanted_find(a, row->name) == NULL);
     w->row = *row;
     if ((folder_names_classify(file) != FOLDER_FILE_DATABASE ||
          find_file(a, file) != NULL) &&
@@ -112,6 +114,7 @@ static void warn_of_nothing(struct archiver *a, const char *name)
     warnings_log(a, WARNING_NOTHING_FOUND, name);
 }
 
+/* Lets a -db-path with a former name of an archived database find its row. */
 static void match_flag(struct archiver *a, const struct index *x,
                        const char *name)
 {
@@ -152,6 +155,7 @@ void wanted_load(struct archiver *a, const struct index *x)
 {
     const struct options *o = a->node->options;
 
+    ASSERT(!a->auto_restores.is_loaded);
     for (size_t i = x->count; i-- > 0;) {
         const struct index_row *row = &x->rows[i];
 
