@@ -295,7 +295,7 @@ bool members_accept(void *data, const struct hello *peer, char *why,
 static enum refusal decode_refusal(const char *why, bool *blames_sender)
 {
     static const char *const phrases[] = {
-        [REFUSED_OLD_COPY] = REFUSAL_OLD_COPY,
+        [REFUSED_OLD_COPY] = (REFUSAL_OLD_COPY),
         [REFUSED_OTHER_STORE] = REFUSAL_OTHER_STORE,
         [REFUSED_SUSPECTED] = REFUSAL_SUSPECTED,
         [REFUSED_DUPLICATE] = REFUSAL_DUPLICATE,
