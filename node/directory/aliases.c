@@ -1,6 +1,5 @@
 #include "node/directory/aliases.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +8,7 @@
 #include "base/out_of_memory.h"
 #include "node/catalog/db_group.h"
 #include "node/core/catalog.h"
+#include "node/core/members.h"
 #include "node/core/send.h"
 #include "node/directory/location.h"
 #include "vfs/file/folder_names.h"
@@ -172,15 +172,14 @@ static const struct machine_db *resolve(struct node *n, const struct alias *a)
                : NULL;
 }
 
-static void refuse(struct database *db, const struct alias *a,
-                   const struct machine_db *m)
+static void refuse(const struct node *n, struct database *db,
+                   const struct alias *a, const struct machine_db *m)
 {
-    char why[TEXT_MAX];
+    char why[TEXT_MAX], label[NODE_LABEL_BYTES];
     int len = snprintf(why, sizeof why,
-                       "on node %" PRIu64
-                       " this file is database %s, but here "
-                       "it would become the separate database %s. ",
-                       a->peer, m->name, db->name);
+                       "on %s this file is database %s, but here it would "
+                       "become the separate database %s. ",
+                       member_label(n, a->peer, label), m->name, db->name);
 
     if (db->flag != NULL) {
         snprintf(why + len, sizeof why - (size_t)len,
@@ -209,7 +208,7 @@ bool aliases_hold_back(struct node *n, struct database *db)
     /* In -db-dir, a database without a file is about to get this path. */
     if (m != NULL && db_group_all_read(n) &&
         (db->flag != NULL || m->local != NULL)) {
-        refuse(db, a, m);
+        refuse(n, db, a, m);
     }
     db_wake_after(db, AGAIN_US);
     return true;
