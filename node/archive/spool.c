@@ -69,7 +69,10 @@ static int write_run(struct spool *spool, struct ltx_writer *w, uint32_t *at,
     rv = page_reader_run(spool->reader, first, count, images);
     for (uint32_t i = 0; rv == 0 && i < count; i++) {
         const uint8_t *image = images + (size_t)i * size;
-        if (page_hash(first + i, image, size) != spool->hashes[*at + i]) {
+        uint64_t hash = page_hash(first + i, image, size);
+
+        spool->sum ^= hash;
+        if (spool->hashes != NULL && hash != spool->hashes[*at + i]) {
             spool->corrupt_page = first + i;
             return ERR_MISMATCH;
         }
@@ -91,6 +94,9 @@ static int write_file(struct spool *spool, struct storage *s)
     for (uint32_t at = 0; rv == 0 && at < spool->count;) {
         rv = images == NULL ? -ENOMEM : storage_sleep(s, 0);
         rv = rv == 0 ? write_run(spool, &w, &at, images, &out) : rv;
+    }
+    if (rv == 0 && spool->hashes == NULL && spool->sum != spool->header.node) {
+        rv = ERR_MISMATCH;
     }
     rv = rv == 0 ? ltx_write_end(&w, &out) : rv;
     rv = rv == 0 ? flush(spool, &out) : rv;

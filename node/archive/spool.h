@@ -15,12 +15,15 @@ struct spool {
     struct page_reader *reader;
     uint32_t count;
     uint32_t *numbers; /* [count], ascending; NULL means pages 1 to `count`. */
-    uint64_t *hashes;  /* [count]; each page is checked against its hash. */
+    /* [count]; each page is checked against its hash. A full file may have
+     * NULL, and is then checked as a whole against the header's checksum. */
+    uint64_t *hashes;
     const char *directory;
 
-    struct storage_source
-        file;              /* The caller closes its `fd` unless it is -1. */
-    uint32_t corrupt_page; /* It is set with ERR_MISMATCH. */
+    /* The results. The caller closes file.fd unless it is -1. */
+    struct storage_source file;
+    uint64_t sum;          /* The XOR of the hashes of the pages read. */
+    uint32_t corrupt_page; /* With ERR_MISMATCH and `hashes`, the first one. */
 };
 
 /* `s` is used only for cancellation and for the reason of a failure. */

@@ -1,26 +1,36 @@
 #include "node/archive/stamps.h"
 
 #include <assert.h>
+#include <stdbool.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/err.h"
 
-#define CHUNK_PAGES 64u
+#define FANOUT_BITS 6u
+#define FANOUT (1u << FANOUT_BITS)
 
-struct stamp_chunk {
-    uint64_t newest; /* It lets a search skip the chunk. */
-    uint64_t txids[CHUNK_PAGES];
+struct stamp_node {
+    uint64_t newest; /* It lets a search skip the node. */
+    union {
+        uint64_t txids[FANOUT]; /* In a leaf. */
+        struct stamp_node *children[FANOUT];
+    };
 };
+
+/* NOLINTNEXTLINE(misc-no-recursion): 32-bit page numbers need six levels */
+static void free_node(struct stamp_node *node, unsigned height)
+{
+    for (unsigned i = 0; node != NULL && height > 0 && i < FANOUT; i++) {
+        free_node(node->children[i], height - 1);
+    }
+    free(node);
+}
 
 void stamps_close(struct stamps *s)
 {
-    for (size_t i = 0; i < s->n_chunks; i++) {
-        free(s->chunks[i]);
-    }
-    free((void *)s->chunks);
-    s->chunks = NULL;
-    s->n_chunks = 0;
+    free_node(s->root, s->height);
+    s->root = NULL;
+    s->height = 0;
 }
 
 void stamps_lose(struct stamps *s)
@@ -43,38 +53,46 @@ void stamps_begin(struct stamps *s, uint64_t txid)
     s->upto = txid;
 }
 
-static struct stamp_chunk *chunk_of(struct stamps *s, size_t i)
+/* Raises the tree until it covers the page `index` + 1. Returns false if there
+ * is no memory. */
+static bool cover(struct stamps *s, uint64_t index)
 {
-    const size_t size = sizeof(struct stamp_chunk *);
+    for (; index >> FANOUT_BITS * (s->height + 1) != 0; s->height++) {
+        struct stamp_node *root = calloc(1, sizeof *root);
 
-    if (i >= s->n_chunks) {
-        size_t count = i + i / 2 + 1;
-        struct stamp_chunk **chunks =
-            (struct stamp_chunk **)realloc((void *)s->chunks, count * size);
-        if (chunks == NULL) {
-            return NULL;
+        if (root == NULL) {
+            return false;
         }
-        memset((void *)(chunks + s->n_chunks), 0, (count - s->n_chunks) * size);
-        s->chunks = chunks;
-        s->n_chunks = count;
+        root->newest = s->upto;
+        root->children[0] = s->root;
+        s->root = root;
     }
-    if (s->chunks[i] == NULL) {
-        s->chunks[i] = calloc(1, sizeof(struct stamp_chunk));
-    }
-    return s->chunks[i];
+    return true;
 }
 
 void stamps_set(struct stamps *s, uint32_t page)
 {
-    struct stamp_chunk *chunk;
+    struct stamp_node **at = &s->root;
+    uint32_t index = page - 1;
 
     assert(page > 0);
-    chunk = chunk_of(s, (page - 1) / CHUNK_PAGES);
-    if (chunk == NULL) {
+    if (!cover(s, index)) {
         stamps_lose(s);
         return;
     }
-    chunk->newest = chunk->txids[(page - 1) % CHUNK_PAGES] = s->upto;
+    for (unsigned height = s->height;; height--) {
+        *at = *at != NULL ? *at : calloc(1, sizeof **at);
+        if (*at == NULL) {
+            stamps_lose(s);
+            return;
+        }
+        (*at)->newest = s->upto;
+        if (height == 0) {
+            (*at)->txids[index % FANOUT] = s->upto;
+            return;
+        }
+        at = &(*at)->children[(index >> FANOUT_BITS * height) % FANOUT];
+    }
 }
 
 /* pages->count counts a run of copied pages as one, so the cursor decides. */
@@ -93,24 +111,41 @@ void stamps_set_entry(struct stamps *s, const struct entry_pages *pages)
     }
 }
 
+struct listing {
+    uint64_t after_txid;
+    uint32_t pages, count;
+    uint32_t *numbers;
+};
+
+/* `first` is the number of the node's first page.
+ * NOLINTNEXTLINE(misc-no-recursion): see free_node() */
+static void list_node(struct listing *l, const struct stamp_node *node,
+                      unsigned height, uint64_t first)
+{
+    uint64_t step = UINT64_C(1) << FANOUT_BITS * height;
+
+    if (node == NULL || node->newest <= l->after_txid) {
+        return;
+    }
+    for (unsigned i = 0; i < FANOUT && first + i * step <= l->pages; i++) {
+        if (height > 0) {
+            list_node(l, node->children[i], height - 1, first + i * step);
+        } else if (node->txids[i] > l->after_txid) {
+            if (l->numbers != NULL) {
+                l->numbers[l->count] = (uint32_t)(first + i);
+            }
+            l->count++;
+        }
+    }
+}
+
 uint32_t stamps_list(const struct stamps *s, uint64_t txid, uint32_t pages,
                      uint32_t *numbers)
 {
-    uint32_t count = 0;
+    struct listing l = {.after_txid = txid, .pages = pages};
 
     assert(txid >= s->since);
-    for (size_t i = 0; i < s->n_chunks; i++) {
-        const struct stamp_chunk *chunk = s->chunks[i];
-        if (chunk == NULL || chunk->newest <= txid) {
-            continue;
-        }
-        for (size_t k = 0; k < CHUNK_PAGES && i * CHUNK_PAGES + k < pages;
-             k++) {
-            if (chunk->txids[k] > txid && numbers != NULL) {
-                numbers[count] = (uint32_t)(i * CHUNK_PAGES + k + 1);
-            }
-            count += chunk->txids[k] > txid;
-        }
-    }
-    return count;
+    l.numbers = numbers;
+    list_node(&l, s->root, s->height, 1);
+    return l.count;
 }

@@ -5,11 +5,12 @@
  * changed and changed back would be left out, and the file would then corrupt a
  * restore that applies it to a state in the middle of its range.
  *
- * Memory grows only with the parts of the database that are written. */
+ * The stamps are the leaves of a radix tree, in which each node has the newest
+ * stamp below it. Memory and the time of a search therefore depend on the pages
+ * that are written, and not on the size of the database. */
 #ifndef NODE_ARCHIVE_STAMPS_H
 #define NODE_ARCHIVE_STAMPS_H
 
-#include <stddef.h>
 #include <stdint.h>
 
 #include "wire/entry_page.h"
@@ -21,8 +22,8 @@ struct stamps {
     /* The caller adds this number to each txid. Lower stamps stand for the
      * files that the database was restored from. */
     uint64_t bias;
-    struct stamp_chunk **chunks;
-    size_t n_chunks;
+    struct stamp_node *root; /* NULL if no page is stamped. */
+    unsigned height;         /* The number of levels above the leaves. */
 };
 
 void stamps_close(struct stamps *s);

@@ -72,10 +72,11 @@ struct tracked {
     uint64_t overdue_us; /* When to remind the peer that is responsible. */
     uint64_t urgent;     /* This node archives the txids below it at once. */
     bool wants_full;     /* The next file must be a full one. */
-    bool is_deferred;    /* The file is large, and waits for another one. */
-    bool is_confirmed;   /* This node has seen that the newest file exists. */
-    bool overwrites;     /* A stray file has the key of the next file. */
-    uint64_t failed_us;  /* When the last attempt failed, or 0. */
+    bool checks_pages; /* A full file has failed its checksum: find the page. */
+    bool is_deferred;  /* The file is large, and waits for another one. */
+    bool is_confirmed; /* This node has seen that the newest file exists. */
+    bool overwrites;   /* A stray file has the key of the next file. */
+    uint64_t failed_us; /* When the last attempt failed, or 0. */
     /* At most one of these two is set. `stored` is owned. */
     struct upload *upload;
     struct stored_file *stored;

@@ -171,7 +171,7 @@ static void keep_result(struct upload *u)
     t->stored = must_alloc(sizeof *t->stored);
     *t->stored = u->result;
     t->wants_full = t->wants_full && u->file.level != LEVEL_FULL;
-    t->overwrites = false;
+    t->overwrites = t->checks_pages = false;
     t->failed_us = 0;
 }
 
@@ -223,6 +223,11 @@ static void on_spooled(struct task *task)
 
     end_snapshot(u);
     if (task->rv == ERR_MISMATCH && u->tracked != NULL) {
+        if (u->spool.corrupt_page == 0) {
+            u->tracked->checks_pages = true;
+            end(u);
+            return;
+        }
         copy_pages_corrupt(db, &u->spool.corrupt_page, 1);
     }
     if (task->rv != 0 || u->tracked == NULL) {
@@ -279,22 +284,26 @@ static void shrink_for_stop(struct upload *u, uint32_t page_size)
     }
 }
 
+/* The hashes change with each commit, so the task needs a copy. For a full file
+ * that would take the loop a time that grows with the database, so it is made
+ * only to find a corrupt page. */
 static void choose_pages(struct upload *u)
 {
     const struct checksum *sum = &u->request.db->checksum;
     struct spool *s = &u->spool;
 
+    ASSERT(sum->pages == s->header.pages && sum->sum == s->header.node);
     s->count = u->file.pages;
-    s->hashes = must_alloc((s->count + 1) * sizeof *s->hashes);
-    if (u->file.level == LEVEL_FULL) {
-        memcpy(s->hashes, sum->hashes, s->count * sizeof *s->hashes);
+    if (u->file.level != LEVEL_FULL) {
+        s->numbers = must_alloc((s->count + 1) * sizeof *s->numbers);
+        (void)schedule_pages(&u->result.row.progress, &u->tracked->stamps,
+                             u->file.first - 1, sum->pages, s->numbers);
+    } else if (!u->tracked->checks_pages) {
         return;
     }
-    s->numbers = must_alloc((s->count + 1) * sizeof *s->numbers);
-    (void)schedule_pages(&u->result.row.progress, &u->tracked->stamps,
-                         u->file.first - 1, sum->pages, s->numbers);
+    s->hashes = must_alloc((s->count + 1) * sizeof *s->hashes);
     for (uint32_t i = 0; i < s->count; i++) {
-        s->hashes[i] = sum->hashes[s->numbers[i] - 1];
+        s->hashes[i] = sum->hashes[s->numbers != NULL ? s->numbers[i] - 1 : i];
     }
 }
 

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "node/archive/schedule.h"
 
@@ -217,12 +218,65 @@ static void every_page_of_a_copied_run_is_stamped(void **state)
     buf_close(&out);
 }
 
+/* The pages lie at the borders of each level of the tree. */
+static void stamps_cover_all_page_numbers(void **state)
+{
+    static const uint32_t pages[] = {
+        1, 64, 65, 4096, 4097, 262145, 1u << 24, (1u << 30) + 1, UINT32_MAX};
+    const uint32_t count = sizeof pages / sizeof *pages;
+    uint32_t numbers[sizeof pages / sizeof *pages];
+    struct stamps stamps = {0};
+
+    (void)state;
+    for (uint32_t i = 0; i < count; i++) {
+        stamps_begin(&stamps, i + 1);
+        stamps_set(&stamps, pages[i]);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        assert_int_equal(stamps_list(&stamps, i, UINT32_MAX, numbers),
+                         count - i);
+        assert_memory_equal(numbers, pages + i, (count - i) * sizeof *pages);
+        assert_int_equal(stamps_list(&stamps, 0, pages[i] - 1, NULL), i);
+    }
+    stamps_close(&stamps);
+}
+
+/* Returns the processor time for listing one changed page, 2,000 times. */
+static clock_t time_of_listing(uint32_t pages)
+{
+    struct stamps stamps = {0};
+    clock_t began;
+
+    stamps_begin(&stamps, 1);
+    for (uint32_t page = 1; page <= pages; page += 64) {
+        stamps_set(&stamps, page);
+    }
+    stamps_begin(&stamps, 2);
+    stamps_set(&stamps, pages);
+    began = clock();
+    for (unsigned i = 0; i < 2000; i++) {
+        assert_int_equal(stamps_list(&stamps, 1, pages, NULL), 1);
+    }
+    began = clock() - began;
+    stamps_close(&stamps);
+    return began;
+}
+
+/* The event loop lists the stamps for each upload. */
+static void a_listing_does_not_grow_with_the_database(void **state)
+{
+    (void)state;
+    assert_true(time_of_listing(1u << 20) < 20 * time_of_listing(1u << 12));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_point_restores_whatever_the_nodes_miss),
         cmocka_unit_test(a_restore_reads_few_files_and_level_0_is_complete),
         cmocka_unit_test(missed_commits_and_old_age_need_a_full_file),
+        cmocka_unit_test(stamps_cover_all_page_numbers),
+        cmocka_unit_test(a_listing_does_not_grow_with_the_database),
         cmocka_unit_test(every_page_of_a_copied_run_is_stamped),
     };
 
