@@ -2,8 +2,10 @@
 
 import datetime
 import glob
+import os
 import pathlib
 import shutil
+import signal
 import time
 
 import marmot
@@ -138,6 +140,27 @@ class Archive(ArchiveCase):
         away.rename(self.url)
         pane.ask(cluster[1], "/archive/main", "POST")  # It ends the backoff.
         self.assertBecomes(warns, False)
+
+    def test_a_corrupt_local_page_is_repaired_and_not_archived(self):
+        cluster = self.archiving(3)
+        filler = "CREATE TABLE filler AS SELECT zeroblob(100000) AS b"
+        marmot.make_database(cluster[1].path(), f"{ROWS}; {filler}")
+        cluster.start()
+        node = cluster[1]
+        self.archived(node)
+        with open(node.path(), "r+b") as file:
+            times = os.stat(file.fileno())
+            node.process.send_signal(signal.SIGSTOP)
+            os.pwrite(file.fileno(), b"x", 9 * 4096 + 1000)
+            # A failing disk leaves the modification time alone.
+            os.utime(file.fileno(), ns=(times.st_atime_ns, times.st_mtime_ns))
+            node.process.send_signal(signal.SIGCONT)
+
+        pane.ask(node, "/archive/main?full=1", "POST")
+        node.wait_log("archive_failed .*page 10 of the local file is corrupt")
+        node.wait_log("repaired db=main")
+        node.wait_log("archive_resumed")
+        self.command("verify", "-archive", node=node)
 
     def test_damage_is_reported_and_verify_replaces_it(self):
         cluster = self.started(1)
