@@ -63,8 +63,8 @@ const char *s3_error_advice(const struct s3_settings *s, long status,
         return ". Check AWS_REGION and AWS_ENDPOINT_URL";
     }
     if (encrypts && strcmp(code, "AccessDenied") == 0) {
-        return ". Check the permissions for the bucket, and the encryption key "
-               "in AWS_S3_SSE_*";
+        return ". Check the permissions for the bucket, that it allows this "
+               "encryption, and the key in AWS_S3_SSE_*";
     }
     if ((encrypts && (status == 400 || status == 501)) ||
         strcmp(code, "InvalidRequest") == 0) {

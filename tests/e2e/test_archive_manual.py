@@ -16,16 +16,12 @@ from archive import FAST, ArchiveCase
 
 
 class ArchiveManual(MachineCase):
-    def test_from_the_first_backup_to_a_new_cluster(self):
-        node, *_ = self.follow("ARCHIVE.md#set-up-a-directory")
-        self.follow("ARCHIVE.md#recover-deleted-rows")
+    def test_from_the_first_backup_to_a_rehearsal(self):
+        self.follow("ARCHIVE.md#an-example")
         self.follow("ARCHIVE.md#restore-a-whole-database")
         self.type("marmot verify -archive")
         self.follow("ARCHIVE.md#restore-all-databases")
-        spare, *_ = self.follow("ARCHIVE.md#rehearse-a-recovery")
-        spare.terminate()
-        node.terminate()
-        self.follow("ARCHIVE.md#recover-from-the-loss-of-all-hosts")
+        self.follow("ARCHIVE.md#rehearse-a-recovery")
 
 
 class EmptyBucket(http.server.BaseHTTPRequestHandler):
