@@ -1,10 +1,15 @@
 /* Crashes, restarts, partitions and outages of the bucket. */
+#include <assert.h>
+
+#include "archive/timestamp.h"
 #include "node/core/wake.h"
 #include "tests/archiver/bucket.h"
 #include "tests/archiver/run.h"
 #include "tests/archiver/tasks.h"
 
 #define STOP_US_MAX (30 * SECOND)
+/* After a partition, a node has caught up within this time. */
+#define RECONNECT_US (2 * SECOND)
 
 struct node_event {
     struct sim_node *node;
@@ -171,12 +176,18 @@ static void partition(struct sim_node *n)
     bool is_whole = chance(s, 2, 3);
     unsigned deaf_to = is_whole ? ALL_HOSTS : (unsigned)draw(s, ALL_HOSTS + 1);
     unsigned mute_to = is_whole ? ALL_HOSTS : (unsigned)draw(s, ALL_HOSTS + 1);
+    uint64_t us;
 
     trace(s, n->number + 1, "partition", deaf_to, mute_to, 0);
     current->counts->partitions++;
     current->disturbed |= is_whole ? 1u << n->number : ALL_HOSTS;
     set_cuts(s, n->number, deaf_to, mute_to);
-    schedule(n, draw_duration_us(s), on_reconnect, 0);
+    us = draw_duration_us(s);
+    schedule(n, us, on_reconnect, 0);
+    assert(current->n_cuts < CUTS_MAX);
+    current->cuts[current->n_cuts].from_ms = timestamp_now();
+    current->cuts[current->n_cuts++].to_ms =
+        timestamp_now() + (int64_t)((us + RECONNECT_US) / MS);
 }
 
 static void fail_bucket(struct sim_node *n)

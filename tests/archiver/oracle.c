@@ -19,9 +19,13 @@
 #include "tests/archiver/run.h"
 #include "tests/sim/wrap.h"
 
-/* The node that records a change may have applied it this much later than the
- * first node did, because it notices only a longer loss of its leader. */
-#define LAG_MS 2000
+/* The node that records a change applies it this much later than the first node
+ * did, at most. */
+#define LAG_MS 100
+/* A node that is cut off notices that only after this time (ARCHIVE.md). */
+#define CUT_OFF_LAG_MS 2000
+/* The index may omit a name that lasted less (ARCHIVE.md). */
+#define HELD_MS_MIN 1000
 #define TIME_STEP_MS_MAX 1500
 
 struct reader {
@@ -157,7 +161,7 @@ static void note_archived(struct run *run)
         t->must_be_recorded |=
             t->to_ms == MODEL_OPEN ||
             (run->disturbed != ALL_HOSTS && t->from_ms >= run->archived_ms &&
-             t->to_ms - t->from_ms >= LAG_MS);
+             t->to_ms - t->from_ms >= HELD_MS_MIN + LAG_MS);
     }
     run->archived_ms = timestamp_now();
     run->disturbed = 0;
@@ -209,6 +213,16 @@ static bool is_recorded(const struct index *x, const struct tenure *t)
     return false;
 }
 
+static int64_t lag_at(const struct run *run, int64_t ms)
+{
+    for (unsigned i = 0; i < run->n_cuts; i++) {
+        if (run->cuts[i].from_ms <= ms && ms <= run->cuts[i].to_ms) {
+            return CUT_OFF_LAG_MS;
+        }
+    }
+    return LAG_MS;
+}
+
 /* Returns what is wrong with a state that came without a warning, or NULL. */
 static const char *judge(struct run *run, const struct index *x,
                          const char *name, int64_t ms,
@@ -217,12 +231,13 @@ static const char *judge(struct run *run, const struct index *x,
     struct model *m = &run->model;
     const struct tenure *t = model_holder(m, name, ms);
     int64_t tolerance_ms = ltx_chain_tolerance_ms(x->header.every_ms);
+    int64_t lag_ms = lag_at(run, ms);
 
     if (!had_name(m, &state->db, name, 0, MODEL_OPEN)) {
         return "a database that never had the name";
     }
-    if (t != NULL && t->from_ms <= ms - LAG_MS &&
-        !had_name(m, &state->db, name, ms - LAG_MS, ms)) {
+    if (t != NULL && t->from_ms <= ms - lag_ms &&
+        !had_name(m, &state->db, name, ms - lag_ms, ms)) {
         if (t->must_be_recorded || is_recorded(x, t)) {
             return "the wrong database";
         }
@@ -230,8 +245,8 @@ static const char *judge(struct run *run, const struct index *x,
         return NULL;
     }
     run->counts->exact++;
-    return state->to_ms < ms - tolerance_ms - LAG_MS ? "an outdated state"
-                                                     : NULL;
+    ms -= tolerance_ms;
+    return state->to_ms < ms - lag_at(run, ms) ? "an outdated state" : NULL;
 }
 
 static void check_time(struct run *run, const struct reader *r,

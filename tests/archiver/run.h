@@ -18,6 +18,8 @@
 
 #define ALL_HOSTS ((1u << HOSTS) - 1)
 
+#define CUTS_MAX 64u
+
 struct run_counts {
     unsigned states, tenures;
     unsigned crashes, restarts, partitions, outages, clones, forks;
@@ -34,6 +36,11 @@ struct run {
     int64_t began_ms;
     int64_t archived_ms; /* The archive last had everything at this time. */
     unsigned disturbed;  /* These nodes have ended or lagged since; a mask. */
+    /* The periods in which a node may have been cut off. */
+    struct {
+        int64_t from_ms, to_ms;
+    } cuts[CUTS_MAX];
+    unsigned n_cuts;
     /* A clone has made the archive ambiguous, so a restore needs a choice. */
     bool is_ambiguous;
     bool is_calm; /* No node crashes by chance. */
