@@ -191,6 +191,17 @@ class Users(Case):
             self.assertMode(node.path(), 0o664)
         self.assertEqual(cluster.stop(), [0] * 3)
 
+    def test_root_creates_a_database_where_the_node_writes_through_its_group(self):
+        cluster = self.packaged(1, mode=0o775)
+        node = cluster[1]
+        os.chown(node.folder, 0, GROUP)
+        singleton = [marmot.MARMOT, "run", "-singleton", node.path(), "--", "sqlite3", "-cmd"]
+        sql = "CREATE TABLE rows(n); INSERT INTO rows VALUES(1)"
+        done = marmot.run([*singleton, ".timeout 10000", node.path(), sql])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertWrites(SERVICE, node.path(), "INSERT INTO rows VALUES(2)")
+        self.assertSees(node, [(2,)], COUNT)
+
     def test_a_program_reads_before_there_is_anything(self):
         """SQLite has made an empty file for it; the node can write that one when
         another node brings the content."""

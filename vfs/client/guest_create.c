@@ -30,6 +30,7 @@
 #include "vfs/client/guest_code.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_private.h"
 #include "vfs/client/guest_report.h"
 #include "vfs/client/guest_wait.h"
 #include "vfs/shared/db_header.h"
@@ -53,6 +54,9 @@ static void share_with_node(const struct guest_db *db)
         mode = rights_of_new(in.st_mode, own.st_mode & 0777);
         if (mode != (own.st_mode & 0777)) {
             (void)chmod(db->path, mode);
+        }
+        if (own.st_uid == 0 && own.st_gid != in.st_gid) {
+            guest_private_inherit(db->path, &in);
         }
     }
 }

@@ -121,6 +121,19 @@ static void inherit_permissions(int fd, const struct stat *st,
                                rights_of_new(parent->st_mode, mode));
 }
 
+void guest_private_inherit(const char *path, const struct stat *directory)
+{
+    int fd = open_own(path, "");
+    struct stat st;
+
+    if (fd >= 0 && fstat(fd, &st) == 0) {
+        inherit_permissions(fd, &st, directory);
+    }
+    if (fd >= 0) {
+        close(fd);
+    }
+}
+
 static void share(const char *path, const char *database)
 {
     char directory[NAME_BYTES];

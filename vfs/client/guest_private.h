@@ -12,6 +12,7 @@
 #define VFS_CLIENT_GUEST_PRIVATE_H
 
 #include <stdbool.h>
+#include <sys/stat.h>
 #include <sys/types.h>
 
 /* An unlinkat() with these flags, which no kernel accepts, succeeds if the only
@@ -31,6 +32,10 @@ void guest_private_share(const char *path);
 
 /* Does both for a file that is to become `database`, in the same directory. */
 void guest_private_prepare(const char *path, const char *database);
+
+/* Root has created the database `path`. If the group of its directory may write
+ * there, the file gets that group, as with set-group-id. */
+void guest_private_inherit(const char *path, const struct stat *directory);
 
 /* Gives `fd` the permissions of the file at `path`, as far as possible. */
 void guest_private_copy(int fd, const char *path);

@@ -451,14 +451,20 @@ bool rights_trust(int socket, const struct peer *p, const char *path)
 {
     char folder[PATH_MAX];
     struct stat st;
-    bool is_there = stat(path, &st) == 0;
+    bool is_there = stat(path, &st) == 0, has_folder;
 
     if (p->uid == 0 || (is_there && st.st_uid == p->uid)) {
         return true;
     }
     folder_of(path, folder);
-    return (stat(folder, &st) == 0 && st.st_uid == p->uid) ||
-           (is_there && rights_of_peer(socket, p, path) == MAY_WRITE);
+    has_folder = stat(folder, &st) == 0;
+    if (has_folder && st.st_uid == p->uid) {
+        return true;
+    }
+    /* A member of the directory's group could create the file, and own it. */
+    return (is_there ||
+            (has_folder && (st.st_mode & (S_IWOTH | S_ISVTX)) == 0)) &&
+           rights_of_peer(socket, p, path) == MAY_WRITE;
 }
 
 bool rights_trust_names(int socket, const struct peer *p, const char *path)

@@ -179,10 +179,19 @@ static enum may may(const struct who *who, const char *path)
     may = rights_of_peer(fd, &p, path);
     /* ALICE is the owner of the file, or of the folder. */
     assert_int_equal(rights_trust(fd, &p, path),
-                     who->uid == 0 || who->uid == ALICE ||
-                         (may == MAY_WRITE && access(path, F_OK) == 0));
+                     who->uid == 0 || who->uid == ALICE || may == MAY_WRITE);
     close(fd);
     return may;
+}
+
+static bool is_trusted(const struct who *who, const char *path)
+{
+    int fd = connection_of(who);
+    struct peer p;
+    bool trusted = peer_of(fd, &p) == 0 && rights_trust(fd, &p, path);
+
+    close(fd);
+    return trusted;
 }
 
 static const struct who owner = {ALICE, ALICE, 0}, member = {BOB, STAFF, 0},
@@ -332,6 +341,10 @@ static void without_a_file_the_folder_counts(void **s)
     assert_int_equal(may(&owner, path), MAY_WRITE);
     assert_int_equal(may(&member, path), MAY_WRITE);
     assert_int_equal(may(&stranger, path), MAY_NOTHING);
+    assert_int_equal(chmod(folder, 01775), 0);
+    assert_false(is_trusted(&member, path));
+    assert_int_equal(chmod(folder, 0777), 0);
+    assert_false(is_trusted(&stranger, path));
     rmdir(folder);
 }
 
