@@ -50,17 +50,27 @@ const struct command commands[] = {
      "The token has the node's name and ports, the settings that all hosts "
      "share, and the cluster's secret.",
      SETUP(setup_token), .traits = COMMAND_REPORTS},
-    {"connect", "UNIT [NAME=]PATH",
-     "replicate the database of a systemd service",
-     "Run it as root on every host. PATH is a database or a directory of "
-     "databases. The command stops the service, imports the database or takes "
-     "the cluster's, writes a drop-in, makes a test commit as that service, "
-     "and starts it.",
-     SETUP(setup_connect), .least = 2, .most = 2},
-    {"disconnect", "UNIT", "undo marmot connect on this host",
-     "The service stays stopped, and its databases become ordinary SQLite "
-     "files. The node keeps its own copies.",
+    {"connect", "UNIT... [NAME=]PATH...",
+     "replicate the databases of an application's systemd units",
+     "Run it as root on every host. UNIT is a service, timer or socket, and "
+     "PATH is a database or a directory of databases. The command stops the "
+     "units, imports the databases or takes the cluster's, makes a test commit "
+     "as each service, and starts the application. Repeat it with other "
+     "arguments to change the application.",
+     SETUP(setup_connect), .least = 2, .most = ANY},
+    {"disconnect", "APPLICATION", "undo marmot connect on this host",
+     "Name the application or one of its units. All of its units stay stopped, "
+     "and its databases become ordinary SQLite files. The node keeps its own "
+     "copies.",
      SETUP(setup_disconnect), .least = 1, .most = 1},
+    {"exec", "APPLICATION -- PROGRAM [ARGUMENT]...",
+     "run an administration tool as a connected application",
+     "Run it as root on any host. The program gets the user, groups, "
+     "environment and working directory of the application's first service, or "
+     "of the service that you name. It cannot open a database that is not "
+     "replicated.",
+     SETUP(setup_exec), .least = 1, .most = 1,
+     .traits = COMMAND_STARTS_PROGRAM},
     {"upgrade", "", "install this tarball, and restart the nodes",
      "Run it as root from the new tarball, on one host at a time. If the "
      "restart would cost the majority because another host is down, it needs "

@@ -89,7 +89,8 @@ static int start_without_library(char **argv)
         free(rest);
         return 0;
     }
-    if (argv[1] != NULL && strcmp(argv[1], "doctor") == 0) {
+    if (argv[1] != NULL &&
+        (strcmp(argv[1], "doctor") == 0 || strcmp(argv[1], "connect") == 0)) {
         setenv(ENVIRONMENT_FORMER_PRELOAD, preload, 1);
     }
     if (*rest == '\0') {

@@ -1,147 +1,196 @@
 #include "cli/setup/disconnect.h"
 
 #include <stdio.h>
-#include <stdlib.h>
+#include <unistd.h>
 
-#include "cli/setup/connection.h"
+#include "cli/setup/edits.h"
+#include "cli/setup/interruption.h"
+#include "cli/setup/members.h"
 #include "cli/setup/node_service.h"
-#include "cli/setup/placement.h"
 #include "cli/setup/settings.h"
 #include "cli/setup/setup.h"
+#include "cli/setup/unit.h"
 
-/* The files are released only after the node has lost their path, because a
- * node would replace the commits that a program then makes. */
-bool disconnect_release(const struct connection *c, struct placement *p)
+/* Version 1.0.0 does not record the timers and sockets of a service. */
+static struct list units_of(const struct connected *c)
 {
-    char *settings = node_service_settings(), *rest = NULL;
-    bool done = settings != NULL && node_service_stop();
+    struct list units = connected_all_units(c);
 
-    if (done && connection_is_in(c, settings)) {
-        rest = connection_remove_from(c, settings);
-        done = placement_check_unused(p) && placement_park(p) &&
-               system_write(node_service_node()->config, rest);
-    }
-    free(rest);
-    free(settings);
-    return done && placement_release(p);
+    members_add_triggers(&units, &c->units);
+    return units;
 }
+
+static bool disable(const struct list *units)
+{
+    struct list enabled = {0};
+
+    for (unsigned i = 0; i < units->count; i++) {
+        if (unit_is_enabled(units->items[i])) {
+            printf("%s %s.\n",
+                   system_is_dry_run() ? "Would disable" : "Disabling",
+                   units->items[i]);
+            list_add(&enabled, units->items[i]);
+        }
+    }
+    return unit_command("-q disable", &enabled);
+}
+
+static bool remove_files(const struct connected *c)
+{
+    const char *state =
+        kept_format("/var/lib/" COMPANION_PREFIX "%s", c->description.name);
+    struct list files = connected_files(c);
+    bool done = !connected_has_companion(c) ||
+                (system_remove(kept_format("%s/" COMPANION_STOPPED, state)) &&
+                 system_remove(state));
+
+    for (unsigned i = 0; done && i < files.count; i++) {
+        done = edits_remove(files.items[i]);
+    }
+    return done;
+}
+
+static void warn_of_users(const struct connected *c, struct app_path path)
+{
+    struct account user, node;
+
+    for (unsigned i = 0; i < c->units.count; i++) {
+        const char *unit = c->units.items[i];
+
+        if (unit_is(unit, ".service") &&
+            system_find_account(unit_property(unit, "User"), &user) &&
+            user.uid != 0 && node_service_user(&node) && user.uid != node.uid) {
+            printf(
+                "%s no longer runs with the node's group. Before you start it, "
+                "run: chown -R %s '%s'%s\n",
+                unit, user.name, path.path, path.name == NULL ? "" : "*");
+        }
+    }
+}
+
+/* `settings` is the configuration afterwards, or NULL if no node is left. */
+static void report(const struct connected *c, const char *settings)
+{
+    if (system_is_dry_run()) {
+        return;
+    }
+    printf("%s %s disconnected, stopped and disabled.\n",
+           list_join(&c->units, ", "), c->units.count == 1 ? "is" : "are");
+    for (unsigned i = 0; i < c->paths.count; i++) {
+        struct app_path path = app_path_parse(c->paths.items[i]);
+
+        if (app_path_is_own(path)) {
+            continue;
+        }
+        if (settings != NULL && app_path_is_hosted(path, settings)) {
+            printf(
+                "%s is still replicated, so the application cannot write "
+                "there.\n",
+                path.path);
+        } else {
+            printf(
+                "%s is no longer replicated. If you start the application now, "
+                "it uses only this host's rows.\n",
+                path.path);
+            warn_of_users(c, path);
+        }
+    }
+}
+
+/* ---- marmot disconnect --------------------------------------------------- */
 
 /* The released files must not take this host's other services out of the load
  * balancer. */
 static bool allow_separate_files(void)
 {
-    char *settings = node_service_settings();
-    char *rest = settings != NULL
-                     ? settings_set(settings, "unconnected-dir", "", NULL)
-                     : NULL;
-    bool done = rest != NULL && system_write(node_service_node()->config, rest);
+    const char *settings = kept(node_service_settings());
 
-    free(rest);
-    free(settings);
-    return done;
+    return settings != NULL &&
+           system_write(
+               node_service_node()->config,
+               kept(settings_set(settings, "unconnected-dir", "", NULL)));
 }
 
-/* The node stays stopped, so that all paths of a unit need one restart. */
-static bool release(const struct connection *c, const char *settings,
-                    bool *has_stopped)
+static bool release_paths(const struct connected *all,
+                          const struct connected *c, const char *settings)
 {
-    struct placement placement;
-    struct account user;
+    struct list needed = {0}, node = {0};
+    struct interruption interruption;
+    struct hosting h = {0};
+    bool done;
 
-    if (!node_service_user(&user)) {
+    for (; all != NULL; all = all->next) {
+        if (all != c) {
+            list_add_all(&needed, &all->paths);
+        }
+    }
+    h.released = hosting_unneeded(&c->paths, &needed, settings);
+    list_add(&node, node_service_node()->unit);
+    interruption_init(&interruption,
+                      kept_format("%s+node", c->description.name));
+    if (h.released.count == 0) {
+        return true;
+    }
+    if (!hosting_find_user(&h.user) ||
+        !interruption_note(&interruption, &node)) {
         return false;
     }
-    placement_init(&placement, c, settings, &user);
-    if (!*has_stopped) {
-        node_service_try_to_catch_up();
-    }
-    *has_stopped = true;
-    return disconnect_release(c, &placement) && allow_separate_files();
+    node_service_try_to_catch_up();
+    done = hosting_release(&h) && allow_separate_files();
+    return node_service_start() && interruption_end(&interruption, &node) &&
+           done;
 }
 
-static void report(const struct connection *c, bool released)
-{
-    if (released) {
-        printf(
-            "%1$s is disconnected, stopped and disabled, and %2$s is no longer "
-            "replicated.\nIf you start it now, it uses only this host's "
-            "rows. The cluster keeps its own copy.\n",
-            c->unit.name, c->path);
-    } else {
-        printf(
-            "%s is disconnected, stopped and disabled. %s is still replicated, "
-            "so it "
-            "cannot write there.\n",
-            c->unit.name, c->path);
-    }
-}
-
-void disconnect_warn_of_user(const struct connection *c)
-{
-    char *name = unit_property(&c->unit, "User");
-    struct account user, node;
-
-    if (name[0] != '\0' && system_find_account(name, &user) && user.uid != 0 &&
-        node_service_user(&node) && user.uid != node.uid) {
-        printf(
-            "%s no longer runs with the node's group. Before you start it, "
-            "run: chown -R %s %s%s\n",
-            c->unit.name, user.name, c->path,
-            connection_is_directory(c) ? "" : "*");
-    }
-    free(name);
-}
-
-static bool disconnect_path(const struct connection *c, bool *has_stopped)
-{
-    char *settings = node_service_settings();
-    struct connection other;
-    bool releases = settings != NULL && !connection_is_below_top(c, settings) &&
-                    !connection_find_sibling(c, &other);
-    bool done =
-        settings != NULL && (!releases || release(c, settings, has_stopped));
-
-    if (done && !system_is_dry_run()) {
-        report(c, releases);
-    }
-    if (done && releases) {
-        disconnect_warn_of_user(c);
-    }
-    free(settings);
-    return done;
-}
-
-/* The records go last, so that an interrupted command can be repeated. */
-static bool disconnect_all(const struct connection *all, unsigned count)
-{
-    const struct unit *unit = &all[0].unit;
-    bool done = unit_disable(unit) && unit_stop(unit), has_stopped = false;
-
-    for (unsigned i = 0; done && i < count; i++) {
-        done = disconnect_path(&all[i], &has_stopped);
-    }
-    done = (!has_stopped || node_service_start()) && done &&
-           unit_remove_drop_ins(unit) && system_reload_units(unit->name);
-    for (unsigned i = 0; done && i < count; i++) {
-        done = connection_remove(&all[i]);
-    }
-    return done && system_reload_units(node_service_node()->unit);
-}
-
+/* The files go last, so that an interrupted command can be repeated. */
 bool setup_disconnect(const struct call *call)
 {
-    char *settings = node_service_settings();
-    struct unit unit;
-    unsigned count = 0;
-    bool done = settings != NULL && unit_init(&unit, call->argv[0]);
-    struct connection *all = done ? connection_list(&unit, &count) : NULL;
+    const char *settings = kept(node_service_settings());
+    const struct connected *all = settings != NULL ? connected_list() : NULL;
+    const struct connected *c = connected_find(all, call->argv[0]);
+    struct interruption killed_connect;
+    struct list units;
 
-    if (done && count == 0) {
-        printf("%s is not connected.\n", unit.name);
-    } else if (done) {
-        done = disconnect_all(all, count);
+    if (settings == NULL || c == NULL) {
+        if (settings != NULL) {
+            printf("%s is not connected.\n", unit_with_suffix(call->argv[0]));
+        }
+        return settings != NULL;
     }
-    free(all);
-    free(settings);
-    return done;
+    units = units_of(c);
+    interruption_init(&killed_connect, c->description.name);
+    if (!disable(&units) || !interruption_stop(&units) ||
+        !interruption_end(&killed_connect, &killed_connect.active) ||
+        !release_paths(all, c, settings) || !remove_files(c) ||
+        !system_reload_units(node_service_node()->unit)) {
+        return false;
+    }
+    report(c, kept(node_service_settings()));
+    return true;
+}
+
+/* ---- marmot uninstall ---------------------------------------------------- */
+
+bool disconnect_stop_all(void)
+{
+    for (const struct connected *c = connected_list(); c != NULL; c = c->next) {
+        struct list units = connected_all_units(c);
+
+        if (!interruption_stop(&units)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool disconnect_forget_all(void)
+{
+    for (const struct connected *c = connected_list(); c != NULL; c = c->next) {
+        struct list units = units_of(c);
+
+        if (!disable(&units) || !remove_files(c)) {
+            return false;
+        }
+        report(c, NULL);
+    }
+    return true;
 }

@@ -1,17 +1,14 @@
-/* The parts of marmot disconnect that a failed marmot connect needs too. */
+/* The parts of marmot disconnect that marmot uninstall needs too. They cover
+ * all applications of the selected node, and print the reason for false. */
 #ifndef CLI_SETUP_DISCONNECT_H
 #define CLI_SETUP_DISCONNECT_H
 
 #include <stdbool.h>
 
-struct connection;
-struct placement;
+bool disconnect_stop_all(void);
 
-/* Stops the node, copies the databases to its own directory, removes the path
- * from its configuration, and leaves ordinary files at that path. */
-bool disconnect_release(const struct connection *c, struct placement *p);
-
-/* Says how a service with its own user regains write access to its files. */
-void disconnect_warn_of_user(const struct connection *c);
+/* Disables the units, and removes what marmot connect has written. The node
+ * must have released the databases. */
+bool disconnect_forget_all(void);
 
 #endif

@@ -1,19 +1,17 @@
 #include "cli/setup/drop_in.h"
 
-#include <stdio.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/out_of_memory.h"
 #include "cli/library.h"
 #include "cli/program_environment.h"
-#include "cli/setup/node_service.h"
 
 #define BLANKS " \t\r"
-/* These characters before a command change how systemd runs it. */
-#define COMMAND_PREFIXES "-:+!@|"
+#define BASIS_KEY "X-MarmotBasis="
 
-static FILE *open_text(char **text, size_t *size)
+FILE *drop_in_open(char **text, size_t *size)
 {
     FILE *out = open_memstream(text, size);
 
@@ -42,7 +40,7 @@ char *drop_in_collect(const char *before, const char *text)
     bool in_service = false, continues = false;
     char *lines;
     size_t size;
-    FILE *out = open_text(&lines, &size);
+    FILE *out = drop_in_open(&lines, &size);
 
     fputs(before, out);
     for (; *text != '\0'; text = next_line(text)) {
@@ -138,8 +136,7 @@ static void allow(FILE *out, const struct drop_in *d, const char *key,
     free(values);
 }
 
-static bool wrap(FILE *out, const struct drop_in *d, const char *key,
-                 const char *singleton)
+static bool wrap(FILE *out, const struct drop_in *d, const char *key)
 {
     char *commands = drop_in_values(d->lines, key);
     bool possible = true;
@@ -148,19 +145,11 @@ static bool wrap(FILE *out, const struct drop_in *d, const char *key,
         fprintf(out, "%s=\n", key);
     }
     for (const char *at = commands; *at != '\0'; at = next_line(at)) {
-        size_t prefixes = strspn(at, COMMAND_PREFIXES);
+        size_t prefixes = strspn(at, DROP_IN_COMMAND_PREFIXES);
 
         possible = possible && strcspn(at, "@|") >= prefixes;
-        fprintf(out, "%s=%.*s%s run ", key, (int)prefixes, at, d->program);
-        if (singleton != NULL) {
-            fprintf(out, "-singleton %s %s", singleton,
-                    d->files != NULL ? d->files : "");
-        }
-        if (singleton != NULL && d->forward != NULL) {
-            fprintf(out, "-forward %s ", d->forward);
-        }
-        fprintf(out, "-- %.*s\n", (int)strcspn(at + prefixes, "\n"),
-                at + prefixes);
+        fprintf(out, "%s=%.*s%s run -- %.*s\n", key, (int)prefixes, at,
+                d->program, (int)strcspn(at + prefixes, "\n"), at + prefixes);
     }
     free(commands);
     return possible;
@@ -171,38 +160,92 @@ static bool print_run(FILE *out, const struct drop_in *d)
     /* The others are missing from @system-service in an old systemd. */
     allow(out, d, "SystemCallFilter",
           "seccomp clone3 close_range faccessat2 pidfd_open");
-    if (d->singleton != NULL) {
-        fputs("Restart=always\nRestartSec=2\nWatchdogSec=0\n", out);
+    if (d->capabilities != NULL) {
+        fprintf(out, "AmbientCapabilities=%s\n", d->capabilities);
     }
-    fputs(
-        "# If you change these commands in the unit, repeat marmot connect.\n",
-        out);
-    return wrap(out, d, "ExecStartPre", NULL) &&
-           wrap(out, d, "ExecStart", d->singleton) &&
-           wrap(out, d, "ExecStartPost", NULL);
+    return wrap(out, d, "ExecStartPre") && wrap(out, d, "ExecStart") &&
+           wrap(out, d, "ExecStartPost");
+}
+
+/* ---- edits of the unit --------------------------------------------------- */
+
+static uint32_t mix(uint32_t sum, const char *text, size_t len)
+{
+    for (size_t i = 0; i < len; i++) {
+        sum = sum * 31 + (unsigned char)text[i];
+    }
+    return sum * 31 + 1;
+}
+
+static uint32_t mix_values(uint32_t sum, const char *lines, const char *key)
+{
+    char *values = drop_in_values(lines, key);
+
+    sum = mix(sum, values, strlen(values));
+    free(values);
+    return sum;
+}
+
+static uint32_t mix_variables(uint32_t sum, const char *lines)
+{
+    static const char *const names[] = {"LD_PRELOAD=", "MARMOT_"};
+    char *values = drop_in_values(lines, "Environment");
+
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        for (const char *at = values; (at = strstr(at, names[i])) != NULL;
+             at++) {
+            sum = mix(sum, at, strcspn(at, " \n"));
+        }
+    }
+    free(values);
+    return sum;
+}
+
+static uint32_t mix_presence(uint32_t sum, const char *lines, const char *key)
+{
+    char *values = drop_in_values(lines, key);
+
+    sum = sum * 31 + (values[0] != '\0');
+    free(values);
+    return sum;
+}
+
+/* Returns a checksum of the settings that the drop-in replaces or builds on.
+ * Drop-ins record it, so a new version must compute the same value. */
+static uint32_t basis_of(const char *lines, bool is_wrapped)
+{
+    uint32_t sum = mix_values(mix_variables(0, lines), lines, "User");
+
+    sum = mix_presence(sum, lines, "RestrictAddressFamilies");
+    if (is_wrapped) {
+        sum = mix_presence(sum, lines, "SystemCallFilter");
+        sum = mix_values(sum, lines, "ExecStartPre");
+        sum = mix_values(sum, lines, "ExecStart");
+        sum = mix_values(sum, lines, "ExecStartPost");
+    }
+    return sum;
+}
+
+bool drop_in_is_outdated(const char *text, const char *lines)
+{
+    const char *basis = strstr(text, "\n" BASIS_KEY);
+
+    return basis != NULL &&
+           strtoul(basis + strlen("\n" BASIS_KEY), NULL, 16) !=
+               basis_of(lines, strstr(text, "\nExecStart=\n") != NULL);
 }
 
 char *drop_in_text(const struct drop_in *d)
 {
     char *text;
     size_t size;
-    FILE *out = open_text(&text, &size);
+    FILE *out = drop_in_open(&text, &size);
     bool possible;
 
-    /* With Wants=, a restarting service would start the node while a command
-     * moves its files. */
-    fprintf(out,
-            DROP_IN_MARK
-            ", and marmot disconnect removes it.\n"
-            "[Unit]\nAfter=%s\n",
-            node_service_node()->unit);
-    fputs(d->singleton != NULL ? "StartLimitIntervalSec=0\n" : "", out);
-    fputs("\n[Service]\n", out);
+    fprintf(out, "[Service]\n" BASIS_KEY "%08" PRIx32 "\n",
+            basis_of(d->lines, d->program != NULL));
     print_preload(out, d);
     print_variables(out, d);
-    if (d->writable != NULL) {
-        fprintf(out, "ReadWritePaths=%s\n", d->writable);
-    }
     if (d->group != NULL) {
         fprintf(out, "SupplementaryGroups=%s\n", d->group);
     }
@@ -213,5 +256,22 @@ char *drop_in_text(const struct drop_in *d)
         free(text);
         return NULL;
     }
+    return text;
+}
+
+char *drop_in_quote(const char *word, bool in_command)
+{
+    char *text = must_alloc(2 * strlen(word) + 3), *end = text;
+
+    *end++ = '"';
+    for (const char *at = word; *at != '\0'; at++) {
+        if (*at == '%' || (*at == '$' && in_command)) {
+            *end++ = *at;
+        } else if (*at == '"' || *at == '\\') {
+            *end++ = '\\';
+        }
+        *end++ = *at;
+    }
+    *end = '"';
     return text;
 }

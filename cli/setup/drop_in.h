@@ -1,11 +1,17 @@
-/* The text of the drop-in that connects a service. The functions return texts
- * that the caller frees. */
+/* The text of unit files, and the settings that give a service Marmot. The
+ * functions return texts that the caller frees. */
 #ifndef CLI_SETUP_DROP_IN_H
 #define CLI_SETUP_DROP_IN_H
 
 #include <stdbool.h>
+#include <stdio.h>
 
 #define DROP_IN_MARK "# marmot connect wrote this file"
+/* These characters before a command change how systemd runs it. */
+#define DROP_IN_COMMAND_PREFIXES "-:+!@|"
+
+/* As open_memstream(), but never fails. */
+FILE *drop_in_open(char **text, size_t *size);
 
 /* Returns `before`, followed by the assignments of the [Service] section of the
  * unit file `text`. Each is one line, KEY=VALUE. */
@@ -14,17 +20,23 @@ char *drop_in_collect(const char *before, const char *text);
 /* Returns the lines of `key` that follow its last empty assignment. */
 char *drop_in_values(const char *lines, const char *key);
 
+/* Returns `word` in quotes, for a list of paths or for a command. */
+char *drop_in_quote(const char *word, bool in_command);
+
 struct drop_in {
     const char *lines;   /* drop_in_collect() has read the unit's own files. */
     const char *library; /* This is the entry for LD_PRELOAD. */
     const char *program; /* It runs the commands; NULL for LD_PRELOAD alone. */
-    const char *singleton;        /* This is the role's database, or NULL. */
-    const char *forward;          /* This is the value of -forward, or NULL. */
-    const char *files, *writable; /* See struct mirrored. */
-    const char *group;            /* The service needs this group; or NULL. */
+    const char *group;   /* The service needs this group; or NULL. */
+    const char *capabilities; /* `program` must pass these on; or NULL. */
 };
 
-/* Returns NULL if a command cannot be run through `program`. */
+/* Returns a [Service] section, or NULL if a command cannot be run through
+ * `program`. */
 char *drop_in_text(const struct drop_in *d);
+
+/* Returns true if the drop-in `text` was made for other `lines`, and that
+ * matters. */
+bool drop_in_is_outdated(const char *text, const char *lines);
 
 #endif

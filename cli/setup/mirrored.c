@@ -1,69 +1,47 @@
 #include "cli/setup/mirrored.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/local_files.h"
 #include "cli/files.h"
-#include "cli/setup/node_service.h"
-#include "cli/setup/settings.h"
 #include "mirror/files_db.h"
 #include "mirror/tree.h"
-
-static bool append_flag(struct mirrored *m, const char *name, const char *value)
-{
-    char *before = m->flags;
-
-    m->flags = system_format("%s%s %s ", before ? before : "", name, value);
-    free(before);
-    return system_is_plain(value) ||
-           system_fail("%s %s: use no spaces, quotes or any of #$%%;\\", name,
-                       value);
-}
-
-/* A node replicates nothing beside a single connected file, so the files
- * database then goes to its -db-dir. */
-static bool place_database(struct mirrored *m, const struct connection *c,
-                           const char *settings)
-{
-    if (m->options.count == 0 || connection_is_directory(c) ||
-        connection_is_below_top(c, settings)) {
-        return true;
-    }
-    m->writable = settings_get(settings, "db-dir", "");
-    if (m->writable == NULL) {
-        return system_fail("-files needs a node with db-dir %s",
-                           node_service_node()->databases);
-    }
-    snprintf(m->options.files_db, sizeof m->options.files_db,
-             "%s/%s" MIRROR_DB_SUFFIX, m->writable, c->name);
-    return append_flag(m, MIRROR_FLAG_DB, m->options.files_db);
-}
+#include "vfs/shared/path.h"
 
 bool mirrored_parse(struct mirrored *m, const struct mirror_flags *flags,
-                    const struct connection *c, const char *role,
-                    const char *settings)
+                    const char *role, const char *files_db,
+                    struct mirror_flags *out)
 {
     const struct mirror_root *root = m->options.roots;
     struct failure failure = {0};
-    bool done = mirror_options_parse(&m->options, c->singleton ? role : NULL,
-                                     flags, &failure) ||
-                system_fail("%s", failure.why);
 
-    for (unsigned i = 0; done && i < flags->count; i++) {
-        const char *value = flags->list[i].value;
-        char absolute[sizeof *root];
+    if (!mirror_options_parse(&m->options, role, flags, &failure)) {
+        return system_fail("%s", failure.why);
+    }
+    for (unsigned i = 0; i < flags->count; i++) {
+        const char *name = flags->list[i].name, *value = flags->list[i].value;
 
-        if (strcmp(flags->list[i].name, MIRROR_FLAG_FILES) == 0) {
-            snprintf(absolute, sizeof absolute, "%s=%s", root->name,
-                     root->path);
-            value = root->is_named ? absolute : root->path;
+        if (strcmp(name, MIRROR_FLAG_FILES) == 0) {
+            value = root->is_named
+                        ? kept_format("%s=%s", root->name, root->path)
+                        : root->path;
             root++;
         }
-        done = append_flag(m, flags->list[i].name, value);
+        if (strcmp(name, MIRROR_FLAG_DB) != 0) {
+            mirror_flags_add(out, name, value);
+        }
     }
-    return done && place_database(m, c, settings);
+    if (flags->count > 0) {
+        snprintf(m->options.files_db, sizeof m->options.files_db, "%s",
+                 files_db);
+        mirror_flags_add(out, MIRROR_FLAG_DB, files_db);
+    }
+    return true;
 }
 
 struct lookup {
@@ -92,20 +70,51 @@ static bool has_file(const struct mirror_root *root, const char *name)
     return system_exists(path);
 }
 
-bool mirrored_check(struct mirrored *m, const struct placement *p,
-                    bool its_rows)
+/* If the directory has no other database, those files are its databases. */
+void mirrored_spare_uploads(struct mirrored *m, struct hosting *h)
 {
-    const char *path = m->options.files_db;
-    char parked[2 * PATH_MAX];
+    for (struct hosted_path *p = h->paths; p < h->paths + h->count; p++) {
+        struct placement trial = p->placement;
 
-    if (m->options.count > 0 && p->is_directory) {
-        snprintf(parked, sizeof parked, "%s%s", p->parked, strrchr(path, '/'));
-        path = system_exists(parked) ? parked : path;
+        for (unsigned i = 0; p->is_new && i < m->options.count; i++) {
+            const char *root = kept(path_resolve(m->options.roots[i].path));
+
+            if (root != NULL && strcmp(root, p->path.path) != 0 &&
+                app_path_is_below(root, p->path.path)) {
+                list_add(&trial.mirrored, root);
+            }
+        }
+        if (trial.mirrored.count > 0 &&
+            (placement_has_local(&trial) || placement_has_parked(&trial))) {
+            p->placement = trial;
+            list_add_all(&m->spared, &trial.mirrored);
+        }
     }
+}
+
+/* Returns the path at which the node has the files database now. */
+static const char *find_database(const struct mirrored *m,
+                                 const struct hosting *h)
+{
+    for (unsigned i = 0; i < h->count; i++) {
+        const struct placement *p = &h->paths[i].placement;
+
+        if (strcmp(p->local, m->options.files_db) == 0 &&
+            (h->paths[i].is_new || system_exists(p->parked))) {
+            return p->parked;
+        }
+    }
+    return m->options.files_db;
+}
+
+bool mirrored_check(struct mirrored *m, const struct hosting *h, bool its_rows)
+{
+    const char *path = find_database(m, h);
+
     for (unsigned i = 0; i < m->options.count; i++) {
         const struct mirror_root *root = &m->options.roots[i];
 
-        m->imports[i] = !system_call_as(&p->user, has_directory,
+        m->imports[i] = !system_call_as(&h->user, has_directory,
                                         &(struct lookup){path, root->name});
         if (m->imports[i] && !its_rows && !has_file(root, TREE_IMPORT)) {
             return system_fail(
@@ -122,10 +131,8 @@ bool mirrored_check(struct mirrored *m, const struct placement *p,
         if (!m->imports[i] && its_rows && !local_files_has_mark(root->path)) {
             return system_fail(
                 "the cluster already has files for %s, which would replace "
-                "this "
-                "host's. To use this host's, stop the service on all hosts, "
-                "and "
-                "run marmot drop %s first",
+                "this host's. To use this host's, stop the application with "
+                "marmot stop, and run marmot drop %s first",
                 root->path, path);
         }
     }
@@ -144,12 +151,28 @@ static bool set_request(void *arg)
     return files_request_import(r->path, r->requested);
 }
 
+static bool mark(void *path)
+{
+    int fd = open(path, O_DIRECTORY | O_CLOEXEC);
+
+    if (fd < 0) {
+        return system_fail("cannot open %s: %s", (char *)path, strerror(errno));
+    }
+    local_files_mark_mirrored(fd);
+    close(fd);
+    return true;
+}
+
 bool mirrored_request(struct mirrored *m, const struct account *user,
                       bool requested)
 {
     for (unsigned i = 0; i < m->options.count; i++) {
         struct request r = {m->options.roots[i].path, requested};
 
+        if (requested && !system_exists(r.path) &&
+            !system_make_directory(r.path, user, 0750)) {
+            return false;
+        }
         if (!m->imports[i]) {
             continue;
         }
@@ -159,6 +182,12 @@ bool mirrored_request(struct mirrored *m, const struct account *user,
                    system_is_dry_run() ? "Would create" : "Creating", r.path);
         }
         if (!system_is_dry_run() && !system_call_as(user, set_request, &r)) {
+            return false;
+        }
+    }
+    for (unsigned i = 0; requested && i < m->spared.count; i++) {
+        if (!system_is_dry_run() &&
+            !system_call_as(user, mark, (void *)m->spared.items[i])) {
             return false;
         }
     }

@@ -3,28 +3,31 @@
 #ifndef CLI_SETUP_MIRRORED_H
 #define CLI_SETUP_MIRRORED_H
 
-#include "cli/setup/placement.h"
+#include "cli/setup/hosting.h"
 #include "mirror/options.h"
 
 struct mirrored {
     struct mirror_options options;
-    /* The caller frees these two, which may be NULL. */
-    char *flags;    /* marmot run gets these words, each with a final space. */
-    char *writable; /* The service must be able to write in this directory. */
     bool imports[MIRROR_DIRECTORIES_MAX];
+    struct list spared; /* The node must not import their SQLite files. */
 };
 
-/* Checks the flags. `role` is the path of the singleton's database. */
+/* Checks the flags, and writes them to `out` with absolute paths and with
+ * `files_db`. `role` is the path of a singleton's database, or NULL. */
 bool mirrored_parse(struct mirrored *m, const struct mirror_flags *flags,
-                    const struct connection *c, const char *role,
-                    const char *settings);
+                    const char *role, const char *files_db,
+                    struct mirror_flags *out);
+
+/* Makes a new directory of databases leave the SQLite files in the mirrored
+ * directories below it alone. */
+void mirrored_spare_uploads(struct mirrored *m, struct hosting *h);
 
 /* Finds the directories that the cluster lacks. Fails unless this host may
  * supply them, which is the case if the cluster takes `its_rows` too. */
-bool mirrored_check(struct mirrored *m, const struct placement *p,
-                    bool its_rows);
+bool mirrored_check(struct mirrored *m, const struct hosting *h, bool its_rows);
 
-/* Requests those imports, or withdraws the requests, as the service's user. */
+/* Creates the missing directories and requests those imports, or withdraws the
+ * requests. `user` runs the mirror. */
 bool mirrored_request(struct mirrored *m, const struct account *user,
                       bool requested);
 

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <fts.h>
 #include <glob.h>
 #include <sqlite3.h>
@@ -13,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/local_files.h"
 #include "base/new_file.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
@@ -20,12 +20,10 @@
 #include "cli/internal.h"
 #include "cli/setup/install.h"
 #include "cli/setup/node_service.h"
-#include "cli/setup/settings.h"
 #include "vfs/file/folder_names.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/rights.h"
-#include "wire/mirror_control.h"
 
 #define NAME_BYTES (2 * PATH_MAX + 128)
 /* The node ignores a file with this suffix. */
@@ -35,26 +33,46 @@
 static const char *const parts[] = {"", SIDECAR_WAL, SIDECAR_JOURNAL};
 #define PARTS (sizeof parts / sizeof *parts)
 
-void placement_init(struct placement *p, const struct connection *c,
+/* The copy of a file is still in the node's own directory if a command was
+ * interrupted after it had changed -db-dir. */
+static const char *parked_path(struct app_path path, const char *settings)
+{
+    const char *databases = node_service_node()->databases, *own, *file;
+    char decoded[FOLDER_FILE_BYTES];
+
+    if (path.name == NULL) {
+        return databases;
+    }
+    file = folder_names_decode(path.name, decoded) ? decoded : path.name;
+    own = kept_format("%s/%s", databases, file);
+    return system_exists(own)
+               ? own
+               : kept_format("%s/%s", app_path_top(settings), file);
+}
+
+void placement_init(struct placement *p, struct app_path path,
                     const char *settings, const struct account *user)
 {
-    char *top = settings_get(settings, "db-dir", "");
-    char file[FOLDER_FILE_BYTES], saved[PATH_MAX];
+    char saved[PATH_MAX];
 
-    *p = (struct placement){.user = *user,
-                            .is_directory = connection_is_directory(c)};
-    snprintf(p->local, sizeof p->local, "%s", c->path);
-    if (p->is_directory) {
-        snprintf(p->parked, sizeof p->parked, "%s",
-                 node_service_node()->databases);
-    } else {
-        snprintf(p->parked, sizeof p->parked, "%s/%s",
-                 top != NULL ? top : node_service_node()->databases,
-                 folder_names_decode(c->name, file) ? file : c->name);
-    }
     (void)saved_file_name("", SAVED_REPLACED, 1, saved);
-    snprintf(p->saved, sizeof p->saved, "%.60s", saved);
-    free(top);
+    *p = (struct placement){.user = *user,
+                            .is_directory = path.name == NULL,
+                            .local = path.path,
+                            .parked = parked_path(path, settings),
+                            .saved = kept_format("%s", saved)};
+}
+
+void placement_exclude(struct placement *p, const char *settings)
+{
+    struct list files = app_path_files(settings);
+
+    for (unsigned i = 0; p->is_directory && i < files.count; i++) {
+        struct app_path file = app_path_parse(files.items[i]);
+
+        list_add(&p->excluded, file.path);
+        list_add(&p->excluded, parked_path(file, settings));
+    }
 }
 
 /* ---- walking ------------------------------------------------------------- */
@@ -83,6 +101,17 @@ struct walk {
     visit_cb *visit;
 };
 
+static bool is_upload(const struct placement *p, const char *local,
+                      const char *parked)
+{
+    for (unsigned i = 0; i < p->mirrored.count; i++) {
+        if (app_path_is_below(local, p->mirrored.items[i])) {
+            return !is_database(parked);
+        }
+    }
+    return false;
+}
+
 static bool visit_file(const struct walk *w, const char *path)
 {
     size_t len = strlen(path), suffix = strlen(w->suffix), top = strlen(w->top);
@@ -100,7 +129,9 @@ static bool visit_file(const struct walk *w, const char *path)
     return (rest > 0 &&
             folder_names_classify(local + strlen(w->placement->local) + 1) !=
                 FOLDER_FILE_DATABASE) ||
-           !is_database(path) || w->visit(w->placement, local, parked);
+           list_has(&w->placement->excluded, path) || !is_database(path) ||
+           is_upload(w->placement, local, parked) ||
+           w->visit(w->placement, local, parked);
 }
 
 static bool walk(void *arg)
@@ -147,45 +178,6 @@ bool placement_has_local(struct placement *p)
 bool placement_has_parked(struct placement *p)
 {
     return strcmp(p->local, p->parked) != 0 && !each(p, p->parked, end_walk);
-}
-
-/* In an application's directory, only its name tells a parked database from the
- * application's own: srv-shop-shop.db begins with a directory of the root. */
-static bool is_parked(const char *path)
-{
-    const char *file = strrchr(path, '/') + 1;
-    size_t len = strcspn(file, "-");
-    char first[PATH_MAX];
-
-    snprintf(first, sizeof first, "/%.*s", (int)len, file);
-    return fnmatch("*" MIRROR_DB_SUFFIX, file, 0) != 0 &&
-           (strncmp(path, node_service_node()->databases,
-                    strlen(node_service_node()->databases)) == 0 ||
-            (file[len] == '-' && system_exists(first)));
-}
-
-bool placement_find_unconnected(const struct placement *p,
-                                char name[DB_NAME_MAX + 1])
-{
-    char *all = system_format(
-        "%.*s/*", (int)(strrchr(p->parked, '/') - p->parked), p->parked);
-    char *namesakes = system_format("%s-%s", all, strrchr(p->local, '/') + 1);
-    glob_t found = {0};
-    bool has = false;
-
-    (void)glob(all, 0, NULL, &found);
-    for (size_t i = 0; i < found.gl_pathc; i++) {
-        const char *path = found.gl_pathv[i];
-
-        if (fnmatch(namesakes, path, 0) == 0 || (!has && is_parked(path))) {
-            has |= is_database(path) &&
-                   folder_names_encode(strrchr(path, '/') + 1, name);
-        }
-    }
-    globfree(&found);
-    free(namesakes);
-    free(all);
-    return has;
 }
 
 static bool may_write(const struct placement *p, const char *local,
@@ -460,16 +452,30 @@ static bool unpark(const struct placement *p, const char *local,
     return true;
 }
 
+/* The file of a database without pages has no header. */
+static bool remove_empty(void *arg)
+{
+    const char *path = arg;
+    struct stat st;
+
+    if (lstat(path, &st) == 0 && S_ISREG(st.st_mode) && st.st_size == 0) {
+        remove_database(path);
+    }
+    return true;
+}
+
 bool placement_unpark(struct placement *p)
 {
-    return each(p, p->parked, unpark);
+    return each(p, p->parked, unpark) &&
+           (p->is_directory || system_is_dry_run() ||
+            system_call_as(&p->user, remove_empty, (void *)p->parked));
 }
 
 static bool park(const struct placement *p, const char *local,
                  const char *parked)
 {
-    (void)p;
-    return !announce(system_is_dry_run() ? "Would copy" : "Copying", local,
+    return (p->is_directory && local_files_is_upload(local)) ||
+           !announce(system_is_dry_run() ? "Would copy" : "Copying", local,
                      parked) ||
            copy(local, parked);
 }
@@ -502,5 +508,5 @@ static bool delete_local(const struct placement *p, const char *local,
 
 bool placement_delete_local(struct placement *p)
 {
-    return each(p, p->local, delete_local);
+    return system_is_dry_run() || each(p, p->local, delete_local);
 }

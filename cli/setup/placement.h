@@ -8,33 +8,33 @@
 #ifndef CLI_SETUP_PLACEMENT_H
 #define CLI_SETUP_PLACEMENT_H
 
-#include <limits.h>
 #include <stdbool.h>
 
-#include "cli/setup/connection.h"
+#include "cli/setup/app_path.h"
 #include "cli/setup/system.h"
 
 struct placement {
     struct account user;
     bool is_directory;
-    char local[PATH_MAX], parked[PATH_MAX]; /* Both are files or directories. */
-    char saved[64]; /* This command gives saved copies this suffix. */
+    const char *local, *parked; /* Both are files, or both are directories. */
+    const char *saved; /* This command gives saved copies this suffix. */
+    /* A SQLite file in these directories is an upload unless it is parked. */
+    struct list mirrored;
+    struct list excluded; /* These files do not belong to the directory. */
     /* A local database that the cluster lacks is imported, and not saved. */
     bool imports;
 };
 
-void placement_init(struct placement *p, const struct connection *c,
+void placement_init(struct placement *p, struct app_path path,
                     const char *settings, const struct account *user);
+
+/* Excludes the databases that have a -db-path in `settings`. */
+void placement_exclude(struct placement *p, const char *settings);
 
 /* These three print nothing. */
 bool placement_has_local(struct placement *p);
 bool placement_has_parked(struct placement *p);
 bool placement_is_writable(struct placement *p);
-
-/* Finds a parked database that could be the same as the local one, preferably
- * one with the same file name. */
-bool placement_find_unconnected(const struct placement *p,
-                                char name[DB_NAME_MAX + 1]);
 
 /* Returns true if no local database has rows that differ from the cluster's. */
 bool placement_agrees(struct placement *p);

@@ -1,5 +1,7 @@
 #include "cli/setup/proof.h"
 
+#include <errno.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>
@@ -8,12 +10,15 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/environment.h"
 #include "base/interception.h"
 #include "cli/internal.h"
 #include "cli/library.h"
-#include "cli/setup/connection.h"
+#include "cli/setup/drop_in.h"
 #include "cli/setup/install.h"
 #include "cli/setup/node_service.h"
+#include "cli/setup/service.h"
+#include "cli/setup/unit.h"
 
 #define BUSY_MS 30000
 #define STEP_US 100000u
@@ -21,6 +26,11 @@
 /* The node finds a database in a subdirectory within this time. */
 #define SCAN_MS 15000u
 #define ARRIVAL_MS 3000u
+#define TEST_PREFIX "/run/systemd/system/marmot-test-"
+/* This stands for the VFS in a test that only starts. */
+#define NO_COMMIT "none"
+/* The test exits with this status if the service may not write the file. */
+#define NO_ACCESS 3
 
 /* ---- within the service -------------------------------------------------- */
 
@@ -57,6 +67,18 @@ int proof_commit(const char *vfs, const char *path)
     char why[PATH_MAX + 512];
     int status = 0;
 
+    if (getenv(ENVIRONMENT_FORMER_PRELOAD) == NULL) {
+        return cli_fail(
+            "the service would not load the library. Move LD_PRELOAD from its "
+            "EnvironmentFile= to Environment=, and do not unset it");
+    }
+    if (strcmp(vfs, NO_COMMIT) == 0) {
+        return 0;
+    }
+    if (access(path, R_OK | W_OK) != 0) {
+        cli_fail("cannot write %s: %s", path, strerror(errno));
+        return NO_ACCESS;
+    }
     setenv("MARMOT_LOG", "stderr", 1);
     if (strcmp(vfs, "marmot") == 0 &&
         !library_load_vfs(&loader, why, sizeof why)) {
@@ -129,7 +151,7 @@ static bool find_copies(const char *path, uint64_t txid, struct copies *out)
         const char *at = show_text(database, "path", room);
 
         found = strncmp(at, path, len) == 0 &&
-                (at[len] == '\0' || at[len] == '/') && system_is_plain(at) &&
+                (at[len] == '\0' || at[len] == '/') &&
                 !status_has_no_pages(database);
         if (found) {
             count_copies(database, txid, out);
@@ -164,7 +186,7 @@ static bool wait_for_copies(const char *path, struct copies *out)
     }
 }
 
-static void report(const struct connection *c, const struct copies *before)
+static void report(const char *service, const struct copies *before)
 {
     uint64_t end_ms = clock_ms() + ARRIVAL_MS;
     struct copies after = *before;
@@ -177,12 +199,12 @@ static void report(const struct connection *c, const struct copies *before)
         printf(
             "%s got the write lock of %s. No test commit was made, because "
             "its pages are encrypted or have checksums.\n",
-            c->unit.name, before->path);
+            service, before->path);
     } else {
         printf(
             "A test commit with the user and restrictions of %s reached %u "
             "host%s.\n",
-            c->unit.name, after.have_all, after.have_all == 1 ? "" : "s");
+            service, after.have_all, after.have_all == 1 ? "" : "s");
     }
     if (after.ready < after.hosts) {
         printf("Only %u of %u hosts have a copy now. See marmot status.\n",
@@ -190,53 +212,176 @@ static void report(const struct connection *c, const struct copies *before)
     }
 }
 
-/* ---- the test ------------------------------------------------------------ */
+/* ---- the copy of the service --------------------------------------------- */
 
-static bool start_test(const struct unit *u, const char *path, bool supervised)
+/* The copy lacks the settings that describe the service's own processes. */
+static bool describes_process(const char *line)
 {
-    const char *program = install_program();
-    bool filtered = supervised && interception_probe() != INTERCEPTION_MISSING;
-    char *text = system_format(
-        "# marmot connect removes this file after a test.\n"
-        "[Unit]\nStartLimitIntervalSec=0\n\n[Service]\n"
-        "Type=oneshot\nRestart=no\nRemainAfterExit=no\nTimeoutStartSec=90\n"
-        "StandardOutput=journal\nStandardError=journal\nSuccessExitStatus=\n"
-        "ExecCondition=\nExecStartPre=\nExecStartPost=\nExecStop=\n"
-        "ExecStopPost=\nExecStart=\n"
-        "ExecStart=%s%s%s connect -" PROOF_FLAG " %s %s\n",
-        supervised ? program : "", supervised ? " run -- " : "", program,
-        filtered ? "unix" : "marmot", path);
-    bool done = system_write(u->proof_drop_in, text) &&
-                system_reload_units(u->name) &&
-                system_run(NULL, WORDS("systemctl", "-q", "start", u->name));
+    static const char *const prefixes[] = {
+        "ExecSt",          "ExecCondition",
+        "ExecReload",      "Type=",
+        "ExitType",        "Restart",
+        "RemainAfterExit", "SuccessExitStatus",
+        "PIDFile",         "BusName",
+        "Watchdog",        "Timeout",
+        "RuntimeMaxSec",   "RuntimeRandomized",
+        "Standard",        "Sockets",
+        "FailureAction",   "StartLimit",
+        "OpenFile",        "TTY",
+        "LogNamespace"};
 
-    free(text);
-    /* systemd skips a unit whose conditions fail, and calls that success. */
-    if (done && unit_property_is(u, "ExecMainStartTimestampMonotonic", "0") &&
-        unit_property_is(u, "ConditionResult", "no") &&
-        !unit_property_is(u, "ConditionTimestampMonotonic", "0")) {
-        done = system_fail("a Condition of %s is not met", u->name);
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++) {
+        if (strncmp(line, prefixes[i], strlen(prefixes[i])) == 0) {
+            return true;
+        }
     }
-    return system_remove(u->proof_drop_in) && done;
+    return false;
 }
 
-bool proof_run(const struct connection *c, bool supervised)
+/* The copy has another name, so it needs the specifiers of the original. */
+static void print_setting(FILE *out, const char *line, const char *service)
 {
+    const char *stem = unit_stem(service);
+    const char *prefix = kept_format("%.*s", (int)strcspn(stem, "@"), stem);
+    const char *dash = strrchr(prefix, '-');
+    const char *values[] = {service, stem, prefix, dash ? dash + 1 : prefix};
+    static const char letters[] = "nNpj";
+
+    for (const char *at = line; *at != '\0'; at++) {
+        bool is_specifier = at[0] == '%' && at[1] != '\0';
+        const char *letter = is_specifier ? strchr(letters, at[1]) : NULL;
+
+        if (letter != NULL) {
+            fputs(values[letter - letters], out);
+        } else {
+            fwrite(at, 1, 1 + (size_t)is_specifier, out);
+        }
+        at += is_specifier;
+    }
+    fputc('\n', out);
+}
+
+static const char *copy_of(const struct service *s, const char *vfs,
+                           const char *path)
+{
+    char *rest = kept(drop_in_collect(s->lines, s->settings)), *text;
+    const char *program = install_program();
+    size_t size;
+    FILE *out = drop_in_open(&text, &size);
+
+    fputs("# marmot connect removes this file after a test.\n[Service]\n", out);
+    for (const char *line; (line = strsep(&rest, "\n")) != NULL;) {
+        if (!describes_process(line)) {
+            print_setting(out, line, s->name);
+        }
+    }
+    fprintf(out,
+            "Type=oneshot\nTimeoutStartSec=90\nRuntimeDirectoryPreserve=yes\n"
+            "ExecStart=%s%s%s connect -" PROOF_FLAG " %s %s\n",
+            s->is_wrapped ? program : "", s->is_wrapped ? " run -- " : "",
+            program, vfs, kept(drop_in_quote(path, true)));
+    fclose(out);
+    return kept(text);
+}
+
+/* This includes the copies that a killed command has left. */
+static void remove_copies(void)
+{
+    struct list names = {0};
+    glob_t found = {0};
+
+    (void)glob(TEST_PREFIX "*", 0, NULL, &found);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        list_add(&names,
+                 kept_format("%s", strrchr(found.gl_pathv[i], '/') + 1));
+        (void)unlink(found.gl_pathv[i]);
+    }
+    unit_reset_failed(&names);
+    globfree(&found);
+}
+
+enum outcome { PASSED, LACKS_ACCESS, FAILED };
+
+/* systemd loads a unit with a new name without a reload. *copy gets that name.
+ */
+static enum outcome run_copy(const struct service *s, const char *vfs,
+                             const char *path, const char **copy)
+{
+    static unsigned number;
+    const char *file =
+        kept_format(TEST_PREFIX "%d-%u%s", (int)getpid(), ++number,
+                    strchr(s->name, '@') ? strchr(s->name, '@') : ".service");
+    enum outcome outcome = FAILED;
+    const char *said;
+
+    *copy = strrchr(file, '/') + 1;
+    if (system_write_quietly(file, copy_of(s, vfs, path))) {
+        said = kept(system_ask(
+            NULL, WORDS("sh", "-c",
+                        "systemctl start \"$0\" 2>/dev/null; echo $?", *copy)));
+        if (said != NULL && strcmp(said, "0") == 0) {
+            outcome = PASSED;
+        } else if (atoi(unit_property(*copy, "ExecMainStatus")) == NO_ACCESS) {
+            outcome = LACKS_ACCESS;
+        }
+    }
+    remove_copies();
+    return outcome;
+}
+
+/* ---- the tests ----------------------------------------------------------- */
+
+bool proof_rehearse(const struct service *s)
+{
+    const char *copy;
+
+    if (system_is_dry_run() || run_copy(s, NO_COMMIT, "-", &copy) == PASSED) {
+        return true;
+    }
+    node_service_print_journal(copy);
+    return system_fail(
+        "Marmot cannot run with the user and restrictions of %s. Fix the cause "
+        "above",
+        s->name);
+}
+
+static const char *vfs_of(const struct service *s)
+{
+    return s->is_wrapped && interception_probe() != INTERCEPTION_MISSING
+               ? "unix"
+               : "marmot";
+}
+
+bool proof_run(const struct service *services, unsigned count, const char *path)
+{
+    const char *copy = NULL;
+    bool has_writer = false;
     struct copies before;
 
     if (system_is_dry_run()) {
-        printf("Would make a test commit as %s\n", c->unit.name);
+        printf("Would make a test commit to %s as each service\n", path);
         return true;
     }
-    if (!wait_for_copies(c->path, &before)) {
-        return false;
+    for (const struct service *s = services; s < services + count; s++) {
+        enum outcome outcome;
+
+        if (!wait_for_copies(path, &before)) {
+            return false;
+        }
+        outcome = run_copy(s, vfs_of(s), before.path, &copy);
+        if (outcome == PASSED) {
+            has_writer = true;
+            report(s->name, &before);
+        } else if (outcome == LACKS_ACCESS &&
+                   (has_writer || s + 1 < services + count)) {
+            printf("Note: %s is not allowed to write %s.\n", s->name,
+                   before.path);
+        } else {
+            node_service_print_journal(copy);
+            return system_fail(
+                "a test commit with the user and restrictions of %s has failed",
+                s->name);
+        }
     }
-    if (!start_test(&c->unit, before.path, supervised)) {
-        node_service_print_journal(c->unit.name);
-        return system_fail(
-            "a test commit with the user and restrictions of %s has failed",
-            c->unit.name);
-    }
-    report(c, &before);
     return true;
 }

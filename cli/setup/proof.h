@@ -1,22 +1,29 @@
-/* Proves that a service can commit. For one start, a drop-in replaces the
- * service's commands with a test commit, which therefore has the service's
- * user, environment and restrictions. */
+/* Proves that a service can commit. The test runs in a temporary copy of the
+ * unit, which has the service's user, environment and restrictions, but neither
+ * its commands nor its relations to other units. */
 #ifndef CLI_SETUP_PROOF_H
 #define CLI_SETUP_PROOF_H
 
 #include <stdbool.h>
 
-struct connection;
+struct service;
 
-/* The service runs: marmot connect -PROOF_FLAG VFS PATH */
+/* The copy runs: marmot connect -PROOF_FLAG VFS PATH */
 #define PROOF_FLAG "test-commit"
 
 /* Commits the unchanged user_version of the database through `vfs`. Returns an
  * exit status. */
 int proof_commit(const char *vfs, const char *path);
 
-/* Runs the test in the stopped service, through marmot run if `supervised` is
- * set. Prints the result, or the reason for false. */
-bool proof_run(const struct connection *c, bool supervised);
+/* The other functions print the reason for false. */
+
+/* Starts the copy without a commit, so the service may be running. systemd then
+ * sets up directories such as StateDirectory=, as it does at each start. */
+bool proof_rehearse(const struct service *s);
+
+/* Each service that may write a database at or below `path` commits to it, and
+ * one of them must. Prints the results. */
+bool proof_run(const struct service *services, unsigned count,
+               const char *path);
 
 #endif

@@ -8,7 +8,7 @@
 #include "cli/commands.h"
 #include "cli/internal.h"
 #include "cli/node_choice.h"
-#include "cli/setup/connection.h"
+#include "cli/setup/connected.h"
 #include "cli/setup/node_service.h"
 
 static bool is_unit(const char *word)
@@ -18,22 +18,8 @@ static bool is_unit(const char *word)
 
 static bool has_unit(const struct host_node *n, const char *word)
 {
-    size_t len = strlen(word);
-    unsigned count;
-    struct connection *all;
-    bool has = node_choice_has_application(n, word);
-
     node_service_select(n);
-    all = connection_list(NULL, &count);
-    for (unsigned i = 0; i < count; i++) {
-        const char *name = all[i].unit.name;
-
-        has =
-            has || (strncmp(name, word, len) == 0 &&
-                    (name[len] == '\0' || strcmp(name + len, ".service") == 0));
-    }
-    free(all);
-    return has;
+    return connected_find(connected_list(), word) != NULL;
 }
 
 /* Returns the first argument that belongs to `n`, or NULL. */

@@ -27,6 +27,11 @@ static bool is_alone(void)
                "and try again");
 }
 
+static bool changes_nothing(const struct call *c)
+{
+    return c->command->setup == setup_token || c->command->setup == setup_exec;
+}
+
 /* These commands create a node, or cover all nodes. */
 static bool selects_itself(const struct call *c)
 {
@@ -59,7 +64,7 @@ int setup_run(const struct call *c)
     environment_name("config", variable);
     unsetenv(variable);
     unsetenv("MARMOT_REQUIRE");
-    return (s->setup == setup_token || is_alone()) &&
+    return (changes_nothing(c) || is_alone()) &&
                    (selects_itself(c) || selection_make(c)) && s->setup(c)
                ? 0
                : 1;

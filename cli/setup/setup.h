@@ -4,6 +4,7 @@
  *   init.c          init, join, token
  *   connect.c       connect
  *   disconnect.c    disconnect
+ *   exec.c          exec
  *   upgrade.c       upgrade, uninstall
  *   token.c         what a new host needs to know
  *   peers.c         the listed hosts, and which of them this one is
@@ -12,16 +13,25 @@
  *   settings.c      the text of the node's configuration
  *   install.c       the files of a release
  *   node_service.c  the node's unit, and waiting for the node
- *   unit.c          an application's unit
- *   drop_in.c       the text that connects such a unit
- *   connection.c    the record of a connected unit
+ *   plan*.c         the application that connect is asked for
+ *   members.c       which units belong together
+ *   service.c       how a service gets Marmot
+ *   drop_in.c       the text that does so
+ *   edits.c         the files that connect writes
+ *   connected.c     the applications that are connected
+ *   unit.c          questions and commands to systemd
+ *   interruption.c  stopping units, and starting them again
+ *   variables.c     a service's environment
+ *   app_path.c      an application's path in the configuration
+ *   hosting.c       giving paths to the node, and taking them back
  *   placement.c     comparing and moving database files
  *   mirrored.c      the directories of -files
- *   proof.c         a test commit from within a unit
+ *   proof.c         a test commit from a copy of a unit
+ *   list.c          texts that last until the command exits
  *   system.c        files, programs and users
  *
- * A command keeps no journal. Each step is atomic and does nothing if its
- * result exists, so repeating an interrupted command completes it. */
+ * Each step is atomic and does nothing if its result exists, so repeating an
+ * interrupted command completes it. */
 #ifndef CLI_SETUP_SETUP_H
 #define CLI_SETUP_SETUP_H
 
@@ -37,6 +47,7 @@ bool setup_join(const struct call *c);
 bool setup_token(const struct call *c);
 bool setup_connect(const struct call *c);
 bool setup_disconnect(const struct call *c);
+bool setup_exec(const struct call *c);
 bool setup_upgrade(const struct call *c);
 bool setup_uninstall(const struct call *c);
 

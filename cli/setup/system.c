@@ -195,6 +195,13 @@ bool system_write_private(const char *path, const char *text,
     return write_file(path, text, 0400, owner);
 }
 
+bool system_write_quietly(const char *path, const char *text)
+{
+    int rv = dry_run ? 0 : replace(path, text, 0644, &(struct account){0});
+
+    return rv == 0 || system_fail("cannot write %s: %s", path, strerror(-rv));
+}
+
 bool system_remove(const char *path)
 {
     if (!system_exists(path)) {
@@ -251,6 +258,45 @@ bool system_find_account(const char *user, struct account *out)
     return true;
 }
 
+bool system_add_group(struct account *user, const char *group)
+{
+    const struct group *g = getgrnam(group);
+    uint64_t gid = g != NULL ? g->gr_gid : 0;
+
+    if (g == NULL && !flags_number(group, 0, UINT32_MAX, &gid)) {
+        return system_fail("/etc/group has no group %s", group);
+    }
+    for (unsigned i = 0; i < user->group_count; i++) {
+        if (user->groups[i] == gid) {
+            return true;
+        }
+    }
+    if (user->group_count == ACCOUNT_GROUPS_MAX) {
+        return system_fail(
+            "the units give %s more than %d groups. Add the user to some of "
+            "them in /etc/group instead",
+            user->name, ACCOUNT_GROUPS_MAX);
+    }
+    user->groups[user->group_count++] = (gid_t)gid;
+    return true;
+}
+
+bool system_become(const struct account *user)
+{
+    gid_t *all = must_alloc((NGROUPS_MAX + ACCOUNT_GROUPS_MAX) * sizeof *all);
+    int count = NGROUPS_MAX;
+    bool done = getgrouplist(user->name, user->gid, all, &count) >= 0;
+
+    for (unsigned i = 0; done && i < user->group_count; i++) {
+        all[count++] = user->groups[i];
+    }
+    done = (done && setgroups((size_t)count, all) == 0 &&
+            setgid(user->gid) == 0 && setuid(user->uid) == 0) ||
+           system_fail("cannot become %s: %s", user->name, strerror(errno));
+    free(all);
+    return done;
+}
+
 /* The child dies with its parent, so that it cannot race with a repetition of
  * the command. */
 static pid_t fork_as(const struct account *user)
@@ -262,10 +308,8 @@ static pid_t fork_as(const struct account *user)
     if (pid != 0) {
         return pid;
     }
-    if (user != NULL &&
-        (initgroups(user->name, user->gid) != 0 || setgid(user->gid) != 0 ||
-         setuid(user->uid) != 0 || chdir("/") != 0)) {
-        _exit(cli_fail("cannot become %s: %s", user->name, strerror(errno)));
+    if (user != NULL && (!system_become(user) || chdir("/") != 0)) {
+        _exit(1);
     }
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     return 0;

@@ -11,10 +11,15 @@
 /* The arguments of a program, as an array that ends with NULL. */
 #define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
 
+#define ACCOUNT_GROUPS_MAX 30
+
 struct account {
     char name[64];
     uid_t uid;
     gid_t gid;
+    /* A unit gives the user these groups besides those in /etc/group. */
+    gid_t groups[ACCOUNT_GROUPS_MAX];
+    unsigned group_count;
 };
 
 void system_begin_dry_run(void);
@@ -44,6 +49,9 @@ bool system_write_secret(const char *path, const char *text, gid_t group);
 bool system_write_private(const char *path, const char *text,
                           const struct account *owner);
 
+/* This is for a temporary file, and does nothing in a dry run. */
+bool system_write_quietly(const char *path, const char *text);
+
 /* Removes a file or an empty directory, if it exists. */
 bool system_remove(const char *path);
 
@@ -54,6 +62,12 @@ bool system_make_directory(const char *path, const struct account *owner,
 
 /* `user` is a name or a number. Prints nothing. */
 bool system_find_account(const char *user, struct account *out);
+
+/* Adds a group, which is a name or a number, to user->groups. */
+bool system_add_group(struct account *user, const char *group);
+
+/* Gives this process the identity of `user`. */
+bool system_become(const struct account *user);
 
 /* Runs a program that changes the host, as `user` unless that is NULL. */
 bool system_run(const struct account *user, const char *const argv[]);

@@ -1,320 +1,159 @@
 #include "cli/setup/unit.h"
 
-#include <jansson.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "base/interception.h"
 #include "base/out_of_memory.h"
-#include "base/program_file.h"
-#include "cli/library.h"
 #include "cli/setup/drop_in.h"
-#include "cli/setup/install.h"
-#include "cli/setup/node_service.h"
 
-#define SUFFIX ".service"
-/* A program that cannot use its database usually exits within this time. */
-#define SETTLE_S 2u
-
-static bool ends_with(const char *word, const char *suffix)
+bool unit_is(const char *unit, const char *suffix)
 {
-    const char *dot = strrchr(word, '.');
+    const char *dot = strrchr(unit, '.');
 
     return dot != NULL && strcmp(dot, suffix) == 0;
 }
 
-bool unit_init(struct unit *u, const char *word)
+const char *unit_with_suffix(const char *word)
 {
-    size_t len = strlen(word);
-    bool has_suffix = ends_with(word, SUFFIX);
-
-    if (!system_is_plain(word) || strpbrk(word, "/*?[") != NULL ||
-        len + sizeof SUFFIX > sizeof u->name) {
-        return system_fail("%s is not the name of a systemd service", word);
-    }
-    if (ends_with(word, ".timer") || ends_with(word, ".socket")) {
-        return system_fail("name the service that %s starts", word);
-    }
-    snprintf(u->name, sizeof u->name, "%s%s", word, has_suffix ? "" : SUFFIX);
-    snprintf(u->drop_in, sizeof u->drop_in,
-             "/etc/systemd/system/%s.d/zz-marmot.conf", u->name);
-    snprintf(u->proof_drop_in, sizeof u->proof_drop_in,
-             "/run/systemd/system/%s.d/zzz-marmot-test.conf", u->name);
-    return node_service_has_systemd() ||
-           system_fail(
-               "this host has no systemd. Start the application with marmot "
-               "run -- PROGRAM instead");
+    return unit_is(word, ".service") || unit_is(word, ".timer") ||
+                   unit_is(word, ".socket")
+               ? word
+               : kept_format("%s.service", word);
 }
 
-static char *property_of(const char *unit, const char *name)
+const char *unit_stem(const char *unit)
+{
+    return kept_format("%.*s", (int)(strrchr(unit, '.') - unit), unit);
+}
+
+static char *ask(const char *unit, const char *name)
 {
     char *value = system_ask(
-        NULL, WORDS("systemctl", "show", "--value", "-p", name, unit));
+        NULL, WORDS("systemctl", "show", "--value", "-p", name, "--", unit));
 
     return value != NULL ? value : must_alloc(1);
 }
 
-static bool has_value(const char *unit, const char *name, const char *value)
+const char *unit_property(const char *unit, const char *name)
 {
-    char *actual = property_of(unit, name);
-    bool is = strcmp(actual, value) == 0;
+    char *value = ask(unit, name);
 
-    free(actual);
-    return is;
+    (void)kept(value);
+    return value;
 }
 
-char *unit_property(const struct unit *u, const char *name)
+bool unit_property_is(const char *unit, const char *name, const char *value)
 {
-    return property_of(u->name, name);
+    return strcmp(unit_property(unit, name), value) == 0;
 }
 
-bool unit_property_is(const struct unit *u, const char *name, const char *value)
+/* systemctl quotes a word that has a backslash, and doubles the backslash. */
+static char *next_word(char **rest)
 {
-    return has_value(u->name, name, value);
-}
+    char *word = strsep(rest, " \n"), *end = word;
 
-/* ---- examining ----------------------------------------------------------- */
-
-static bool check_kind(const struct unit *u, bool singleton)
-{
-    if (strcmp(u->name, node_service_node()->unit) == 0) {
-        return system_fail("name the application's service, not the node's");
+    if (word == NULL || word[0] != '"') {
+        return word;
     }
-    if (!unit_property_is(u, "LoadState", "loaded")) {
-        return system_fail(
-            "systemd cannot load %s. Check the name, and install the "
-            "application on this host first",
-            u->name);
+    for (const char *at = word + 1; *at != '"' && *at != '\0'; at++) {
+        at += at[0] == '\\' && at[1] != '\0';
+        *end++ = *at;
     }
-    if (unit_property_is(u, "DynamicUser", "yes")) {
-        return system_fail(
-            "%1$s has DynamicUser=yes, so it shares no user with the node. Run "
-            "systemctl edit %1$s, set DynamicUser=no and User= to the node's "
-            "user under [Service], and restart it. Then try again",
-            u->name);
-    }
-    if (singleton && (unit_property_is(u, "Type", "forking") ||
-                      unit_property_is(u, "Type", "oneshot"))) {
-        return system_fail(
-            "a singleton must stay in the foreground. Give %s Type=simple, and "
-            "a command that does not detach",
-            u->name);
-    }
-    return true;
+    *end = '\0';
+    return word;
 }
 
-static void first_program(const struct unit *u, char out[PATH_MAX])
+struct list unit_words(const char *unit, const char *names)
 {
-    char *lines = unit_lines(u), *command = drop_in_values(lines, "ExecStart");
-    const char *program = command + strspn(command, "-:+!@\"'");
+    char *rest = kept(ask(unit, names));
+    struct list words = {0};
 
-    snprintf(out, PATH_MAX, "%.*s", (int)strcspn(program, " \t\n\"'"), program);
-    free(command);
-    free(lines);
-}
-
-static bool check_kernel(const struct unit *u)
-{
-    char program[PATH_MAX], path[PATH_MAX], library[PATH_MAX];
-    const char *why;
-
-    if (interception_probe() != INTERCEPTION_MISSING) {
-        return true;
+    for (const char *word; (word = next_word(&rest)) != NULL;) {
+        if (word[0] != '\0') {
+            list_add(&words, word);
+        }
     }
-    if (!install_library(library)) {
-        return false;
-    }
-    first_program(u, program);
-    why = program_file_find(program, path)
-              ? program_file_needs_filter(path, library)
-              : NULL;
-    return why == NULL ||
-           system_fail("cannot connect %s: %s %s. " PROGRAM_FILE_REMEDY,
-                       u->name, path, why);
+    return words;
 }
 
-bool unit_check(const struct unit *u, bool singleton, struct account *user)
+bool unit_is_active(const char *unit)
 {
-    char *name = unit_property(u, "User");
-    bool fits = check_kind(u, singleton) && check_kernel(u) &&
-                (system_find_account(name[0] != '\0' ? name : "root", user) ||
-                 system_fail("/etc/passwd has no user %s, as which %s runs",
-                             name, u->name));
+    const char *state = unit_property(unit, "ActiveState");
 
-    free(name);
-    return fits;
+    return strcmp(state, "active") == 0 || strcmp(state, "activating") == 0 ||
+           strcmp(state, "reloading") == 0;
 }
 
-char *unit_lines(const struct unit *u)
+bool unit_is_enabled(const char *unit)
 {
-    char *main = unit_property(u, "FragmentPath");
-    char *others = unit_property(u, "DropInPaths");
-    char *paths = system_format("%s %s", main, others), *rest = paths;
-    char *lines = must_alloc(1);
+    return unit_property_is(unit, "UnitFileState", "enabled");
+}
 
-    for (const char *path; (path = strsep(&rest, " ")) != NULL;) {
-        char *text =
-            strcmp(path, u->drop_in) != 0 && strcmp(path, u->proof_drop_in) != 0
-                ? system_read_text(path)
-                : NULL;
+/* Returns NULL if systemd names no file of the service that can be read. */
+static char *read_lines(const char *service)
+{
+    char *main = ask(service, "FragmentPath");
+    char *others = ask(service, "DropInPaths"), *rest = others;
+    char *own = system_format(UNIT_DROP_IN_FORMAT, service);
+    char *text = system_read_text(main);
+    char *lines = text != NULL ? drop_in_collect("", text) : NULL;
 
+    for (const char *path;
+         lines != NULL && (path = next_word(&rest)) != NULL;) {
+        free(text);
+        text = strcmp(path, own) != 0 ? system_read_text(path) : NULL;
         if (text != NULL) {
             char *more = drop_in_collect(lines, text);
 
             free(lines);
             lines = more;
         }
-        free(text);
     }
-    free(paths);
+    free(text);
+    free(own);
     free(others);
     free(main);
     return lines;
 }
 
-/* The doctor runs an interpreter to ask for its modules, so not as root. */
-static bool doctor_approves(const char *program, const struct account *user)
+const char *unit_lines(const char *service)
 {
-    char *text = system_ask(
-        user, WORDS(install_program(), "doctor", "-json", "--", program));
-    json_t *report = text != NULL ? json_loads(text, 0, NULL) : NULL;
-    const char *verdict = json_string_value(json_object_get(report, "verdict"));
-    bool approves = verdict != NULL && strcmp(verdict, "works") == 0 &&
-                    json_is_false(json_object_get(report, "needs_run"));
+    const char *lines = kept(read_lines(service));
 
-    json_decref(report);
+    return lines != NULL ? lines : "";
+}
+
+bool unit_is_outdated(const char *service)
+{
+    char *path = system_format(UNIT_DROP_IN_FORMAT, service);
+    char *text = system_read_text(path);
+    char *lines = text != NULL ? read_lines(service) : NULL;
+    bool outdated = lines != NULL && drop_in_is_outdated(text, lines);
+
+    free(lines);
     free(text);
-    return approves;
-}
-
-bool unit_needs_only_library(const struct unit *u, const struct account *user)
-{
-    char program[PATH_MAX];
-
-    first_program(u, program);
-    return doctor_approves(program, user);
-}
-
-/* ---- stopping and starting ----------------------------------------------- */
-
-static bool is_enabled(const char *unit)
-{
-    return has_value(unit, "UnitFileState", "enabled");
-}
-
-/* A trigger that is not enabled starts only if the service depends on it. */
-static bool tell_triggers(const struct unit *u, const char *verb)
-{
-    char *triggers = unit_property(u, "TriggeredBy"), *rest = triggers;
-    bool done = true;
-
-    for (const char *one; done && (one = strsep(&rest, " ")) != NULL;) {
-        if (one[0] != '\0' && (strcmp(verb, "stop") == 0 || is_enabled(one))) {
-            done = system_run(NULL, WORDS("systemctl", verb, one));
-        }
-    }
-    free(triggers);
-    return done;
-}
-
-bool unit_stop(const struct unit *u)
-{
-    if (unit_property_is(u, "LoadState", "not-found")) {
-        return true;
-    }
-    if (!system_is_dry_run() &&
-        !unit_property_is(u, "ActiveState", "inactive")) {
-        printf("Stopping %s.\n", u->name);
-    }
-    return tell_triggers(u, "stop") &&
-           system_run(NULL, WORDS("systemctl", "stop", u->name));
-}
-
-bool unit_disable(const struct unit *u)
-{
-    char *triggers = unit_property(u, "TriggeredBy");
-    char *all = system_format("%s %s", triggers, u->name), *rest = all;
-    bool done = true;
-
-    for (const char *one; done && (one = strsep(&rest, " ")) != NULL;) {
-        if (one[0] != '\0' && is_enabled(one)) {
-            printf("%s %s.\n",
-                   system_is_dry_run() ? "Would disable" : "Disabling", one);
-            done = system_run(NULL, WORDS("systemctl", "-q", "disable", one));
-        }
-    }
-    free(all);
-    free(triggers);
-    return done;
-}
-
-bool unit_start(const struct unit *u)
-{
-    return system_reload_units(u->name) && tell_triggers(u, "start") &&
-           (unit_property_is(u, "Type", "oneshot") ||
-            system_run(NULL, WORDS("systemctl", "start", u->name)));
-}
-
-static bool has_loaded_library(const char *pid)
-{
-    char *path = system_format("/proc/%s/maps", pid), *line = NULL;
-    FILE *maps = fopen(path, "re");
-    bool loaded = false;
-    size_t size = 0;
-
-    while (maps != NULL && !loaded && getline(&line, &size, maps) > 0) {
-        loaded = strstr(line, "/" LIBRARY_PRELOAD) != NULL;
-    }
-    if (maps != NULL) {
-        fclose(maps);
-    }
-    free(line);
     free(path);
-    return loaded;
+    return outdated;
 }
 
-bool unit_stays_up(const struct unit *u, bool has_library)
+bool unit_command(const char *words, const struct list *units)
 {
-    bool up;
-    char *pid;
+    struct list argv = {0};
 
-    if (system_is_dry_run() || unit_property_is(u, "Type", "oneshot")) {
-        return true;
-    }
-    pid = unit_property(u, "MainPID");
-    sleep(SETTLE_S);
-    up = unit_property_is(u, "ActiveState", "active") &&
-         unit_property_is(u, "MainPID", pid);
-    if (!up) {
-        system_fail("%s does not keep running with Marmot", u->name);
-    } else if (has_library && strcmp(pid, "0") != 0 &&
-               !has_loaded_library(pid)) {
-        up = system_fail(
-            "%s has not loaded the library. Remove LD_PRELOAD from its "
-            "EnvironmentFile or UnsetEnvironment, and try again",
-            u->name);
-    }
-    free(pid);
-    return up;
+    list_add(&argv, "systemctl");
+    list_add_split(&argv, words, " ");
+    list_add_all(&argv, units);
+    return units->count == 0 || system_run(NULL, argv.items);
 }
 
-static bool remove_with_directory(const char *path)
+/* The command fails for a unit that systemd has unloaded. */
+void unit_reset_failed(const struct list *units)
 {
-    char *directory =
-        system_format("%.*s", (int)(strrchr(path, '/') - path), path);
-    bool done = system_remove(path);
+    struct list argv = {0};
 
-    if (!system_is_dry_run()) {
-        (void)rmdir(directory);
+    list_add_split(&argv, "sh,-c,systemctl reset-failed \"$@\" 2>&1,-", ",");
+    list_add_all(&argv, units);
+    if (units->count > 0 && !system_is_dry_run()) {
+        free(system_ask(NULL, argv.items));
     }
-    free(directory);
-    return done;
-}
-
-bool unit_remove_drop_ins(const struct unit *u)
-{
-    return remove_with_directory(u->proof_drop_in) &&
-           remove_with_directory(u->drop_in);
 }

@@ -1,51 +1,48 @@
-/* An application's systemd service. A function that returns bool prints the
- * reason for false. */
+/* Asks systemd about a unit, and gives it commands. A unit is named with its
+ * suffix. Results last until the command exits (list.h). */
 #ifndef CLI_SETUP_UNIT_H
 #define CLI_SETUP_UNIT_H
 
-#include <limits.h>
 #include <stdbool.h>
 
-#include "cli/setup/system.h"
+#include "cli/setup/list.h"
 
-#define UNIT_NAME_BYTES 200
+#define UNIT_DIRECTORY "/etc/systemd/system"
+/* Drop-ins apply in the order of their names, and Marmot's must be last. */
+#define UNIT_DROP_IN_FORMAT UNIT_DIRECTORY "/%s.d/zz-marmot.conf"
 
-struct unit {
-    char name[UNIT_NAME_BYTES]; /* It ends in ".service". */
-    /* Drop-ins apply in the order of their names, and these must be last. */
-    char drop_in[PATH_MAX], proof_drop_in[PATH_MAX];
-};
+/* `suffix` begins with a dot. */
+bool unit_is(const char *unit, const char *suffix);
 
-/* `word` may lack ".service". The unit need not exist. */
-bool unit_init(struct unit *u, const char *word);
+/* Returns `word`, with ".service" unless it names a service, timer or socket.
+ */
+const char *unit_with_suffix(const char *word);
+const char *unit_stem(const char *unit);
 
-/* Returns the value of a property, which the caller frees. */
-char *unit_property(const struct unit *u, const char *name)
+const char *unit_property(const char *unit, const char *name)
     __attribute__((returns_nonnull));
-bool unit_property_is(const struct unit *u, const char *name,
-                      const char *value);
+bool unit_property_is(const char *unit, const char *name, const char *value);
 
-/* Checks that the service exists and can be connected, and finds its user. */
-bool unit_check(const struct unit *u, bool singleton, struct account *user);
+/* Returns the words of the properties in `names`, which commas separate. */
+struct list unit_words(const char *unit, const char *names);
 
-/* Returns the unit's own assignments, as drop_in_collect() does. */
-char *unit_lines(const struct unit *u);
+/* A unit that is starting, or waiting for its restart, counts as active. */
+bool unit_is_active(const char *unit);
+bool unit_is_enabled(const char *unit);
 
-/* Returns true if LD_PRELOAD alone is known to replicate the service. */
-bool unit_needs_only_library(const struct unit *u, const struct account *user);
+/* Returns the assignments of a service's own files, as drop_in_collect() does.
+ */
+const char *unit_lines(const char *service);
 
-/* These include the sockets, paths and timers that start the service. */
-bool unit_stop(const struct unit *u);
-bool unit_start(const struct unit *u);
+/* Returns true if the service has been edited in a way that its drop-in hides
+ * or does not cover. Unlike the other functions, this one keeps no memory. */
+bool unit_is_outdated(const char *service);
 
-/* Keeps the service and its triggers from starting at the next boot. */
-bool unit_disable(const struct unit *u);
+/* Runs systemctl for the units, if there are any. `words` are the command and
+ * its options. Prints the reason for false. */
+bool unit_command(const char *words, const struct list *units);
 
-/* Checks that the service keeps running, and with `has_library`, that its main
- * process has loaded the library. */
-bool unit_stays_up(const struct unit *u, bool has_library);
-
-/* Removes the drop-ins of marmot connect. */
-bool unit_remove_drop_ins(const struct unit *u);
+/* Forgets the failures of the units, which count towards their start limits. */
+void unit_reset_failed(const struct list *units);
 
 #endif

@@ -6,8 +6,8 @@
 #include "base/out_of_memory.h"
 #include "base/version.h"
 #include "cli/internal.h"
-#include "cli/setup/connection.h"
 #include "cli/setup/disconnect.h"
+#include "cli/setup/hosting.h"
 #include "cli/setup/install.h"
 #include "cli/setup/neighbours.h"
 #include "cli/setup/node_service.h"
@@ -172,15 +172,13 @@ bool setup_upgrade(const struct call *c)
 
 /* ---- uninstall ----------------------------------------------------------- */
 
-static bool stop_all(const struct connection *all, unsigned count)
+static bool stop_all(void)
 {
     if (!node_service_has_systemd()) {
         return true;
     }
-    for (unsigned i = 0; i < count; i++) {
-        if (!unit_stop(&all[i].unit)) {
-            return false;
-        }
+    if (!disconnect_stop_all()) {
+        return false;
     }
     node_service_try_to_catch_up();
     return node_service_stop() &&
@@ -189,11 +187,11 @@ static bool stop_all(const struct connection *all, unsigned count)
 }
 
 /* -cleanup refuses if a file lacks a commit of this node's log. */
-static bool release_all(const struct connection *all, unsigned count)
+static bool release_all(void)
 {
     struct account user;
 
-    if (!node_service_user(&user) ||
+    if (!hosting_find_user(&user) ||
         !system_run(&user, WORDS(install_program(), "-cleanup", "-config",
                                  node_service_node()->config))) {
         return system_fail(
@@ -201,36 +199,20 @@ static bool release_all(const struct connection *all, unsigned count)
             "To go back, run: systemctl enable --now %s",
             node_service_node()->unit);
     }
-    for (unsigned i = 0; i < count; i++) {
-        if (!unit_disable(&all[i].unit) ||
-            !unit_remove_drop_ins(&all[i].unit) ||
-            !connection_remove(&all[i])) {
-            return false;
-        }
-        printf(
-            "%s is stopped and disabled. If you start it, it uses only this "
-            "host's %s.\n",
-            all[i].unit.name, all[i].path);
-        disconnect_warn_of_user(&all[i]);
-    }
-    return true;
+    return disconnect_forget_all();
 }
 
 /* Without a configuration, an earlier attempt has released the databases. */
 static bool release_databases(void)
 {
     char *settings;
-    struct connection *all;
-    unsigned count;
     bool done;
 
     if (!system_exists(node_service_node()->config)) {
         return true;
     }
     settings = node_service_settings();
-    all = connection_list(NULL, &count);
-    done = settings != NULL && stop_all(all, count) &&
-           release_all(all, count) &&
+    done = settings != NULL && stop_all() && release_all() &&
            system_remove(node_service_node()->config);
     if (done && !system_is_dry_run()) {
         char *top = settings_get(settings, "db-dir", "");
@@ -239,7 +221,6 @@ static bool release_databases(void)
                top != NULL ? top : node_service_node()->databases);
         free(top);
     }
-    free(all);
     free(settings);
     return done;
 }

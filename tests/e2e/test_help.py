@@ -46,7 +46,7 @@ class Help(Case):
                 text = " ".join(printed("help", "-" + flag["name"]).split())
                 self.assertIn(f": -{flag['name']} ", text)
                 self.assertIn(" ".join(flag["more"].split()), text)
-        self.assertEqual(printed("help", "exec"), printed("help", "--exec"))
+        self.assertEqual(printed("help", "peers"), printed("help", "--peers"))
         self.assertEqual(marmot.run([marmot.MARMOT, "help", "-exe"]).returncode, 2)
 
     def test_help_lists_only_the_flags_that_a_command_uses(self):

@@ -175,10 +175,10 @@ class Route(unittest.TestCase):
         for host in three:
             host.boot()
 
-    def start_balancer(self, check="/health"):
+    def start_balancer(self):
         (text,) = manual.blocks("haproxy")["GETTING-STARTED.md#add-a-load-balancer"]
         self.balancer = self.boot(5)
-        text = text.replace("GET /health", f"GET {check}") + "    server db4 db4:8000\n"
+        text += "    server db4 db4:8000\n"
         self.balancer.write("/etc/haproxy/haproxy.cfg", text)
         self.balancer.type("systemctl restart haproxy")
 

@@ -29,7 +29,7 @@ def groups(request):
     return JsonResponse({"id": group.id})
 
 
-urlpatterns = [path("groups", groups)]
+urlpatterns = [path("", lambda request: JsonResponse({})), path("groups", groups)]
 
 if __name__ == "__main__":
     execute_from_command_line(sys.argv)

@@ -65,9 +65,9 @@ class Guide(ShopRoute):
     def undo_the_migration(self, three, with_file):
         """tests/e2e/test_manual.py runs the step that copies later rows."""
         stop, restore, _, start = manual.steps("BACKUPS.md#undo-a-bad-migration")
-        stop.on(*three)
+        stop.on(with_file)
         restore.on(with_file)
-        start.on(*three)
+        start.on(with_file)
         self.assertOrders(three, ORDERS)
 
     def test_backups_undo_mistakes_and_rebuild_the_cluster(self):
@@ -139,7 +139,6 @@ class Guide(ShopRoute):
         for step in 2 * list(manual.steps("OPERATING.md#reset-a-node")):
             step.on(db5)
         self.assertEqual(len(db5.type("ls /var/lib/marmot/old-*/shop.db").split()), 2)
-        db5.type("systemctl start shop")
         self.assertTrue(eventually(lambda: self.add("reset", "db5:8000")))
         names = ["old", "replica", "survivor", "reset"]
         self.assertPrints([db4, db5], f"sqlite3 {SHOP} '{NAMES} ORDER BY id'", names)

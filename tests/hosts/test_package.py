@@ -60,7 +60,7 @@ COMMANDS = (
 )
 WHILE_STOPPED = (("marmot recover -yes", "the only member"),)
 # These need systemd, so test_steps.SetupCommands runs them with the package.
-SETUP = "init", "join", "token", "connect", "disconnect", "upgrade", "uninstall"
+SETUP = "init", "join", "token", "connect", "disconnect", "exec", "upgrade", "uninstall"
 KUBERNETES_ONLY = ("scaler",)
 
 

@@ -144,14 +144,14 @@ class Django(ShopRoute):
     def test_a_service_runs_as_before_after_a_failure(self):
         self.start_balancer()
         db1, db2, _ = self.three_hosts()
-        # The service cannot see the program that makes the test commit.
-        hidden = "[Service]\nInaccessiblePaths=/opt\n"
+        # The service does not start with the library.
+        hidden = "[Service]\nExecStartPre=test -z ${LD_PRELOAD}\n"
         for host, flags in (db1, ""), (db2, "-keep cluster"):
             host.type("mkdir /etc/systemd/system/shop.service.d")
             host.write("/etc/systemd/system/shop.service.d/hidden.conf", hidden)
             self.run_alone(host, host.name)
             said = host.type(f"! marmot connect {flags} shop {SHOP}")
-            self.assertRegex(said, r"(?s)test commit .* has failed.*shop.service is as before")
+            self.assertRegex(said, r"(?s)systemctl start shop.service.*shop is as before")
             self.run_alone(host, "later")
             names = self.request("/groups", server=f"{host.name}:8000")["names"]
             self.assertEqual(sorted(names), [host.name, "later"])
@@ -193,7 +193,7 @@ class PocketBase(route.Route):
         step.on(host)
 
     def test_pocketbase_survives_as_a_singleton_in_a_hardened_unit(self):
-        self.start_balancer("/health?singleton=app.role")
+        self.start_balancer()
         db1, db2, db3 = self.three_hosts()
         self.create_notes(db1)
         self.connect(db1)
@@ -208,7 +208,7 @@ class PocketBase(route.Route):
         db1 = self.boot(1)
         self.assertIn("This host is a voter", self.join(db1))
         self.connect(db1)
-        db1.type(f"marmot switchover app.role {self.status(db1)['node']['id']}")
+        db1.type(f"marmot switchover pocketbase {self.status(db1)['node']['id']}")
         self.assertWrites("its replacement")
 
         three = [db1, db2, db3]
@@ -247,7 +247,7 @@ class MirroredFiles(route.Route):
         for host in three:
             host.type(f"marmot connect {flags} keeper {path}")
             self.assertStarts(host, starts)
-        db3.type("systemctl stop keeper")
+        db3.type("systemctl stop marmot-companion-keeper")
         self.discard(db1)
         db2.type("test ! -e /var/lib/keeper/db1.log")
         self.assertStarts(db2, [*starts, "db2"])
@@ -279,7 +279,7 @@ class PrivateFiles(route.Route):
         for host in three:
             host.type("marmot connect -singleton private /var/lib/private-app/")
         self.assertRows(db2, "app.db", ["db1", "db1"])
-        db3.type("systemctl stop private")
+        db3.type("systemctl stop marmot-companion-private")
         self.discard(db1)
         for host in db2, db3:
             self.assertRows(host, "app.db", ["db1", "db1", "db2"])

@@ -8,6 +8,7 @@ from hosts_case import say
 from idle_service import make_service, rows
 
 MARMOT = "/root/marmot-*/bin/marmot"
+SHARE_OTHER = "chgrp -R shop /srv/other && chmod -R g+rwX /srv/other && chmod g+s /srv/other"
 
 
 def killed_at(host, step, command):
@@ -103,11 +104,10 @@ class Mistakes(route.Route):
             ("ap /srv/app/app.db", "systemd cannot load ap.service"),
             ("app /srv/app/ap.db", "no SQLite database at /srv/app/ap.db"),
             ("dynamic /srv/app/app.db", "set DynamicUser=no"),
-            ("other /srv/other/other.db", "chgrp"),
+            ("other /srv/other/other.db", "marmot init -name other -user www-data db1"),
         ):
-            said = db1.type(f"! marmot connect {words}")
-            self.assertIn(message, said)
-        db1.type(said.split("Otherwise run: ")[1])
+            self.assertIn(message, db1.type(f"! marmot connect {words}"))
+        db1.type(SHARE_OTHER)
         self.assertIn("cannot chmod", db1.type("marmot connect other /srv/other/other.db"))
 
         db1.type("exec 9< /srv/app/app.db")
@@ -148,17 +148,17 @@ class Mistakes(route.Route):
         self.assertIn("is as before", db1.type(f"! {add} 9<&-"))
         db1.type("exec 9<&-; systemctl cat wiki | grep LD_PRELOAD")
         db1.type(add)
-        db2.type("chgrp shop /srv/other && chmod g+ws /srv/other")
+        for host in db1, db2:
+            host.type(SHARE_OTHER)
         other = "marmot connect other /srv/other/other.db"
-        self.assertIn("but it has srv-notes-notes.db", db2.type(f"! {other}"))
-        db1.type(db1.type(f"! {other}").split("Otherwise run: ")[1])
+        self.assertIn("Connect the host that has the rows first", db2.type(f"! {other}"))
         db1.type(other)
         db2.type(f"{add} && {other} && marmot connect wiki /srv/wiki/")
         insert = "INSERT INTO t VALUES(2)"
         db2.type(f"for f in {paths}; do marmot run -- sqlite3 $f '{insert}'; done")
         self.assertTrue(eventually(lambda: rows(db1, paths) == ["row", "2"] * 2))
 
-        db1.type("marmot disconnect wiki && ! ls /etc/systemd/system/*/connect-wiki*")
+        db1.type("marmot disconnect wiki && ! ls /etc/systemd/system/*/application-wiki*")
         self.assertEqual(rows(db1, f"{paths} /var/lib/marmot/databases/*.db"), ["row", "2"] * 4)
         db1.type("systemctl stop marmot && systemctl restart other && ! systemctl is-active marmot")
         said = db2.type("marmot uninstall")

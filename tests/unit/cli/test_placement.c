@@ -9,14 +9,14 @@
 /* Returns the mode of a parked database after its move below a directory. */
 static mode_t unparked(mode_t mode, mode_t directory)
 {
-    struct placement p = {.user = {"root", 0, 0}};
+    struct placement p = {.user = {.name = "root"}};
     char top[FOLDER_MAX];
     struct stat st;
     sqlite3 *db;
 
     make_folder(top);
-    snprintf(p.parked, sizeof p.parked, "%s/parked.db", top);
-    snprintf(p.local, sizeof p.local, "%s/tenant/a.db", top);
+    p.parked = kept_format("%s/parked.db", top);
+    p.local = kept_format("%s/tenant/a.db", top);
     assert_int_equal(sqlite3_open(p.parked, &db), SQLITE_OK);
     assert_int_equal(sqlite3_exec(db, "CREATE TABLE t(a)", NULL, NULL, NULL),
                      SQLITE_OK);

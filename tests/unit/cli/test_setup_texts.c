@@ -13,6 +13,7 @@
 #include "cli/setup/settings.h"
 #include "cli/setup/system.h"
 #include "cli/setup/token.h"
+#include "cli/setup/variables.h"
 
 /* Takes `actual`. */
 static void assert_text(char *actual, const char *expected)
@@ -132,31 +133,86 @@ static void assert_has(const char *text, const char *part, bool expected)
     }
 }
 
-static void only_the_main_command_becomes_a_singleton(void **state)
+static void a_wrapped_service_keeps_its_other_settings(void **state)
 {
     char *text = drop_in_text(&(struct drop_in){
         .lines = "ExecStartPre=-+/migrate\nExecStart=/app $X\n"
-                 "SystemCallFilter=@system-service\n",
+                 "SystemCallFilter=@system-service\nWatchdogSec=8\n",
         .library = "/l.so",
-        .program = "/m",
-        .singleton = "/a.db",
-        .forward = "80:81"});
+        .program = "/m"});
 
     (void)state;
     assert_has(text, "ExecStartPre=\nExecStartPre=-+/m run -- /migrate\n",
                true);
-    assert_has(text,
-               "ExecStart=\nExecStart=/m run -singleton /a.db -forward 80:81 "
-               "-- /app $X\n",
-               true);
+    assert_has(text, "ExecStart=\nExecStart=/m run -- /app $X\n", true);
     assert_has(text, "SystemCallFilter=seccomp", true);
     assert_has(text, "RestrictAddressFamilies", false);
     assert_has(text, "ExecStartPost", false);
+    assert_has(text, "Watchdog", false);
     free(text);
     assert_null(
         drop_in_text(&(struct drop_in){.lines = "ExecStart=@/app name\n",
                                        .library = "/l.so",
                                        .program = "/m"}));
+}
+
+static bool is_hidden(const char *program, const char *edit)
+{
+    static const char lines[] = "User=a\nExecStart=/app\n";
+    char *text = drop_in_text(&(struct drop_in){
+        .lines = lines, .library = "/l.so", .program = program});
+    char *edited = system_format("%s%s", lines, edit);
+    bool outdated = drop_in_is_outdated(text, edited);
+
+    free(edited);
+    free(text);
+    return outdated;
+}
+
+static void only_an_edit_that_the_drop_in_hides_outdates_it(void **state)
+{
+    (void)state;
+    assert_false(is_hidden("/m", "Restart=always\nEnvironment=A=1\n"));
+    assert_false(is_hidden(NULL, "ExecStart=\nExecStart=/app -v\n"));
+    assert_true(is_hidden("/m", "ExecStart=\nExecStart=/app -v\n"));
+    assert_true(is_hidden("/m", "ExecStartPre=/migrate\n"));
+    assert_true(is_hidden(NULL, "Environment=LD_PRELOAD=/j.so\n"));
+    assert_true(is_hidden(NULL, "Environment=MARMOT_REQUIRE=0\n"));
+    assert_true(is_hidden(NULL, "RestrictAddressFamilies=AF_INET\n"));
+    assert_true(is_hidden(NULL, "User=b\n"));
+}
+
+static void a_quoted_word_has_no_specifier_or_variable(void **state)
+{
+    (void)state;
+    assert_text(drop_in_quote("/a b/5%/$\"\\", false),
+                "\"/a b/5%%/$\\\"\\\\\"");
+    assert_text(drop_in_quote("$a", true), "\"$$a\"");
+}
+
+static char variables[256];
+
+static void note_variable(const char *name, const char *value)
+{
+    size_t len = strlen(variables);
+
+    snprintf(variables + len, sizeof variables - len, "%s[%s]", name, value);
+}
+
+static void an_environment_is_read_as_systemd_does(void **state)
+{
+    char words[] = "A=1 \"B=x \\\"y\\\" \\$z\\n\" C=";
+    char file[] =
+        "# A=0\n;A=0\n A = 1 2 \r\nno value\nB=\"x\n\\\"y\\n\"\nC='\\$' \n"
+        "export D=1\nE=a\\\nb\\ \nF=it's #1\nG=";
+
+    (void)state;
+    variables_parse_words(words, note_variable);
+    assert_string_equal(variables, "A[1]B[x \"y\" $z\n]C[]");
+    variables[0] = '\0';
+    variables_parse_file(file, note_variable);
+    assert_string_equal(variables,
+                        "A[1 2]B[x\n\"y\\n]C[\\$]E[ab ]F[it's #1]G[]");
 }
 
 static void the_service_keeps_its_own_variables(void **state)
@@ -184,7 +240,10 @@ int main(void)
         cmocka_unit_test(a_token_passes_on_only_the_shared_settings),
         cmocka_unit_test(a_change_keeps_all_other_lines),
         cmocka_unit_test(a_later_file_can_reset_a_command),
-        cmocka_unit_test(only_the_main_command_becomes_a_singleton),
+        cmocka_unit_test(a_wrapped_service_keeps_its_other_settings),
+        cmocka_unit_test(only_an_edit_that_the_drop_in_hides_outdates_it),
+        cmocka_unit_test(a_quoted_word_has_no_specifier_or_variable),
+        cmocka_unit_test(an_environment_is_read_as_systemd_does),
         cmocka_unit_test(the_service_keeps_its_own_variables),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

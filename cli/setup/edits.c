@@ -1,0 +1,218 @@
+#include "cli/setup/edits.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/setup/drop_in.h"
+#include "cli/setup/install.h"
+#include "cli/setup/node_service.h"
+#include "cli/setup/unit.h"
+
+struct draft {
+    FILE *out;
+    char *text;
+    size_t size;
+};
+
+static void begin(struct draft *d)
+{
+    d->out = drop_in_open(&d->text, &d->size);
+    fputs(DROP_IN_MARK ", and marmot disconnect removes it.\n", d->out);
+}
+
+static const char *end(struct draft *d)
+{
+    fclose(d->out);
+    return kept(d->text);
+}
+
+static const char *description(const struct plan *p)
+{
+    struct draft d;
+
+    begin(&d);
+    application_print(&p->application, d.out);
+    return end(&d);
+}
+
+static const char *companion(const struct plan *p)
+{
+    struct draft d;
+
+    begin(&d);
+    application_print_companion(&p->application, install_program(),
+                                connected_description(p->application.name),
+                                node_service_node()->unit, d.out);
+    return end(&d);
+}
+
+/* With Wants= on the node, a restarting service would start the node while a
+ * command moves its files. */
+static const char *drop_in(const struct plan *p,
+                           const struct application_unit *unit)
+{
+    struct draft d;
+
+    begin(&d);
+    application_print_drop_in(&p->application, unit, d.out);
+    for (unsigned i = 0; i < p->service_count; i++) {
+        if (strcmp(p->services[i].name, unit->name) == 0) {
+            fprintf(d.out, "\n[Unit]\nAfter=%s\n\n%s",
+                    node_service_node()->unit, p->services[i].settings);
+        }
+    }
+    return end(&d);
+}
+
+static const char *node_drop_in(const struct plan *p)
+{
+    const struct account *user = &p->hosting.user;
+    struct list directories = {0};
+    struct draft d;
+
+    for (unsigned i = 0; i < p->hosting.count; i++) {
+        if (!app_path_is_own(p->hosting.paths[i].path)) {
+            list_add(&directories,
+                     app_path_directory(p->hosting.paths[i].path));
+        }
+    }
+    begin(&d);
+    fputs("[Unit]\n", d.out);
+    for (unsigned i = 0; i < directories.count; i++) {
+        fprintf(d.out, "RequiresMountsFor=%s\n",
+                kept(drop_in_quote(directories.items[i], false)));
+    }
+    fputs("\n[Service]\n", d.out);
+    for (unsigned i = 0; i < directories.count; i++) {
+        fprintf(d.out, "ReadWritePaths=%s\n",
+                kept(drop_in_quote(kept_format("-%s", directories.items[i]),
+                                   false)));
+    }
+    for (unsigned i = 0; i < user->group_count; i++) {
+        fprintf(d.out, "SupplementaryGroups=%u\n", (unsigned)user->groups[i]);
+    }
+    return end(&d);
+}
+
+static bool has_path(const struct edits *e, const char *path)
+{
+    for (unsigned i = 0; i < e->count; i++) {
+        if (strcmp(e->all[i].path, path) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add(struct edits *e, const char *path, const char *text)
+{
+    if (!has_path(e, path)) {
+        e->all[e->count++] = (struct edit){.path = path, .text = text};
+    }
+}
+
+/* A repetition finds a unit through the description, so that file is written
+ * after the omitted units are done with, and before the others change. */
+static void add_files(struct edits *e, const struct plan *p)
+{
+    const struct application *a = &p->application;
+    struct list omitted = list_without(&p->former_units, &p->units), old = {0};
+
+    for (const struct connected *c = p->formers; c != NULL; c = c->next) {
+        struct list files = connected_files(c);
+
+        list_add_all(&old, &files);
+    }
+    e->all = kept_alloc((old.count + a->n_units + 3) * sizeof *e->all);
+    for (unsigned i = 0; i < omitted.count; i++) {
+        add(e, kept_format(UNIT_DROP_IN_FORMAT, omitted.items[i]), NULL);
+    }
+    add(e, connected_description(a->name), description(p));
+    add(e, kept_format(UNIT_DIRECTORY "/%s", connected_companion(a->name)),
+        companion(p));
+    for (unsigned i = 0; i < a->n_units; i++) {
+        add(e, kept_format(UNIT_DROP_IN_FORMAT, a->units[i].name),
+            drop_in(p, &a->units[i]));
+    }
+    add(e, connected_node_drop_in(a->name), node_drop_in(p));
+    for (unsigned i = 0; i < old.count; i++) {
+        add(e, old.items[i], NULL);
+    }
+}
+
+static void add_units(struct edits *e, const struct plan *p)
+{
+    const char *own = connected_companion(p->application.name);
+
+    if (!unit_is_enabled(own)) {
+        list_add(&e->enabled, own);
+    }
+    for (const struct connected *c = p->formers; c != NULL; c = c->next) {
+        struct list all = connected_all_units(c);
+        struct list omitted = list_without(&all, &p->units);
+
+        for (unsigned i = 0; i < omitted.count; i++) {
+            if (strcmp(omitted.items[i], own) != 0 &&
+                unit_is_enabled(omitted.items[i])) {
+                list_add(&e->disabled, omitted.items[i]);
+            }
+        }
+    }
+}
+
+bool edits_init(struct edits *e, const struct plan *p)
+{
+    *e = (struct edits){0};
+    add_files(e, p);
+    add_units(e, p);
+    for (struct edit *edit = e->all; edit < e->all + e->count; edit++) {
+        char *former = system_read_text(edit->path);
+
+        if (former == NULL && errno != ENOENT && errno != ENOTDIR) {
+            return system_fail("cannot read %s: %s", edit->path,
+                               strerror(errno));
+        }
+        edit->former = kept(former);
+    }
+    return true;
+}
+
+bool edits_remove(const char *path)
+{
+    const char *directory =
+        kept_format("%.*s", (int)(strrchr(path, '/') - path), path);
+    bool done = system_remove(path);
+
+    if (!system_is_dry_run() && strcmp(directory, UNIT_DIRECTORY) != 0) {
+        (void)rmdir(directory);
+    }
+    return done;
+}
+
+static bool set(const char *path, const char *text)
+{
+    return text != NULL ? system_write(path, text) : edits_remove(path);
+}
+
+bool edits_apply(const struct edits *e)
+{
+    bool done = unit_command("-q --no-reload disable", &e->disabled);
+
+    for (unsigned i = 0; done && i < e->count; i++) {
+        done = set(e->all[i].path, e->all[i].text);
+    }
+    return done && unit_command("-q --no-reload enable", &e->enabled);
+}
+
+bool edits_revert(const struct edits *e)
+{
+    bool done = e->enabled.count == 0 ||
+                !unit_is_enabled(e->enabled.items[0]) ||
+                unit_command("-q --no-reload disable", &e->enabled);
+
+    for (unsigned i = e->count; done && i-- > 0;) {
+        done = set(e->all[i].path, e->all[i].former);
+    }
+    return done && unit_command("-q --no-reload enable", &e->disabled);
+}

@@ -1,0 +1,408 @@
+#include "cli/setup/plan.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "cli/commands.h"
+#include "cli/internal.h"
+#include "cli/setup/members.h"
+#include "cli/setup/node_service.h"
+#include "cli/setup/proof.h"
+#include "cli/setup/unit.h"
+
+/* The companion gives singleton units at least this long to stop. */
+#define STOP_TIMEOUT_S 30u
+
+/* The last argument is a path even without a slash, unless it has the suffix of
+ * a unit and follows another path. */
+static struct list arguments(const struct call *c, bool are_paths)
+{
+    struct list words = {0};
+    bool has_path = false;
+
+    for (int i = 0; i < c->argc; i++) {
+        const char *word = c->argv[i];
+        bool is_path =
+            i > 0 && (strpbrk(word, "/=") != NULL ||
+                      (i == c->argc - 1 &&
+                       !(has_path && unit_with_suffix(word) == word)));
+
+        has_path = has_path || is_path;
+        if (is_path == are_paths) {
+            list_add(&words, is_path ? word : unit_with_suffix(word));
+        }
+    }
+    return words;
+}
+
+static struct list only_one_units(const struct call *c)
+{
+    struct list units = {0};
+
+    for (unsigned i = 0; i < c->flag_count; i++) {
+        if (strcmp(c->flags[i].row->text.name, "only-one") == 0) {
+            list_add(&units, unit_with_suffix(c->flags[i].value));
+        }
+    }
+    return units;
+}
+
+/* ---- units --------------------------------------------------------------- */
+
+static bool check_units(const struct list *units)
+{
+    bool fits = units->count <= APPLICATION_UNITS_MAX ||
+                system_fail("an application can have at most %d units",
+                            APPLICATION_UNITS_MAX);
+
+    for (unsigned i = 0; fits && i < units->count; i++) {
+        fits = members_check(units->items[i]);
+    }
+    return fits;
+}
+
+static void find_formers(struct plan *p)
+{
+    struct connected **formers = &p->formers, **others = &p->others;
+
+    for (struct connected *c = connected_list(), *next; c != NULL; c = next) {
+        next = c->next;
+        c->next = NULL;
+        if (list_without(&c->units, &p->units).count == c->units.count) {
+            *others = c;
+            others = &c->next;
+            continue;
+        }
+        *formers = c;
+        formers = &c->next;
+        list_add_all(&p->former_units, &c->units);
+        list_add_all(&p->former_paths, &c->paths);
+    }
+}
+
+/* A unit is left out on purpose only if the command names its application. */
+static bool check_formers(const struct plan *p)
+{
+    for (const struct connected *c = p->formers; c != NULL; c = c->next) {
+        struct list omitted = list_without(&c->units, &p->units);
+
+        if (omitted.count > 0 && c != p->formers) {
+            return system_fail(
+                "the command would join the applications %s and %s, but leaves "
+                "out %s. Name all of their units, or disconnect one of them "
+                "first",
+                p->formers->description.name, c->description.name,
+                omitted.items[0]);
+        }
+    }
+    return true;
+}
+
+static struct list singleton_units(const struct plan *p)
+{
+    struct list units = only_one_units(p->call);
+
+    if (call_has(p->call, "singleton")) {
+        return p->units;
+    }
+    for (const struct connected *c = p->formers;
+         c != NULL && call_has(p->call, "add"); c = c->next) {
+        if (c->is_singleton && connected_has_companion(c)) {
+            return p->units;
+        }
+        for (unsigned i = 0; i < c->description.n_units; i++) {
+            if (c->description.units[i].singleton) {
+                list_add(&units, c->description.units[i].name);
+            }
+        }
+    }
+    members_add_services(&units);
+    members_add_triggers(&units, &p->units);
+    return units;
+}
+
+static void describe_units(struct plan *p)
+{
+    struct list singletons = singleton_units(p);
+    struct application *a = &p->application;
+
+    for (unsigned i = 0; i < p->units.count; i++) {
+        const char *unit = p->units.items[i];
+
+        a->units[a->n_units++] =
+            (struct application_unit){unit, list_has(&singletons, unit),
+                                      members_is_on_demand(unit, &p->units)};
+    }
+    p->is_singleton = application_count_singletons(a) == a->n_units;
+}
+
+static bool is_taken(const char *name)
+{
+    return system_exists(connected_description(name)) ||
+           system_exists(
+               kept_format(UNIT_DIRECTORY "/%s", connected_companion(name)));
+}
+
+static const char *new_name(const struct plan *p)
+{
+    const char *first = NULL, *name;
+    char *stem;
+
+    for (unsigned i = 0; i < p->units.count && first == NULL; i++) {
+        first =
+            unit_is(p->units.items[i], ".service") ? p->units.items[i] : NULL;
+    }
+    stem = kept_format("%.*s", APPLICATION_NAME_MAX - 8,
+                       unit_stem(first != NULL ? first : p->units.items[0]));
+    for (char *at = stem; (at = strpbrk(at, "@:\\")) != NULL;) {
+        *at = '-';
+    }
+    name = stem;
+    for (unsigned number = 2; is_taken(name); number++) {
+        name = kept_format("%s-%u", stem, number);
+    }
+    return name;
+}
+
+bool plan_units(struct plan *p, const struct call *c)
+{
+    struct list only_one = only_one_units(c);
+
+    *p = (struct plan){.call = c,
+                       .settings = kept(node_service_settings()),
+                       .units = arguments(c, false)};
+    list_add_all(&p->units, &only_one);
+    if (p->settings == NULL) {
+        return false;
+    }
+    if (!node_service_has_systemd()) {
+        return system_fail(
+            "this host has no systemd. Start the application with marmot run "
+            "-- PROGRAM instead");
+    }
+    if (!system_reload_units(node_service_node()->unit) ||
+        !check_units(&p->units)) {
+        return false;
+    }
+    members_add_services(&p->units);
+    find_formers(p);
+    if (call_has(c, "add")) {
+        struct list named = p->units;
+
+        p->units = p->former_units;
+        list_add_all(&p->units, &named);
+    }
+    members_add_triggers(&p->units, &p->former_units);
+    p->application.name = p->formers && connected_has_companion(p->formers)
+                              ? p->formers->description.name
+                              : new_name(p);
+    return check_units(&p->units) && check_formers(p);
+}
+
+/* ---- services and users -------------------------------------------------- */
+
+/* The node needs the groups through which its own user reaches the files. */
+static bool lend_groups(const struct service *s, struct account *node)
+{
+    bool done = true;
+
+    for (unsigned i = 0; s->user.uid == node->uid && i < s->user.group_count;
+         i++) {
+        done =
+            done && (s->user.groups[i] == node->gid ||
+                     system_add_group(
+                         node, kept_format("%u", (unsigned)s->user.groups[i])));
+    }
+    return done;
+}
+
+static bool plan_services(struct plan *p)
+{
+    struct application *a = &p->application;
+
+    p->services = kept_alloc(a->n_units * sizeof *p->services);
+    for (const struct application_unit *u = a->units; u < a->units + a->n_units;
+         u++) {
+        struct service *s = &p->services[p->service_count];
+        unsigned timeout_s;
+
+        if (!unit_is(u->name, ".service")) {
+            continue;
+        }
+        if (!service_init(s, u->name, &p->hosting.user) ||
+            !lend_groups(s, &p->hosting.user) || !proof_rehearse(s)) {
+            return false;
+        }
+        p->service_count++;
+        timeout_s =
+            u->singleton ? members_stop_timeout_s(s->name, s->lines) : 0;
+        if (timeout_s > STOP_TIMEOUT_S && timeout_s > a->timeout_s) {
+            a->timeout_s = timeout_s;
+        }
+    }
+    return p->service_count > 0 ||
+           system_fail("%s starts no service. Name the application's services",
+                       p->units.items[0]);
+}
+
+/* Only root can mirror the files of several users. */
+static bool choose_user(struct plan *p)
+{
+    struct application *a = &p->application;
+    bool is_common = p->services[0].user.uid != 0;
+
+    for (unsigned i = 1; i < p->service_count; i++) {
+        is_common =
+            is_common && p->services[i].user.uid == p->services[0].user.uid;
+    }
+    p->user = is_common ? p->services[0].user : p->hosting.user;
+    if (!is_common && a->files.count > 0 &&
+        !system_find_account("root", &p->user)) {
+        return system_fail("/etc/passwd has no user root");
+    }
+    a->user = p->user.name;
+    a->groups[a->n_groups++] = kept_format("%u", (unsigned)p->user.gid);
+    for (unsigned i = 0; i < p->user.group_count; i++) {
+        a->groups[a->n_groups++] =
+            kept_format("%u", (unsigned)p->user.groups[i]);
+    }
+    return true;
+}
+
+/* Returns the service that owns `path`, or else the first one. The workers of a
+ * service such as PHP-FPM show their user only in the files. */
+static const struct service *find_owner(const struct plan *p, const char *path,
+                                        struct account *user)
+{
+    const struct service *s = p->services;
+    struct stat st;
+    bool exists = stat(path, &st) == 0;
+
+    for (unsigned i = p->service_count; exists && i-- > 0;) {
+        s = p->services[i].user.uid == st.st_uid ? &p->services[i] : s;
+    }
+    *user = s->user;
+    if (exists && user->uid == 0) {
+        (void)system_find_account(kept_format("%u", (unsigned)st.st_uid), user);
+    }
+    return s;
+}
+
+static bool refuse_permissions(const struct plan *p, struct app_path path)
+{
+    const struct account *node = &p->hosting.user;
+    struct account user;
+    const struct service *s = find_owner(p, path.path, &user);
+
+    if (user.uid == node->uid) {
+        return system_fail(
+            "the user %1$s cannot write %2$s or its directory. Run: chown -R "
+            "%1$s '%3$s'",
+            node->name, path.path, app_path_directory(path));
+    }
+    return system_fail(
+        "the node's user %s cannot write %s or its directory%s. Give the "
+        "application its own node, join the other hosts to it, and repeat this "
+        "command: %s",
+        node->name, path.path,
+        strstr(s->lines, "StateDirectory=") != NULL
+            ? ", and StateDirectory= resets such permissions at each start"
+            : "",
+        kept(node_service_init_command(s->name, user.name)));
+}
+
+static bool check_permissions(struct plan *p)
+{
+    for (unsigned i = 0; i < p->given.count; i++) {
+        struct app_path path = app_path_parse(p->given.items[i]);
+        struct placement placement;
+
+        placement_init(&placement, path, p->settings, &p->hosting.user);
+        if (!placement_is_writable(&placement)) {
+            return refuse_permissions(p, path);
+        }
+    }
+    return true;
+}
+
+/* ---- the rest ------------------------------------------------------------ */
+
+/* With -add, the flags that the command omits keep their values. */
+static bool take_flags(struct plan *p)
+{
+    const struct call *c = p->call;
+    const char *keep = call_value(c, "keep");
+    struct application *a = &p->application;
+
+    a->check = call_value(c, "check");
+    a->forward = call_value(c, "forward");
+    if (call_has(c, "add") && p->formers != NULL) {
+        a->check = a->check ? a->check : p->formers->description.check;
+        a->forward = a->forward ? a->forward : p->formers->description.forward;
+    }
+    if (call_has(c, "singleton") && call_has(c, "only-one")) {
+        return system_fail(
+            "-singleton runs all units on one host. Remove it or -only-one");
+    }
+    return keep == NULL || strcmp(keep, "local") == 0 ||
+           strcmp(keep, "cluster") == 0 ||
+           system_fail("-keep %s: must be cluster or local", keep);
+}
+
+static bool describe_paths(struct plan *p)
+{
+    struct application *a = &p->application;
+    struct failure failure = {0};
+
+    if (p->paths.count > APPLICATION_PATHS_MAX) {
+        return system_fail(
+            "an application can have at most %d paths. Connect their directory",
+            APPLICATION_PATHS_MAX);
+    }
+    for (unsigned i = 0; i < p->paths.count; i++) {
+        a->paths[a->n_paths++] = p->paths.items[i];
+    }
+    a->role = p->role.path;
+    return application_check(a, &failure) || system_fail("%s", failure.why);
+}
+
+/* A killed command may have left the node stopped, and its copies half moved.
+ * The node must not start before they have arrived. */
+static bool consult_node(const struct plan *p)
+{
+    return hosting_is_incomplete(&p->former_paths, p->settings,
+                                 &p->hosting.user) ||
+           (node_service_start() && node_service_wait_current());
+}
+
+static bool plan_hosting(struct plan *p)
+{
+    const char *keep = call_value(p->call, "keep");
+    struct list needed = p->paths;
+
+    for (const struct connected *c = p->others; c != NULL; c = c->next) {
+        list_add_all(&needed, &c->paths);
+    }
+    p->hosting.released =
+        hosting_unneeded(&p->former_paths, &needed, p->settings);
+    if (!hosting_init(&p->hosting, &p->paths, p->settings)) {
+        return false;
+    }
+    mirrored_spare_uploads(&p->mirrored, &p->hosting);
+    return hosting_check_rows(&p->hosting, keep, &p->named) &&
+           mirrored_check(&p->mirrored, &p->hosting,
+                          hosting_imports(&p->hosting) ||
+                              (keep != NULL && strcmp(keep, "local") == 0));
+}
+
+bool plan_complete(struct plan *p)
+{
+    struct list words = arguments(p->call, true);
+
+    describe_units(p);
+    return take_flags(p) && plan_paths(p, &words) &&
+           hosting_find_user(&p->hosting.user) && plan_services(p) &&
+           check_permissions(p) && consult_node(p) && plan_role(p) &&
+           choose_user(p) && describe_paths(p) && plan_hosting(p);
+}

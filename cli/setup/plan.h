@@ -1,0 +1,51 @@
+/* Turns the arguments of marmot connect into an application, and checks all
+ * that can be checked while its units run. Planning changes nothing, except
+ * that it starts a stopped node. A function that returns false has printed the
+ * reason.
+ *
+ * The *former* applications are those that have one of the named units. The new
+ * application replaces them. */
+#ifndef CLI_SETUP_PLAN_H
+#define CLI_SETUP_PLAN_H
+
+#include "cli/setup/connected.h"
+#include "cli/setup/mirrored.h"
+#include "cli/setup/service.h"
+
+struct call;
+
+struct plan {
+    const struct call *call;
+    const char *settings; /* This is the node's configuration. */
+    struct connected *formers, *others;
+    /* These are those of all former applications together. */
+    struct list former_units, former_paths;
+
+    struct application application;
+    struct list units;
+    struct service *services;
+    unsigned service_count;
+    bool is_singleton;   /* All units are singleton units. */
+    struct account user; /* The companion works as this user. */
+
+    struct list given; /* The command line has these paths. */
+    struct list named; /* These were written as NAME=PATH, and lack the name. */
+    struct list paths; /* These include kept ones, and Marmot's own. */
+    struct app_path role;
+    bool role_is_new; /* The cluster has not had this singleton. */
+    struct hosting hosting;
+    struct mirrored mirrored;
+};
+
+/* plan.c: Finds the units and the application's name. */
+bool plan_units(struct plan *p, const struct call *c);
+
+/* plan.c: Completes the plan. */
+bool plan_complete(struct plan *p);
+
+/* plan_paths.c: Finds the application's paths among `words`, and then chooses
+ * the databases for the role and the files. */
+bool plan_paths(struct plan *p, const struct list *words);
+bool plan_role(struct plan *p);
+
+#endif
