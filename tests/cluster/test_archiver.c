@@ -14,7 +14,8 @@
 #include "tests/archiver/run.h"
 #include "tests/seeds.h"
 
-#define MUTANT_RUNS_MAX 300u
+/* Only about one run in a hundred detects the replayed names. */
+#define MUTANT_RUNS_MAX 1000u
 
 static void skip_if_seeds_are_selected(void)
 {
