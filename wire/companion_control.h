@@ -47,6 +47,8 @@ struct units_health {
     uint32_t main_pid;    /* It may be 0. */
     uint64_t main_starts; /* It changes when the main service starts again. */
     char why[SINGLETON_PROBLEM_BYTES]; /* It is "" if `all` is UNIT_UP. */
+    /* This is "" unless any unit needs marmot connect again. */
+    char edited[SINGLETON_PROBLEM_BYTES];
 };
 
 struct companion_report {

@@ -281,11 +281,13 @@ static void print_argument(FILE *out, const char *word, bool is_unit)
 }
 
 static void print_systemctl(const struct application *a, const char *command,
-                            FILE *out)
+                            bool has_timers, FILE *out)
 {
     fprintf(out, "ExecStopPost=-systemctl %s", command);
     for (unsigned i = 0; i < a->n_units; i++) {
-        if (a->units[i].singleton) {
+        if (a->units[i].singleton &&
+            (has_timers ||
+             strcmp(strrchr(a->units[i].name, '.'), ".timer") != 0)) {
             print_argument(out, a->units[i].name, true);
         }
     }
@@ -315,8 +317,8 @@ void application_print_companion(const struct application *a,
                 "%s/" COMPANION_ACTIVE " /run/" COMPANION_PREFIX
                 "%s/" COMPANION_ENVIRONMENT "\n",
                 a->name, a->name);
-        print_systemctl(a, "kill --quiet --signal=KILL", out);
-        print_systemctl(a, "stop --no-block", out);
+        print_systemctl(a, "kill --quiet --signal=KILL", false, out);
+        print_systemctl(a, "stop --no-block", true, out);
     }
     fputs("\n[Install]\nWantedBy=multi-user.target\n", out);
 }

@@ -19,7 +19,7 @@
 #include "base/application_files.h"
 #include "mirror/options.h"
 
-#define APPLICATION_UNITS_MAX 256
+#define APPLICATION_UNITS_MAX 255
 #define APPLICATION_PATHS_MAX 256
 #define APPLICATION_GROUPS_MAX 32
 

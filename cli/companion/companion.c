@@ -134,7 +134,8 @@ static bool is_same_report(const struct companion_report *a,
            a->stopped == b->stopped && x->main == y->main &&
            x->singletons == y->singletons && x->all == y->all &&
            x->main_pid == y->main_pid && x->main_starts == y->main_starts &&
-           strcmp(x->why, y->why) == 0 && strcmp(a->obstacle, b->obstacle) == 0;
+           strcmp(x->why, y->why) == 0 && strcmp(x->edited, y->edited) == 0 &&
+           strcmp(a->obstacle, b->obstacle) == 0;
 }
 
 static void send_report(struct companion *k)

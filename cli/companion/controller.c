@@ -235,6 +235,12 @@ static void update_report(struct controller *c, uint64_t now_us)
                  "systemd has not answered the companion for 30 s. Try "
                  "systemctl status on that host");
     }
+    if (c->edits.edited != NULL) {
+        snprintf(h->edited, sizeof h->edited,
+                 "%s has been edited. Repeat marmot connect on that host, so "
+                 "that the change takes effect",
+                 c->edits.edited);
+    }
     c->report.ended = c->phase == RUN_IDLE;
     c->report.stopped = c->maintenance && unit_watch_all_dead(&c->watch, false);
 }
@@ -267,6 +273,7 @@ uint64_t controller_step(struct controller *c, uint64_t now_us)
     follow_goal(c, now_us);
     follow_maintenance(c, now_us);
     watch_units(c, now_us);
+    edit_watch_step(&c->edits, c->application);
     update_report(c, now_us);
     publish_state(c);
     if (c->phase == RUN_IDLE && c->request.run != c->report.run) {

@@ -12,6 +12,7 @@
 #ifndef CLI_COMPANION_CONTROLLER_H
 #define CLI_COMPANION_CONTROLLER_H
 
+#include "cli/companion/edit_watch.h"
 #include "cli/companion/systemctl.h"
 #include "cli/companion/unit_watch.h"
 
@@ -22,6 +23,7 @@ struct controller {
     int runtime, state; /* These are RUNTIME and STATE of application.h. */
     struct systemctl systemctl;
     struct unit_watch watch;
+    struct edit_watch edits;
     enum run_phase phase;
     struct companion_request request; /* The caller stores the newest here. */
     struct companion_report report;   /* The caller sends this. */
@@ -32,7 +34,8 @@ struct controller {
     char state_line[SINGLETON_PROBLEM_BYTES + 16]; /* See COMPANION_STATE. */
 };
 
-/* Keeps `a`, and borrows the descriptors of the two directories. */
+/* *c must be zeroed. Keeps `a`, and borrows the descriptors of the two
+ * directories. */
 void controller_init(struct controller *c, const struct application *a,
                      int runtime, int state, uint64_t now_us);
 void controller_close(struct controller *c);

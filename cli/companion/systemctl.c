@@ -27,10 +27,11 @@ static const struct {
     [STEP_RESET] = {"reset-failed", "--quiet", .singleton = true,
                     .quiet = true},
     [STEP_START] = {"start", "--no-block", .singleton = true, .starts = true},
-    [STEP_STOP_OTHERS] = {"stop", "--no-block"},
+    [STEP_STOP_OTHERS] = {"stop", "--no-block", .singleton = false},
     [STEP_RESET_OTHERS] = {"reset-failed", "--quiet", .quiet = true},
     [STEP_START_OTHERS] = {"start", "--no-block", .starts = true},
-    [STEP_SHOW] = {"show", "--property=" UNIT_WATCH_PROPERTIES}};
+    [STEP_SHOW] = {"show", "--property=" UNIT_WATCH_PROPERTIES,
+                   .quiet = false}};
 
 void systemctl_init(struct systemctl *s, const struct application *a)
 {

@@ -104,10 +104,18 @@ static void check_host(const struct node *n, const struct role *r, uint64_t id,
 void application_conditions(struct node *n, struct conditions *found)
 {
     for_each_role (r, n) {
+        const struct application_report *here = role_application(n, r);
+
         if (maintenance_is_on(&r->state)) {
             conditions_add(found, CONDITION_APPLICATION_STOPPED,
                            "application %1$s is stopped for maintenance. To "
                            "start it again, run marmot resume %1$s",
+                           name_of(n, r));
+        } else if (here != NULL && here->state == APPLICATION_WAITING &&
+                   !singleton_is_used(&r->state)) {
+            conditions_add(found, CONDITION_APPLICATION_STARTING,
+                           "application %s has not started on any host yet. If "
+                           "this lasts, read the log of its companion",
                            name_of(n, r));
         }
         for (unsigned i = 0; i < n->n_members; i++) {

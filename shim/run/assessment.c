@@ -81,4 +81,7 @@ void assess(const struct assessment_facts *f, struct assessment *out)
         out->state = f->standby ? APPLICATION_STANDBY : APPLICATION_WAITING;
         out->takes_requests = f->forwards;
     }
+    if (out->problem[0] == '\0') {
+        snprintf(out->problem, sizeof out->problem, "%s", f->units->edited);
+    }
 }

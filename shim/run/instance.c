@@ -37,7 +37,7 @@ void instance_await_turn(const char *path, int messages, int gate)
             char text[sizeof link.why + 16];
 
             snprintf(text, sizeof text, "waiting: %s", link.why);
-            messages_print(messages, path, text);
+            messages_print(messages, text);
         }
         reported = true;
         (void)poll(NULL, 0, RETRY_MS);

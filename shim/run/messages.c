@@ -13,6 +13,9 @@
 #define LINE_BYTES (PATH_MAX + 1024)
 #define CLOSE_WAIT_MS 1000
 
+/* A process has one supervisor. */
+static char subject[PATH_MAX + 32];
+
 /* The process forks while this thread runs, so it must take no lock of libc. */
 static void *write_lines(void *arg)
 {
@@ -27,11 +30,12 @@ static void *write_lines(void *arg)
     return NULL;
 }
 
-int messages_open(void)
+int messages_open(const char *kind, const char *name)
 {
     pthread_t thread;
     int ends[2], rv;
 
+    snprintf(subject, sizeof subject, "%s %s", kind, name);
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
         return -errno;
     }
@@ -49,11 +53,11 @@ int messages_open(void)
     return ends[1];
 }
 
-void messages_print(int queue, const char *path, const char *text)
+void messages_print(int queue, const char *text)
 {
     char line[LINE_BYTES];
 
-    snprintf(line, sizeof line, "marmot: singleton %s: %s\n", path, text);
+    snprintf(line, sizeof line, "marmot: %s: %s\n", subject, text);
     (void)send(queue, line, strlen(line), MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 

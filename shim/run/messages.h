@@ -6,12 +6,11 @@
 #ifndef SHIM_RUN_MESSAGES_H
 #define SHIM_RUN_MESSAGES_H
 
-/* Starts the thread. All signals must be blocked. Returns the descriptor of the
- * queue, or -errno. */
-int messages_open(void);
+/* Starts the thread. All signals must be blocked. Every line begins with `kind`
+ * and `name`. Returns the descriptor of the queue, or -errno. */
+int messages_open(const char *kind, const char *name);
 
-/* Queues one line about the singleton of the database at `path`. */
-void messages_print(int queue, const char *path, const char *text);
+void messages_print(int queue, const char *text);
 
 /* Waits up to a second for the queued lines, and closes the queue. */
 void messages_close(int queue);

@@ -200,7 +200,7 @@ bool mirror_link_end_run(struct mirror_link *l, const struct candidate *c,
 bool mirror_link_warn_at_exit(const struct mirror_link *l, int messages)
 {
     if (l->incomplete) {
-        messages_print(messages, l->database,
+        messages_print(messages,
                        "the mirror may lack some files of this host. Keep its "
                        "directories, fix the cause above, and start the "
                        "program here again");

@@ -92,7 +92,7 @@ __attribute__((format(printf, 2, 3))) static void report(struct supervisor *s,
     va_end(args);
     if (strcmp(line, s->reported) != 0) {
         memcpy(s->reported, line, sizeof line);
-        messages_print(s->messages, s->path, line);
+        messages_print(s->messages, line);
     }
 }
 
@@ -534,6 +534,7 @@ static void supervise_role(struct supervisor *s)
 static int prepare(struct supervisor *s, sigset_t *program_signals)
 {
     uint64_t *instance = &s->candidate.instance;
+    const char *name = s->options->companion.application;
     sigset_t all;
 
     if (getrandom(instance, sizeof *instance, 0) != sizeof *instance) {
@@ -543,7 +544,8 @@ static int prepare(struct supervisor *s, sigset_t *program_signals)
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, program_signals);
     signal(SIGCHLD, SIG_DFL); /* if it were ignored, exits would be missed */
-    s->messages = messages_open();
+    s->messages = name != NULL ? messages_open("application", name)
+                               : messages_open("singleton", s->path);
     if (s->messages < 0) {
         return s->messages;
     }
