@@ -13,7 +13,8 @@ QUICK := -Og -DXXH_NO_INLINE_HINTS=1
 # Each module is an archive, so that a test links only the modules that it uses.
 # The archives leave out main() and the functions that replace libc's and SQLite's.
 UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/syscall_db% shim/run/candidate.c \
-            shim/run/forwarder.c shim/run/relay.c shim/run/tcp.c base/%,$(SHIM))
+            shim/run/forwarder.c shim/run/relay.c shim/run/tcp.c shim/run/recovery.c \
+            shim/run/assessment.c base/%,$(SHIM))
 $(MODULES:%=$(BUILD)/%.a): $(BUILD)/%.a: \
     $$(call obj,$$(filter-out $(UNLINKED),$$(call sources,$$*)))
 $(BUILD)/pane.a: $(BUILD)/obj/pane/page_html.o

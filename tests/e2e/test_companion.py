@@ -3,9 +3,13 @@ the cases that need a real systemd."""
 
 import http.client
 import os
+import re
 import signal
+import subprocess
 import time
+import unittest
 
+import browser
 import marmot
 from case import ROWS, Case
 from companion import WEB, Application, start_nodes
@@ -16,6 +20,7 @@ from singleton import Supervisor, role
 import pane
 
 GENERATIONS = "SELECT DISTINCT generation, node FROM log ORDER BY rowid"
+RELEASE = "fea86da5"
 BOTH = ["web", "worker"]
 
 
@@ -55,7 +60,7 @@ class Companions(Case):
         return done.stdout
 
     def assertCondition(self, node, name, pattern):
-        eventually(lambda: name in conditions(node))
+        eventually(lambda: re.search(pattern, conditions(node).get(name, "")))
         self.assertRegex(conditions(node).get(name, str(conditions(node))), pattern)
 
 
@@ -121,6 +126,36 @@ class Role(Companions):
         wrapped.process.terminate()
         self.assertSees(cluster[3], [(1, 1), (2, 2)], GENERATIONS)
         self.assertEqual(health(cluster[3])[0], 200)  # It has no application.
+
+    @marmot.expensive
+    def test_the_role_moves_to_and_from_a_host_of_the_previous_release(self):
+        subprocess.run([marmot.ROOT / "scripts/build-release", RELEASE], check=True)
+        released = marmot.ROOT / f"build/release-{RELEASE}/marmot"
+        cluster = self.cluster(3, start=False)
+        marmot.make_database(cluster[1].path(), ROWS)
+        cluster[3].program = released
+        first = self.application(start_nodes(cluster)[1]).start()
+        self.assertBecomes(first.state, "running")
+        wrapped = Supervisor(cluster[3], launcher=(released,))
+        self.addCleanup(wrapped.kill)
+        self.assertBecomes(lambda: health(cluster[3]), (200, "healthy"))
+        self.assertBecomes(lambda: health(cluster[1]), (200, "healthy"))
+        refused = pane.command("stop", "shop", node=cluster[1])
+        self.assertIn("upgrade the other nodes", refused.stdout)
+        self.succeeds(cluster[1], "switchover", "shop", "3")
+        self.assertEqual((first.state(), first.running()), ("standby", []))
+
+        cluster[3].stop()
+        cluster[3].program = marmot.MARMOT
+        cluster[3].start().wait_ready()
+        self.assertBecomes(
+            lambda: pane.command("stop", "shop", node=cluster[1]).returncode, 0
+        )
+        time.sleep(5)  # The released supervisor would take a vacant role after 3 s.
+        self.assertEqual(wrapped.pids(), [wrapped.process.pid])
+        wrapped.kill()
+        self.succeeds(cluster[2], "resume", "main")
+        self.assertEqual(first.running(), BOTH)
 
     def test_a_standby_with_forward_takes_requests(self):
         cluster = self.nodes()
@@ -245,6 +280,18 @@ class Health(Companions):
         self.assertTrue(eventually(lambda: second.running() or third.running(), 50))
         self.assertEqual(first.running(), [])
         self.assertCondition(cluster[2], "singleton-host-unfit", "even after a restart")
+
+    @marmot.expensive
+    @unittest.skipUnless(browser.program(), "chromium is not installed")
+    def test_the_dashboard_and_the_metrics_show_the_application(self):
+        node = self.singleton(self.nodes(2))[0].node
+        metric = 'marmot_application_state{application="shop",state="running"} 1'
+        self.assertIn(metric, pane.ask(node, "/metrics").body.decode())
+        page = browser.Browser()
+        self.addCleanup(page.close)
+        page.open(f"http://127.0.0.1:{node.pane}/")
+        table = "document.getElementById('applications')?.innerText"
+        self.assertTrue(page.wait(rf"/shop\s+running\s+.*: standby/.test({table})"))
 
     def test_marmot_run_takes_a_check_too(self):
         node = self.nodes(1)[1]

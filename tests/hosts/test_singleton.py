@@ -29,6 +29,7 @@ class PocketBase(Booted):
         (command,) = manual.blocks("console")["RECIPES.md#pocketbase"]
         # This test has separate users and no uploads. make recipes covers -files.
         command = re.sub(r"-files\S* \S+|\\\n", "", command)
+        command = command.replace(" -- ", " -check 8000 -- ", 1)
         start = f"ExecStart={command.strip()} --http 0.0.0.0:8000"
         host.write(
             "/etc/systemd/system/app.service", re.sub("ExecStart=.*", start, unit)
@@ -39,10 +40,7 @@ class PocketBase(Booted):
         host.type("systemctl restart marmot")
 
     def start_balancer(self, host):
-        (text,) = manual.blocks("haproxy")[
-            "SINGLETON.md#send-traffic-to-the-active-host"
-        ]
-        text = text.replace("=main", "=data.db").replace(" host", " db")
+        (text,) = manual.blocks("haproxy")["GETTING-STARTED.md#add-a-load-balancer"]
         host.write("/etc/haproxy/haproxy.cfg", text)
         host.type("systemctl restart haproxy")
         self.balancer, self.token = host, ""

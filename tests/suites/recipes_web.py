@@ -69,10 +69,10 @@ def start_django(hosts: Hosts) -> None:
 
 def start_haproxy(hosts: Hosts) -> int:
     port = marmot.free_port()
-    (text,) = manual.blocks("haproxy")["RECIPES.md#load-balancer"]
+    (text,) = manual.blocks("haproxy")["GETTING-STARTED.md#add-a-load-balancer"]
     for node in hosts.nodes:
         text = text.replace(
-            f"host{node.id}:8000 port 6011", f"127.0.0.1:{node.app} port {node.monitor}"
+            f"db{node.id}:8000", f"127.0.0.1:{node.app} port {node.monitor}"
         )
     config = hosts.folder / "haproxy.cfg"
     config.write_text(

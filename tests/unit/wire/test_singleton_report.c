@@ -54,6 +54,31 @@ static void details_follow_the_text_and_may_lack_later_fields(void **state)
     assert_int_equal(d.forward.port, 0);
 }
 
+static void the_application_follows_the_problems(void **state)
+{
+    char text[] =
+        "\0\0\0\0\0\0\0\0\0\0\0\0"
+        "\0\0\0"
+        "\0\0\0\0\0"
+        "slow\0shop\0\5\5";
+    struct singleton_details d;
+    struct buf out;
+
+    (void)state;
+    assert_true(singleton_details_decode(text, sizeof text - 1, &d));
+    assert_string_equal(d.problems[SINGLETON_PROBLEM_APPLICATION], "slow");
+    assert_string_equal(d.application.name, "shop");
+    assert_int_equal(d.application.state, APPLICATION_IMPAIRED);
+    assert_true(d.application.takes_requests && d.application.works);
+    buf_init(&out, TEXT_MAX);
+    assert_int_equal(singleton_details_encode(&d, &out), 0);
+    assert_int_equal(out.len, sizeof text - 1);
+    assert_memory_equal(out.data, text, out.len);
+    buf_close(&out);
+    text[sizeof text - 5] = '"';
+    assert_false(singleton_details_decode(text, sizeof text - 1, &d));
+}
+
 static void an_oversized_detail_is_refused(void **state)
 {
     char text[TEXT_MAX] = "";
@@ -99,6 +124,7 @@ int main(void)
         cmocka_unit_test(a_report_has_the_documented_layout),
         cmocka_unit_test(a_truncated_or_oversized_report_is_refused),
         cmocka_unit_test(details_follow_the_text_and_may_lack_later_fields),
+        cmocka_unit_test(the_application_follows_the_problems),
         cmocka_unit_test(an_oversized_detail_is_refused),
     };
 
