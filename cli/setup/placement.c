@@ -452,13 +452,14 @@ static bool unpark(const struct placement *p, const char *local,
     return true;
 }
 
-/* The file of a database without pages has no header. */
+/* A database without pages has an empty file, or only the node's socket. */
 static bool remove_empty(void *arg)
 {
     const char *path = arg;
     struct stat st;
 
-    if (lstat(path, &st) == 0 && S_ISREG(st.st_mode) && st.st_size == 0) {
+    if (lstat(path, &st) == 0 ? S_ISREG(st.st_mode) && st.st_size == 0
+                              : errno == ENOENT) {
         remove_database(path);
     }
     return true;
@@ -466,6 +467,9 @@ static bool remove_empty(void *arg)
 
 bool placement_unpark(struct placement *p)
 {
+    if (strcmp(p->local, p->parked) == 0) {
+        return true; /* Its directory has become the -db-dir. */
+    }
     return each(p, p->parked, unpark) &&
            (p->is_directory || system_is_dry_run() ||
             system_call_as(&p->user, remove_empty, (void *)p->parked));

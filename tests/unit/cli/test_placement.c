@@ -43,10 +43,32 @@ static void the_new_directory_decides_whether_the_group_writes(void **state)
     assert_int_equal(unparked(0660, 0755), 0660);
 }
 
+static void a_database_that_is_its_own_parked_copy_stays(void **state)
+{
+    struct placement p = {.user = {.name = "root"}};
+    char top[FOLDER_MAX];
+    sqlite3 *db;
+
+    (void)state;
+    if (geteuid() != 0) {
+        skip();
+    }
+    make_folder(top);
+    p.local = p.parked = kept_format("%s/a.db", top);
+    assert_int_equal(sqlite3_open(p.local, &db), SQLITE_OK);
+    assert_int_equal(sqlite3_exec(db, "CREATE TABLE t(a)", NULL, NULL, NULL),
+                     SQLITE_OK);
+    sqlite3_close(db);
+    assert_true(placement_unpark(&p));
+    assert_true(placement_has_local(&p));
+    drop_folder(top);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_new_directory_decides_whether_the_group_writes),
+        cmocka_unit_test(a_database_that_is_its_own_parked_copy_stays),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
