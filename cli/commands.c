@@ -86,7 +86,8 @@ const struct command commands[] = {
      "tables list up to 20 databases, those with a problem first, or all of "
      "them with -all. TEXT selects the databases whose names contain it. "
      "Another table lists the programs that use them on this host. On a host "
-     "with several nodes, it shows each of them.",
+     "with several nodes, it shows each of them, and with -json the key nodes "
+     "maps their names to their documents.",
      .run = show_status, .most = ANY, .traits = CLIENT | COMMAND_REPORTS,
      .databases = DATABASE_FIRST},
     {"info", "", "show this node's id, role and addresses", "",

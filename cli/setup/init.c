@@ -329,7 +329,7 @@ static bool select_node(const char *name)
     return true;
 }
 
-static void print_ports(void)
+static void print_advice(void)
 {
     const struct host_node *n = node_service_node();
     struct host_ports ports = host_node_ports(n);
@@ -339,6 +339,12 @@ static void print_ports(void)
             "The node %s uses TCP port %u between the hosts, and port %u for "
             "health checks. Open both in your firewall.\n",
             n->name, ports.peers, ports.monitor);
+    }
+    if (neighbours_exist() && !system_is_dry_run()) {
+        puts(
+            "This host has several nodes. Add -name to the marmot commands in "
+            "your scripts; the node without a name is called " HOST_NODE_DEFAULT
+            ".");
     }
 }
 
@@ -435,7 +441,7 @@ static bool finish_init(const struct call *c)
     if (result == NODE_WAIT_CURRENT) {
         node_service_print_summary();
     }
-    print_ports();
+    print_advice();
     if (!call_has(c, "archive")) {
         puts(
             "There are no backups yet. The manual's page BACKUPS.md shows how "
@@ -572,7 +578,7 @@ bool setup_join(const struct call *c)
         done = set_up(c, &t, false);
     }
     if (done) {
-        print_ports();
+        print_advice();
     }
     if (done && node_service_has_systemd()) {
         enum node_wait result = node_service_wait(missing_max(&t));

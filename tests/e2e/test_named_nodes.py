@@ -180,7 +180,7 @@ class SettingUp(NamedCase):
         self.init("-user shop localhost")
         said = self.type("! marmot init -name blog -user blog localhost")
         self.type(re.search("chown .*", said)[0])
-        self.init("-name blog -user blog localhost")
+        self.assertIn("Add -name to", self.init("-name blog -user blog localhost"))
         self.type("! runuser -u blog -- cat /etc/marmot/secret")
         self.type("! runuser -u shop -- cat /etc/marmot-blog/secret")
 
