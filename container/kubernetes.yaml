@@ -1,18 +1,23 @@
 # scripts/manifest generates this file from container/chart.
 # Replace the images "marmot" and "shop", the command "shop" and the port 8000.
+# It keeps the label app=shop of earlier versions, which no other Service may select.
 # docs/KUBERNETES.md has the steps.
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: shop-marmot
-  labels: {app: shop}
+  labels:
+    app: shop
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/name: marmot
 spec:
-  podSelector: {matchLabels: {app: shop}}
+  podSelector: {matchLabels: {"app":"shop"}}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: app}]
-  - from: [{podSelector: {matchLabels: {app: shop}}}]
+  - ports:
+    - port: app
+  - from: [{podSelector: {matchLabels: {"app":"shop"}}}]
   - ports: [{port: 6011}]
     from:
     - namespaceSelector:
@@ -23,22 +28,31 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: shop
-  labels: {app: shop}
+  labels:
+    app: shop
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/name: marmot
 spec:
   maxUnavailable: 1
-  selector: {matchLabels: {app: shop}}
+  selector: {matchLabels: {"app":"shop"}}
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: shop-marmot
-  labels: {app: shop}
+  labels:
+    app: shop
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/name: marmot
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: shop-marmot
-  labels: {app: shop}
+  labels:
+    app: shop
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/name: marmot
 rules:  # The scaler reads the replica count.
 - apiGroups: [apps]
   resources: [statefulsets/scale]
@@ -49,7 +63,10 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: shop-marmot
-  labels: {app: shop}
+  labels:
+    app: shop
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/name: marmot
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: shop-marmot}
 subjects: [{kind: ServiceAccount, name: shop-marmot}]
 ---
@@ -57,10 +74,13 @@ apiVersion: v1
 kind: Service
 metadata:
   name: shop
-  labels: {app: shop}
+  labels:
+    app: shop
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/name: marmot
 spec:
   type: ClusterIP
-  selector: {app: shop}
+  selector: {"app":"shop"}
   ports:
   - name: app
     port: 80
@@ -70,11 +90,14 @@ apiVersion: v1
 kind: Service
 metadata:
   name: marmot
-  labels: {app: shop}
+  labels:
+    app: shop
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/name: marmot
 spec:
   clusterIP: None
   publishNotReadyAddresses: true  # Nodes must find each other to become ready.
-  selector: {app: shop}
+  selector: {"app":"shop"}
   ports:
   - {name: marmot, port: 8610}
   - {name: monitor, port: 6011}
@@ -83,51 +106,95 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: shop
-  labels: {app: shop}
+  labels:
+    app: shop
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/name: marmot
 spec:
   serviceName: marmot
   replicas: 3
   podManagementPolicy: Parallel  # No pod is ready before a majority has started.
-  selector: {matchLabels: {app: shop}}
+  selector: {matchLabels: {"app":"shop"}}
   template:
     metadata:
-      labels: {app: shop}
+      annotations:
+        kubectl.kubernetes.io/default-container: shop
+      labels:
+        app: shop
+        app.kubernetes.io/instance: shop
+        app.kubernetes.io/name: marmot
     spec:
       serviceAccountName: shop-marmot
-      automountServiceAccountToken: false  # Only the scaler gets a token.
+      automountServiceAccountToken: false  # The scaler has its own token.
       enableServiceLinks: false  # Applications can mistake them for settings.
       terminationGracePeriodSeconds: 100  # The containers stop one after another.
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-          - labelSelector: {matchLabels: {app: shop}}
+          - labelSelector:
+              matchLabels:
+                app: shop
             topologyKey: kubernetes.io/hostname
       initContainers:
-      # If the kubelet created the directories, they would belong to root.
       - name: launcher
         image: marmot
-        workingDir: /var/lib/marmot
-        command: [sh, -c, 'install-launcher /marmot && mkdir -p "$@"', sh]
-        args: ["databases"]
-        resources: &small
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        resources:
           requests: {cpu: 5m, memory: 16Mi}
           limits: {cpu: 500m, memory: 64Mi}
-        securityContext: &restricted
-          allowPrivilegeEscalation: false
-          capabilities: {drop: [ALL]}
-          readOnlyRootFilesystem: true
+        workingDir: /var/lib/marmot
+        command:
+        - sh
+        - -c
+        - |
+          #!/bin/sh
+          # Installs marmot-run and BusyBox, and creates the volume's directories that the arguments name.
+          # If the kubelet created them, they would belong to root.
+          set -eu
+          
+          if [ ! -d raft ] && [ ! -e databases/.marmot-claim ]; then
+              # The application sees only those directories, so it would start without this data.
+              # shellcheck disable=SC2010 # The names are only printed.
+              foreign=$(ls -A | grep -vxE 'databases|files|revision|lost\+found|\.snapshot|\.trashcan|\.zfs' | head -n 5)
+              if [ -n "$foreign" ]; then
+                  echo "this pod's volume has data that the application would not see: $foreign"
+                  echo "Give the pod an empty volume, and name the old claim in storage.existingClaim"
+                  exit 1
+              fi
+              # A new volume has no earlier revision for try-revision to protect.
+              echo "${REVISION:?}" >revision
+          fi
+          mkdir -p "$@"
+          install-launcher /marmot
+          cp -f /bin/busybox /marmot/bin
+        args: ["prepare-pod","databases"]
+        env:
+        - name: REVISION
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['controller-revision-hash']"}}
         volumeMounts:
         - {name: launcher, mountPath: /marmot}
         - {name: data, mountPath: /var/lib/marmot}
       - name: marmot
         image: marmot
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
         restartPolicy: Always  # The first sidecar starts first and stops last.
         command:
         - pod-node
@@ -147,7 +214,6 @@ spec:
         - {name: MARMOT_SOCKET_DIR, value: /run/marmot}
         - name: POD_ORDINAL
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
-        securityContext: *restricted
         ports:
         - {name: marmot, containerPort: 8610}
         - {name: monitor, containerPort: 6011}
@@ -163,6 +229,15 @@ spec:
         - {name: tmp, mountPath: /tmp}
       - name: scaler
         image: marmot
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        resources:
+          requests: {cpu: 5m, memory: 16Mi}
+          limits: {cpu: 500m, memory: 64Mi}
         restartPolicy: Always
         command:
         - marmot
@@ -173,8 +248,6 @@ spec:
         env:
         - name: NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-        resources: *small
-        securityContext: *restricted
         # The application waits until the node votes and has all databases. On the
         # node's own container, this probe would also hold back the scaler.
         startupProbe:
@@ -199,6 +272,15 @@ spec:
         - {name: tmp, mountPath: /tmp}
       - name: one-instance
         image: marmot
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        resources:
+          requests: {cpu: 5m, memory: 16Mi}
+          limits: {cpu: 500m, memory: 64Mi}
         command:
         - sh
         - -c
@@ -234,32 +316,45 @@ spec:
         env:
         - {name: SINGLETON, value: ""}
         - {name: DATA_DIR, value: "/var/lib/marmot/databases"}
-        resources: *small
-        securityContext: *restricted
         volumeMounts:
         - {name: data, mountPath: /var/lib/marmot}
       containers:
-      - name: shop
-        image: shop
-        command: [/marmot/bin/marmot-run, --, "shop"]
+      - name: "shop"
+        command:
+        - /marmot/bin/marmot-run
+        - --
+        - shop
         env:
-        - {name: MARMOT_BEGIN, value: "reserve"}
-        - {name: MARMOT_REQUIRE, value: "1"}
+        - name: MARMOT_REQUIRE
+          value: "1"
+        - name: MARMOT_BEGIN
+          value: reserve
+        image: shop
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 5
+        ports:
+        - containerPort: 8000
+          name: app
+        readinessProbe:
+          periodSeconds: 2
+          tcpSocket:
+            port: app
+          timeoutSeconds: 2
         securityContext:
           allowPrivilegeEscalation: false
-          capabilities: {drop: [ALL]}
-        ports:
-        - {name: app, containerPort: 8000}
-        readinessProbe:
-          tcpSocket: {port: app}
-          periodSeconds: 2
-          timeoutSeconds: 2
-        lifecycle:
-          preStop: {sleep: {seconds: 5}}  # Requests arrive until the proxies notice.
+          capabilities:
+            drop:
+            - ALL
         volumeMounts:
-        - {name: data, mountPath: /var/lib/marmot}
-        - {name: sockets, mountPath: /run/marmot}
-        - {name: launcher, mountPath: /marmot, readOnly: true}
+        - mountPath: /var/lib/marmot
+          name: data
+        - mountPath: /run/marmot
+          name: sockets
+        - mountPath: /marmot
+          name: launcher
+          readOnly: true
       volumes:
       - {name: launcher, emptyDir: {}}
       - {name: sockets, emptyDir: {}}
@@ -274,7 +369,9 @@ spec:
           - serviceAccountToken: {path: token}
           - configMap: {name: kube-root-ca.crt}
   volumeClaimTemplates:
-  - metadata:
+  - apiVersion: v1  # The server adds these two fields, which Argo CD would report as a difference.
+    kind: PersistentVolumeClaim
+    metadata:
       name: data
     spec:
       accessModes: [ReadWriteOnce]

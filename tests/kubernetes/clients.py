@@ -7,6 +7,7 @@ import itertools
 import json
 import threading
 import time
+import urllib.parse
 import urllib.request
 
 INTERVAL_S = 0.2
@@ -92,6 +93,30 @@ class PocketBase(Client):
                 break
             found.update(int(item["id"]) for item in items)
         return found
+
+
+class Ntfy(Client):
+    """A row is a message in the topic `rows`."""
+
+    def messages(self, query=""):
+        url = f"http://{self.address}/rows/json?poll=1{query}"
+        with urllib.request.urlopen(url, timeout=TIMEOUT_S) as answer:
+            return [json.loads(line) for line in answer]
+
+    def upload(self, value):
+        """Stores `value` as an attachment, and returns the path for ask()."""
+        message = self.send("/uploads", json.dumps(value).encode(), {"Filename": "a.json"})
+        return urllib.parse.urlsplit(message["attachment"]["url"]).path
+
+    def write(self, number):
+        self.send("/rows", str(number).encode(), {})
+
+    def read(self, number):
+        if not self.messages(f"&message={number}"):
+            raise OSError(f"message {number} is missing")
+
+    def rows(self):
+        return {int(message["message"]) for message in self.messages()}
 
 
 class Load:

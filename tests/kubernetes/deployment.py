@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import subprocess
 import tempfile
 import time
@@ -15,8 +16,15 @@ from marmot import ROOT, eventually
 
 STATE = pathlib.Path(os.environ["STATE"])
 SITE = ROOT / "tests/kubernetes/site"
+RELEASED_CHART = "$PREPARED/released_chart/container/chart"
 PATIENCE_S = 300
 (DJANGO,) = manual.blocks("yaml")["KUBERNETES.md#deploy-on-kubernetes"]
+(NTFY,) = manual.blocks("yaml")["KUBERNETES.md#run-a-singleton"]
+PODS = "-l app.kubernetes.io/instance=shop"
+
+
+def without(key, values):
+    return re.sub(rf"(?m)^{key}: .*\n", "", values)
 
 
 def is_ready(pod):
@@ -65,6 +73,8 @@ class Shell(unittest.TestCase):
 
 
 class Deployment(Shell):
+    pod_security = "restricted"
+
     def setUp(self):
         super().setUp()
         self.sh("cp $KUBECONFIG kubeconfig")
@@ -75,11 +85,11 @@ class Deployment(Shell):
     def enter_new_namespace(self):
         self.namespace = name = f"test-{os.urandom(3).hex()}"
         self.sh(f"""kubectl create namespace {name}
-            kubectl label namespace {name} pod-security.kubernetes.io/enforce=restricted
+            kubectl label namespace {name} pod-security.kubernetes.io/enforce={self.pod_security}
             kubectl config set-context --current --namespace {name}""")
         self.addCleanup(self.sh, f"kubectl delete namespace {name} --wait=false")
-        self.addCleanup(self.sh, f"kubectl -n {name} delete statefulset,pvc --all")
-        logs = "logs -l app=shop --all-containers --prefix --timestamps --tail=-1 --ignore-errors"
+        self.addCleanup(self.sh, f"kubectl -n {name} delete statefulset,deployment,pvc --all")
+        logs = f"logs {PODS} --all-containers --prefix --timestamps --tail=-1 --ignore-errors"
         for command in logs, "get pods,events":
             self.addCleanup(self.sh, f"kubectl -n {name} {command} >>{name}.log", False)
 
@@ -94,6 +104,10 @@ class Deployment(Shell):
     def install_django(self, more=""):
         self.install(DJANGO + more)
         self.client = clients.Django(self.service())
+
+    def install_ntfy(self, values=NTFY):
+        self.install(values)
+        self.client = clients.Ntfy(self.service())
 
     def upgrade(self, setting):
         self.sh(f"helm upgrade shop container/chart -f shop.yaml --set {setting}")
@@ -117,6 +131,16 @@ class Deployment(Shell):
         return json.loads(
             self.sh(f"kubectl exec {pod} -c marmot -- marmot status -json")
         )
+
+    def application_status(self, pod):
+        containers = self.get(f"pod {pod}")["status"]["containerStatuses"]
+        return next(container for container in containers if container["name"] == "shop")
+
+    def restarts(self, pod):
+        return self.application_status(pod)["restartCount"]
+
+    def logs(self, what):
+        return self.sh(f"kubectl logs {what}", False)
 
     def is_settled(self, count):
         if list(map(is_ready, self.get("pods")["items"])) != [True] * count:
@@ -172,6 +196,9 @@ class Deployment(Shell):
 
     def scale(self, count):
         self.sh(f"kubectl scale statefulset shop --replicas={count}")
+
+    def pause(self, pod, program):
+        self.sh(f"kubectl exec {pod} -- sh -c 'kill -STOP $(pidof {program})'")
 
     def drain(self, pod, flags="", check=True):
         worker = self.worker_of(pod)

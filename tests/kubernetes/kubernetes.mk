@@ -5,7 +5,8 @@ TEST_CLUSTER := DIST_CACHE=$(DIST_CACHE) tests/kubernetes/cluster
 
 kubernetes-inputs: tarball
 	scripts/install-deps kubernetes
-	tests/dist/prepare $(DIST_CACHE)/test $(ZIG)/zig kubernetes docker django pocketbase released
+	tests/dist/prepare $(DIST_CACHE)/test $(ZIG)/zig kubernetes docker django pocketbase ntfy \
+	    released released_chart
 	dist/image-root $(ARCH) $(SYSROOT)
 
 kubernetes: kubernetes-inputs

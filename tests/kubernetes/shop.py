@@ -1,10 +1,13 @@
 """A Django project in one file, for the image `shop`: gunicorn shop.
 
 POST /rows/N stores a number, GET /rows/N finds it, and GET /rows lists all.
-The variable DATABASE overrides the path of the database."""
+The variable DATABASE overrides the path of the database.
+`python3 -m shop TASK` stands for a migration or a job, and GET /tasks lists its runs."""
 
 import os
 import socket
+import sys
+import time
 
 from django.conf import settings
 from django.core.wsgi import get_wsgi_application
@@ -43,8 +46,33 @@ def all_rows(_):
     return JsonResponse({"rows": list(Row.objects.values_list("id", flat=True))})
 
 
-urlpatterns = [path("rows/<int:number>", one_row), path("rows", all_rows)]
+def tasks(_):
+    with connection.cursor() as rows:
+        rows.execute("SELECT * FROM tasks ORDER BY rowid")
+        return JsonResponse({"tasks": rows.fetchall()})
+
+
+def run_task(name):
+    """Commits twice, so that overlapping runs show. $FAILING_TASK fails."""
+    if name == os.environ.get("FAILING_TASK"):
+        sys.exit(f"{name} has failed")
+    with connection.cursor() as rows:
+        rows.execute("CREATE TABLE IF NOT EXISTS tasks(name, step, pod)")
+        for step in "begin", "end":
+            rows.execute("INSERT INTO tasks VALUES(%s, %s, %s)", [name, step, socket.gethostname()])
+            time.sleep(2)
+
+
+urlpatterns = [
+    path("rows/<int:number>", one_row),
+    path("rows", all_rows),
+    path("tasks", tasks),
+    path("health", lambda _: JsonResponse({})),
+]
 
 with connection.cursor() as cursor:
     cursor.execute("CREATE TABLE IF NOT EXISTS shop_row(id INTEGER PRIMARY KEY)")
 connection.close()
+
+if __name__ == "__main__":
+    run_task(sys.argv[1])

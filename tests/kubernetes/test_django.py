@@ -1,7 +1,7 @@
 """An application that runs in every pod."""
 
 import clients
-from deployment import DJANGO, Deployment
+from deployment import DJANGO, RELEASED_CHART, Deployment, without
 
 PRIVATE = """import os, sqlite3
 db = sqlite3.connect("/data/private.db", timeout=30, isolation_level=None)
@@ -72,7 +72,8 @@ class Django(Deployment):
 
     def test_faulty_release_stops_at_one_pod(self):
         """Gunicorn opens the port, and fails to load the application 10 s later."""
-        self.install_django()
+        self.install(without("livenessProbe", DJANGO))
+        self.client = clients.Django(self.service())
         with self.event("faulty release") as load:
             self.sh(
                 "helm upgrade shop container/chart -f shop.yaml "
@@ -85,6 +86,35 @@ class Django(Deployment):
             self.assertEqual(self.ready_pods(), {"shop-0", "shop-1"})
             self.sh("helm rollback shop; kubectl rollout status statefulset shop")
         self.assertEqual(load.failures(), [])
+
+    def test_a_rollout_to_a_singleton_that_cannot_start_stops(self):
+        """No pod has been named as the source of the files."""
+        self.install_django()
+        with self.planned("faulty singleton"):
+            self.sh("helm upgrade shop container/chart -f shop.yaml --set 'singleton=shop.db,files={/data/uploads}'")
+            self.wait_for(lambda: "files import" in self.logs("shop-2"), "the cause is not reported")
+            self.wait_for(
+                lambda: "has not started yet" in self.sh("kubectl get events"),
+                "the rollout is not stopped",
+            )
+            self.assertEqual(self.ready_pods(), {"shop-0", "shop-1"})
+            self.sh("helm rollback shop; kubectl rollout status statefulset shop")
+
+    def test_a_hung_application_is_restarted(self):
+        self.install_django()
+        with self.event("hung application") as load:
+            self.pause("shop-1", "gunicorn")
+            self.wait_for(lambda: self.restarts("shop-1") == 1, "the application is not restarted")
+        self.assertLess(load.last_failure_s(), 20)
+
+    def test_upgrade_from_1_0_0(self):
+        """Only the chart changes, so its scripts run in the old image."""
+        self.write("shop.yaml", without("livenessProbe", DJANGO).replace("/marmot}", "/marmot:1.0.0}"))
+        self.sh(f"helm install shop {RELEASED_CHART} -f shop.yaml --wait")
+        self.client = clients.Django(self.service())
+        with self.planned("upgrade from 1.0.0"):
+            self.sh("helm upgrade shop container/chart -f shop.yaml; kubectl rollout status statefulset shop")
+        self.assertEqual(len(self.get("pvc")["items"]), 3)
 
     def test_changing_the_port_and_naming_the_secret(self):
         self.install_django()

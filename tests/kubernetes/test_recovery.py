@@ -63,7 +63,7 @@ class Recovery(Deployment):
     def test_all_volumes_with_a_backup(self):
         self.install_django()
         (step,) = manual.steps("KUBERNETES.md#back-up-and-restore")
-        backup, restore = step.commands
+        backup, _, restore, _ = step.commands
         with self.event("all volumes lost, backup", may_lose=True):
             saved = self.client.acknowledged.copy()
             self.sh(backup)
@@ -114,8 +114,10 @@ class Manifests(Deployment):
         text = pathlib.Path(tree, "container/kubernetes.yaml").read_text("utf-8")
         text = text.replace("image: marmot", f"image: registry.test/{image}")
         text = text.replace("image: shop", "image: registry.test/shop")
-        command = f"--, gunicorn, --bind=:8000, --env=DATABASE={IN_VOLUME}, shop]"
-        self.write("kubernetes.yaml", re.sub(r'--, "?shop"?\]', command, text))
+        # The command is a list on one line in 0.9.0, and has a line for each word now.
+        words = "--", "gunicorn", "--bind=:8000", f"--env=DATABASE={IN_VOLUME}", "shop"
+        text = re.sub(r"--(, |\n +- )shop\b", lambda old: old[1].join(words), text)
+        self.write("kubernetes.yaml", text)
         self.follow("KUBERNETES.md#without-helm")
         self.settle()
 

@@ -4,16 +4,25 @@ import datetime
 import re
 
 import clients
-import manual
-from deployment import Deployment
+from deployment import RELEASED_CHART, Deployment
 
-(VALUES,) = manual.blocks("yaml")["KUBERNETES.md#run-a-singleton"]
+VALUES = """image: registry.example.com/pocketbase
+command: [pocketbase, serve, --dir=/pb_data, --http=0.0.0.0:8090]
+port: 8090
+dataDir: /pb_data
+singleton: data.db
+files: [/pb_data]
+marmot: {image: registry.example.com/marmot}
+"""
 LOGIN = "admin@example.com", "a-long-password"
 
 
 class Singleton(Deployment):
-    def install_pocketbase(self, values=VALUES):
-        self.install(values)
+    def install_pocketbase(self):
+        self.install(VALUES)
+        self.set_up_pocketbase()
+
+    def set_up_pocketbase(self):
         self.wait_for(
             lambda: self.times_of("Server started"), "PocketBase does not start"
         )
@@ -31,7 +40,7 @@ class Singleton(Deployment):
     def times_of(self, text):
         """Returns the time and the pod of each line that the application has logged."""
         logs = self.sh(
-            "kubectl logs -l app=shop -c shop --prefix --timestamps --tail=-1"
+            "kubectl logs -l statefulset.kubernetes.io/pod-name -c shop --prefix --timestamps --tail=-1"
         )
         lines = re.findall(rf"\[pod/(.*)/shop\] (\S+) .*{text}", logs)
         return [
@@ -42,9 +51,10 @@ class Singleton(Deployment):
         return max(self.times_of("Server started"))[1]
 
     def assert_undisturbed(self, load):
-        (began, _), (ended, _) = (
-            max(self.times_of(t)) for t in ("active, generation", "Server started")
-        )
+        # marmot run prints this line again after any other, so only the first is the start.
+        (role,) = self.status()["singletons"]
+        began, _ = min(self.times_of(rf"active, generation {role['generation']}\b"))
+        ended, _ = max(self.times_of("Server started"))
         print(f"(start {ended - began:.1f} s)", end=" ", flush=True)
         self.assertLess(load.longest_s(), 3 + ended - began)
         super().assert_undisturbed(load)
@@ -93,6 +103,7 @@ class Singleton(Deployment):
         self.install_pocketbase()
         self.switch_to("shop-2")
         render = "helm template shop container/chart -f shop.yaml -s templates/statefulset.yaml"
+        render += " --set selector=standard,marmot.existingSecret=shop-marmot"
         apply = " | kubectl replace -f -"
         everywhere = " --set singleton= --set-json 'files=[]'"
         with self.event("no singleton") as load:
@@ -131,12 +142,12 @@ class Singleton(Deployment):
         self.install_pocketbase()
         self.survive_crash(self.active_pod())
 
-    def test_adding_files(self):
-        self.install_pocketbase(re.sub("files: .*", "", VALUES))
-        self.switch_to("shop-0")
-        upload = self.client.upload("before the mirror")
+    def test_upgrade_from_1_0_0(self):
         self.write("shop.yaml", VALUES)
-        with self.event("adding files"):
-            self.follow("KUBERNETES.md#run-a-singleton")
-        self.switch_to("shop-1")
-        self.assertEqual(self.client.ask(upload), "before the mirror")
+        self.sh(f"helm install shop {RELEASED_CHART} -f shop.yaml --wait --set marmot.image=registry.test/marmot:1.0.0")
+        self.set_up_pocketbase()
+        upload = self.client.upload("from 1.0.0")
+        with self.planned("upgrade from 1.0.0"):
+            self.sh("helm upgrade shop container/chart --reuse-values --set marmot.image=registry.test/marmot")
+            self.sh("kubectl rollout status statefulset shop")
+        self.assertEqual(self.client.ask(upload), "from 1.0.0")

@@ -1,8 +1,8 @@
+{{- include "marmot.identify" . -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{ include "marmot.labels" . }}
+  {{- include "marmot.metadata" (list . .Name dict) | nindent 2 }}
 spec:
   maxUnavailable: 1
-  selector: {matchLabels: {{ include "marmot.labels" . }}}
+  selector: {matchLabels: {{ toJson .Selector }}}

@@ -1,28 +1,25 @@
-{{- $name := include "marmot.name" . -}}
+{{- include "marmot.identify" . }}
+{{- $name := include "marmot.name" . }}
+{{- if not .Values.serviceAccountName -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ $name }}
-  labels: {{ include "marmot.labels" . }}
-  {{- with .Values.serviceAccountAnnotations }}
-  annotations: {{ toJson . }}
-  {{- end }}
+  {{- include "marmot.metadata" (list . $name (dict "annotations" .Values.serviceAccountAnnotations)) | nindent 2 }}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ $name }}
-  labels: {{ include "marmot.labels" . }}
+  {{- include "marmot.metadata" (list . $name dict) | nindent 2 }}
 rules:  # The scaler reads the replica count.
 - apiGroups: [apps]
   resources: [statefulsets/scale]
-  resourceNames: [{{ .Release.Name }}]
+  resourceNames: [{{ .Name }}]
   verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ $name }}
-  labels: {{ include "marmot.labels" . }}
+  {{- include "marmot.metadata" (list . $name dict) | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
-subjects: [{kind: ServiceAccount, name: {{ $name }}}]
+subjects: [{kind: ServiceAccount, name: {{ include "marmot.serviceAccountName" . }}}]

@@ -1,25 +1,31 @@
+{{- include "marmot.identify" . }}
+{{- $service := .Values.service -}}
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{ include "marmot.labels" . }}
+  {{- include "marmot.metadata" (list . .Name $service) | nindent 2 }}
 spec:
-  type: {{ .Values.service.type }}
-  selector: {{ include "marmot.labels" . }}
+  {{- omit $service "annotations" "extraPorts" "labels" "nodePort" "port" | include "marmot.optional" | trim | nindent 2 }}
+  selector: {{ toJson .Selector }}
   ports:
   - name: app
-    port: {{ .Values.service.port }}
+    port: {{ $service.port }}
     targetPort: {{ include "marmot.targetPort" . }}
+    {{- with $service.nodePort }}
+    nodePort: {{ . }}
+    {{- end }}
+  {{- range $service.extraPorts }}
+  - {{ toJson . }}
+  {{- end }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "marmot.serviceName" . }}
-  labels: {{ include "marmot.labels" . }}
+  {{- include "marmot.metadata" (list . (include "marmot.serviceName" .) dict) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true  # Nodes must find each other to become ready.
-  selector: {{ include "marmot.labels" . }}
+  selector: {{ toJson .Selector }}
   ports:
   - {name: marmot, port: 8610}
   - {name: monitor, port: 6011}

@@ -1,62 +1,50 @@
 {{- include "marmot.check" .Values }}
+{{- include "marmot.identify" . }}
 {{- include "marmot.checkSingleton" . }}
-{{- $labels := include "marmot.labels" . }}
 {{- $dataDir := clean .Values.dataDir }}
-{{- $inVolume := "/var/lib/marmot/databases" }}
-{{- $directories := include "marmot.directories" . | fromJson -}}
+{{- $directories := include "marmot.directories" . | fromJson }}
+{{- $application := include "marmot.application" . }}
+{{- $runs := not .Values.stopped }}
+{{- $triesRevision := and $runs .Values.singleton }}
+{{- $annotations := dict "kubectl.kubernetes.io/default-container" (fromJson $application).name -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{ $labels }}
+  {{- include "marmot.metadata" (list . .Name (dict "annotations" .Values.statefulSetAnnotations)) | nindent 2 }}
 spec:
   serviceName: {{ include "marmot.serviceName" . }}
   replicas: {{ .Values.replicas }}
   podManagementPolicy: Parallel  # No pod is ready before a majority has started.
-  selector: {matchLabels: {{ $labels }}}
+  selector: {matchLabels: {{ toJson .Selector }}}
   template:
     metadata:
-      labels: {{ $labels }}
+      {{- $annotations = merge dict (.Values.podAnnotations | default dict) $annotations }}
+      {{- include "marmot.metadata" (list . "" (dict "labels" .Values.podLabels "annotations" $annotations)) | nindent 6 }}
     spec:
-      serviceAccountName: {{ include "marmot.name" . }}
-      automountServiceAccountToken: false  # Only the scaler gets a token.
+      serviceAccountName: {{ include "marmot.serviceAccountName" . }}
+      automountServiceAccountToken: {{ .Values.automountServiceAccountToken | default false }}  # The scaler has its own token.
       enableServiceLinks: false  # Applications can mistake them for settings.
-      terminationGracePeriodSeconds: 100  # The containers stop one after another.
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 100 | int }}  # The containers stop one after another.
       securityContext:
-        runAsNonRoot: true
-        runAsUser: {{ int64 .Values.user }}
-        runAsGroup: {{ int64 .Values.user }}
-        fsGroup: {{ int64 .Values.user }}
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      {{- with .Values.topologyKey }}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-          - labelSelector: {matchLabels: {{ $labels }}}
-            topologyKey: {{ . }}
-      {{- end }}
-      {{- with include "marmot.optional" (pick .Values "imagePullSecrets" "nodeSelector" "tolerations") }}
+        {{- include "marmot.podSecurityContext" . | nindent 8 }}
+      {{- $fields := pick .Values "dnsConfig" "hostAliases" "imagePullSecrets" "nodeSelector" "priorityClassName" "runtimeClassName" "schedulerName" "tolerations" }}
+      {{- with print (include "marmot.placement" .) (include "marmot.optional" $fields) }}
       {{- trim . | nindent 6 }}
       {{- end }}
       initContainers:
-      # If the kubelet created the directories, they would belong to root.
       - name: launcher
-        image: {{ .Values.marmot.image }}
+        {{- include "marmot.helper" . | nindent 8 }}
         workingDir: /var/lib/marmot
-        command: [sh, -c, 'install-launcher /marmot && mkdir -p "$@"', sh]
-        args: {{ values $directories | sortAlpha | toJson }}
-        resources: &small
-          requests: {cpu: 5m, memory: 16Mi}
-          limits: {cpu: 500m, memory: 64Mi}
-        securityContext: &restricted
-          {{- include "marmot.restricted" . | nindent 10 }}
-          readOnlyRootFilesystem: true
+        {{- include "marmot.script" (list . "prepare-pod") | nindent 8 }}
+        args: {{ prepend (values $directories | sortAlpha) "prepare-pod" | toJson }}
+        env:
+        - name: REVISION
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['controller-revision-hash']"}}
         volumeMounts:
         - {name: launcher, mountPath: /marmot}
         - {name: data, mountPath: /var/lib/marmot}
       - name: marmot
-        image: {{ .Values.marmot.image }}
+        {{- include "marmot.image" . | nindent 8 }}
         restartPolicy: Always  # The first sidecar starts first and stops last.
         command:
         - pod-node
@@ -85,13 +73,22 @@ spec:
         - {name: MARMOT_SOCKET_DIR, value: /run/marmot}
         - name: POD_ORDINAL
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+        {{- if .Values.storage.existingClaim }}
+        {{- $files := list }}
+        {{- range .Values.files }}{{ $files = append $files (clean .) }}{{ end }}
+        - {name: IMPORT_DATA_DIR, value: {{ quote $dataDir }}}
+        - {name: IMPORT_SINGLETON, value: {{ quote .Values.singleton }}}
+        - {name: IMPORT_FILES, value: {{ join "\n" $files | quote }}}
+        {{- end }}
+        {{- range include "marmot.env" .Values.marmot.env | fromJsonArray }}
+        - {{ toJson . }}
+        {{- end }}
         {{- with .Values.archive.existingSecret }}
         envFrom: [{secretRef: {name: {{ . }}}}]
         {{- end }}
         {{- with .Values.marmot.resources }}
         resources: {{ toJson . }}
         {{- end }}
-        securityContext: *restricted
         ports:
         - {name: marmot, containerPort: 8610}
         - {name: monitor, containerPort: 6011}
@@ -102,50 +99,50 @@ spec:
           failureThreshold: 2
         volumeMounts:
         - {name: data, mountPath: /var/lib/marmot}
-        {{- if ne $dataDir $inVolume }}
-        - {name: data, mountPath: {{ quote $dataDir }}, subPath: databases}
+        {{- range $path, $directory := omit $directories "/var/lib/marmot/databases" }}
+        {{- if not (include "marmot.isReserved" $path) }}
+        - {name: data, mountPath: {{ quote $path }}, subPath: {{ quote $directory }}}
+        {{- end }}
         {{- end }}
         - {name: sockets, mountPath: /run/marmot}
         - {name: secret, mountPath: /etc/marmot/cluster, readOnly: true}
         - {name: tmp, mountPath: /tmp}
+        {{- range .Values.marmot.volumeMounts }}
+        - {{ toJson . }}
+        {{- end }}
       - name: scaler
-        image: {{ .Values.marmot.image }}
+        {{- include "marmot.helper" . | nindent 8 }}
         restartPolicy: Always
         command:
         - marmot
         - scaler
-        - https://kubernetes.default.svc/apis/apps/v1/namespaces/$(NAMESPACE)/statefulsets/{{ .Release.Name }}/scale
+        - https://kubernetes.default.svc/apis/apps/v1/namespaces/$(NAMESPACE)/statefulsets/{{ .Name }}/scale
         - /run/api/token
         - /run/api/ca.crt
         env:
         - name: NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-        {{- if .Values.singleton }}
+        {{- if $triesRevision }}
+        - {name: DATABASE, value: {{ print $dataDir "/" .Values.singleton | clean | quote }}}
         - {name: START_SECONDS, value: "{{ int .Values.startSeconds }}"}
         - name: POD
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: REVISION
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['controller-revision-hash']"}}
         {{- end }}
-        resources: *small
-        securityContext: *restricted
         # The application waits until the node votes and has all databases. On the
         # node's own container, this probe would also hold back the scaler.
         startupProbe:
           httpGet: {path: /health, port: 6011}
           periodSeconds: 1
           failureThreshold: 86400  # The first copy can take hours.
-        {{- if .Values.singleton }}
+        {{- if $triesRevision }}
         readinessProbe:
           exec:
-            command:
-            - sh
-            - -c
-            - |
-              {{- .Files.Get "try-revision" | trim | nindent 14 }}
+            {{- include "marmot.script" (list . "try-revision") | nindent 12 }}
           periodSeconds: 3
           timeoutSeconds: {{ add 180 (mul 2 .Values.startSeconds) }}  # This covers two switchovers.
-        {{- else if and .Values.http (not .Values.readinessPath) }}
+        {{- else if and $runs .Values.http (fromJson $application).readinessProbe.tcpSocket }}
         # Many servers open their port before they load the application, so a new
         # pod also needs one answer. Unlike httpGet, this accepts every status.
         readinessProbe:
@@ -162,63 +159,45 @@ spec:
         {{- end }}
         volumeMounts:
         - {name: api, mountPath: /run/api, readOnly: true}
-        {{- if .Values.singleton }}
+        {{- if $triesRevision }}
         - {name: data, mountPath: /var/lib/marmot}
         {{- end }}
         - {name: tmp, mountPath: /tmp}
       - name: one-instance
-        image: {{ .Values.marmot.image }}
-        command:
-        - sh
-        - -c
-        - |
-          {{- .Files.Get "one-instance" | trim | nindent 10 }}
+        {{- include "marmot.helper" . | nindent 8 }}
+        {{- include "marmot.script" (list . "one-instance") | nindent 8 }}
         env:
         - {name: SINGLETON, value: {{ .Values.singleton | default "" | quote }}}
         - {name: DATA_DIR, value: {{ quote $dataDir }}}
-        resources: *small
-        securityContext: *restricted
         volumeMounts:
         - {name: data, mountPath: /var/lib/marmot}
-      containers:
-      - name: {{ has .Release.Name (list "launcher" "marmot" "scaler" "one-instance") | ternary "app" .Release.Name }}
-        image: {{ .Values.image }}
-        command: [{{ include "marmot.command" . }}]
+      {{- if .Values.storage.existingClaim }}
+      - name: existing-claim
+        {{- include "marmot.helper" . | nindent 8 }}
+        {{- include "marmot.script" (list . "await-import") | nindent 8 }}
         env:
-        {{- $env := dict "MARMOT_REQUIRE" "1" "MARMOT_BEGIN" "reserve" }}
-        {{- range $name, $value := mergeOverwrite $env (.Values.env | default dict) }}
-        - {name: {{ $name }}, value: {{ include "marmot.string" $value }}}
-        {{- end }}
-        {{- with include "marmot.optional" (pick .Values "envFrom" "resources") }}
-        {{- trim . | nindent 8 }}
-        {{- end }}
-        securityContext:
-          {{- include "marmot.restricted" . | nindent 10 }}
-        ports:
-        - {name: app, containerPort: {{ include "marmot.servedPort" . }}}
-        readinessProbe:
-          {{- with .Values.readinessPath }}
-          httpGet: {path: {{ quote . }}, port: app}
-          {{- else }}
-          tcpSocket: {port: app}
-          {{- end }}
-          periodSeconds: 2
-          timeoutSeconds: 2
-        lifecycle:
-          preStop: {sleep: {seconds: 5}}  # Requests arrive until the proxies notice.
-        volumeMounts:
-        {{- range $path, $directory := $directories }}
-        {{- if eq $path $inVolume }}
-        - {name: data, mountPath: /var/lib/marmot}
-        {{- else }}
-        - {name: data, mountPath: {{ quote $path }}, subPath: {{ quote $directory }}}
-        {{- end }}
-        {{- end }}
-        - {name: sockets, mountPath: /run/marmot}
-        - {name: launcher, mountPath: /marmot, readOnly: true}
-        {{- range .Values.volumeMounts }}
-        - {{ toJson . }}
-        {{- end }}
+        - {name: NAME, value: {{ quote .Name }}}
+      {{- end }}
+      {{- $finishedRoles := list }}
+      {{- range $runs | ternary .Values.initContainers list }}
+      {{- include "marmot.extraContainer" (list $ .) | include "marmot.item" | nindent 6 }}
+      {{- if and .singleton (not .restartPolicy) }}
+      {{- $finishedRoles = append $finishedRoles (print .name ".role") }}
+      {{- end }}
+      {{- end }}
+      {{- with $finishedRoles }}
+      # Status would report that these singletons run nowhere. While another pod has
+      # a role, the command fails, and that pod repeats it.
+      - name: retire
+        {{- include "marmot.helper" $ | nindent 8 }}
+        command: [sh, -c, 'for role; do marmot retire "$role" || true; done', retire]
+        args: {{ toJson . }}
+      {{- end }}
+      containers:
+      {{- include "marmot.item" $application | nindent 6 }}
+      {{- range $runs | ternary .Values.extraContainers list }}
+      {{- include "marmot.extraContainer" (list $ .) | include "marmot.item" | nindent 6 }}
+      {{- end }}
       volumes:
       - {name: launcher, emptyDir: {}}
       - {name: sockets, emptyDir: {}}
@@ -236,8 +215,13 @@ spec:
       - {{ toJson . }}
       {{- end }}
   volumeClaimTemplates:
-  - metadata:
+  - apiVersion: v1  # The server adds these two fields, which Argo CD would report as a difference.
+    kind: PersistentVolumeClaim
+    metadata:
       name: data
+      {{- with include "marmot.optional" (pick .Values.storage "annotations" "labels") }}
+      {{- trim . | nindent 6 }}
+      {{- end }}
     spec:
       accessModes: [ReadWriteOnce]
       {{- with .Values.storage.className }}
