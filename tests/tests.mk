@@ -103,12 +103,13 @@ sim-tenants: $(SCALE)
 cluster: $(CLUSTER) $(BUILD)/tests/sim/sim
 
 # The share of the copy's lines that the simulation alone runs, in two directed
-# programs and in SEEDS random runs. Two of the sources are in switch_ files.
+# programs and in SEEDS random runs. Some of the sources are in switch_ files.
 SEEDS ?= 300
 COVERED_DIRS := replication/copy node/copy
-COVERED_SWITCHES := tests/sim/switch_forgetting.c tests/sim/switch_reports.c
+COVERED_SWITCHES := tests/sim/switch_forgetting.c tests/sim/switch_reports.c \
+    tests/sim/switch_saved_hashes.c
 COVERED := $(patsubst %.c,$(BUILD)/coverage/%.o,$(COVERED_SWITCHES) $(filter-out \
-    %/before_forgetting.c %/durable_reports.c,$(shell find $(COVERED_DIRS) -name '*.c')))
+    %/before_forgetting.c %/durable_reports.c %/saved_hashes.c,$(shell find $(COVERED_DIRS) -name '*.c')))
 
 $(BUILD)/coverage/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 	@mkdir -p $(@D)

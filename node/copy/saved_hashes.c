@@ -10,7 +10,9 @@
 #include "vfs/file/hash_file.h"
 
 /* Reading a smaller database costs less than the two syncs for its hashes. */
+#ifndef DATABASE_BYTES_MIN
 #define DATABASE_BYTES_MIN (1u << 20)
+#endif
 /* This much disk space is left for the Raft log of the next start. */
 #define FREE_BYTES_MIN (64u << 20)
 

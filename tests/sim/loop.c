@@ -67,6 +67,17 @@ int virtual_gettime(clockid_t clock, struct timespec *out)
     return 0;
 }
 
+WRAP(int, usleep, (useconds_t us));
+
+int sim_usleep(useconds_t us)
+{
+    if (sim_now == NULL) {
+        return real_usleep(us);
+    }
+    sim_now->spin_us += us;
+    return 0;
+}
+
 WRAP(time_t, time, (time_t * out));
 
 time_t sim_time(time_t *out)

@@ -3,10 +3,12 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
@@ -50,6 +52,7 @@ WRAP(int, fstatat, (int fd, const char *path, struct stat *st, int flags));
 WRAP(int, statx, (int fd, const char *path, int, unsigned, struct statx *));
 WRAP(int, access, (const char *path, int want));
 WRAP(int, chmod, (const char *path, mode_t mode));
+WRAP(int, statfs, (const char *path, struct statfs *out));
 WRAP(int, statvfs, (const char *path, struct statvfs *out));
 WRAP(ssize_t, getxattr, (const char *path, const char *, void *, size_t));
 WRAP(int, setxattr, (const char *, const char *, const void *, size_t, int));
@@ -166,6 +169,17 @@ int sim_chmod(const char *path, mode_t mode)
     }
     return look_up(path, &at, &i) != 0 ? syscall_result(-ENOENT)
                                        : syscall_chmod(i, mode);
+}
+
+int sim_statfs(const char *path, struct statfs *out)
+{
+    struct location at;
+
+    if (!syscall_locate(path, &at)) {
+        return real_statfs(path, out);
+    }
+    *out = (struct statfs){.f_type = EXT4_SUPER_MAGIC};
+    return 0;
 }
 
 int sim_statvfs(const char *path, struct statvfs *out)
