@@ -4,6 +4,7 @@
 
 #include "node/copy/readers.h"
 #include "node/copy/wal_limit.h"
+#include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/send.h"
 #include "node/node.h"
@@ -14,6 +15,8 @@
 #define NEAR_US 5000u
 /* A busy host measures long round trips for a while without being far away. */
 #define NEAR_FOR_US 30000000u
+/* A standby is eager for this long after a commit to a copy that is in use. */
+#define EAGER_US 1000000u
 
 static struct database *database_of(const struct list *l)
 {
@@ -83,6 +86,14 @@ static void send_eager(struct node *n, uint64_t to)
         &(struct visible){.kind = VISIBLE_EAGER, .value = n->in_step.eager});
 }
 
+static void set_eager(struct node *n, bool eager)
+{
+    if (n->in_step.eager != eager) {
+        n->in_step.eager = eager;
+        send_eager(n, VISIBLE_TO_ALL);
+    }
+}
+
 static void forget_peer(struct node *n, uint64_t peer, bool expel)
 {
     const struct list *lists[] = {&n->in_step.readers, &n->in_step.writers};
@@ -107,9 +118,8 @@ void in_step_flush(struct node *n)
 {
     struct in_step *s = &n->in_step;
 
-    if (s->eager == list_empty(&s->readers)) {
-        s->eager = !s->eager;
-        send_eager(n, VISIBLE_TO_ALL);
+    if (!s->standby) {
+        set_eager(n, !list_empty(&s->readers));
     }
     for (unsigned i = 0; s->queued && i < NODES_MAX; i++) {
         if (s->peers[i].expelled) {
@@ -134,6 +144,33 @@ static bool measure(struct node *n, struct in_step_peer *peer)
     return now < peer->near_until_us;
 }
 
+static bool is_being_written(const struct database *db)
+{
+    return db_now(db) - db->standby.came_us < EAGER_US;
+}
+
+/* A standby's mirror always has its database open. That must not cost the
+ * program's commits their batches while no file changes. */
+static void update_standby(struct node *n)
+{
+    struct list *readers = &n->in_step.readers, *l = readers->prev;
+    bool standby = n->options->read_your_writes == READ_YOUR_WRITES_SERVING &&
+                   applications_all_standby(n);
+
+    if (standby != n->in_step.standby) {
+        n->in_step.standby = standby;
+        for_each_database (db, n) {
+            node_wake(n, db);
+        }
+    }
+    if (standby && n->in_step.eager) {
+        while (l != readers && !is_being_written(database_of(l))) {
+            l = l->prev;
+        }
+        set_eager(n, l != readers);
+    }
+}
+
 void in_step_tick(struct node *n)
 {
     struct list *readers = &n->in_step.readers;
@@ -150,6 +187,7 @@ void in_step_tick(struct node *n)
     for (struct list *l = readers->next; changed && l != readers; l = l->next) {
         node_wake(n, database_of(l));
     }
+    update_standby(n);
 }
 
 /* During an election the copy stays as it is. */
@@ -181,6 +219,8 @@ static bool is_in_use(struct node *n, struct database *db)
     switch (n->options->read_your_writes) {
     case READ_YOUR_WRITES_ALWAYS:
         return true;
+    case READ_YOUR_WRITES_SERVING:
+        return !n->in_step.standby || readers_check(n, db);
     case READ_YOUR_WRITES_AUTO:
         return !n->env.replica && readers_check(n, db);
     default:
@@ -191,13 +231,16 @@ static bool is_in_use(struct node *n, struct database *db)
 void in_step_database(struct node *n, struct database *db)
 {
     struct list *link = &db->reads.active;
-    bool always = n->options->read_your_writes == READ_YOUR_WRITES_ALWAYS;
+    bool if_near = n->options->read_your_writes == READ_YOUR_WRITES_AUTO;
     bool in_use = n->groups != NULL && is_in_use(n, db) && is_usable(db);
 
-    visibility_step(db, in_use && (always || is_near_leader(n, db)));
+    visibility_step(db, in_use && (!if_near || is_near_leader(n, db)));
     list_remove(link);
     if (in_use) {
         list_push(&n->in_step.readers, link);
+        if (n->in_step.standby && is_being_written(db)) {
+            set_eager(n, true);
+        }
     } else if (db->reads.visibility.n_peers > 0) {
         list_push(&n->in_step.writers, link);
     }

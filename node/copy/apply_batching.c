@@ -1,6 +1,7 @@
 #include "node/copy/apply_batching.h"
 #include "node/changes/changes.h"
 #include "node/copy/wal_limit.h"
+#include "replication/commit/programs.h"
 #include "replication/copy/file_position.h"
 
 /* A file counts as unused if no program has read it for this long. */
@@ -23,7 +24,7 @@ static bool is_used(const struct node *n, struct database *db, uint64_t now)
         db->standby.not_before_us = now + UNREAD_US;
     }
     return db->reads.visibility.state != STEP_NOT_WAITED_FOR ||
-           now < db->standby.not_before_us || !list_empty(&db->sessions) ||
+           now < db->standby.not_before_us || programs_connected(db, 1) ||
            changes_have_readers(n) || db->copy.stale || n->stopping;
 }
 

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/sidecar.h"
 #include "node/node.h"
+#include "replication/commit/programs.h"
 #include "vfs/file/other_users.h"
 
 #define BUCKETS 4096u
@@ -158,7 +159,7 @@ bool readers_check(struct node *n, struct database *db)
     if (now >= r->check_us && !copy_is_busy(db)) {
         /* The watch comes first, so that no connection is missed in between. */
         r->check_us = arm(n, db) ? UINT64_MAX : now + UNWATCHED_US;
-        if (!list_empty(&db->sessions) || other_users_connected(db->apply)) {
+        if (programs_connected(db, 1) || other_users_connected(db->apply)) {
             note_reader(db);
         }
     }

@@ -221,11 +221,12 @@ const struct node_flag node_flags[] = {
       "With on, a write transaction can read a commit that is still in "
       "progress, and fails if that commit fails."},
      CHOICE(group_commit)},
-    {{"read-your-writes", "auto|always|never", "auto",
+    {{"read-your-writes", "auto|always|never|serving", "auto",
       "let commits on other nodes wait until this node's files show them",
       "With auto, commits wait for a database that a program has used here "
       "within the last minute, if this node is a voter with a round trip of "
-      "less than 5 ms to the leader."},
+      "less than 5 ms to the leader. The value serving acts like always, except "
+      "on a standby of a singleton, where a program must have used the database."},
      CHOICE(read_your_writes)},
     {{"changes", "DIR", "",
       "write a change event for every changed row to files in DIR",

@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/invariant.h"
+#include "replication/commit/programs.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/unwritten.h"
 #include "replication/database.h"
@@ -188,7 +189,7 @@ static bool may_lead(struct proposal *p, const struct session_propose *m)
 {
     const struct database *db = p->session->db;
 
-    return db->sessions.next != db->sessions.prev && p->n_entries == 1 &&
+    return programs_connected(db, 2) && p->n_entries == 1 &&
            slot_chains(db->slot, db->env->start) && keeps_schema(p, m);
 }
 
