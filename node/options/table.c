@@ -225,8 +225,10 @@ const struct node_flag node_flags[] = {
       "let commits on other nodes wait until this node's files show them",
       "With auto, commits wait for a database that a program has used here "
       "within the last minute, if this node is a voter with a round trip of "
-      "less than 5 ms to the leader. The value serving acts like always, except "
-      "on a standby of a singleton, where a program must have used the database."},
+      "less than 5 ms to the leader. The value serving acts like always, "
+      "except "
+      "on a standby of a singleton, where a program must have used the "
+      "database."},
      CHOICE(read_your_writes)},
     {{"changes", "DIR", "",
       "write a change event for every changed row to files in DIR",
