@@ -4,9 +4,17 @@
 #include "consensus/unanimous.h"
 #include "wire/stored.h"
 
-/* On a faster link, the packet would cost more time than it saves. Nodes of
- * earlier releases have no known round trip, and get none either. */
+/* On a faster link, the packet costs more time than it saves, unless writers
+ * wait for the member's files. */
 #define ROUND_TRIP_MIN_US 250u
+
+/* Nodes of earlier releases have no known round trip, and get no packet. */
+static bool gains_by_announcement(const struct group *g, const struct member *m)
+{
+    return m->ready &&
+           links_round_trip_us(m) >= (m->eager ? 1 : ROUND_TRIP_MIN_US) &&
+           core_commits_in_pairs(g->core, m->id) && !pacing_is_spare(g, m);
+}
 
 void early_commit_announce(struct group *g)
 {
@@ -22,10 +30,32 @@ void early_commit_announce(struct group *g)
     stored_encode(&now, bytes);
     for (unsigned i = 0; i < all->n_members; i++) {
         const struct member *m = &all->members[i];
-        if (m->ready && links_round_trip_us(m) >= ROUND_TRIP_MIN_US &&
-            core_commits_in_pairs(g->core, m->id) && !pacing_is_spare(g, m)) {
-            (void)transport_send(all->transport, m->id, PACKET_STORED,
-                                 g->number, bytes, sizeof bytes);
+        if (gains_by_announcement(g, m) &&
+            transport_send(all->transport, m->id, PACKET_STORED, g->number,
+                           bytes, sizeof bytes) == 0) {
+            g->announced_to[i] = now.index;
+        }
+    }
+}
+
+static bool awaits_announcement(const struct groups *all, uint64_t leader)
+{
+    for (unsigned i = 0; i < all->options.shards; i++) {
+        const struct core *c = all->groups[i]->core;
+        if (core_leader(c) == leader && core_stored(c) > core_commit(c) &&
+            core_commits_in_pairs(c, leader)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void early_commit_poll(struct groups *all)
+{
+    for (unsigned i = 0; i < all->n_members; i++) {
+        const struct member *m = &all->members[i];
+        if (m->ready && !m->self && awaits_announcement(all, m->id)) {
+            transport_poll(all->transport, m->id);
         }
     }
 }

@@ -52,6 +52,7 @@ static void report_leader(struct group *g)
               term);
     if (leader == o->node_id) {
         memset(g->commit_sent, 0, sizeof g->commit_sent);
+        memset(g->announced_to, 0, sizeof g->announced_to);
         memset(g->proposed, 0, sizeof g->proposed);
         g->commit_pushed = 0;
         leadership_gained(g);
@@ -195,7 +196,7 @@ void group_note_sent(struct group *g, unsigned slot,
 
 void group_peer_is_new(struct group *g, unsigned slot)
 {
-    g->commit_sent[slot] = 0;
+    g->commit_sent[slot] = g->announced_to[slot] = 0;
     g->commit_pushed = 0;
 }
 
@@ -229,6 +230,13 @@ void groups_set_eager(struct groups *g, uint64_t peer, bool eager)
     }
 }
 
+/* A proposer is always told, because a change of members waits for that. */
+static bool commits_by_itself(const struct group *g, unsigned slot)
+{
+    return g->announced_to[slot] >= core_commit(g->core) &&
+           g->commit_sent[slot] >= g->proposed[slot];
+}
+
 /* Followers learn of a new commit index with the next entries or heartbeat,
  * which may be 100 ms away; tell those to whom nothing told it yet. */
 static void push_commit(struct group *g)
@@ -244,7 +252,7 @@ static void push_commit(struct group *g)
         const struct member *m = &all->members[i];
         struct core_progress p;
         if (m->self || !m->ready || g->commit_sent[i] >= commit ||
-            !core_progress(g->core, m->id, &p)) {
+            commits_by_itself(g, i) || !core_progress(g->core, m->id, &p)) {
             continue;
         }
         if (can_wait(g, i)) {

@@ -69,7 +69,7 @@ struct member {
     uint64_t old_ms;   /* when one of us refused an old copy; 0: never */
     bool compares;     /* it knows PACKET_STANDING */
     uint64_t features; /* The FEATURE_* bits of its current connection. */
-    bool eager;        /* See groups_set_eager(). */
+    bool eager;        /* See groups_set_eager(), and turn.c for `self`. */
     uint64_t refused_ms;
     enum refusal refusal;   /* The reason in `refused`. */
     bool knows_other_store; /* It has met another store under our node id. */
@@ -111,6 +111,8 @@ struct group {
     raft_index commit_sent[NODES_MAX];
     raft_index commit_pushed; /* all have it */
     raft_index announced;     /* early_commit.c sent this index last. */
+    /* Each member can commit up to here without being told. */
+    raft_index announced_to[NODES_MAX];
     /* last entry that each member proposed: its session waits for the commit */
     raft_index proposed[NODES_MAX];
     uint64_t proposers; /* of the pending proposals, a bit a slot */
@@ -269,6 +271,9 @@ void pacing_step(struct group *g);
 
 /* Tells the other voters if more of the leader's log is on its disk. */
 void early_commit_announce(struct group *g);
+/* Call this after a sync. Reads what has arrived meanwhile from the leaders
+ * whose announcement is missing. */
+void early_commit_poll(struct groups *all);
 /* Takes a PACKET_STORED. */
 void early_commit_receive(struct group *g, uint64_t peer, const void *bytes,
                           size_t len);

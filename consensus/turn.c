@@ -17,6 +17,21 @@ static void flush(struct groups *g)
     }
 }
 
+/* Peers wait for the acknowledgements of a sync, so those leave first. But if
+ * writers also wait for this node's files, the acknowledgements leave in one
+ * packet with the report about those files, which saves both nodes a wakeup. */
+static void after_sync(struct groups *g)
+{
+    const struct member *self = groups_peek_member(g, g->options.node_id);
+
+    if (self != NULL && self->eager && g->booted &&
+        g->state == GROUPS_RUNNING) {
+        early_commit_poll(g);
+    } else {
+        flush(g);
+    }
+}
+
 static void turn(struct groups *g)
 {
     bool again;
@@ -33,7 +48,7 @@ static void turn(struct groups *g)
         flush(g);
         again = g->store != NULL && store_submit(g->store);
         if (again) {
-            flush(g); /* First send what was waiting for the sync. */
+            after_sync(g);
         }
     } while (again);
     groups_step_closing(g);

@@ -20,6 +20,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/err.h"
@@ -436,7 +437,10 @@ static void take_secured(struct conn *conn, const uint8_t *bytes, size_t len)
     } else {
         return;
     }
-    conn_flush(conn);
+    /* TLS's own answers leave at once. Packets wait for the end of the turn. */
+    if (conn->state != CONN_UP || conn->sealed.len > 0) {
+        conn_flush(conn);
+    }
     if (rv != 0) {
         conn_fail(conn, rv, why);
         return;
@@ -490,4 +494,20 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *unused)
     }
     buf_added(&conn->in, (size_t)n);
     take_packets(conn);
+}
+
+void conn_poll(struct conn *conn)
+{
+    uv_os_fd_t fd;
+    uv_buf_t room;
+    ssize_t n;
+
+    on_alloc((uv_handle_t *)&conn->tcp, 0, &room);
+    if (room.len == 0 || uv_fileno((uv_handle_t *)&conn->tcp, &fd) != 0) {
+        return;
+    }
+    n = read(fd, room.base, room.len);
+    if (n > 0) {
+        on_read((uv_stream_t *)&conn->tcp, n, &room);
+    }
 }

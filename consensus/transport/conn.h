@@ -123,6 +123,9 @@ void conn_queued(struct conn *conn);
  * once per turn of the loop, before it polls. */
 void conn_set_flush(struct conn_set *set);
 
+/* Reads once from a connection that is UP. The loop finds its end or error. */
+void conn_poll(struct conn *conn);
+
 /* Close and report as lost. */
 void conn_fail(struct conn *conn, int code, const char *why);
 

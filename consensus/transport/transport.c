@@ -507,6 +507,15 @@ void transport_flush(struct transport *t)
     conn_set_flush(&t->conns);
 }
 
+void transport_poll(struct transport *t, uint64_t peer)
+{
+    struct conn *conn = usable(t, peer);
+
+    if (conn != NULL) {
+        conn_poll(conn);
+    }
+}
+
 bool transport_is_up(const struct transport *t, uint64_t peer)
 {
     return usable(t, peer) != NULL;

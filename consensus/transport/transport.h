@@ -121,6 +121,9 @@ void transport_queued(struct transport *t, uint64_t peer);
 
 /* Send what is queued now, without waiting for the end of the loop's turn. */
 void transport_flush(struct transport *t);
+/* Receives what has arrived from `peer`, without waiting for the loop's poll.
+ * The callbacks run within this call, so never call it from one of them. */
+void transport_poll(struct transport *t, uint64_t peer);
 
 bool transport_is_up(const struct transport *t, uint64_t peer);
 

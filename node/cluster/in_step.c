@@ -91,6 +91,9 @@ static void set_eager(struct node *n, bool eager)
     if (n->in_step.eager != eager) {
         n->in_step.eager = eager;
         send_eager(n, VISIBLE_TO_ALL);
+        if (n->groups != NULL) {
+            groups_set_eager(n->groups, n->env.node_id, eager);
+        }
     }
 }
 

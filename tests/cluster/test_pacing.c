@@ -1,5 +1,19 @@
-/* A follower that the majority does not need is sent entries in batches. */
+/* A follower that the majority does not need is sent entries in batches, and
+ * one whose files are waited for commits them by itself. */
 #include "tests/cluster/timing.h"
+
+#include "consensus/event/core.h"
+#include "tests/sim/wrap.h"
+
+static uint64_t commit_messages;
+
+WRAP(void, core_tell_commit, (struct core * c, raft_id id, raft_index match));
+
+void sim_core_tell_commit(struct core *c, raft_id id, raft_index match)
+{
+    commit_messages++;
+    real_core_tell_commit(c, id, match);
+}
 
 struct scene {
     struct sim *sim;
@@ -88,12 +102,34 @@ static void occasional_writes_do_not_wait_for_a_heartbeat(void **state)
     sim_free(c.sim);
 }
 
+static void followers_that_are_waited_for_need_no_commit_message(void **state)
+{
+    struct scene c = start();
+
+    (void)state;
+    for (unsigned i = 0; i < 3; i++) {
+        c.sim->nodes[i].node.own_options.read_your_writes =
+            READ_YOUR_WRITES_ALWAYS;
+    }
+    run(&c, 300 * MS);
+    commit_messages = 0;
+    run(&c, 300 * MS);
+    assert_int_equal(
+        node_db(&c.sim->nodes[c.leader], 0)->reads.visibility.n_peers, 2);
+    assert_true(c.writer.commits > 200);
+    assert_in_range(c.writer.longest_us, 0, 3 * MS);
+    /* The followers sometimes commit an entry before the leader has synced. */
+    assert_in_range(commit_messages, 0, c.writer.commits / 4);
+    sim_free(c.sim);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_spare_follower_syncs_less_and_gets_everything),
         cmocka_unit_test(the_spare_follower_takes_over_from_a_stalled_one),
         cmocka_unit_test(occasional_writes_do_not_wait_for_a_heartbeat),
+        cmocka_unit_test(followers_that_are_waited_for_need_no_commit_message),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

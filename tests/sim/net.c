@@ -226,6 +226,13 @@ void transport_flush(struct transport *t)
     }
 }
 
+/* Each packet is an event, so none has arrived without being received. */
+void transport_poll(struct transport *t, uint64_t peer)
+{
+    (void)t;
+    (void)peer;
+}
+
 int transport_send(struct transport *t, uint64_t peer, uint8_t kind,
                    uint32_t group, const void *payload, size_t len)
 {

@@ -79,6 +79,41 @@ static void packets_arrive_in_order(void **state)
     drop_folder(dir);
 }
 
+/* Polls without the loop, which would send everything that is queued. */
+static bool poll_for(struct node *n, uint64_t peer, unsigned packets, int ms)
+{
+    for (int i = 0; i < ms && n->packets < packets; i++) {
+        usleep(1000);
+        transport_poll(n->transport, peer);
+    }
+    return n->packets >= packets;
+}
+
+static void receiving_does_not_send_a_queued_packet_early(void **state)
+{
+    const uint8_t bytes[4] = {0};
+    struct secrets *s;
+    struct node a, b;
+    char dir[64];
+
+    make_folder(dir);
+    s = with_secret(dir, ONE, false);
+    start(*state, &a, s, &b, s);
+    assert_true(run_until(*state, both_up, &a, &b));
+    assert_int_equal(transport_send(a.transport, 2, PACKET_RAFT, 3, bytes, 4),
+                     0);
+    assert_int_equal(transport_send(b.transport, 1, PACKET_RAFT, 3, bytes, 4),
+                     0);
+    transport_flush(b.transport);
+    assert_true(poll_for(&a, 2, 1, 5000));
+    assert_false(poll_for(&b, 1, 1, 20));
+    transport_flush(a.transport);
+    assert_true(poll_for(&b, 1, 1, 5000));
+    stop_pair(&a, &b);
+    secrets_close(s);
+    drop_folder(dir);
+}
+
 /* More than a socket takes at once, and more than one record. */
 static void large_packets_arrive_whole(void **state)
 {
@@ -180,6 +215,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         on_loop(packets_arrive_in_order),
+        on_loop(receiving_does_not_send_a_queued_packet_early),
         on_loop(large_packets_arrive_whole),
         on_loop(another_secret_stays_out),
         on_loop(plain_nodes_are_met_while_that_is_allowed),
