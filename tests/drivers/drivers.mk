@@ -6,5 +6,7 @@ drivers: all
 	tests/drivers/install $(MARMOT_DRIVERS_DIR)
 	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 tests/drivers/run.py \
 	    $(MARMOT_DRIVERS_DIR) $(DRIVERS)
+	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 tests/drivers/batching.py \
+	    $(MARMOT_DRIVERS_DIR)
 
 .PHONY: drivers
