@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -149,6 +150,62 @@ static void wake(struct payload *p)
     }
 }
 
+/* Freeing a payload at rest deletes its file, and a compaction frees thousands
+ * at once. A thread does that, and exits when none is left. The first bytes of
+ * each waiting payload point to the next. */
+static struct {
+    pthread_mutex_t mutex;
+    struct payload *first;
+    bool has_thread;
+} unused = {.mutex = PTHREAD_MUTEX_INITIALIZER};
+
+static struct payload *take_unused(void)
+{
+    struct payload *p;
+
+    pthread_mutex_lock(&unused.mutex);
+    p = unused.first;
+    if (p != NULL) {
+        memcpy((void *)&unused.first, p->bytes, sizeof(struct payload *));
+    }
+    unused.has_thread = p != NULL;
+    pthread_mutex_unlock(&unused.mutex);
+    return p;
+}
+
+static void *free_unused(void *arg)
+{
+    struct payload *p;
+
+    while ((p = take_unused()) != NULL) {
+        wake(p);
+        free(p->bytes);
+        free(p);
+    }
+    return arg;
+}
+
+static void free_later(struct payload *p)
+{
+    pthread_t thread;
+    bool has_thread;
+
+    pthread_mutex_lock(&unused.mutex);
+    memcpy(p->bytes, (const void *)&unused.first, sizeof(struct payload *));
+    unused.first = p;
+    has_thread = unused.has_thread;
+    unused.has_thread = true;
+    pthread_mutex_unlock(&unused.mutex);
+    if (has_thread) {
+        return;
+    }
+    if (pthread_create(&thread, NULL, free_unused, NULL) == 0) {
+        (void)pthread_detach(thread);
+    } else {
+        (void)free_unused(NULL);
+    }
+}
+
 void payload_unref(struct payload *p)
 {
     assert(p->count > 0);
@@ -156,10 +213,10 @@ void payload_unref(struct payload *p)
         return;
     }
     if (p->rest == RESTS) {
-        wake(p);
-    } else {
-        count(p, false);
+        free_later(p);
+        return;
     }
+    count(p, false);
     free(p->bytes);
     free(p);
 }
