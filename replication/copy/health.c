@@ -17,8 +17,10 @@
 #include "replication/database.h"
 #include "vfs/file/other_users.h"
 
-/* A job on a file that takes longer hangs. */
+/* A job hangs if it takes this much longer than writing the whole file at the
+ * rate of a slow disk, or longer than GATE_JOB_PATIENCE_US. */
 #define JOB_MAX_US 60000000u
+#define SLOW_BYTES_PER_US 10u
 /* A program that met a problem counts as a user for this long. */
 #define USE_US 60000000u
 /* An unused file is normally restored within this time. */
@@ -87,12 +89,24 @@ static uint64_t lag_of(struct database *db, uint64_t now)
     return now - h->behind_us;
 }
 
-static bool is_late(const struct database *db, uint64_t lag, uint64_t now)
+/* Returns for how long a job has kept further commits out of the file, such as
+ * the append of a restore or the checkpoint after it. */
+static uint64_t at_work_us(const struct database *db, uint64_t now)
 {
     const struct gate *g = &db->copy.gate;
-    uint64_t at_work = gate_is_exclusive(g) ? now - g->job->since_us : 0;
 
-    return lag > HEALTH_PATIENCE_US + (at_work < JOB_MAX_US ? at_work : 0);
+    return gate_admits_appends(g) ? 0 : now - g->job->since_us;
+}
+
+static bool is_late(const struct database *db, uint64_t lag, uint64_t now)
+{
+    uint64_t bytes =
+        db->m == NULL ? 0 : (uint64_t)db->m->pages * db->m->page_size;
+    uint64_t at_work = at_work_us(db, now);
+    bool hangs = at_work >= JOB_MAX_US + bytes / SLOW_BYTES_PER_US ||
+                 at_work >= GATE_JOB_PATIENCE_US;
+
+    return lag > HEALTH_PATIENCE_US + (hangs ? 0 : at_work);
 }
 
 void health_program(uint32_t pid, char *out, size_t size)
@@ -141,6 +155,11 @@ static void say_late(const struct database *db, char *out, size_t size)
         snprintf(out, size, "the disk of its file is full, and %s", after);
     } else if (db->m->position.txid <= db->copy.at.position.txid) {
         snprintf(out, size, "commits of other nodes do not arrive here, and %s",
+                 after);
+    } else if (!gate_admits_appends(&db->copy.gate)) {
+        snprintf(out, size,
+                 "the node is still writing earlier commits to the file, and "
+                 "%s. If that lasts, check the disk",
                  after);
     } else {
         snprintf(

@@ -114,8 +114,33 @@ static void a_large_transaction_may_take_its_time_but_not_for_ever(void **state)
     world_foreign(w);
 
     assert_well(look_for(w, 55));
-    assert_ill(look_for(w, 11), TROUBLE_LAGGING,
-               "cannot be written to the file");
+    assert_ill(look_for(w, 11), TROUBLE_LAGGING, "still writing");
+}
+
+static void a_database_of_2_gb_gets_more_time(void **state)
+{
+    struct world *w = *state;
+
+    assert_well(look(w));
+    w->job_waits = true;
+    world_foreign(w);
+    w->db.m->pages = 2000000000u / w->db.m->page_size;
+
+    assert_well(look_for(w, 250));
+    assert_ill(look_for(w, 20), TROUBLE_LAGGING, "still writing");
+}
+
+static void a_commit_may_wait_for_a_long_checkpoint(void **state)
+{
+    struct world *w = *state;
+    struct copy_request checkpoint = {0};
+
+    assert_well(look(w));
+    copy_hold(&w->db, ACCESS_BACKGROUND, &checkpoint);
+    world_foreign(w);
+    assert_true(w->db.copy.at.position.txid < w->db.m->position.txid);
+    assert_well(look_for(w, 30));
+    copy_release(&checkpoint);
 }
 
 /* The others have it, and the log does not come. */
@@ -208,6 +233,8 @@ int main(void)
         T(a_forgotten_transaction_in_the_way_is_named),
         T(a_file_that_follows_at_a_distance_is_well),
         T(a_large_transaction_may_take_its_time_but_not_for_ever),
+        T(a_database_of_2_gb_gets_more_time),
+        T(a_commit_may_wait_for_a_long_checkpoint),
         T(what_only_others_know_counts_as_well),
         T(an_election_is_no_illness),
         T(what_no_majority_holds_is_locked),
