@@ -62,6 +62,38 @@ void check_may_start(const struct supervisor *v, const struct singleton *role)
     }
 }
 
+static bool is_enrolled_after(const struct check *c, const struct uuid *db,
+                              const struct uuid *other)
+{
+    bool has_passed_other = false;
+
+    for (unsigned i = 0; i < c->n_dbs; i++) {
+        if (uuid_equal(&c->dbs[i]->uuid, db)) {
+            return has_passed_other;
+        }
+        has_passed_other |= uuid_equal(&c->dbs[i]->uuid, other);
+    }
+    return false;
+}
+
+/* After a drop and a rename, the hosts' paths can lead to two databases. Each
+ * has its own role, and an instance of the newer one has no successor in the
+ * older one. */
+static bool has_newer_role(const struct supervisor *v, uint64_t key)
+{
+    const struct sim *s = v->node->sim;
+
+    for (unsigned i = 0; i < s->n_nodes; i++) {
+        const struct supervisor *other = s->nodes[i].supervisor;
+
+        if (other != NULL && other->started_key == key) {
+            return is_enrolled_after(s->check, &other->instance.db,
+                                     &v->instance.db);
+        }
+    }
+    return false;
+}
+
 void check_started(const struct supervisor *v)
 {
     struct check *c = v->node->sim->check;
@@ -71,7 +103,7 @@ void check_started(const struct supervisor *v)
     while (!v->is_unfenced &&
            (key = map_get(&c->singleton.predecessors, key)) != 0 &&
            map_get(&c->singleton.succeeded, key) == 0) {
-        put(&c->singleton.succeeded, key, 1);
+        put(&c->singleton.succeeded, key, !has_newer_role(v, key));
     }
 }
 

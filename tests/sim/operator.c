@@ -47,11 +47,13 @@ static const struct uuid *store_of(const struct sim_node *n)
     return n->disk.exists ? &n->disk.id.store : &n->disk.roster.store;
 }
 
+/* A wiped node has no store, and a registry may not know a founder's yet. */
 static bool is_member(struct sim *s, const struct sim_node *n)
 {
     const struct registered *m = registered(s, n->number);
 
-    return m != NULL && !m->leaving && uuid_equal(&m->info.store, store_of(n));
+    return m != NULL && !m->leaving && !uuid_is_none(store_of(n)) &&
+           uuid_equal(&m->info.store, store_of(n));
 }
 
 /* ---- what is done -------------------------------------------------------- */
