@@ -297,5 +297,8 @@ void applier_close(struct database *db)
                  "is lost",
                  db->name, db->path, err_str(rv));
     }
+    if (rv == ERR_IO && database_path_is_outdated(db)) {
+        applier_sync_failed(db, rv); /* It is reopened after the rename. */
+    }
     db->apply = NULL;
 }

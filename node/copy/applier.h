@@ -16,6 +16,11 @@ bool applier_page(void *data, struct database *db, uint32_t number,
 void applier_refused(struct node *n, const struct database *db);
 /* The file's disk has no space `for_what`. The work is tried again later. */
 void applier_disk_full(struct database *db, const char *for_what);
+/* A sync of the file, its WAL or its directory has failed with `rv`. The copy
+ * is not used until its files have been rewritten (vfs/file/rewrite.h). */
+void applier_sync_failed(struct database *db, int rv);
+/* Calls that function if a sync through `a` has failed. `a` may be NULL. */
+void applier_check_syncs(struct database *db, const struct apply *a);
 /* Closes the file without a checkpoint, if it is open. */
 void applier_abandon(struct database *db);
 /* Returns true if the open database is still the one at the path. */

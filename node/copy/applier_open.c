@@ -24,6 +24,7 @@
 #include "node/core/unattached.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/retired_index.h"
+#include "vfs/file/rewrite.h"
 #include "vfs/file/wal_owner.h"
 #include "vfs/shared/managed.h"
 
@@ -37,6 +38,24 @@ void applier_disk_full(struct database *db, const char *for_what)
                   "db=%s path=%s why=\"no disk space %s. Free some; the node "
                   "resumes automatically\"",
                   db->name, db->path, for_what);
+    }
+}
+
+void applier_sync_failed(struct database *db, int rv)
+{
+    if (!db->copy.unsynced) {
+        log_error("sync_failed",
+                  "db=%s path=%s why=\"%s. Check the disk. The node writes the "
+                  "file again, and compares it with the log\"",
+                  db->name, db->path, err_str(rv));
+    }
+    copy_sync_failed(db);
+}
+
+void applier_check_syncs(struct database *db, const struct apply *a)
+{
+    if (a != NULL && rewrite_is_needed(a)) {
+        applier_sync_failed(db, ERR_IO);
     }
 }
 
@@ -116,6 +135,7 @@ bool applier_owns_path(const struct database *db)
 struct open_job {
     struct job job;
     bool convert;
+    bool rewrite; /* A sync has failed. */
     bool brought; /* A program made the file, and the cluster may import it. */
     bool found;   /* The same, and no node has served or validated it. */
     bool expendable; /* A malformed file may be saved and fetched again. */
@@ -271,6 +291,9 @@ static void run_open(struct job *job)
             apply_expect(o->apply, &state);
         }
     }
+    if (job->rv == 0 && o->apply != NULL && o->rewrite) {
+        job->rv = rewrite_files(o->apply);
+    }
     FAILPOINT("file.opened");
     if (job->rv == 0 && o->apply != NULL) {
         let_writers_connect(job->db->path);
@@ -328,9 +351,9 @@ static void report_system_error(struct database *db, int rv)
     char why[PATH_MAX + 256];
 
     snprintf(why, sizeof why,
-             "cannot open %s: %s. Check the disk, its free space and its "
+             "cannot %s %s: %s. Check the disk, its free space and its "
              "inodes. The node tries again every second",
-             db->path, err_str(rv));
+             db->copy.unsynced ? "write" : "open", db->path, err_str(rv));
     if (copy_open_failed(db, BLOCKED_SYSTEM, why)) {
         log_error("refused", "db=%s why=\"%s\"", db->name, why);
     }
@@ -373,6 +396,7 @@ static void open_failed(struct open_job *o)
     int rv = o->job.rv;
 
     checksum_close(&o->checksum);
+    applier_check_syncs(db, o->apply);
     if (db->apply == NULL && o->apply != NULL) {
         apply_close(o->apply, false);
     }
@@ -389,7 +413,7 @@ static void open_failed(struct open_job *o)
         if (db->copy.state != DB_RESTORING) {
             applier_release(db); /* The next attempt opens the path. */
         }
-        if (is_system_error(rv)) {
+        if (is_system_error(rv) || (db->copy.unsynced && rv == -EROFS)) {
             report_system_error(db, rv);
         } else {
             report_unreadable(o);
@@ -436,7 +460,9 @@ void applier_open(struct node *n, struct database *db, bool convert)
 {
     struct open_job *o = must_alloc(sizeof *o);
 
+    applier_check_syncs(db, db->apply);
     o->convert = convert;
+    o->rewrite = db->copy.unsynced;
     o->brought = !db->copy.record.member || !db->copy.located;
     o->found = !db->copy.record.member && uuid_is_none(&db->follows) &&
                db->import == NULL && (db->m == NULL || db->m->page_size == 0);

@@ -14,7 +14,12 @@
  *
  * A snapshot that a peer sent is newer than the file: then it is written down
  * where the file stands, or it could not be told from a file that somebody else
- * wrote to. */
+ * wrote to.
+ *
+ * A file is *stuck* if a fault or a program has kept it from taking commits for
+ * PATIENCE_US. Like an absent host, it holds the log back only up to
+ * -absent-log-bytes, provided that other files have the entries. Its position
+ * is then written down too, and it later fetches what it lacks. */
 #include "node/copy/before_forgetting.h"
 
 #include <inttypes.h>
@@ -22,11 +27,11 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/copy/applier.h"
 #include "node/copy/durable_reports.h"
 #include "node/copy/known_positions.h"
 #include "node/copy/member_file.h"
 #include "node/copy/redundancy.h"
-#include "node/copy/writeback.h"
 #include "node/core/catalog.h"
 #include "node/core/job.h"
 #include "replication/copy/file_position.h"
@@ -38,8 +43,9 @@
 #define BLOCKED_US                                            \
     15000000u /* An interrupted COMMIT ends within this time. \
                */
-/* A file that cannot be written to for so long is worth a word. */
 #define PATIENCE_US 30000000u
+/* A leader refuses proposals at LOG_BYTES_MAX, but a follower cannot. */
+#define STOP_LOG_BYTES (LOG_BYTES_MAX + (256ull << 20))
 
 static uint64_t now(const struct database *db)
 {
@@ -79,12 +85,8 @@ static void sync_done(struct job *job)
     } else if (job->rv == ERR_BUSY) { /* The -wal cannot be opened now. */
         db->forgetting.retry_us = now(db) + RETRY_US;
     } else {
-        log_error(
-            "sync_failed",
-            "db=%s path=%s why=\"%s\": the Raft log cannot be compacted yet",
-            db->name, db->path, err_str(job->rv));
         db->forgetting.retry_us = now(db) + RETRY_US;
-        writeback_lost(job->node, db);
+        applier_sync_failed(db, job->rv);
     }
     free(s);
 }
@@ -196,9 +198,53 @@ static bool sync_for_peers(struct node *n, struct database *db)
     return true;
 }
 
-/* Entries that the file lacks are never forgotten here: this node may be the
- * last that has them. So the log grows, and the node stops before the memory of
- * its host is used up; the others go on without it. */
+static bool is_stuck(const struct database *db)
+{
+    bool is_locked =
+        db->orphan != 0 || (db->owner != NULL && db->owner->turn == TURN_OWNED);
+    uint64_t since_us = db->copy.blocked != BLOCKED_NONE ? db->copy.blocked_us
+                        : is_locked                      ? db->health.behind_us
+                                                         : 0;
+
+    return since_us != 0 && now(db) - since_us >= PATIENCE_US;
+}
+
+/* Returns true if the log may drop transaction `txid` without this file. */
+static bool may_leave_behind(const struct node *n, const struct database *db,
+                             uint64_t txid)
+{
+    return db->m != NULL && is_stuck(db) && redundancy_bound_passed(n) &&
+           redundancy_suffices_elsewhere(n, db->group, db->m, txid);
+}
+
+static void want(struct node *n, struct database *db, bool note)
+{
+    db->forgetting.wanted = true;
+    db->forgetting.note = note;
+    db->forgetting.upto = note ? db->copy.at.position : db->m->position;
+    db->forgetting.since_us = now(db);
+    if (!note && is_durable(db)) {
+        db->forgetting.wanted = false; /* An idle database stays asleep. */
+    } else {
+        node_wake(n, db);
+    }
+}
+
+static void leave_behind(struct node *n, struct database *db)
+{
+    log_warn("file_left_behind",
+             "db=%s txid=%" PRIu64
+             " why=\"%s takes no commits, so the Raft log is compacted without "
+             "it. See marmot status. The file catches up from another node "
+             "when the cause is gone\"",
+             db->name, db->forgetting.upto.txid, db->path);
+    pending_drop(db, db->forgetting.upto.txid);
+    want(n, db, true);
+}
+
+/* If no other file has the entries, this node may be the last that has them. So
+ * the log grows, and the node stops before the memory of its host is used
+ * up. */
 static void complain(struct node *n, struct database *db)
 {
     uint32_t pid = db->owner != NULL ? db->owner->pid : db->orphan;
@@ -217,7 +263,7 @@ static void complain(struct node *n, struct database *db)
              "%s cannot be written to: %s; meanwhile the log grows (%llu MiB)",
              db->path, what,
              (unsigned long long)(groups_log_bytes(n->groups) >> 20));
-    if (groups_log_bytes(n->groups) >= LOG_BYTES_MAX) {
+    if (groups_log_bytes(n->groups) >= STOP_LOG_BYTES) {
         node_fatal(n, why);
     } else {
         log_warn("log_grows", "db=%s why=\"%s\"", db->name, why);
@@ -349,6 +395,10 @@ void forgetting_step(struct node *n, struct database *db)
     if (!db->forgetting.wanted) {
         return;
     }
+    if (!db->forgetting.note && !is_durable(db) && !copy_is_busy(db) &&
+        may_leave_behind(n, db, db->forgetting.upto.txid)) {
+        leave_behind(n, db);
+    }
     complain(n, db);
     if (!is_durable(db)) {
         look_at(n, db);
@@ -366,19 +416,6 @@ void forgetting_step(struct node *n, struct database *db)
     }
     db->forgetting.wanted = false;
     finish_group(n, db->group);
-}
-
-static void want(struct node *n, struct database *db, bool note)
-{
-    db->forgetting.wanted = true;
-    db->forgetting.note = note;
-    db->forgetting.upto = note ? db->copy.at.position : db->m->position;
-    db->forgetting.since_us = now(db);
-    if (!note && is_durable(db)) {
-        db->forgetting.wanted = false; /* An idle database stays asleep. */
-    } else {
-        node_wake(n, db);
-    }
 }
 
 void forgetting_begin(struct node *n, unsigned group, bool received)
@@ -459,7 +496,9 @@ static bool awaits_moved_file(const struct node *n, unsigned group)
 bool forgetting_may_take(struct node *n, unsigned group)
 {
     for_each_in_shard (db, n, group) {
-        if (!is_complete(db) || is_to_follow(n, db)) {
+        /* The other nodes sync their files once the snapshot waits for them. */
+        if ((!is_complete(db) && !may_leave_behind(n, db, 0)) ||
+            is_to_follow(n, db)) {
             return false;
         }
     }

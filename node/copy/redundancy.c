@@ -78,6 +78,23 @@ bool redundancy_is_enough(const struct node *n, unsigned group,
     return c.have > c.voters / 2 || (c.have > 0 && c.have == c.hosts);
 }
 
+bool redundancy_suffices_elsewhere(const struct node *n, unsigned group,
+                                   const struct machine_db *m, uint64_t txid)
+{
+    uint64_t ids[NODES_MAX];
+    unsigned voters = groups_voters(n->groups, group, ids), have = 0;
+
+    for (unsigned i = 0; i < voters; i++) {
+        struct durable d = durable_of(n, group, m, ids[i]);
+
+        have += ids[i] != n->env.node_id && d.state == DURABLE_SYNCED &&
+                d.synced >= txid;
+    }
+    return have > voters / 2 ||
+           (have >= (n->options->refuse_single_copy ? 2u : 1u) &&
+            groups_log_bytes(n->groups) >= TXN_BYTES_MAX);
+}
+
 /* With "refuse", writers stop just below the bound. The log then has room for
  * the transactions that were already open, and for other databases. */
 bool redundancy_bound_passed(const struct node *n)

@@ -14,6 +14,11 @@
 bool redundancy_is_enough(const struct node *n, unsigned group,
                           const struct machine_db *m, uint64_t txid);
 
+/* The same without the local file. Near the limit of the log, one other file is
+ * enough, unless "-single-copy refuse" forbids that. */
+bool redundancy_suffices_elsewhere(const struct node *n, unsigned group,
+                                   const struct machine_db *m, uint64_t txid);
+
 /* Returns true if the log is so large that it must be compacted regardless. */
 bool redundancy_bound_passed(const struct node *n);
 

@@ -21,13 +21,13 @@
  * then writes, has no busy handler, and would fail. */
 #include "node/copy/writeback.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "node/copy/wal_limit.h"
 #include "node/core/job.h"
@@ -67,17 +67,6 @@ static void run_bulk(struct job *job)
     job->rv = apply_checkpoint_bulk(job->db->apply);
 }
 
-void writeback_lost(struct node *n, const struct database *db)
-{
-    char why[PATH_MAX + 128];
-
-    snprintf(why, sizeof why,
-             "database %s cannot be written to its disk. Check the disk, then "
-             "restart the node",
-             db->path);
-    node_fatal(n, why);
-}
-
 static void note_failure(const struct job *job)
 {
     if (job->rv == 0 || job->rv == ERR_BUSY) {
@@ -91,7 +80,7 @@ static void note_failure(const struct job *job)
         (void)changed_look(job->db);
     }
     if (job->rv == ERR_IO && job->db->copy.state != DB_RESTORING) {
-        writeback_lost(job->node, job->db);
+        applier_sync_failed(job->db, job->rv);
     }
 }
 

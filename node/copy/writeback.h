@@ -26,10 +26,6 @@ bool writeback_is_served(const struct database *db, uint32_t request,
  * has left that checkpoint incomplete. */
 bool writeback_is_delayed(const struct database *db);
 
-/* A sync of the file or its WAL has failed, and is not tried again: the node
- * stops, the next start reads the file and compares it with the log. */
-void writeback_lost(struct node *n, const struct database *db);
-
 /* Call this at the end of each turn of the loop. If no checkpoint is running,
  * it wakes the database that is next in line for one. */
 void writeback_wake_next(struct node *n);

@@ -50,6 +50,7 @@ int move_journal_begin(struct node *n, const struct database *db,
     snprintf(out->from, sizeof out->from, "%s", db->path);
     snprintf(out->to, sizeof out->to, "%s", to);
     out->inode = st.st_ino;
+    out->sync_error = 0;
     f = new_file_begin(journal_path(n, path));
     if (f == NULL) {
         return -errno;
@@ -105,14 +106,16 @@ static int move_main_file(const struct move_journal *j, bool saved)
     return 0;
 }
 
-static int move_sidecars(const struct move_journal *j)
+/* Moves the first `*count` sidecars. After a failure, so many have moved. */
+static int move_sidecars(const char *source, const char *target, size_t *count)
 {
     char from[PATH_MAX + 16], to[PATH_MAX + 16];
 
-    for (size_t i = 0; i < SIDECARS; i++) {
-        if (rename(sidecar_path(from, sizeof from, j->from, sidecars[i]),
-                   sidecar_path(to, sizeof to, j->to, sidecars[i])) != 0 &&
+    for (size_t i = 0; i < *count; i++) {
+        if (rename(sidecar_path(from, sizeof from, source, sidecars[i]),
+                   sidecar_path(to, sizeof to, target, sidecars[i])) != 0 &&
             errno != ENOENT) {
+            *count = i;
             return -errno;
         }
     }
@@ -126,21 +129,40 @@ static int sync_if_present(const char *path)
     return rv == -ENOENT ? 0 : rv;
 }
 
+static int sync_directories(const struct move_journal *j)
+{
+    int rv = sync_if_present(j->from);
+
+    return rv != 0 ? rv : sync_if_present(j->to);
+}
+
+static void remove_node_files(const char *database)
+{
+    char path[MEMBER_PATH_BYTES];
+
+    socket_remove(sidecar_path(path, sizeof path, database, SIDECAR_SOCKET));
+    (void)unlink(sidecar_path(path, sizeof path, database, SIDECAR_SLOT));
+}
+
 static int commit(struct node *n, const struct move_journal *j)
 {
     char path[MEMBER_PATH_BYTES], member[MEMBER_PATH_BYTES];
-    int rv;
 
-    socket_remove(sidecar_path(path, sizeof path, j->from, SIDECAR_SOCKET));
-    (void)unlink(sidecar_path(path, sizeof path, j->from, SIDECAR_SLOT));
-    rv = sync_if_present(j->from);
-    rv = rv != 0 ? rv : sync_if_present(j->to);
-    if (rv != 0) {
-        return rv;
-    }
     member_record_path(n->options->raft_path, j->name, member);
     return rename(journal_path(n, path), member) != 0 ? -errno
                                                       : folder_sync_of(member);
+}
+
+/* The main file goes last, so that the journal describes every state between.
+ * Returns false if the files remain separated. */
+static bool move_back(const struct move_journal *j, size_t moved)
+{
+    if (move_sidecars(j->to, j->from, &moved) != 0 ||
+        (j->inode != 0 && rename(j->to, j->from) != 0)) {
+        return false;
+    }
+    (void)sync_directories(j); /* The next attempt syncs them again. */
+    return true;
 }
 
 /* A program must not begin to read before the -wal has followed the file. */
@@ -166,25 +188,44 @@ static int explain(const struct move_journal *j, int rv, char *why, size_t size)
     return rv;
 }
 
-int move_journal_finish(struct node *n, const struct move_journal *j,
-                        bool saved)
+/* The node stops if only the journal links a database to its -wal or to its
+ * member file. The next move would overwrite that journal. */
+static void stop_unless_done(struct node *n, const struct move_journal *j,
+                             int rv)
 {
-    char path[MEMBER_PATH_BYTES], why[TEXT_MAX];
+    char why[TEXT_MAX];
+
+    if (explain(j, rv, why, sizeof why) != 0) {
+        node_fatal(n, why);
+    }
+}
+
+int move_journal_finish(struct node *n, struct move_journal *j, bool saved)
+{
+    char path[MEMBER_PATH_BYTES];
     int lock = hold_off_readers(j->from);
     int rv = move_main_file(j, saved);
-    int rest = rv == 0 ? move_sidecars(j) : 0;
+    size_t moved = SIDECARS;
+    int rest = rv == 0 ? move_sidecars(j->from, j->to, &moved) : 0;
 
+    if (rest != 0 && move_back(j, moved)) {
+        rv = rest;
+    }
     if (lock >= 0) {
         close(lock);
     }
     if (rv != 0) {
         (void)unlink(journal_path(n, path));
         (void)folder_sync_of(path);
-    } else if (explain(j, rest != 0 ? rest : commit(n, j), why, sizeof why) !=
-               0) {
-        node_fatal(n, why);
+        return rv;
     }
-    return rv;
+    if (rest == 0) {
+        remove_node_files(j->from);
+        j->sync_error = sync_directories(j);
+        rest = commit(n, j);
+    }
+    stop_unless_done(n, j, rest);
+    return 0;
 }
 
 /* ---- after a crash ------------------------------------------------------- */
@@ -230,8 +271,12 @@ static int redo(struct node *n, const struct move_journal *j)
         return rv;
     }
     rv = st.st_ino == j->inode ? redo_main_file(j) : 0;
-    rv = rv != 0 ? rv : move_sidecars(j);
+    rv = rv != 0 ? rv : move_sidecars(j->from, j->to, &(size_t){SIDECARS});
     rv = rv != 0 ? rv : member_file_release_path(n, j->to, j->name);
+    if (rv == 0) {
+        remove_node_files(j->from);
+        rv = sync_directories(j);
+    }
     return rv != 0 ? rv : commit(n, j);
 }
 

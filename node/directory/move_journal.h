@@ -13,6 +13,7 @@ struct move_journal {
     char name[DB_NAME_MAX + 1];
     char from[PATH_MAX], to[PATH_MAX];
     uint64_t inode; /* It is 0 if the database has no file. */
+    int sync_error; /* The files have moved, but that may not be durable. */
     /* After a crash, these identify the database that the move replaces. */
     char dropped_name[DB_NAME_MAX + 1];
     uint64_t dropped_inode;
@@ -27,8 +28,7 @@ int move_journal_begin(struct node *n, const struct database *db,
 
 /* The files must be closed. A file at the target is saved, unless `saved` says
  * that this has happened. After an error, the files have their old names. */
-int move_journal_finish(struct node *n, const struct move_journal *j,
-                        bool saved);
+int move_journal_finish(struct node *n, struct move_journal *j, bool saved);
 
 /* Completes an interrupted move. Call it before -db-dir is scanned. */
 int move_journal_recover(struct node *n, char *why, size_t size);

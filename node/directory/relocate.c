@@ -74,6 +74,9 @@ static void move(struct node *n, struct database *db, const char *to,
     } else {
         report_failure(db, to, err_str(rv));
     }
+    if (journal.sync_error != 0) {
+        applier_sync_failed(db, journal.sync_error);
+    }
     changed_forget_path(db);
     copy_scan_obsolete(db);
     /* The file watcher reports a failure, and tries again. */

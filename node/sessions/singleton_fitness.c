@@ -119,13 +119,35 @@ static bool is_used_by_program(const struct database *db, const struct role *r)
     return false;
 }
 
+static bool has_pages(const struct machine_db *m)
+{
+    return m != NULL && m->page_size != 0;
+}
+
+/* Returns the first unattached database for which the cluster has content, or
+ * may have. Any other one cannot lack a commit. */
+static const struct former *find_missing(struct node *n)
+{
+    for_each_unattached (f, n) {
+        for (unsigned i = 0; i < n->options->shards; i++) {
+            struct machine *m = &n->group[i].machine;
+
+            if (!n->group[i].caught_up || has_pages(machine_find(m, f->name)) ||
+                has_pages(machine_find_uuid(m, &f->follows))) {
+                return f;
+            }
+        }
+    }
+    return NULL;
+}
+
 /* Before the program runs, any replicated database may be one that it needs. */
 static bool lacks_other_database(struct node *n, const struct role *r,
                                  bool serving, char *why)
 {
-    const struct former *missing = unattached_after(n, &n->watch.missing);
+    const struct former *missing = serving ? NULL : find_missing(n);
 
-    if (!serving && missing != NULL) {
+    if (missing != NULL) {
         snprintf(why, SINGLETON_WHY_BYTES, "database %.100s: %.390s",
                  missing->name, missing->why);
         return true;

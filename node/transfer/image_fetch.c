@@ -388,7 +388,9 @@ void image_fetch_failed(struct node *n, struct database *db, int rv,
     if (rv != ERR_MISMATCH && rv != ERR_CORRUPT) {
         image_load_drop(f);
     }
-    if (f->in_place && (rv == ERR_FOREIGN || changed_paths(db) != PATHS_OURS)) {
+    applier_check_syncs(db, db->apply);
+    if (f->in_place && (rv == ERR_FOREIGN || db->copy.unsynced ||
+                        changed_paths(db) != PATHS_OURS)) {
         read_again(db);
         return;
     }

@@ -19,7 +19,6 @@
 #include "node/copy/changed.h"
 #include "node/copy/member_file.h"
 #include "node/copy/replaced.h"
-#include "node/copy/writeback.h"
 #include "node/core/job.h"
 #include "node/transfer/image_fetch.h"
 #include "node/transfer/images.h"
@@ -402,7 +401,7 @@ static void install_done(struct job *job)
     if (job->rv == 0 || i->unsynced) {
         installed(job->node, job->db, i->aside);
         if (i->unsynced) {
-            writeback_lost(job->node, job->db);
+            applier_sync_failed(job->db, job->rv);
         }
     } else if (i->differs) {
         refuse(job->node, job->db, job->text);

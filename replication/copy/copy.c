@@ -124,7 +124,7 @@ void copy_opened(struct database *db, enum file_kind kind, uint32_t page_size)
     copy_classified(db, kind, page_size);
     c->open_failures = 0;
     c->scanned = true;
-    c->stale = false;
+    c->stale = c->unsynced = false;
     file_position_scanned(db);
     if (c->state == DB_RESTORING) {
         return;
@@ -171,9 +171,17 @@ void copy_downloaded(struct database *db)
 void copy_synced(struct database *db, const struct position *position)
 {
     /* The file can have left the database while it was being synced. */
-    if (position->txid <= db->copy.at.position.txid) {
+    if (position->txid <= db->copy.at.position.txid && !db->copy.unsynced) {
         db->copy_rw.durable = *position;
     }
+}
+
+void copy_sync_failed(struct database *db)
+{
+    db->copy_rw.unsynced = true;
+    db->copy_rw.durable = (struct position){0};
+    copy_mark_stale(db);
+    db_wake(db);
 }
 
 void copy_recorded(struct database *db, const struct copy_record *record)

@@ -129,10 +129,11 @@ struct copy {
     /* The result of the last scan. */
     enum file_kind kind;
     uint32_t page_size;
-    bool scanned; /* db->checksum describes the file. */
-    bool stale;   /* The file may hold more than db->checksum describes. */
-    bool watched; /* The path has held the content since the node started. */
-    bool foreign; /* A program put the file there while the node ran. */
+    bool scanned;  /* db->checksum describes the file. */
+    bool stale;    /* The file may hold more than db->checksum describes. */
+    bool unsynced; /* A sync has failed, so the next open rewrites the files. */
+    bool watched;  /* The path has held the content since the node started. */
+    bool foreign;  /* A program put the file there while the node ran. */
     unsigned open_failures; /* This many opens have failed in a row. */
 
     /* The place of the file in the log (file_position.h). */
@@ -227,6 +228,8 @@ void copy_unblocked(struct database *db, enum blocked reason);
 void copy_job_failed(struct database *db, uint64_t delay_us);
 /* The file is now durable up to `position`. */
 void copy_synced(struct database *db, const struct position *position);
+/* Nothing is known to be durable until the file has been opened again. */
+void copy_sync_failed(struct database *db);
 /* The member file has been read or written, and says this. */
 void copy_recorded(struct database *db, const struct copy_record *record);
 

@@ -148,8 +148,41 @@ class SecondService(Parts):
         mount()
         self.assertBecomes(lambda: role(node)["code"], 200)
 
+    def test_a_path_that_never_had_a_database_keeps_no_singleton_waiting(self):
+        node = self.cluster(1, start=False)[1]
+        marmot.make_database(node.path(), ROWS)
+        (node.folder / "rest").mkdir()
+        self.start(node).wait_ready()
+        self.assertReports(node, "locked", "database chat cannot be attached")
+        supervisor = Supervisor(node, "sleep", 600)
+        self.addCleanup(supervisor.kill)
+        self.assertBecomes(lambda: role(node)["code"], 200)
+
 
 class Directories(Parts):
+    def test_a_rename_whose_wal_cannot_follow_is_undone_and_repeated(self):
+        cluster = self.cluster(2, databases=(), start=False)
+        near, far = (node.folder / "data" for node in cluster.nodes)
+        for node, data in zip(cluster.nodes, (near, far)):
+            data.mkdir()
+            node.start("-db-dir", data)
+        for node in cluster.nodes:
+            node.wait_ready()
+        for name in "old", "other":
+            with marmot.Session(str(near / f"{name}.db")) as session:
+                self.writes(session, ROWS)
+            self.assertRows(far / f"{name}.db", 0)
+        (far / "new.db-shm").mkdir()
+        with marmot.Session(str(far / "old.db")) as session:
+            self.writes(session, INSERT)
+            marmot.run(["mv", near / "old.db", near / "new.db"], preload=True)
+            self.assertReports(cluster[2], "locked", "cannot rename")
+            self.insert(far / "other.db")
+            (far / "new.db-shm").rmdir()
+            self.assertRecovers(cluster[2], "locked")
+        self.insert(far / "new.db")
+        self.assertRows(near / "new.db", 2)
+
     def test_a_db_dir_that_is_mounted_late_is_opened(self):
         cluster = self.cluster(3, start=False, flags=("-shards", 2))
         first, _, late = cluster.nodes

@@ -222,8 +222,9 @@ class BroughtFile(Directed):
 
 class FailingSync(Directed):
     """One sync fails, once. The next would succeed, but nobody knows what it
-    would be worth: there is no next one. The node stops and says why; the
-    others go on, and it comes back with all that was acknowledged."""
+    would be worth: for the log there is no next one. The node stops and says
+    why; the others go on, and it comes back with all that was acknowledged.
+    A database is written again instead."""
 
     injects_failures = True
 
@@ -285,10 +286,27 @@ class FailingSync(Directed):
         self.survives(1, "fatal the Raft log cannot checkpoint: disk I/O",
                       "raft/store.db", row_bytes=1_500_000, pause=0.3)
 
+    def rewrites(self, name):
+        cluster = self.cluster(hurt=False)
+        node = cluster[2]
+        session = cluster.session(1, busy_ms=20000)
+        local = cluster.session(2, busy_ms=20000)
+        self.writes(local, INSERT)
+        _, trace = self.watch_syncs(
+            node, [node.folder / name], "-e", "trace=fsync,fdatasync,pwrite64",
+            "-e", "inject=fsync,fdatasync:error=EIO:when=1")
+        count = 1 + self.write_until(
+            session, lambda: "sync_failed" in node.log(), pause=0.01)
+        self.writes(local, INSERT)
+        self.assertGreaterEqual(local.value(COUNT), count + 1)
+        after = trace.read_text().split("INJECTED", 1)[1]
+        self.assertRegex(after, r"pwrite64\(.*, 0(\)| <unfinished)")
+        self.assertSamePages(cluster)
+        self.assertIntact(node)
+        cluster.close_sessions()
+
     def test_of_the_wal_before_it_is_written_back(self):
-        self.survives(1, r"fatal database \S+ cannot be written to its",
-                      "main.db-wal")
+        self.rewrites("main.db-wal")
 
     def test_of_a_database_that_was_written_back(self):
-        self.survives(1, r"fatal database \S+ cannot be written to its",
-                      "main.db")
+        self.rewrites("main.db")

@@ -203,8 +203,20 @@ bool check_is_a_state(struct sim *s, unsigned db, const struct file_state *f)
     return false;
 }
 
+static unsigned count_synced(const struct sim *s, const struct model_db *m,
+                             uint64_t txid)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < s->n_nodes; i++) {
+        count += m->synced[i] >= txid;
+    }
+    return count;
+}
+
 /* What the log has forgotten is in the file, also after a power cut. A snapshot
- * that a peer sent is newer than the file. */
+ * that a peer sent is newer than the file. A node may leave its file behind
+ * only if two other files have the transaction. */
 static void check_file_kept(struct sim_node *n, unsigned group, uint64_t index,
                             const struct snapshot_db *d, bool received)
 {
@@ -223,7 +235,11 @@ static void check_file_kept(struct sim_node *n, unsigned group, uint64_t index,
         !uuid_equal(&db->m->uuid, &d->db)) {
         return; /* it does not keep it, or not yet */
     }
-
+    if (!received && db->forgetting.note &&
+        count_synced(n->sim, m, txid) >= 2) {
+        f->excused = !db->copy.located;
+        return;
+    }
     /* The log never had the imported content that a node is still fetching. */
     if (!kept && !received && !f->tampered &&
         (txid > 0 ||

@@ -233,9 +233,9 @@ void check_saved_whole(struct file *f)
     uint64_t since_us = n->sim->now_us - COPY_US;
     uint64_t sum = file_now(f)->sum;
 
-    if (node_db(n, f->place)->copy.scanned && !f->tampered && !n->may_exit &&
-        f->writers == 0 && n->data_full_until_us < since_us &&
-        f->forbidden_until_us < since_us &&
+    if (node_db(n, f->place)->copy.scanned && !f->tampered &&
+        !f->left_unsynced && f->writers == 0 &&
+        n->data_full_until_us < since_us && f->forbidden_until_us < since_us &&
         file_view(file_inode(f, FILE_PART_DB), NULL, NULL)->sum != sum) {
         violation(
             n->sim,

@@ -371,7 +371,6 @@ const struct file_state *file_synced(struct file *f)
 void files_note_failed_sync(struct sim_node *n, const struct inode *i)
 {
     trace(n->sim, n->number + 1, "sync_fails", 0, 0, 0);
-    n->may_exit = true;
     for (unsigned k = 0; k < SIM_DBS; k++) {
         struct file *f = &n->files[k];
 

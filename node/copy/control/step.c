@@ -215,12 +215,19 @@ static bool must_queue(struct node *n, struct database *db,
     }
 }
 
+/* The file may have gone back to an earlier version, as after a failed sync. */
+static bool is_for_unknown_content(enum copy_action action)
+{
+    return action == ACTION_FETCH_COMPARE || action == ACTION_FETCH_REPLACE ||
+           action == ACTION_ADOPT_FILE;
+}
+
 static struct plan make_plan(struct node *n, struct database *db)
 {
     struct copy_facts facts = gather_facts(n, db);
     struct plan plan = copy_plan(&db->copy, &facts);
 
-    if (plan.action == ACTION_FETCH_COMPARE && known_positions_reread(n, db)) {
+    if (is_for_unknown_content(plan.action) && known_positions_reread(n, db)) {
         plan = copy_plan(&db->copy, &facts);
     }
     if ((plan.action == ACTION_FETCH_MISSING ||

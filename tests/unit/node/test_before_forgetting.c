@@ -7,10 +7,10 @@
 #include <cmocka.h>
 
 #include "base/err.h"
+#include "node/copy/applier.h"
 #include "node/copy/before_forgetting.h"
 #include "node/copy/changed.h"
 #include "node/copy/member_file.h"
-#include "node/copy/writeback.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/core/job.h"
@@ -131,10 +131,10 @@ void node_fatal(struct node *n, const char *why)
     fail_msg("%s", why);
 }
 
-void writeback_lost(struct node *n, const struct database *db)
+void applier_sync_failed(struct database *db, int rv)
 {
-    (void)n;
     (void)db;
+    (void)rv;
     it->lost++;
 }
 
