@@ -258,6 +258,7 @@ help:
 	@echo "bench-supervisor  the cost of marmot run for Go and for unrelated files: 1 minute"
 	@echo "bench-begin  Django's transactions with each value of MARMOT_BEGIN: 5 minutes"
 	@echo "bench-compare  against PostgreSQL and dqlite, and between distant nodes: 10 minutes"
+	@echo "bench-targets  the cost of the settings of marmot init, beside its targets: about 15 minutes"
 	@echo "bench-tenants  the cost of 500 and 5000 databases (TENANTS=\"500 5000\")"
 	@echo "bench-full all of it: half an hour on a quiet machine"
 	@echo "dist       portable tarballs for amd64 and arm64 in build/dist; tarball: for one ARCH"

@@ -19,20 +19,25 @@
 const struct arm_spec arm_specs[] = {
     {ARM_SQLITE, KIND_SQLITE, "FULL", 1, false, true, 0, AS_IT_IS},
     {ARM_MARMOT, KIND_MARMOT, "FULL", 3, false, true, 0, AS_IT_IS},
-    {"marmot3_secret", KIND_MARMOT, "FULL", 3, false, false, 0, WITH_SECRET},
+    {"marmot3_bare", KIND_MARMOT, "FULL", 3, false, false, 0, BARE},
+    {"marmot3_before_bare", KIND_MARMOT, "FULL", 3, false, false, 0,
+     AS_BEFORE | BARE},
     {ARM_BEFORE, KIND_MARMOT, "FULL", 3, false, true, 0, AS_BEFORE},
     {"marmot3_single", KIND_MARMOT, "FULL", 3, false, false, 0, SINGLE_COMMITS},
     {ARM_NEVER, KIND_MARMOT, "FULL", 3, false, false, 0, NO_READ_WAITS},
-    {ARM_ALWAYS, KIND_MARMOT, "FULL", 3, false, false, 0, ALL_READ_WAITS},
+    {ARM_AUTO, KIND_MARMOT, "FULL", 3, false, false, 0, AUTO_READ_WAITS},
+    {"marmot3_singleton", KIND_MARMOT, "FULL", 3, false, false, 0, SINGLETON},
     {ARM_DQLITE, KIND_DQLITE, "", 3, true, true, 0, AS_IT_IS},
     {ARM_NORMAL, KIND_SQLITE, "NORMAL", 1, false, false, 0, AS_IT_IS},
     {"sqlite_off", KIND_SQLITE, "OFF", 1, false, false, 0, AS_IT_IS},
     {ARM_CONTROL, KIND_SQLITE, "FULL", 1, false, true, 0, AS_IT_IS},
     {"marmot1", KIND_MARMOT, "FULL", 1, false, false, 0, AS_IT_IS},
-    {"marmot3_replicas", KIND_MARMOT, "FULL", 3, false, false, 0, ONE_VOTER},
+    {"marmot3_replicas", KIND_MARMOT, "FULL", 3, false, false, 0,
+     ONE_VOTER | AUTO_READ_WAITS},
     {"marmot3_changes", KIND_MARMOT, "FULL", 3, false, false, 3, AS_IT_IS},
     {"marmot3_changes1", KIND_MARMOT, "FULL", 3, false, false, 1, AS_IT_IS},
     {ARM_POSTGRES, KIND_POSTGRES, "", 3, false, false, 0, AS_IT_IS},
+    {"postgres_apply", KIND_POSTGRES, "", 3, false, false, 0, SAME_PROMISES},
     {"floor", KIND_FLOOR, "", 3, false, true, 0, AS_IT_IS},
     {"dqlite", KIND_DQLITE, "", 3, false, false, 0, AS_IT_IS},
 };
@@ -48,10 +53,24 @@ const struct arm_spec *arm_spec_named(const char *name)
     return NULL;
 }
 
+static bool has(const struct arm_spec *spec, enum arm_variant bit)
+{
+    return (spec->variant & bit) != 0;
+}
+
+/* An earlier build may lack "serving", which differs only for a singleton. */
+static const char *read_your_writes_of(const struct arm_spec *spec)
+{
+    return has(spec, AUTO_READ_WAITS) ? "auto"
+           : has(spec, NO_READ_WAITS) ? "never"
+           : has(spec, AS_BEFORE)     ? "always"
+                                      : "serving";
+}
+
 static const char *build_of(const struct arm_spec *spec,
                             const struct options *o)
 {
-    return spec->variant == AS_BEFORE ? o->before : o->build;
+    return has(spec, AS_BEFORE) ? o->before : o->build;
 }
 
 const char *arm_missing(const struct arm_spec *spec, const struct options *o)
@@ -64,7 +83,7 @@ const char *arm_missing(const struct arm_spec *spec, const struct options *o)
     if (spec->kind == KIND_POSTGRES && client_postgres.open == NULL) {
         return "libpq-dev is not installed";
     }
-    if (spec->variant == AS_BEFORE && o->before == NULL) {
+    if (has(spec, AS_BEFORE) && o->before == NULL) {
         return "-before names no folder";
     }
     snprintf(path, sizeof path, "%s/marmot", build_of(spec, o));
@@ -114,12 +133,10 @@ int arm_init(struct arm *a, const struct arm_spec *spec,
     snprintf(a->seed, sizeof a->seed, "%s/%s", o->folder, SEED_NAME);
     snprintf(a->cluster.folder, sizeof a->cluster.folder, "%s", a->folder);
     a->cluster.build = build_of(spec, o);
-    a->cluster.secret = spec->variant == WITH_SECRET;
-    a->cluster.single = spec->variant == SINGLE_COMMITS;
-    a->cluster.one_voter = spec->variant == ONE_VOTER;
-    a->cluster.read_your_writes = spec->variant == NO_READ_WAITS    ? "never"
-                                  : spec->variant == ALL_READ_WAITS ? "always"
-                                                                    : NULL;
+    a->cluster.secret = !has(spec, NO_TLS);
+    a->cluster.single = has(spec, SINGLE_COMMITS);
+    a->cluster.one_voter = has(spec, ONE_VOTER);
+    a->cluster.read_your_writes = read_your_writes_of(spec);
     a->cluster.delay_us = (unsigned)(o->delay_ms * 1000);
     a->cluster.nodes = spec->kind == KIND_MARMOT ? spec->nodes : 0;
     a->cluster.databases = databases;
@@ -145,20 +162,31 @@ static int start_plain(struct arm *a, const char **why)
     return err;
 }
 
+static int start_marmot(struct arm *a, const char **why)
+{
+    int err = cluster_start(&a->cluster, a->seed, why);
+
+    if (err != 0 || !has(a->spec, SINGLETON)) {
+        return err;
+    }
+    return singleton_hosts_start(&a->singleton, &a->cluster,
+                                 arm_writer_node(a, 0), why);
+}
+
 int arm_start(struct arm *a, const char **why)
 {
     *why = NULL;
     switch (a->spec->kind) {
     case KIND_MARMOT:
-        return cluster_start(&a->cluster, a->seed, why);
+        return start_marmot(a, why);
     case KIND_DQLITE:
         return dqlite_cluster_start(&a->dqlite, a->options->build, a->folder,
                                     a->spec->nodelay, a->cluster.databases,
                                     a->options->rows, why);
     case KIND_POSTGRES:
         *why = "its servers do not start";
-        return peer_start(&a->peer, a->options, a->folder,
-                          a->cluster.databases);
+        return peer_start(&a->peer, a->options, a->folder, a->cluster.databases,
+                          has(a->spec, SAME_PROMISES));
     case KIND_FLOOR:
         *why = "the floor does not start";
         return floor_start(&a->floor, a->folder);
@@ -169,6 +197,7 @@ int arm_start(struct arm *a, const char **why)
 
 void arm_stop(struct arm *a)
 {
+    singleton_hosts_stop(&a->singleton);
     cluster_stop(&a->cluster);
     dqlite_cluster_stop(&a->dqlite);
     floor_stop(&a->floor);
@@ -262,7 +291,10 @@ struct seat *arm_add(struct arm *a, struct crew *crew, int database, int node)
         snprintf(t->address, sizeof t->address, "%s", a->floor.path);
         break;
     default:
-        if (node < 0) {
+        if (has(a->spec, SINGLETON) && node < 0) {
+            node = a->singleton.active;
+            crew->singleton[crew->n - 1] = a->singleton.variable;
+        } else if (node < 0) {
             node = arm_writer_node(a, database);
         }
         t->driver = DRIVER_SQLITE;

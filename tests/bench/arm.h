@@ -12,6 +12,7 @@
 #include "tests/bench/floor.h"
 #include "tests/bench/options.h"
 #include "tests/bench/peer.h"
+#include "tests/bench/singleton.h"
 
 enum arm_kind {
     KIND_SQLITE,
@@ -21,14 +22,19 @@ enum arm_kind {
     KIND_POSTGRES
 };
 
+/* Marmot has the settings of marmot init unless these bits say otherwise. */
 enum arm_variant {
-    AS_IT_IS,
-    WITH_SECRET,
-    SINGLE_COMMITS,
-    NO_READ_WAITS,
-    ALL_READ_WAITS,
-    ONE_VOTER,
-    AS_BEFORE
+    AS_IT_IS = 0,
+    NO_TLS = 1 << 0,
+    AUTO_READ_WAITS = 1 << 1,
+    NO_READ_WAITS = 1 << 2,
+    SINGLE_COMMITS = 1 << 3,
+    ONE_VOTER = 1 << 4,
+    SINGLETON = 1 << 5,
+    AS_BEFORE = 1 << 6,
+    /* PostgreSQL uses TLS, and waits until both standbys have applied. */
+    SAME_PROMISES = 1 << 7,
+    BARE = NO_TLS | AUTO_READ_WAITS
 };
 
 struct arm_spec {
@@ -37,9 +43,9 @@ struct arm_spec {
     const char *synchronous; /* in the applications; "" where it has no sense */
     int nodes;
     bool nodelay;
-    bool in_short; /* part of the short run */
-    int changes;   /* so many nodes, the last ones, have -changes */
-    enum arm_variant variant;
+    bool in_short;    /* part of the short run */
+    int changes;      /* so many nodes, the last ones, have -changes */
+    unsigned variant; /* The bits of enum arm_variant. */
 };
 
 extern const struct arm_spec arm_specs[];
@@ -57,6 +63,7 @@ struct arm {
     struct dqlite_cluster dqlite;
     struct floor floor;
     struct peer peer;
+    struct singleton_hosts singleton;
 };
 
 /* Why an arm cannot run here, or NULL. */

@@ -8,7 +8,7 @@
 #define ARM_MARMOT "marmot3"
 #define ARM_BEFORE "marmot3_before"
 #define ARM_NEVER "marmot3_never"
-#define ARM_ALWAYS "marmot3_always"
+#define ARM_AUTO "marmot3_auto"
 #define ARM_DQLITE "dqlite_nodelay"
 #define ARM_POSTGRES "postgres"
 

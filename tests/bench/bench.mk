@@ -37,4 +37,17 @@ bench-begin: all $(BUILD)/bench/django
 	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 \
 	    tests/bench/applications/begin.py $(BEGIN)
 
-.PHONY: bench-applications bench-supervisor bench-begin
+# The earlier build gets the usual optimization, unlike those of scripts/build-release.
+BEFORE ?= fea86da5
+$(BUILD)/bench/before-$(BEFORE)/build/marmot:
+	mkdir -p $(@D)
+	git archive $(BEFORE) | tar -x -C $(@D)/..
+	[ ! -e $(BUILD)/raft/libraft.a ] || cp -a $(BUILD)/raft $(@D)
+	MAKEFLAGS= make -s -j"$$(nproc)" -C $(@D)/.. BUILD=build build/libmarmot-preload.so build/marmot
+
+# TARGETS has the arguments of tests/bench/applications/targets.py.
+bench-targets: all $(addprefix $(BUILD)/bench/,marmot-bench relay before-$(BEFORE)/build/marmot)
+	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 \
+	    tests/bench/applications/targets.py $(BUILD)/bench/before-$(BEFORE)/build $(TARGETS)
+
+.PHONY: bench-applications bench-supervisor bench-begin bench-targets

@@ -21,6 +21,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "lib"))
 import marmot  # noqa: E402
+from secret_files import use_guide_settings  # noqa: E402
 
 ROW = 3900  # bytes: a page each
 FAILPOINTS = marmot.ROOT / "build" / "failpoints" / "marmot"
@@ -122,7 +123,7 @@ def damage(path):
 def main():
     megabytes = int(sys.argv[1]) if len(sys.argv) > 1 else 2048
     tempfile.tempdir = sys.argv[2] if len(sys.argv) > 2 else None
-    cluster = marmot.Cluster(1, replicas=1, flags=["-shards", "1"])
+    cluster = use_guide_settings(marmot.Cluster(1, replicas=1, flags=["-shards", "1"]))
     try:
         make(cluster[1].path(), megabytes)
         subprocess.run(["sync"], check=True)

@@ -25,6 +25,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "lib"))
 import marmot
 from proxy import Network
+from secret_files import use_guide_settings
 from singleton import TABLE, Supervisor, role
 
 import pane
@@ -86,7 +87,7 @@ def fetch_once(cluster, node_id, rows):
 
 def fetch(options):
     rows = options.megabytes * 1000
-    with contextlib.closing(marmot.Cluster(3)) as cluster:
+    with contextlib.closing(use_guide_settings(marmot.Cluster(3))) as cluster:
         marmot.make_database(
             cluster[1].path(),
             f"""PRAGMA journal_mode=off;
@@ -108,7 +109,7 @@ def has_committed(node, generation):
 
 def lose_host(stack, delay):
     """The lost host also leads the shard, as a host that writes normally does."""
-    cluster = stack.enter_context(contextlib.closing(marmot.Cluster(3)))
+    cluster = stack.enter_context(contextlib.closing(use_guide_settings(marmot.Cluster(3))))
     network = stack.enter_context(contextlib.closing(Network(cluster.nodes)))
     active, standby = cluster[1], cluster[2]
     marmot.make_database(active.path(), TABLE)

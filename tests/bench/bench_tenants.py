@@ -26,6 +26,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "lib"))
 import marmot
 import tenants
+from secret_files import use_guide_settings
 
 import pane
 
@@ -213,7 +214,7 @@ def measure(cluster, count, seconds, phases):
 def run(count, seconds, phases):
     print(f"{count} databases", flush=True)
     shards = max(16, -(-count // 800))
-    cluster = tenants.cluster(3, flags=["-shards", shards])
+    cluster = use_guide_settings(tenants.cluster(3, flags=["-shards", shards]))
     results = {}
     try:
         for name, value in measure(cluster, count, seconds, phases):

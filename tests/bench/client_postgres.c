@@ -35,7 +35,8 @@ static int postgres_open(struct client *c, const struct target *target)
     int err = 0;
 
     snprintf(url, sizeof url,
-             "postgresql://bench@%s/postgres?options=-csearch_path%%3D%s",
+             "postgresql://bench@%s/postgres?sslmode=disable&"
+             "options=-csearch_path%%3D%s",
              target->address, target->database);
     c->connection = PQconnectdb(url);
     for (int op = 0; op < OPS && err == 0; op++) {

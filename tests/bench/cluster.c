@@ -117,9 +117,7 @@ static void command_line(const struct cluster *c, int node, struct arguments *a)
     if (is_replica(c, node)) {
         add(a, "-role=replica");
     }
-    if (c->read_your_writes != NULL) {
-        add(a, "-read-your-writes=%s", c->read_your_writes);
-    }
+    add(a, "-read-your-writes=%s", c->read_your_writes);
     for (int d = 0; d < c->databases; d++) {
         add(a, "-db-path");
         add(a, "d%d=%s", d, cluster_path(c, node, d, "", path));

@@ -25,7 +25,7 @@ struct cluster {
     bool single;   /* -group-commit off */
     bool first_leads;             /* The other nodes have -lead never. */
     bool one_voter;               /* All nodes but the first are replicas. */
-    const char *read_your_writes; /* The flag's value; NULL for the default. */
+    const char *read_your_writes; /* The flag's value. */
     unsigned delay_us;            /* from one to another */
     /* Where they listen; behind those, where their delays do. */
     unsigned port[2 * CLUSTER_NODES_MAX];

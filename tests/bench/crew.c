@@ -51,6 +51,10 @@ static pid_t start_worker(struct crew *crew, int i)
     struct command command = {
         .argv = argv, .preload = crew->preload[i], .keep_fd = crew->fd};
 
+    if (crew->singleton[i] != NULL) {
+        command.env[0] = "MARMOT_SINGLETON";
+        command.env[1] = crew->singleton[i];
+    }
     snprintf(seat, sizeof seat, "%d:%d", crew->fd, i);
     return process_start(&command);
 }

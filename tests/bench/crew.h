@@ -69,6 +69,7 @@ struct crew {
     int fd;
     int n;
     const char *preload[CREW_MAX];
+    const char *singleton[CREW_MAX]; /* MARMOT_SINGLETON, or NULL. */
     pid_t pid[CREW_MAX];
 };
 

@@ -8,7 +8,7 @@
 
 #define DELAY_MS 20
 #define SECONDS 6
-#define ARMS ARM_NEVER "," ARM_MARMOT "," ARM_ALWAYS "," ARM_BEFORE
+#define ARMS ARM_NEVER "," ARM_AUTO "," ARM_MARMOT "," ARM_BEFORE
 #define WRITE_US 100000 /* A paced write is expected to take about so long. */
 
 static const struct workload distant[] = {
@@ -49,7 +49,7 @@ static bool workload_chosen(const struct workload *w, const struct options *o)
 static bool arm_chosen(const struct arm_spec *spec, const struct options *o)
 {
     return spec->kind == KIND_MARMOT && spec->nodes == 3 &&
-           arm_missing(spec, o) == NULL &&
+           (spec->variant & SINGLETON) == 0 && arm_missing(spec, o) == NULL &&
            options_listed(o->arms != NULL ? o->arms : ARMS, spec->name);
 }
 

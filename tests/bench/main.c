@@ -29,7 +29,7 @@ static void note_arms(const struct options *o, struct results *r)
     for (int i = 0; i < arm_specs_n; i++) {
         const char *missing = arm_missing(&arm_specs[i], o);
         if (missing != NULL &&
-            (arm_specs[i].variant != AS_BEFORE || o->before != NULL)) {
+            ((arm_specs[i].variant & AS_BEFORE) == 0 || o->before != NULL)) {
             fprintf(stderr, "without %s: %s\n", arm_specs[i].name, missing);
             results_note(r, "skip", "\"arm\":\"%s\",\"why\":\"%s\"",
                          arm_specs[i].name, missing);

@@ -12,11 +12,14 @@
 #define WAIT_MS 60000
 
 int peer_start(struct peer *p, const struct options *o, const char *folder,
-               int databases)
+               int databases, bool same_promises)
 {
     char numbers[2 + PEER_PORTS][16], ready[300];
     const char *argv[5 + PEER_PORTS] = {"scripts/bench-postgres", folder};
-    struct command command = {.argv = argv, .keep_fd = -1};
+    struct command command = {
+        .argv = argv,
+        .env = {"SAME_PROMISES", same_promises ? "1" : ""},
+        .keep_fd = -1};
     uint64_t end = clock_ms() + WAIT_MS;
 
     if (free_ports(p->port, PEER_PORTS) != 0) {

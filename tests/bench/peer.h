@@ -2,6 +2,7 @@
 #ifndef BENCH_PEER_H
 #define BENCH_PEER_H
 
+#include <stdbool.h>
 #include <sys/types.h>
 
 #include "tests/bench/options.h"
@@ -15,7 +16,7 @@ struct peer {
 
 /* Returns 0 when the tables are there, or -EIO. `stop` is due in both cases. */
 int peer_start(struct peer *p, const struct options *o, const char *folder,
-               int databases);
+               int databases, bool same_promises);
 void peer_stop(struct peer *p);
 
 #endif

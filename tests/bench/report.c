@@ -84,7 +84,7 @@ static void workload_row(struct results *r, const char *workload,
     }
     fprintf(
         out,
-        "  %-14s %10.0f /s  %-20s p50 %8.1f us  p99 %9.1f us  cpu %.0f+%.0f "
+        "  %-19s %10.0f /s  %-20s p50 %8.1f us  p99 %9.1f us  cpu %.0f+%.0f "
         "us",
         arm, rate.median, times, p50, p99, client, nodes);
     if (mb > 0) {
@@ -151,7 +151,7 @@ void report_figures(struct results *r, const char *workload, const char *what,
                 fprintf(out, "\n%s (-workloads %s)\n", what, workload);
                 said = true;
             }
-            fprintf(out, "  %-14s %-24s %10.4g  (%.4g-%.4g)\n", arm, metrics[m],
+            fprintf(out, "  %-19s %-24s %10.4g  (%.4g-%.4g)\n", arm, metrics[m],
                     v.median, v.low, v.high);
             results_note(r, "figure",
                          "\"workload\":\"%s\",\"what\":\"%s\",\"arm\":\"%s\","

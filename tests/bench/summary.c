@@ -111,8 +111,8 @@ static void print_distant(const struct results *r, FILE *out)
     for (size_t i = 0; i < COUNT(distant_rows); i++) {
         const struct row *row = &distant_rows[i];
         struct spread never = figure(r, row, ARM_NEVER);
-        struct spread usual = figure(r, row, ARM_MARMOT);
-        struct spread always = figure(r, row, ARM_ALWAYS);
+        struct spread usual = figure(r, row, ARM_AUTO);
+        struct spread always = figure(r, row, ARM_MARMOT);
         if (never.n + usual.n + always.n == 0) {
             continue;
         }
@@ -120,7 +120,8 @@ static void print_distant(const struct results *r, FILE *out)
             fprintf(out,
                     "\nThree distant nodes, in round trips: median (range)\n"
                     "  %-41s %-19s %-19s %s\n",
-                    "-read-your-writes", "never", "auto (default)", "always");
+                    "-read-your-writes", "never", "auto",
+                    "serving (marmot init)");
             first = false;
         }
         fprintf(out, "  %-41s %-19s %-19s %s\n", row->what,

@@ -1,6 +1,6 @@
 """Compares the values of MARMOT_BEGIN with twelve Django workers on three nodes.
 
-The nodes use TLS and read-your-writes always, as after `marmot init`. The exit
+The nodes have the settings of `marmot init`. The exit
 status is 1 if `reserve` fails a transaction, reaches less than 0.9 of the rate of
 `immediate`, or lets an open read transaction delay a writer by more than 2 s.
 """
@@ -31,8 +31,7 @@ TOTALS = "SELECT sum(balance), (SELECT count(*) FROM bank_payment) FROM bank_acc
 def three_nodes():
     marmot.FAST_FOLDER = None
     with contextlib.closing(marmot.Cluster(3)) as cluster:
-        secret = secret_files.put(cluster.folder / "secret", secret_files.secret())
-        cluster.flags += ["-secret-file", secret, "-read-your-writes", "always"]
+        secret_files.use_guide_settings(cluster)
         marmot.make_database(cluster[1].path(), SCHEMA)
         yield cluster.start()
 

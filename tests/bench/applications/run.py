@@ -109,10 +109,13 @@ def p99(results):
 def transactions(stack, options):
     systems = [Sqlite(stack, BANK), Marmot(stack, BANK, 0)]
     systems += [Postgres(stack, BANK, 2), Marmot(stack, BANK, 2)]
-    heading("transaction", "SQLite", "Marmot", "PostgreSQL, 2 ms", "Marmot, 2 ms")
+    systems += [Postgres(stack, BANK, 2, same_promises=True)]
+    distant = "PostgreSQL, 2 ms", "Marmot, 2 ms", "PostgreSQL with the same promises, 2 ms"
+    heading("transaction", "SQLite", "Marmot", *distant)
     for name, load in TRANSACTIONS.items():
-        plain, near, postgres, far = measure(systems, load, options)
-        row(name, rate(plain), rate(near, plain), rate(postgres), rate(far, postgres))
+        plain, near, postgres, far, same = measure(systems, load, options)
+        rates = rate(postgres), rate(far, postgres), rate(same)
+        row(name, rate(plain), rate(near, plain), *rates)
 
 
 def clients(stack, options):

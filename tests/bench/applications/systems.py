@@ -15,6 +15,7 @@ import subprocess
 import tempfile
 
 import marmot
+from secret_files import use_guide_settings
 
 import pane
 
@@ -61,7 +62,7 @@ def delayed_port(stack, port, round_trip_ms):
     if not round_trip_ms:
         return port
     front = marmot.free_port()
-    background(stack, [TOOLS / "relay", front, port, round_trip_ms * 500])
+    background(stack, [TOOLS / "relay", front, port, round(round_trip_ms * 500)])
     return front
 
 
@@ -130,7 +131,7 @@ class Marmot:
 
     def __init__(self, stack, schema, round_trip_ms):
         marmot.FAST_FOLDER = None
-        self.cluster = marmot.Cluster(3, flags=["-shards", "1"])
+        self.cluster = use_guide_settings(marmot.Cluster(3, flags=["-shards", "1"]))
         stack.callback(self.cluster.close)
         first = self.cluster[1]
         marmot.make_database(first.path(), schema)
@@ -155,18 +156,19 @@ class Marmot:
 class Postgres:
     """A primary and two standbys. pgbench runs every client on the primary."""
 
-    def __init__(self, stack, schema, round_trip_ms):
+    def __init__(self, stack, schema, round_trip_ms, same_promises=False):
         data = directory(stack) / "postgres" / "data"
         data.mkdir(parents=True)
         ports = [marmot.free_port() for _ in range(3)]
         front = delayed_port(stack, ports[0], round_trip_ms)
         script = marmot.ROOT / "scripts/bench-postgres"
-        servers = background(stack, [script, data, 0, 0, *ports, front])
+        env = {**os.environ, "SAME_PROMISES": "1" * same_promises}
+        servers = background(stack, [script, data, 0, 0, *ports, front], env=env)
         ready = (data / "ready").exists
         marmot.eventually(lambda: ready() or servers.poll() is not None, START_SECONDS)
         if not ready():
             raise RuntimeError("PostgreSQL did not start: scripts/install-deps bench")
-        self.uri = f"postgresql://bench@127.0.0.1:{ports[0]}/postgres"
+        self.uri = f"postgresql://bench@127.0.0.1:{ports[0]}/postgres?sslmode=disable"
         schema = schema.replace("entry INTEGER", "entry SERIAL")
         self.call(["psql", "-X", "-vON_ERROR_STOP=1"], schema + "VACUUM ANALYZE;")
 
