@@ -20,6 +20,9 @@ from singleton import Supervisor, role
 import pane
 
 GENERATIONS = "SELECT DISTINCT generation, node FROM log ORDER BY rowid"
+SOME_WORK = """
+WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100000) SELECT max(i) FROM n
+"""
 RELEASE = "fea86da5"
 BOTH = ["web", "worker"]
 
@@ -157,6 +160,22 @@ class Role(Companions):
         self.succeeds(cluster[2], "resume", "main")
         self.assertEqual(first.running(), BOTH)
 
+    def test_the_next_host_starts_with_the_mirrored_files(self):
+        cluster = self.nodes(2, databases=("main", "files"))
+        hosts = []
+        for node in cluster.nodes:
+            (node.folder / "uploads").mkdir()
+            lines = f"files {node.folder}/uploads", f"files-db {node.path('files')}"
+            hosts.append(self.application(node, lines=lines))
+        self.succeeds(None, "files", "import", cluster[1].folder / "uploads")
+        for host, state in zip(hosts, ("running", "standby")):
+            self.assertBecomes(host.start().state, state)
+        (cluster[1].folder / "uploads/last").write_text("content")
+        hosts[0].process.terminate()
+        self.assertEqual(hosts[0].process.wait(marmot.DEADLINE), 0, hosts[0].log())
+        self.assertTrue(eventually(hosts[1].running), hosts[1].log())
+        self.assertEqual((cluster[2].folder / "uploads/last").read_text(), "content")
+
     def test_a_standby_with_forward_takes_requests(self):
         cluster = self.nodes()
         hosts = [self.application(node) for node in cluster.nodes[:2]]
@@ -280,6 +299,23 @@ class Health(Companions):
         self.assertTrue(eventually(lambda: second.running() or third.running(), 50))
         self.assertEqual(first.running(), [])
         self.assertCondition(cluster[2], "singleton-host-unfit", "even after a restart")
+
+    @marmot.expensive
+    def test_a_check_that_fails_during_a_long_migration_restarts_nothing(self):
+        cluster = self.nodes(1)
+        only = self.application(cluster[1])
+        only.unit("worker", "import signal; signal.pause()")
+        self.assertBecomes(only.start().state, "running")
+        web, migration = only.pid("web"), cluster.session(1)
+        migration.sql("BEGIN IMMEDIATE")
+        migration.sql("CREATE TABLE migrated(a)")
+        only.answer.write_text("503")
+        end = time.monotonic() + 40
+        while time.monotonic() < end:
+            migration.sql(SOME_WORK)
+            time.sleep(0.3)
+        migration.sql("COMMIT")
+        self.assertEqual((only.state(), only.pid("web")), ("failed", web))
 
     @marmot.expensive
     @unittest.skipUnless(browser.program(), "chromium is not installed")
