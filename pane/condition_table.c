@@ -93,6 +93,12 @@ static const struct condition_info table[CONDITIONS] = {
         {"application-stopped", "an application is stopped for maintenance",
          "Run marmot resume", .severity = SEVERITY_DEGRADED,
          .own_advice = true},
+    [CONDITION_APPLICATION_DIFFERS] =
+        {"application-differs",
+         "hosts disagree on the units that run on only one of them",
+         "Repeat marmot connect with the same -singleton or -only-one on every "
+         "host",
+         .severity = SEVERITY_DEGRADED},
     [CONDITION_APPLICATION_UNWATCHED] =
         {"application-unwatched",
          "an application's companion on this host does not report",

@@ -4,7 +4,13 @@
 
 #include "base/bytes.h"
 
-enum { HEAD_BYTES = 12, STARTING = 1, SHORT_LEASE = 2, DIRECTORY = 8 };
+enum {
+    HEAD_BYTES = 12,
+    TAIL_BYTES = 6,
+    STARTING = 1,
+    SHORT_LEASE = 2,
+    DIRECTORY = 8
+};
 enum { TAKES_REQUESTS = 1, NEEDS_NO_ROLE = 2, WORKS = 4, MIGRATING = 8 };
 
 static void put_text(struct buf *out, const char *text)
@@ -14,12 +20,13 @@ static void put_text(struct buf *out, const char *text)
 
 static void put_application(struct buf *out, const struct application_report *a)
 {
-    const uint8_t tail[] = {
+    uint8_t tail[TAIL_BYTES] = {
         (uint8_t)a->state,
         (uint8_t)(a->takes_requests * TAKES_REQUESTS +
                   a->needs_no_role * NEEDS_NO_ROLE + a->works * WORKS +
                   a->migrating * MIGRATING)};
 
+    put_le32(tail + 2, a->placement);
     put_text(out, a->name);
     (void)buf_append(out, tail, sizeof tail);
 }
@@ -69,10 +76,11 @@ static bool take_application(const uint8_t **at, const uint8_t *end,
     if (a->name[0] != '\0' && !application_name_valid(a->name)) {
         return false;
     }
-    if (end - *at >= 2) {
+    if (end - *at >= TAIL_BYTES) {
         const uint8_t *tail = *at;
 
-        *at += 2;
+        *at += TAIL_BYTES;
+        a->placement = get_le32(tail + 2);
         a->state = tail[0] < APPLICATION_STATES ? tail[0] : APPLICATION_UNKNOWN;
         a->takes_requests = (tail[1] & TAKES_REQUESTS) != 0;
         a->needs_no_role = (tail[1] & NEEDS_NO_ROLE) != 0;

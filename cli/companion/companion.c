@@ -19,6 +19,7 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "base/clock.h"
 #include "base/out_of_memory.h"
@@ -55,6 +56,22 @@ struct companion {
 
 /* ---- the supervisor ------------------------------------------------------ */
 
+/* The order of the units does not count. Neither do their names if all need the
+ * role, because packages can put a version into a name. */
+static uint32_t placement_of(const struct application *a)
+{
+    uint32_t sum = 0;
+
+    if (application_count_singletons(a) == a->n_units) {
+        return 2;
+    }
+    for (const struct application_unit *u = a->units; u < a->units + a->n_units;
+         u++) {
+        sum += u->singleton ? XXH32(u->name, strlen(u->name), 0) : 0;
+    }
+    return sum | 1;
+}
+
 static int run_supervisor(const struct application *a, int controller,
                           pid_t parent)
 {
@@ -67,6 +84,7 @@ static int run_supervisor(const struct application *a, int controller,
         .mirror_argv = mirror_flags_argv(&a->files, a->role, mirror_argv),
         .companion = {.application = a->name,
                       .controller = controller,
+                      .placement = placement_of(a),
                       .on_all_hosts = singletons < a->n_units,
                       .needs_no_role = singletons == 0}};
     struct library_runner runner;

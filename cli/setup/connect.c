@@ -328,6 +328,24 @@ static void report_users(const struct plan *p)
     }
 }
 
+/* This is no error, because a change of the flags begins on one host. */
+static void report_differences(void)
+{
+    json_t *status = node_service_status();
+    const json_t *all =
+        json_object_get(json_object_get(status, "health"), "conditions");
+    char room[32];
+
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        const json_t *one = json_array_get(all, i);
+
+        if (strcmp(show_text(one, "name", room), "application-differs") == 0) {
+            printf("Warning: %s.\n", show_text(one, "text", room));
+        }
+    }
+    json_decref(status);
+}
+
 static void report(const struct connect *k)
 {
     const struct plan *p = &k->plan;
@@ -352,6 +370,7 @@ static void report(const struct connect *k)
     }
     report_users(p);
     report_local_files(p);
+    report_differences();
 }
 
 bool setup_connect(const struct call *c)

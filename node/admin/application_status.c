@@ -1,5 +1,7 @@
 #include "node/admin/application_status.h"
 
+#include <string.h>
+
 #include "node/core/applications.h"
 #include "node/core/members.h"
 #include "pane/application.h"
@@ -101,6 +103,42 @@ static void check_host(const struct node *n, const struct role *r, uint64_t id,
     }
 }
 
+/* With other flags, marmot connect can also have chosen another role. */
+static bool differs_on(const struct node *n, const struct role *r,
+                       const struct application_report *here, uint64_t id)
+{
+    for_each_role (other, n) {
+        const struct singleton_report *host = role_report_of(n, other, id);
+        const struct application_report *there =
+            host != NULL ? &host->details.application : NULL;
+
+        if (there != NULL && there->placement != 0 &&
+            (other == r ? there->placement != here->placement
+                        : strcmp(there->name, here->name) == 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void compare_hosts(const struct node *n, const struct role *r,
+                          const struct application_report *here,
+                          struct conditions *found)
+{
+    char label[NODE_LABEL_BYTES];
+
+    for (unsigned i = 0; i < n->n_members; i++) {
+        uint64_t id = n->members[i].id;
+
+        if (id != n->env.node_id && differs_on(n, r, here, id)) {
+            conditions_add(found, CONDITION_APPLICATION_DIFFERS,
+                           "application %s is connected differently on %s, so "
+                           "a unit that should run on one host can run on two",
+                           here->name, member_label(n, id, label));
+        }
+    }
+}
+
 void application_conditions(struct node *n, struct conditions *found)
 {
     for_each_role (r, n) {
@@ -117,6 +155,9 @@ void application_conditions(struct node *n, struct conditions *found)
                            "application %s has not started on any host yet. If "
                            "this lasts, read the log of its companion",
                            name_of(n, r));
+        }
+        if (here != NULL && here->placement != 0) {
+            compare_hosts(n, r, here, found);
         }
         for (unsigned i = 0; i < n->n_members; i++) {
             check_host(n, r, n->members[i].id, found);

@@ -455,6 +455,7 @@ unsigned role_standbys(const struct node *n, const struct role *r)
         const struct singleton_report *host = role_report_of(n, r, id);
 
         count += host != NULL && host->unfit[0] == '\0' &&
+                 !host->details.application.needs_no_role &&
                  !(has_holder && id == r->state.node);
     }
     return count;

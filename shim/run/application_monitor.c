@@ -82,6 +82,7 @@ void application_monitor_update(struct application_monitor *m,
         now_us);
     report->application =
         (struct application_report){.state = found.state,
+                                    .placement = o->companion.placement,
                                     .takes_requests = found.takes_requests,
                                     .needs_no_role = o->companion.needs_no_role,
                                     .works = found.works};

@@ -329,6 +329,24 @@ class Health(Companions):
         table = "document.getElementById('applications')?.innerText"
         self.assertTrue(page.wait(rf"/shop\s+running\s+.*: standby/.test({table})"))
 
+    def test_hosts_that_disagree_on_the_singleton_units_are_reported(self):
+        cluster = self.nodes(3, databases=("main", "other"))
+        first = self.application(cluster[1], singletons=("worker",))
+        second = self.application(cluster[2], singletons=())
+        third = self.application(cluster[3], singletons=("worker",))
+        with open(third.description, "a") as description:
+            description.write(f"\nrole {cluster[3].path('other')}\n")
+        for host in first, second:
+            host.systemctl("start", *BOTH)
+            self.assertBecomes(host.start().state, "running")
+        self.assertCondition(cluster[1], "application-differs", "on node 2")
+        self.assertCondition(cluster[2], "application-differs", "on node 1")
+        self.assertEqual(role(cluster[1])["standbys"], 0)
+        second.kill()
+        self.assertBecomes(lambda: "application-differs" in conditions(cluster[1]), False)
+        third.start()
+        self.assertCondition(cluster[3], "application-differs", "on node 1")
+
     def test_marmot_run_takes_a_check_too(self):
         node = self.nodes(1)[1]
         port, answer = free_port(), node.folder / "answer"

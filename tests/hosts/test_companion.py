@@ -190,7 +190,11 @@ class ThreeHosts(Shop):
 
     def test_all_hosts_serve_and_maintenance_survives_a_reboot(self):
         three = self.three_hosts()
-        self.connect(three, "-only-one worker.service -only-one tick.timer")
+        flags = "-only-one worker.service -only-one tick.timer"
+        self.connect(three, flags)
+        for words, warns in ("-only-one worker.service", True), (flags, False):
+            said = three[2].type(f"marmot connect {words} {CHECK} {UNITS} {DATABASE}")
+            self.assertEqual("is connected differently on" in said, warns, said)
         self.start_balancer()
         self.assertTrue(eventually(lambda: {self.request("/") for _ in range(6)} == {"db1", "db2", "db3"}))
         three[2].pull_the_plug()

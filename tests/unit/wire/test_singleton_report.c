@@ -60,7 +60,7 @@ static void the_application_follows_the_problems(void **state)
         "\0\0\0\0\0\0\0\0\0\0\0\0"
         "\0\0\0"
         "\0\0\0\0\0"
-        "slow\0shop\0\5\5";
+        "slow\0shop\0\5\5\7\0\0\0";
     struct singleton_details d;
     struct buf out;
 
@@ -69,13 +69,14 @@ static void the_application_follows_the_problems(void **state)
     assert_string_equal(d.problems[SINGLETON_PROBLEM_APPLICATION], "slow");
     assert_string_equal(d.application.name, "shop");
     assert_int_equal(d.application.state, APPLICATION_IMPAIRED);
+    assert_int_equal(d.application.placement, 7);
     assert_true(d.application.takes_requests && d.application.works);
     buf_init(&out, TEXT_MAX);
     assert_int_equal(singleton_details_encode(&d, &out), 0);
     assert_int_equal(out.len, sizeof text - 1);
     assert_memory_equal(out.data, text, out.len);
     buf_close(&out);
-    text[sizeof text - 5] = '"';
+    text[sizeof text - 9] = '"';
     assert_false(singleton_details_decode(text, sizeof text - 1, &d));
 }
 
