@@ -208,6 +208,7 @@ static bool undo(struct connect *k)
     bool undone;
 
     puts("Undoing the changes.");
+    (void)interruption_exempt(&k->interruption, &(struct list){0});
     undone = interruption_stop(&k->affected);
     retire_new_role(k);
     (void)mirrored_request(&p->mirrored, &p->user, false);

@@ -217,6 +217,17 @@ static bool lend_groups(const struct service *s, struct account *node)
     return done;
 }
 
+static bool has_directories(const struct plan *p)
+{
+    for (unsigned i = 0; i < p->given.count; i++) {
+        if (!system_exists(
+                app_path_directory(app_path_parse(p->given.items[i])))) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool plan_services(struct plan *p)
 {
     struct application *a = &p->application;
@@ -231,7 +242,8 @@ static bool plan_services(struct plan *p)
             continue;
         }
         if (!service_init(s, u->name, &p->hosting.user) ||
-            !lend_groups(s, &p->hosting.user) || !proof_rehearse(s)) {
+            !lend_groups(s, &p->hosting.user) ||
+            !proof_rehearse(s, has_directories(p))) {
             return false;
         }
         p->service_count++;

@@ -255,19 +255,30 @@ static const struct connected *holder_among(const struct plan *p,
     return c;
 }
 
-static struct list cluster_roles(void)
+struct roles {
+    struct list all;
+    struct list elsewhere; /* Their units run on another host. */
+};
+
+static struct roles cluster_roles(void)
 {
     json_t *status = node_service_status();
-    const json_t *roles = json_object_get(status, "singletons");
-    struct list names = {0};
+    const json_t *singletons = json_object_get(status, "singletons");
+    struct roles roles = {0};
     char room[32];
 
-    for (size_t i = 0; i < json_array_size(roles); i++) {
-        list_add(&names, kept_format("%s", show_text(json_array_get(roles, i),
-                                                     "name", room)));
+    for (size_t i = 0; i < json_array_size(singletons); i++) {
+        const json_t *role = json_array_get(singletons, i);
+        const char *name = kept_format("%s", show_text(role, "name", room));
+
+        list_add(&roles.all, name);
+        if (json_is_true(json_object_get(role, "running")) &&
+            strcmp(show_text(role, "here", room), "active") != 0) {
+            list_add(&roles.elsewhere, name);
+        }
     }
     json_decref(status);
-    return names;
+    return roles;
 }
 
 static bool check_former_roles(const struct plan *p)
@@ -323,8 +334,9 @@ static bool choose_own_role(struct plan *p, const struct list *roles)
         if (list_has(roles, role.name) && !holder_among(p, p->others, role)) {
             return system_fail(
                 "the cluster runs this application as a singleton. Add "
-                "-singleton, or end that with marmot stop and marmot retire %s",
-                role.name);
+                "-singleton, or first stop %s on all hosts and run marmot "
+                "retire %s",
+                connected_companion(p->application.name), role.name);
         }
     }
     /* Another host may have named the services in another order. */
@@ -339,6 +351,17 @@ static bool choose_own_role(struct plan *p, const struct list *roles)
         app_path_own(strcmp(name, DIRECTORY_ROLE) != 0 ? name : "app.all.role");
     p->role_is_new = !list_has(roles, p->role.name);
     return true;
+}
+
+static bool check_only_one(const struct plan *p, const struct roles *roles)
+{
+    return application_count_singletons(&p->application) > 0 ||
+           !list_has(&roles->elsewhere, p->role.name) ||
+           system_fail(
+               "other hosts run a unit of this application on only one host. "
+               "Add the same -only-one, or first stop %s on all hosts and run "
+               "marmot retire %s",
+               connected_companion(p->application.name), p->role.name);
 }
 
 /* Version 1.0.0 keeps the files of a singleton in the node's -db-dir. */
@@ -370,12 +393,13 @@ static bool check_older_mirrors(const struct plan *p)
 bool plan_role(struct plan *p)
 {
     const struct mirror_flags *flags = p->call->files;
-    struct list roles = cluster_roles();
+    struct roles roles = cluster_roles();
     struct app_path files;
 
     if (!check_older_mirrors(p) ||
-        !(p->is_singleton ? choose_singleton_role(p, &roles)
-                          : choose_own_role(p, &roles))) {
+        !(p->is_singleton
+              ? choose_singleton_role(p, &roles.all)
+              : choose_own_role(p, &roles.all) && check_only_one(p, &roles))) {
         return false;
     }
     if (flags->count == 0 && call_has(p->call, "add") && p->formers != NULL) {

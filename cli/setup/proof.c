@@ -331,11 +331,12 @@ static enum outcome run_copy(const struct service *s, const char *vfs,
 
 /* ---- the tests ----------------------------------------------------------- */
 
-bool proof_rehearse(const struct service *s)
+bool proof_rehearse(const struct service *s, bool has_directories)
 {
     const char *copy;
 
-    if (system_is_dry_run() || run_copy(s, NO_COMMIT, "-", &copy) == PASSED) {
+    if (system_is_dry_run() || run_copy(s, NO_COMMIT, "-", &copy) == PASSED ||
+        !has_directories) {
         return true;
     }
     node_service_print_journal(copy);

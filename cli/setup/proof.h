@@ -18,8 +18,9 @@ int proof_commit(const char *vfs, const char *path);
 /* The other functions print the reason for false. */
 
 /* Starts the copy without a commit, so the service may be running. systemd then
- * sets up directories such as StateDirectory=, as it does at each start. */
-bool proof_rehearse(const struct service *s);
+ * sets up directories such as StateDirectory=, as it does at each start. A
+ * failure is ignored unless the service has all of its directories already. */
+bool proof_rehearse(const struct service *s, bool has_directories);
 
 /* Each service that may write a database at or below `path` commits to it, and
  * one of them must. Prints the results. */

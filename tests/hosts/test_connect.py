@@ -69,6 +69,29 @@ class Applications(OneHost):
         self.assertEqual(db1.type(left), "")
         db1.type(f"sqlite3 '{MAIN}' 'DELETE FROM t'")
 
+    def test_a_timer_runs_on_one_host_beside_a_socket_on_all(self):
+        three = db1, db2, _ = self.three_hosts()
+        path, units = "/srv/shop/a.db", "web.socket nightly.timer"
+        for host in three:
+            strict = "User=shop\nProtectSystem=strict\nReadWritePaths=/srv/shop"
+            write_service(host, "web", path, more=strict)
+            write_service(host, "nightly", path, kind="job")
+            write_unit(host, "web.socket", f"[Socket]\nListenStream=8000\n{AT_BOOT}")
+            write_unit(host, "nightly.timer", TIMER)
+            host.type(f"systemctl -q enable {units}")
+        db1.type(f"install -d -o shop /srv/shop && systemctl start {units} web")
+        self.assertNoted(db1, path, "web", 1)
+        db1.type(f"marmot connect web.socket {path}")
+        db1.type(f"marmot connect -add -only-one nightly.timer web {path}")
+        self.assertActive(db1, f"web {units}")
+        self.assertIn("-only-one", db2.type(f"! marmot connect {units} {path}"))
+        for host in three[1:]:
+            host.type(f"marmot connect -only-one nightly.timer web.socket {path}")
+            self.assertEqual(states(host, f"web {units}"), ["inactive", "active", "inactive"])
+        db2.type("curl -sm 1 localhost:8000; systemctl start nightly")
+        self.assertNoted(db1, path, "web", 4)
+        self.assertNoted(db1, path, "nightly", 0)
+
     def test_an_uploaded_sqlite_file_keeps_its_bytes(self):
         db1 = self.alone()
         upload = "/srv/shop/uploads/map.gpkg"
