@@ -9,6 +9,8 @@
 
 #include "base/interception.h"
 #include "base/program_file.h"
+#include "cli/doctor.h"
+#include "cli/internal.h"
 #include "cli/library.h"
 #include "cli/setup/drop_in.h"
 #include "cli/setup/install.h"
@@ -59,18 +61,34 @@ static struct list programs_of(const struct service *s, const char *key)
 
 enum loading { LOADS_LIBRARY, MAY_LOAD_LIBRARY, NEEDS_RUN };
 
-/* The doctor runs an interpreter to ask for its modules, so not as root. */
+static bool has_finding(const json_t *report, enum finding finding)
+{
+    const json_t *findings = json_object_get(report, "findings");
+    bool has = false;
+    char room[32];
+
+    for (size_t i = 0; !has && i < json_array_size(findings); i++) {
+        has = strcmp(show_text(json_array_get(findings, i), "finding", room),
+                     doctor_words[finding]) == 0;
+    }
+    return has;
+}
+
+/* The doctor runs an interpreter to ask for its modules, so not as root. Its
+ * verdict also covers the user's access to other applications' databases. */
 static enum loading ask_doctor(const struct service *s, const char *program)
 {
     const char *text = kept(system_ask(
         &s->user, WORDS(install_program(), "doctor", "-json", "--", program)));
     json_t *report = text != NULL ? json_loads(text, 0, NULL) : NULL;
-    const char *verdict = json_string_value(json_object_get(report, "verdict"));
-    enum loading loading =
-        json_is_true(json_object_get(report, "needs_run")) ? NEEDS_RUN
-        : verdict != NULL && strcmp(verdict, "works") == 0 ? LOADS_LIBRARY
-                                                           : MAY_LOAD_LIBRARY;
+    enum loading loading = MAY_LOAD_LIBRARY;
 
+    if (json_is_true(json_object_get(report, "needs_run"))) {
+        loading = NEEDS_RUN;
+    } else if (has_finding(report, FINDING_WORKS) &&
+               !has_finding(report, FINDING_UNKNOWN)) {
+        loading = LOADS_LIBRARY;
+    }
     json_decref(report);
     return loading;
 }

@@ -65,7 +65,7 @@ class Applications(OneHost):
 
         db1.type("marmot disconnect nightly.timer")
         self.assertEqual(states(db1, "web nightly.timer marmot"), ["inactive", "inactive", "active"])
-        left = "find /etc /var/lib/marmot/applications -name '*companion*' -o -name 'zz-marmot*' -o -name '*.files*'"
+        left = "find /etc /var/lib/marmot/applications -name '*companion*' -o -name 'zz-marmot*' -o -name 'srv*.files*'"
         self.assertEqual(db1.type(left), "")
         db1.type(f"sqlite3 '{MAIN}' 'DELETE FROM t'")
 
@@ -150,7 +150,9 @@ class Applications(OneHost):
         for name, path in paths.items():
             with self.subTest(name):
                 self.assertNoted(db1, path, name, 1)
-                db1.type(f"marmot connect {'-singleton pool /srv/pool/' if name == 'pool' else f'{name} {path}'}")
+                words = "-singleton pool /srv/pool/" if name == "pool" else f"{name} {path}"
+                method = "marmot run" if name == "capable" else "LD_PRELOAD"
+                self.assertIn(f"through {method}", db1.type(f"marmot connect {words}"))
                 self.assertNoted(db1, path, name, 2)
         self.assertEqual(db1.type("marmot exec pool -- id -un"), "shop\n")
 
