@@ -155,8 +155,20 @@ static bool wrap(FILE *out, const struct drop_in *d, const char *key)
     return possible;
 }
 
+/* The journal would otherwise name the wrapper. */
+static void print_identifier(FILE *out, const struct drop_in *d)
+{
+    char *own = drop_in_values(d->lines, "SyslogIdentifier");
+
+    if (own[0] == '\0' && d->identifier != NULL) {
+        fprintf(out, "SyslogIdentifier=%s\n", d->identifier);
+    }
+    free(own);
+}
+
 static bool print_run(FILE *out, const struct drop_in *d)
 {
+    print_identifier(out, d);
     /* The others are missing from @system-service in an old systemd. */
     allow(out, d, "SystemCallFilter",
           "seccomp clone3 close_range faccessat2 pidfd_open");
@@ -219,6 +231,7 @@ static uint32_t basis_of(const char *lines, bool is_wrapped)
     sum = mix_presence(sum, lines, "RestrictAddressFamilies");
     if (is_wrapped) {
         sum = mix_presence(sum, lines, "SystemCallFilter");
+        sum = mix_presence(sum, lines, "SyslogIdentifier");
         sum = mix_values(sum, lines, "ExecStartPre");
         sum = mix_values(sum, lines, "ExecStart");
         sum = mix_values(sum, lines, "ExecStartPost");

@@ -28,6 +28,7 @@ struct drop_in {
     const char *library; /* This is the entry for LD_PRELOAD. */
     const char *program; /* It runs the commands; NULL for LD_PRELOAD alone. */
     const char *group;   /* The service needs this group; or NULL. */
+    const char *identifier;   /* This is the file name of its own program. */
     const char *capabilities; /* `program` must pass these on; or NULL. */
 };
 

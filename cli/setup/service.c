@@ -235,6 +235,7 @@ bool service_init(struct service *s, const char *name,
     s->is_wrapped = capabilities != 0 || needs_wrapping(s, programs);
     d.lines = s->lines;
     d.program = s->is_wrapped ? install_program() : NULL;
+    d.identifier = programs.count > 0 ? basename(programs.items[0]) : NULL;
     d.capabilities = capabilities_to_keep(s, capabilities);
     s->settings = kept(drop_in_text(&d));
     if (s->settings == NULL) {

@@ -154,6 +154,7 @@ class Applications(OneHost):
                 method = "marmot run" if name == "capable" else "LD_PRELOAD"
                 self.assertIn(f"through {method}", db1.type(f"marmot connect {words}"))
                 self.assertNoted(db1, path, name, 2)
+        self.assertEqual(db1.type("systemctl show --value -p SyslogIdentifier capable"), "capable\n")
         self.assertEqual(db1.type("marmot exec pool -- id -un"), "shop\n")
 
         # Only the program with capabilities has a copy of its command in the drop-in.

@@ -138,6 +138,7 @@ static void a_wrapped_service_keeps_its_other_settings(void **state)
     char *text = drop_in_text(&(struct drop_in){
         .lines = "ExecStartPre=-+/migrate\nExecStart=/app $X\n"
                  "SystemCallFilter=@system-service\nWatchdogSec=8\n",
+        .identifier = "app",
         .library = "/l.so",
         .program = "/m"});
 
@@ -149,6 +150,7 @@ static void a_wrapped_service_keeps_its_other_settings(void **state)
     assert_has(text, "RestrictAddressFamilies", false);
     assert_has(text, "ExecStartPost", false);
     assert_has(text, "Watchdog", false);
+    assert_has(text, "SyslogIdentifier=app\n", true);
     free(text);
     assert_null(
         drop_in_text(&(struct drop_in){.lines = "ExecStart=@/app name\n",
