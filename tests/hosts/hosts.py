@@ -141,6 +141,8 @@ class Host:
         return self.root / path.lstrip("/")
 
     def write(self, path, text):
+        if not self.path(path).resolve().is_relative_to(self.root):
+            raise AssertionError(f"{path} is a link that leads out of {self.name}")
         self.path(path).write_text(text, encoding="utf-8")
 
     # ---- programs

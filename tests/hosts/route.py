@@ -83,6 +83,7 @@ class Client(threading.Thread):
     def __init__(self, write):
         super().__init__(daemon=True)
         self.write, self.acknowledged, self.ending = write, [], threading.Event()
+        self.measured = 0
         self.start()
 
     def run(self):
@@ -91,6 +92,12 @@ class Client(threading.Thread):
             if self.write(name):
                 self.acknowledged.append((name, time.monotonic()))
 
+    def longest_pause(self):
+        """Returns the longest time between two rows since the last call."""
+        times = [at for _, at in self.acknowledged[self.measured :]]
+        self.measured += len(times) - 1
+        return max(later - earlier for earlier, later in itertools.pairwise(times))
+
     def stop(self):
         self.ending.set()
         self.join()
@@ -98,6 +105,11 @@ class Client(threading.Thread):
 
 class Route(unittest.TestCase):
     layer = None
+
+    @classmethod
+    def missing_input(cls):
+        """Says what the user must supply before these tests can run."""
+        return
 
     @classmethod
     def prepare(cls):
@@ -200,12 +212,10 @@ class Route(unittest.TestCase):
     def assertWrites(self, event):
         """Requires 20 more rows, and reports the longest pause since the last call."""
         rows = self.client.acknowledged
-        goal, first = len(rows) + 20, getattr(self, "checked", 0)
+        goal = len(rows) + 20
         self.assertTrue(eventually(lambda: len(rows) >= goal, 2 * PAUSE_SECONDS_MAX), event)
-        times = [at for _, at in rows[first:]]
-        pause = max(later - earlier for earlier, later in itertools.pairwise(times))
+        pause = self.client.longest_pause()
         say(f"{event}: {len(rows)} rows, longest pause {pause:.1f} s")
-        self.checked = len(rows) - 1
         return pause
 
     def assertHasEveryRow(self, three, path, query, more=()):

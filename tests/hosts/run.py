@@ -130,6 +130,8 @@ def prepare_route(tests):
 def main():
     given = options()
     with_tarball, with_package = select_tests(given)
+    not_run = [test for test in with_tarball if test.missing_input()]
+    with_tarball = [test for test in with_tarball if test not in not_run]
     if INSIDE not in os.environ:
         if with_tarball:
             prepare_route(with_tarball)
@@ -159,7 +161,10 @@ def main():
     # These tests run as root on hosts made for them, so no skip is expected.
     bad = result.failures + result.errors + result.skipped
     failed = len({test.id() for test, _ in bad})
-    print(f"{result.testsRun - failed} passed, {failed} failed")
+    for test in not_run:
+        print(f"not run: {test.id()}: {test.missing_input()}")
+    more = f", {len(not_run)} not run" if not_run else ""
+    print(f"{result.testsRun - failed} passed, {failed} failed{more}")
     sys.exit(failed > 0 or result.testsRun == 0)
 
 

@@ -1,0 +1,193 @@
+"""Django with a huey worker, a timer and uploads, as one singleton."""
+
+import itertools
+import os
+import random
+import shutil
+import time
+
+import hosts
+import route
+from application_route import BALANCER, PATIENCE, ApplicationRoute, fetch, visits
+from hosts import do, eventually
+from hosts_case import say
+from shop_route import NAMES, SHOP
+
+SERVICE = "[Service]\nUser=shop\nWorkingDirectory=/srv/shop\nLogsDirectory=shop\n"
+AT_BOOT = "Restart=on-failure\n[Install]\nWantedBy=multi-user.target\n"
+UNITS = {
+    "web.service": f"""{SERVICE}Type=notify
+ExecStartPre=/usr/bin/python3 manage.py migrate
+ExecStart=/usr/bin/gunicorn --workers 2 --bind 0.0.0.0:8000 gallery
+ExecReload=/bin/kill -s HUP $MAINPID
+KillMode=mixed
+{AT_BOOT}""",
+    "worker.service": f"""[Unit]
+After=web.service
+{SERVICE}ExecStart=/usr/bin/python3 manage.py run_huey --max-delay 1
+KillSignal=SIGINT
+{AT_BOOT}""",
+    "nightly.service": f"""[Unit]
+After=web.service
+{SERVICE}Type=oneshot
+ExecStart=/usr/bin/python3 manage.py nightly
+""",
+    "nightly.timer": "[Timer]\nOnCalendar=*:*:0/5\nAccuracySec=1\n[Install]\nWantedBy=timers.target\n",
+}
+CONNECT = (
+    "marmot connect -singleton -files /srv/shop/uploads -check http://localhost:8000/"
+    " web.service worker.service nightly.timer /srv/shop/"
+)
+MIRROR_LAG = 2  # seconds, as FILES.md promises
+
+
+class Workers(ApplicationRoute):
+    layer = route.Layer(
+        "huey",
+        "apt-get install -q --no-install-recommends python3-pip\n"
+        "pip install --break-system-packages huey==2.5.3",
+    )
+
+    def install_application(self, host):
+        host.path("/srv/shop/uploads").mkdir(parents=True)
+        shutil.copy(hosts.ROOT / "tests/hosts/gallery.py", host.path("/srv/shop"))
+        host.write("/srv/shop/manage.py", "import gallery\ngallery.manage()\n")
+        do("chroot", host.root, "chown", "-R", "shop:", "/srv/shop")
+        for name, text in UNITS.items():
+            host.write(f"/etc/systemd/system/{name}", text)
+
+    def upload(self, name, delay=0, server=(BALANCER, 8080)):
+        return fetch(*server, f"/uploads/{name}?delay={delay}", name) == name.encode()
+
+    def set_up_shop(self):
+        self.balance(("http", 8080, 8000, 6011))
+        three = [self.boot(number) for number in (1, 2, 3)]
+        three[0].type("systemctl start web worker nightly.timer")
+        self.assertTrue(self.upload("old", server=(three[0].address, 8000)))
+        self.create_cluster(three, "-user shop")
+        for host in three:
+            host.type("systemctl -q enable web worker nightly.timer")
+            host.type(CONNECT)
+        self.assertHealthy(three)
+        return three
+
+    def jobs(self, host, outcome):
+        names = host.type(f"sqlite3 -readonly {SHOP} '{NAMES}'").split()
+        return {name.split("-")[1] for name in names if name.startswith(f"{outcome}-")}
+
+    def timer_visits(self, three):
+        logs = [host.path("/var/log/shop/nightly") for host in three]
+        lines = "".join(log.read_text("ascii") for log in logs if log.exists()).splitlines()
+        return visits((float(at), name) for at, name in map(str.split, lines))
+
+    def assertTimerFollows(self, three, active_hosts):
+        expected = visits(enumerate(host.name for host in active_hosts))
+        eventually(lambda: self.timer_visits(three) == expected, PATIENCE)
+        self.assertEqual(self.timer_visits(three), expected)
+
+    def test_it_survives_a_lost_host_and_a_reboot(self):
+        three = self.set_up_shop()
+        clients = {"web": self.run_client(self.upload)}
+        self.assertProgress(clients, "the start")
+        first = self.active(three, "web")
+        self.assertTimerFollows(three, [first])
+
+        self.assertTrue(self.upload("postponed", delay=MIRROR_LAG + 5))
+        time.sleep(MIRROR_LAG)
+        lost_at = self.lose(first)
+        self.assertLess(self.assertProgress(clients, "a lost host")["web"], route.PAUSE_SECONDS_MAX)
+        second = self.active([host for host in three if host is not first], "worker")
+        self.assertTrue(eventually(lambda: "postponed" in self.jobs(second, "found"), PATIENCE))
+        self.bring_back(first)
+        self.assertHealthy(three)
+        self.assertTimerFollows(three, [first, second])
+
+        # The last host loses its majority while it serves, so its mirror cannot finish.
+        crashes = [(lost_at, lost_at + 1), self.timed(self.reboot, three)]
+        self.assertProgress(clients, "a reboot of all hosts")
+        self.assertHealthy(three)
+        third = self.active(three, "web")
+        self.assertEqual(self.timer_visits(three)[:2], [first.name, second.name])
+        self.assertTrue(eventually(lambda: self.timer_visits(three)[-1] == third.name, PATIENCE))
+        self.assertLessEqual(len(self.timer_visits(three)), 4)  # A takeover during the shutdown.
+        self.assertRows(three, clients["web"], SHOP, NAMES)
+        self.assertJobsFoundTheirUploads(third, clients["web"].acknowledged, crashes)
+
+    def timed(self, action, *arguments):
+        began = time.monotonic()
+        action(*arguments)
+        return began, time.monotonic()
+
+    def assertJobsFoundTheirUploads(self, host, uploads, crashes):
+        """An upload may be missing only if a crash ended the service just after it."""
+        self.assertTrue(eventually(lambda: uploads[-1][0] in self.jobs(host, "found"), PATIENCE))
+        outages = [at for (_, at), (_, later) in itertools.pairwise(uploads) if later - at > 1]
+        ends = [at for at in outages if any(began - 1 < at < ended for began, ended in crashes)]
+        at_risk = {name for name, at in uploads for end in ends if end - MIRROR_LAG < at <= end}
+        found, missing = self.jobs(host, "found"), self.jobs(host, "missing")
+        absent = {name for name, _ in uploads} - set(host.type("ls /srv/shop/uploads").split())
+        say(f"{len(found)} jobs found their upload, {len(missing)} did not; {len(absent)} absent")
+        self.assertLessEqual(missing | absent, at_risk)
+        # huey takes a job from its queue before it runs it, so a crash can lose one.
+        self.assertLessEqual(len({name for name, _ in uploads} - found - missing), 2 * len(crashes))
+
+    def test_a_hung_server_is_replaced(self):
+        three = self.set_up_shop()
+        clients = {"web": self.run_client(self.upload)}
+        self.assertProgress(clients, "the start")
+        hung = self.active(three, "web")
+        observer = next(host for host in three if host is not hung)
+        hung.type("systemctl kill -s STOP web")
+        hung_at = time.monotonic()
+        self.assertTrue(eventually(lambda: self.verdict(observer) != "healthy"))
+        say(f"status reported the hung server after {time.monotonic() - hung_at:.1f} s")
+        self.assertTrue(eventually(lambda: self.verdict(observer) == "healthy", PATIENCE, 0.5))
+        self.assertTrue(any(fetch(host.address, 8000, "/") for host in three))
+        self.assertLess(self.assertProgress(clients, "a hung server")["web"], 60)
+        self.assertRows(three, clients["web"], SHOP, NAMES)
+
+    def cut_off(self, host):
+        host.link("down")
+        time.sleep(12)
+        host.link("up")
+
+    def cut_the_power(self, host):
+        self.lose(host)
+        self.bring_back(host)
+
+    def reboot_one(self, host):
+        self.reboot([host])
+
+    def test_random_faults(self):
+        """MARMOT_SEED chooses the order of the faults, and the hosts that they hit."""
+        seed = int(os.environ.get("MARMOT_SEED", "1"))
+        chance, three = random.Random(seed), self.set_up_shop()
+        crashing = [
+            "systemctl kill -s KILL marmot-companion-web",
+            "systemctl kill -s STOP marmot-companion-web; sleep 12",
+            "systemctl kill -s KILL web worker || test ! -e /run/marmot-companion-web/active",
+            self.cut_off,
+            self.cut_the_power,
+        ]
+        faults = [
+            *crashing,
+            "systemctl restart marmot",
+            "systemctl restart web worker",
+            "marmot switchover web",
+            "marmot stop web && marmot resume web",
+            self.reboot_one,
+        ]
+        clients, crashes = {"web": self.run_client(self.upload)}, []
+        for count, fault in enumerate(chance.sample(faults, len(faults)), 1):
+            self.assertProgress(clients, f"seed {seed}")
+            active = self.active(three, "web")
+            standby = next(host for host in three if host is not active)
+            host = chance.choice([active, active, active, standby])
+            say(f"{getattr(fault, '__name__', fault)} on {'the active host' if host is active else 'a standby'}")
+            began, ended = self.timed(host.type, fault) if isinstance(fault, str) else self.timed(fault, host)
+            crashes += [(began, ended + 1)] if fault in crashing else []
+            self.assertProgress(clients, "the fault")
+            self.assertHealthy(three)
+            self.assertLessEqual(len(self.timer_visits(three)), 1 + 2 * count)
+        self.assertRows(three, clients["web"], SHOP, NAMES)
+        self.assertJobsFoundTheirUploads(self.active(three, "web"), clients["web"].acknowledged, crashes)
