@@ -264,8 +264,9 @@ static int remove_entry(const char *path, const struct stat *st, int type,
 static void remove_entries(void)
 {
     static const char *const entries[] = {
-        "bin",  "lib",       "share",        "systemd",   "licenses",
-        "docs", "container", "CHANGELOG.md", "README.md", "LICENSE"};
+        "bin",       "lib",     "share",           "systemd",
+        "licenses",  "docs",    "container",       "CHANGELOG.md",
+        "README.md", "LICENSE", "CONTRIBUTING.md", "SECURITY.md"};
     char path[PATH_MAX];
 
     for (size_t i = 0; i < sizeof entries / sizeof *entries; i++) {
