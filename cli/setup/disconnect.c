@@ -137,8 +137,8 @@ static bool release_paths(const struct connected *all,
     }
     node_service_try_to_catch_up();
     done = hosting_release(&h) && allow_separate_files();
-    return node_service_start() && interruption_end(&interruption, &node) &&
-           done;
+    return node_service_start() &&
+           interruption_end(&interruption, &(struct list){0}) && done;
 }
 
 /* The files go last, so that an interrupted command can be repeated. */
@@ -150,11 +150,13 @@ bool setup_disconnect(const struct call *call)
     struct interruption killed_connect;
     struct list units;
 
-    if (settings == NULL || c == NULL) {
-        if (settings != NULL) {
-            printf("%s is not connected.\n", unit_with_suffix(call->argv[0]));
-        }
-        return settings != NULL;
+    if (settings == NULL) {
+        return false;
+    }
+    if (c == NULL) { /* A killed command may have lacked only the reload. */
+        printf("%s is not connected.\n", unit_with_suffix(call->argv[0]));
+        return !node_service_has_systemd() ||
+               system_reload_units(node_service_node()->unit);
     }
     units = units_of(c);
     interruption_init(&killed_connect, c->description.name);
