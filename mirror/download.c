@@ -125,7 +125,7 @@ static bool has_chunks(struct mirror *m, const struct file_entry *e)
         ssize_t len = read(fd, m->chunk, sizeof m->chunk);
 
         file_chunk_hash(m->chunk, len > 0 ? (size_t)len : 0, hash);
-        same = memcmp(hash, e->content + at, sizeof hash) == 0;
+        same = file_chunk_has_key(hash, e->content + at);
     }
     close(fd);
     return same;

@@ -45,6 +45,13 @@ void file_chunk_hash(const void *bytes, size_t len,
     SHA256_Final(hash, &context);
 }
 
+bool file_chunk_has_key(const uint8_t hash[MIRROR_HASH_BYTES],
+                        const uint8_t key[MIRROR_HASH_BYTES])
+{
+    return memcmp(hash + MIRROR_KEY_ID_BYTES, key + MIRROR_KEY_ID_BYTES,
+                  MIRROR_HASH_BYTES - MIRROR_KEY_ID_BYTES) == 0;
+}
+
 bool file_path_is_top(const char *path)
 {
     return strcmp(path, MIRROR_TOP) == 0;

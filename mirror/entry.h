@@ -28,7 +28,7 @@ struct file_entry {
     int64_t mode;     /* It is 0 if nothing is at the path. */
     int64_t uid, gid; /* See owners.h. */
     int64_t mtime_ns, size;
-    /* A file has the hashes of its chunks, and a link has its target. */
+    /* A file has the keys of its chunks, and a link has its target. */
     size_t content_len;
     uint8_t content[MIRROR_FILE_MAX / MIRROR_CHUNK_BYTES * MIRROR_HASH_BYTES];
 };
@@ -42,6 +42,12 @@ int64_t file_entry_digest(const struct file_entry *e);
 
 void file_chunk_hash(const void *bytes, size_t len,
                      uint8_t hash[MIRROR_HASH_BYTES]);
+
+/* A chunk's key is its hash, in which an id may replace this many first bytes.
+ */
+#define MIRROR_KEY_ID_BYTES 8
+bool file_chunk_has_key(const uint8_t hash[MIRROR_HASH_BYTES],
+                        const uint8_t key[MIRROR_HASH_BYTES]);
 
 bool file_path_is_top(const char *path);
 

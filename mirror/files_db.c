@@ -3,9 +3,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/new_file.h"
 
 #define FORMAT_VERSION 1
+#define SMALL_FILE_BYTES 8192
 #define COLLECT_BYTES (32 << 20)
 #define COLLECT_CHUNKS 512
 /* Version 1.0.0 ignores this path, but would refuse MIRROR_TOP. */
@@ -319,20 +321,49 @@ int files_db_copy(struct files_db *db, const struct file_entry *e, int fd)
 
 /* ---- writing ------------------------------------------------------------- */
 
+/* If the entry at `path` has only the chunk with this hash, replaces the hash
+ * with that chunk's key. */
+static bool reuse_key(struct files_db *db, const char *path, uint8_t *hash)
+{
+    struct file_entry old;
+
+    if (!files_db_get(db, path, &old) || !S_ISREG(old.mode) ||
+        old.content_len != HASH_LEN || !file_chunk_has_key(hash, old.content)) {
+        return false;
+    }
+    memcpy(hash, old.content, HASH_LEN);
+    return true;
+}
+
+/* Each hash changes a random page of the table `chunks`, which costs more than
+ * a small file. Such a file's key begins with its id instead, and is not
+ * shared.
+ */
 void files_db_add_chunk(struct files_db *db, struct file_entry *e,
                         const void *bytes, size_t len)
 {
-    uint8_t *hash = e->content + e->content_len;
+    uint8_t *key = e->content + e->content_len;
+    bool is_small = e->size <= SMALL_FILE_BYTES;
     struct sql *s = &db->sql;
+    int64_t id;
 
-    file_chunk_hash(bytes, len, hash);
+    file_chunk_hash(bytes, len, key);
     e->content_len += HASH_LEN;
-    if (sql_run(s, "SELECT 1 FROM chunks WHERE directory = ? AND hash = ?",
-                "ib", db->directory, hash, HASH_LEN) == NULL) {
-        sql_run(s, "INSERT INTO data(bytes) VALUES(?)", "b", bytes, len);
-        sql_run(s, "INSERT INTO chunks VALUES(?, ?, last_insert_rowid(), 0)",
-                "ib", db->directory, hash, HASH_LEN);
+    if (is_small
+            ? reuse_key(db, e->path, key)
+            : sql_run(s,
+                      "SELECT 1 FROM chunks WHERE directory = ? AND hash = ?",
+                      "ib", db->directory, key, HASH_LEN) != NULL) {
+        return;
     }
+    sql_run(s, "INSERT INTO data(bytes) VALUES(?)", "b", bytes, len);
+    id = sqlite3_last_insert_rowid(s->db);
+    if (is_small) {
+        put_be32(key, (uint32_t)(id >> 32));
+        put_be32(key + 4, (uint32_t)id);
+    }
+    sql_run(s, "INSERT INTO chunks VALUES(?, ?, ?, 0)", "ibi", db->directory,
+            key, HASH_LEN, id);
 }
 
 static void count_uses(struct files_db *db, const struct file_entry *e,

@@ -71,7 +71,7 @@ void files_db_list(struct files_db *db, files_db_visit_cb *visit, void *arg);
  * fails. */
 int files_db_copy(struct files_db *db, const struct file_entry *e, int fd);
 
-/* Stores the next chunk of `e`, and appends its hash to e->content. Until
+/* Stores the next chunk of `e`, and appends its key to e->content. Until
  * files_db_put(), files_db_collect() would delete the chunk. */
 void files_db_add_chunk(struct files_db *db, struct file_entry *e,
                         const void *bytes, size_t len);

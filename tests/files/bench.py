@@ -59,11 +59,15 @@ def idle_percent(app):
     return max(b - a for a, b in zip(before, seconds(), strict=True)) * 100 / IDLE_SECONDS
 
 
-def import_files(app, count):
+def create_files(app, count, size):
     top = app.directory(app.cluster[1])
     for i in range(count):
         (top / str(i // 100)).mkdir(parents=True, exist_ok=True)
-        (top / str(i // 100) / str(i)).write_bytes(os.urandom(FILE_BYTES))
+        (top / str(i // 100) / str(i)).write_bytes(os.urandom(size))
+
+
+def import_files(app, count):
+    top = app.directory(app.cluster[1])
     marmot.run([marmot.MARMOT, "files", "import", top]).check_returncode()
     began = time.monotonic()
     app.start(app.cluster[1]).wait_for_start()
@@ -120,6 +124,7 @@ def take_over(app, control):
 def measure(app, control, count):
     for node in [start_node(node) for node in app.cluster.nodes]:
         node.wait_ready()
+    create_files(app, count, FILE_BYTES)
     import_files(app, count)
     content = os.urandom(256 << 20)
     measure_commits(app, "at rest", lambda: time.sleep(10))

@@ -7,4 +7,5 @@ mirrored-files: all $(BUILD)/tests/mirror/test_mirror_random
 	MARMOT_SEEDS=1-$(SEEDS) scripts/run-tests e2e --long long_mirrored_files
 
 bench-files: all
+	PYTHONPATH=tests/lib /usr/bin/python3 tests/files/import_cost.py
 	PYTHONPATH=tests/lib /usr/bin/python3 tests/files/bench.py $(FILES)

@@ -1,5 +1,5 @@
-/* Owners, groups and modes on the next host, what a mirror that runs as root
- * refuses, and mounts. Most tests need root, and have their own mounts. */
+/* Owners, modes and hard links on the next host, what a mirror that runs as
+ * root refuses, and mounts. Most tests need root, and have their own mounts. */
 #include "tests/unit/mirror/hosts.h"
 
 #include <sched.h>
@@ -43,6 +43,24 @@ static void an_ordinary_user_gets_groups_and_read_only_directories(void **state)
     change("cd a && chmod u+w d && mv d/y d/z && chmod u-w d && echo 1 >d/x");
     sh(SAME "a b && " SAME_ATTRIBUTES);
     assert_string_equal(b->report.skipped, "");
+}
+
+static void a_change_reaches_every_hard_link(void **state)
+{
+    (void)state;
+    start(a);
+    change("mkdir a/d && echo 1 >a/x && ln a/x a/d/y && ln a/x a/z");
+    change("echo 2 >>a/x");
+    sh(SAME "a b");
+    change("echo 3 >>a/z && rm a/z");
+    sh(SAME "a b && ln a/x outside && echo 4 >>outside");
+    stop(a);
+    start(b);
+    sh(SAME "a b");
+    change("chmod 600 b/x");
+    sh("test $(stat -c %a a/x) = 600 -a $(stat -c %a a/d/y) != 600");
+    change("echo 5 >b/d/y");
+    sh(SAME "a b && test ! -e a" SAVED);
 }
 
 /* Lets the hosts take turns, each with its own /etc/passwd. */
@@ -206,6 +224,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             an_ordinary_user_gets_groups_and_read_only_directories,
             set_up_ordinary, tear_down),
+        TEST(a_change_reaches_every_hard_link),
         TEST(owners_are_matched_by_name),
         TEST(a_standby_reports_an_owner_that_it_cannot_give),
         TEST(a_standby_reports_a_missing_access_control_list),

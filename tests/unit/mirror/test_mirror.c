@@ -56,6 +56,21 @@ static void a_rename_reuses_chunks_and_a_deletion_frees_them(void **state)
     sh(SAME "a b && test ! -e b" SAVED);
 }
 
+static void small_files_are_stored_in_order_and_only_if_changed(void **state)
+{
+    (void)state;
+    start(a);
+    change("cd a && for i in $(seq 50); do echo $i >$i; done");
+    assert_int_equal(count("SELECT count(*) FROM chunks x, chunks y "
+                           "WHERE x.data < y.data AND x.hash > y.hash"),
+                     0);
+    change("echo 1 >a/1 && echo x >a/2");
+    assert_int_equal(count("SELECT max(id) FROM data"), 51);
+    assert_int_equal(count("SELECT count(*) FROM data"), 50);
+    change("rm -r b" STATE);
+    sh(SAME "a b && test ! -e b" SAVED);
+}
+
 static void a_large_file_does_not_hold_up_a_small_one(void **state)
 {
     (void)state;
@@ -216,24 +231,6 @@ static void a_file_that_outgrows_the_limit_is_reported_everywhere(void **state)
     change("touch b/x");
     assert_string_equal(b->report.skipped, "");
     assert_string_equal(c->report.skipped, "");
-}
-
-static void a_change_reaches_every_hard_link(void **state)
-{
-    (void)state;
-    start(a);
-    change("mkdir a/d && echo 1 >a/x && ln a/x a/d/y && ln a/x a/z");
-    change("echo 2 >>a/x");
-    sh(SAME "a b");
-    change("echo 3 >>a/z && rm a/z");
-    sh(SAME "a b && ln a/x outside && echo 4 >>outside");
-    stop(a);
-    start(b);
-    sh(SAME "a b");
-    change("chmod 600 b/x");
-    sh("test $(stat -c %a a/x) = 600 -a $(stat -c %a a/d/y) != 600");
-    change("echo 5 >b/d/y");
-    sh(SAME "a b && test ! -e a" SAVED);
 }
 
 static void a_removed_exclusion_brings_the_files(void **state)
@@ -656,6 +653,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(standbys_get_content_modes_times_and_links),
         TEST(a_rename_reuses_chunks_and_a_deletion_frees_them),
+        TEST(small_files_are_stored_in_order_and_only_if_changed),
         TEST(a_large_file_does_not_hold_up_a_small_one),
         TEST(git_references_never_precede_their_objects),
         TEST(a_new_copy_at_another_path_needs_a_name),
@@ -666,7 +664,6 @@ int main(void)
         TEST(a_local_database_in_use_is_named_and_survives_a_crash),
         TEST(a_pipe_is_named_and_replaces_its_file),
         TEST(a_file_that_outgrows_the_limit_is_reported_everywhere),
-        TEST(a_change_reaches_every_hard_link),
         TEST(a_removed_exclusion_brings_the_files),
         TEST(an_existing_application_waits_for_an_import),
         TEST(an_interrupted_import_continues_only_on_its_host),
