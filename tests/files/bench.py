@@ -16,6 +16,7 @@ os.environ.setdefault("TMPDIR", "/var/tmp")
 
 import marmot
 from mirrored_files import Application, start_node
+from secret_files import use_guide_settings
 
 FILE_BYTES = (2 << 30) // 100000 + 1
 PATIENCE, IDLE_SECONDS = 1800, 20
@@ -140,7 +141,7 @@ def measure(app, control, count):
 
 
 def main():
-    cluster = marmot.Cluster(databases=())
+    cluster = use_guide_settings(marmot.Cluster(databases=()))
     apps = [Application(cluster, name, program=PROGRAM) for name in ("app", "control")]
     try:
         return not measure(*apps, int(sys.argv[1]) if sys.argv[1:] else 100000)
