@@ -6,6 +6,7 @@
 
 #include "node/archive/drain.h"
 #include "node/archive/state.h"
+#include "tests/sim/sleep.h"
 #include "tests/sim/wrap.h"
 
 #define STACK_BYTES (256u << 10)
@@ -95,15 +96,13 @@ void tasks_sleep(uint64_t us)
     }
 }
 
-WRAP(int, usleep, (useconds_t us));
-
-int sim_usleep(useconds_t us)
+bool sim_coroutine_sleep(uint64_t us)
 {
     if (running == NULL) {
-        return real_usleep(us);
+        return false;
     }
     tasks_sleep(us);
-    return 0;
+    return true;
 }
 
 void tasks_end(struct sim_node *n)

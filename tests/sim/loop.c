@@ -11,6 +11,7 @@
 #include "base/out_of_memory.h"
 #include "node/core/catalog.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/sleep.h"
 #include "tests/sim/worker.h"
 #include "tests/sim/wrap.h"
 
@@ -67,10 +68,19 @@ int virtual_gettime(clockid_t clock, struct timespec *out)
     return 0;
 }
 
+__attribute__((weak)) bool sim_coroutine_sleep(uint64_t us)
+{
+    (void)us;
+    return false;
+}
+
 WRAP(int, usleep, (useconds_t us));
 
 int sim_usleep(useconds_t us)
 {
+    if (sim_coroutine_sleep(us)) {
+        return 0;
+    }
     if (sim_now == NULL) {
         return real_usleep(us);
     }
