@@ -222,9 +222,9 @@ const struct command commands[] = {
      .traits = CLIENT | COMMAND_IN_ORDER},
     {"run", "-- PROGRAM [ARGUMENT]...",
      "run a program so that its writes are replicated",
-     "The command sets LD_PRELOAD. For programs that ignore it, such as pure "
-     "Go, static and musl programs, a supervisor handles the system calls. It "
-     "needs no privileges. Before Linux 5.19, only programs that load the "
+     "The command sets LD_PRELOAD. For programs that cannot load the library, "
+     "such as pure Go and static ones, a supervisor handles the system calls. "
+     "It needs no privileges. Before Linux 5.19, only programs that load the "
      "library can write. Set-user-id files have no effect "
      "unless root runs the command. With -singleton, run the same command on "
      "every host: one host starts the program, and the others wait as "

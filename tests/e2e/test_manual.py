@@ -102,7 +102,7 @@ class Typed(MachineCase):
         stamp = re.compile(r"\d{8}-\d{6}")
         saved = stamp.search(restore.on(self))[0]
         self.assertEqual(self.type(stamp.sub(saved, *copy.commands)), "not copied|2|cream\n")
-        self.assertEqual(start.commands, ["systemctl start shop"])
+        self.assertEqual(start.commands, ["marmot resume shop"])
         sql("INSERT INTO orders(item) VALUES('new')")
         self.assertEqual(sql("SELECT * FROM orders"), ["1|tea", "2|milk", "3|late", "4|new"])
 
