@@ -78,7 +78,8 @@ class Typed(MachineCase):
         self.assertComes("app.db", "SELECT a FROM t", ["1", "2", "3"])
         position = self.type(f"{SQLITE} app.db 'PRAGMA marmot_position'")
         self.assertRegex(position, r"^3:")  # none went past the node
-        self.follow("LIBRARY.md#check-a-program")
+        report = self.type('build/marmot doctor -run sqlite3 app.db "PRAGMA user_version=1"')
+        self.assertRegex(report, "works .* a shared SQLite and LD_PRELOAD, with group commit")
 
     def test_three_simulated_hosts(self):
         self.follow("TRY-IT.md#crash-a-host")
@@ -207,12 +208,10 @@ class Typed(MachineCase):
         self.assertEqual([peer["id"] for peer in peers], [1, 3, 4])
 
         self.assertComes("/tmp/one.db", "SELECT a FROM t", ["1"])
-        backup = manual.commands("RESTORE.md#backups")[0]
-        (restore,) = manual.commands("RESTORE.md#restore-a-backup")
-        self.type(backup.replace(" shop.db ", " shop "))
+        self.type("marmot backup shop /var/backups/shop.db")
         self.type(f"{SQLITE} /tmp/one.db 'UPDATE t SET a = 2'")
         self.assertComes("/tmp/four.db", "SELECT a FROM t", ["2"])
-        self.type(restore.replace(" shop.db ", " shop "))
+        self.type("marmot restore -yes shop /var/backups/shop.db")
         self.assertComes("/tmp/four.db", "SELECT a FROM t", ["1"])
 
         self.follow("MEMBERS.md#other-commands")
@@ -254,17 +253,16 @@ class Typed(MachineCase):
         check("MANUAL-SETUP.md#connect-an-application")
         check("OPERATING.md#check-the-cluster")
         check("ACCESS.md#ports-and-firewalls")
-        check("MANUAL-SETUP.md#upgrade")
-        check("RESTORE.md#backups")
-        check("RESTORE.md#restore-a-backup")
+        self.follow("RESTORE.md#backups")
 
         self.start_host(5).wait_for(r"\bready node=")
         self.type("export MARMOT_PANE=localhost:30050")
-        check("MANUAL-SETUP.md#add-a-replica")
+        check("MANUAL-SETUP.md#join-a-host")
         self.type("unset MARMOT_PANE")
-        check("MEMBERS.md#promote-and-demote")
+        self.assertIn("(db5.example) is a voter.", self.type("marmot promote db5"))
+        self.assertIn("(db2.example) is a replica.", self.type("marmot demote db2"))
         self.type("marmot promote db2")
-        check("MANUAL-SETUP.md#replace-a-host")
+        self.assertIn("(db3.example) is no longer a member", self.type("marmot remove db3"))
 
         first.terminate()
         check("OPERATING.md#lose-the-majority")

@@ -65,6 +65,10 @@ class Steps(Booted):
                 host.type("journalctl -n 30 -u shop -u marmot"),
             )
 
+    def assertRedundant(self, host):
+        wanted = "nodes: 3 of 3 connected; failures tolerated: 1"
+        self.assertTrue(eventually(lambda: wanted in host.type("marmot status; :"), 90, 1))
+
     def stop_writers(self, *these):
         for host in these:
             host.type("systemctl stop shop")
@@ -121,12 +125,11 @@ class Steps(Booted):
         say("imported")
 
     def upgrade(self, *three):
-        install, status = manual.steps("MANUAL-SETUP.md#upgrade")
         for host in three:
             before = host.type("marmot version")
             shutil.copy(hosts.package, host.path("/root/marmot_1.deb"))
-            install.on(host)
-            status.on(host)
+            host.type("apt install ./marmot_*.deb")
+            self.assertRedundant(host)
             running = json.loads(host.type("marmot info -json"))["version"]
             self.assertNotIn(running, before)
             self.assertWrite(*three)
@@ -136,43 +139,44 @@ class Steps(Booted):
         """Returns the hosts that are left: three voters and a replica."""
         db3.pull_the_plug()
         self.assertWrite(db1, db2)
-        remove, install, status = manual.steps("MANUAL-SETUP.md#replace-a-host")
-        remove.on(db1)
+        remove, peers, *_ = manual.steps("OPERATING.md#replace-a-host")
+        install, replica = manual.steps("MANUAL-SETUP.md#join-a-host")
+        for command in remove.commands + peers.commands:  # The output has full host names.
+            db1.type(command)
         db4 = self.boot(hosts.package)
         install.on(db4)
-        status.on(db4)
+        self.assertRedundant(db4)
         self.connect(db4)
         self.assertWrite(db1, db2, db4)
         say("db4 has replaced db3")
 
         db5 = self.boot(hosts.package)
-        for step in manual.steps("MANUAL-SETUP.md#add-a-replica"):
-            step.on(db5)
+        install.on(db5)
+        replica.on(db5)
         self.connect(db5)
         self.assertTrue(
             eventually(
                 lambda: any("readonly" in p.read_text() for p in self.notes(db5))
             )
         )
-        promote, demote = manual.steps("MEMBERS.md#promote-and-demote")
-        promote.on(db4)
+        db4.type("marmot promote db5")
         self.assertWrite(db5)
         self.stop_writers(db2)
-        demote.on(db2)
+        db2.type("marmot demote db2")
         self.assertWrite(db1, db4, db5)
         say("db5 votes instead of db2")
         return db1, db4, db5, db2
 
     def back_up_and_restore(self, *voters):
-        one, others = manual.steps("RESTORE.md#backups")
-        (restore,) = manual.steps("RESTORE.md#restore-a-backup")
+        (others,) = manual.steps("RESTORE.md#backups")
         host = voters[0]
-        one.on(host)
+        host.type("marmot backup shop.db /var/backups/shop-1.db")
         others.on(host)
         host.type("zcat /var/backups/shop-*.gz | head -c 15 | grep -q '^SQLite format'")
         host.type("sqlite3 /var/backups/marmot-*/shop.db 'SELECT count(*) FROM rows'")
         self.assertWrite(*voters)
-        saved = re.search(r"saved as (\S+)", restore.on(host))[1]
+        printed = host.type("marmot restore -yes shop.db /var/backups/shop-1.db")
+        saved = re.search(r"saved as (\S+)", printed)[1]
         self.assertWrite(*voters)
 
         def rows_of(path):
@@ -211,8 +215,11 @@ class Steps(Booted):
         self.assertNotIn("-join", recover.on(survivor))
         survivor.type("systemctl start shop")
         self.assertWrite(survivor)
-        (reset,) = manual.steps("MANUAL-SETUP.md#reset-a-node")
-        reset.on(replica)
+        replica.type("systemctl stop marmot")
+        for name in "raft", "databases":
+            replica.type(f"mv /var/lib/marmot/{name} /var/lib/marmot/{name}.old")
+        replica.type("systemd-tmpfiles --create marmot.conf")
+        replica.type("systemctl start marmot")
         self.assertTrue(eventually(lambda: "ready" in replica.type("marmot list"), 90))
         replica.type("systemctl start shop")
         self.assertWrite(survivor, replica)

@@ -133,7 +133,7 @@ class Events:
         host.start_node()
 
     def replace(self, host):
-        """Follows "Replace a host" in MANUAL-SETUP.md."""
+        """Follows "Replace a host" in OPERATING.md, for a manual setup."""
         self._announce(f"replace: {host.name}")
         self._lose(host)
         self._remove(host, self._rand.choice(self._others(host)))
