@@ -214,7 +214,11 @@ class Typed(MachineCase):
         self.type("marmot restore -yes shop /var/backups/shop.db")
         self.assertComes("/tmp/four.db", "SELECT a FROM t", ["1"])
 
-        self.follow("MEMBERS.md#other-commands")
+        for command in (
+            "verify", "doctor python3", "move 3 4", "shuffle", "shards 32",
+            "rename shop store", "drop store -yes", "attach blog=/tmp/blog.db",
+        ):
+            self.type(f"marmot {command}")
         status = json.loads(self.type("marmot status -json"))
         self.assertEqual(status["node"]["shards"], 32)
         self.assertIn("blog", [database["name"] for database in status["databases"]])
