@@ -104,7 +104,7 @@ static void report_flaws(struct mirror *m, char *text)
             "group here",
         [FLAW_OWNER] =
             "cannot get the owner and group that it has on the active host. "
-            "Give it to the program's user there, or run chown here",
+            "There, give it to the program's user, and to a group of that user",
         [FLAW_MODE] =
             "cannot get the mode that it has on the active host. Remove a "
             "file's set-id bits there, or run chmod here",

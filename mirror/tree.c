@@ -17,16 +17,27 @@
 #define NS_PER_S 1000000000
 #define DIRECTORY_FLAGS (O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
+static const char *remedy(int error)
+{
+    switch (error) {
+    case ENOSPC:
+    case EDQUOT:
+        return "Free some disk space";
+    case EXDEV:
+        return "It is on another file system, so add -files-exclude for that "
+               "mount on all hosts, and give it its own -files";
+    case EACCES:
+        return "On this host, give it and its directory to the program's user "
+               "with chown -R";
+    default:
+        return "Check that path and its permissions";
+    }
+}
+
 bool tree_fail(struct tree *t, const char *verb, const char *path, int error)
 {
-    return failure_set(
-        t->failure, "cannot %s %s/%.150s: %s. %s", verb, t->path, path,
-        strerror(error),
-        error == ENOSPC || error == EDQUOT ? "Free some disk space"
-        : error == EXDEV
-            ? "It is on another file system, so add -files-exclude for that "
-              "mount on all hosts, and give it its own -files"
-            : "Check that path and its permissions");
+    return failure_set(t->failure, "cannot %s %s/%.150s: %s. %s", verb, t->path,
+                       path, strerror(error), remedy(error));
 }
 
 /* ---- the directory ------------------------------------------------------- */
