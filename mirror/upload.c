@@ -11,8 +11,8 @@
 #include "mirror/filter.h"
 #include "mirror/state.h"
 
-#define BATCH_FILES 256
-#define BATCH_BYTES (1 << 20)
+#define BATCH_FILES 1024
+#define BATCH_BYTES (2 << 20)
 #define BATCH_CHUNKS 2
 /* A deletion may be one half of a rename, and a crash must not lose both names.
  * It waits for DELETE_MS, and for the files of the following RENAME_MS. */
