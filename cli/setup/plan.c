@@ -144,25 +144,52 @@ static bool is_taken(const char *name)
                kept_format(UNIT_DIRECTORY "/%s", connected_companion(name)));
 }
 
-static const char *new_name(const struct plan *p)
+const char *plan_name_of(const char *unit)
 {
-    const char *first = NULL, *name;
-    char *stem;
+    char *name = kept_format("%.*s", APPLICATION_NAME_MAX - 8, unit_stem(unit));
 
-    for (unsigned i = 0; i < p->units.count && first == NULL; i++) {
-        first =
-            unit_is(p->units.items[i], ".service") ? p->units.items[i] : NULL;
-    }
-    stem = kept_format("%.*s", APPLICATION_NAME_MAX - 8,
-                       unit_stem(first != NULL ? first : p->units.items[0]));
-    for (char *at = stem; (at = strpbrk(at, "@:\\")) != NULL;) {
+    for (char *at = name; (at = strpbrk(at, "@:\\")) != NULL;) {
         *at = '-';
     }
-    name = stem;
+    return name;
+}
+
+static const char *new_name(const struct plan *p)
+{
+    const char *first = p->units.items[0], *name;
+
+    for (unsigned i = p->units.count; i-- > 0;) {
+        first =
+            unit_is(p->units.items[i], ".service") ? p->units.items[i] : first;
+    }
+    name = plan_name_of(first);
     for (unsigned number = 2; is_taken(name); number++) {
-        name = kept_format("%s-%u", stem, number);
+        name = kept_format("%s-%u", plan_name_of(first), number);
     }
     return name;
+}
+
+/* The role of an application on all hosts has the application's name. A host
+ * that is connected later can find that name only among the services. */
+static bool check_name(const struct plan *p)
+{
+    const char *name = p->application.name;
+    bool loses_namesake = false;
+
+    for (unsigned i = 0; i < p->former_units.count; i++) {
+        const char *unit = p->former_units.items[i];
+
+        if (unit_is(unit, ".service") &&
+            strcmp(plan_name_of(unit), name) == 0) {
+            loses_namesake = !list_has(&p->units, unit);
+        }
+    }
+    return p->is_singleton || !loses_namesake ||
+           system_fail(
+               "the application %1$s must keep the service that it is named "
+               "after, because other hosts find it by that name. To remove "
+               "that service, first run marmot disconnect %1$s on all hosts",
+               name);
 }
 
 bool plan_units(struct plan *p, const struct call *c)
@@ -413,7 +440,7 @@ bool plan_complete(struct plan *p)
     struct list words = arguments(p->call, true);
 
     describe_units(p);
-    return take_flags(p) && plan_paths(p, &words) &&
+    return take_flags(p) && check_name(p) && plan_paths(p, &words) &&
            hosting_find_user(&p->hosting.user) && plan_services(p) &&
            check_permissions(p) && consult_node(p) && plan_role(p) &&
            choose_user(p) && describe_paths(p) && plan_hosting(p);

@@ -40,6 +40,10 @@ struct plan {
 /* plan.c: Finds the units and the application's name. */
 bool plan_units(struct plan *p, const struct call *c);
 
+/* plan.c: Returns the name that an application takes from the service `unit`.
+ */
+const char *plan_name_of(const char *unit);
+
 /* plan.c: Completes the plan. */
 bool plan_complete(struct plan *p);
 

@@ -342,7 +342,7 @@ static bool choose_own_role(struct plan *p, const struct list *roles)
     /* Another host may have named the services in another order. */
     for (unsigned i = 0; i < p->service_count && !list_has(roles, name); i++) {
         const char *other =
-            kept_format("%s.role", unit_stem(p->services[i].name));
+            kept_format("%s.role", plan_name_of(p->services[i].name));
 
         name = list_has(roles, other) ? other : name;
     }

@@ -92,6 +92,18 @@ class Applications(OneHost):
         self.assertNoted(db1, path, "web", 4)
         self.assertNoted(db1, path, "nightly", 0)
 
+    def test_an_application_on_all_hosts_keeps_its_namesake(self):
+        db1, path = self.alone(), "/srv/shop/a.db"
+        for name in "worker", "web":
+            write_service(db1, name, path)
+        db1.type("install -d -o shop /srv/shop && systemctl start worker")
+        self.assertNoted(db1, path, "worker", 1)
+        db1.type(f"marmot connect worker web {path}")
+        self.assertIn("named after", db1.type(f"! marmot connect web {path}"))
+        self.assertActive(db1, "worker web")
+        db1.type("marmot disconnect web")
+        self.assertEqual(states(db1, "worker web marmot"), ["inactive", "inactive", "active"])
+
     def test_an_uploaded_sqlite_file_keeps_its_bytes(self):
         db1 = self.alone()
         upload = "/srv/shop/uploads/map.gpkg"
