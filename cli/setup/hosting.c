@@ -209,8 +209,8 @@ static bool check_import(const struct hosting *h, struct hosted_path *p,
                "there is no SQLite database at %s, and none for it in the "
                "cluster. Connect the host that has the rows first. Check the "
                "path, and end that of a directory with a slash. If the "
-               "application is new, start it once so that it creates its "
-               "database",
+               "database is new, create it as the application's user with: "
+               "sqlite3 FILE VACUUM",
                p->path.path);
 }
 
