@@ -13,14 +13,38 @@
 #define BATCH_FILES 512
 #define BATCH_BYTES (16 << 20)
 
+/* If this user cannot change the directory of `path`, replaces that with a new
+ * copy, and returns true. */
+/* NOLINTNEXTLINE(misc-no-recursion): the new copy can be changed */
+static bool replace_parent(struct mirror *m, const char *path)
+{
+    char directory[MIRROR_PATH_BYTES];
+    struct index_row row = {.path = ""};
+
+    if (!tree_displace_parent(&m->tree, path, directory)) {
+        return false;
+    }
+    m->watcher.needs_scan = true; /* The index may be rolled back. */
+    download_path(m, directory);
+    while (index_next_below(&m->index, directory, &row)) {
+        download_path(m, row.path);
+    }
+    return true;
+}
+
 /* Returns false if the mirror must leave the path alone. */
+/* NOLINTNEXTLINE(misc-no-recursion) */
 static bool inspect(struct mirror *m, const char *path, struct tree_file *f)
 {
     mirror_note_progress(m);
     if (mirror_skips_path(&m->options->rules, path)) {
         return false;
     }
-    if (!tree_stat(&m->tree, path, f) && f->error != ENOENT) {
+    if (!tree_stat(&m->tree, path, f) && f->error == EACCES &&
+        replace_parent(m, path)) {
+        tree_stat(&m->tree, path, f);
+    }
+    if (f->error != 0 && f->error != ENOENT) {
         return tree_fail(&m->tree, "examine", path, f->error);
     }
     return !mirror_skips_file(&m->tree, f);
@@ -87,6 +111,7 @@ static bool clear_sidecars(struct mirror *m, const struct tree_file *database)
     return busy;
 }
 
+/* NOLINTNEXTLINE(misc-no-recursion) */
 static void remove_path(void *arg, const char *path)
 {
     struct mirror *m = arg;
@@ -94,6 +119,8 @@ static void remove_path(void *arg, const char *path)
 
     if (file_path_is_top(path) || !inspect(m, path, &f) || f.error != 0) {
         /* Only the index changes. */
+    } else if (replace_parent(m, path)) {
+        remove_path(m, path);
     } else if (S_ISDIR(f.st.st_mode)) {
         int fd = tree_open_directory(&m->tree, path);
 
@@ -169,6 +196,7 @@ static void make_parents(struct mirror *m, const char *path)
 
 /* A small file may use the reserve, because it would hold up a takeover. `same`
  * says that the old file has the same content. */
+/* NOLINTNEXTLINE(misc-no-recursion) */
 static void write_file(struct mirror *m, const struct file_entry *e, bool same)
 {
     struct tree *t = &m->tree;
@@ -237,11 +265,15 @@ static void apply(struct mirror *m, struct file_entry *e)
     }
     match = owners_decode(&m->owners, &m->db, e);
     same = has_content(m, &f, e, row.digest);
-    if (S_ISDIR(e->mode) && !same) {
+    if (same && (tree_set_attributes(&m->tree, e) || S_ISDIR(e->mode))) {
+        /* The file stays. */
+    } else if (replace_parent(m, e->path)) {
+        download_path(m, e->path);
+        return;
+    } else if (S_ISDIR(e->mode)) {
         remove_path(m, e->path);
         tree_make_directory(&m->tree, e);
-    } else if (!(same && tree_set_attributes(&m->tree, e)) &&
-               !S_ISDIR(e->mode)) {
+    } else {
         write_file(m, e, same);
     }
     if (!tree_stat(&m->tree, e->path, &f)) {

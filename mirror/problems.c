@@ -44,7 +44,8 @@ static const char *explain(int error)
     case ENXIO:
         return "it is a socket, a pipe or a device";
     case EBUSY:
-        return "it is a SQLite database in use, and no node replicates it";
+        return "it is a SQLite database that no node replicates, and is open "
+               "or needs a checkpoint of its -wal";
     default:
         return strerror(error);
     }

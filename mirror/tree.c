@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/statvfs.h>
 #include <sys/xattr.h>
+#include <time.h>
 #include <unistd.h>
 #include <xxhash.h>
 
@@ -328,6 +329,62 @@ void tree_end_change(const struct tree_change *c)
         (void)!fchmodat(c->parent, ".", c->mode & 07777, 0);
     }
     close(c->parent);
+}
+
+static bool is_parent_changeable(const struct tree *t, const char *path)
+{
+    const char *name;
+    int parent = tree_open_parent(t, path, &name);
+    struct stat st;
+    bool is;
+
+    if (parent < 0) {
+        return parent != -EACCES;
+    }
+    is = faccessat(parent, ".", R_OK | W_OK | X_OK, 0) == 0 ||
+         errno != EACCES ||
+         (fstat(parent, &st) == 0 && st.st_uid == geteuid() &&
+          (st.st_mode & S_IRUSR) != 0 && (st.st_mode & S_IXUSR) != 0);
+    close(parent);
+    return is;
+}
+
+bool tree_displace_parent(struct tree *t, const char *path,
+                          char directory[MIRROR_PATH_BYTES])
+{
+    struct tree_change c;
+    struct stat st;
+    char name[64];
+
+    if (geteuid() == 0 || is_parent_changeable(t, path)) {
+        return false;
+    }
+    snprintf(directory, MIRROR_PATH_BYTES, "%s", path);
+    do {
+        char *slash = strrchr(directory, '/');
+
+        if (slash == NULL) {
+            return false;
+        }
+        *slash = '\0';
+    } while (!is_parent_changeable(t, directory));
+    if (!tree_begin_change(t, directory, &c)) {
+        return false;
+    }
+    snprintf(name, sizeof name, TREE_DISPLACED "%jd-%ju", (intmax_t)time(NULL),
+             fstatat(c.parent, c.name, &st, AT_SYMLINK_NOFOLLOW) == 0
+                 ? (uintmax_t)st.st_ino
+                 : 0);
+    if (renameat(c.parent, c.name, c.parent, name) != 0) {
+        tree_fail(t, "rename", directory, errno);
+    } else {
+        fprintf(stderr,
+                "marmot: files %s: the program's user cannot change %s, so it "
+                "is renamed to %s and copied again. Delete that as root\n",
+                t->path, directory, name);
+    }
+    tree_end_change(&c);
+    return !t->failure->set;
 }
 
 /* The files database must not make root create a program that gains privileges.

@@ -108,6 +108,28 @@ static void a_standby_reports_an_owner_that_it_cannot_give(void **state)
     assert_string_equal(b->report.skipped, "");
 }
 
+static void a_directory_that_cannot_be_changed_is_copied_again(void **state)
+{
+    (void)state;
+    need_root();
+    sh("mkdir -p a/d/e a/gone a/closed && touch a/d/x a/d/e/y a/gone/x "
+       "a/closed/x && chown -R 64990:64990 . && cp -a a/* b && mkdir b/own && "
+       "touch b/own/x");
+    become_ordinary();
+    start(a);
+    pass(2000);
+    assert_int_equal(seteuid(0), 0);
+    assert_int_equal(chown("b/d", 0, 0) | chown("b/d/e", 0, 0) |
+                         chown("b/gone", 0, 0) | chmod("b/closed", 0),
+                     0);
+    assert_int_equal(seteuid(USER), 0);
+    change("echo 1 | tee a/d/e/y >a/closed/x && rm -r a/gone");
+    assert_true(b->report.ready);
+    stop(a);
+    start(b);
+    sh(SAME "-x '.marmot-saved-*' a b && test -e b/.marmot-saved-*/e/y");
+}
+
 static void a_standby_reports_a_missing_access_control_list(void **state)
 {
     /* u::rw-,u:1:r--,g::r--,m::r--,o::r-- */
@@ -227,6 +249,7 @@ int main(void)
         TEST(a_change_reaches_every_hard_link),
         TEST(owners_are_matched_by_name),
         TEST(a_standby_reports_an_owner_that_it_cannot_give),
+        TEST(a_directory_that_cannot_be_changed_is_copied_again),
         TEST(a_standby_reports_a_missing_access_control_list),
         TEST(root_sets_no_set_id_bit_on_a_file),
         TEST(root_follows_only_links_that_root_has_placed),
