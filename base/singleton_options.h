@@ -20,9 +20,9 @@ struct singleton_options {
     struct {
         const char *application;
         int controller;
-        uint32_t placement; /* See struct application_report. */
-        bool on_all_hosts;  /* Some units run without the role. */
-        bool needs_no_role; /* All of them do. */
+        uint32_t placement, units; /* See struct application_report. */
+        bool on_all_hosts;         /* Some units run without the role. */
+        bool needs_no_role;        /* All of them do. */
     } companion;
 };
 

@@ -39,7 +39,10 @@ void status_print_health(const json_t *health, const json_t *verdict)
         status = "ok";
     }
     if (why == NULL &&
-        strcmp(show_text(verdict, "state", state), "unhealthy") == 0) {
+        strcmp(show_text(worst, "name", state), "application-down") == 0) {
+        printf("health: not-serving: %s\n", show_text(worst, "text", state));
+    } else if (why == NULL &&
+               strcmp(show_text(verdict, "state", state), "unhealthy") == 0) {
         printf("health: no quorum; /health reports it after 5 s\n");
     } else if (why == NULL || strcmp(status, "no-quorum") == 0) {
         printf("health: %s\n", why == NULL ? status : why);

@@ -12,7 +12,7 @@ static void count(void *arg, const struct pane_application *a)
 {
     struct tally *t = arg;
 
-    t->all++;
+    t->all += !a->is_elsewhere;
     t->serving += a->takes_requests;
     t->standbys += a->state == APPLICATION_STANDBY;
 }
@@ -31,8 +31,12 @@ const char *applications_refusal(const struct pane_source *s)
 
 static void list_application(void *all, const struct pane_application *a)
 {
-    json_t *others = json_array();
+    json_t *others;
 
+    if (a->is_elsewhere) {
+        return;
+    }
+    others = json_array();
     for (unsigned i = 0; i < a->n_others; i++) {
         const struct pane_application_host *host = &a->others[i];
 
@@ -56,9 +60,26 @@ json_t *applications_json(const struct pane_source *s)
     return all;
 }
 
+static void list_elsewhere(void *all, const struct pane_application *a)
+{
+    if (a->is_elsewhere) {
+        json_array_append_new(all, json_pack("{s:s, s:I}", "name", a->name,
+                                             "units", (json_int_t)a->units));
+    }
+}
+
+json_t *applications_elsewhere_json(const struct pane_source *s)
+{
+    json_t *all = json_array();
+
+    s->applications(s->of, list_elsewhere, all);
+    return all;
+}
+
 static void put_states(void *out, const struct pane_application *a)
 {
-    for (enum application_state s = 0; s < APPLICATION_STATES; s++) {
+    for (enum application_state s = 0;
+         !a->is_elsewhere && s < APPLICATION_STATES; s++) {
         put(out,
             "marmot_application_state{application=\"%s\",state=\"%s\"} %d\n",
             a->name, application_state_name(s), s == a->state);

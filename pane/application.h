@@ -15,6 +15,9 @@ struct pane_application {
     const char *database;
     enum application_state state;
     bool takes_requests;
+    /* Only other hosts have it. Then only `name` and `units` are valid. */
+    bool is_elsewhere;
+    uint32_t units;    /* This is the digest of the names of its units. */
     unsigned n_others; /* Each other member has an entry. */
     struct pane_application_host {
         uint64_t node;
@@ -27,8 +30,10 @@ struct pane_application {
  * them takes requests, and otherwise NULL. */
 const char *applications_refusal(const struct pane_source *s);
 
-/* Returns the array `applications` of /status. */
+/* These return the arrays `applications` and `applications_elsewhere` of
+ * /status. */
 json_t *applications_json(const struct pane_source *s);
+json_t *applications_elsewhere_json(const struct pane_source *s);
 
 void application_metrics(const struct pane_source *s, struct buf *out);
 

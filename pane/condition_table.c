@@ -95,9 +95,9 @@ static const struct condition_info table[CONDITIONS] = {
          .own_advice = true},
     [CONDITION_APPLICATION_DIFFERS] =
         {"application-differs",
-         "hosts disagree on the units that run on only one of them",
-         "Repeat marmot connect with the same -singleton or -only-one on every "
-         "host",
+         "hosts have connected an application in different ways",
+         "Repeat marmot connect with the same units, -singleton, -only-one and "
+         "-check on every host",
          .severity = SEVERITY_DEGRADED},
     [CONDITION_APPLICATION_UNWATCHED] =
         {"application-unwatched",

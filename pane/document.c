@@ -452,6 +452,8 @@ json_t *document_status(const struct pane_source *s,
         listing_take(&status.sinks), "archive", archive_document(s),
         "singletons", singletons_json(s));
     json_object_set_new(document, "applications", applications_json(s));
+    json_object_set_new(document, "applications_elsewhere",
+                        applications_elsewhere_json(s));
     conditions_close(&status.found);
     return document;
 }

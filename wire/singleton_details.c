@@ -6,7 +6,7 @@
 
 enum {
     HEAD_BYTES = 12,
-    TAIL_BYTES = 6,
+    TAIL_BYTES = 10,
     STARTING = 1,
     SHORT_LEASE = 2,
     DIRECTORY = 8
@@ -27,6 +27,7 @@ static void put_application(struct buf *out, const struct application_report *a)
                   a->migrating * MIGRATING)};
 
     put_le32(tail + 2, a->placement);
+    put_le32(tail + 6, a->units);
     put_text(out, a->name);
     (void)buf_append(out, tail, sizeof tail);
 }
@@ -81,6 +82,7 @@ static bool take_application(const uint8_t **at, const uint8_t *end,
 
         *at += TAIL_BYTES;
         a->placement = get_le32(tail + 2);
+        a->units = get_le32(tail + 6);
         a->state = tail[0] < APPLICATION_STATES ? tail[0] : APPLICATION_UNKNOWN;
         a->takes_requests = (tail[1] & TAKES_REQUESTS) != 0;
         a->needs_no_role = (tail[1] & NEEDS_NO_ROLE) != 0;

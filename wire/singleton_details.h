@@ -30,7 +30,9 @@ enum singleton_problem {
 struct application_report {
     char name[APPLICATION_NAME_MAX + 1]; /* It is "" without a companion. */
     enum application_state state;
-    uint32_t placement; /* It is equal if the same units need the role; or 0. */
+    /* These are digests of the flags that hosts must share, and of the names of
+     * all units. They are 0 without a companion. */
+    uint32_t placement, units;
     bool takes_requests; /* A load balancer should use this host. */
     bool needs_no_role;  /* All units run on all hosts. */
     /* The singleton works on this host. In the answer, it works on the host

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "base/check_target.h"
 #include "base/flags.h"
@@ -98,6 +99,11 @@ unsigned application_count_singletons(const struct application *a)
         count += a->units[i].singleton;
     }
     return count;
+}
+
+uint32_t application_hash(const char *unit)
+{
+    return XXH32(unit, strlen(unit), 0);
 }
 
 /* ---- the file ------------------------------------------------------------ */

@@ -67,6 +67,9 @@ void application_close(struct application *a);
 /* Returns the number of singleton units. */
 unsigned application_count_singletons(const struct application *a);
 
+/* The digest of a set of units is the sum of these values. */
+uint32_t application_hash(const char *unit);
+
 /* Prints the description of a checked application. */
 void application_print(const struct application *a, FILE *out);
 

@@ -56,20 +56,30 @@ struct companion {
 
 /* ---- the supervisor ------------------------------------------------------ */
 
-/* The order of the units does not count. Neither do their names if all need the
- * role, because packages can put a version into a name. */
-static uint32_t placement_of(const struct application *a)
+static uint32_t digest_units(const struct application *a, bool only_singletons)
 {
     uint32_t sum = 0;
 
-    if (application_count_singletons(a) == a->n_units) {
-        return 2;
-    }
     for (const struct application_unit *u = a->units; u < a->units + a->n_units;
          u++) {
-        sum += u->singleton ? XXH32(u->name, strlen(u->name), 0) : 0;
+        sum += u->singleton || !only_singletons ? application_hash(u->name) : 0;
     }
-    return sum | 1;
+    return sum;
+}
+
+/* Hosts may differ in the check's address or socket, and in the names of the
+ * units if all need the role, because packages can put a version into a name.
+ */
+static uint32_t placement_of(const struct application *a,
+                             const struct check_target *check)
+{
+    uint32_t sum = application_count_singletons(a) == a->n_units
+                       ? 1
+                       : digest_units(a, true);
+
+    return XXH32(check->request, strcspn(check->request, "\r"),
+                 sum + check->tcp.port * 2u) |
+           1;
 }
 
 static int run_supervisor(const struct application *a, int controller,
@@ -84,7 +94,7 @@ static int run_supervisor(const struct application *a, int controller,
         .mirror_argv = mirror_flags_argv(&a->files, a->role, mirror_argv),
         .companion = {.application = a->name,
                       .controller = controller,
-                      .placement = placement_of(a),
+                      .units = digest_units(a, false),
                       .on_all_hosts = singletons < a->n_units,
                       .needs_no_role = singletons == 0}};
     struct library_runner runner;
@@ -95,6 +105,7 @@ static int run_supervisor(const struct application *a, int controller,
     if (a->check != NULL) {
         (void)check_target_parse(a->check, &options.check);
     }
+    options.companion.placement = placement_of(a, &options.check);
     if (library_load_runner(&runner) != 0 || !identity_assume(a)) {
         return EXIT_FAILURE;
     }

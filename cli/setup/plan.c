@@ -192,6 +192,29 @@ static bool check_name(const struct plan *p)
                name);
 }
 
+/* A new host takes the name, and thus the role, that the same units have on
+ * other hosts, even if its command lists them in another order. */
+static const char *shared_name(const struct plan *p)
+{
+    json_t *status = node_service_status();
+    const json_t *all = json_object_get(status, "applications_elsewhere");
+    const char *name = NULL;
+    uint32_t digest = 0;
+    char room[32];
+
+    for (unsigned i = 0; i < p->units.count; i++) {
+        digest += application_hash(p->units.items[i]);
+    }
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        if (show_number(json_array_get(all, i), "units") == digest) {
+            name = kept_format("%s",
+                               show_text(json_array_get(all, i), "name", room));
+        }
+    }
+    json_decref(status);
+    return name != NULL && !is_taken(name) ? name : new_name(p);
+}
+
 bool plan_units(struct plan *p, const struct call *c)
 {
     struct list only_one = only_one_units(c);
@@ -223,7 +246,7 @@ bool plan_units(struct plan *p, const struct call *c)
     members_add_triggers(&p->units, &p->former_units);
     p->application.name = p->formers && connected_has_companion(p->formers)
                               ? p->formers->description.name
-                              : new_name(p);
+                              : shared_name(p);
     return check_units(&p->units) && check_formers(p);
 }
 

@@ -52,6 +52,10 @@ void application_list(struct node *n,
             a.takes_requests = report->takes_requests;
             describe_others(n, r, &a);
             each(arg, &a);
+        } else if ((report = role_any_companion(n, r)) != NULL) {
+            each(arg, &(struct pane_application){.name = report->name,
+                                                 .is_elsewhere = true,
+                                                 .units = report->units});
         }
     }
     applications_each_silent(n, list_silent, &(struct listing){each, arg});
@@ -69,15 +73,9 @@ static void add_silent(void *found, const char *name)
 
 static const char *name_of(const struct node *n, const struct role *r)
 {
-    for (unsigned i = 0; i < n->n_members; i++) {
-        const struct singleton_report *host =
-            role_report_of(n, r, n->members[i].id);
+    const struct application_report *report = role_any_companion(n, r);
 
-        if (host != NULL && host->details.application.name[0] != '\0') {
-            return host->details.application.name;
-        }
-    }
-    return r->name;
+    return report != NULL ? report->name : r->name;
 }
 
 static void check_host(const struct node *n, const struct role *r, uint64_t id,
@@ -103,7 +101,8 @@ static void check_host(const struct node *n, const struct role *r, uint64_t id,
     }
 }
 
-/* With other flags, marmot connect can also have chosen another role. */
+/* With other flags, marmot connect can also have chosen another role or name.
+ */
 static bool differs_on(const struct node *n, const struct role *r,
                        const struct application_report *here, uint64_t id)
 {
@@ -114,7 +113,8 @@ static bool differs_on(const struct node *n, const struct role *r,
 
         if (there != NULL && there->placement != 0 &&
             (other == r ? there->placement != here->placement
-                        : strcmp(there->name, here->name) == 0)) {
+                        : strcmp(there->name, here->name) == 0 ||
+                              there->units == here->units)) {
             return true;
         }
     }
@@ -131,10 +131,11 @@ static void compare_hosts(const struct node *n, const struct role *r,
         uint64_t id = n->members[i].id;
 
         if (id != n->env.node_id && differs_on(n, r, here, id)) {
-            conditions_add(found, CONDITION_APPLICATION_DIFFERS,
-                           "application %s is connected differently on %s, so "
-                           "a unit that should run on one host can run on two",
-                           here->name, member_label(n, id, label));
+            conditions_add(
+                found, CONDITION_APPLICATION_DIFFERS,
+                "application %s is connected differently on %s, so a unit may "
+                "run twice, or a check may fail after a takeover",
+                here->name, member_label(n, id, label));
         }
     }
 }

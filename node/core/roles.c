@@ -169,7 +169,8 @@ void roles_tick(struct node *n)
         refresh(n, r);
         if (r->state.version == 0 && !role_is_held(n, r) &&
             role_report_of(n, r, n->env.node_id) == NULL &&
-            role_application(n, r) == NULL) {
+            role_application(n, r) == NULL &&
+            role_any_companion(n, r) == NULL) {
             list_remove(&r->link);
             free(r);
         } else if (n->groups != NULL && is_left_behind(n, r)) {
@@ -388,8 +389,14 @@ void roles_heard(struct node *n, uint64_t peer, const void *body, size_t len)
         .node = peer, .until_us = lease_clock_us(&n->env) + REPORT_VALID_US};
     struct role *r;
 
-    if (singleton_report_decode(body, len, &h.report) == 0 &&
-        (r = role_find(n, h.report.name)) != NULL) {
+    if (singleton_report_decode(body, len, &h.report) != 0) {
+        return;
+    }
+    /* An application on all hosts may never have used its role. */
+    r = h.report.details.application.name[0] != '\0'
+            ? find_or_add(n, h.report.name)
+            : role_find(n, h.report.name);
+    if (r != NULL) {
         complete_endpoint(n, peer, &h.report.details.forward);
         *entry_for(r, peer) = h;
         note_crashes(n, r, peer, &h.report);
@@ -423,6 +430,18 @@ const struct application_report *role_application(const struct node *n,
     return lease_clock_us(&n->env) < r->local.application_until_us
                ? &r->local.application
                : NULL;
+}
+
+const struct application_report *role_any_companion(const struct node *n,
+                                                    const struct role *r)
+{
+    for (const struct role_host *h = r->hosts; h < r->hosts + NODES_MAX; h++) {
+        if (lease_clock_us(&n->env) < h->until_us &&
+            h->report.details.application.name[0] != '\0') {
+            return &h->report.details.application;
+        }
+    }
+    return NULL;
 }
 
 bool role_is_served(const struct node *n, const struct role *r)

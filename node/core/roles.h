@@ -137,6 +137,9 @@ void role_note_application(const struct node *n, struct role *r,
 /* Returns that report, or NULL if there is no recent one. */
 const struct application_report *role_application(const struct node *n,
                                                   const struct role *r);
+/* Returns the recent report of a companion on any host, or NULL. */
+const struct application_report *role_any_companion(const struct node *n,
+                                                    const struct role *r);
 /* Returns true if the holder reports that its program runs. */
 bool role_is_served(const struct node *n, const struct role *r);
 /* Returns where the active program gets forwarded connections. The port is 0

@@ -59,6 +59,7 @@ void application_monitor_update(struct application_monitor *m,
         .forwards = o->forward.listen.port != 0 && !c->exiting,
         .maintenance = maintenance_is_on(&c->seen.role),
         .stopped = m->workload->stopped,
+        .asks_url = o->check.request[0] != '\0',
         .units = units,
         .target = o->check.text,
         .check = &m->check.result};
@@ -83,6 +84,7 @@ void application_monitor_update(struct application_monitor *m,
     report->application =
         (struct application_report){.state = found.state,
                                     .placement = o->companion.placement,
+                                    .units = o->companion.units,
                                     .takes_requests = found.takes_requests,
                                     .needs_no_role = o->companion.needs_no_role,
                                     .works = found.works};

@@ -7,11 +7,12 @@
 
 static enum application_state state_of_check(const struct assessment_facts *f)
 {
+    /* A socket unit accepts connections even while its service is down. */
+    if (f->units->main == UNIT_DOWN && !(f->check->passed && f->asks_url)) {
+        return APPLICATION_FAILED;
+    }
     if (f->check->passed) {
         return APPLICATION_RUNNING;
-    }
-    if (f->units->main == UNIT_DOWN) {
-        return APPLICATION_FAILED;
     }
     if (!f->check->has_passed || f->units->main == UNIT_STARTING) {
         return APPLICATION_STARTING;

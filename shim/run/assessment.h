@@ -12,6 +12,7 @@ struct assessment_facts {
     bool running;      /* A process of it may exist. */
     bool standby;      /* This host is fit, and another one has the role. */
     bool forwards;     /* The port of -forward is open. */
+    bool asks_url; /* The check needs an answer, and not only a connection. */
     bool maintenance;
     bool stopped; /* The units on all hosts have stopped for it. */
     const struct units_health *units;

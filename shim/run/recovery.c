@@ -54,8 +54,8 @@ static void decide(struct recovery *r, const struct recovery_facts *f,
     due_us = r->failing_us + patience_us(r, f->down);
     if (now_us < due_us) {
         r->action = RECOVERY_NONE;
-    } else if (r->action == RECOVERY_NONE && r->was_restarted &&
-               f->has_standby) {
+    } else if (r->action == RECOVERY_NONE && f->has_standby &&
+               (r->was_restarted || !(r->has_worked || f->down))) {
         r->action = RECOVERY_MOVE;
         r->offered_us = now_us;
         r->refuses_until_us = now_us + REFUSAL_US;

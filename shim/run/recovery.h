@@ -1,10 +1,11 @@
 /* Decides when a singleton that does not work is restarted or moved. Pure.
  *
  * After 30 s without working, it is restarted. If that does not help, the role
- * is offered to the standbys, and if none accepts, it is restarted again. Two
- * rules slow this down if all hosts have the fault: each further attempt on a
- * host waits twice as long, and a host that has offered the role accepts no
- * switchover for a while. Both end when the application works somewhere. */
+ * is offered to the standbys, and if none accepts, it is restarted again. A
+ * start that never finishes is moved at once. Two rules slow this down if all
+ * hosts have the fault: each further attempt on a host waits twice as long, and
+ * a host that has offered the role accepts no switchover for a while. Both end
+ * when the application works somewhere. */
 #ifndef SHIM_RUN_RECOVERY_H
 #define SHIM_RUN_RECOVERY_H
 

@@ -188,7 +188,7 @@ class Role(Companions):
         client = http.client.HTTPConnection("127.0.0.1", ports[1], timeout=20)
         self.addCleanup(client.close)
         client.request("GET", "/")
-        self.assertEqual(client.getresponse().read(), str(hosts[0].port).encode())
+        self.assertEqual(client.getresponse().read(), hosts[0].ip.encode())
 
     def test_a_description_that_others_could_change_is_refused(self):
         only = self.application(self.cluster(1, start=False)[1])
@@ -261,6 +261,8 @@ class Health(Companions):
         ]
         self.assertBecomes(hosts[0].start().state, "failed")
         self.assertCondition(cluster[1], "application-down", "web.service is not run")
+        said = pane.command("status", node=cluster[1]).stdout
+        self.assertRegex(said, "health: not-serving: .*web.service is not running")
         for host in hosts:
             host.systemctl("start", *BOTH)
         self.assertBecomes(hosts[1].start().state, "running")
@@ -347,11 +349,29 @@ class Health(Companions):
         third.start()
         self.assertCondition(cluster[3], "application-differs", "on node 1")
 
+    def test_another_check_or_another_name_for_the_same_units_is_reported(self):
+        cluster = self.nodes(3, databases=("main", "other"))
+        first, second, third = (self.application(n, singletons=()) for n in cluster.nodes)
+        first.start()
+        self.assertBecomes(
+            lambda: [a["name"] for a in pane.status(cluster[3])["applications_elsewhere"]], ["shop"]
+        )
+        self.assertBecomes(lambda: health(cluster[3], "?check=node")[0], 200)
+        text = third.description.read_text().replace("main.db", "other.db")
+        third.description = third.description.rename(third.description.with_name("web"))
+        third.description.write_text(text)
+        third.start()
+        self.assertCondition(cluster[1], "application-differs", "on node 3")
+        with open(second.description, "a") as description:
+            description.write(f"\ncheck {free_port()}\n")
+        second.start()
+        self.assertCondition(cluster[2], "application-differs", "on node 1")
+
     def test_marmot_run_takes_a_check_too(self):
         node = self.nodes(1)[1]
         port, answer = free_port(), node.folder / "answer"
         answer.write_text("503")
-        program = marmot.PYTHON, "-S", "-c", WEB, port, answer
+        program = marmot.PYTHON, "-S", "-c", WEB, port, answer, "127.0.0.1"
         flags = "-check", f"http://shop.example:{port}/up"
         supervisor = Supervisor(node, *program, flags=flags)
         self.addCleanup(supervisor.kill)

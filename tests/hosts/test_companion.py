@@ -188,6 +188,15 @@ class ThreeHosts(Shop):
         lost.boot()
         self.assertHasEveryRow(three, DATABASE, "SELECT a FROM t")
 
+    def test_a_new_host_takes_the_name_that_its_units_have_elsewhere(self):
+        first, second, _ = self.three_hosts()
+        for host in first, second:
+            host.type("install -d -o shop -g shop /srv/shop /srv/notes")
+        first.type("systemctl start tick")
+        for host, units in (first, "web worker"), (second, "worker web"):
+            said = host.type(f"marmot connect -only-one tick.timer {units} {DATABASE}")
+            self.assertIn("The application web runs", said)
+
     def test_all_hosts_serve_and_maintenance_survives_a_reboot(self):
         three = self.three_hosts()
         flags = "-only-one worker.service -only-one tick.timer"

@@ -15,12 +15,12 @@ FAKE_SYSTEMCTL = pathlib.Path(__file__).with_name("fake_systemctl.py")
 # Answers with the status in a file, or with 200 without that file.
 WEB = """
 import os, socket, sys
-listener = socket.create_server(("127.0.0.1", int(sys.argv[1])))
+listener = socket.create_server((sys.argv[3], int(sys.argv[1])))
 while True:
     with listener.accept()[0] as client:
         if client.recv(4096):
             code = open(sys.argv[2]).read() if os.path.exists(sys.argv[2]) else 200
-            client.sendall(f"HTTP/1.0 {code} X\\r\\n\\r\\n{sys.argv[1]}".encode())
+            client.sendall(f"HTTP/1.0 {code} X\\r\\n\\r\\n{sys.argv[3]}".encode())
 """
 
 
@@ -39,7 +39,8 @@ class Application:
     web.service and worker.service that need the role."""
 
     def __init__(self, node, singletons=("web", "worker"), lines=(), check=True):
-        self.node, self.port, self.process = node, free_port(), None
+        self.node, self.process, self.ip = node, None, f"127.0.0.{node.id}"
+        self.port = vars(node.cluster).setdefault("web_port", free_port())
         self.log_path = node.folder / "companion.log"
         self.answer = node.folder / "answer"
         self.description = node.folder / "marmot.applications" / "shop"
@@ -56,7 +57,7 @@ class Application:
         program.chmod(0o755)
         worker = WRITER if "worker" in singletons else "import signal; signal.pause()"
         self.singletons = singletons
-        self.unit("web", WEB, self.port, self.answer)
+        self.unit("web", WEB, self.port, self.answer, self.ip)
         self.unit("worker", worker, node.path(), node.id)
         self.description.write_text(
             "\n".join(
@@ -66,7 +67,7 @@ class Application:
                         for name in ("web", "worker")
                     ),
                     f"role {node.path()}\nuser {os.getuid()}",
-                    f"check http://localhost:{self.port}/" if check else "",
+                    f"check http://{self.ip}:{self.port}/" if check else "",
                     *lines,
                 ]
             )

@@ -59,6 +59,11 @@ static void only_the_main_service_decides_about_requests(void **state)
     expect(f, APPLICATION_IMPAIRED, true, false);
     units.main = UNIT_DOWN;
     expect(f, APPLICATION_FAILED, false, false);
+    f.target = CHECK;
+    f.check = &(struct check_result){.passed = true, .has_passed = true};
+    expect(f, APPLICATION_FAILED, false, false);
+    f.asks_url = true;
+    expect(f, APPLICATION_IMPAIRED, true, false);
 }
 
 static void the_check_of_units_on_all_hosts_does_not_move_the_role(void **state)

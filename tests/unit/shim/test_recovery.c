@@ -104,6 +104,7 @@ static void a_slow_start_does_not_count_but_a_failed_unit_does(void **state)
 
     (void)state;
     assert_in_range(run(&slow, facts, DAY_S), 600, 601);
+    assert_int_equal(slow.recovery.action, RECOVERY_MOVE);
     facts.down = facts.busy = true;
     assert_in_range(run(&down, facts, DAY_S), 30, 31);
 }

@@ -60,7 +60,7 @@ static void the_application_follows_the_problems(void **state)
         "\0\0\0\0\0\0\0\0\0\0\0\0"
         "\0\0\0"
         "\0\0\0\0\0"
-        "slow\0shop\0\5\5\7\0\0\0";
+        "slow\0shop\0\5\5\7\0\0\0\6\0\0\0";
     struct singleton_details d;
     struct buf out;
 
@@ -76,7 +76,7 @@ static void the_application_follows_the_problems(void **state)
     assert_int_equal(out.len, sizeof text - 1);
     assert_memory_equal(out.data, text, out.len);
     buf_close(&out);
-    text[sizeof text - 9] = '"';
+    text[sizeof text - 13] = '"';
     assert_false(singleton_details_decode(text, sizeof text - 1, &d));
 }
 
