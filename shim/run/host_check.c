@@ -16,6 +16,7 @@
 
 #define SEARCH_US 1000000u
 #define WRAPPERS_MAX 8
+#define CHILDREN_BYTES 64
 
 static int write_error(const char *path, const char *suffix, int flags)
 {
@@ -47,21 +48,43 @@ static int database_error(const char *path, int flags)
                : errno;
 }
 
-/* Returns 0 unless the process has exactly one child. */
-static pid_t only_child(pid_t pid)
+static void read_children(pid_t pid, char text[CHILDREN_BYTES])
 {
-    char name[64], text[32] = "", *end;
-    long child;
+    char name[64];
+    ssize_t len = 0;
     int fd;
 
     snprintf(name, sizeof name, "/proc/%d/task/%d/children", pid, pid);
     fd = open(name, O_RDONLY | O_CLOEXEC);
     if (fd >= 0) {
-        (void)!read(fd, text, sizeof text - 1);
+        len = read(fd, text, CHILDREN_BYTES - 1);
         close(fd);
     }
+    text[len > 0 ? len : 0] = '\0';
+}
+
+/* Returns 0 unless the process has exactly one child. */
+static pid_t only_child(pid_t pid)
+{
+    char text[CHILDREN_BYTES], *end;
+    long child;
+
+    read_children(pid, text);
     child = strtol(text, &end, 10);
     return strtol(end, NULL, 10) == 0 ? (pid_t)child : 0;
+}
+
+/* The front's other children are sentinels, which have no child (run.h). */
+static pid_t find_supervisor(pid_t front)
+{
+    char text[CHILDREN_BYTES], *at = text;
+    pid_t child;
+
+    read_children(front, text);
+    do {
+        child = (pid_t)strtol(at, &at, 10);
+    } while (child != 0 && only_child(child) == 0);
+    return child;
 }
 
 static bool has_open(pid_t pid, const char *path)
@@ -89,7 +112,7 @@ static bool has_open(pid_t pid, const char *path)
 /* Follows the wrappers below the two processes of `marmot run` (run.h). */
 static void find_user(struct host_check *h, const char *path, pid_t instance)
 {
-    pid_t pid = only_child(instance);
+    pid_t pid = find_supervisor(instance);
 
     for (int i = 0; i < WRAPPERS_MAX && (pid = only_child(pid)) != 0; i++) {
         if (!has_open(pid, path)) {
