@@ -5,8 +5,7 @@ import json
 import re
 
 import marmot
-from machine import MachineCase
-from test_setup_commands import RELEASE
+from machine import RELEASE, MachineCase
 
 MARMOT = "/mnt/release/bin/marmot"
 SHOP = "/var/lib/marmot/databases/a.db"

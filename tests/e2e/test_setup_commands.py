@@ -3,12 +3,8 @@
 import re
 
 import marmot
-from machine import MachineCase
+from machine import RELEASE, MachineCase
 
-RELEASE = """
-rm /usr/local/bin/marmot && mkdir -p /mnt/release/systemd /mnt/release/bin /mnt/release/lib &&
-cp /mnt/build/marmot /mnt/release/bin && cp /mnt/build/libmarmot*.so /mnt/release/lib &&
-echo '[Service]' | tee /mnt/release/systemd/marmot{,@}.service >/dev/null && useradd -r shop"""
 INIT = "/mnt/release/bin/marmot init -user shop"
 # A static program with the marks of SQLite, and a systemctl that describes its unit.
 STATIC_SERVICE = r"""

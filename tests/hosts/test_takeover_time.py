@@ -30,7 +30,7 @@ WantedBy=multi-user.target
 """
 LOSSES = 5
 # The moment of a loss within the lease's period of renewal changes each result this much.
-SPREAD = 0.5
+SPREAD = 0.2
 
 
 class TakeoverTime(ApplicationRoute):

@@ -24,6 +24,11 @@ make -s -C "$2" -o all install BUILD="$3" DESTDIR="$1/root" \
     PREFIX=/usr/local LIBDIR=/usr/local/lib || exit
 exec chroot root sh -c 'echo installed; cd /mnt; exec sleep infinity'
 """
+# A command that replaces the installed program with an unpacked release.
+RELEASE = """
+rm /usr/local/bin/marmot && mkdir -p /mnt/release/systemd /mnt/release/bin /mnt/release/lib &&
+cp /mnt/build/marmot /mnt/release/bin && cp /mnt/build/libmarmot*.so /mnt/release/lib &&
+echo '[Service]' | tee /mnt/release/systemd/marmot{,@}.service >/dev/null && useradd -r shop"""
 OWN = ["--mount", "--net", "--pid"]
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
