@@ -151,6 +151,10 @@ static struct plan plan_unknown_content(const struct copy *c,
 static struct plan plan_placing(const struct copy *c,
                                 const struct copy_facts *f)
 {
+    /* The log cannot come first: a peer's snapshot waits for a synced file. */
+    if (c->unsynced && c->state == DB_PLACING) {
+        return open_file(c, f);
+    }
     if (f->log_unread) {
         return act(ACTION_WAIT);
     }

@@ -185,6 +185,17 @@ static void a_replica_follows_but_never_supplies_content(void **state)
     CHECK(DB_PLACING, rows);
 }
 
+static void a_failed_sync_is_repaired_before_the_log_is_read(void **state)
+{
+    struct scene s;
+
+    (void)state;
+    set_scene(&s, DB_PLACING, LOG_UNREAD | LOCATED | STALE);
+    assert_int_equal(plan_in(&s).action, ACTION_WAIT);
+    s.copy.unsynced = true;
+    assert_int_equal(plan_in(&s).action, ACTION_OPEN);
+}
+
 static void no_file_is_judged_before_its_log_has_been_read(void **state)
 {
     static const struct row rows[] = {
@@ -466,6 +477,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(first_contact_follows_its_table),
         T(a_replica_follows_but_never_supplies_content),
+        T(a_failed_sync_is_repaired_before_the_log_is_read),
         T(no_file_is_judged_before_its_log_has_been_read),
         T(a_ready_copy_stays_ready_unless_it_lacks_something),
         T(changed_files_follow_their_table),
