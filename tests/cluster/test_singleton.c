@@ -80,8 +80,11 @@ static void begin_transaction(struct sim *s)
 {
     struct guest *g = program_on(s, C);
 
-    guest_ask(g);
     for (unsigned i = 0; i < STEPS_MAX && g->state != GUEST_WRITING; i++) {
+        /* A very short transaction can begin and end within one step. */
+        if (guest_is_idle(g)) {
+            guest_ask(g);
+        }
         pass(s, 10);
     }
     assert_int_equal(g->state, GUEST_WRITING);
@@ -234,14 +237,15 @@ static void the_takeover_of_another_singleton_fails_no_commit(void **state)
 {
     struct sim *s = run_on_c(MUTANT_NONE);
     struct guest *g = program_on(s, C);
-    uint64_t commits = guest_commits(g), stale = s->report.stale;
+    uint64_t commits, stale = s->report.stale;
 
     (void)state;
     for (unsigned i = 0; i < 20; i++) {
         begin_transaction(s);
+        commits = guest_commits(g);
         singleton_raise_epoch(&s->nodes[C], node_db(&s->nodes[C], data)->group);
         pass(s, 200 * MS);
-        assert_int_equal(guest_commits(g), ++commits);
+        assert_int_equal(guest_commits(g), commits + 1);
     }
     assert_true(s->report.stale > stale);
     assert_int_equal(s->report.failures + s->report.conflicts, 0);

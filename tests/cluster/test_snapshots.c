@@ -407,6 +407,7 @@ static void lose_the_end_of_the_only_file(bool beyond_bound)
     pass_snapshots(t); /* A snapshot on any node would make A sync its file. */
     stage_pass(t, 2 * SECOND); /* a snapshot waits for the file */
     synced = *file_now(f);
+    t->sim->unsplit = true; /* More entries would cause the next snapshot. */
     write_many(t, A, 2);
     stage_pass(t, SECOND); /* it tells how far its file is */
     node_kill(&t->sim->nodes[A], true);

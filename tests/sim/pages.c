@@ -201,9 +201,10 @@ void guest_write(struct guest *g)
 
 unsigned guest_parts(struct guest *g)
 {
-    return !g->node->sim->plan.steady && !is_small(g) &&
-                   chance(g->node->sim, 1, 4)
-               ? (unsigned)draw_between(g->node->sim, 1, g->n_changed)
+    struct sim *s = g->node->sim;
+
+    return !s->plan.steady && !s->unsplit && !is_small(g) && chance(s, 1, 4)
+               ? (unsigned)draw_between(s, 1, g->n_changed)
                : 1;
 }
 

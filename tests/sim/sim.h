@@ -564,6 +564,7 @@ struct sim {
     struct net net;
     struct check *check;
     bool forges;       /* leases are forgotten and forged */
+    bool unsplit;      /* No transaction is sent in parts. */
     bool faulty, calm; /* faults happen; guests begin nothing by themselves */
     /* Until then, no node learns of these features of a node (singleton.h). */
     struct {
