@@ -7,8 +7,8 @@
 
 #include "consensus/groups.h"
 
-#define REFUSAL_OF_ITSELF "says of itself that it " /* It blames its sender. \
-                                                     */
+/* This refusal blames its sender. */
+#define REFUSAL_OF_ITSELF "says of itself that it "
 #define REFUSAL_OLD_COPY                                                       \
     "joined with an old copy of its store; its latest votes are gone: remove " \
     "and add it again"
