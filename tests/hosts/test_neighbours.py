@@ -156,9 +156,10 @@ class Neighbours(ApplicationRoute):
         attachment = json.loads(answer)["attachment"]["url"].removeprefix("http://db5:8082")
         self.assertReinstallingMumbleIsHarmless(three, clients)
 
-        first.type(f"marmot switchover mumble-server {first.name}; :")
+        if self.active(three, "mumble-server") is not first:  # Both must lose their host.
+            first.type(f"marmot switchover mumble-server {first.name}")
+            self.assertProgress(clients, "a switchover of Mumble")
         self.assertIs(self.active(three, "mumble-server"), first)
-        self.assertProgress(clients, "a switchover of Mumble")
         self.lose(first)
         pauses = self.assertProgress(clients, "a lost host")
         self.assertLess(max(pauses.values()), route.PAUSE_SECONDS_MAX)
