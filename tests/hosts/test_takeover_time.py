@@ -29,7 +29,7 @@ ExecStart=/usr/bin/python3 /srv/beat.py
 WantedBy=multi-user.target
 """
 LOSSES = 5
-# The moment of a loss within the lease's period of renewal changes each result this much.
+# The tolerance in seconds. The pauses of one version differ from each other by this much.
 SPREAD = 0.2
 
 
