@@ -188,7 +188,7 @@ static void on_dropped(struct group_state *g, struct machine_db *m,
     roles_dropped(g, m);
     archiver_dropped(g, m, is_logged);
     if (m->local != NULL) {
-        dropped_now(g->node, m->local);
+        dropped_now(g->node, m->local, is_logged);
     } else {
         dropped_without_file(g->node, m->name);
     }

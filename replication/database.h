@@ -149,7 +149,8 @@ struct db_saved {
     char
         *whole_copy; /* It merges the file and its WAL; "" if none is needed. */
     struct file_identity copied; /* `whole_copy` was made from this file. */
-    uint32_t frames; /* The WAL had this many frames when the copy began. */
+    uint32_t frames;    /* The WAL had this many frames when the copy began. */
+    uint64_t last_txid; /* The last commit before the drop; 0 if unknown. */
 };
 
 /* The catalog entries that the copy proposes (node/copy/control/). */

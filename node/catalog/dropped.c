@@ -25,6 +25,7 @@
 #include "node/catalog/detach.h"
 #include "node/copy/member_file.h"
 #include "node/copy/replaced.h"
+#include "node/copy/save_dropped.h"
 #include "node/core/catalog.h"
 #include "node/import/pending.h"
 #include "vfs/shared/managed.h"
@@ -104,7 +105,7 @@ static bool has_been_in_use(const struct copy *c)
            c->fetch.installed_us != 0;
 }
 
-void dropped_now(struct node *n, struct database *db)
+void dropped_now(struct node *n, struct database *db, bool is_logged)
 {
     const struct pending_import *import = db->import;
     bool imported = import != NULL && !import->first && import->tried > 0;
@@ -122,6 +123,7 @@ void dropped_now(struct node *n, struct database *db)
     db->catalog.import_due_us =
         db->m->import_follows ? db_now(db) + IMPORT_US : 0;
     db->catalog.replaced = db->m->replaced;
+    save_dropped_note_end(db, is_logged ? db->m->position.txid : 0);
     if (db->m->replaced && db->saved.before_swap != NULL) {
         replaced_record(n, db->name, db->saved.before_swap, REPLACED_ACCEPTED);
     }

@@ -4,8 +4,9 @@
 
 #include "node/node.h"
 
-/* Call this when the shard of a hosted database drops it. */
-void dropped_now(struct node *n, struct database *db);
+/* Call this when the shard of a hosted database drops it. `is_logged` is false
+ * if the node has learned that from a snapshot. */
+void dropped_now(struct node *n, struct database *db, bool is_logged);
 /* Call this for any other drop. It cancels a pending import under that name. */
 void dropped_without_file(struct node *n, const char *name);
 

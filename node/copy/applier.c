@@ -83,6 +83,9 @@ static void batch_failed(struct batch_job *b)
     int rv = b->job.rv;
 
     copy_not_appended(db, &b->pending);
+    if (copy_is_dropped(&db->copy)) {
+        pending_drop(db, UINT64_MAX);
+    }
     if (b->aside[0] != '\0') {
         unlink(b->aside); /* it is made again */
     }
@@ -126,14 +129,27 @@ static void batch_done(struct job *job)
     free(b);
 }
 
-/* Has the first one been told? (changes.h) */
+/* A commit must have its change events first (changes.h). Those of a dropped
+ * database end with a gap event instead. */
 static bool may_append(struct database *db)
 {
     const struct list *first = list_first(&db->copy.pending);
 
     return first != NULL &&
-           proposal_may_show(
-               db, LIST_ENTRY(first, struct pending, link)->position.txid);
+           (copy_is_dropped(&db->copy) ||
+            proposal_may_show(
+                db, LIST_ENTRY(first, struct pending, link)->position.txid));
+}
+
+bool applier_can_append(const struct database *db)
+{
+    const struct copy *c = &db->copy;
+    const struct list *first = list_first(&c->pending);
+
+    return c->state == DB_READY && c->located && !c->stale &&
+           db->apply != NULL && first != NULL &&
+           LIST_ENTRY(first, struct pending, link)->position.txid ==
+               c->at.position.txid + 1;
 }
 
 /* One that puts another content in place is alone. */
@@ -145,7 +161,7 @@ static bool may_come_along(const struct batch_job *b, struct database *db)
                               (!is_ordered(b->pending.next) && !is_ordered(l)));
 }
 
-static void start_batch(struct node *n, struct database *db)
+void applier_append(struct node *n, struct database *db)
 {
     struct batch_job *b = must_alloc(sizeof *b);
     uint64_t started;
@@ -228,7 +244,7 @@ static void append_beside_job(struct node *n, struct database *db)
         changes_tell(n, db);
     }
     if (possible && may_append(db)) {
-        start_batch(n, db);
+        applier_append(n, db);
     } else {
         copy_admit_appends(db, false);
     }
@@ -244,7 +260,7 @@ static void start_alone(struct node *n, struct database *db)
     } else {
         changes_tell(n, db);
         if (!copy_is_busy(db) && may_append(db)) {
-            start_batch(n, db);
+            applier_append(n, db);
         }
     }
 }

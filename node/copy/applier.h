@@ -8,6 +8,11 @@
 void applier_open(struct node *n, struct database *db, bool convert);
 /* Append what is pending, if anything and if nobody is in the way. */
 void applier_step(struct node *n, struct database *db);
+/* Returns true if the next commit of the open, ready copy is pending. */
+bool applier_can_append(const struct database *db);
+/* Appends one batch of pending commits. The caller has claimed the write lock.
+ * A dropped database gets no second attempt after a failure. */
+void applier_append(struct node *n, struct database *db);
 /* For db_env.page_before. */
 bool applier_page(void *data, struct database *db, uint32_t number,
                   uint8_t *image);

@@ -126,12 +126,26 @@ static void clear_sidecars(const struct database *db, const char *aside)
     unlink(from);
 }
 
-static void report_saved(const char *name, const char *aside)
+void save_dropped_note_end(struct database *db, uint64_t txid)
+{
+    db->saved.last_txid = txid;
+}
+
+static bool has_last_commit(const struct database *db)
+{
+    return db->saved.last_txid != 0 && db->copy.located &&
+           db->copy.at.position.txid == db->saved.last_txid;
+}
+
+static void report_saved(const char *name, const char *aside, bool current)
 {
     log_warn("put_aside",
              "db=%s path=%s why=\"dropped; delete this file when you no longer "
-             "need it\"",
-             name, aside);
+             "need it%s\"",
+             name, aside,
+             current ? ""
+                     : ". It may lack the last commits, so prefer the file of "
+                       "the host that wrote last");
 }
 
 void save_dropped(const struct node *n, const struct database *db, bool stays,
@@ -153,7 +167,7 @@ void save_dropped(const struct node *n, const struct database *db, bool stays,
         clear_sidecars(db, NULL);
     }
     (void)folder_sync_of(db->path);
-    report_saved(db->name, aside);
+    report_saved(db->name, aside, has_last_commit(db));
     if (db->catalog.replaced) {
         replaced_record(n, db->name, aside, REPLACED_ACCEPTED);
     }
@@ -165,7 +179,7 @@ int save_dropped_unattached(const char *name, const char *path)
     int rv = image_vacate_dropped(path, aside);
 
     if (rv == 0) {
-        report_saved(name, aside);
+        report_saved(name, aside, false);
     }
     return rv;
 }

@@ -4,6 +4,8 @@
 
 #include "node/node.h"
 
+/* Records the last commit before the drop, or 0 if it is unknown. */
+void save_dropped_note_end(struct database *db, uint64_t txid);
 /* Returns true if a part of the database is only in its -wal or the file has a
  * hard link, and no copy has been attempted. */
 bool save_dropped_needs_copy(const struct database *db);

@@ -35,6 +35,7 @@ static const enum copy_access access_of[ACTION_COUNT] = {
     [ACTION_RESTORE] = ACCESS_REPLACE,
     [ACTION_RELEASE_FILE] = ACCESS_REPLACE,
     [ACTION_IMPORT_INSTALL] = ACCESS_REPLACE,
+    [ACTION_APPEND_LAST] = ACCESS_REPLACE,
     [ACTION_SAVE_DROPPED] = ACCESS_REPLACE,
     [ACTION_CLOSE] = ACCESS_REPLACE,
 };
@@ -352,9 +353,13 @@ static struct plan plan_removal(const struct copy *c,
     if (c->removal == REMOVAL_DETACH && c->state == DB_READY && c->stale) {
         return open_file(c, f);
     }
-    return act(c->removal == REMOVAL_DROP && f->wal_unmerged
-                   ? ACTION_SAVE_DROPPED
-                   : ACTION_CLOSE);
+    if (c->removal != REMOVAL_DROP) {
+        return act(ACTION_CLOSE);
+    }
+    if (f->append_due) {
+        return act(ACTION_APPEND_LAST);
+    }
+    return act(f->wal_unmerged ? ACTION_SAVE_DROPPED : ACTION_CLOSE);
 }
 
 struct plan copy_plan(const struct copy *c, const struct copy_facts *f)

@@ -57,6 +57,7 @@ enum copy_action {
     ACTION_IMPORT_END,  /* plan.outcome says why. */
 
     /* The database leaves this node. */
+    ACTION_APPEND_LAST,  /* Append the commits that precede the drop. */
     ACTION_SAVE_DROPPED, /* Merge the file and its WAL into one copy. */
     ACTION_CLOSE,
 
@@ -125,6 +126,7 @@ struct copy_facts {
     bool staging_due; /* A staged restore is ready for its next transaction. */
     struct path_facts path;     /* These matter in DB_RESTORING. */
     struct import_facts import; /* These matter during an import. */
+    bool append_due;   /* A dropped file lacks commits that the node has. */
     bool wal_unmerged; /* A dropped file must be copied before it is saved. */
 };
 

@@ -5,6 +5,7 @@ tests/differential/files.py covers the calls that succeed on a healthy cluster.
 
 import os
 import shutil
+import signal
 import time
 
 import marmot
@@ -209,15 +210,38 @@ assert os.system("mv old new") == 0 and os.path.exists("new/logo")""")
 
     def test_a_program_drops_a_database_if_changes_are_inferred(self):
         self.start()
+        self.program("build('b.db', 1).close()")
+        self.assertRows("b.db", 1)
         self.program("""
 os.rename("a.db", "../out.db"); build("../out.db", 1).close()
-build("b.db", 2).close(); os.remove("b.db")""")
+build("b.db", 1).close(); os.remove("b.db")""")
         self.assertIn(self.health()["status"], ("ok", "leader"))
         for name, rows in ("a.db", 5), ("b.db", 2):
             self.assertRows(name, None)
             saved = lambda name=name: [count(p) for p in self.path("", 3).glob(f"{name}.dropped-*")]
             self.assertBecomes(saved, [rows])
         self.assertEqual(count(self.path("../out.db")), 6)
+
+    def saved_by_third_node(self):
+        self.nodes[3].wait_log("put_aside")
+        (saved,) = self.path("", 3).glob("a.db.dropped-*")
+        return count(saved), "may lack the last commits" in self.nodes[3].log()
+
+    def test_a_saved_file_has_the_commits_that_arrive_with_the_drop(self):
+        self.start()
+        self.nodes[3].process.send_signal(signal.SIGSTOP)
+        try:
+            self.program("build('a.db', 2).close(); os.remove('a.db')")
+        finally:
+            self.nodes[3].process.send_signal(signal.SIGCONT)
+        self.assertEqual(self.saved_by_third_node(), (7, False))
+
+    def test_a_host_that_missed_the_drop_says_that_its_file_may_be_old(self):
+        self.start()
+        self.nodes[3].stop()
+        self.program("build('a.db', 2).close(); os.remove('a.db')")
+        self.nodes[3].start()
+        self.assertIn(self.saved_by_third_node(), [(5, True), (7, False)])
 
     def test_a_file_replaces_a_database_at_a_fixed_path(self):
         cluster = self.cluster(3)

@@ -225,6 +225,15 @@ bool check_is_saved(struct file *f, const struct file_state *content)
     return false;
 }
 
+static bool lacks_pending_commit(const struct copy *c)
+{
+    const struct list *next = list_first(&c->pending);
+
+    return c->state == DB_READY && c->located && !c->stale && next != NULL &&
+           LIST_ENTRY(next, struct pending, link)->position.txid ==
+               c->at.position.txid + 1;
+}
+
 /* If the node has not opened the file, or lacks disk space or permissions, it
  * renames the -wal as well. */
 void check_saved_whole(struct file *f)
@@ -236,7 +245,8 @@ void check_saved_whole(struct file *f)
     if (node_db(n, f->place)->copy.scanned && !f->tampered &&
         !f->left_unsynced && f->writers == 0 &&
         n->data_full_until_us < since_us && f->forbidden_until_us < since_us &&
-        file_view(file_inode(f, FILE_PART_DB), NULL, NULL)->sum != sum) {
+        (file_view(file_inode(f, FILE_PART_DB), NULL, NULL)->sum != sum ||
+         lacks_pending_commit(&node_db(n, f->place)->copy))) {
         violation(
             n->sim,
             "node %u db %u: a dropped file is saved without its last commits",

@@ -137,6 +137,7 @@ static struct copy_facts gather_facts(struct node *n, struct database *db)
     f.open = db->apply != NULL;
     f.staging_due = staging_is_due(n, db);
     if (db->copy.removal == REMOVAL_DROP) {
+        f.append_due = applier_can_append(db) && detach_has_file(db);
         f.wal_unmerged = save_dropped_needs_copy(db) && detach_has_file(db);
     } else if (is_placing(db)) {
         add_placing_facts(n, db, &f);
@@ -196,6 +197,7 @@ static void (*const handlers[ACTION_COUNT])(struct node *,
     [ACTION_IMPORT_PROPOSE] = import_propose,
     [ACTION_IMPORT_DROP] = import_drop,
     [ACTION_STAGE] = staging_continue,
+    [ACTION_APPEND_LAST] = applier_append,
     [ACTION_SAVE_DROPPED] = save_before_detach,
 };
 
