@@ -348,6 +348,7 @@ static int on_restore(struct node *n, unsigned group, const void *bytes,
 
     binding_skip_entries(&n->group[group]);
     rv = machine_restore(&n->group[group].machine, bytes, len);
+    known_positions_add_unattached(&n->group[group]);
     db_group_restored(n);
     log_tail_forget(&n->group[group].unread);
     reports_mark_all(n, group);
@@ -436,7 +437,7 @@ static void place_files(struct node *n)
         db_group_place(n, db);
     }
     for (unsigned i = 0; i < n->options->shards; i++) {
-        known_positions_forget(&n->group[i]);
+        known_positions_forget_attached(&n->group[i]);
     }
 }
 

@@ -8,6 +8,7 @@
 
 #include "base/out_of_memory.h"
 #include "node/copy/known_positions.h"
+#include "node/core/unattached.h"
 #include "node/node.h"
 #include "replication/copy/file_position.h"
 #include "wire/snapshot.h"
@@ -148,6 +149,27 @@ void known_positions_add(struct group_state *g, const void *bytes, size_t len)
     *f = found;
     list_init(&f->link);
     list_push(&find_or_add(g, &f->db)->positions, &f->link);
+}
+
+void known_positions_add_unattached(struct group_state *g)
+{
+    const struct list *all = &g->machine.dbs;
+
+    for (struct list *l = all->next; !g->caught_up && l != all; l = l->next) {
+        const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
+
+        if (unattached_may_include(g->node, m)) {
+            struct known_position *f = must_alloc(sizeof *f);
+
+            *f = (struct known_position){.db = m->uuid,
+                                         .enrolled = true,
+                                         .position = m->position,
+                                         .checksum = m->checksum,
+                                         .pages = m->pages};
+            list_init(&f->link);
+            list_push_front(&find_or_add(g, &m->uuid)->positions, &f->link);
+        }
+    }
 }
 
 static bool has_part(const struct known_database *k,
@@ -340,6 +362,24 @@ bool known_positions_identify(const struct node *n, const struct database *db,
             take_if_equal(db, c->record.noted.version, out)) ||
            (c->record.coming.valid &&
             take_if_equal(db, c->record.coming.version, out));
+}
+
+void known_positions_forget_attached(struct group_state *g)
+{
+    const struct list *all = &g->known_positions;
+
+    for (struct list *l = all->next, *next; l != all; l = next) {
+        struct known_database *k = LIST_ENTRY(l, struct known_database, link);
+        const struct machine_db *m = machine_find_uuid(&g->machine, &k->db);
+
+        next = l->next;
+        if (m == NULL || !unattached_may_include(g->node, m)) {
+            list_remove(l);
+            hash_table_remove(&g->known_by_uuid, &k->by_uuid);
+            free_positions(k);
+            free(k);
+        }
+    }
 }
 
 void known_positions_forget(struct group_state *g)

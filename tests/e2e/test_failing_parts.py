@@ -55,8 +55,8 @@ class SecondService(Parts):
         flags = "-db-path", f"chat={self.chat(node)}", "-db-dir", node.folder / "rest"
         return node.start_command([*UNPRIVILEGED, *node.command(*flags)])
 
-    def begin(self, n):
-        cluster = self.cluster(n, start=False, flags=("-shards", 2))
+    def begin(self, n, *flags):
+        cluster = self.cluster(n, start=False, flags=("-shards", 2, *flags))
         for path in cluster[1].path(), self.chat(cluster[1]):
             marmot.make_database(path, ROWS)
         for node in cluster.nodes:
@@ -86,6 +86,25 @@ class SecondService(Parts):
         self.insert(self.chat(node))
         self.assertRows(self.chat(node), 2)
         self.assertEqual(list((node.folder / "rest").glob("chat*")), [])
+
+    def test_a_copy_that_fell_behind_while_inaccessible_is_not_replaced(self):
+        cluster = self.begin(3, "-max-log-entries", 20)
+        first, _, node = cluster.nodes
+        self.insert(self.chat(first))
+        self.assertRows(self.chat(node), 1)
+        self.chat(node).parent.chmod(0)
+        self.assertReports(node, "locked", "database chat")
+        self.insert(self.chat(first))
+        node.stop()
+        self.start(node).wait_ready()
+        with marmot.Session(self.chat(first)) as session:
+            for _ in range(50):
+                self.writes(session, INSERT)
+        self.wait_compacted(cluster, [node])
+        self.chat(node).parent.chmod(0o700)
+        self.assertRecovers(node, "locked")
+        self.assertRows(self.chat(node), 52)
+        self.assertEqual(list(self.chat(node).parent.glob("*before-marmot*")), [])
 
     def test_an_unwritable_file_does_not_delay_the_start(self):
         node = self.begin(1)[1]
