@@ -34,7 +34,7 @@ static bool check_shard(struct node *n, unsigned shard, struct file_verdict *v)
 {
     if (n->env.replica) {
         return stop(v, EROFS,
-                    "this node is a read-only replica. Rename or delete the "
+                    "this node is a replica. Rename or delete the "
                     "file on a voter");
     }
     return groups_check_quorum(n->groups, shard, v->why, sizeof v->why) == 0;
