@@ -7,7 +7,7 @@ import marmot
 
 from archive import SiteCase, values
 
-IDLE = "trap 'exit 0' TERM; echo application runs; sleep 3600 & wait"
+IDLE = "trap 'exit 0' TERM; echo application runs; tail --pid=$$ -f /dev/null & wait"
 UNAVAILABLE = 503, b"<Error><Code>ServiceUnavailable</Code></Error>"
 ADD_TO_ALL = """
 import sqlite3, sys
