@@ -1,6 +1,8 @@
 /* Schedules the writes of the store, one batch at a time. Log entries go to the
  * ring if they fit, even while store.db is busy. Those that have not been
- * compacted are copied there when the ring fills up or the node is idle.
+ * compacted are copied there when the ring fills up or the node is idle. A
+ * pause within bulk data does not count as idle, because the data that follows
+ * causes a compaction, which saves the copy.
  *
  * The loop writes a small batch itself, because two thread switches would add
  * to the latency of a sole writer. It hands the batch to a worker
@@ -132,13 +134,14 @@ static void plan_housekeeping(struct store *s, bool idle)
             ? ring_waiting(&s->db.ring)
             : 0;
     uint64_t most_blocks = s->db.ring.shape.blocks / 4 * 3;
+    bool copies_early = idle && uv_now(s->options.loop) >= s->bulk_until_ms;
 
     if (frames >= (idle ? CHECKPOINT_IDLE_FRAMES : CHECKPOINT_FRAMES)) {
         /* HANG_US covers a checkpoint of the usual size. */
         size_t extra =
             frames > CHECKPOINT_FRAMES ? frames - CHECKPOINT_FRAMES : 0;
         store_give(s, WORK_CHECKPOINT, extra * FRAME_BYTES);
-    } else if (blocks > (idle ? RING_IDLE_BLOCKS : most_blocks)) {
+    } else if (blocks > (copies_early ? RING_IDLE_BLOCKS : most_blocks)) {
         store_give(s, WORK_RING, 0);
     } else if (s->db.sweep_from != 0 && !s->full && list_empty(&s->queued)) {
         store_give(s, WORK_SWEEP, 0);

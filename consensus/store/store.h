@@ -3,8 +3,8 @@
  *
  * The loop's thread queues writes; store_submit makes one transaction with one
  * sync of all that is queued: at once, or on one of the store's threads (see
- * store.c). A STORE_SNAPSHOT or STORE_PEER may divide the queue into several
- * transactions, unless the queue has one of the kinds from STORE_CLUSTER on.
+ * store.c). It may divide the queue into several transactions, unless the
+ * queue has one of the kinds from STORE_CLUSTER on.
  * Writes complete strictly in the order in which they were queued, from
  * store_submit or from the loop. A full disk is waited for: the writes stay
  * queued. Any other failure completes nothing more: the store says why, once,

@@ -60,6 +60,7 @@ struct store {
     uint64_t batch_last;    /* sequence number of the last write in `batch` */
     uint64_t slow_until_ms; /* the thread writes until then */
     uint64_t concurrent_until_ms; /* Several writers are active until then. */
+    uint64_t bulk_until_ms;       /* More bulk data is likely until then. */
     uint64_t full_until_ms;       /* nothing is written until then */
     bool full;                    /* the reserve is used up */
     bool started, failed, said_so;

@@ -8,6 +8,12 @@
  * entries. */
 #define CONCURRENT_MS 10u
 
+/* Bulk data counts as arriving for this long after a large record. */
+#define BULK_MS 2000u
+
+/* Each record costs a sync, so a longer queue goes to store.db. */
+#define QUEUED_RECORDS_MAX 4u
+
 static void complete(struct list *writes)
 {
     struct list *link;
@@ -32,11 +38,14 @@ static struct store_write *first_queued(const struct store *s)
     return LIST_ENTRY(s->queued.next, struct store_write, link);
 }
 
-static enum store_route route_of(const struct store_write *w)
+static enum store_route route_of(const struct store *s,
+                                 const struct store_write *w)
 {
-    return record_takes(w)           ? ROUTE_RING
-           : store_db_passes_ring(w) ? ROUTE_PAST_RING
-                                     : ROUTE_FILE;
+    if (record_takes(w) &&
+        record_bytes(w) <= ring_record_capacity(&s->db.ring)) {
+        return ROUTE_RING;
+    }
+    return store_db_passes_ring(w) ? ROUTE_PAST_RING : ROUTE_FILE;
 }
 
 static size_t bytes_of(const struct store_write *w)
@@ -50,8 +59,12 @@ static size_t bytes_of(const struct store_write *w)
 
 enum store_route store_next_route(const struct store *s)
 {
-    return s->queued_others == 0 && ring_has_room(&s->db.ring, s->queued_bytes)
-               ? route_of(first_queued(s))
+    const struct ring *r = &s->db.ring;
+
+    return s->queued_others == 0 && ring_has_room(r) &&
+                   s->queued_bytes <=
+                       QUEUED_RECORDS_MAX * ring_record_capacity(r)
+               ? route_of(s, first_queued(s))
                : ROUTE_FILE;
 }
 
@@ -59,7 +72,7 @@ uint64_t store_push(struct store *s, struct store_write *write)
 {
     assert(s->started && write->done != NULL);
     s->queued_bytes += bytes_of(write);
-    s->queued_others += route_of(write) == ROUTE_FILE;
+    s->queued_others += route_of(s, write) == ROUTE_FILE;
     write->sequence = ++s->pushed;
     list_push(&s->queued, &write->link);
     return write->sequence;
@@ -76,15 +89,23 @@ uint64_t store_durable(const struct store *s)
 }
 
 /* A batch for ROUTE_FILE takes the whole queue. Any other batch ends before the
- * first write that takes another route. */
+ * first write that takes another route, or that overfills its record. */
+static bool joins_batch(const struct store *s, const struct store_write *w,
+                        size_t batch_bytes)
+{
+    return s->route == ROUTE_FILE ||
+           (route_of(s, w) == s->route &&
+            (s->route != ROUTE_RING ||
+             batch_bytes + bytes_of(w) <= ring_record_capacity(&s->db.ring)));
+}
+
 size_t store_take_batch(struct store *s)
 {
     unsigned entries = 0;
     size_t bytes = 0;
 
     s->route = store_next_route(s);
-    while (!list_empty(&s->queued) &&
-           (s->route == ROUTE_FILE || route_of(first_queued(s)) == s->route)) {
+    while (!list_empty(&s->queued) && joins_batch(s, first_queued(s), bytes)) {
         struct store_write *w = first_queued(s);
         entries += w->kind == STORE_APPEND ? w->n : 0;
         bytes += bytes_of(w);
@@ -98,6 +119,9 @@ size_t store_take_batch(struct store *s)
     }
     if (entries > 1) {
         s->concurrent_until_ms = uv_now(s->options.loop) + CONCURRENT_MS;
+    }
+    if (s->route == ROUTE_RING && bytes > SMALL_BYTES) {
+        s->bulk_until_ms = uv_now(s->options.loop) + BULK_MS;
     }
     return bytes;
 }

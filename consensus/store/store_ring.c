@@ -157,10 +157,14 @@ int ring_begin(struct ring *r, const char *folder, struct ring_shape shape,
     return rv;
 }
 
-bool ring_has_room(const struct ring *r, size_t bytes)
+size_t ring_record_capacity(const struct ring *r)
+{
+    return r->open ? record_bytes_max(r) - RECORD_HEADER_BYTES : 0;
+}
+
+bool ring_has_room(const struct ring *r)
 {
     return r->open && !r->over &&
-           bytes <= record_bytes_max(r) - RECORD_HEADER_BYTES &&
            r->next + r->shape.record_blocks <= r->kept + r->shape.blocks;
 }
 

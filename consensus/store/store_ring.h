@@ -53,8 +53,10 @@ int ring_find(struct ring *r, const char *folder, struct ring_shape shape,
 int ring_verify(struct ring *r, uint64_t synced, uint64_t *bad_block);
 void ring_close(struct ring *r);
 
-/* Returns true if a record with this many bytes of writes fits now. */
-bool ring_has_room(const struct ring *r, size_t bytes);
+/* Returns how many bytes of writes a record can have. */
+size_t ring_record_capacity(const struct ring *r);
+/* Returns true if the ring accepts another record now. */
+bool ring_has_room(const struct ring *r);
 /* Writes and syncs a record. After a failure, the ring accepts no more
  * writes. */
 int ring_write(struct ring *r, const struct list *writes);

@@ -99,6 +99,66 @@ static void the_log_is_whole_after_several_laps(void **state)
     assert_int_equal(repair_term(*state), 0);
 }
 
+#define BULK_BYTES (100u << 10) /* Two such entries fill a record. */
+
+static void append_bulk(struct fixture *f, uint64_t first, uint64_t last)
+{
+    for (uint64_t i = first; i <= last; i++) {
+        push_append(f, 1, i, 1, BULK_BYTES);
+    }
+    sync_all(f);
+}
+
+/* Runs the store's idle timer, and the work that it starts. */
+static void pause_writing(struct fixture *f)
+{
+    assert_true(uv_is_active((uv_handle_t *)&f->store->idle));
+    uv_sleep((unsigned)uv_timer_get_due_in(&f->store->idle) + 1);
+    uv_run(&f->loop, UV_RUN_NOWAIT);
+    while (f->store->file_worker.busy) {
+        uv_run(&f->loop, UV_RUN_ONCE);
+    }
+}
+
+static void append_bulk_with_a_pause(struct fixture *f)
+{
+    append_bulk(f, 2, 8);
+    assert_int_equal(store_syncs(f->store), 4);
+    assert_true(f->store->bulk_until_ms > 0);
+    f->store->bulk_until_ms = UINT64_MAX; /* The test may be slow. */
+    pause_writing(f);
+    append_bulk(f, 9, 15);
+    compact(f, 15, 1, 14);
+}
+
+static void bulk_data_stays_in_the_ring_until_it_is_compacted(void **state)
+{
+    write_and_die(*state, append_bulk_with_a_pause);
+    assert_int_equal(ask(*state, ROWS), 0);
+    assert_log(*state, 15, 14, 2, 1);
+}
+
+static void bulk_data_leaves_the_ring_when_no_more_follows(void **state)
+{
+    struct fixture *f = *state;
+
+    open_store(f);
+    append_bulk(f, 2, 8);
+    f->store->bulk_until_ms = 0;
+    pause_writing(f);
+    assert_int_equal(ring_waiting(&f->store->db.ring), 0);
+}
+
+static void a_long_queue_is_one_transaction(void **state)
+{
+    struct fixture *f = *state;
+
+    open_store(f);
+    append_bulk(f, 2, 12);
+    assert_int_equal(store_syncs(f->store), 1);
+    assert_int_equal(f->store->db.ring.last, 0);
+}
+
 /* The entries 2 to 30 of term 2 become rows. */
 static void write_rows(struct fixture *f)
 {
@@ -214,6 +274,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(compacted_entries_never_become_rows),
         TEST(the_log_is_whole_after_several_laps),
+        TEST(bulk_data_stays_in_the_ring_until_it_is_compacted),
+        TEST(bulk_data_leaves_the_ring_when_no_more_follows),
+        TEST(a_long_queue_is_one_transaction),
         TEST(the_ring_replaces_stale_rows),
         TEST(a_snapshot_outlasts_a_corrupt_ring),
         TEST(stale_rows_are_discarded_with_a_corrupt_ring),

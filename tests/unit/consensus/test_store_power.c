@@ -20,6 +20,10 @@
 #define TURNS 1400
 #define LAST_TURNS 150            /* after a stop and a start */
 #define LARGE ((size_t)300 << 10) /* too large for the ring */
+/* A burst needs several records of the ring. */
+#define BURST_EVERY 100
+#define BURST_ENTRIES 5
+#define BURST_ENTRY_BYTES ((size_t)100 << 10)
 /* No write of these turns empties the ring, so it is copied in slices. */
 #define RING_TURNS_FROM 250
 #define RING_TURNS_TO 1100
@@ -60,8 +64,9 @@ struct life {
     struct store *store;
     struct disk disk;
     sqlite3_vfs vfs;
-    struct item items[4000]; /* the first one is number 1 */
-    uint64_t pushed, before; /* of earlier openings */
+    struct item items[4000];    /* the first one is number 1 */
+    uint64_t pushed, before;    /* of earlier openings */
+    int burst_first, burst_end; /* Operations of the last divided queue. */
     bool closed;
 };
 
@@ -290,6 +295,29 @@ static void sync_all(struct life *l)
     }
 }
 
+/* Notes the operations of a queue that is divided into several records. */
+static void write_burst(struct life *l, struct model *m)
+{
+    uint64_t syncs;
+    int first;
+
+    sync_all(l);
+    first = l->disk.count;
+    syncs = store_syncs(l->store);
+    for (int i = 0; i < BURST_ENTRIES; i++) {
+        uint32_t group = disk_dice(SHARDS);
+
+        push_append(l, group, m->groups[group].n + 1, m->groups[group].term,
+                    BURST_ENTRY_BYTES);
+        model_do(m, &l->items[l->pushed - 1]);
+    }
+    sync_all(l);
+    if (store_syncs(l->store) - syncs > 1) {
+        l->burst_first = first;
+        l->burst_end = l->disk.count;
+    }
+}
+
 static void open_store(struct life *l)
 {
     char why[256] = "";
@@ -321,6 +349,9 @@ static void write_much(struct life *l)
             sync_all(l);
             close_store(l);
             open_store(l);
+        }
+        if (i % BURST_EVERY == 0) {
+            write_burst(l, &m);
         }
         push_some(l, &m, i >= RING_TURNS_FROM && i < RING_TURNS_TO);
         if (disk_dice(3) != 0) {
@@ -529,6 +560,27 @@ static void what_was_completed_is_there_after_any_cut(void **state)
     assert_true(t.in_checkpoints > 0);
 }
 
+static void a_divided_queue_survives_a_cut_at_each_of_its_steps(void **state)
+{
+    struct life *l = *state;
+    struct tally t = {0};
+    char path[PATH_MAX];
+
+    join(path, l->cut, "store.db");
+    assert_true(l->burst_end > l->burst_first);
+    for (int at = l->burst_first; at <= l->burst_end; at++) {
+        if (l->disk.ops[at - 1].kind <= DISK_SYNC &&
+            l->disk.ops[at - 1].file == ON_RING) {
+            disk_cut(&l->disk, &(struct cut){.at = at, .survival = 0.5}, path);
+            judge(l, l->cut, at, &t);
+            t.cuts++;
+        }
+    }
+    assert_true(t.cuts >= 4);
+    assert_int_equal(t.corrupt, 0);
+    assert_int_equal(t.lost, 0);
+}
+
 /* The second one is in the start after the first. */
 static void cut_twice(struct life *l, struct tally *t)
 {
@@ -599,6 +651,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_was_completed_is_there_after_any_cut),
+        cmocka_unit_test(a_divided_queue_survives_a_cut_at_each_of_its_steps),
         cmocka_unit_test(a_start_after_a_cut_may_be_cut_as_well),
         cmocka_unit_test(without_the_syncs_of_commits_something_is_lost),
         cmocka_unit_test(without_the_syncs_of_the_ring_something_is_lost),
