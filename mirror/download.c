@@ -18,12 +18,13 @@
 /* NOLINTNEXTLINE(misc-no-recursion): the new copy can be changed */
 static bool replace_parent(struct mirror *m, const char *path)
 {
-    char directory[MIRROR_PATH_BYTES];
+    char directory[MIRROR_PATH_BYTES], name[NAME_MAX];
     struct index_row row = {.path = ""};
 
-    if (!tree_displace_parent(&m->tree, path, directory)) {
+    if (!tree_displace_parent(&m->tree, path, directory, name)) {
         return false;
     }
+    saved_add_link(&m->state, &m->tree, directory, name);
     m->watcher.needs_scan = true; /* The index may be rolled back. */
     download_path(m, directory);
     while (index_next_below(&m->index, directory, &row)) {

@@ -242,6 +242,24 @@ static bool save(const struct state_directory *s, struct tree *t,
     return error == 0 || tree_fail(t, "save", path, error);
 }
 
+void saved_add_link(const struct state_directory *s, struct tree *t,
+                    const char *directory, const char *name)
+{
+    char target[PATH_MAX + MIRROR_PATH_BYTES + NAME_MAX], top[] = "";
+    const char *slash = strrchr(directory, '/');
+    int fd = open_target(s, top);
+
+    snprintf(target, sizeof target, "%s/%.*s%s", t->path,
+             slash != NULL ? (int)(slash + 1 - directory) : 0, directory, name);
+    /* Without the leading dot, a listing shows the link. */
+    if (fd < 0 || symlinkat(target, fd, name + 1) != 0) {
+        tree_fail(t, "save", directory, fd < 0 ? -fd : errno);
+    }
+    if (fd >= 0) {
+        close(fd);
+    }
+}
+
 void saved_add_as(struct state_directory *s, struct tree *t, const char *path,
                   const char *target)
 {

@@ -26,6 +26,11 @@ int saved_copy(int from, const char *name, int to);
 /* Moves a file of the tree to saved/TIME/PATH, and reports that. */
 void saved_add(struct state_directory *s, struct tree *t, const char *path);
 
+/* The tree's `directory` was renamed to `name`, because it cannot be moved.
+ * Creates a link to it in saved/, so that status reports it too. */
+void saved_add_link(const struct state_directory *s, struct tree *t,
+                    const char *directory, const char *name);
+
 /* Moves a file of the tree to saved/LABEL/REST, where `target` is LABEL/REST.
  * If that exists, LABEL gets a number. */
 void saved_add_as(struct state_directory *s, struct tree *t, const char *path,

@@ -350,11 +350,11 @@ static bool is_parent_changeable(const struct tree *t, const char *path)
 }
 
 bool tree_displace_parent(struct tree *t, const char *path,
-                          char directory[MIRROR_PATH_BYTES])
+                          char directory[MIRROR_PATH_BYTES],
+                          char name[NAME_MAX])
 {
     struct tree_change c;
     struct stat st;
-    char name[64];
 
     if (geteuid() == 0 || is_parent_changeable(t, path)) {
         return false;
@@ -371,7 +371,7 @@ bool tree_displace_parent(struct tree *t, const char *path,
     if (!tree_begin_change(t, directory, &c)) {
         return false;
     }
-    snprintf(name, sizeof name, TREE_DISPLACED "%jd-%ju", (intmax_t)time(NULL),
+    snprintf(name, NAME_MAX, TREE_DISPLACED "%jd-%ju", (intmax_t)time(NULL),
              fstatat(c.parent, c.name, &st, AT_SYMLINK_NOFOLLOW) == 0
                  ? (uintmax_t)st.st_ino
                  : 0);

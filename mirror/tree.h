@@ -98,10 +98,11 @@ void tree_end_change(const struct tree_change *c);
 /* A user cannot change the files of a directory that belongs to another, or is
  * unreadable, but can rename it within its parent. If `path` is in such a
  * directory, gives that a name that begins with TREE_DISPLACED, reports it, and
- * writes its former path. Otherwise returns false. */
+ * writes its former path and its new name. Otherwise returns false. */
 #define TREE_DISPLACED ".marmot-saved-"
 bool tree_displace_parent(struct tree *t, const char *path,
-                          char directory[MIRROR_PATH_BYTES]);
+                          char directory[MIRROR_PATH_BYTES],
+                          char name[NAME_MAX]);
 
 /* The remaining functions take entries with this host's owners (owners.h), and
  * set attributes as far as they may. Root sets no set-id bit on a file.
