@@ -59,12 +59,6 @@ bool local_files_is_mirrored(const char *path)
     return true;
 }
 
-bool local_files_is_upload(const char *path)
-{
-    return !exists_with(path, strlen(path), SIDECAR_SOCKET) &&
-           local_files_is_mirrored(path);
-}
-
 static bool matches_any(const char *text, const char *const *patterns)
 {
     while (*patterns != NULL && fnmatch(*patterns, text, 0) != 0) {

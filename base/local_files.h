@@ -23,10 +23,6 @@ bool local_files_has_mark(const char *directory);
 /* Returns true if the absolute `path` is, or is below, a mirrored directory. */
 bool local_files_is_mirrored(const char *path);
 
-/* Returns true for a path in a mirrored directory that has no node's socket. A
- * SQLite file there stays an ordinary file until a program writes to it. */
-bool local_files_is_upload(const char *path);
-
 /* Returns true if the absolute `path` is such a file, and not a temporary one.
  */
 bool local_files_includes(const char *path);

@@ -30,6 +30,8 @@ static const char additions[] =
     "CREATE INDEX flaws ON files(error) WHERE state = 0 AND error <> 0;"
     "ALTER TABLE position ADD exited; ALTER TABLE position ADD mounts;"
     "ALTER TABLE position ADD location; ALTER TABLE position ADD is_from_1_0;"
+    "ALTER TABLE position ADD mounted_path;"
+    "ALTER TABLE position ADD mount_count;"
     "UPDATE position SET is_from_1_0 = version <> 0";
 
 static int keep_path(sqlite3_vfs *vfs, const char *path, int size, char *out)
@@ -104,7 +106,9 @@ bool index_open(struct file_index *x, int directory, const char *path,
                                           .exited = sql_integer(row, 9),
                                           .mounts = sql_integer(row, 10),
                                           .location = sql_integer(row, 11),
-                                          .is_from_1_0 = sql_integer(row, 12)};
+                                          .is_from_1_0 = sql_integer(row, 12),
+                                          .mounted_path = sql_integer(row, 13),
+                                          .mount_count = sql_integer(row, 14)};
     x->id = sql_integer(row, 7);
     x->committed = x->position;
     return index_end(x);
@@ -123,10 +127,11 @@ bool index_end(struct file_index *x)
         sql_run(&x->sql,
                 "UPDATE position SET version = ?, stamp = ?, copied = ?, "
                 "compared = ?, patterns = ?, is_source = ?, diverged = ?, "
-                "exited = ?, mounts = ?, location = ?, is_from_1_0 = ?",
-                "iiiiiiiiiii", p->version, p->stamp, p->copied, p->compared,
+                "exited = ?, mounts = ?, location = ?, is_from_1_0 = ?, "
+                "mounted_path = ?, mount_count = ?",
+                "iiiiiiiiiiiii", p->version, p->stamp, p->copied, p->compared,
                 p->patterns, p->is_source, p->diverged, p->exited, p->mounts,
-                p->location, p->is_from_1_0);
+                p->location, p->is_from_1_0, p->mounted_path, p->mount_count);
     }
     if (sql_end(&x->sql)) {
         x->committed = x->position;

@@ -60,6 +60,8 @@ struct index_position {
     int64_t mounts;      /* The program started with this hash of mounts.h. */
     int64_t location;    /* location.c has accepted the path with this hash. */
     int64_t is_from_1_0; /* conversion.c has yet to finish. */
+    /* The path with this hash had so many mounts when it was last in use. */
+    int64_t mounted_path, mount_count;
     /* The mirror was restored, and may lack the files that count as stored. */
     int64_t diverged;
 };

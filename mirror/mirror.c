@@ -33,9 +33,6 @@
 #define IMPORT_SETTLE_MS 600
 #define UNWATCHED_SCAN_MS 10000
 #define FLAWS_MS 3000
-/* inotify misses a write through a hard link that is outside the directory, or
- * is deleted at once. A stop scans for those, unless that would take long. */
-#define FINAL_SCAN_ENTRIES_MAX 20000
 
 struct mirror *mirror_new(const struct mirror_options *options,
                           const struct mirror_root *root)
@@ -45,7 +42,7 @@ struct mirror *mirror_new(const struct mirror_options *options,
     m->options = options;
     m->root = root;
     m->db.sql.failure = &m->failure;
-    m->tree.fd = m->state.fd = m->large.fd = -1;
+    m->tree.fd = m->state.fd = m->large.fd = m->registration = -1;
     watcher_init(&m->watcher, &options->rules);
     return m;
 }
@@ -399,8 +396,9 @@ static bool record_changes(struct mirror *m)
     if (phase == MIRROR_STANDBY && p->exited) {
         return true;
     }
-    m->watcher.needs_scan |=
-        exited && !p->exited && m->db.head.entries <= FINAL_SCAN_ENTRIES_MAX;
+    /* inotify misses a write through a hard link that is outside the
+     * directory, or is deleted at once. */
+    m->watcher.needs_scan |= exited && !p->exited;
     index_begin(&m->index);
     p->exited = exited;
     return scan(m, SCAN_RECORD, exited);

@@ -1,6 +1,7 @@
 /* Opens the directory, its index and the files database. A deletion or a mount
  * can replace each of them at any time. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -8,6 +9,7 @@
 #include "base/local_files.h"
 #include "mirror/path.h"
 #include "mirror/state.h"
+#include "vfs/shared/uploads.h"
 
 static bool is_open(const struct sql *s, const struct stat *opened)
 {
@@ -72,10 +74,19 @@ bool opening_check_mounts(struct mirror *m)
 
 /* ---- the directory ------------------------------------------------------- */
 
+static void set_registration(struct mirror *m, int fd)
+{
+    if (m->registration >= 0) {
+        close(m->registration);
+    }
+    m->registration = fd;
+}
+
 void opening_mark(struct mirror *m)
 {
     if (!m->marked && m->tree.fd >= 0 && !m->failure.set) {
         local_files_mark_mirrored(m->tree.fd);
+        set_registration(m, uploads_register(m->tree.resolved));
         m->marked = true;
     }
 }
@@ -140,13 +151,56 @@ static bool open_index(struct mirror *m)
     return true;
 }
 
+/* A mount may have been missing since before this process started. Fewer mounts
+ * alone do not show that, because a unit's sandbox adds some of its own. */
+static bool check_earlier_mounts(struct mirror *m)
+{
+    struct index_position *p = &m->index.position;
+
+    if (m->mounts.count < p->mount_count &&
+        p->mounted_path == location_hash(m) && !mirror_is_live(m) &&
+        !local_files_has_mark(m->root->path)) {
+        return failure_set(&m->failure,
+                           "the file system that %s was on is not mounted. "
+                           "Mount it. To keep the files on this one instead, "
+                           "run: mkdir %s/" MIRROR_STATE,
+                           m->root->path, m->root->path);
+    }
+    p->mounted_path = location_hash(m);
+    p->mount_count = m->mounts.count;
+    return true;
+}
+
 bool opening_directory(struct mirror *m)
 {
     m->tree.ordinary[0] = '\0';
-    return open_tree(m) && open_index(m) && opening_check_mounts(m);
+    return open_tree(m) && open_index(m) && opening_check_mounts(m) &&
+           check_earlier_mounts(m);
 }
 
 /* ---- the files database -------------------------------------------------- */
+
+/* The index is named through a descriptor of its directory. */
+static int open_for_sqlite(const char *path, int flags, int mode)
+{
+    return path_is_within(path, "/proc/self/fd")
+               ? open(path, flags, mode)
+               : path_open_file(path, flags, mode);
+}
+
+/* Another user could place a link after a check of the path. SQLite therefore
+ * gets the resolved path, must not resolve a link itself, and opens the
+ * database and its sidecars by the rule of path.h. */
+static bool open_resolved(struct mirror *m, const char *resolved)
+{
+    sqlite3_vfs *vfs = sqlite3_vfs_find("unix");
+
+    vfs->xSetSystemCall(vfs, "open", (sqlite3_syscall_ptr)open_for_sqlite);
+    return sql_open_as(
+        &m->db.sql, resolved, m->options->files_db,
+        SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOFOLLOW,
+        m->options->vfs, &m->failure);
+}
 
 bool opening_database(struct mirror *m)
 {
@@ -166,8 +220,7 @@ bool opening_database(struct mirror *m)
     if (rv >= 0) {
         close(rv);
     }
-    if (!sql_open(s, o->files_db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE,
-                  o->vfs, &m->failure)) {
+    if (!open_resolved(m, resolved)) {
         m->failure.set = false;
         return failure_set(
             &m->failure,
@@ -187,6 +240,7 @@ void opening_close(struct mirror *m)
     forget_files(m);
     close_index(m);
     tree_close(&m->tree);
+    set_registration(m, -1);
     mounts_close(&m->mounts);
     sql_close(&m->db.sql);
 }

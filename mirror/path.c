@@ -146,6 +146,26 @@ int path_open(const char *path, bool creates, char resolved[PATH_MAX])
     return rv != 0 ? rv : w.fd;
 }
 
+int path_open_file(const char *path, int flags, int mode)
+{
+    const char *slash = strrchr(path, '/');
+    const char *name = slash != NULL ? slash + 1 : path;
+    char directory[PATH_MAX], resolved[PATH_MAX];
+    int parent, fd, error;
+
+    snprintf(directory, sizeof directory, "%.*s", (int)(name - path), path);
+    parent = path_open(directory, false, resolved);
+    if (parent < 0) {
+        errno = -parent;
+        return -1;
+    }
+    fd = openat(parent, name[0] != '\0' ? name : ".", flags | O_NOFOLLOW, mode);
+    error = errno;
+    close(parent);
+    errno = error;
+    return fd;
+}
+
 bool path_fail(struct failure *failure, const char *path, int rv)
 {
     if (rv == -EPERM && geteuid() == 0) {

@@ -17,6 +17,10 @@
  * with the links resolved that exist. */
 int path_open(const char *path, bool creates, char resolved[PATH_MAX]);
 
+/* As open(2), but reaches the directory with path_open(), and follows no link
+ * in the last name. */
+int path_open_file(const char *path, int flags, int mode);
+
 /* Records that path_open() has returned `rv`. Returns false. */
 bool path_fail(struct failure *failure, const char *path, int rv);
 

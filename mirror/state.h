@@ -53,6 +53,7 @@ struct mirror {
     int64_t run_mounts; /* The program has started with this hash; or 0. */
     bool remounted;     /* The hash has changed since. */
     bool marked;        /* The open tree has the mark of local_files.h. */
+    int registration;   /* This descriptor is from uploads.h; or -1. */
 
     /* mirror.c owns the remaining fields. */
     struct mirror_request request;

@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "base/err.h"
-#include "base/local_files.h"
 #include "base/new_file.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
@@ -24,6 +23,7 @@
 #include "vfs/file/image/image.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/rights.h"
+#include "vfs/shared/uploads.h"
 
 #define NAME_BYTES (2 * PATH_MAX + 128)
 /* The node ignores a file with this suffix. */
@@ -478,7 +478,7 @@ bool placement_unpark(struct placement *p)
 static bool park(const struct placement *p, const char *local,
                  const char *parked)
 {
-    return (p->is_directory && local_files_is_upload(local)) ||
+    return (p->is_directory && uploads_include(local)) ||
            !announce(system_is_dry_run() ? "Would copy" : "Copying", local,
                      parked) ||
            copy(local, parked);

@@ -118,9 +118,24 @@ static bool is_unhosted(const struct folder *f, const char *file)
            folder_queue_find(&f->unhosted, name) != NULL;
 }
 
-static bool examine(void *arg, const char *file)
+/* A scan leaves an upload alone, so a program's request stays one. */
+static void examine_later(struct folder *f, const char *file,
+                          enum folder_source source)
 {
-    struct folder *f = arg;
+    /* A file that has long been locked is unlikely to be released soon. */
+    uint64_t ms = f->busy.said ? SCAN_MS : LOOK_AGAIN_MS;
+
+    if (source == BY_PROGRAM) {
+        (void)folder_queue_add(&f->requests, file);
+        scan_soon(f, ms);
+    } else {
+        enqueue(f, file, ms);
+    }
+}
+
+static void examine_for(struct folder *f, const char *file,
+                        enum folder_source source)
+{
     const struct database *db = folder_database_of(f, file);
     char why[FOLDER_WHY_BYTES] = "";
     unsigned busy = f->busy.count;
@@ -128,14 +143,18 @@ static bool examine(void *arg, const char *file)
     if (db != NULL && copy_is_leaving(db)) {
         enqueue(f, file, SCAN_MS); /* Another file may be at its path. */
     } else if (db == NULL && may_be_database(f, file)) {
-        (void)folder_consider(f, file, BY_SCAN, why);
+        (void)folder_consider(f, file, source, why);
     } else if (db != NULL || !is_unhosted(f, file)) {
         folder_queue_remove(&f->skipped, folder_queue_find(&f->skipped, file));
     }
     if (f->busy.count > busy) {
-        /* A file that has long been locked is unlikely to be released soon. */
-        enqueue(f, file, f->busy.said ? SCAN_MS : LOOK_AGAIN_MS);
+        examine_later(f, file, source);
     }
+}
+
+static bool examine(void *arg, const char *file)
+{
+    examine_for(arg, file, BY_SCAN);
     return true;
 }
 
@@ -187,11 +206,26 @@ void folder_scan_now(struct node *n)
     }
 }
 
+static void examine_queue(struct folder *f, struct folder_queue *q,
+                          enum folder_source source)
+{
+    unsigned count = folder_queue_count(q);
+    char file[PATH_MAX];
+
+    if (count > FILES_AT_ONCE) {
+        scan_soon(f, 1);
+    }
+    for (unsigned i = 0; i < count && i < FILES_AT_ONCE; i++) {
+        struct queued_name *next = folder_queue_rotate(q);
+        snprintf(file, sizeof file, "%s", next->name);
+        folder_queue_remove(q, next);
+        examine_for(f, file, source);
+    }
+}
+
 static void on_scan(uv_timer_t *timer)
 {
     struct folder *f = timer->data;
-    unsigned count = folder_queue_count(&f->changed);
-    char file[PATH_MAX];
 
     if (f->node->stopping) {
         return;
@@ -201,15 +235,8 @@ static void on_scan(uv_timer_t *timer)
         folder_host_waiting(f, 4 * FILES_AT_ONCE);
     }
     f->busy.count = 0;
-    if (count > FILES_AT_ONCE) {
-        scan_soon(f, 1);
-    }
-    for (unsigned i = 0; i < count && i < FILES_AT_ONCE; i++) {
-        struct queued_name *next = folder_queue_rotate(&f->changed);
-        snprintf(file, sizeof file, "%s", next->name);
-        folder_queue_remove(&f->changed, next);
-        (void)examine(f, file);
-    }
+    examine_queue(f, &f->changed, BY_SCAN);
+    examine_queue(f, &f->requests, BY_PROGRAM);
 }
 
 static void on_events(uv_poll_t *poll, int status, int events)
@@ -350,7 +377,12 @@ static void on_request(void *arg, const char *file, int reply)
         location_directory_removed(f->node, file + 1);
         folder_news_answer(reply, "");
     } else {
+        unsigned busy = f->busy.count;
+
         folder_lookup_begin(f, file, reply);
+        if (f->busy.count > busy) {
+            examine_later(f, file, BY_PROGRAM);
+        }
     }
 }
 
@@ -579,6 +611,7 @@ static struct folder *folder_new(struct node *n)
                                    .arg = f};
     list_init(&f->lookups);
     folder_queue_init(&f->changed);
+    folder_queue_init(&f->requests);
     folder_queue_init(&f->skipped);
     folder_queue_init(&f->unhosted);
     uv_timer_init(n->loop, &f->scan_timer);
@@ -651,6 +684,7 @@ void folder_close(struct node *n)
     close_handle(f, (uv_handle_t *)&f->news.poll);
     folder_news_close(&f->news);
     folder_queue_close(&f->changed);
+    folder_queue_close(&f->requests);
     folder_queue_close(&f->skipped);
     folder_queue_close(&f->unhosted);
 }

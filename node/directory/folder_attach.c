@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "base/err.h"
-#include "base/local_files.h"
 #include "base/log.h"
 #include "node/catalog/allowed_file.h"
 #include "node/catalog/attach.h"
@@ -23,6 +22,7 @@
 #include "vfs/file/locked_files.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/managed.h"
+#include "vfs/shared/uploads.h"
 
 #define LOOK_US 1000u /* how long the loop waits for a locked file */
 #define SAY_US 10000000u
@@ -338,7 +338,7 @@ static bool is_left_to_mirror(const struct folder *f, const char *file)
     char path[FOLDER_PATH_BYTES];
 
     folder_path_of(f, file, path);
-    return local_files_is_upload(path) && managed_lacks_own_mark(path) != 0;
+    return uploads_include(path) && managed_lacks_own_mark(path) != 0;
 }
 
 int folder_consider(struct folder *f, const char *file,

@@ -32,6 +32,7 @@ struct folder {
     unsigned closing;             /* handles and walks that have yet to end */
     struct folder_queue changed;  /* files to examine soon */
     bool overflowed;              /* Some changes are not in that queue. */
+    struct folder_queue requests; /* locked files that programs asked for */
     struct folder_queue skipped;  /* files that are not replicated */
     struct folder_queue unhosted; /* hosting.c owns these database names. */
     bool released;                /* One of them may have a free path now. */

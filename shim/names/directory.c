@@ -14,7 +14,6 @@
 
 #include "base/err.h"
 #include "base/linux_calls.h"
-#include "base/local_files.h"
 #include "base/saved_file.h"
 #include "shim/names/internal.h"
 #include "shim/syscall/unlocked.h"
@@ -24,6 +23,7 @@
 #include "vfs/client/guest_sqlite.h"
 #include "vfs/shared/leftovers.h"
 #include "vfs/shared/managed.h"
+#include "vfs/shared/uploads.h"
 
 /* This is the hash of the directory that a database has left last. Other hosts
  * remove a directory only if it has had databases. */
@@ -199,7 +199,7 @@ static int find_import(const char *path, const char *unused)
     const char *name = strrchr(path, '/') + 1;
 
     if (name[0] == '.' || saved_file_matches(name) ||
-        managed_claim_find(path) == 0 || local_files_is_upload(path)) {
+        managed_claim_find(path) == 0 || uploads_include(path)) {
         return 0;
     }
     return is_directory(path) ? each_entry(path, unused, find_import) > 0
@@ -243,8 +243,7 @@ static int find_future_import(const char *path, const char *target)
 {
     const char *name = strrchr(target, '/') + 1;
 
-    if (name[0] == '.' || saved_file_matches(name) ||
-        local_files_is_upload(target)) {
+    if (name[0] == '.' || saved_file_matches(name) || uploads_include(target)) {
         return 0;
     }
     return is_directory(path)

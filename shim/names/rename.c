@@ -10,7 +10,6 @@
 #include "base/err.h"
 #include "base/limits.h"
 #include "base/linux_calls.h"
-#include "base/local_files.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
@@ -23,6 +22,7 @@
 #include "vfs/client/guest_sqlite.h"
 #include "vfs/shared/leftovers.h"
 #include "vfs/shared/managed.h"
+#include "vfs/shared/uploads.h"
 
 #define STAGED ".marmot-staged-" /* The node ignores such a file. */
 
@@ -412,7 +412,7 @@ static int rename_file(const char *from, const char *to, unsigned flags)
     int rv;
 
     if (!database && !local_has_node(to) &&
-        (managed_claim_find(to) == 0 || local_files_is_upload(to))) {
+        (managed_claim_find(to) == 0 || uploads_include(to))) {
         return NAMES_PASS;
     }
     rv = local_check_rename(from, to, flags);

@@ -11,12 +11,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/local_files.h"
 #include "shim/syscall/delivered.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/unlocked.h"
 #include "vfs/client/guest_private.h"
 #include "vfs/shared/managed.h"
+#include "vfs/shared/uploads.h"
 
 #define DESCRIPTORS_MAX (1 << 16)
 
@@ -46,7 +46,7 @@ __attribute__((noinline)) static void share(int fd)
     char path[PATH_MAX];
 
     if (files_path(fd, path) && managed_confirm_absence(path) > 0 &&
-        unlocked_is_sqlite(path) && !local_files_is_upload(path)) {
+        unlocked_is_sqlite(path) && !uploads_include(path)) {
         guest_private_share(path);
         delivered_record(path, DELIVERY_COPY);
         replace_latest(strdup(path));

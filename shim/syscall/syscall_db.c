@@ -33,6 +33,7 @@
 #include "shim/syscall/syscall_db_wait.h"
 #include "shim/syscall/unlocked.h"
 #include "vfs/capture/guest_resum.h"
+#include "vfs/client/guest_create.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/client/guest_fork.h"
@@ -170,6 +171,7 @@ static bool adopt(struct syscall_db *d)
     db->dev = d->db->dev;
     db->inode = d->db->inode;
     db->managed = d->db->managed;
+    db->was_upload = d->db->was_upload;
     d->db = db;
     d->shm.index = NULL;
     pthread_mutex_init(&d->mutex, NULL);
@@ -436,6 +438,11 @@ static int lock_main(struct syscall_db *d, int fd, const struct flock *l)
         }
     }
     if (!d->db->maybe_empty) {
+        if (d->db->was_upload && is(l, F_WRLCK, SYSCALL_RESERVED, 1) &&
+            enter(d, true)) {
+            guest_create_from_upload(d->db);
+            return leave(d, -EAGAIN);
+        }
         return l->l_type == F_WRLCK && syscall_db_managed(d, false)
                    ? -EAGAIN
                    : SYSCALL_PASS;

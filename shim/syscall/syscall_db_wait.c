@@ -87,7 +87,8 @@ int syscall_db_busy(void *door)
 
 bool syscall_db_checks_reads(const struct syscall_db *d)
 {
-    return d->db->read_setting.level != READ_LOCAL;
+    return d->db->read_setting.level != READ_LOCAL &&
+           !guest_db_is_upload(d->db);
 }
 
 /* After -EAGAIN, the busy handler would repeat the whole wait many times. */

@@ -8,6 +8,7 @@ import signal
 
 import marmot
 import singleton
+from methods import METHODS, session_with
 from mirrored_files import PROGRAM, FilesCase, start_node
 from small_disk import SmallDisk
 
@@ -65,10 +66,63 @@ class Files(FilesCase):
         self.assertNotIn("uploads", self.command("list", node=cluster[1]))
 
         marmot.cli(uploads / "moved", "INSERT INTO t VALUES(7)", timeout_ms=20000)
-        copy = app.directory(cluster[2]) / "moved"
-        self.assertBecomes(copy.with_name("moved-marmot").exists, True)
-        self.assertBecomes(lambda: marmot.cli(copy, "SELECT a FROM t").stdout, "7\n")
+        self.assertIsReplicated(app.directory(cluster[2]) / "moved")
         self.assertVerdict(cluster[2], "healthy")
+
+    def test_a_connection_that_could_write_changes_an_upload_only_if_it_does(self):
+        cluster = self.hosts()
+        app = self.running(cluster, directory="db/uploads")
+        sources = {}
+        for method in METHODS:
+            for journal in "delete", "wal":
+                name = f"{method}.{journal}"
+                sources[name] = cluster.folder / name
+                marmot.make_database(sources[name], "CREATE TABLE t(a)", journal)
+                path = shutil.copy(sources[name], app.directory())
+                env = {"MARMOT_READ": "now", "MARMOT_BEGIN": "reserve"}
+                with session_with(self, method, path, env) as reader:
+                    self.assertEqual(reader.value("SELECT count(*) FROM t"), 0)
+        self.assertNotIn("uploads", self.command("list", node=cluster[1]))
+        for name, source in sources.items():
+            copy = app.directory(cluster[2]) / name
+            self.assertBecomes(copy.exists, True)
+            self.assertEqual(copy.read_bytes(), source.read_bytes(), name)
+
+        for name in sources:
+            method, path = name.partition(".")[0], app.directory() / name
+            writer = session_with(self, method, path, busy_ms=20000)
+            writer.sql("SELECT * FROM t")
+            writer.sql("INSERT INTO t VALUES(7)")
+        for name in sources:
+            self.assertIsReplicated(app.directory(cluster[2]) / name)
+
+    def test_a_reserving_transaction_can_read_an_upload_and_then_write(self):
+        cluster = self.hosts()
+        app = self.running(cluster, directory="db/uploads")
+        marmot.make_database(cluster.folder / "x", "CREATE TABLE t(a)", "delete")
+        path = shutil.copy(cluster.folder / "x", app.directory())
+        env = {"MARMOT_BEGIN": "reserve"}
+        session_with(self, "shared", path, env, busy_ms=20000).script(
+            "BEGIN; SELECT * FROM t; INSERT INTO t VALUES(7); COMMIT"
+        )
+        self.assertIsReplicated(app.directory(cluster[2]) / "x")
+
+    def assertIsReplicated(self, copy):
+        self.assertBecomes(copy.with_name(f"{copy.name}-marmot").exists, True)
+        self.assertBecomes(lambda: marmot.cli(copy, "SELECT a FROM t").stdout, "7\n")
+
+    def test_a_directory_that_replaces_the_mirrored_one_keeps_its_sqlite_files(self):
+        cluster = self.hosts()
+        app = self.running(cluster, directory="db/uploads")
+        restored = cluster.folder / "restored"
+        marmot.make_database(restored / "d/x", "CREATE TABLE t(a)", journal="delete")
+        content = (restored / "d/x").read_bytes()
+        marmot.run(
+            ["mv", "-T", restored, app.directory()], env=marmot.environment(True)
+        ).check_returncode()
+        self.assertNotIn("uploads", self.command("list", node=cluster[1]))
+        self.assertArrives(app, cluster[2])
+        self.assertEqual((app.directory(cluster[2]) / "d/x").read_bytes(), content)
 
     def test_a_stop_stores_what_the_program_writes_while_it_exits(self):
         cluster = self.hosts()

@@ -85,6 +85,16 @@ int guest_create_read(struct guest_db *db)
     return SQLITE_OK;
 }
 
+void guest_create_from_upload(struct guest_db *db)
+{
+    int err =
+        guest_db_is_upload(db) ? guest_folder_remind(&db->client, db->path) : 0;
+
+    if (err != 0) {
+        guest_db_refused(db, "the write lock was refused", err);
+    }
+}
+
 /* The file has content and is in rollback mode. The node is about to switch it
  * to WAL mode, unless the node refuses the file. */
 static int lock_existing(struct guest_db *db)

@@ -27,4 +27,7 @@ void guest_create_unlock(struct guest_db *db);
 void guest_create_reread(struct guest_db *db, uint8_t *bytes, size_t len,
                          int64_t offset);
 
+/* If `db` is an upload, asks the node to replicate it, and logs a failure. */
+void guest_create_from_upload(struct guest_db *db);
+
 #endif

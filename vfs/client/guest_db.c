@@ -80,7 +80,7 @@ void guest_db_end_session(struct guest_db *db)
 
 void guest_db_free(struct guest_db *db)
 {
-    if (db->managed) {
+    if (db->managed && !guest_db_is_upload(db)) {
         guest_private_admit_node(
             db->path); /* the program may have used chmod */
     }

@@ -53,6 +53,7 @@ struct guest_db {
     struct log_once fork_log;
     bool reads_by_offset; /* or by the place that a child shares with it */
     bool managed;
+    bool was_upload;  /* It was opened without a request to the node. */
     bool compiled_in; /* Only the system calls of its SQLite are seen. */
     bool maybe_empty; /* it was, when last looked at */
     uint64_t dev, inode;
@@ -102,11 +103,19 @@ bool guest_db_look(struct guest_db *db);
  * false, with the reason in db->refusal, if that could not be checked. */
 bool guest_db_is_classified(struct guest_db *db);
 
+/* Returns true for an upload (vfs/shared/uploads.h) that is still no database.
+ * It counts as managed, so a write waits for the node, but a read does not. */
+static inline bool guest_db_is_upload(const struct guest_db *db)
+{
+    return db->was_upload && !guest_path_managed(db->marker);
+}
+
 /* Returns true if MARMOT_READ applies. A node may have taken the database over
  * since the last read. */
 static inline bool guest_db_checks_reads(struct guest_db *db)
 {
-    return db->read_setting.level != READ_LOCAL && guest_db_look(db);
+    return db->read_setting.level != READ_LOCAL && guest_db_look(db) &&
+           !guest_db_is_upload(db);
 }
 
 /* Is this a child of the process that opened the database, and must it leave it

@@ -61,6 +61,10 @@ static int lock_shared(struct guest_db *db)
     if (rc != SQLITE_OK) {
         return rc;
     }
+    /* The node cannot switch a file to WAL mode during a transaction. */
+    if (db->was_upload && guest_reserve_is_wanted(db)) {
+        guest_create_from_upload(db);
+    }
     if (guest_db_checks_reads(db) && guest_fresh_await_file(db) != 0) {
         return SQLITE_LOCKED;
     }

@@ -16,11 +16,13 @@
 
 #include "base/err.h"
 #include "base/fd_passing.h"
+#include "base/sidecar.h"
 #include "vfs/client/guest_private.h"
 #include "vfs/client/guest_talk.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
 #include "vfs/shared/slot_word.h"
+#include "vfs/shared/uploads.h"
 
 #define WAIT_MS 2000
 
@@ -214,6 +216,17 @@ int guest_folder_remind(struct guest_client *c, const char *path)
     return rv;
 }
 
+/* A journal shows that a program has already written through SQLite. */
+static bool is_unwritten_upload(const char *path)
+{
+    char journal[PATH_MAX + 16];
+    struct stat st;
+
+    sidecar_path(journal, sizeof journal, path, SIDECAR_JOURNAL);
+    return stat(path, &st) == 0 && st.st_size > 0 && uploads_include(path) &&
+           managed_lacks_own_mark(path) != 0 && access(journal, F_OK) != 0;
+}
+
 int guest_folder_open(struct guest_db *db, bool creates)
 {
     struct request r = {WAIT_MS, db->refusal, sizeof db->refusal, false};
@@ -227,7 +240,8 @@ int guest_folder_open(struct guest_db *db, bool creates)
         return 0;
     }
     db->managed = true;
-    rv = creates || access(db->path, F_OK) == 0
+    db->was_upload = is_unwritten_upload(db->path);
+    rv = !db->was_upload && (creates || access(db->path, F_OK) == 0)
              ? tell_claimed(db->path, dir_len, &r)
              : 0;
     db->client.directory_timed_out = r.timed_out;

@@ -31,7 +31,8 @@ int guest_folder_remind(struct guest_client *c, const char *path);
 
 /* Call when a program opens `db`, which has no socket, for writing; `creates`
  * is true if it may create the file. Updates db->managed, and returns as
- * guest_folder_tell, with the reason in db->refusal. */
+ * guest_folder_tell, with the reason in db->refusal. For an upload, the request
+ * is left to the first write. */
 int guest_folder_open(struct guest_db *db, bool creates);
 
 /* Reports that this program has removed a claimed subdirectory. */

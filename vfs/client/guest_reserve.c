@@ -175,6 +175,12 @@ static sqlite3_stmt *first_query(sqlite3 *connection)
     return s != NULL && sqlite3_stmt_readonly(s) ? s : NULL;
 }
 
+bool guest_reserve_is_wanted(const struct guest_db *db)
+{
+    return db->reserve.enabled && may_write(db) &&
+           first_query(*db->client.user) != NULL;
+}
+
 void guest_reserve_before_read(struct guest_db *db)
 {
     struct guest_reserve *r = &db->reserve;

@@ -28,6 +28,9 @@ struct guest_reserve {
     const void *thread;
 };
 
+/* Returns true if the read that is beginning would ask for a reservation. */
+bool guest_reserve_is_wanted(const struct guest_db *db);
+
 /* Call it before SQLite gets a read lock. It may wait for a reservation. */
 void guest_reserve_before_read(struct guest_db *db);
 

@@ -63,6 +63,19 @@ static void a_change_reaches_every_hard_link(void **state)
     sh(SAME "a b && test ! -e a" SAVED);
 }
 
+/* The number of entries is forged, because creating them would take long. */
+static void a_stop_finds_a_change_through_an_outside_link(void **state)
+{
+    (void)state;
+    start(a);
+    change("echo 1 >a/x");
+    run_sql("app.db.files", "UPDATE commits SET entries = 499000");
+    change("ln a/x outside && echo 2 >>outside && rm outside");
+    stop(a);
+    start(b);
+    sh(SAME "a b && grep -q 2 b/x");
+}
+
 /* Lets the hosts take turns, each with its own /etc/passwd. */
 static void pass_with_users(const char *on_a, const char *on_b)
 {
@@ -128,6 +141,8 @@ static void a_directory_that_cannot_be_changed_is_copied_again(void **state)
     stop(a);
     start(b);
     sh(SAME "-x '.marmot-saved-*' a b && test -e b/.marmot-saved-*/e/y");
+    says(b->report.saved, "b" SAVED " has files");
+    sh("test -e b" SAVED "/marmot-saved-*/e/y");
 }
 
 static void a_standby_reports_a_missing_access_control_list(void **state)
@@ -174,6 +189,53 @@ static void root_follows_only_links_that_root_has_placed(void **state)
     sh("test $(ls other) = own");
 }
 
+static sqlite3_vfs *unix_vfs, moving_vfs;
+
+static void replace_directory_with_link(void)
+{
+    sh("test -L db || { mv db db.old && ln -s other db; }");
+}
+
+static int move_then_resolve(sqlite3_vfs *vfs, const char *name, int size,
+                             char *out)
+{
+    replace_directory_with_link();
+    return unix_vfs->xFullPathname(vfs, name, size, out);
+}
+
+static int move_then_open(sqlite3_vfs *vfs, const char *name,
+                          sqlite3_file *file, int flags, int *out_flags)
+{
+    replace_directory_with_link();
+    return unix_vfs->xOpen(vfs, name, file, flags, out_flags);
+}
+
+/* The VFS changes the path after the mirror has checked it. */
+static void root_opens_no_database_through_a_late_link(void **state)
+{
+    (void)state;
+    need_root();
+    sh("mkdir db other && chown 64990 .");
+    snprintf(a->options.files_db, PATH_MAX, "%s/db/app.db.files", folder);
+    a->options.vfs = "moving";
+    unix_vfs = sqlite3_vfs_find("unix");
+    for (int resolved = 0; resolved <= 1; resolved++) {
+        moving_vfs = *unix_vfs;
+        moving_vfs.zName = a->options.vfs;
+        if (resolved) {
+            moving_vfs.xOpen = move_then_open;
+        } else {
+            moving_vfs.xFullPathname = move_then_resolve;
+        }
+        sqlite3_vfs_register(&moving_vfs, 0);
+        boot(a);
+        step(a);
+        halt(a);
+        sqlite3_vfs_unregister(&moving_vfs);
+        sh("test -L db -a ! -e other/app.db.files && rm db && mv db.old db");
+    }
+}
+
 static void an_unmount_deletes_nothing_and_makes_the_host_unfit(void **state)
 {
     (void)state;
@@ -212,6 +274,29 @@ static void a_restarted_mirror_notices_an_unmount(void **state)
     sh("test -e b/x");
 }
 
+static void a_mount_that_is_missing_at_the_start_is_reported(void **state)
+{
+    (void)state;
+    need_root();
+    sh("mkdir disk && mount --bind disk b");
+    start(a);
+    change("echo 1 >a/x");
+    halt(b);
+    sh("umount b");
+    boot(b);
+    pass(4000);
+    assert_false(b->report.ready);
+    says(b->report.failed, "is not mounted. Mount it");
+    change("test -z $(ls -A b) && mount --bind disk b");
+    assert_true(b->report.ready);
+    halt(b);
+    sh("umount b");
+    boot(b);
+    change("mkdir b/.marmot-files");
+    assert_true(b->report.ready);
+    sh(SAME "a b");
+}
+
 static void a_second_mount_of_the_same_disk_works(void **state)
 {
     (void)state;
@@ -247,14 +332,17 @@ int main(void)
             an_ordinary_user_gets_groups_and_read_only_directories,
             set_up_ordinary, tear_down),
         TEST(a_change_reaches_every_hard_link),
+        TEST(a_stop_finds_a_change_through_an_outside_link),
         TEST(owners_are_matched_by_name),
         TEST(a_standby_reports_an_owner_that_it_cannot_give),
         TEST(a_directory_that_cannot_be_changed_is_copied_again),
         TEST(a_standby_reports_a_missing_access_control_list),
         TEST(root_sets_no_set_id_bit_on_a_file),
         TEST(root_follows_only_links_that_root_has_placed),
+        TEST(root_opens_no_database_through_a_late_link),
         TEST(an_unmount_deletes_nothing_and_makes_the_host_unfit),
         TEST(a_restarted_mirror_notices_an_unmount),
+        TEST(a_mount_that_is_missing_at_the_start_is_reported),
         TEST(a_second_mount_of_the_same_disk_works),
         TEST(another_file_system_is_reported_with_its_remedy),
     };
