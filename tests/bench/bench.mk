@@ -43,7 +43,8 @@ $(BUILD)/bench/before-$(BEFORE)/build/marmot:
 	mkdir -p $(@D)
 	git archive $(BEFORE) | tar -x -C $(@D)/..
 	[ ! -e $(BUILD)/raft/libraft.a ] || cp -a $(BUILD)/raft $(@D)
-	MAKEFLAGS= make -s -j"$$(nproc)" -C $(@D)/.. BUILD=build build/libmarmot-preload.so build/marmot
+	MAKEFLAGS= make -s -j"$$(nproc)" -C $(@D)/.. BUILD=build \
+	    build/libmarmot.so build/libmarmot-preload.so build/marmot
 
 # TARGETS has the arguments of tests/bench/applications/targets.py.
 bench-targets: all $(addprefix $(BUILD)/bench/,marmot-bench relay before-$(BEFORE)/build/marmot)

@@ -7,7 +7,8 @@ fetch      A fourth voter joins and fetches a large database, while a program
 singleton  The host of a singleton vanishes without closing its connections.
            The result is the time until the next instance has committed.
 
-The nodes have default settings, and their files are in $TMPDIR. MARMOT_BUILD
+The nodes have the settings of `marmot init`, but `singleton` has no TLS, because
+its proxy must read the handshake. The files are in $TMPDIR. MARMOT_BUILD
 selects another build. scripts/bench measures a killed leader, as workload F.
 """
 
@@ -109,7 +110,8 @@ def has_committed(node, generation):
 
 def lose_host(stack, delay):
     """The lost host also leads the shard, as a host that writes normally does."""
-    cluster = stack.enter_context(contextlib.closing(use_guide_settings(marmot.Cluster(3))))
+    cluster = marmot.Cluster(3, flags=["-read-your-writes", "serving"])
+    stack.callback(cluster.close)
     network = stack.enter_context(contextlib.closing(Network(cluster.nodes)))
     active, standby = cluster[1], cluster[2]
     marmot.make_database(active.path(), TABLE)
