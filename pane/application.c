@@ -12,7 +12,7 @@ static void count(void *arg, const struct pane_application *a)
 {
     struct tally *t = arg;
 
-    t->all += !a->is_elsewhere;
+    t->all += !a->is_elsewhere || a->awaits_connect;
     t->serving += a->takes_requests;
     t->standbys += a->state == APPLICATION_STANDBY;
 }

@@ -15,10 +15,12 @@ struct pane_application {
     const char *database;
     enum application_state state;
     bool takes_requests;
-    /* Only other hosts have it. Then only `name` and `units` are valid. */
+    /* Only other hosts have it. Then only `name` and the next fields up to
+     * `units` are valid. */
     bool is_elsewhere;
-    uint32_t units;    /* This is the digest of the names of its units. */
-    unsigned n_others; /* Each other member has an entry. */
+    bool awaits_connect; /* Nothing has been connected on this host. */
+    uint32_t units;      /* This is the digest of the names of its units. */
+    unsigned n_others;   /* Each other member has an entry. */
     struct pane_application_host {
         uint64_t node;
         char label[NODE_LABEL_BYTES];
@@ -26,8 +28,8 @@ struct pane_application {
     } others[NODES_MAX];
 };
 
-/* Returns the status word of /health if this host has applications and none of
- * them takes requests, and otherwise NULL. */
+/* Returns the status word of /health if this host has or awaits applications
+ * and none of them takes requests, and otherwise NULL. */
 const char *applications_refusal(const struct pane_source *s);
 
 /* These return the arrays `applications` and `applications_elsewhere` of

@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "node/core/applications.h"
+#include "node/core/catalog.h"
 #include "node/core/members.h"
+#include "node/directory/unconnected.h"
 #include "pane/application.h"
 #include "pane/conditions.h"
 #include "wire/maintenance.h"
@@ -38,6 +40,18 @@ static void describe_others(const struct node *n, const struct role *r,
     }
 }
 
+/* A service that version 1.0.0 has connected has no companion, but it has a
+ * database outside -unconnected-dir. */
+static bool awaits_connect(struct node *n)
+{
+    for_each_active (db, n) {
+        if (unconnected_may_be_in_use(n, db)) {
+            return false;
+        }
+    }
+    return n->options->unconnected_dir[0] != '\0';
+}
+
 void application_list(struct node *n,
                       void (*each)(void *arg, const struct pane_application *a),
                       void *arg)
@@ -53,9 +67,11 @@ void application_list(struct node *n,
             describe_others(n, r, &a);
             each(arg, &a);
         } else if ((report = role_any_companion(n, r)) != NULL) {
-            each(arg, &(struct pane_application){.name = report->name,
-                                                 .is_elsewhere = true,
-                                                 .units = report->units});
+            each(arg,
+                 &(struct pane_application){.name = report->name,
+                                            .is_elsewhere = true,
+                                            .awaits_connect = awaits_connect(n),
+                                            .units = report->units});
         }
     }
     applications_each_silent(n, list_silent, &(struct listing){each, arg});

@@ -349,6 +349,21 @@ class Health(Companions):
         third.start()
         self.assertCondition(cluster[3], "application-differs", "on node 1")
 
+    def test_a_host_that_was_never_connected_takes_no_requests(self):
+        """Node 2 has a database at an application's path, as after connect of 1.0.0."""
+        cluster = self.cluster(3, start=False)
+        marmot.make_database(cluster[1].path(), ROWS)
+        for node in cluster.nodes:
+            parked = node.folder if node is cluster[3] else node.folder / "parked"
+            (node.folder / "marmot.conf").write_text(f"unconnected-dir {parked}\n")
+        start_nodes(cluster)
+        self.assertBecomes(lambda: health(cluster[3]), (200, "healthy"))
+        self.application(cluster[1], singletons=()).start()
+        self.assertBecomes(lambda: health(cluster[3])[0], 503)
+        self.assertEqual(health(cluster[3], "?check=node")[0], 200)
+        self.assertBecomes(lambda: len(pane.status(cluster[2])["applications_elsewhere"]), 1)
+        self.assertEqual(health(cluster[2])[0], 200)
+
     def test_another_check_or_another_name_for_the_same_units_is_reported(self):
         cluster = self.nodes(3, databases=("main", "other"))
         first, second, third = (self.application(n, singletons=()) for n in cluster.nodes)
