@@ -16,6 +16,9 @@
 /* An attempt that got no connection is cheap, and the program may be starting.
  */
 #define AFTER_REFUSAL_US 100000u
+/* Podman holds a port before it forwards it, and never answers a connection
+ * from that time. The first one is therefore repeated after this long. */
+#define FIRST_CONNECTION_US 1000000u
 #define STATUS_FAILED_MIN 400
 #define DRAIN_BYTES 65536
 
@@ -179,6 +182,7 @@ void check_step(struct check *c, uint64_t now_us)
         if (now_us < c->next_us) {
             return;
         }
+        c->was_refused = c->phase == CHECK_CONNECTING && c->result.failures > 0;
         c->phase = CHECK_CONNECTING;
         c->began_us = now_us;
         c->tried_both = false;
@@ -189,7 +193,11 @@ void check_step(struct check *c, uint64_t now_us)
     } else {
         step_reading(c, now_us);
     }
-    if (c->fd >= 0 && now_us - c->began_us >= TIMEOUT_S * UINT64_C(1000000)) {
+    if (c->fd >= 0 && c->was_refused && c->phase == CHECK_READING &&
+        now_us - c->began_us >= FIRST_CONNECTION_US) {
+        disconnect(c);
+    } else if (c->fd >= 0 &&
+               now_us - c->began_us >= TIMEOUT_S * UINT64_C(1000000)) {
         snprintf(why, sizeof why, "there was no answer within %u s", TIMEOUT_S);
         abandon(c, why, now_us);
     }

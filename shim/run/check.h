@@ -20,6 +20,7 @@ struct check {
     enum { CHECK_CONNECTING, CHECK_READING, CHECK_DRAINING } phase;
     bool tries_ipv6;   /* A program may listen on either loopback address. */
     bool tried_both;   /* The attempt has come to its second address. */
+    bool was_refused;  /* The previous attempt got no connection. */
     uint64_t began_us; /* The last attempt began at this time. */
     uint64_t next_us;
     char answer[sizeof "HTTP/1.1 200"];
