@@ -69,13 +69,14 @@ static void remember(struct owners *o, const struct owner *owner)
 }
 
 static int64_t encode(struct owners *o, struct files_db *db, bool is_group,
-                      int64_t local)
+                      bool has_names, int64_t local)
 {
     struct owner owner = {is_group, local, NO_NUMBER};
     char name[NAME_BYTES] = "";
 
     if (!recall(o, &owner)) {
-        if (!look_up(is_group, name, &local) && local == own_number(is_group)) {
+        if (has_names && !look_up(is_group, name, &local) &&
+            local == own_number(is_group)) {
             memcpy(name, OWN, sizeof OWN);
         }
         owner.stored = local | files_db_add_name(db, name) << 32;
@@ -84,10 +85,14 @@ static int64_t encode(struct owners *o, struct files_db *db, bool is_group,
     return owner.stored;
 }
 
-void owners_encode(struct owners *o, struct files_db *db, struct file_entry *e)
+void owners_encode(struct owners *o, struct files_db *db, const char *root,
+                   struct file_entry *e)
 {
-    e->uid = encode(o, db, false, e->uid);
-    e->gid = encode(o, db, true, e->gid);
+    bool has_names =
+        strncmp(root, OWNERS_VOLUMES "/", strlen(OWNERS_VOLUMES "/")) != 0;
+
+    e->uid = encode(o, db, false, has_names, e->uid);
+    e->gid = encode(o, db, true, has_names, e->gid);
 }
 
 static enum owners_match decode(struct owners *o, struct files_db *db,

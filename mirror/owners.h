@@ -10,6 +10,9 @@
 #include "mirror/files_db.h"
 
 #define OWNERS_CACHED 16
+/* marmot connect mounts the volumes of containers below this directory. Their
+ * users are those of the image, so this host's names do not apply. */
+#define OWNERS_VOLUMES "/var/lib/marmot.volumes"
 
 /* The recent translations. Zero it for each transaction. */
 struct owners {
@@ -27,8 +30,9 @@ enum owners_match {
 };
 
 /* Replaces this host's numbers in `e` with the form in which they are stored.
- * It needs a write transaction. */
-void owners_encode(struct owners *o, struct files_db *db, struct file_entry *e);
+ * `root` is the mirrored directory. It needs a write transaction. */
+void owners_encode(struct owners *o, struct files_db *db, const char *root,
+                   struct file_entry *e);
 
 /* Replaces the stored form in `e` with this host's numbers. */
 enum owners_match owners_decode(struct owners *o, struct files_db *db,

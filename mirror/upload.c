@@ -99,7 +99,7 @@ static void make_entry(struct mirror *m, const struct tree_file *f,
                        struct file_entry *e)
 {
     file_entry_init(e, f->path, &f->st);
-    owners_encode(&m->owners, &m->db, e);
+    owners_encode(&m->owners, &m->db, m->root->path, e);
     e->mode |= tree_has_acl(&m->tree, f->path) ? ENTRY_HAS_ACL : 0;
 }
 
