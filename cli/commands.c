@@ -53,7 +53,9 @@ const struct command commands[] = {
     {"connect", "UNIT... [NAME=]PATH...",
      "replicate the databases of an application's systemd units",
      "Run it as root on every host. UNIT is a service, timer or socket, and "
-     "PATH is a database or a directory of databases. The command stops the "
+     "PATH is a database or a directory of databases. For a Compose service or "
+     "a Quadlet unit, give the paths inside the container. The command stops "
+     "the "
      "units, imports the databases or takes the cluster's, makes a test commit "
      "as each service, and starts the application. Repeat it with other "
      "arguments to change the application.",

@@ -150,11 +150,12 @@ static bool writes_archive(const struct host_node *n, const struct call *c)
 /* Root can mean any node. */
 static bool runs_as_caller(const struct host_node *n, const struct call *c)
 {
-    char name[PATH_MAX];
+    char name[PATH_MAX] = "";
     const struct passwd *user = host_node_user(n, name) ? getpwnam(name) : NULL;
+    uid_t uid = user != NULL ? user->pw_uid : (uid_t)strtoul(name, NULL, 10);
 
     (void)c;
-    return user != NULL && user->pw_uid == geteuid() && user->pw_uid != 0;
+    return uid == geteuid() && uid != 0;
 }
 
 /* A unit with marmot run -singleton NAME must still start after its host has

@@ -1,13 +1,16 @@
 /* marmot-run: `marmot run` as a small static program, for application images.
  */
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/flags.h"
+#include "base/unit_lock.h"
 #include "cli/library.h"
 #include "mirror/options.h"
 #include "mirror/process.h"
 #include "shim/run/run.h"
+#include "vfs/client/guest_singleton.h"
 
 #define GRACE_S 30
 #define GRACE_S_MAX 86400
@@ -25,6 +28,23 @@ static int usage(const char *why)
     return 2;
 }
 
+static bool follow_unit(void)
+{
+    int rv = unit_lock_follow(SINGLETON_VARIABLE);
+
+    if (rv == -ESRCH) {
+        fputs(
+            "marmot-run: this service is not started, because this host is a "
+            "standby, or its unit is stopped. See marmot status. To run a tool "
+            "here, use marmot exec\n",
+            stderr);
+    } else if (rv != 0) {
+        fprintf(stderr, "marmot-run: cannot use " UNIT_LOCK_VARIABLE ": %s\n",
+                strerror(-rv));
+    }
+    return rv == 0;
+}
+
 static int start(struct singleton_options options,
                  const struct mirror_flags *files, char **program)
 {
@@ -34,6 +54,9 @@ static int start(struct singleton_options options,
 
     if (!mirror_options_parse(&mirror, options.database, files, &failure)) {
         return usage(failure.why);
+    }
+    if (!follow_unit()) {
+        return 1;
     }
     if (library_preload() != 0) {
         perror("marmot-run: cannot set LD_PRELOAD");

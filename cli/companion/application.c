@@ -160,6 +160,9 @@ static bool take_line(struct application *a, const char *key, char *value)
         a->groups[a->n_groups++] = value;
     } else if (strcmp(key, "path") == 0 && a->n_paths < APPLICATION_PATHS_MAX) {
         a->paths[a->n_paths++] = value;
+    } else if (strcmp(key, "container-file") == 0 &&
+               a->n_container_files < APPLICATION_PATHS_MAX) {
+        a->container_files[a->n_container_files++] = value;
     } else if (strcmp(key, "timeout") == 0 &&
                flags_number(value, 1, TIMEOUT_S_MAX, &seconds)) {
         a->timeout_s = (unsigned)seconds;
@@ -250,6 +253,9 @@ void application_print(const struct application *a, FILE *out)
     }
     for (unsigned i = 0; i < a->n_paths; i++) {
         print_line(out, "path", a->paths[i]);
+    }
+    for (unsigned i = 0; i < a->n_container_files; i++) {
+        print_line(out, "container-file", a->container_files[i]);
     }
     print_line(out, "role", a->role);
     print_line(out, "user", a->user);

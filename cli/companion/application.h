@@ -51,7 +51,9 @@ struct application {
     struct mirror_flags files;
     struct application_unit units[APPLICATION_UNITS_MAX];
     const char *paths[APPLICATION_PATHS_MAX]; /* Only connect uses these. */
-    unsigned n_groups, n_units, n_paths;
+    /* connect has written these files for the application's containers. */
+    const char *container_files[APPLICATION_PATHS_MAX];
+    unsigned n_groups, n_units, n_paths, n_container_files;
     char *text; /* After application_read(), it owns the texts. */
 };
 

@@ -18,6 +18,7 @@
 #include "base/forward_ports.h"
 #include "base/local_files.h"
 #include "cli/internal.h"
+#include "cli/setup/compose.h"
 #include "cli/setup/edits.h"
 #include "cli/setup/install.h"
 #include "cli/setup/interruption.h"
@@ -25,6 +26,7 @@
 #include "cli/setup/proof.h"
 #include "cli/setup/setup.h"
 #include "cli/setup/unit.h"
+#include "cli/setup/volumes.h"
 
 #define LIST_FILES_MS 5000u
 #define STEP_US 100000u
@@ -61,6 +63,18 @@ static void list_units(struct connect *k)
 
 /* ---- the steps ----------------------------------------------------------- */
 
+/* Runs docker compose with `words` for each Compose service. */
+static bool tell_compose(const struct plan *p, bool is_connected,
+                         const char *words)
+{
+    bool done = true;
+
+    for (const struct container *c = p->containers; done && c; c = c->next) {
+        done = c->project == NULL || compose_command(c, is_connected, words);
+    }
+    return done;
+}
+
 static bool stop_application(struct connect *k)
 {
     struct list stopping = k->affected;
@@ -69,7 +83,15 @@ static bool stop_application(struct connect *k)
         list_add(&stopping, node_service_node()->unit);
     }
     return interruption_note(&k->interruption, &stopping) &&
-           interruption_stop(&k->affected);
+           interruption_stop(&k->affected) &&
+           tell_compose(&k->plan, false, "stop");
+}
+
+/* On a standby, Docker would start the old container after a reboot. */
+static bool write_files(const struct connect *k)
+{
+    return edits_apply(&k->edits) &&
+           tell_compose(&k->plan, true, "up --no-start --no-deps");
 }
 
 static bool prove(const struct plan *p)
@@ -156,6 +178,7 @@ static void print_journals(const struct plan *p)
     for (unsigned i = 0; i < p->service_count; i++) {
         node_service_print_journal(p->services[i].name);
     }
+    (void)tell_compose(p, true, "logs --tail=12");
 }
 
 static bool start_application(struct connect *k)
@@ -180,8 +203,7 @@ static bool change(struct connect *k)
     return stop_application(k) && hosting_release(&p->hosting) &&
            mirrored_request(&p->mirrored, &p->user, true) &&
            interruption_exempt(&k->interruption, &k->omitted) &&
-           edits_apply(&k->edits) &&
-           hosting_host(&p->hosting, &p->services[0].user) &&
+           write_files(k) && hosting_host(&p->hosting, &p->services[0].user) &&
            node_service_start() && node_service_wait_current() && prove(p) &&
            start_application(k) &&
            interruption_end(&k->interruption, &k->omitted);
@@ -200,6 +222,18 @@ static void retire_new_role(const struct connect *k)
     }
 }
 
+static bool restart_containers(const struct plan *p)
+{
+    bool done = true;
+
+    for (const struct container *c = p->containers; c != NULL; c = c->next) {
+        if (c->runs_alone && !compose_command(c, false, "up -d --no-deps")) {
+            done = false;
+        }
+    }
+    return done;
+}
+
 /* The units start even if a step fails, because their drop-ins are reverted
  * only after the files have become ordinary again. */
 static bool undo(struct connect *k)
@@ -213,7 +247,7 @@ static bool undo(struct connect *k)
     retire_new_role(k);
     (void)mirrored_request(&p->mirrored, &p->user, false);
     undone = undone && hosting_undo(&p->hosting) && edits_revert(&k->edits);
-    undone = node_service_start() && undone;
+    undone = node_service_start() && undone && restart_containers(p);
     return interruption_end(&k->interruption, &(struct list){0}) && undone;
 }
 
@@ -374,14 +408,10 @@ static void report(const struct connect *k)
     report_differences();
 }
 
-bool setup_connect(const struct call *c)
+static bool connect_units(struct connect *k)
 {
-    struct connect *k = kept_alloc(sizeof *k);
     bool done;
 
-    if (!plan_units(&k->plan, c)) {
-        return false;
-    }
     interruption_init(&k->interruption, k->plan.application.name);
     if (!plan_complete(&k->plan) || !edits_init(&k->edits, &k->plan)) {
         (void)interruption_end(&k->interruption, &(struct list){0});
@@ -397,5 +427,22 @@ bool setup_connect(const struct call *c)
     } else {
         report_failure(k, undo(k));
     }
+    return done;
+}
+
+bool setup_connect(const struct call *c)
+{
+    struct connect *k = kept_alloc(sizeof *k);
+    bool done;
+
+    if (!plan_units(&k->plan, c)) {
+        return false;
+    }
+    if (system_is_dry_run() && k->plan.containers != NULL) {
+        plan_preview_containers(&k->plan);
+        return true;
+    }
+    done = connect_units(k);
+    volumes_prune();
     return done;
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cli/setup/app_path.h"
+#include "cli/setup/drop_in.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/settings.h"
 #include "cli/setup/unit.h"
@@ -166,6 +167,11 @@ struct list connected_files(const struct connected *c)
 
     for (unsigned i = 0; i < c->units.count; i++) {
         list_add(&files, kept_format(UNIT_DROP_IN_FORMAT, c->units.items[i]));
+    }
+    for (unsigned i = 0; i < c->description.n_container_files; i++) {
+        if (drop_in_has_mark(c->description.container_files[i])) {
+            list_add(&files, c->description.container_files[i]);
+        }
     }
     if (connected_has_companion(c)) {
         list_add(&files,

@@ -40,7 +40,7 @@ const char *connected_node_drop_in(const char *name);
 /* Returns the units, after the companion if there is one. */
 struct list connected_all_units(const struct connected *c);
 
-/* Returns all files in /etc that belong to the application. If they are removed
+/* Returns all files that belong to the application. If they are removed
  * in this order, the application is listed until the last one is gone. */
 struct list connected_files(const struct connected *c);
 

@@ -3,13 +3,16 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "cli/setup/compose.h"
 #include "cli/setup/edits.h"
 #include "cli/setup/interruption.h"
 #include "cli/setup/members.h"
 #include "cli/setup/node_service.h"
+#include "cli/setup/quadlet.h"
 #include "cli/setup/settings.h"
 #include "cli/setup/setup.h"
 #include "cli/setup/unit.h"
+#include "cli/setup/volumes.h"
 
 /* Version 1.0.0 does not record the timers and sockets of a service. */
 static struct list units_of(const struct connected *c)
@@ -68,14 +71,41 @@ static void warn_of_users(const struct connected *c, struct app_path path)
     }
 }
 
+/* systemctl cannot disable a unit of Quadlet. */
+static void report_units(const struct connected *c)
+{
+    struct list others = {0};
+
+    for (unsigned i = 0; i < c->units.count; i++) {
+        const char *unit = c->units.items[i];
+
+        if (quadlet_is_unit(unit)) {
+            printf(
+                "%s is disconnected and stopped. It starts at boot unless you "
+                "remove [Install] from its .container file.\n",
+                unit);
+        } else if (compose_is_unit(unit)) {
+            printf(
+                "%s is removed, and its container is stopped. docker compose "
+                "up recreates it without Marmot.\n",
+                unit);
+        } else {
+            list_add(&others, unit);
+        }
+    }
+    if (others.count > 0) {
+        printf("%s %s disconnected, stopped and disabled.\n",
+               list_join(&others, ", "), others.count == 1 ? "is" : "are");
+    }
+}
+
 /* `settings` is the configuration afterwards, or NULL if no node is left. */
 static void report(const struct connected *c, const char *settings)
 {
     if (system_is_dry_run()) {
         return;
     }
-    printf("%s %s disconnected, stopped and disabled.\n",
-           list_join(&c->units, ", "), c->units.count == 1 ? "is" : "are");
+    report_units(c);
     for (unsigned i = 0; i < c->paths.count; i++) {
         struct app_path path = app_path_parse(c->paths.items[i]);
 
@@ -166,6 +196,7 @@ bool setup_disconnect(const struct call *call)
         !system_reload_units(node_service_node()->unit)) {
         return false;
     }
+    volumes_prune();
     report(c, kept(node_service_settings()));
     return true;
 }
@@ -194,5 +225,6 @@ bool disconnect_forget_all(void)
         }
         report(c, NULL);
     }
+    volumes_prune();
     return true;
 }

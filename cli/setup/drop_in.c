@@ -7,6 +7,7 @@
 #include "base/out_of_memory.h"
 #include "cli/library.h"
 #include "cli/program_environment.h"
+#include "cli/setup/system.h"
 
 #define BLANKS " \t\r"
 #define BASIS_KEY "X-MarmotBasis="
@@ -287,4 +288,18 @@ char *drop_in_quote(const char *word, bool in_command)
     }
     *end = '"';
     return text;
+}
+
+bool drop_in_is_verbatim(const char *path)
+{
+    return strpbrk(path, "%\\\n") == NULL;
+}
+
+bool drop_in_has_mark(const char *path)
+{
+    char *text = system_read_text(path);
+    bool has_mark = text != NULL && strstr(text, DROP_IN_MARK) != NULL;
+
+    free(text);
+    return has_mark;
 }

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #define DROP_IN_MARK "# marmot connect wrote this file"
+#define DROP_IN_HEADER DROP_IN_MARK ", and marmot disconnect removes it.\n"
 /* These characters before a command change how systemd runs it. */
 #define DROP_IN_COMMAND_PREFIXES "-:+!@|"
 
@@ -22,6 +23,12 @@ char *drop_in_values(const char *lines, const char *key);
 
 /* Returns `word` in quotes, for a list of paths or for a command. */
 char *drop_in_quote(const char *word, bool in_command);
+
+/* Returns true if a setting that takes one path can have `path` as it is. */
+bool drop_in_is_verbatim(const char *path);
+
+/* Returns true if the file at `path` has DROP_IN_MARK. */
+bool drop_in_has_mark(const char *path);
 
 struct drop_in {
     const char *lines;   /* drop_in_collect() has read the unit's own files. */

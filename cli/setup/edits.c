@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/setup/compose.h"
 #include "cli/setup/drop_in.h"
 #include "cli/setup/install.h"
 #include "cli/setup/node_service.h"
@@ -18,7 +19,7 @@ struct draft {
 static void begin(struct draft *d)
 {
     d->out = drop_in_open(&d->text, &d->size);
-    fputs(DROP_IN_MARK ", and marmot disconnect removes it.\n", d->out);
+    fputs(DROP_IN_HEADER, d->out);
 }
 
 static const char *end(struct draft *d)
@@ -83,6 +84,12 @@ static const char *node_drop_in(const struct plan *p)
         fprintf(d.out, "RequiresMountsFor=%s\n",
                 kept(drop_in_quote(directories.items[i], false)));
     }
+    for (unsigned i = 0; i < p->container_paths.count; i++) {
+        if (unit_is(p->container_paths.items[i], ".mount")) {
+            fprintf(d.out, "Requires=%1$s\nAfter=%1$s\n",
+                    basename(p->container_paths.items[i]));
+        }
+    }
     fputs("\n[Service]\n", d.out);
     for (unsigned i = 0; i < directories.count; i++) {
         fprintf(d.out, "ReadWritePaths=%s\n",
@@ -124,7 +131,8 @@ static void add_files(struct edits *e, const struct plan *p)
 
         list_add_all(&old, &files);
     }
-    e->all = kept_alloc((old.count + a->n_units + 3) * sizeof *e->all);
+    e->all = kept_alloc((old.count + a->n_units + a->n_container_files + 3) *
+                        sizeof *e->all);
     for (unsigned i = 0; i < omitted.count; i++) {
         add(e, kept_format(UNIT_DROP_IN_FORMAT, omitted.items[i]), NULL);
     }
@@ -134,6 +142,9 @@ static void add_files(struct edits *e, const struct plan *p)
     for (unsigned i = 0; i < a->n_units; i++) {
         add(e, kept_format(UNIT_DROP_IN_FORMAT, a->units[i].name),
             drop_in(p, &a->units[i]));
+    }
+    for (unsigned i = 0; i < p->container_paths.count; i++) {
+        add(e, p->container_paths.items[i], p->container_texts.items[i]);
     }
     add(e, connected_node_drop_in(a->name), node_drop_in(p));
     for (unsigned i = 0; i < old.count; i++) {
@@ -147,6 +158,11 @@ static void add_units(struct edits *e, const struct plan *p)
 
     if (!unit_is_enabled(own)) {
         list_add(&e->enabled, own);
+    }
+    for (const struct container *c = p->containers; c != NULL; c = c->next) {
+        if (c->project != NULL && !unit_is_enabled(c->unit)) {
+            list_add(&e->enabled, c->unit);
+        }
     }
     for (const struct connected *c = p->formers; c != NULL; c = c->next) {
         struct list all = connected_all_units(c);
@@ -178,11 +194,29 @@ bool edits_init(struct edits *e, const struct plan *p)
     return true;
 }
 
+/* Marmot has only two lines in the .env of a Compose project. */
+static bool is_shared(const char *path)
+{
+    return strcmp(basename(path), ".env") == 0;
+}
+
+static bool remove_own_part(const char *path)
+{
+    const char *text = is_shared(path) ? kept(system_read_text(path)) : "";
+
+    if (text == NULL) {
+        return errno == ENOENT ||
+               system_fail("cannot read %s: %s", path, strerror(errno));
+    }
+    text = compose_env_without_own(text);
+    return text[0] != '\0' ? system_rewrite(path, text) : system_remove(path);
+}
+
 bool edits_remove(const char *path)
 {
     const char *directory =
         kept_format("%.*s", (int)(strrchr(path, '/') - path), path);
-    bool done = system_remove(path);
+    bool done = remove_own_part(path);
 
     if (!system_is_dry_run() && strcmp(directory, UNIT_DIRECTORY) != 0) {
         (void)rmdir(directory);
@@ -192,7 +226,9 @@ bool edits_remove(const char *path)
 
 static bool set(const char *path, const char *text)
 {
-    return text != NULL ? system_write(path, text) : edits_remove(path);
+    return text == NULL      ? edits_remove(path)
+           : is_shared(path) ? system_rewrite(path, text)
+                             : system_write(path, text);
 }
 
 bool edits_apply(const struct edits *e)

@@ -1,4 +1,4 @@
-/* The files in /etc that marmot connect writes and removes for a plan. A
+/* The files that marmot connect writes and removes for a plan. A
  * function that returns false has printed the reason. */
 #ifndef CLI_SETUP_EDITS_H
 #define CLI_SETUP_EDITS_H

@@ -1,8 +1,8 @@
 /* marmot exec: runs a tool with the user, groups, environment and directory of
  * a connected service, under marmot run. The environment includes the drop-in's
- * MARMOT_REQUIRE, so the tool cannot open a database that is not replicated. */
+ * MARMOT_REQUIRE, so the tool cannot open a database that is not replicated. If
+ * the service is a container, the tool runs in a one-off container. */
 #include <errno.h>
-#include <glob.h>
 #include <pwd.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -12,15 +12,13 @@
 
 #include "cli/program_environment.h"
 #include "cli/setup/connected.h"
+#include "cli/setup/container.h"
 #include "cli/setup/hosting.h"
 #include "cli/setup/install.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/service.h"
 #include "cli/setup/setup.h"
 #include "cli/setup/unit.h"
-#include "cli/setup/variables.h"
-
-#define OPTIONAL " (ignore_errors=yes)"
 
 /* A timer or a socket stands for its service. */
 static const char *service_of(const struct connected *c, const char *word)
@@ -57,55 +55,18 @@ static bool find_user(const char *service, struct account *out)
     return true;
 }
 
-static void set_variable(const char *name, const char *value)
-{
-    (void)setenv(name, value, 1);
-}
-
-static bool read_environment_file(const char *line)
-{
-    const char *pattern =
-        kept_format("%.*s", (int)(strrchr(line, ' ') - line), line);
-    glob_t found = {0};
-    bool done = glob(pattern, 0, NULL, &found) == 0;
-
-    for (size_t i = 0; done && i < found.gl_pathc; i++) {
-        char *text = kept(system_read_text(found.gl_pathv[i]));
-
-        done = text != NULL;
-        if (done) {
-            variables_parse_file(text, set_variable);
-        }
-    }
-    globfree(&found);
-    return done || strstr(line, OPTIONAL) != NULL ||
-           system_fail("cannot read the service's EnvironmentFile %s", pattern);
-}
-
-/* The companion's file would tie the tool to the active instance. */
 static bool take_environment(const char *service, const struct account *user)
 {
     const struct passwd *account = getpwuid(user->uid);
-    struct list files = {0};
-    bool done = true;
 
-    set_variable("HOME", account != NULL ? account->pw_dir : "/");
-    set_variable("USER", user->name);
-    set_variable("LOGNAME", user->name);
+    (void)setenv("HOME", account != NULL ? account->pw_dir : "/", 1);
+    (void)setenv("USER", user->name, 1);
+    (void)setenv("LOGNAME", user->name, 1);
     for (const struct program_variable *v = program_environment;
          v->name != NULL; v++) {
-        set_variable(v->name, v->value);
+        (void)setenv(v->name, v->value, 1);
     }
-    variables_parse_words(
-        kept_format("%s", unit_property(service, "Environment")), set_variable);
-    list_add_split(&files, unit_property(service, "EnvironmentFiles"), "\n");
-    for (unsigned i = 0; done && i < files.count; i++) {
-        const char *line = files.items[i];
-
-        done = strstr(line, "/run/" COMPANION_PREFIX) == line ||
-               strchr(line, ' ') == NULL || read_environment_file(line);
-    }
-    return done;
+    return service_take_environment(service);
 }
 
 /* Without WorkingDirectory=, the tool stays in the caller's directory if the
@@ -162,6 +123,8 @@ bool setup_exec(const struct call *call)
 {
     const struct connected *c = connected_find(connected_list(), call->argv[0]);
     const char *service = c != NULL ? service_of(c, call->argv[0]) : NULL;
+    struct compose *project = NULL;
+    struct container *container;
     struct account user;
     int count = 0;
 
@@ -180,6 +143,13 @@ bool setup_exec(const struct call *call)
             call->argv[0]);
     }
     warn_on_standby(&c->description);
+    if (!container_find(service, &project, &container)) {
+        return false;
+    }
+    if (container != NULL) {
+        return node_service_user(&user) &&
+               container_exec(container, user.uid, call->program);
+    }
     umask((mode_t)strtoul(unit_property(service, "UMask"), NULL, 8));
     return find_user(service, &user) && take_environment(service, &user) &&
            system_become(&user) && enter_directory(service) &&

@@ -12,6 +12,7 @@
 #include "base/flags.h"
 #include "cli/cli.h"
 #include "cli/setup/install.h"
+#include "cli/setup/list.h"
 #include "cli/setup/neighbours.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/peers.h"
@@ -35,16 +36,23 @@ static char *read_setting_file(const char *settings, const char *name)
     return text;
 }
 
+static bool is_number(const char *user)
+{
+    return user[0] != '\0' && user[strspn(user, "0123456789")] == '\0';
+}
+
 static bool read_own(const char *settings, struct token_content *t)
 {
     struct account user;
+    char name[PATH_MAX];
 
-    if (!node_service_user(&user)) {
+    if (!node_service_user(&user) ||
+        !host_node_user(node_service_node(), name)) {
         return false;
     }
     *t = (struct token_content){
         .secret = read_setting_file(settings, "secret-file"),
-        .user = system_format("%s", user.name),
+        .user = system_format("%s", name),
         .archive_keys = read_setting_file(settings, "archive-keys")};
     return t->secret != NULL || system_fail("cannot read the secret-file of %s",
                                             node_service_node()->config);
@@ -171,23 +179,42 @@ static bool check_present(const struct token_content *t, bool creates,
 
 /* ---- setting up ---------------------------------------------------------- */
 
+/* useradd would warn of a number outside the range of its kind of user. */
+static bool add_user(const char *user)
+{
+    struct list argv = {0};
+
+    list_append(&argv,
+                WORDS("useradd", "-r", "-U", "-d", node_service_node()->state,
+                      "-s", "/usr/sbin/nologin"));
+    list_append(&argv, is_number(user)
+                           ? WORDS("-K", "SYS_UID_MIN=1", "-K",
+                                   kept_format("SYS_UID_MAX=%s", user), "-u",
+                                   user, kept_format("marmot-%s", user))
+                           : WORDS(user));
+    return system_run(NULL, argv.items);
+}
+
+/* The user of a container is a number, whose name can differ between hosts. The
+ * number therefore stays the name of the account. */
 static bool find_user(const char *name, struct account *out)
 {
-    if (system_find_account(name, out)) {
-        return true;
-    }
-    if (strcmp(name, node_service_node()->stem) != 0) {
+    bool found = system_find_account(name, out);
+
+    if (!found && !is_number(name) &&
+        strcmp(name, node_service_node()->stem) != 0) {
         return system_fail(
             "/etc/passwd has no user %s, as which the node should run. Install "
             "the application on this host first, or run: useradd -r %s",
             name, name);
     }
-    *out = (struct account){.uid = 0};
+    if (!found) {
+        *out = (struct account){.uid = 0};
+        found = add_user(name) &&
+                (system_is_dry_run() || system_find_account(name, out));
+    }
     snprintf(out->name, sizeof out->name, "%s", name);
-    return system_run(NULL, WORDS("useradd", "-r", "-U", "-d",
-                                  node_service_node()->state, "-s",
-                                  "/usr/sbin/nologin", name)) &&
-           (system_is_dry_run() || system_find_account(name, out));
+    return found;
 }
 
 /* A named node that is not listed, or has -advertise HOST, uses the port of the
@@ -234,11 +261,13 @@ static char *compose(const struct call *c, const struct token_content *t,
                  : NULL;
 }
 
-/* The users of several nodes may share a group. */
+/* The users of several nodes may share a group, and a number may belong to an
+ * account of the system with a common group. */
 static bool write_secret(const char *path, const char *text,
                          const struct account *user)
 {
-    return node_service_node()->is_named || neighbours_exist()
+    return node_service_node()->is_named || neighbours_exist() ||
+                   is_number(user->name)
                ? system_write_private(path, text, user)
                : system_write_secret(path, text, user->gid);
 }

@@ -19,6 +19,14 @@ char *kept(char *text)
     return text;
 }
 
+json_t *kept_json(char *text)
+{
+    json_t *value = text != NULL ? json_loads(kept(text), 0, NULL) : NULL;
+
+    (void)kept((char *)value);
+    return value;
+}
+
 void *kept_alloc(size_t size)
 {
     void *memory = must_alloc(size + 1);
@@ -38,19 +46,24 @@ bool list_has(const struct list *l, const char *item)
 }
 
 /* The items move each time, so a copy of a list never changes. */
+void list_append(struct list *l, const char *const words[])
+{
+    for (; *words != NULL; words++) {
+        const char **items = kept_alloc((l->count + 2) * sizeof *items);
+
+        for (unsigned i = 0; i < l->count; i++) {
+            items[i] = l->items[i];
+        }
+        items[l->count++] = *words;
+        l->items = items;
+    }
+}
+
 void list_add(struct list *l, const char *item)
 {
-    const char **items;
-
-    if (list_has(l, item)) {
-        return;
+    if (!list_has(l, item)) {
+        list_append(l, WORDS(item));
     }
-    items = kept_alloc((l->count + 2) * sizeof *items);
-    for (unsigned i = 0; i < l->count; i++) {
-        items[i] = l->items[i];
-    }
-    items[l->count++] = item;
-    l->items = items;
 }
 
 void list_add_all(struct list *l, const struct list *more)

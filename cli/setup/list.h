@@ -4,6 +4,7 @@
 #ifndef CLI_SETUP_LIST_H
 #define CLI_SETUP_LIST_H
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -11,6 +12,9 @@
 
 /* Takes `text`, which may be NULL, and returns it. */
 char *kept(char *text);
+
+/* Takes `text`, and returns its JSON value, or NULL if it has none. */
+json_t *kept_json(char *text);
 
 /* Returns zeroed memory. */
 void *kept_alloc(size_t size) __attribute__((returns_nonnull));
@@ -28,6 +32,9 @@ bool list_has(const struct list *l, const char *item);
 /* Appends the borrowed `item`, unless the list has it. */
 void list_add(struct list *l, const char *item);
 void list_add_all(struct list *l, const struct list *more);
+
+/* Appends the borrowed `words`, even those that the list has. */
+void list_append(struct list *l, const char *const words[]);
 
 /* Adds the parts of `text` between the characters of `separators`. */
 void list_add_split(struct list *l, const char *text, const char *separators);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cli/companion/application.h"
+#include "cli/setup/container.h"
 #include "cli/setup/drop_in.h"
 #include "cli/setup/unit.h"
 
@@ -29,8 +30,8 @@ bool members_check(const char *unit)
     if (!unit_property_is(unit, "LoadState", "loaded")) {
         return system_fail(
             "systemd cannot load %s. Check the name, and install the "
-            "application on this host first",
-            unit);
+            "application on this host first%s",
+            unit, container_advice());
     }
     if (unit_is(unit, ".socket") && unit_property_is(unit, "Accept", "yes")) {
         return system_fail(

@@ -6,18 +6,29 @@
 
 #include "cli/commands.h"
 #include "cli/internal.h"
+#include "cli/setup/compose.h"
 #include "cli/setup/members.h"
 #include "cli/setup/node_service.h"
 #include "cli/setup/proof.h"
 #include "cli/setup/unit.h"
+#include "cli/setup/volumes.h"
 
 /* The companion gives singleton units at least this long to stop. */
 #define STOP_TIMEOUT_S 30u
 
+static const char *unit_of(const struct plan *p, const char *word)
+{
+    const char *unit = unit_with_suffix(word);
+
+    return p->compose != NULL && unit != word ? compose_unit(p->compose, word)
+                                              : unit;
+}
+
 /* The last argument is a path even without a slash, unless it has the suffix of
  * a unit and follows another path. */
-static struct list arguments(const struct call *c, bool are_paths)
+static struct list arguments(const struct plan *p, bool are_paths)
 {
+    const struct call *c = p->call;
     struct list words = {0};
     bool has_path = false;
 
@@ -30,19 +41,20 @@ static struct list arguments(const struct call *c, bool are_paths)
 
         has_path = has_path || is_path;
         if (is_path == are_paths) {
-            list_add(&words, is_path ? word : unit_with_suffix(word));
+            list_add(&words, is_path ? word : unit_of(p, word));
         }
     }
     return words;
 }
 
-static struct list only_one_units(const struct call *c)
+static struct list only_one_units(const struct plan *p)
 {
+    const struct call *c = p->call;
     struct list units = {0};
 
     for (unsigned i = 0; i < c->flag_count; i++) {
         if (strcmp(c->flags[i].row->text.name, "only-one") == 0) {
-            list_add(&units, unit_with_suffix(c->flags[i].value));
+            list_add(&units, unit_of(p, c->flags[i].value));
         }
     }
     return units;
@@ -50,14 +62,17 @@ static struct list only_one_units(const struct call *c)
 
 /* ---- units --------------------------------------------------------------- */
 
-static bool check_units(const struct list *units)
+/* The unit of a Compose service need not exist yet. */
+static bool check_units(const struct plan *p)
 {
+    const struct list *units = &p->units;
     bool fits = units->count <= APPLICATION_UNITS_MAX ||
                 system_fail("an application can have at most %d units",
                             APPLICATION_UNITS_MAX);
 
     for (unsigned i = 0; fits && i < units->count; i++) {
-        fits = members_check(units->items[i]);
+        fits = (p->compose != NULL && compose_is_unit(units->items[i])) ||
+               members_check(units->items[i]);
     }
     return fits;
 }
@@ -101,7 +116,7 @@ static bool check_formers(const struct plan *p)
 
 static struct list singleton_units(const struct plan *p)
 {
-    struct list units = only_one_units(p->call);
+    struct list units = only_one_units(p);
 
     if (call_has(p->call, "singleton")) {
         return p->units;
@@ -146,7 +161,9 @@ static bool is_taken(const char *name)
 
 const char *plan_name_of(const char *unit)
 {
-    char *name = kept_format("%.*s", APPLICATION_NAME_MAX - 8, unit_stem(unit));
+    size_t skip = compose_is_unit(unit) ? strlen(COMPOSE_UNIT_PREFIX) : 0;
+    char *name =
+        kept_format("%.*s", APPLICATION_NAME_MAX - 8, unit_stem(unit) + skip);
 
     for (char *at = name; (at = strpbrk(at, "@:\\")) != NULL;) {
         *at = '-';
@@ -217,12 +234,10 @@ static const char *shared_name(const struct plan *p)
 
 bool plan_units(struct plan *p, const struct call *c)
 {
-    struct list only_one = only_one_units(c);
+    const char *project = call_value(c, "compose");
+    struct list only_one;
 
-    *p = (struct plan){.call = c,
-                       .settings = kept(node_service_settings()),
-                       .units = arguments(c, false)};
-    list_add_all(&p->units, &only_one);
+    *p = (struct plan){.call = c, .settings = kept(node_service_settings())};
     if (p->settings == NULL) {
         return false;
     }
@@ -231,8 +246,13 @@ bool plan_units(struct plan *p, const struct call *c)
             "this host has no systemd. Start the application with marmot run "
             "-- PROGRAM instead");
     }
-    if (!system_reload_units(node_service_node()->unit) ||
-        !check_units(&p->units)) {
+    if (project != NULL && !compose_open(project, &p->compose)) {
+        return false;
+    }
+    p->units = arguments(p, false);
+    only_one = only_one_units(p);
+    list_add_all(&p->units, &only_one);
+    if (!system_reload_units(node_service_node()->unit) || !check_units(p)) {
         return false;
     }
     members_add_services(&p->units);
@@ -247,7 +267,7 @@ bool plan_units(struct plan *p, const struct call *c)
     p->application.name = p->formers && connected_has_companion(p->formers)
                               ? p->formers->description.name
                               : shared_name(p);
-    return check_units(&p->units) && check_formers(p);
+    return check_units(p) && check_formers(p) && plan_find_containers(p);
 }
 
 /* ---- services and users -------------------------------------------------- */
@@ -278,6 +298,25 @@ static bool has_directories(const struct plan *p)
     return true;
 }
 
+static bool plan_service(struct plan *p, struct service *s, const char *unit)
+{
+    for (const struct container *c = p->containers; c != NULL; c = c->next) {
+        if (strcmp(c->unit, unit) == 0) {
+            return service_init_container(s, c);
+        }
+    }
+    return service_init(s, unit, &p->hosting.user) &&
+           lend_groups(s, &p->hosting.user) &&
+           proof_rehearse(s, has_directories(p));
+}
+
+/* An engine needs a moment after the container has stopped. */
+static unsigned stop_timeout_s(const struct service *s)
+{
+    return s->container != NULL ? s->container->stop_timeout_s + 5
+                                : members_stop_timeout_s(s->name, s->lines);
+}
+
 static bool plan_services(struct plan *p)
 {
     struct application *a = &p->application;
@@ -291,14 +330,11 @@ static bool plan_services(struct plan *p)
         if (!unit_is(u->name, ".service")) {
             continue;
         }
-        if (!service_init(s, u->name, &p->hosting.user) ||
-            !lend_groups(s, &p->hosting.user) ||
-            !proof_rehearse(s, has_directories(p))) {
+        if (!plan_service(p, s, u->name)) {
             return false;
         }
         p->service_count++;
-        timeout_s =
-            u->singleton ? members_stop_timeout_s(s->name, s->lines) : 0;
+        timeout_s = u->singleton ? stop_timeout_s(s) : 0;
         if (timeout_s > STOP_TIMEOUT_S && timeout_s > a->timeout_s) {
             a->timeout_s = timeout_s;
         }
@@ -351,12 +387,35 @@ static const struct service *find_owner(const struct plan *p, const char *path,
     return s;
 }
 
+/* A container's user has only a number, and shows only in the files. */
+static bool refuse_volume(const struct plan *p, struct app_path path)
+{
+    const struct account *node = &p->hosting.user;
+    struct stat st = {0};
+
+    if (stat(path.path, &st) != 0) {
+        (void)stat(app_path_directory(path), &st);
+    }
+    return system_fail(
+        "the node's user %1$s (%2$u) cannot write the database or its "
+        "directory in the volume, where the owner is user %3$u. If the "
+        "container works as user %2$u, give the volume to that user. "
+        "Otherwise give the application its own node, join the other hosts to "
+        "it, and repeat this command with its -name: %4$s",
+        node->name, (unsigned)node->uid, (unsigned)st.st_uid,
+        kept(node_service_init_command(
+            p->application.name, kept_format("%u", (unsigned)st.st_uid))));
+}
+
 static bool refuse_permissions(const struct plan *p, struct app_path path)
 {
     const struct account *node = &p->hosting.user;
     struct account user;
     const struct service *s = find_owner(p, path.path, &user);
 
+    if (app_path_is_below(path.path, VOLUMES_DIRECTORY)) {
+        return refuse_volume(p, path);
+    }
     if (user.uid == node->uid) {
         return system_fail(
             "the user %1$s cannot write %2$s or its directory. Run: chown -R "
@@ -417,13 +476,18 @@ static bool describe_paths(struct plan *p)
     struct application *a = &p->application;
     struct failure failure = {0};
 
-    if (p->paths.count > APPLICATION_PATHS_MAX) {
+    if (p->paths.count > APPLICATION_PATHS_MAX ||
+        p->container_paths.count > APPLICATION_PATHS_MAX) {
         return system_fail(
             "an application can have at most %d paths. Connect their directory",
             APPLICATION_PATHS_MAX);
     }
     for (unsigned i = 0; i < p->paths.count; i++) {
         a->paths[a->n_paths++] = p->paths.items[i];
+    }
+    for (unsigned i = 0; i < p->container_paths.count; i++) {
+        a->container_files[a->n_container_files++] =
+            p->container_paths.items[i];
     }
     a->role = p->role.path;
     return application_check(a, &failure) || system_fail("%s", failure.why);
@@ -460,11 +524,12 @@ static bool plan_hosting(struct plan *p)
 
 bool plan_complete(struct plan *p)
 {
-    struct list words = arguments(p->call, true);
+    struct list words = arguments(p, true);
 
     describe_units(p);
-    return take_flags(p) && check_name(p) && plan_paths(p, &words) &&
-           hosting_find_user(&p->hosting.user) && plan_services(p) &&
-           check_permissions(p) && consult_node(p) && plan_role(p) &&
-           choose_user(p) && describe_paths(p) && plan_hosting(p);
+    return take_flags(p) && check_name(p) &&
+           hosting_find_user(&p->hosting.user) && plan_containers(p, &words) &&
+           plan_paths(p, &words) && plan_services(p) && check_permissions(p) &&
+           consult_node(p) && plan_role(p) && choose_user(p) &&
+           describe_paths(p) && plan_hosting(p);
 }

@@ -1,7 +1,7 @@
 /* Turns the arguments of marmot connect into an application, and checks all
  * that can be checked while its units run. Planning changes nothing, except
- * that it starts a stopped node. A function that returns false has printed the
- * reason.
+ * that it starts a stopped node, and prepares the images and volumes of
+ * containers. A function that returns false has printed the reason.
  *
  * The *former* applications are those that have one of the named units. The new
  * application replaces them. */
@@ -25,6 +25,11 @@ struct plan {
     struct list units;
     struct service *services;
     unsigned service_count;
+    struct compose *compose; /* Its services are among the units; or NULL. */
+    struct container *containers;
+    bool has_programs; /* A service runs outside a container. */
+    /* The containers need these files, with these contents. */
+    struct list container_paths, container_texts;
     bool is_singleton;   /* All units are singleton units. */
     struct account user; /* The companion works as this user. */
 
@@ -51,5 +56,13 @@ bool plan_complete(struct plan *p);
  * the databases for the role and the files. */
 bool plan_paths(struct plan *p, const struct list *words);
 bool plan_role(struct plan *p);
+
+/* plan_containers.c: Finds the containers of the units. */
+bool plan_find_containers(struct plan *p);
+
+/* plan_containers.c: Inspects the containers, and composes their files.
+ * Replaces the paths in `words` and those of -files with paths of this host. */
+bool plan_containers(struct plan *p, struct list *words);
+void plan_preview_containers(const struct plan *p);
 
 #endif

@@ -13,6 +13,7 @@
 #include "cli/setup/node_service.h"
 #include "cli/setup/plan.h"
 #include "cli/setup/unit.h"
+#include "cli/setup/volumes.h"
 #include "vfs/file/folder_names.h"
 #include "vfs/shared/path.h"
 
@@ -78,7 +79,10 @@ static const char *name_in(const struct list *paths, const char *path)
  * the same file name. The node names the files below its -db-dir itself. */
 static const char *derive_name(const char *path, const char *top)
 {
-    char *file = kept_format("%s", path + 1);
+    size_t skip = app_path_is_below(path, VOLUMES_DIRECTORY)
+                      ? strlen(VOLUMES_DIRECTORY)
+                      : 0;
+    char *file = kept_format("%s", path + skip + (path[skip] != '\0'));
 
     if (app_path_is_below(path, top)) {
         return app_path_name_of(path + strlen(top) + 1);

@@ -19,6 +19,7 @@
 #include "cli/setup/node_service.h"
 #include "cli/setup/service.h"
 #include "cli/setup/unit.h"
+#include "cli/setup/volumes.h"
 
 #define BUSY_MS 30000
 #define STEP_US 100000u
@@ -27,8 +28,6 @@
 #define SCAN_MS 15000u
 #define ARRIVAL_MS 3000u
 #define TEST_PREFIX "/run/systemd/system/marmot-test-"
-/* This stands for the VFS in a test that only starts. */
-#define NO_COMMIT "none"
 /* The test exits with this status if the service may not write the file. */
 #define NO_ACCESS 3
 
@@ -72,7 +71,7 @@ int proof_commit(const char *vfs, const char *path)
             "the service would not load the library. Move LD_PRELOAD from its "
             "EnvironmentFile= to Environment=, and do not unset it");
     }
-    if (strcmp(vfs, NO_COMMIT) == 0) {
+    if (strcmp(vfs, PROOF_NO_COMMIT) == 0) {
         return 0;
     }
     if (access(path, R_OK | W_OK) != 0) {
@@ -329,13 +328,28 @@ static enum outcome run_copy(const struct service *s, const char *vfs,
     return outcome;
 }
 
+static enum outcome run_container(const struct container *c, const char *vfs,
+                                  const char *path)
+{
+    const char *inside = volumes_path_inside(c, path);
+
+    if (inside == NULL) {
+        return LACKS_ACCESS;
+    }
+    return container_run(c, WORDS(install_program(), "connect", PROOF_ARGUMENT,
+                                  vfs, inside))
+               ? PASSED
+               : FAILED;
+}
+
 /* ---- the tests ----------------------------------------------------------- */
 
 bool proof_rehearse(const struct service *s, bool has_directories)
 {
     const char *copy;
 
-    if (system_is_dry_run() || run_copy(s, NO_COMMIT, "-", &copy) == PASSED ||
+    if (system_is_dry_run() ||
+        run_copy(s, PROOF_NO_COMMIT, "-", &copy) == PASSED ||
         !has_directories) {
         return true;
     }
@@ -355,7 +369,6 @@ static const char *vfs_of(const struct service *s)
 
 bool proof_run(const struct service *services, unsigned count, const char *path)
 {
-    const char *copy = NULL;
     bool has_writer = false;
     struct copies before;
 
@@ -364,12 +377,15 @@ bool proof_run(const struct service *services, unsigned count, const char *path)
         return true;
     }
     for (const struct service *s = services; s < services + count; s++) {
+        const char *copy = NULL;
         enum outcome outcome;
 
         if (!wait_for_copies(path, &before)) {
             return false;
         }
-        outcome = run_copy(s, vfs_of(s), before.path, &copy);
+        outcome = s->container != NULL
+                      ? run_container(s->container, vfs_of(s), before.path)
+                      : run_copy(s, vfs_of(s), before.path, &copy);
         if (outcome == PASSED) {
             has_writer = true;
             report(s->name, &before);
@@ -378,7 +394,9 @@ bool proof_run(const struct service *services, unsigned count, const char *path)
             printf("Note: %s is not allowed to write %s.\n", s->name,
                    before.path);
         } else {
-            node_service_print_journal(copy);
+            if (copy != NULL) {
+                node_service_print_journal(copy);
+            }
             return system_fail(
                 "a test commit with the user and restrictions of %s has failed",
                 s->name);

@@ -1,6 +1,7 @@
 /* Proves that a service can commit. The test runs in a temporary copy of the
  * unit, which has the service's user, environment and restrictions, but neither
- * its commands nor its relations to other units. */
+ * its commands nor its relations to other units. For a container, it runs in a
+ * one-off container. */
 #ifndef CLI_SETUP_PROOF_H
 #define CLI_SETUP_PROOF_H
 
@@ -10,6 +11,9 @@ struct service;
 
 /* The copy runs: marmot connect -PROOF_FLAG VFS PATH */
 #define PROOF_FLAG "test-commit"
+#define PROOF_ARGUMENT "-test-commit"
+/* This stands for the VFS in a test that only starts. */
+#define PROOF_NO_COMMIT "none"
 
 /* Commits the unchanged user_version of the database through `vfs`. Returns an
  * exit status. */

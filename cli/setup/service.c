@@ -1,12 +1,14 @@
 #include "cli/setup/service.h"
 
 #include <endian.h>
+#include <glob.h>
 #include <jansson.h>
 #include <linux/capability.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/xattr.h>
 
+#include "base/application_files.h"
 #include "base/interception.h"
 #include "base/program_file.h"
 #include "cli/doctor.h"
@@ -15,6 +17,9 @@
 #include "cli/setup/drop_in.h"
 #include "cli/setup/install.h"
 #include "cli/setup/unit.h"
+#include "cli/setup/variables.h"
+
+#define OPTIONAL " (ignore_errors=yes)"
 
 bool service_find_user(const char *name, struct account *out)
 {
@@ -33,6 +38,50 @@ bool service_find_user(const char *name, struct account *out)
         found = system_add_group(out, more.items[i]);
     }
     return found;
+}
+
+/* ---- its environment ----------------------------------------------------- */
+
+static void set_variable(const char *name, const char *value)
+{
+    (void)setenv(name, value, 1);
+}
+
+static bool read_environment_file(const char *line)
+{
+    const char *pattern =
+        kept_format("%.*s", (int)(strrchr(line, ' ') - line), line);
+    glob_t found = {0};
+    bool done = glob(pattern, 0, NULL, &found) == 0;
+
+    for (size_t i = 0; done && i < found.gl_pathc; i++) {
+        char *text = kept(system_read_text(found.gl_pathv[i]));
+
+        done = text != NULL;
+        if (done) {
+            variables_parse_file(text, set_variable);
+        }
+    }
+    globfree(&found);
+    return done || strstr(line, OPTIONAL) != NULL ||
+           system_fail("cannot read the service's EnvironmentFile %s", pattern);
+}
+
+bool service_take_environment(const char *name)
+{
+    struct list files = {0};
+    bool done = true;
+
+    variables_parse_words(kept_format("%s", unit_property(name, "Environment")),
+                          set_variable);
+    list_add_split(&files, unit_property(name, "EnvironmentFiles"), "\n");
+    for (unsigned i = 0; done && i < files.count; i++) {
+        const char *line = files.items[i];
+
+        done = strstr(line, "/run/" COMPANION_PREFIX) == line ||
+               strchr(line, ' ') == NULL || read_environment_file(line);
+    }
+    return done;
 }
 
 /* ---- its programs -------------------------------------------------------- */
@@ -246,6 +295,17 @@ bool service_init(struct service *s, const char *name,
     }
     return check_restart(s) &&
            (d.group == NULL || system_add_group(&s->user, d.group));
+}
+
+/* The engine runs as root, and must not load the library. */
+bool service_init_container(struct service *s, const struct container *c)
+{
+    *s = (struct service){.name = c->unit,
+                          .lines = unit_lines(c->unit),
+                          .is_wrapped = true,
+                          .settings = "",
+                          .container = c};
+    return service_find_user(c->unit, &s->user);
 }
 
 /* The test commit has shown the environment, but not what a script starts. */

@@ -195,6 +195,17 @@ bool system_write_private(const char *path, const char *text,
     return write_file(path, text, 0400, owner);
 }
 
+bool system_rewrite(const char *path, const char *text)
+{
+    struct stat st;
+
+    return stat(path, &st) != 0
+               ? system_write(path, text)
+               : write_file(
+                     path, text, st.st_mode & 0666,
+                     &(struct account){.uid = st.st_uid, .gid = st.st_gid});
+}
+
 bool system_write_quietly(const char *path, const char *text)
 {
     int rv = dry_run ? 0 : replace(path, text, 0644, &(struct account){0});

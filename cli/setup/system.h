@@ -49,6 +49,9 @@ bool system_write_secret(const char *path, const char *text, gid_t group);
 bool system_write_private(const char *path, const char *text,
                           const struct account *owner);
 
+/* The same for a user's file, which keeps its owner, group and mode. */
+bool system_rewrite(const char *path, const char *text);
+
 /* This is for a temporary file, and does nothing in a dry run. */
 bool system_write_quietly(const char *path, const char *text);
 

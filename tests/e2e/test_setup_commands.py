@@ -85,6 +85,13 @@ class WithoutSystemd(MachineCase):
         self.type("ls /opt/marmot/docs/old/B.md && release/bin/marmot upgrade")
         self.assertEqual(self.type("! diff -r release /opt/marmot"), "Only in /opt/marmot: notes\n")
 
+    def test_a_user_that_is_only_a_number_stays_one_in_the_token(self):
+        self.type("/mnt/release/bin/marmot init -user 4321 localhost 192.0.2.1")
+        self.type("marmot token > token && marmot uninstall && mv /var/lib/marmot old")
+        self.type("usermod -l renamed marmot-4321 && release/bin/marmot join token")
+        self.assertEqual(self.type("stat -c '%a %u' /etc/marmot/secret"), "400 4321\n")
+        self.type("grep -x User=4321 /etc/systemd/system/marmot.service.d/setup.conf")
+
     def test_another_configuration_is_never_overwritten(self):
         self.type("mkdir /etc/marmot && echo 'node-id 1' > /etc/marmot/marmot.conf")
         self.assertIn("did not write it", self.type(f"! {INIT} localhost"))

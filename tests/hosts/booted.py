@@ -1,5 +1,6 @@
 """Hosts on which systemd runs, and sshd: as somebody gets them from a provider."""
 
+import json
 import os
 import pathlib
 import re
@@ -50,16 +51,35 @@ class Host(hosts.Host):
         self.cgroup.mkdir()
         self.reader_problems = []
         self.machine = self.reader = None
+        self.options, self.variables = [], {}
+
+    def allow_containers(self):
+        """An engine manages the host's network, and cannot store images on an overlay."""
+        self.options = ["--capability=CAP_NET_ADMIN", "--system-call-filter=@keyring bpf"]
+        self.variables = {"SYSTEMD_NSPAWN_API_VFS_WRITABLE": "network"}
+        for name in "docker", "containers":
+            (self.folder / name).mkdir()
+            self.options.append(f"--bind={self.folder / name}:/var/lib/{name}")
+
+    def forget_container_networks(self):
+        """The network's namespace outlasts a boot, unlike that of a real host."""
+        inside = "nsenter", "-t", self.holder.pid, "-n"
+        self.run("nft", "flush", "ruleset")
+        for bridge in json.loads(do(*inside, "ip", "-j", "link", "show", "type", "bridge").stdout):
+            if "ifname" in bridge:
+                do(*inside, "ip", "link", "del", bridge["ifname"])
 
     def boot(self):
+        if self.options:
+            self.forget_container_networks()
         with open(self.folder / "console", "wb") as console:
             self.machine = hosts.spawn(
                 ["nsenter", "-t", self.holder.pid, "-n", "sh", "-c"]
                 + ['echo 0 > "$0/cgroup.procs" && exec "$@"', self.cgroup]
                 + ["systemd-nspawn", "-q", "-b", "-D", self.root, "-M", self.name]
                 + ["--register=no", "--keep-unit", "--link-journal=no"]
-                + ["--resolv-conf=off", "--console=read-only"],
-                env={"PATH": PATH, "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY": "1"},
+                + ["--resolv-conf=off", "--console=read-only", *self.options],
+                env={"PATH": PATH, "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY": "1", **self.variables},
                 stdout=console,
                 stderr=console,
             )

@@ -1,0 +1,197 @@
+/* The part of a plan for services that run in containers (container.h). */
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "cli/internal.h"
+#include "cli/setup/compose.h"
+#include "cli/setup/drop_in.h"
+#include "cli/setup/plan.h"
+#include "cli/setup/quadlet.h"
+#include "cli/setup/unit.h"
+#include "cli/setup/volumes.h"
+
+bool plan_find_containers(struct plan *p)
+{
+    struct container **next = &p->containers;
+    bool has_compose = false;
+
+    for (unsigned i = 0; i < p->units.count; i++) {
+        if (!unit_is(p->units.items[i], ".service")) {
+            continue;
+        }
+        if (!container_find(p->units.items[i], &p->compose, next)) {
+            return false;
+        }
+        p->has_programs = p->has_programs || *next == NULL;
+        has_compose = has_compose || compose_is_unit(p->units.items[i]);
+        next = *next != NULL ? &(*next)->next : next;
+    }
+    return has_compose || p->compose == NULL ||
+           system_fail(
+               "-compose needs a service of the project. Write its name "
+               "without a suffix");
+}
+
+/* ---- paths --------------------------------------------------------------- */
+
+/* `word` is PATH or NAME=PATH. */
+static bool translate(const struct plan *p, struct volumes *v,
+                      const char **word)
+{
+    struct app_path given = app_path_parse(*word);
+    const char *path;
+
+    if (!volumes_translate(v, given.path, &path)) {
+        return false;
+    }
+    if (path != NULL) {
+        *word = app_path_text((struct app_path){path, given.name});
+    }
+    return path != NULL || p->has_programs ||
+           system_fail(
+               "%s is not on a volume of the container. Give the path that "
+               "the application uses in the container, and put its directory "
+               "on a named volume or a bind mount",
+               given.path);
+}
+
+static bool translate_all(const struct plan *p, struct volumes *v,
+                          struct list *words)
+{
+    struct mirror_flags *files = p->call->files;
+    bool done = true;
+
+    for (unsigned i = 0; done && i < words->count; i++) {
+        done = translate(p, v, &words->items[i]);
+    }
+    for (unsigned i = 0; done && i < files->count && i < MIRROR_FLAGS_MAX;
+         i++) {
+        done = strcmp(files->list[i].name, MIRROR_FLAG_FILES) != 0 ||
+               translate(p, v, &files->list[i].value);
+    }
+    return done;
+}
+
+/* ---- files --------------------------------------------------------------- */
+
+static struct list former_files(const struct plan *p)
+{
+    struct list files = {0};
+
+    for (const struct connected *c = p->formers; c != NULL; c = c->next) {
+        struct list own = connected_files(c);
+
+        list_add_all(&files, &own);
+    }
+    return files;
+}
+
+static void add_file(struct plan *p, const char *path, const char *text)
+{
+    if (!list_has(&p->container_paths, path)) {
+        list_append(&p->container_paths, WORDS(path));
+        list_append(&p->container_texts, WORDS(text));
+    }
+}
+
+static bool add_own_file(struct plan *p, const struct list *formers,
+                         const char *path, const char *text)
+{
+    add_file(p, path, kept_format(DROP_IN_HEADER "%s", text));
+    if (!system_exists(path) || list_has(formers, path)) {
+        return true;
+    }
+    return drop_in_has_mark(path)
+               ? system_fail(
+                     "%s belongs to another connected application. Name all "
+                     "services of a project in one command. If you have copied "
+                     "the file from another host, delete it",
+                     path)
+               : system_fail("marmot connect did not write %s. Move it away",
+                             path);
+}
+
+static bool add_project(struct plan *p, const struct list *formers)
+{
+    const struct compose *project = p->compose;
+    const char *env = kept_format("%s/.env", project->directory);
+    struct stat st;
+
+    if (!add_own_file(p, formers,
+                      kept_format("%s/%s", project->directory, project->own),
+                      compose_own_text(p->containers))) {
+        return false;
+    }
+    if (project->env == NULL) {
+        return true;
+    }
+    add_file(p, env, project->env);
+    return lstat(env, &st) != 0 || !S_ISLNK(st.st_mode) ||
+           system_fail(
+               "%s is a symbolic link, so Marmot cannot list its file there. "
+               "Replace the link with a file",
+               env);
+}
+
+/* A former volume stays mounted, because the plan may keep its paths. */
+static bool add_files(struct plan *p, const struct volumes *v)
+{
+    struct list formers = former_files(p);
+    bool done = p->compose == NULL || add_project(p, &formers);
+
+    for (const struct container *c = p->containers; done && c; c = c->next) {
+        done =
+            c->project != NULL
+                ? add_own_file(p, &formers,
+                               kept_format(UNIT_DIRECTORY "/%s", c->unit),
+                               compose_unit_text(c))
+                : add_own_file(p, &formers, quadlet_path(c), quadlet_text(c));
+    }
+    for (unsigned i = 0; done && i < v->paths.count; i++) {
+        done = add_own_file(p, &formers, v->paths.items[i], v->texts.items[i]);
+    }
+    for (unsigned i = 0; i < formers.count; i++) {
+        const char *text = kept(system_read_text(formers.items[i]));
+
+        if (unit_is(formers.items[i], ".mount") && text != NULL) {
+            add_file(p, formers.items[i], text);
+        }
+    }
+    return done;
+}
+
+bool plan_containers(struct plan *p, struct list *words)
+{
+    struct volumes v = {.application = p->application.name,
+                        .node = &p->hosting.user,
+                        .containers = p->containers};
+
+    for (struct container *c = p->containers; c != NULL; c = c->next) {
+        if (!container_inspect(c)) {
+            return false;
+        }
+    }
+    return (p->containers == NULL || translate_all(p, &v, words)) &&
+           add_files(p, &v);
+}
+
+void plan_preview_containers(const struct plan *p)
+{
+    for (const struct container *c = p->containers; c != NULL; c = c->next) {
+        printf("Would run a second container of %s to find its volumes\n",
+               c->project != NULL ? c->service : c->unit);
+        printf("Would write %s\n",
+               c->project != NULL ? kept_format(UNIT_DIRECTORY "/%s", c->unit)
+                                  : quadlet_path(c));
+    }
+    if (p->compose != NULL) {
+        printf("Would write %s/%s\n", p->compose->directory, p->compose->own);
+    }
+    if (p->compose != NULL && p->compose->env != NULL) {
+        printf("Would set COMPOSE_FILE in %s/.env\n", p->compose->directory);
+    }
+    puts(
+        "The other steps are those for any service. They depend on the "
+        "volumes, so a dry run cannot list them.");
+}

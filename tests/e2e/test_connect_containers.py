@@ -1,0 +1,100 @@
+"""What marmot connect refuses before it touches a container. Scripts stand in for
+systemd and the engines; tests/hosts/test_containers.py has the real ones."""
+
+import json
+
+from machine import RELEASE, MachineCase
+
+# Each prints the file in /mnt/answers that its arguments select.
+PROGRAMS = {
+    "systemctl": '[ "$1" != show ] || cat /mnt/answers/"$4"',
+    "busctl": "cat /mnt/answers/command",
+    "podman": "cat /mnt/answers/version",
+    "docker": """case "$*" in
+    info*) cat /mnt/answers/info;;
+    "compose config"*) cat /mnt/answers/plain || cat /mnt/answers/config;;
+    *" config "*) cat /mnt/answers/config;;
+    ps*Label*) cat /mnt/answers/labels;;
+    "container inspect"*) cat /mnt/answers/container;;
+    "volume inspect"*) cat /mnt/answers/volume;;
+    esac""",
+}
+COMPOSE = "-compose /srv/app web"
+
+
+class Containers(MachineCase):
+    def setUp(self):
+        super().setUp()
+        self.type(f"{RELEASE} && /mnt/release/bin/marmot init -user shop localhost")
+        self.type("mkdir -p /run/systemd/system answers /srv/app/data && touch /srv/app/compose.yaml")
+        for name, script in PROGRAMS.items():
+            self.write(f"/usr/local/bin/{name}", f"#!/bin/sh\nexec 2>/dev/null\n{script}\nexit 0")
+            self.type(f"chmod +x /usr/local/bin/{name}")
+        self.answer(info={"ServerVersion": "26"}, config={"name": "app", "services": {"web": {}}})
+
+    def write(self, path, text):
+        self.type(f"cat >{path} <<'END'\n{text}\nEND")
+
+    def answer(self, **answers):
+        for name, value in answers.items():
+            self.write(f"answers/{name}", value if isinstance(value, str) else json.dumps(value))
+
+    def assertRefused(self, arguments, reason):
+        files = "find /etc/marmot /etc/systemd/system /srv -type f -exec cksum {} + | sort"
+        before = self.type(files)
+        self.assertIn(reason, self.type(f"! marmot connect {arguments}"))
+        self.assertEqual(self.type(files), before)
+
+    def test_a_container_without_a_definition_is_refused(self):
+        self.assertRefused("web /data/a.db", "If it is a container")
+        self.answer(LoadState="loaded", FragmentPath="/mnt/web.service")
+        for command in "/usr/bin/docker run web", "podman start -a web", "sh -c 'docker compose up'":
+            self.write("web.service", f"[Service]\nExecStart={command}")
+            self.assertRefused("web /data/a.db", "starts a container with a command of its own")
+
+    def test_a_quadlet_unit_that_cannot_work_is_refused(self):
+        def command(cgroups):
+            return {"data": [["podman", ["podman", "run", f"--cgroups={cgroups}", "image"]]]}
+
+        self.answer(LoadState="loaded", SourcePath="/etc/containers/systemd/web.container")
+        self.answer(command=command("split"), version="podman version 4.9.3")
+        self.assertRefused("web /data/a.db", "needs Podman 5")
+        self.answer(command=command("enabled"), version="podman version 5.4.2")
+        self.assertRefused("web /data/a.db", "Remove CgroupsMode=")
+        self.answer(command=command("split"), User="shop")
+        self.assertRefused("web /data/a.db", "rootless")
+
+    def test_a_project_that_marmot_would_start_differently_is_refused(self):
+        self.assertRefused("-compose /srv/app/compose.yaml web /data/a.db", "give the directory")
+        self.assertRefused("-compose /srv web /data/a.db", "has no compose.yaml")
+        self.assertRefused("-compose /srv/app www /data/a.db", "Name one of: web")
+        self.answer(labels="app,/srv/app/compose.yaml,/srv/app/production.yaml,")
+        self.assertRefused(f"{COMPOSE} /data/a.db", "created with /srv/app/production.yaml")
+        self.answer(plain={"name": "app", "services": {"web": {"user": "7"}}})
+        self.assertRefused(f"{COMPOSE} /data/a.db", "reads other files")
+        self.answer(info={"ServerVersion": "26", "SecurityOptions": ["name=rootless"]})
+        self.assertRefused(f"{COMPOSE} /data/a.db", "rootless")
+
+    def test_a_path_that_the_node_cannot_share_is_refused(self):
+        bind = {"Type": "bind", "Source": "/srv/app/data", "Destination": "/data", "RW": True}
+        volume = {**bind, "Type": "volume", "Name": "data"}
+        self.answer(volume=[{"Driver": "local", "Options": {"device": ":/export"}}])
+        for mounts, reason in (
+            ([{**bind, "Destination": "/dat"}], "is not on a volume"),
+            ([{**bind, "RW": False}], "is read-only"),
+            ([{**bind, "Source": "/srv/app/compose.yaml"}], "is not a directory"),
+            ([{**volume, "Name": "0f" * 32}], "anonymous volume"),
+            ([volume], "a device of its own"),
+            ([bind, {**bind, "Destination": "/data/more"}], "another volume at /data/more"),
+        ):
+            self.answer(container=[{"Mounts": mounts}])
+            self.assertRefused(f"{COMPOSE} /data/", reason)
+        self.answer(container=[{"Mounts": [bind], "HostConfig": {"PidMode": "host"}}])
+        self.assertRefused(f"{COMPOSE} /data/", "shares its process namespace")
+
+    def test_a_volume_of_another_user_is_refused_with_its_number(self):
+        bind = {"Type": "bind", "Source": "/srv/app/data", "Destination": "/data", "RW": True}
+        self.answer(container=[{"Mounts": [bind]}])
+        self.type("sqlite3 /srv/app/data/a.db VACUUM && chown -R 4321 /srv/app/data")
+        self.assertRefused(f"{COMPOSE} /data/a.db", "marmot init -name app-web -user 4321")
+        self.type("! ls -d /var/lib/marmot.volumes")

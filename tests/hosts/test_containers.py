@@ -1,0 +1,298 @@
+"""ntfy's image under Docker Compose and Quadlet, as APPLICATIONS.md connects it.
+
+The image's entrypoint starts as root, runs chown, and changes to user 101."""
+
+import json
+import os
+import pathlib
+import time
+from typing import ClassVar
+
+import hosts
+import manual
+import route
+from application_route import BALANCER, PATIENCE, ApplicationRoute, fetch
+from hosts import do, eventually
+from hosts_case import say
+
+INPUTS = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache"), "marmot/test")
+IMAGE = "localhost/ntfy"
+DATA = "/var/lib/ntfy"
+# The hosts have no cgroup controllers, and cannot raise a limit of the machine.
+ENGINES = r"""
+apt-get install -q --no-install-recommends docker.io docker-cli docker-compose podman crun
+systemctl disable docker.service docker.socket containerd.service
+printf '[containers]\npids_limit=0\ndefault_ulimits=["nofile=4096:4096","nproc=4096:4096"]\n' \
+    >/etc/containers/containers.conf
+"""
+COMPOSE = f"""\
+services:
+  ntfy:
+    image: {IMAGE}
+    restart: always
+    ports: ["8000:8080"]
+    volumes: ["data:{DATA}"]
+volumes:
+  data:
+"""
+QUADLET = f"""\
+[Container]
+Image={IMAGE}
+PublishPort=8000:8080
+Volume=ntfy.volume:{DATA}
+Environment="NTFY_WEB_ROOT=${{WEB_ROOT}}"
+
+[Service]
+Environment=WEB_ROOT=disable
+Restart=always
+
+[Install]
+WantedBy=multi-user.target
+"""
+NEXT_IMAGE = """
+{0} create --name next {1} && {0} commit -c 'ENTRYPOINT ["/bin/sh", "/entrypoint"]' \
+    -c 'CMD ["ntfy", "serve", "--behind-proxy"]' next {1} && {0} rm next"""
+
+
+class Containers(ApplicationRoute):
+    layer = route.Layer("containers", ENGINES)
+    engine = "docker"
+
+    @classmethod
+    def prepare(cls):
+        super().prepare()
+        do(hosts.ROOT / "tests/dist/prepare", INPUTS, "zig", "ntfy")
+
+    def install_application(self, host):
+        """Each host has another name for the image's user, or none."""
+        host.allow_containers()
+        if host.number == 1:
+            do("chroot", host.root, "useradd", "-o", "-u", "101", "other")
+        if self.engine == "docker" and host.address != BALANCER:
+            do("chroot", host.root, "systemctl", "enable", "docker.service", "containerd.service")
+
+    def boot_three(self, files):
+        three = [self.boot(number) for number in (1, 2, 3)]
+        for host in three:
+            for path, text in files.items():
+                host.path(path).parent.mkdir(parents=True, exist_ok=True)
+                host.write(path, text)
+            host.type("systemctl daemon-reload")
+            engine = "nsenter", "-t", host.init(), "-a", "env", "-i", "PATH=/usr/sbin:/usr/bin", self.engine
+            do(hosts.ROOT / "tests/dist/ntfy/load-image", INPUTS / "ntfy", IMAGE, *engine)
+        return three
+
+    def assertFiles(self, three, files):
+        for host in three:
+            for path, text in files.items():
+                self.assertEqual(host.path(path).read_text("utf-8"), text)
+
+    def assertLeavesNothing(self, host):
+        units = "/etc/systemd/system/{marmot-comp*,*.mount,*.d/zz-marmot.conf}"
+        others = "/etc/containers/systemd/*.d /var/lib/marmot.volumes"
+        self.assertEqual(host.type(f"ls -d {units} {others} 2>/dev/null; :"), "")
+
+
+class Singleton:
+    """The tests that both engines share."""
+
+    def servers(self, among):
+        return [host for host in among if host.type("pgrep -u 101 -x ntfy; :")]
+
+    def serving(self, among):
+        def answering():
+            return [host for host in among if fetch(host.address, 8000, "/v1/health")]
+
+        self.assertTrue(eventually(answering, PATIENCE, 0.5))
+        (host,) = self.servers(among)
+        return host
+
+    def upload(self, address, port):
+        content = os.urandom(30000)
+        answer = fetch(address, port, "/files", content, "PUT", {"Filename": "a.bin"})
+        self.assertTrue(answer, "the upload has failed")
+        self.uploads[json.loads(answer)["id"]] = content
+
+    def assertServesAll(self, host, client):
+        expected = {name for name, _ in client.acknowledged} | {"old"}
+        lines = fetch(host.address, 8000, "/notes/json?poll=1").splitlines()
+        self.assertEqual(expected - {json.loads(line)["message"] for line in lines}, set())
+        for name, content in self.uploads.items():
+            self.assertTrue(fetch(host.address, 8000, f"/file/{name}") == content, name)
+        say(f"{host.name} serves {len(expected)} messages and {len(self.uploads)} attachments")
+
+    def await_mirror(self, three):
+        """A crash can lose the files of the last 2 seconds."""
+        listing = "ls -ln --time-style=+ /var/lib/marmot.volumes/ntfy/*/attachments | grep ^-"
+        self.assertTrue(eventually(lambda: len({h.type(listing) for h in three}) == 1, PATIENCE, 1))
+
+    def test_it_moves_to_three_hosts_and_survives_their_faults(self):
+        self.balance(("http", 8080, 8000, 6011))
+        three, self.uploads = self.boot_three(self.files), {}
+        three[0].type(self.start)
+        self.assertTrue(fetch(self.serving(three).address, 8000, "/notes", "old"))
+        self.upload(three[0].address, 8000)
+
+        (step,) = manual.steps("APPLICATIONS.md#connect-a-container")
+        self.create_cluster(three, "-user 101")
+        for host in three:
+            self.assertIn("reached 3 hosts", host.type(self.adapt(step.commands[0])))
+        self.assertHealthy(three)
+        self.assertFiles(three, self.files)
+        client = self.run_client(lambda name: fetch(BALANCER, 8080, "/notes", name))
+        self.assertProgress({"ntfy": client}, "the start")
+        self.upload(BALANCER, 8080)
+
+        first = self.serving(three)
+        others = [host for host in three if host is not first]
+        self.await_mirror(three)
+        self.lose(first)
+        self.assertProgress({"ntfy": client}, "a lost host")
+        second = self.serving(others)
+        self.assertServesAll(second, client)
+        self.upload(BALANCER, 8080)
+
+        self.bring_back(first)
+        self.assertHealthy(three)
+        self.check_update(three, second, client)
+        self.check_killed_companion(three, second, client)
+        client.stop()
+        self.assertServesAll(self.serving(three), client)
+        self.check_disconnect(three, client)
+
+    def check_update(self, three, active, client):
+        """The first host has just rebooted as a standby."""
+        self.assertEqual(self.servers(three), [active])
+        for host in three:
+            host.type(NEXT_IMAGE.format(self.engine, IMAGE))
+            host.type(self.start.replace("start", "restart"))
+        self.assertTrue(eventually(lambda: active.type("pgrep -f '^ntfy serve --behind'; :"), PATIENCE))
+        self.assertProgress({"ntfy": client}, "a new image")
+        self.assertEqual(self.servers(three), [active])
+        environment = active.type("tr '\\0' '\\n' </proc/$(pgrep -x ntfy)/environ")
+        self.assertRegex(environment, r"MARMOT_SINGLETON=\d+:")
+
+    def check_killed_companion(self, three, active, client):
+        """The container must die although its engine does not answer."""
+        self.assertHealthy(three)
+        (pid,) = active.type("pgrep -x ntfy").split()
+        active.type("systemctl kill -s STOP docker.service; :")
+        active.type("systemctl kill -s KILL marmot-companion-ntfy")
+        began = time.monotonic()
+        alive = f"ps -o stat= -p {pid} | grep -v Z; :"
+        self.assertTrue(eventually(lambda: not active.type(alive), 3))
+        say(f"the container died {time.monotonic() - began:.2f} s after its companion")
+        active.type("systemctl kill -s CONT docker.service; :")
+        self.assertProgress({"ntfy": client}, "a killed companion")
+        self.assertHealthy(three)
+        three[0].type("marmot switchover ntfy")
+        self.assertProgress({"ntfy": client}, "a switchover")
+
+    def check_disconnect(self, three, client):
+        active = self.serving(three)
+        standby = next(host for host in three if host is not active)
+        sql = "INSERT INTO messages SELECT * FROM messages LIMIT 0; PRAGMA user_version=7"
+        standby.type(f"marmot exec ntfy -- sqlite3 -cmd '.timeout 9000' {DATA}/cache.db '{sql}' </dev/null")
+        read = "sqlite3 -readonly /var/lib/marmot.volumes/ntfy/*/cache.db 'PRAGMA user_version'"
+        self.assertTrue(eventually(lambda: active.type(read) == "7\n"))
+
+        self.await_mirror(three)
+        standby.type("marmot disconnect ntfy")
+        self.assertLeavesNothing(standby)
+        standby.type(self.start)
+        self.assertServesAll(self.serving([standby]), client)
+        self.assertTrue(fetch(standby.address, 8000, "/notes", "alone"))
+
+    def test_a_failed_connect_leaves_the_container_running(self):
+        three = self.boot_three(self.files)
+        host = three[0]
+        host.type(self.start)
+        self.serving(three)
+        self.create_cluster(three, "-user 101")
+        command = self.adapt("marmot connect -compose /srv/ntfy ntfy")
+        self.assertIn("Would write", host.type(f"{command} -dry-run {DATA}/"))
+        for arguments, reason in (
+            ("/etc/ntfy/a.db", "is not on a volume"),
+            (f"{DATA}/b.db", "no SQLite database"),
+            (f"-check http://localhost:8001/ -timeout 5 {DATA}/", "is as before"),
+        ):
+            self.assertIn(reason, host.type(f"! {command} {arguments}"))
+            self.assertLeavesNothing(host)
+            self.assertIs(self.serving(three), host)
+            self.assertTrue(fetch(host.address, 8000, "/notes", "a note"))
+
+
+class ComposeSingleton(Singleton, Containers):
+    files: ClassVar = {"/srv/ntfy/compose.yaml": COMPOSE}
+    start = "(cd /srv/ntfy && docker compose up -d)"
+
+    def adapt(self, command):
+        return command
+
+
+class QuadletSingleton(Singleton, Containers):
+    engine = "podman"
+    files: ClassVar = {
+        "/etc/containers/systemd/ntfy.container": QUADLET,
+        "/etc/containers/systemd/ntfy.volume": "[Volume]\n",
+    }
+    start = "systemctl start ntfy"
+
+    def adapt(self, command):
+        return command.replace("-compose /srv/ntfy ", "")
+
+
+class ComposeOnAllHosts(Containers):
+    """The project is in a private directory, and has an override file and a .env."""
+
+    files: ClassVar = {
+        "/root/beat/docker-compose.yml": f"services:\n  worker:\n    image: {IMAGE}\n",
+        "/root/beat/docker-compose.override.yml": (
+            "services:\n  worker:\n    command: worker\n    restart: unless-stopped\n"
+            f'    hostname: $NAME\n    volumes: ["./data:{DATA}"]\n'
+        ),
+    }
+
+    def writers(self, host):
+        sql = "SELECT DISTINCT host || ':' || user FROM beats ORDER BY 1"
+        return host.type(f"sqlite3 -readonly /root/beat/data/worker.db \"{sql}\"; :").split()
+
+    def test_every_host_writes_and_tools_are_replicated(self):
+        three = self.boot_three(self.files)
+        for host in three:
+            host.type(f"echo NAME={host.name} >beat/.env && chmod 600 beat/.env")
+        first, second, third = three
+        first.type("(cd beat && docker compose up -d)")
+        self.assertTrue(eventually(lambda: self.writers(first) == ["db1:101"]))
+        self.create_cluster(three, "-user 101")
+        for host in [*three, first]:
+            self.assertIn("reached 3 hosts", host.type(f"marmot connect -compose beat worker {DATA}/"))
+        everyone = ["db1:101", "db2:101", "db3:101"]
+        self.assertTrue(eventually(lambda: all(self.writers(h) == everyone for h in three), PATIENCE))
+        self.assertFiles(three, self.files)
+
+        insert = f"sqlite3 -cmd '.timeout 9000' {DATA}/worker.db \"INSERT INTO beats VALUES('%s', 0)\""
+        second.type("cd beat")
+        before = second.type("docker compose ps -q")
+        second.type("docker compose up -d")
+        self.assertEqual(second.type("docker compose ps -q"), before)
+        second.type(f"docker compose exec -T worker {insert % 'exec'} </dev/null")
+        second.type(f"docker compose run -T --rm worker {insert % 'run'} </dev/null")
+        without = f"docker compose exec -T worker env -u LD_PRELOAD {insert % 'plain'}"
+        self.assertIn("locked", second.type(f"! {without.replace('9000', '0')} </dev/null"))
+        expected = [*everyone, "exec:0", "run:0"]
+        self.assertTrue(eventually(lambda: self.writers(first) == expected), self.writers(first))
+
+        third.shut_down()
+        third.boot()
+        self.assertTrue(eventually(lambda: third.type("pgrep -x worker; :"), PATIENCE))
+        self.assertHealthy(three)
+        first.type("marmot stop beat-worker")
+        second.type("docker compose up -d")
+        self.assertTrue(eventually(lambda: "marmot exec" in second.type("docker compose logs")))
+        self.assertEqual(second.type("pgrep -x worker; :"), "")
+
+        second.type("marmot disconnect beat-worker")
+        self.assertLeavesNothing(second)
+        self.assertEqual(second.type("cat .env; stat -c %a .env"), "NAME=db2\n600\n")
+        self.assertEqual(second.type("ls"), "data\ndocker-compose.override.yml\ndocker-compose.yml\n")
