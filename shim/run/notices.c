@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <syslog.h>
 #include <unistd.h>
 #include <xxhash.h>
@@ -24,9 +25,16 @@ static int reopen(const char *path)
     return open(path, O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
 }
 
+static bool is_regular(int fd)
+{
+    struct stat st;
+
+    return fstat(fd, &st) == 0 && S_ISREG(st.st_mode);
+}
+
 int notices_open(void)
 {
-    int fd = reopen("/proc/self/fd/2");
+    int fd = is_regular(STDERR_FILENO) ? -1 : reopen("/proc/self/fd/2");
 
     if (fd < 0) {
         return fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
@@ -47,10 +55,10 @@ void notices_setup(int errors)
 void notices_release(void)
 {
     pthread_mutex_lock(&writing);
-    if (kept >= 0) {
+    if (kept >= 0 && !is_regular(kept)) {
         close(kept);
+        kept = -1;
     }
-    kept = -1;
     pthread_mutex_unlock(&writing);
 }
 

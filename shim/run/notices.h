@@ -2,8 +2,9 @@
  *
  * The supervisor reopens that file for each line, because an open descriptor
  * would keep a pipe open. A socket, or a pipe or terminal of another user,
- * cannot be reopened, and stays open until the program exits. A line that the
- * file cannot take at once goes to syslog. */
+ * cannot be reopened, and stays open until the program exits. A regular file
+ * stays open too, so that both write at the same offset. A line that the file
+ * cannot take at once goes to syslog. */
 #ifndef SHIM_RUN_NOTICES_H
 #define SHIM_RUN_NOTICES_H
 

@@ -155,6 +155,12 @@ class Refusals(Case):
             self.assertPasses(way, RAW_WRITES, self.path)
         self.assertEqual(self.path.read_bytes(), before)
 
+    def test_the_program_does_not_overwrite_the_reason_in_a_redirected_file(self):
+        log = self.node.folder / "output"
+        script = f"assert fails(lambda: connect('vfs=unix-dotfile').execute({ROWS!r})); print('x' * 999)"
+        self.assertPasses(["sh", "-c", f'"$@" >{log} 2>&1', "sh", *RUN], script, self.dbs / "new")
+        self.assertRegex(log.read_text(), "^marmot: .*without SQLite's file locks")
+
     def test_an_engine_without_locks_cannot_create_a_database(self):
         script = f"assert fails(lambda: connect('vfs=unix-dotfile').execute({ROWS!r}))"
         for name, way in self.ways.items():
