@@ -22,6 +22,7 @@ INSERT INTO t VALUES(0, NULL)
 REQUESTS = 50
 DUPLICATE = "INSERT INTO t VALUES(0, NULL)"
 ENDS_THE_TRANSACTION = "INSERT OR ROLLBACK INTO t VALUES(0, NULL)"
+PANICS = "panic"  # For Node, this is one more statement that fails.
 FAILS_THE_COMMIT = "INSERT INTO t VALUES(-1, -2)"
 
 
@@ -34,7 +35,7 @@ def node_program():
 
 def go_program():
     (code,) = manual.blocks("go")["DRIVERS.md#batch-concurrent-requests"]
-    header = 'package main\nimport ("cmp"; "database/sql")\n'
+    header = 'package main\nimport ("cmp"; "database/sql"; "fmt")\n'
     pathlib.Path("go/batch/manual.go").write_text(header + code)
     go = subprocess.check_output([marmot.ROOT / "scripts/get-go"], text=True).strip()
     build = [go, "build", "-C", "go", "-mod=mod", "-buildvcs=false", "-o", "../bin/batch"]
@@ -61,6 +62,7 @@ class Trial:
         ]
         print(json.dumps(requests), file=self.process.stdin, flush=True)
         errors = json.loads(self.process.stdout.readline())
+        assert not any("no such savepoint" in error for error in errors), errors
         self.committed += [n for n, error in zip(numbers, errors) if not error]
         assert self.observer.value("PRAGMA marmot_wait='now'") == "ok"
         assert self.observer.sql("SELECT n FROM t") == [[n] for n in self.committed], errors
@@ -73,6 +75,7 @@ class Trial:
         assert self.send(spoiled, DUPLICATE) == spoiled
         commits = self.position() - before
         assert commits <= REQUESTS / 3, commits
+        assert self.send(spoiled, PANICS) == spoiled
         for spoiler in ENDS_THE_TRANSACTION, FAILS_THE_COMMIT:
             assert REQUESTS // 2 in self.send({REQUESTS // 2}, spoiler)
             assert self.send() == set()

@@ -13,6 +13,9 @@ import (
 
 func run(tx *sql.Tx, statements []string) error {
 	for _, statement := range statements {
+		if statement == "panic" {
+			panic("the request has a bug")
+		}
 		if _, err := tx.Exec(statement); err != nil {
 			return err
 		}
