@@ -1,22 +1,18 @@
 """The procedures of the guide, typed on three hosts that run a Django service."""
 
-import shutil
-
-import hosts
+import bucket
 import manual
+from bucket import CONFIG
 from hosts import eventually
 from shop_route import NAMES, SHOP, ShopRoute
 
-from archive import tool
-
-CONFIG = "/etc/marmot/marmot.conf"
 ORDERS = ["1|tea", "2|milk"]
 
 
 class Guide(ShopRoute):
     @classmethod
     def prepare(cls):
-        hosts.do(hosts.ROOT / "scripts/get-archive-tool", "minio")
+        bucket.prepare()
 
     def set_up_shop(self):
         self.start_balancer()
@@ -39,29 +35,6 @@ class Guide(ShopRoute):
     def assertOrders(self, these, expected):
         self.assertPrints(these, f"sqlite3 {SHOP} 'SELECT * FROM orders'", expected)
 
-    def start_bucket(self):
-        shutil.copy(tool("minio"), self.balancer.path("/usr/bin"))
-        self.balancer.type(
-            "mkdir -p /srv/drive/backups && systemd-run -E MINIO_ROOT_USER=your-key-id "
-            "-E MINIO_ROOT_PASSWORD=your-secret -E MINIO_UPDATE=off -E MINIO_BROWSER=off "
-            "-E HOME=/root minio server --quiet /srv/drive"
-        )
-        self.balancer.type("until curl -fs db5:9000/minio/health/cluster; do sleep 0.2; done")
-
-    def turn_on_the_archive(self, three, more=""):
-        """Returns the last step, which verifies the archive."""
-        (keys,) = manual.blocks("ini")["BACKUPS.md#turn-on-the-archive"]
-        (settings,) = manual.blocks("conf")["BACKUPS.md#turn-on-the-archive"]
-        protect, restart, verify = manual.steps("BACKUPS.md#turn-on-the-archive")
-        keys = keys.replace("https://s3.example.com", "http://db5:9000")
-        self.assertIn("db5", keys)
-        for host in three:
-            host.write("/etc/marmot/archive-keys", keys)
-            protect.on(host)
-            host.write(CONFIG, host.path(CONFIG).read_text() + settings + more)
-        restart.on(*three)
-        return verify
-
     def undo_the_migration(self, three, with_file):
         """tests/e2e/test_manual.py runs the step that copies later rows."""
         stop, restore, _, start = manual.steps("BACKUPS.md#undo-a-bad-migration")
@@ -72,8 +45,8 @@ class Guide(ShopRoute):
 
     def test_backups_undo_mistakes_and_rebuild_the_cluster(self):
         three = db1, db2, db3 = self.set_up_shop()
-        self.start_bucket()
-        verify = self.turn_on_the_archive(three)
+        bucket.start(self.balancer)
+        verify = bucket.turn_on_the_archive(three)
         verify.on(db2)
         before = db2.type("date '+%F %T.%N'").strip()
         (backup,) = manual.steps("BACKUPS.md#take-a-backup-file")
@@ -106,7 +79,7 @@ class Guide(ShopRoute):
         three = self.three_hosts()
         (more,) = manual.blocks("conf")["BACKUPS.md#recover-from-the-loss-of-all-hosts"]
         (listing,) = manual.steps("BACKUPS.md#recover-from-the-loss-of-all-hosts")
-        self.turn_on_the_archive(three, more)
+        bucket.turn_on_the_archive(three, more)
         listing.on(three[0])
         for host in three:
             self.connect(host)

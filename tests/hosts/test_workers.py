@@ -3,37 +3,15 @@
 import itertools
 import os
 import random
-import shutil
 import time
 
-import hosts
 import route
-from application_route import BALANCER, PATIENCE, ApplicationRoute, fetch, visits
-from hosts import do, eventually
+from application_route import PATIENCE, fetch, visits
+from gallery_route import GalleryRoute
+from hosts import eventually
 from hosts_case import say
 from shop_route import NAMES, SHOP
 
-SERVICE = "[Service]\nUser=shop\nWorkingDirectory=/srv/shop\nLogsDirectory=shop\n"
-AT_BOOT = "Restart=on-failure\n[Install]\nWantedBy=multi-user.target\n"
-UNITS = {
-    "web.service": f"""{SERVICE}Type=notify
-ExecStartPre=/usr/bin/python3 manage.py migrate
-ExecStart=/usr/bin/gunicorn --workers 2 --bind 0.0.0.0:8000 gallery
-ExecReload=/bin/kill -s HUP $MAINPID
-KillMode=mixed
-{AT_BOOT}""",
-    "worker.service": f"""[Unit]
-After=web.service
-{SERVICE}ExecStart=/usr/bin/python3 manage.py run_huey --max-delay 1
-KillSignal=SIGINT
-{AT_BOOT}""",
-    "nightly.service": f"""[Unit]
-After=web.service
-{SERVICE}Type=oneshot
-ExecStart=/usr/bin/python3 manage.py nightly
-""",
-    "nightly.timer": "[Timer]\nOnCalendar=*:*:0/5\nAccuracySec=1\n[Install]\nWantedBy=timers.target\n",
-}
 CONNECT = (
     "marmot connect -singleton -files /srv/shop/uploads -check http://localhost:8000/"
     " web.service worker.service nightly.timer /srv/shop/"
@@ -41,29 +19,12 @@ CONNECT = (
 MIRROR_LAG = 2  # seconds, as FILES.md promises
 
 
-class Workers(ApplicationRoute):
-    layer = route.Layer(
-        "huey",
-        "apt-get install -q --no-install-recommends python3-pip\n"
-        "pip install --break-system-packages huey==2.5.3",
-    )
-
-    def install_application(self, host):
-        host.path("/srv/shop/uploads").mkdir(parents=True)
-        shutil.copy(hosts.ROOT / "tests/hosts/gallery.py", host.path("/srv/shop"))
-        host.write("/srv/shop/manage.py", "import gallery\ngallery.manage()\n")
-        do("chroot", host.root, "chown", "-R", "shop:", "/srv/shop")
-        for name, text in UNITS.items():
-            host.write(f"/etc/systemd/system/{name}", text)
-
-    def upload(self, name, delay=0, server=(BALANCER, 8080)):
-        return fetch(*server, f"/uploads/{name}?delay={delay}", name) == name.encode()
-
+class Workers(GalleryRoute):
     def set_up_shop(self):
         self.balance(("http", 8080, 8000, 6011))
         three = [self.boot(number) for number in (1, 2, 3)]
         three[0].type("systemctl start web worker nightly.timer")
-        self.assertTrue(self.upload("old", server=(three[0].address, 8000)))
+        self.upload_to_plain_host(three[0])
         self.create_cluster(three, "-user shop")
         for host in three:
             host.type("systemctl -q enable web worker nightly.timer")
