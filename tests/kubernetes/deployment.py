@@ -27,6 +27,12 @@ def without(key, values):
     return re.sub(rf"(?m)^{key}: .*\n", "", values)
 
 
+def alone(test):
+    """Marks a test that drains or crashes a worker."""
+    test.runs_alone = True
+    return test
+
+
 def is_ready(pod):
     conditions = {c["type"]: c["status"] for c in pod["status"].get("conditions", [])}
     return (

@@ -1,7 +1,7 @@
 """An application that runs in every pod."""
 
 import clients
-from deployment import DJANGO, RELEASED_CHART, Deployment, without
+from deployment import DJANGO, RELEASED_CHART, Deployment, alone, without
 
 PRIVATE = """import os, sqlite3
 db = sqlite3.connect("/data/private.db", timeout=30, isolation_level=None)
@@ -20,6 +20,7 @@ class Django(Deployment):
             )
         )
 
+    @alone
     def test_rollout_and_drain(self):
         self.install_django()
         self.assertEqual(self.write_privately("shop-0"), 1)
@@ -54,6 +55,7 @@ class Django(Deployment):
         with self.planned("5 to 3 with a rollout"):
             self.upgrade("env.VERSION=2")
 
+    @alone
     def test_cut_link(self):
         self.install_django()
         with self.event("cut link") as load, self.cut_off("shop-1"):
@@ -66,6 +68,7 @@ class Django(Deployment):
             self.wait_steady(load)
         self.assertLess(load.last_failure_s(), 20)
 
+    @alone
     def test_crashed_worker(self):
         self.install_django()
         self.survive_crash("shop-1")

@@ -4,7 +4,7 @@ import datetime
 import re
 
 import clients
-from deployment import RELEASED_CHART, Deployment
+from deployment import RELEASED_CHART, Deployment, alone
 
 VALUES = """image: registry.example.com/pocketbase
 command: [pocketbase, serve, --dir=/pb_data, --http=0.0.0.0:8090]
@@ -59,6 +59,7 @@ class Singleton(Deployment):
         self.assertLess(load.longest_s(), 3 + ended - began)
         super().assert_undisturbed(load)
 
+    @alone
     def test_rollout_and_drain(self):
         self.install_pocketbase()
         with self.planned("rollout"):
@@ -138,6 +139,7 @@ class Singleton(Deployment):
             self.wait_steady(load)
         self.assertLess(load.last_failure_s(), 20)
 
+    @alone
     def test_crashed_worker(self):
         self.install_pocketbase()
         self.survive_crash(self.active_pod())
