@@ -295,9 +295,10 @@ spec:
           trap 'exit 1' TERM
           
           former_has_stopped() {
-              databases=$(marmot list) && status=$(marmot status) || return 1
-              line=$(echo "$databases" | grep " ${DATA_DIR:?}/$former\$")
-              ! echo "$status" | grep -F "singleton ${line%% *}: " | grep -qv 'runs nowhere'
+              databases=$(marmot list) || return 1
+              line=$(echo "$databases" | grep " ${DATA_DIR:?}/$former\$") || return 0
+              { printf 'GET /health?singleton=%s HTTP/1.0\r\nHost: localhost\r\n\r\n' "${line%% *}"; sleep 1; } |
+                  timeout 9 nc 127.0.0.1 6011 | grep -qE '"generation": *0|"problem": *"runs nowhere"'
           }
           
           # A role is also vacant for a moment during a takeover.
@@ -309,7 +310,7 @@ spec:
                   echo "the singleton $former may still run, so this pod would start a second" \
                       "instance. Restore the value of singleton, or first deploy with replicas: 0"
               fi
-              sleep 2
+              sleep 1
           done
           # A full volume must not prevent a start.
           [ "$former" = "$SINGLETON" ] || echo "$SINGLETON" >$record || true
