@@ -208,10 +208,10 @@ spec:
         - -db-dir=/var/lib/marmot/databases
         - -db-subdirs
         - -file-changes=explicit
-        - -read-your-writes=always
         - -raft-path=/var/lib/marmot/raft
         env:
         - {name: MARMOT_SOCKET_DIR, value: /run/marmot}
+        - {name: MARMOT_READ_YOUR_WRITES, value: always}
         - name: POD_ORDINAL
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
         ports:

@@ -50,6 +50,10 @@ class Singleton(Deployment):
     def active_pod(self):
         return max(self.times_of("Server started"))[1]
 
+    def copies_in_step(self):
+        databases = self.status(self.active_pod())["databases"]
+        return sum(copy["in_step"] is True for db in databases if db["name"] == "data.db" for copy in db["copies"])
+
     def assert_undisturbed(self, load):
         # marmot run prints this line again after any other, so only the first is the start.
         (role,) = self.status()["singletons"]
@@ -134,6 +138,7 @@ class Singleton(Deployment):
     def test_cut_link(self):
         self.install_pocketbase()
         pod = self.active_pod()
+        self.wait_for(lambda: self.copies_in_step() == 1, "commits keep waiting for the standbys")
         with self.event("cut link") as load, self.cut_off(pod):
             self.wait_for(lambda: self.active_pod() != pod, "no standby takes over")
             self.wait_steady(load)

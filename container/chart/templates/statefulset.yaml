@@ -58,7 +58,6 @@ spec:
         - -db-dir={{ $dataDir }}
         - -db-subdirs
         - -file-changes=explicit
-        - -read-your-writes=always
         - -raft-path=/var/lib/marmot/raft
         {{- with .Values.archive.url }}
         - {{ print "-archive=" . | quote }}
@@ -71,6 +70,10 @@ spec:
         {{- end }}
         env:
         - {name: MARMOT_SOCKET_DIR, value: /run/marmot}
+        - {name: MARMOT_READ_YOUR_WRITES, value: always}
+        {{- if and .Values.singleton (not .Values.extraContainers) }}
+        - {name: POD_ONLY_SINGLETON, value: "true"}
+        {{- end }}
         - name: POD_ORDINAL
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
         {{- if .Values.storage.existingClaim }}
