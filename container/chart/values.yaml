@@ -90,7 +90,8 @@ serviceAccountAnnotations: {}
 fullnameOverride: ""
 # The labels that select the pods: standard (app.kubernetes.io/name and instance), or
 # legacy (app), as up to version 1.0.0. They cannot change after the installation.
-# Helm looks them up. Set this if you deploy the output of `helm template`.
+# Helm looks them up, and gives a new release the standard ones. `helm template` cannot
+# look them up, and assumes legacy.
 selector: ""
 # Labels and annotations of all objects, of the pods, and of the StatefulSet.
 commonLabels: {}
@@ -115,7 +116,8 @@ marmot:
   imagePullPolicy: ""
   securityContext: {}
   # A Secret whose key "secret" has the output of `marmot secret`. By default,
-  # the chart creates one. Set this if you deploy the output of `helm template`.
+  # the chart creates one. Under `helm template`, Kubernetes generates it instead, as
+  # the token of a ServiceAccount without permissions.
   existingSecret: ""
   # The headless Service that names the nodes; RELEASE-marmot by default.
   # Kubernetes does not allow a change after the installation.

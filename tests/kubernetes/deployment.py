@@ -115,6 +115,11 @@ class Deployment(Shell):
         self.install(values)
         self.client = clients.Ntfy(self.service())
 
+    def sync(self, chart, flags="", check=True, verb="apply"):
+        """Applies the rendered chart, as Argo CD does."""
+        render = f"helm template shop {chart} -f shop.yaml {flags}"
+        return self.sh(f"set -o pipefail; {render} | kubectl {verb} --server-side -f -", check)
+
     def upgrade(self, setting):
         self.sh(f"helm upgrade shop container/chart -f shop.yaml --set {setting}")
         self.sh("kubectl rollout status statefulset shop")

@@ -119,6 +119,23 @@ class Django(Deployment):
             self.sh("helm upgrade shop container/chart -f shop.yaml; kubectl rollout status statefulset shop")
         self.assertEqual(len(self.get("pvc")["items"]), 3)
 
+    def test_a_rendered_release_gets_a_secret(self):
+        self.write("shop.yaml", DJANGO)
+        self.sync("container/chart")
+        self.settle()
+        self.assertEqual({peer["secured"] for peer in self.status()["peers"] if not peer["self"]}, {"psk"})
+
+    def test_a_rendered_release_of_1_0_0_keeps_its_secret(self):
+        self.write("shop.yaml", without("livenessProbe", DJANGO))
+        self.sync(RELEASED_CHART, "--set marmot.image=registry.test/marmot:1.0.0")
+        self.settle()
+        self.client = clients.Django(self.service())
+        with self.planned("rendered upgrade from 1.0.0"):
+            self.assertIn("immutable", self.sync("container/chart", check=False))
+            self.sh("kubectl rollout status statefulset shop")
+        self.assertNotIn("marmot:1.0.0", str(self.get("pod shop-0")["spec"]))
+        self.sync("container/chart", "--set marmot.existingSecret=shop-marmot")
+
     def test_changing_the_port_and_naming_the_secret(self):
         self.install_django()
         with self.planned("new port"):

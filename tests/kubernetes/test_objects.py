@@ -33,17 +33,15 @@ class Objects(Deployment):
 
     def test_a_second_sync_changes_nothing(self):
         self.write("rendered.yaml", RENDERED)
-        render = "set -o pipefail; helm template shop container/chart -f shop.yaml -f rendered.yaml"
-        self.sh(f"{render} | kubectl apply --server-side -f -")
-        self.sh(f"{render} | kubectl diff --server-side -f -")
+        self.sync("container/chart", "-f rendered.yaml")
+        self.wait_for(lambda: "data" in self.get("secret shop-marmot-token"), "no secret is generated")
+        self.sync("container/chart", "-f rendered.yaml", verb="diff")
         self.assertEqual(self.selectors(), {"shop": standard("marmot")})
 
-    def test_a_rendered_release_of_1_0_0_keeps_its_selector(self):
-        sync = "set -o pipefail; helm template shop {} -f shop.yaml --set marmot.existingSecret=marmot{} | kubectl apply --server-side -f -"
-        self.sh(sync.format(RELEASED_CHART, ""))
-        self.assertIn("Set selector", self.sh(sync.format("container/chart", ""), False))
-        self.sh(sync.format("container/chart", ",selector=legacy"))
-        self.assertEqual(self.selectors(), {"shop": LEGACY})
+    def test_a_rendered_release_of_1_0_0_keeps_its_values(self):
+        for chart in RELEASED_CHART, "container/chart":
+            self.sync(chart, "--set marmot.existingSecret=marmot")
+            self.assertEqual(self.selectors(), {"shop": LEGACY})
 
     def test_the_selector_and_the_name_cannot_change(self):
         self.sh(f"helm install shop {RELEASED_CHART} -f shop.yaml")

@@ -13,6 +13,15 @@ so the templates treat every value since version 1.0.0 as optional. */}}
 {{ .Values.serviceAccountName | default (include "marmot.name" .) }}
 {{- end }}
 
+{{/* Prints the chart's secret in Base64, or nothing if a token is used; see secret.yaml. */}}
+{{- define "marmot.secret" }}
+{{- with lookup "v1" "Secret" .Release.Namespace (include "marmot.name" .) }}
+  {{- dig "data" "secret" "" . }}
+{{- else }}
+  {{- if not .IsOffline }}{{ randAlphaNum 64 | b64enc }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* Every pod of a singleton forwards port 8611 to the active instance. */}}
 {{- define "marmot.servedPort" -}}
 {{ if .Values.singleton }}8611{{ else }}{{ .Values.port }}{{ end }}

@@ -6,14 +6,15 @@ version 1.0.0, the name was always that of the release, and the selector was the
 "legacy" label app=NAME. Such a release keeps both. A new one gets the "standard"
 labels, and an alias becomes part of its name.
 
-Without access to the cluster, the two cases look the same. A wrong choice would
-leave the Service without pods, so the values must then state it. */}}
+Without access to the cluster, which .IsOffline records, the two cases look the
+same. The default is then "legacy", because the values may be those of 1.0.0. */}}
 {{- define "marmot.identify" }}
 {{- if not .Name }}
   {{- $sets := lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
-  {{- if not $sets }}{{ include "marmot.checkOffline" .Values }}{{ end }}
+  {{- $_ := set . "IsOffline" (empty $sets) }}
   {{- $own := include "marmot.ownSet" (list . $sets.items) | fromJson }}
-  {{- $style := .Values.selector | default $own.style | default (include "marmot.styleOfClaims" .) }}
+  {{- $default := .IsOffline | ternary "legacy" (include "marmot.styleOfClaims" .) }}
+  {{- $style := .Values.selector | default $own.style | default $default }}
 
   {{- $name := .Values.fullnameOverride | default .Release.Name }}
   {{- $selector := dict "app" $name }}
@@ -31,24 +32,11 @@ leave the Service without pods, so the values must then state it. */}}
   {{- end }}
   {{- /* The aliases of an umbrella chart share .Release, and nothing else. */}}
   {{- if hasKey .Release (print "marmot/" $name) }}
-    {{- fail (printf "two aliases would both be named %s. Upgrade the existing one before you add the other, or set selector to legacy for it and to standard for the other" $name) }}
+    {{- fail (printf "two aliases would both be named %s. If one already runs, upgrade it before you add the other. For helm template, set selector to standard for each new alias" $name) }}
   {{- end }}
   {{- $_ := set .Release (print "marmot/" $name) true }}
   {{- $_ := set . "Name" $name }}
   {{- $_ := set . "Selector" $selector }}
-{{- end }}
-{{- end }}
-
-{{- define "marmot.checkOffline" }}
-{{- $missing := list }}
-{{- if not .selector }}
-  {{- $missing = append $missing "Set selector to standard for a new release, or to legacy if its StatefulSet selects the label app, as up to version 1.0.0." }}
-{{- end }}
-{{- if not .marmot.existingSecret }}
-  {{- $missing = append $missing "Set marmot.existingSecret to the release's Secret; to create one, run: kubectl create secret generic NAME --from-literal=secret=$(openssl rand -hex 32)" }}
-{{- end }}
-{{- if $missing }}
-  {{- fail (print "the chart is rendered without access to the cluster, so it cannot see what exists there. " (join " " $missing)) }}
 {{- end }}
 {{- end }}
 

@@ -206,9 +206,17 @@ spec:
       - {name: sockets, emptyDir: {}}
       - {name: tmp, emptyDir: {}}
       - name: secret
+        {{- if or .Values.marmot.existingSecret (include "marmot.secret" .) }}
         secret:
           secretName: {{ .Values.marmot.existingSecret | default (include "marmot.name" .) }}
           defaultMode: 0440
+        {{- else }}
+        projected:
+          defaultMode: 0440
+          sources:  # If the second Secret has the key "secret", that replaces the token.
+          - secret: {name: {{ include "marmot.name" . }}-token, optional: true, items: [{key: token, path: secret}]}
+          - secret: {name: {{ include "marmot.name" . }}}
+        {{- end }}
       - name: api
         projected:
           sources:
