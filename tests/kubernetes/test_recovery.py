@@ -42,8 +42,10 @@ class Recovery(Deployment):
         self.install_django()
         lose, recover = manual.steps("KUBERNETES.md#lose-most-volumes")
         with self.event("two lost volumes"):
-            lose.run_with(self.sh)
-            self.wait_for(lambda: not self.ready_pods(), "a minority is ready")
+            # Otherwise the pod that stops last could still admit the other's replacement.
+            with self.cut_off("shop-1"), self.cut_off("shop-2"):
+                self.wait_for(lambda: not self.ready_pods(), "a minority is ready")
+                lose.run_with(self.sh)
             recover.run_with(self.sh)
         cluster = self.status()["node"]["cluster"]
         self.assertIn("nothing was changed", self.sh(*recover.commands, check=False))
