@@ -34,6 +34,7 @@ ARMS = {
 SERIAL_ARMS = {
     "marmot3_auto": "TLS alone",
     "marmot3_singleton": "a singleton with the guide's settings",
+    "marmot3_changes": "the guide's settings and -changes",
     "sqlite": "SQLite",
     "sqlite_again": "SQLite again, as a control",
 }
@@ -52,8 +53,13 @@ CLIENTS = 12
 
 
 def run_bench(workloads, arms, options):
-    """Returns the lines of all rounds."""
-    command = [marmot.ROOT / "scripts/bench", "-compare", "-rounds", options.rounds]
+    """Returns the lines of all rounds.
+
+    The processes have ordinary priority, like real nodes. Real-time priority
+    changes the ratios by up to a quarter.
+    """
+    command = [marmot.ROOT / "scripts/bench", "-compare", "-no-realtime"]
+    command += ["-rounds", options.rounds]
     command += ["-workloads", ",".join(workloads), "-arms", ",".join(arms)]
     command += ["-before", options.before.resolve()]
     command += ["-seconds", options.seconds] if options.seconds else []
