@@ -184,8 +184,8 @@ bool opening_directory(struct mirror *m)
 static int open_for_sqlite(const char *path, int flags, int mode)
 {
     return path_is_within(path, "/proc/self/fd")
-               ? open(path, flags, mode)
-               : path_open_file(path, flags, mode);
+               ? open(path, flags, (mode_t)mode)
+               : path_open_file(path, flags, (mode_t)mode);
 }
 
 /* Another user could place a link after a check of the path. SQLite therefore

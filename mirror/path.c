@@ -146,7 +146,7 @@ int path_open(const char *path, bool creates, char resolved[PATH_MAX])
     return rv != 0 ? rv : w.fd;
 }
 
-int path_open_file(const char *path, int flags, int mode)
+int path_open_file(const char *path, int flags, mode_t mode)
 {
     const char *slash = strrchr(path, '/');
     const char *name = slash != NULL ? slash + 1 : path;

@@ -8,6 +8,7 @@
 
 #include <limits.h>
 #include <stdbool.h>
+#include <sys/types.h>
 
 #include "mirror/failure.h"
 
@@ -19,7 +20,7 @@ int path_open(const char *path, bool creates, char resolved[PATH_MAX]);
 
 /* As open(2), but reaches the directory with path_open(), and follows no link
  * in the last name. */
-int path_open_file(const char *path, int flags, int mode);
+int path_open_file(const char *path, int flags, mode_t mode);
 
 /* Records that path_open() has returned `rv`. Returns false. */
 bool path_fail(struct failure *failure, const char *path, int rv);
