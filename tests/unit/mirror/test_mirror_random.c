@@ -246,16 +246,30 @@ static uint64_t look_up(const struct snapshot *s, const char *path)
     return 0;
 }
 
+/* The next host always has the top directory. While that is deleted, the mirror
+ * keeps the attributes that it had stored by the time of the deletion. */
+static int64_t top_since_ms(int64_t since_ms)
+{
+    for (unsigned k = snapshots - 1; k > 0; k--) {
+        if (history[k].count == 0 && history[k].until_ms >= since_ms) {
+            since_ms = history[k - 1].until_ms - LOSS_MS;
+        }
+    }
+    return since_ms;
+}
+
 static void check_paths(const struct host *h, const struct snapshot *names,
                         int64_t since_ms)
 {
     for (unsigned i = 0; i < names->count; i++) {
         const char *path = names->files[i].path;
         uint64_t description = look_up(&found, path);
+        int64_t from_ms =
+            strcmp(path, ".") == 0 ? top_since_ms(since_ms) : since_ms;
         bool allowed = false;
 
         for (unsigned k = 0; k < snapshots; k++) {
-            allowed |= history[k].until_ms >= since_ms &&
+            allowed |= history[k].until_ms >= from_ms &&
                        look_up(&history[k], path) == description;
         }
         if (!allowed) {
