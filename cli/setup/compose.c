@@ -222,6 +222,8 @@ bool compose_find(struct container *c, struct compose **project)
         list_add(&names, name);
         if (strcmp(compose_unit(c->project, name), c->unit) == 0) {
             c->service = name;
+            c->has_entrypoint = json_is_array(
+                json_object_get(json_object_iter_value(at), "entrypoint"));
         }
     }
     return c->service != NULL ||

@@ -141,14 +141,23 @@ bool container_exec(const struct container *c, uid_t uid, char *const argv[])
 
 /* ---- inspecting ---------------------------------------------------------- */
 
-static void remove_inspected(const struct container *c)
+/* Returns true if the engine succeeds with `words`, and hides its output. */
+static bool try_engine(const struct container *c, const char *const words[])
 {
     struct list argv = {0};
+    const char *said;
 
-    list_append(&argv, WORDS("sh", "-c", "\"$@\" 2>&1", "-"));
+    list_append(&argv,
+                WORDS("sh", "-c", "\"$@\" >/dev/null 2>&1; echo $?", "-"));
     list_append(&argv, c->engine.items);
-    list_append(&argv, WORDS("rm", "-f", "-v", INSPECTED));
-    (void)kept(system_ask(NULL, argv.items));
+    list_append(&argv, words);
+    said = kept(system_ask(NULL, argv.items));
+    return said != NULL && strcmp(said, "0") == 0;
+}
+
+static void remove_inspected(const struct container *c)
+{
+    (void)try_engine(c, WORDS("rm", "-f", "-v", INSPECTED));
 }
 
 static const char *find_variable(const json_t *config, const char *name)
@@ -203,38 +212,63 @@ static json_t *run_and_inspect(const struct container *c)
         .flags = WORDS("--name=" INSPECTED, "--volume=" RELEASE_VOLUME),
         .argv = WORDS(launcher, "--", install_program(), "connect",
                       PROOF_ARGUMENT, PROOF_NO_COMMIT, "-")};
-    json_t *answer = NULL;
 
-    remove_inspected(c);
-    if (system_call_as(NULL, execute, &o)) {
-        answer = container_ask(c, WORDS("container", "inspect", INSPECTED));
-    }
-    remove_inspected(c);
-    return json_array_get(answer, 0);
+    return system_call_as(NULL, execute, &o)
+               ? json_array_get(
+                     container_ask(c, WORDS("container", "inspect", INSPECTED)),
+                     0)
+               : NULL;
 }
 
-bool container_inspect(struct container *c)
+/* marmot-run must be process 1. Only an ancestor may supervise the programs'
+ * system calls, and no other process could end the container with the lease. */
+static bool check_init(const struct container *c, const char *name,
+                       const json_t *found)
 {
-    const char *name = c->project != NULL ? c->service : c->unit, *pids;
-    json_t *found;
+    const char *pids =
+        container_text(json_object_get(found, "HostConfig"), "PidMode");
+    const char *s6 = INSPECTED ":/package/admin/s6-overlay";
 
-    if (c->project != NULL ? !compose_check_existing(c) : !quadlet_prepare(c)) {
-        return false;
-    }
-    found = run_and_inspect(c);
-    if (found == NULL) {
-        return system_fail(
-            "Marmot cannot run in a second container of %s. Fix the cause "
-            "above. If the container has a fixed address, stop it first",
-            name);
-    }
-    pids = container_text(json_object_get(found, "HostConfig"), "PidMode");
     if (pids[0] != '\0' && strcmp(pids, "private") != 0) {
         return system_fail(
             "%s shares its process namespace, so the engine would not start "
             "Marmot as its init program. Remove that setting",
             name);
     }
+    return c->has_entrypoint || !try_engine(c, WORDS("cp", s6, "-")) ||
+           system_fail(
+               "the image of %s uses s6-overlay, which starts only as process "
+               "1, and Marmot needs that place. Set the service's entrypoint "
+               "to the application's own program, and its user to the owner of "
+               "the database. Or use an image without s6-overlay",
+               name);
+}
+
+static bool inspect(struct container *c)
+{
+    const char *name = c->project != NULL ? c->service : c->unit;
+    json_t *found = run_and_inspect(c);
+
+    if (found == NULL) {
+        return system_fail(
+            "Marmot cannot run in a second container of %s. Fix the cause "
+            "above. If the container has a fixed address, stop it first",
+            name);
+    }
     c->mounts = json_object_get(found, "Mounts");
-    return choose_settings(c, json_object_get(found, "Config"));
+    return check_init(c, name, found) &&
+           choose_settings(c, json_object_get(found, "Config"));
+}
+
+bool container_inspect(struct container *c)
+{
+    bool done;
+
+    if (c->project != NULL ? !compose_check_existing(c) : !quadlet_prepare(c)) {
+        return false;
+    }
+    remove_inspected(c);
+    done = inspect(c);
+    remove_inspected(c);
+    return done;
 }

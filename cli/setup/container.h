@@ -22,7 +22,8 @@ struct compose;
 
 struct container {
     const char *unit;
-    struct list engine; /* These words run docker or podman. */
+    struct list engine;  /* These words run docker or podman. */
+    bool has_entrypoint; /* The service replaces that of its image. */
 
     const struct compose *project; /* It is NULL for Quadlet. */
     const char *service;           /* This is its name in the project. */

@@ -93,6 +93,7 @@ bool quadlet_find(struct container *c)
             "see systemctl cat %1$s",
             c->unit);
     }
+    c->has_entrypoint = strstr(list_join(&words, " "), " --entrypoint") != NULL;
     if (!service_find_user(c->unit, &user)) {
         return false;
     }

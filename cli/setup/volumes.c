@@ -148,6 +148,8 @@ static bool attach(struct volumes *v, const char *source, const char *point)
         if (!system_make_directory(parent, &owner, 0750)) {
             return false;
         }
+        /* The user may have deleted the volume that is mounted there. */
+        (void)umount2(point, MNT_DETACH | UMOUNT_NOFOLLOW);
         (void)mkdir(point, 0755);
         if (mount(source, point, NULL, MS_BIND, NULL) != 0) {
             return system_fail("cannot mount %s at %s: %s", source, point,

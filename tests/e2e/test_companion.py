@@ -25,6 +25,17 @@ WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100000) SELECT max(i)
 """
 RELEASE = "fea86da5"
 BOTH = ["web", "worker"]
+# Listens late, and records how long the first client waits for an answer.
+LOSES_FIRST_CONNECTION = "import time; time.sleep(3)" + WEB.replace(
+    "while True:",
+    """
+lost, began = listener.accept()[0], time.monotonic()
+while lost.recv(4096):
+    pass
+with open(sys.argv[2] + ".lost", "w") as record:
+    record.write(str(time.monotonic() - began))
+while True:""",
+)
 
 
 def health(node, query=""):
@@ -348,6 +359,14 @@ class Health(Companions):
         self.assertBecomes(lambda: "application-differs" in conditions(cluster[1]), False)
         third.start()
         self.assertCondition(cluster[3], "application-differs", "on node 1")
+
+    def test_a_start_does_not_wait_for_a_connection_that_the_engine_has_lost(self):
+        host = self.application(self.nodes(1)[1])
+        host.unit("web", LOSES_FIRST_CONNECTION, host.port, host.answer, host.ip)
+        self.assertBecomes(host.start().state, "running")
+        waited = host.answer.with_suffix(".lost")
+        self.assertBecomes(lambda: waited.exists() and waited.read_text() != "", True)
+        self.assertLess(float(waited.read_text()), 4)
 
     def test_a_host_that_was_never_connected_takes_no_requests(self):
         """Node 2 has a database at an application's path, as after connect of 1.0.0."""

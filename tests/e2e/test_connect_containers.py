@@ -17,6 +17,7 @@ PROGRAMS = {
     ps*Label*) cat /mnt/answers/labels;;
     "container inspect"*) cat /mnt/answers/container;;
     "volume inspect"*) cat /mnt/answers/volume;;
+    cp*) test -e /mnt/answers/s6 || exit;;
     esac""",
 }
 COMPOSE = "-compose /srv/app web"
@@ -91,6 +92,12 @@ class Containers(MachineCase):
             self.assertRefused(f"{COMPOSE} /data/", reason)
         self.answer(container=[{"Mounts": [bind], "HostConfig": {"PidMode": "host"}}])
         self.assertRefused(f"{COMPOSE} /data/", "shares its process namespace")
+
+    def test_an_image_with_s6_overlay_needs_another_entrypoint(self):
+        self.answer(container=[{"Mounts": []}], s6="")
+        self.assertRefused(f"{COMPOSE} /data/", "uses s6-overlay")
+        self.answer(config={"name": "app", "services": {"web": {"entrypoint": ["web"]}}})
+        self.assertRefused(f"{COMPOSE} /data/", "is not on a volume")
 
     def test_a_volume_of_another_user_is_refused_with_its_number(self):
         bind = {"Type": "bind", "Source": "/srv/app/data", "Destination": "/data", "RW": True}

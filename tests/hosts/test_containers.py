@@ -14,6 +14,7 @@ import route
 from application_route import BALANCER, PATIENCE, ApplicationRoute, fetch
 from hosts import do, eventually
 from hosts_case import say
+from pocketbase import MAIL, PASSWORD
 
 INPUTS = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache"), "marmot/test")
 IMAGE = "localhost/ntfy"
@@ -52,6 +53,9 @@ WantedBy=multi-user.target
 NEXT_IMAGE = """
 {0} create --name next {1} && {0} commit -c 'ENTRYPOINT ["/bin/sh", "/entrypoint"]' \
     -c 'CMD ["ntfy", "serve", "--behind-proxy"]' next {1} && {0} rm next"""
+S6_IMAGE = """
+{0} run --name s6 {1} ls && mkdir -p package/admin && ln -s s6-overlay-3 package/admin/s6-overlay &&
+mkdir package/admin/s6-overlay-3 && {0} cp package s6:/ && {0} commit s6 {1}"""
 
 
 class Containers(ApplicationRoute):
@@ -61,7 +65,7 @@ class Containers(ApplicationRoute):
     @classmethod
     def prepare(cls):
         super().prepare()
-        do(hosts.ROOT / "tests/dist/prepare", INPUTS, "zig", "ntfy")
+        do(hosts.ROOT / "tests/dist/prepare", INPUTS, "zig", "ntfy", "pocketbase")
 
     def install_application(self, host):
         """Each host has another name for the image's user, or none."""
@@ -71,6 +75,9 @@ class Containers(ApplicationRoute):
         if self.engine == "docker" and host.address != BALANCER:
             do("chroot", host.root, "systemctl", "enable", "docker.service", "containerd.service")
 
+    def load_image(self, *engine):
+        do(hosts.ROOT / "tests/dist/ntfy/load-image", INPUTS / "ntfy", IMAGE, *engine)
+
     def boot_three(self, files):
         three = [self.boot(number) for number in (1, 2, 3)]
         for host in three:
@@ -78,8 +85,8 @@ class Containers(ApplicationRoute):
                 host.path(path).parent.mkdir(parents=True, exist_ok=True)
                 host.write(path, text)
             host.type("systemctl daemon-reload")
-            engine = "nsenter", "-t", host.init(), "-a", "env", "-i", "PATH=/usr/sbin:/usr/bin", self.engine
-            do(hosts.ROOT / "tests/dist/ntfy/load-image", INPUTS / "ntfy", IMAGE, *engine)
+            inside = "nsenter", "-t", host.init(), "-a", "env", "-i", "PATH=/usr/sbin:/usr/bin"
+            self.load_image(*inside, self.engine)
         return three
 
     def assertFiles(self, three, files):
@@ -220,6 +227,9 @@ class Singleton:
             self.assertLeavesNothing(host)
             self.assertIs(self.serving(three), host)
             self.assertTrue(fetch(host.address, 8000, "/notes", "a note"))
+        host.type(S6_IMAGE.format(self.engine, IMAGE))
+        self.assertIn("uses s6-overlay", host.type(f"! {command} {DATA}/"))
+        self.assertLeavesNothing(host)
 
 
 class ComposeSingleton(Singleton, Containers):
@@ -296,3 +306,47 @@ class ComposeOnAllHosts(Containers):
         self.assertLeavesNothing(second)
         self.assertEqual(second.type("cat .env; stat -c %a .env"), "NAME=db2\n600\n")
         self.assertEqual(second.type("ls"), "data\ndocker-compose.override.yml\ndocker-compose.yml\n")
+
+
+class StaticImage(Containers):
+    """The image has only a static Go program, which runs as root."""
+
+    files: ClassVar = {
+        "/srv/pb/compose.yaml": (
+            'services:\n  pb:\n    image: localhost/pb\n    ports: ["8000:8090"]\n'
+            '    volumes: ["data:/pb_data"]\nvolumes:\n  data:\n'
+        )
+    }
+
+    def load_image(self, *engine):
+        entrypoint = 'ENTRYPOINT ["/bin/pocketbase", "--dir=/pb_data"]'
+        command = 'CMD ["serve", "--http=0.0.0.0:8090"]'
+        words = *engine, "import", "-c", entrypoint, "-c", command, "-", "localhost/pb"
+        do("sh", "-c", 'tar -c -C "$0" . | "$@"', INPUTS / "pocketbase", *words)
+
+    def call(self, host, path, token="", **fields):
+        headers = {"Content-Type": "application/json", "Authorization": token}
+        body = json.dumps(fields) if fields else None
+        return json.loads(fetch(host.address, 8000, f"/api/{path}", body, headers=headers) or "null")
+
+    def test_it_is_replicated_and_a_standby_recovers_from_a_deleted_volume(self):
+        three = first, second, third = self.boot_three(self.files)
+        first.type("cd /srv/pb && docker compose up -d; cd /root")
+        self.assertTrue(eventually(lambda: self.call(first, "health"), PATIENCE, 1))
+        self.create_cluster(three, "-user 0")
+        connect = "marmot connect -compose /srv/pb -singleton pb /pb_data/"
+        connect += " -check http://localhost:8000/api/health"
+        for host in three:
+            self.assertIn("reached 3 hosts", host.type(connect))
+        tool = f"/bin/pocketbase --dir=/pb_data superuser upsert {MAIL} {PASSWORD}"
+        third.type(f"marmot exec pb -- {tool} </dev/null")
+        login = "collections/_superusers/auth-with-password"
+        token = self.call(first, login, identity=MAIL, password=PASSWORD)["token"]
+        self.assertTrue(self.call(first, "collections", token, name="notes", type="base"))
+
+        second.type("cd /srv/pb && docker compose down -v")
+        self.assertTrue(eventually(lambda: "not fit" in second.type("marmot status; :"), PATIENCE))
+        second.type(connect)
+        self.assertHealthy(three)
+        first.type(f"marmot switchover pb {self.status(second)['node']['id']}")
+        self.assertTrue(eventually(lambda: self.call(second, "collections/notes", token)))
