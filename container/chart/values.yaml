@@ -126,6 +126,7 @@ marmot:
 storage:
   # The volume of each pod. Kubernetes does not allow a change after the installation.
   size: 10Gi
+  # "" is the default class, and "-" selects volumes without a class.
   className: ""
   labels: {}
   annotations: {}

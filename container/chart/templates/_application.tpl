@@ -47,7 +47,8 @@ with the databases mounted, and with its command under marmot-run. */}}
 {{- omit $container "args" | toJson }}
 {{- end }}
 
-{{/* The application's probes, as the values give them. A missing port is its own. */}}
+{{/* The application's probes, as the values give them. A missing port is its own, and so
+is "http", as other charts name it. */}}
 {{- define "marmot.givenProbes" }}
 {{- $probes := pick .Values "livenessProbe" "readinessProbe" "startupProbe" | deepCopy }}
 {{- if and .Values.readinessPath (not $probes.readinessProbe) }}
@@ -56,7 +57,11 @@ with the databases mounted, and with its command under marmot-run. */}}
 {{- range $name, $probe := $probes }}
   {{- if not $probe }}{{ $_ := unset $probes $name }}{{ end }}
   {{- range pick ($probe | default dict) "httpGet" "tcpSocket" }}
-    {{- $_ := set . "port" (.port | default "app") }}
+    {{- if has (.port | default "app") (list "app" "http") }}
+      {{- $_ := set . "port" "app" }}
+    {{- else if kindIs "string" .port }}
+      {{- fail (printf "%s: the application has no port named %s. Give a number, or omit the port" $name .port) }}
+    {{- end }}
   {{- end }}
 {{- end }}
 {{- toJson $probes }}

@@ -83,7 +83,9 @@ an earlier one that has the same value of that key. */}}
 {{- $list := list }}
 {{- range $name, $value := . }}
   {{- if kindIs "map" $value }}
-    {{- $list = append $list (merge dict $value (dict "name" $name)) }}
+    {{- $item := merge dict $value (dict "name" $name) }}
+    {{- if not (kindIs "invalid" $item.value) }}{{ $_ := set $item "value" (include "marmot.string" $item.value) }}{{ end }}
+    {{- $list = append $list $item }}
   {{- else }}
     {{- $list = append $list (dict "name" $name "value" (include "marmot.string" $value)) }}
   {{- end }}

@@ -236,6 +236,6 @@ spec:
     spec:
       accessModes: [ReadWriteOnce]
       {{- with .Values.storage.className }}
-      storageClassName: {{ . }}
+      storageClassName: {{ eq . "-" | ternary "" . | quote }}
       {{- end }}
       resources: {requests: {storage: {{ .Values.storage.size }}}}
