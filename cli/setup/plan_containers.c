@@ -161,6 +161,39 @@ static bool add_files(struct plan *p, const struct volumes *v)
     return done;
 }
 
+/* Nothing would start such a service on the host that takes over. */
+static bool check_dependents(const struct plan *p, const struct container *c)
+{
+    json_t *services = json_object_get(c->project->config, "services");
+
+    for (void *at = json_object_iter(services); at != NULL;
+         at = json_object_iter_next(services, at)) {
+        const char *name = json_object_iter_key(at);
+        json_t *needs =
+            json_object_get(json_object_iter_value(at), "depends_on");
+
+        if (json_object_get(needs, c->service) != NULL &&
+            !list_has(&p->units, compose_unit(c->project, name))) {
+            return system_fail(
+                "%1$s depends on %2$s, so it would not start after a takeover. "
+                "Name %1$s after %2$s in this command, or remove its "
+                "depends_on",
+                name, c->service);
+        }
+    }
+    return true;
+}
+
+static bool is_singleton(const struct application *a, const char *unit)
+{
+    for (unsigned i = 0; i < a->n_units; i++) {
+        if (strcmp(a->units[i].name, unit) == 0) {
+            return a->units[i].singleton;
+        }
+    }
+    return false;
+}
+
 bool plan_containers(struct plan *p, struct list *words)
 {
     struct volumes v = {.application = p->application.name,
@@ -168,7 +201,10 @@ bool plan_containers(struct plan *p, struct list *words)
                         .containers = p->containers};
 
     for (struct container *c = p->containers; c != NULL; c = c->next) {
-        if (!container_inspect(c)) {
+        bool moves =
+            c->project != NULL && is_singleton(&p->application, c->unit);
+
+        if ((moves && !check_dependents(p, c)) || !container_inspect(c)) {
             return false;
         }
     }

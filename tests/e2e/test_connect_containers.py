@@ -93,6 +93,13 @@ class Containers(MachineCase):
         self.answer(container=[{"Mounts": [bind], "HostConfig": {"PidMode": "host"}}])
         self.assertRefused(f"{COMPOSE} /data/", "shares its process namespace")
 
+    def test_a_service_that_depends_on_a_singleton_must_be_named(self):
+        services = {"web": {}, "proxy": {"depends_on": {"web": {}}}}
+        self.answer(config={"name": "app", "services": services}, container=[{"Mounts": []}])
+        self.assertRefused(f"-singleton {COMPOSE} /data/", "proxy depends on web")
+        self.assertRefused(f"-singleton {COMPOSE} proxy /data/", "is not on a volume")
+        self.assertRefused(f"{COMPOSE} /data/", "is not on a volume")
+
     def test_an_image_with_s6_overlay_needs_another_entrypoint(self):
         self.answer(container=[{"Mounts": []}], s6="")
         self.assertRefused(f"{COMPOSE} /data/", "uses s6-overlay")
