@@ -156,16 +156,26 @@ static void compare_hosts(const struct node *n, const struct role *r,
     }
 }
 
+static void add_stopped(const struct node *n, const struct role *r,
+                        struct conditions *found)
+{
+    conditions_add(found, CONDITION_APPLICATION_STOPPED,
+                   "application %1$s is stopped for maintenance. To start it "
+                   "again, run marmot resume %1$s%2$s%3$s",
+                   name_of(n, r),
+                   role_any_companion(n, r) != NULL
+                       ? ""
+                       : ". If no host has it any more, run marmot retire ",
+                   role_any_companion(n, r) != NULL ? "" : r->name);
+}
+
 void application_conditions(struct node *n, struct conditions *found)
 {
     for_each_role (r, n) {
         const struct application_report *here = role_application(n, r);
 
         if (maintenance_is_on(&r->state)) {
-            conditions_add(found, CONDITION_APPLICATION_STOPPED,
-                           "application %1$s is stopped for maintenance. To "
-                           "start it again, run marmot resume %1$s",
-                           name_of(n, r));
+            add_stopped(n, r, found);
         } else if (here != NULL && here->state == APPLICATION_WAITING &&
                    !singleton_is_used(&r->state)) {
             conditions_add(found, CONDITION_APPLICATION_STARTING,

@@ -90,7 +90,7 @@ static int retire(struct node *n, const struct role *r, bool *done, char *why,
             member_label(n, r->state.node, label), r->name);
         return ERR_MISMATCH;
     }
-    *done = !singleton_is_used(&r->state);
+    *done = !singleton_is_used(&r->state) && !maintenance_is_on(&r->state);
     if (!*done) {
         role_retire(n, r);
     }

@@ -368,6 +368,19 @@ class Health(Companions):
         self.assertBecomes(lambda: waited.exists() and waited.read_text() != "", True)
         self.assertLess(float(waited.read_text()), 4)
 
+    def test_a_stopped_application_that_no_host_has_can_be_retired(self):
+        for singletons in BOTH, ():
+            node = self.nodes(1)[1]
+            host = self.application(node, singletons=singletons).start()
+            self.assertBecomes(lambda n=node: len(pane.status(n)["applications"]), 1)
+            self.assertBecomes(lambda h=host: h.state() in ("running", "failed"), True)
+            self.succeeds(node, "stop", "shop")
+            host.kill()
+            host.description.unlink()
+            self.assertCondition(node, "application-stopped", "marmot retire main")
+            self.succeeds(node, "retire", "main")
+            self.assertBecomes(lambda n=node: health(n), (200, "healthy"))
+
     def test_a_host_that_was_never_connected_takes_no_requests(self):
         """Node 2 has a database at an application's path, as after connect of 1.0.0."""
         cluster = self.cluster(3, start=False)
