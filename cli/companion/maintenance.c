@@ -12,6 +12,7 @@
 #include "cli/companion/companion.h"
 #include "cli/node_name.h"
 #include "cli/scratch.h"
+#include "mirror/owners.h"
 #include "wire/ids.h"
 
 #define POLL_MS 200
@@ -64,6 +65,30 @@ char *application_find_role(const struct call *c, const char *name)
     return copy;
 }
 
+/* After a reboot, the node cannot attach the database, and only a condition
+ * names its path. */
+static bool may_lack_volume(const json_t *status)
+{
+    const json_t *one;
+    bool may = false;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "databases"), i, one)
+    {
+        may = may || (strstr(text_of(one, "path"), OWNERS_VOLUMES) != NULL &&
+                      strcmp(text_of(json_object_get(one, "copy"), "state"),
+                             "refused") == 0);
+    }
+    json_array_foreach(
+        json_object_get(json_object_get(status, "health"), "conditions"), i,
+        one)
+    {
+        may = may || (strstr(text_of(one, "text"), OWNERS_VOLUMES) != NULL &&
+                      strcmp(text_of(one, "severity"), "unhealthy") == 0);
+    }
+    return may;
+}
+
 void applications_print(const json_t *status)
 {
     const json_t *one, *host;
@@ -82,6 +107,11 @@ void applications_print(const json_t *status)
             separator = ", ";
         }
         putchar('\n');
+    }
+    if (may_lack_volume(status)) {
+        puts(
+            "If a container's volume was deleted on this host, repeat marmot "
+            "connect here.");
     }
 }
 

@@ -309,12 +309,17 @@ class ComposeOnAllHosts(Containers):
 
 
 class StaticImage(Containers):
-    """The image has only a static Go program, which runs as root."""
+    """The image has only a static Go program, which runs as root.
+
+    A second instance with its own files stands for a proxy that depends on the first."""
 
     files: ClassVar = {
         "/srv/pb/compose.yaml": (
             'services:\n  pb:\n    image: localhost/pb\n    ports: ["8000:8090"]\n'
-            '    volumes: ["data:/pb_data"]\nvolumes:\n  data:\n'
+            '    volumes: ["data:/pb_data"]\n'
+            '  proxy:\n    image: localhost/pb\n    depends_on: [pb]\n    ports: ["8001:8090"]\n'
+            '    entrypoint: [/bin/pocketbase, serve, --dir=/tmp/own, "--http=0.0.0.0:8090"]\n'
+            '    environment: [MARMOT_REQUIRE=0]\nvolumes:\n  data:\n'
         )
     }
 
@@ -329,12 +334,19 @@ class StaticImage(Containers):
         body = json.dumps(fields) if fields else None
         return json.loads(fetch(host.address, 8000, f"/api/{path}", body, headers=headers) or "null")
 
+    def repair(self, host, connect):
+        def advises():
+            return "volume was deleted" in host.type("marmot status; :")
+
+        self.assertTrue(eventually(advises, 60, 1), host.type("marmot status -json; :"))
+        host.type(connect)
+
     def test_it_is_replicated_and_a_standby_recovers_from_a_deleted_volume(self):
         three = first, second, third = self.boot_three(self.files)
         first.type("cd /srv/pb && docker compose up -d; cd /root")
         self.assertTrue(eventually(lambda: self.call(first, "health"), PATIENCE, 1))
         self.create_cluster(three, "-user 0")
-        connect = "marmot connect -compose /srv/pb -singleton pb /pb_data/"
+        connect = "marmot connect -compose /srv/pb -singleton pb proxy /pb_data/"
         connect += " -check http://localhost:8000/api/health"
         for host in three:
             self.assertIn("reached 3 hosts", host.type(connect))
@@ -345,8 +357,12 @@ class StaticImage(Containers):
         self.assertTrue(self.call(first, "collections", token, name="notes", type="base"))
 
         second.type("cd /srv/pb && docker compose down -v")
-        self.assertTrue(eventually(lambda: "not fit" in second.type("marmot status; :"), PATIENCE))
-        second.type(connect)
+        self.repair(second, connect)
+        third.type("cd /srv/pb && docker compose down -v")
+        third.shut_down()
+        third.boot()
+        self.repair(third, connect)
         self.assertHealthy(three)
         first.type(f"marmot switchover pb {self.status(second)['node']['id']}")
         self.assertTrue(eventually(lambda: self.call(second, "collections/notes", token)))
+        self.assertTrue(eventually(lambda: fetch(second.address, 8001, "/api/health"), PATIENCE, 1))
