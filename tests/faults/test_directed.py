@@ -281,10 +281,10 @@ class FailingSync(Directed):
                       "raft/store.db", "raft/store.db-wal", "raft/store.ring")
 
     def test_of_a_checkpoint_of_the_log(self):
-        """An idle store checkpoints after 1 MB. Under constant load, entries
-        can be compacted while still in the ring and never reach store.db."""
+        """A store that is idle for 2 s checkpoints after 1 MB. With shorter pauses,
+        entries can be compacted while still in the ring and never reach store.db."""
         self.survives(1, "fatal the Raft log cannot checkpoint: disk I/O",
-                      "raft/store.db", row_bytes=1_500_000, pause=0.3)
+                      "raft/store.db", row_bytes=1_500_000, pause=2.5)
 
     def rewrites(self, name):
         cluster = self.cluster(hurt=False)
