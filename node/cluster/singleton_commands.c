@@ -90,6 +90,13 @@ static int retire(struct node *n, const struct role *r, bool *done, char *why,
             member_label(n, r->state.node, label), r->name);
         return ERR_MISMATCH;
     }
+    if (maintenance_is_on(&r->state) && role_any_companion(n, r) != NULL) {
+        snprintf(why, size,
+                 "%s is stopped for maintenance, and this would start it. Run "
+                 "marmot resume, or first disconnect it on all hosts",
+                 role_any_companion(n, r)->name);
+        return ERR_MISMATCH;
+    }
     *done = !singleton_is_used(&r->state) && !maintenance_is_on(&r->state);
     if (!*done) {
         role_retire(n, r);

@@ -375,6 +375,8 @@ class Health(Companions):
             self.assertBecomes(lambda n=node: len(pane.status(n)["applications"]), 1)
             self.assertBecomes(lambda h=host: h.state() in ("running", "failed"), True)
             self.succeeds(node, "stop", "shop")
+            refused = pane.command("retire", "main", node=node)
+            self.assertRegex(refused.stdout, "this would start it|has the role")
             host.kill()
             host.description.unlink()
             self.assertCondition(node, "application-stopped", "marmot retire main")
