@@ -17,6 +17,10 @@
 #define STAT_FLAGS_FIELD 7 /* This counts from the name in /proc/PID/stat. */
 /* A program may live on without its main thread, or be hidden in /proc. */
 #define EXIT_NEWS_MS 5000
+/* A file that stays open is stored when it has not changed for this long. A
+ * large one must rest longer, so that it is not read all the time. */
+#define REST_MS 5000
+#define REST_BYTES_PER_MS 10000
 
 struct scan {
     struct mirror *m;
@@ -248,10 +252,29 @@ static void examine_directory(struct scan *s, const struct finding *f,
     }
 }
 
+/* Programs never close some files, such as a search index. A version that has
+ * rested is what one host would have after a crash, so it is queued. */
+static void await_rest(struct scan *s, const struct finding *f,
+                       struct hint *hint)
+{
+    int64_t now_ms = s->m->now_ms;
+
+    if (hint->signature != f->file.signature) {
+        hint->signature = f->file.signature;
+        hint->changed_ms = now_ms;
+        hint->since_ms = hint->resting ? now_ms : hint->since_ms;
+        hint->resting = false;
+    } else if (now_ms - hint->changed_ms >=
+               REST_MS + f->file.st.st_size / REST_BYTES_PER_MS) {
+        hint->resting = true;
+        resolve(s, f);
+    }
+}
+
 /* A SQLite database that stays in use is refused, so that a crash does not
  * undo its commits. Returns as examine(). */
 static bool examine_file(struct scan *s, const struct finding *f,
-                         const struct hint *hint)
+                         struct hint *hint)
 {
     struct mirror *m = s->m;
     bool busy = mirror_is_busy_database(&m->tree, &f->file);
@@ -260,12 +283,17 @@ static bool examine_file(struct scan *s, const struct finding *f,
         resolve(s, f);
         return true;
     }
+    if (s->policy == SCAN_RECORD && !mirror_is_sqlite(&m->tree, &f->file)) {
+        if (hint != NULL) {
+            await_rest(s, f, hint);
+        }
+        return false;
+    }
     if (s->policy == SCAN_REVERT
             ? !busy
-            : !mirror_is_sqlite(&m->tree, &f->file) ||
-                  !(s->all || was_busy_database(f) ||
-                    (hint != NULL &&
-                     m->now_ms - hint->since_ms >= MIRROR_LAGGING_MS))) {
+            : !(s->all || was_busy_database(f) ||
+                (hint != NULL &&
+                 m->now_ms - hint->since_ms >= MIRROR_LAGGING_MS))) {
         return false;
     }
     refuse(s, f, EBUSY);
@@ -313,8 +341,9 @@ static bool is_unchanged(struct scan *s, struct finding *f,
              mirror_is_busy_database(&s->m->tree, &f->file));
 }
 
-/* Returns false if the file is still being written. */
-static bool examine(struct scan *s, const char *path, const struct hint *hint)
+/* Returns false if the file is still being written. A resting file keeps its
+ * hint too, because inotify does not report writes through a mapping. */
+static bool examine(struct scan *s, const char *path, struct hint *hint)
 {
     struct mirror *m = s->m;
     struct finding f;
@@ -328,7 +357,8 @@ static bool examine(struct scan *s, const char *path, const struct hint *hint)
         return true;
     }
     if (is_unchanged(s, &f, hint)) {
-        return true;
+        return s->policy == SCAN_REVERT || hint == NULL || !hint->resting ||
+               !is_unfinished(s, &f, hint);
     }
     if (mirror_skips_file(&m->tree, &f.file)) {
         examine_skipped(s, &f);
@@ -379,7 +409,7 @@ static void scan_missing(struct scan *s, const char *top)
     }
 }
 
-static bool on_hint(void *arg, const struct hint *hint)
+static bool on_hint(void *arg, struct hint *hint)
 {
     bool finished = examine(arg, hint->path, hint);
 

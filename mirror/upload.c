@@ -77,11 +77,19 @@ static void give_up(struct mirror *m, struct upload *u, int error)
     close_upload(u);
 }
 
+static bool is_resting(const struct mirror *m, const struct upload *u)
+{
+    const struct hint *hint = watcher_find(&m->watcher, u->row.path);
+
+    return hint != NULL && hint->resting && hint->signature == u->row.signature;
+}
+
 static bool is_unchanged(struct mirror *m, const struct upload *u)
 {
     struct tree_file f;
 
-    return (u->fd < 0 || tree_probe_writers(u->fd) != EAGAIN) &&
+    return (u->fd < 0 || is_resting(m, u) ||
+            tree_probe_writers(u->fd) != EAGAIN) &&
            tree_stat(&m->tree, u->row.path, &f) &&
            f.signature == u->row.signature;
 }
@@ -141,6 +149,11 @@ static int begin_file(struct mirror *m, struct upload *u)
         u->fd = tree_open_file(&m->tree, f.path);
         if (u->fd < 0) {
             return -u->fd;
+        }
+        /* A write through a mapping changes the file's time only if the page
+         * was clean. */
+        if (is_resting(m, u)) {
+            (void)fdatasync(u->fd);
         }
     }
     return is_newer && (!is_unchanged(m, u) || scan_may_have_crashed(m))

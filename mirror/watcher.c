@@ -297,8 +297,18 @@ void watcher_deliver(struct watcher *w, int64_t now_ms, bool all,
 
 const struct hint *watcher_oldest_open(const struct watcher *w)
 {
-    const struct list *l = list_first(&w->hints);
-    const struct hint *h = l != NULL ? LIST_ENTRY(l, struct hint, link) : NULL;
+    const struct hint *oldest = NULL;
 
-    return h != NULL && h->open ? h : NULL;
+    /* Any other hint ends within a second, so the open files come first. */
+    for (const struct list *l = w->hints.next; l != &w->hints; l = l->next) {
+        const struct hint *h = LIST_ENTRY(l, struct hint, link);
+
+        if (!h->open) {
+            break;
+        }
+        if (!h->resting && (oldest == NULL || h->since_ms < oldest->since_ms)) {
+            oldest = h;
+        }
+    }
+    return oldest;
 }

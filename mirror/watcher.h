@@ -23,6 +23,10 @@ struct hint {
     bool closed;       /* It has been closed since it was last examined. */
     bool open;         /* It was open for writing when it was last examined. */
     bool busy;         /* By then, it had been closed and opened again. */
+    /* scan.c sets these while the file is open. It has had this signature since
+     * `changed_ms`, and is `resting` once that version is queued or stored. */
+    int64_t signature, changed_ms;
+    bool resting;
     char path[];
 };
 
@@ -55,11 +59,11 @@ struct hint *watcher_find(const struct watcher *w, const char *path);
 
 /* Calls `examine` for the hints that are due, or for `all`. A hint remains if
  * `examine` returns false, because the file is open for writing. */
-typedef bool watcher_examine_cb(void *arg, const struct hint *hint);
+typedef bool watcher_examine_cb(void *arg, struct hint *hint);
 void watcher_deliver(struct watcher *w, int64_t now_ms, bool all,
                      watcher_examine_cb *examine, void *arg);
 
-/* Returns the hint that has waited longest if its file is open, or NULL. */
+/* Returns the open file that has waited longest and is not resting, or NULL. */
 const struct hint *watcher_oldest_open(const struct watcher *w);
 
 #endif

@@ -320,22 +320,6 @@ static void a_stored_path_cannot_leave_the_directory(void **state)
     sh("test ! -e x");
 }
 
-static void an_open_file_is_reported_until_it_is_closed(void **state)
-{
-    int fd;
-
-    (void)state;
-    start(a);
-    fd = begin_to_write("a/queue");
-    pass(31000);
-    says(a->report.skipped, "a/queue is not mirrored: it stays open");
-    sh("test ! -e b/queue");
-    close(fd);
-    pass(500);
-    assert_string_equal(a->report.skipped, "");
-    sh(SAME "a b");
-}
-
 static void late_news_of_a_crash_lets_no_unfinished_file_through(void **state)
 {
     siginfo_t info;
@@ -670,7 +654,6 @@ int main(void)
         TEST(a_directory_that_is_replaced_at_rest_is_refilled),
         TEST(a_standby_saves_and_undoes_its_own_changes),
         TEST(a_stored_path_cannot_leave_the_directory),
-        TEST(an_open_file_is_reported_until_it_is_closed),
         TEST(late_news_of_a_crash_lets_no_unfinished_file_through),
         TEST(a_file_that_never_rests_is_stored),
         TEST(files_beyond_the_limits_are_reported_and_stay),
