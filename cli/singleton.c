@@ -288,12 +288,30 @@ static int move_role(const struct call *c, uint64_t to, struct role *role)
                           c->argv[0]);
 }
 
+static int fail_to_start(const struct call *c, const struct role *role,
+                         const struct role *now)
+{
+    char label[NODE_LABEL_BYTES];
+
+    node_label(c, role->node, label);
+    if (now->starting && now->generation == role->generation) {
+        return cli_fail(
+            "%s got the role of %s, but the program is not listening there "
+            "yet. See marmot status. If it needs more time, raise -timeout%s",
+            label, c->argv[0], now->unfit);
+    }
+    return cli_fail(
+        "%s got the role of %s, but the program is not running there. See "
+        "marmot status, and the program's log on that host%s",
+        label, c->argv[0], now->unfit);
+}
+
 /* Returns 0 if the holder in *role runs the program and keeps the role. Updates
  * role->local_files. */
 static int await_program(const struct call *c, struct role *role)
 {
     uint64_t began_ms = clock_ms(), stopped_ms = began_ms;
-    char label[NODE_LABEL_BYTES];
+    bool is_late = false;
     struct role now;
 
     do {
@@ -307,18 +325,13 @@ static int await_program(const struct call *c, struct role *role)
         memcpy(role->local_files, now.local_files, sizeof now.local_files);
         if (now.stopped || now.starting) {
             stopped_ms = clock_ms();
+            is_late = stopped_ms - began_ms >=
+                      (now.starting ? singleton_handover_ms(c) : START_MS);
         } else if (clock_ms() - stopped_ms >= RUNNING_MS) {
             return 0;
         }
-    } while (stopped_ms - began_ms <
-             (now.starting ? singleton_handover_ms(c) : START_MS));
-    return cli_fail(
-        "%s got the role of %s, but the program is not %s there. See marmot "
-        "status, and the output of marmot run on that host%s",
-        node_label(c, role->node, label), c->argv[0],
-        now.starting && now.generation == role->generation ? "listening"
-                                                           : "running",
-        now.unfit);
+    } while (!is_late);
+    return fail_to_start(c, role, &now);
 }
 
 static void warn_of_failed_mirrors(const struct call *c)

@@ -432,6 +432,18 @@ class Health(Companions):
         self.succeeds(node, "stop", "main")
         self.assertEqual(supervisor.pids(), [supervisor.process.pid])
 
+    def test_a_switchover_waits_for_a_slow_start(self):
+        """A program that is not starting has only 15 s."""
+        cluster = self.nodes(2)
+        for node, seconds in zip(cluster.nodes, (0, 16), strict=True):
+            port = free_port()
+            web = marmot.PYTHON, "-S", "-c", WEB, port, node.folder / "answer", "127.0.0.1"
+            program = "sh", "-c", f'sleep {seconds}; exec "$@"', "-", *web
+            self.addCleanup(Supervisor(node, *program, flags=("-check", str(port))).kill)
+            self.assertBecomes(lambda: role(cluster[1]) and role(cluster[1])["running"], True)
+        self.assertBecomes(lambda: role(cluster[1])["standbys"], 1)
+        self.assertIn("generation 2", self.succeeds(cluster[1], "switchover", "-timeout", 60, "main"))
+
     def test_a_wrong_check_is_refused(self):
         for flags, saying in (
             (("-check", "80"), "-check needs -singleton"),
