@@ -16,6 +16,7 @@
 #include "cli/library.h"
 #include "cli/setup/drop_in.h"
 #include "cli/setup/install.h"
+#include "cli/setup/node_service.h"
 #include "cli/setup/unit.h"
 #include "cli/setup/variables.h"
 
@@ -128,7 +129,8 @@ static bool has_finding(const json_t *report, enum finding finding)
 static enum loading ask_doctor(const struct service *s, const char *program)
 {
     const char *text = kept(system_ask(
-        &s->user, WORDS(install_program(), "doctor", "-json", "--", program)));
+        &s->user, WORDS(install_program(), "doctor", "-json", "-name",
+                        node_service_node()->name, "--", program)));
     json_t *report = text != NULL ? json_loads(text, 0, NULL) : NULL;
     enum loading loading = MAY_LOAD_LIBRARY;
 

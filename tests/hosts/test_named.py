@@ -101,6 +101,15 @@ class Tarball(NamedNodes, route.Route):
         self.assertHealthy()
         self.assertReplicates("alone", ["shop"])
 
+    def test_a_service_that_starts_as_root_joins_the_node_of_its_database(self):
+        """Its user does not tell which node is meant, as with PHP-FPM."""
+        db1 = self.three[0]
+        self.add_blog()
+        make_service(db1, "pool", user="root")
+        said = db1.type("marmot connect -add blog pool /srv/blog/blog.db")
+        self.assertNotIn("could be meant", said)
+        self.assertRegex(said, "pool.service is connected to .* through LD_PRELOAD")
+
     def test_the_remedy_for_a_busy_port_works(self):
         db1, db2, db3 = self.three
         init = "marmot init -name blog -user blog db1 db2 db3"
