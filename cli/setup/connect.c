@@ -141,7 +141,7 @@ static bool await_companion(struct connect *k)
     uint64_t timeout_ms = k->plan.call->timeout_s * UINT64_C(1000);
     uint64_t since_ms = clock_ms(), end_ms = since_ms + timeout_ms;
     uint64_t progress_ms = since_ms + SETTLE_MS + PROGRESS_MS;
-    char text[512] = "", before[sizeof text];
+    char text[512] = "", before[sizeof text], printed[sizeof text] = "";
 
     for (;; usleep(STEP_US)) {
         enum application_state former = k->state;
@@ -166,7 +166,12 @@ static bool await_companion(struct connect *k)
                 name, k->plan.call->timeout_s, text);
         }
         if (!is_success(k->state) && now_ms >= progress_ms) {
-            printf("Waiting for %s: %s\n", name, text);
+            if (strcmp(text, printed) != 0) {
+                printf("Waiting for %s: %s\n", name, text);
+            } else {
+                printf("Still waiting for %s.\n", name);
+            }
+            memcpy(printed, text, sizeof text);
             progress_ms = now_ms + PROGRESS_MS;
         }
     }
