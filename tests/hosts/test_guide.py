@@ -87,6 +87,17 @@ class Guide(ShopRoute):
         self.assertTrue(eventually(lambda: self.add("new")))
         verify.on(three[2])
 
+    def test_a_program_that_sshd_starts_can_write(self):
+        three = db1, db2, _ = self.set_up_shop()
+        db2.type("install -d -o shop ~shop ~shop/.ssh && install -o shop .ssh/authorized_keys ~shop/.ssh")
+        db1.write("/root/order", ".timeout 2000\nINSERT INTO orders(item) VALUES('keys');\n")
+        insert = f"ssh shop@db2 sqlite3 {SHOP} <order"
+        self.assertIn("locked", db1.type(f"! {insert}"))
+        (shell,) = manual.steps("APPLICATIONS.md#programs-that-sshd-starts")
+        shell.on(db2)
+        db1.type(insert)
+        self.assertOrders(three, [*ORDERS, "3|keys"])
+
     def test_five_voters_lose_their_majority(self):
         db1, db2, db3 = self.set_up_shop()
         db4, db5 = self.boot(4), self.balancer
