@@ -225,17 +225,19 @@ bool check_is_saved(struct file *f, const struct file_state *content)
     return false;
 }
 
+/* The node never opens an empty file, and logs that it may lack commits. */
 static bool lacks_pending_commit(const struct copy *c)
 {
     const struct list *next = list_first(&c->pending);
 
     return c->state == DB_READY && c->located && !c->stale && next != NULL &&
+           c->at.position.txid != 0 &&
            LIST_ENTRY(next, struct pending, link)->position.txid ==
                c->at.position.txid + 1;
 }
 
-/* If the node has not opened the file, or lacks disk space or permissions, it
- * renames the -wal as well. */
+/* If the node has not opened the file, lacks disk space or permissions, or
+ * cannot sync the copy, it renames the -wal as well. */
 void check_saved_whole(struct file *f)
 {
     struct sim_node *n = f->node;
@@ -243,7 +245,7 @@ void check_saved_whole(struct file *f)
     uint64_t sum = file_now(f)->sum;
 
     if (node_db(n, f->place)->copy.scanned && !f->tampered &&
-        !f->left_unsynced && f->writers == 0 &&
+        !f->left_unsynced && f->writers == 0 && f->sync_failed_us < since_us &&
         n->data_full_until_us < since_us && f->forbidden_until_us < since_us &&
         (file_view(file_inode(f, FILE_PART_DB), NULL, NULL)->sum != sum ||
          lacks_pending_commit(&node_db(n, f->place)->copy))) {

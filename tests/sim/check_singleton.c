@@ -76,10 +76,17 @@ static bool is_enrolled_after(const struct check *c, const struct uuid *db,
     return false;
 }
 
-/* After a drop and a rename, the hosts' paths can lead to two databases. Each
- * has its own role, and an instance of the newer one has no successor in the
- * older one. */
-static bool has_newer_role(const struct supervisor *v, uint64_t key)
+static bool is_live(struct check *c, const struct uuid *db)
+{
+    const struct model_db *m = model_find(c, db);
+
+    return m != NULL && !m->dropped;
+}
+
+/* After a drop and a rename, the hosts' paths can lead to two databases, each
+ * with its own role. An instance has a successor in another database only if
+ * its own is older and has been dropped. */
+static bool has_other_role(const struct supervisor *v, uint64_t key)
 {
     const struct sim *s = v->node->sim;
 
@@ -87,8 +94,11 @@ static bool has_newer_role(const struct supervisor *v, uint64_t key)
         const struct supervisor *other = s->nodes[i].supervisor;
 
         if (other != NULL && other->started_key == key) {
-            return is_enrolled_after(s->check, &other->instance.db,
-                                     &v->instance.db);
+            const struct uuid *db = &other->instance.db;
+
+            return !uuid_equal(db, &v->instance.db) &&
+                   (is_live(s->check, db) ||
+                    is_enrolled_after(s->check, db, &v->instance.db));
         }
     }
     return false;
@@ -103,7 +113,7 @@ void check_started(const struct supervisor *v)
     while (!v->is_unfenced &&
            (key = map_get(&c->singleton.predecessors, key)) != 0 &&
            map_get(&c->singleton.succeeded, key) == 0) {
-        put(&c->singleton.succeeded, key, !has_newer_role(v, key));
+        put(&c->singleton.succeeded, key, !has_other_role(v, key));
     }
 }
 

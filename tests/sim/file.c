@@ -374,6 +374,7 @@ void files_note_failed_sync(struct sim_node *n, const struct inode *i)
     for (unsigned k = 0; k < SIM_DBS; k++) {
         struct file *f = &n->files[k];
 
+        f->sync_failed_us = n->sim->now_us;
         f->left_unsynced = f->left_unsynced ||
                            i == file_inode(f, FILE_PART_DB) ||
                            i == file_inode(f, FILE_PART_WAL);

@@ -43,11 +43,12 @@ struct file {
     uint64_t no_create_until_us; /* No program creates the file until then. */
     /* A fault has changed the file, and the node has not repaired it yet. */
     bool tampered;
-    uint64_t tamperings;  /* This counts such faults. */
-    bool deleted;         /* One of them has deleted the database file. */
-    bool left_unsynced;   /* The last sync failed. */
-    bool excused;         /* The node's log may not know its state. */
-    uint64_t excused_sum; /* A fetch has begun to replace this content. */
+    uint64_t tamperings;     /* This counts such faults. */
+    bool deleted;            /* One of them has deleted the database file. */
+    bool left_unsynced;      /* The last sync failed. */
+    uint64_t sync_failed_us; /* A sync of any file of the host failed then. */
+    bool excused;            /* The node's log may not know its state. */
+    uint64_t excused_sum;    /* A fetch has begun to replace this content. */
 };
 
 /* A program opens its database at one of these, whatever the cluster calls it.
