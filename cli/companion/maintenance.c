@@ -76,8 +76,8 @@ static bool may_lack_volume(const json_t *status)
     json_array_foreach(json_object_get(status, "databases"), i, one)
     {
         may = may || (strstr(text_of(one, "path"), OWNERS_VOLUMES) != NULL &&
-                      strcmp(text_of(json_object_get(one, "copy"), "state"),
-                             "refused") == 0);
+                      strcmp(text_of(json_object_get(one, "health"), "status"),
+                             "locked") == 0);
     }
     json_array_foreach(
         json_object_get(json_object_get(status, "health"), "conditions"), i,
