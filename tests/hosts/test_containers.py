@@ -356,9 +356,11 @@ class StaticImage(Containers):
         token = self.call(first, login, identity=MAIL, password=PASSWORD)["token"]
         self.assertTrue(self.call(first, "collections", token, name="notes", type="base"))
 
-        second.type("cd /srv/pb && docker compose down -v")
+        # The node recreates its files, which can make the engine fail.
+        delete = "cd /srv/pb && until docker compose down -v; do :; done"
+        second.type(delete)
         self.repair(second, connect)
-        third.type("cd /srv/pb && docker compose down -v")
+        third.type(delete)
         third.shut_down()
         third.boot()
         self.repair(third, connect)
