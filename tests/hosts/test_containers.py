@@ -89,6 +89,17 @@ class Containers(ApplicationRoute):
             self.load_image(*inside, self.engine)
         return three
 
+    def delete_volumes(self, host, project):
+        """The node recreates its files, which can make the engine fail."""
+        host.type(f"(cd {project} && until docker compose down -v; do :; done)")
+
+    def repair(self, host, connect):
+        def advises():
+            return "volume was deleted" in host.type("marmot status; :")
+
+        self.assertTrue(eventually(advises, 60, 1), host.type("marmot status; :"))
+        host.type(connect)
+
     def assertFiles(self, three, files):
         for host in three:
             for path, text in files.items():
@@ -239,6 +250,22 @@ class ComposeSingleton(Singleton, Containers):
     def adapt(self, command):
         return command
 
+    def test_a_standby_that_reboots_without_its_volume_names_the_remedy(self):
+        three = first, second, _ = self.boot_three(self.files)
+        first.type(self.start)
+        self.assertTrue(fetch(self.serving(three).address, 8000, "/notes", "old"))
+        self.create_cluster(three, "-user 101")
+        (step,) = manual.steps("APPLICATIONS.md#connect-a-container")
+        for host in three:
+            host.type(step.commands[0])
+        self.delete_volumes(second, "/srv/ntfy")
+        second.shut_down()
+        second.boot()
+        self.repair(second, step.commands[0])
+        self.assertHealthy(three)
+        first.type(f"marmot switchover ntfy {self.status(second)['node']['id']}")
+        self.assertIn(b"old", fetch(second.address, 8000, "/notes/json?poll=1"))
+
 
 class QuadletSingleton(Singleton, Containers):
     engine = "podman"
@@ -334,13 +361,6 @@ class StaticImage(Containers):
         body = json.dumps(fields) if fields else None
         return json.loads(fetch(host.address, 8000, f"/api/{path}", body, headers=headers) or "null")
 
-    def repair(self, host, connect):
-        def advises():
-            return "volume was deleted" in host.type("marmot status; :")
-
-        self.assertTrue(eventually(advises, 60, 1), host.type("marmot status -json; :"))
-        host.type(connect)
-
     def test_it_is_replicated_and_a_standby_recovers_from_a_deleted_volume(self):
         three = first, second, third = self.boot_three(self.files)
         first.type("cd /srv/pb && docker compose up -d; cd /root")
@@ -356,14 +376,8 @@ class StaticImage(Containers):
         token = self.call(first, login, identity=MAIL, password=PASSWORD)["token"]
         self.assertTrue(self.call(first, "collections", token, name="notes", type="base"))
 
-        # The node recreates its files, which can make the engine fail.
-        delete = "cd /srv/pb && until docker compose down -v; do :; done"
-        second.type(delete)
+        self.delete_volumes(second, "/srv/pb")
         self.repair(second, connect)
-        third.type(delete)
-        third.shut_down()
-        third.boot()
-        self.repair(third, connect)
         self.assertHealthy(three)
         first.type(f"marmot switchover pb {self.status(second)['node']['id']}")
         self.assertTrue(eventually(lambda: self.call(second, "collections/notes", token)))
