@@ -98,7 +98,7 @@ class Containers(ApplicationRoute):
             return "volume was deleted" in host.type("marmot status; :")
 
         self.assertTrue(eventually(advises, 60, 1), host.type("marmot status; :"))
-        host.type(connect)
+        return host.type(connect)
 
     def assertFiles(self, three, files):
         for host in three:
@@ -261,7 +261,9 @@ class ComposeSingleton(Singleton, Containers):
         self.delete_volumes(second, "/srv/ntfy")
         second.shut_down()
         second.boot()
-        self.repair(second, step.commands[0])
+        said = self.repair(second, f"! {step.commands[0]}")  # The mirror has made it non-empty.
+        self.assertIn("give the volume to that user", said)
+        second.type(f"chown 101 /var/lib/docker/volumes/ntfy_data/_data && {step.commands[0]}")
         self.assertHealthy(three)
         first.type(f"marmot switchover ntfy {self.status(second)['node']['id']}")
         self.assertIn(b"old", fetch(second.address, 8000, "/notes/json?poll=1"))
