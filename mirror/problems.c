@@ -87,8 +87,8 @@ static void report_open(struct mirror *m, struct mirror_report *report)
         report->incomplete = true;
         describe(report->skipped,
                  "%s/%.150s is not mirrored: it stays open for writing, and "
-                 "has changed recently. "
-                 "If the next host does not need it, add -files-exclude",
+                 "has changed recently. If the next host does not need it, add "
+                 "-files-exclude",
                  m->root->path, open->path);
     }
 }

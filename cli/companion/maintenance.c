@@ -65,8 +65,8 @@ char *application_find_role(const struct call *c, const char *name)
     return copy;
 }
 
-/* After a reboot, the node cannot attach the database, and only a condition
- * names its path. */
+/* Returns true if a database in a container's volume cannot be written. If the
+ * node could not even attach it, only a condition names its path. */
 static bool may_lack_volume(const json_t *status)
 {
     const json_t *one;
