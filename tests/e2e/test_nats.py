@@ -265,7 +265,9 @@ class LostTail(ReceiverCase):
         self.addCleanup(self.server.kill)
         self.url = self.server.url("/S?tables=t")
         self.host(self.node, self.url).wait_ready()
-        self.add("synced", "a.db", "idle.db", "intact.db")
+        # nats-server 2.9 has crashed when three databases began to publish at once.
+        for name in "a.db", "idle.db", "intact.db":
+            self.add("synced", name)
         self.synced = shutil.copytree(self.server.folder, self.node.folder / "synced")
         self.add("unsynced", "a.db", "idle.db")
 
