@@ -1,9 +1,7 @@
 /* Files that the program keeps open for writing, such as a search index. */
 #include "tests/unit/mirror/hosts.h"
 
-#include <linux/magic.h>
 #include <sys/mman.h>
-#include <sys/statfs.h>
 
 #define RESTED_MS 8000
 #define PAGE 4096
@@ -71,11 +69,10 @@ static void a_restart_on_the_same_host_keeps_the_file(void **state)
     sh("test $(cat a/index) = one && test ! -e a" SAVED);
 }
 
-/* inotify reports nothing here. On tmpfs, no page ever becomes clean, so only
- * the first write changes the file's time. */
+/* inotify does not report these writes. The second one changes the file's time
+ * only because the mirror has synced the page. */
 static void a_write_through_a_mapping_is_stored(void **state)
 {
-    struct statfs fs;
     char *map;
     int fd;
 
@@ -90,12 +87,9 @@ static void a_write_through_a_mapping_is_stored(void **state)
     map[0] = 'O';
     pass(RESTED_MS);
     sh("grep -q One b/index && sleep 0.02");
-    assert_int_equal(fstatfs(fd, &fs), 0);
-    if (fs.f_type != TMPFS_MAGIC) {
-        map[1] = 'N';
-        pass(RESTED_MS);
-        sh("grep -q ONe b/index");
-    }
+    map[1] = 'N';
+    pass(RESTED_MS);
+    sh("grep -q ONe b/index");
     munmap(map, PAGE);
     close(fd);
 }
@@ -133,5 +127,6 @@ int main(void)
         TEST(a_file_that_keeps_changing_is_reported),
     };
 
+    setenv("TMPDIR", "/var/tmp", 1); /* A sync has no effect on tmpfs. */
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
