@@ -433,7 +433,7 @@ class Health(Companions):
         self.assertEqual(supervisor.pids(), [supervisor.process.pid])
 
     def test_a_switchover_waits_for_a_slow_start(self):
-        """A program that is not starting has only 15 s."""
+        """The start exceeds the 15 s that the command allows a program which is down."""
         cluster = self.nodes(2)
         for node, seconds in zip(cluster.nodes, (0, 16), strict=True):
             port = free_port()

@@ -47,8 +47,8 @@ with the databases mounted, and with its command under marmot-run. */}}
 {{- omit $container "args" | toJson }}
 {{- end }}
 
-{{/* The application's probes, as the values give them. A missing port is its own, and so
-is "http", as other charts name it. */}}
+{{/* The application's probes, as the values give them. A probe without a port, or with
+the name "http" that other charts use, gets the application's port. */}}
 {{- define "marmot.givenProbes" }}
 {{- $probes := pick .Values "livenessProbe" "readinessProbe" "startupProbe" | deepCopy }}
 {{- if and .Values.readinessPath (not $probes.readinessProbe) }}
