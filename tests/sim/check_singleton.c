@@ -83,25 +83,44 @@ static bool is_live(struct check *c, const struct uuid *db)
     return m != NULL && !m->dropped;
 }
 
+/* Returns the database whose role started the instance, or NULL if its host has
+ * started another instance since. */
+static const struct uuid *origin_of(const struct sim *s, uint64_t key)
+{
+    for (unsigned i = 0; i < s->n_nodes; i++) {
+        const struct supervisor *v = s->nodes[i].supervisor;
+
+        if (v != NULL && v->started_key == key) {
+            return &v->instance.db;
+        }
+    }
+    return NULL;
+}
+
 /* After a drop and a rename, the hosts' paths can lead to two databases, each
  * with its own role. An instance has a successor in another database only if
  * its own is older and has been dropped. */
 static bool has_other_role(const struct supervisor *v, uint64_t key)
 {
     const struct sim *s = v->node->sim;
+    const struct uuid *db = origin_of(s, key);
 
-    for (unsigned i = 0; i < s->n_nodes; i++) {
-        const struct supervisor *other = s->nodes[i].supervisor;
+    return db != NULL && !uuid_equal(db, &v->instance.db) &&
+           (is_live(s->check, db) ||
+            is_enrolled_after(s->check, db, &v->instance.db));
+}
 
-        if (other != NULL && other->started_key == key) {
-            const struct uuid *db = &other->instance.db;
+/* Once a shard has forgotten the drop of an instance's database, the instance
+ * looks like one of another cluster, which is not fenced. */
+static bool may_be_forgotten(const struct sim *s, uint64_t key)
+{
+    const struct uuid *db = origin_of(s, key);
+    unsigned drops = 0;
 
-            return !uuid_equal(db, &v->instance.db) &&
-                   (is_live(s->check, db) ||
-                    is_enrolled_after(s->check, db, &v->instance.db));
-        }
+    for (unsigned i = 0; i < s->check->n_dbs; i++) {
+        drops += s->check->dbs[i]->dropped;
     }
-    return false;
+    return drops > CATALOG_DROPS && db != NULL && !is_live(s->check, db);
 }
 
 void check_started(const struct supervisor *v)
@@ -138,7 +157,8 @@ void check_instance_accepted(struct sim *s, struct model_db *m, uint64_t token)
     s->report.instance_commits++;
     m->instance.key = key;
     m->instance.txid = m->position.txid;
-    if (map_get(&c->singleton.succeeded, key) != 0) {
+    if (map_get(&c->singleton.succeeded, key) != 0 &&
+        !may_be_forgotten(s, key)) {
         violation(s,
                   "%s: transaction %" PRIu64
                   " is a late commit of a former instance, in %s database",
