@@ -122,7 +122,7 @@ def select_tests(given):
 
 def prepare_route(tests):
     route.make_base()
-    subprocess.run(["make", "-s", "-C", ROOT, "tarball"], check=True)
+    subprocess.run(["make", "-s", f"-j{os.cpu_count()}", "-C", ROOT, "tarball"], check=True)
     for kind in dict.fromkeys(map(type, tests)):
         kind.prepare()
 
