@@ -3,6 +3,7 @@
 import itertools
 import os
 import random
+import re
 import time
 
 import route
@@ -17,6 +18,7 @@ CONNECT = (
     " web.service worker.service nightly.timer /srv/shop/"
 )
 MIRROR_LAG = 2  # seconds, as FILES.md promises
+PAUSE_COMPANION = "systemctl kill -s STOP marmot-companion-web; sleep 12"
 
 
 class Workers(GalleryRoute):
@@ -79,8 +81,11 @@ class Workers(GalleryRoute):
         action(*arguments)
         return began, time.monotonic()
 
-    def assertJobsFoundTheirUploads(self, host, uploads, crashes):
-        """An upload may be missing only if a crash ended the service just after it."""
+    def saved_uploads(self, host):
+        return set(re.findall(r"row\d+", host.type("find /var/lib/marmot -path '*/saved/*' -type f")))
+
+    def assertJobsFoundTheirUploads(self, host, uploads, crashes, backlog=frozenset()):
+        """An upload may be missing only if a crash ended the service just after it, or if it is in `backlog`."""
         self.assertTrue(eventually(lambda: uploads[-1][0] in self.jobs(host, "found"), PATIENCE))
         outages = [at for (_, at), (_, later) in itertools.pairwise(uploads) if later - at > 1]
         ends = [at for at in outages if any(began - 1 < at < ended for began, ended in crashes)]
@@ -88,7 +93,7 @@ class Workers(GalleryRoute):
         found, missing = self.jobs(host, "found"), self.jobs(host, "missing")
         absent = {name for name, _ in uploads} - set(host.type("ls /srv/shop/uploads").split())
         say(f"{len(found)} jobs found their upload, {len(missing)} did not; {len(absent)} absent")
-        self.assertLessEqual(missing | absent, at_risk)
+        self.assertLessEqual(missing | absent, at_risk | backlog)
         # huey takes a job from its queue before it runs it, so a crash can lose one.
         self.assertLessEqual(len({name for name, _ in uploads} - found - missing), 2 * len(crashes))
 
@@ -119,13 +124,22 @@ class Workers(GalleryRoute):
     def reboot_one(self, host):
         self.reboot([host])
 
+    def assertBacklogIsSaved(self, three, paused, uploads, since):
+        """The service outlives a paused mirror until its lease ends. Returns the uploads that only `paused` has."""
+        recent = {name for name, at in list(uploads) if at > since}
+        backlog = recent - set(self.active(three, "web").type("ls /srv/shop/uploads").split())
+        eventually(lambda: backlog <= self.saved_uploads(paused), PATIENCE)
+        self.assertEqual(backlog - self.saved_uploads(paused), set())
+        say(f"the paused host has saved {len(backlog)} uploads")
+        return backlog
+
     def test_random_faults(self):
         """MARMOT_SEED chooses the order of the faults, and the hosts that they hit."""
         seed = int(os.environ.get("MARMOT_SEED", "1"))
         chance, three = random.Random(seed), self.set_up_shop()
         crashing = [
             "systemctl kill -s KILL marmot-companion-web",
-            "systemctl kill -s STOP marmot-companion-web; sleep 12",
+            PAUSE_COMPANION,
             "systemctl kill -s KILL web worker || test ! -e /run/marmot-companion-web/active",
             self.cut_off,
             self.cut_the_power,
@@ -138,7 +152,7 @@ class Workers(GalleryRoute):
             "marmot stop web && marmot resume web",
             self.reboot_one,
         ]
-        clients, crashes = {"web": self.run_client(self.upload)}, []
+        clients, crashes, backlog = {"web": self.run_client(self.upload)}, [], set()
         for count, fault in enumerate(chance.sample(faults, len(faults)), 1):
             self.assertProgress(clients, f"seed {seed}")
             active = self.active(three, "web")
@@ -150,5 +164,7 @@ class Workers(GalleryRoute):
             self.assertProgress(clients, "the fault")
             self.assertHealthy(three)
             self.assertLessEqual(len(self.timer_visits(three)), 1 + 2 * count)
+            if fault == PAUSE_COMPANION and host is active:
+                backlog = self.assertBacklogIsSaved(three, host, clients["web"].acknowledged, began - MIRROR_LAG)
         self.assertRows(three, clients["web"], SHOP, NAMES)
-        self.assertJobsFoundTheirUploads(self.active(three, "web"), clients["web"].acknowledged, crashes)
+        self.assertJobsFoundTheirUploads(self.active(three, "web"), clients["web"].acknowledged, crashes, backlog)
