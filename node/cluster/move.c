@@ -100,6 +100,19 @@ static bool stays(const struct node *n, uint64_t id)
     return m != NULL && !m->leaving;
 }
 
+/* A shard keeps a leaving node for as long as that has the only file. The new
+ * shard may have let the node go already. */
+static bool is_held_by_one_that_stays(const struct node *n,
+                                      const struct moves *v)
+{
+    for (unsigned i = 0; i < v->n_held; i++) {
+        if (stays(n, v->held[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Can the files of those who have said so stand for the log? */
 static bool is_safe(const struct group_state *g, const struct moves *v,
                     const struct machine_db *m)
@@ -107,6 +120,9 @@ static bool is_safe(const struct group_state *g, const struct moves *v,
     const struct node *n = g->node;
     unsigned voters = 0;
 
+    if (m->pages > 0 && !is_held_by_one_that_stays(n, v)) {
+        return false;
+    }
     for (unsigned i = 0; i < n->env.voters; i++) {
         voters += is_held(v, n->voter_ids[i]);
     }

@@ -24,7 +24,7 @@
  * - ADOPT is proposed when a majority of the voters, or all that ever held the
  *   content, have F in their files durably (HELD). From then on the entries
  *   before F are needed by nobody: who lacks some fetches an image, as at first
- *   contact.
+ *   contact. At least one of those files is on a node that is not leaving.
  *
  * A name belongs to one group (placement_group), so that it is free in the
  * cluster iff it is free there. A move to the own group is a new name alone,

@@ -11,6 +11,7 @@
 #include "node/admin/member_conditions.h"
 #include "node/catalog/commands.h"
 #include "node/cluster/membership.h"
+#include "node/cluster/move.h"
 #include "node/cluster/role.h"
 #include "node/core/members.h"
 #include "pane/conditions.h"
@@ -173,6 +174,46 @@ static void a_missing_report_does_not_let_the_only_holder_leave(void **state)
     sim_free(s);
 }
 
+/* Shard 1 has no reason to keep C, and lets it go at once. */
+static void a_move_does_not_let_the_only_holder_leave(void **state)
+{
+    struct sim_plan plan = {
+        .seed = 1, .voters = 3, .members = true, .quiet = true};
+    struct sim *s = sim_new(&plan);
+    struct sim_node *a = &s->nodes[A];
+    char path[64], why[TEXT_MAX];
+
+    (void)state;
+    log_set_level(LOG_ERROR + 1);
+    s->calm = true;
+    memset(a->flags, 0, sizeof a->flags);
+    memset(s->nodes[B].flags, 0, sizeof s->nodes[B].flags);
+    for (unsigned k = A; k <= C; k++) {
+        node_start(&s->nodes[k]);
+    }
+    guests_init(&s->nodes[C]);
+    pass(s, 5 * SECOND);
+    guest_ask(s->nodes[C].guests[0]);
+    pass(s, 5 * SECOND);
+    remove_c(s);
+    pass(s, 5 * SECOND);
+    assert_int_equal(
+        move_rename(&a->node, sim_places[0], "shops-3", NULL, why, sizeof why),
+        0);
+    node_turn_soon(a);
+    pass(s, 30 * SECOND);
+    assert_int_equal(check_registry(s)->n, 3);
+
+    path_of(a, 0, path, sizeof path);
+    assert_int_equal(
+        commands_attach(&a->node, sim_places[0], path, why, sizeof why), 0);
+    node_turn_soon(a);
+    pass(s, 30 * SECOND);
+    assert_int_equal(check_registry(s)->n, 2);
+    assert_int_equal(node_db(a, 0)->copy.at.position.txid, 1);
+    sim_free(s);
+}
+
 /* The other voters commit C's last transaction before C has stored it. */
 static void a_slow_node_learns_of_its_last_commit_before_it_leaves(void **state)
 {
@@ -323,6 +364,7 @@ int main(void)
         cmocka_unit_test(
             an_import_that_races_with_the_removal_is_whole_or_void),
         cmocka_unit_test(a_missing_report_does_not_let_the_only_holder_leave),
+        cmocka_unit_test(a_move_does_not_let_the_only_holder_leave),
         cmocka_unit_test(a_node_that_knows_of_its_removal_imports_nothing),
         cmocka_unit_test(
             a_slow_node_learns_of_its_last_commit_before_it_leaves),
