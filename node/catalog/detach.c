@@ -125,6 +125,8 @@ void detach_finish(struct node *n, struct database *db, bool stays,
     FAILPOINT_IF(copy_is_dropped(&db->copy), "drop.closed");
     if (db->copy.removal == REMOVAL_DROP && ours) {
         save_dropped(n, db, stays, left->saved);
+    } else if (db->copy.removal == REMOVAL_DROP) {
+        save_dropped_finish(db->path);
     }
     FAILPOINT_IF(copy_is_dropped(&db->copy), "drop.aside");
     forget_member(n, db);

@@ -24,6 +24,7 @@
 #include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/rescue.h"
+#include "vfs/file/wal_owner.h"
 
 struct copy_job {
     struct job job;
@@ -170,6 +171,20 @@ void save_dropped(const struct node *n, const struct database *db, bool stays,
     report_saved(db->name, aside, has_last_commit(db));
     if (db->catalog.replaced) {
         replaced_record(n, db->name, aside, REPLACED_ACCEPTED);
+    }
+}
+
+void save_dropped_finish(const char *path)
+{
+    char sidecar[PATH_MAX + 8];
+
+    if (probe_path(path) != ERR_NOT_FOUND) {
+        return;
+    }
+    unlink(sidecar_path(sidecar, sizeof sidecar, path, SIDECAR_SHM));
+    sidecar_path(sidecar, sizeof sidecar, path, SIDECAR_WAL);
+    if (probe_path(sidecar) == 0) {
+        (void)wal_owner_save(sidecar);
     }
 }
 

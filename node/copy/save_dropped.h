@@ -15,6 +15,9 @@ void save_dropped_copy(struct node *n, struct database *db);
  * keeps its path. `aside` receives the new path, or "". */
 void save_dropped(const struct node *n, const struct database *db, bool stays,
                   char aside[PATH_MAX]);
+/* A crash in save_dropped() can leave the -wal and the -shm without their file.
+ * Removes them from the path, so that the next database does not use them. */
+void save_dropped_finish(const char *path);
 /* Saves a file that a crash has left at `path`. Returns 0, -errno or ERR_*. */
 int save_dropped_unattached(const char *name, const char *path);
 

@@ -234,6 +234,35 @@ static void a_drop_waits_for_a_stalled_program_to_write_its_commit(void **state)
     sim_free(s);
 }
 
+/* B is left as by a crash right after it has renamed the dropped file. A reader
+ * keeps the old index valid, so SQLite would use it for the next database. */
+static void a_restart_removes_the_sidecars_of_a_saved_file(void **state)
+{
+    struct sim *s = renamed_without_b(1);
+    struct sim_node *b = &s->nodes[B];
+    struct file *f = &b->files[0];
+    char why[512];
+
+    (void)state;
+    node_start(b);
+    pass(s, 10 * SECOND);
+    assert_true(reader_begin(f));
+    node_kill(b, false);
+    delete_part(f, "");
+    assert_non_null(file_inode(f, FILE_PART_SHM));
+    pass(s, 5 * SECOND);
+    assert_int_equal(
+        commands_drop(&s->nodes[A].node, "shops-4", NULL, why, sizeof why), 0);
+    node_turn_soon(&s->nodes[A]);
+    pass(s, SECOND);
+    node_start(b);
+    pass(s, 10 * SECOND);
+    assert_null(node_db(b, 0)->m);
+    assert_null(file_inode(f, FILE_PART_WAL));
+    assert_null(file_inode(f, FILE_PART_SHM));
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -243,6 +272,7 @@ int main(void)
         cmocka_unit_test(a_drop_keeps_the_free_pages_of_an_accepted_commit),
         cmocka_unit_test(
             a_drop_waits_for_a_stalled_program_to_write_its_commit),
+        cmocka_unit_test(a_restart_removes_the_sidecars_of_a_saved_file),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
