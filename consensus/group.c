@@ -2,6 +2,7 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -15,12 +16,24 @@
 
 /* ---- the state machine's side ------------------------------------------- */
 
-static void found(void *data, const void *bytes, size_t len)
+static void report_stored_log(const struct group *g)
 {
-    struct group *g = data;
     const struct groups_options *o = &g->all->options;
+    const struct store_snapshot *s = core_snapshot(g->core);
+    raft_index last = core_last(g->core);
+    size_t room = last > s->index ? last - s->index : 1, count = 0;
+    struct piece *entries = must_alloc(room * sizeof *entries);
 
-    o->found(o->node, g->number, bytes, len);
+    for (raft_index i = s->index + 1; i <= last; i++) {
+        struct piece entry = core_command(g->core, i);
+
+        if (entry.len > 0) {
+            entries[count++] = entry;
+        }
+    }
+    o->found(o->node, g->number, piece_of(s->data, s->data_len), entries,
+             count);
+    free(entries);
 }
 
 static void apply(void *data, uint64_t index, struct piece entry)
@@ -389,7 +402,7 @@ void group_start(struct group *g)
     int rv;
 
     if (o->found != NULL) {
-        core_found(g->core, found);
+        report_stored_log(g);
     }
     rv = core_start(g->core);
     g->last_at_start = core_last(g->core);

@@ -64,10 +64,11 @@ struct groups_options {
     unsigned heartbeat_ms, election_ms; /* 0: 100 and 1000 */
 
     struct node *node;
-    /* At the start, before anything else of the group: an entry of the own log,
-     * committed or not, in order. The bytes are borrowed. May be NULL. */
-    void (*found)(struct node *n, unsigned group, const void *bytes,
-                  size_t len);
+    /* At the start, before anything else of the group: its stored snapshot,
+     * which may be empty, and the entries after it, committed or not. All are
+     * borrowed. May be NULL. */
+    void (*found)(struct node *n, unsigned group, struct piece snapshot,
+                  const struct piece *entries, size_t count);
     /* A committed entry, in log order. After every start from index 1, or from
      * behind what `restore` brought. Borrowed for the call; see piece_keep. */
     void (*apply)(struct node *n, unsigned group, uint64_t index,

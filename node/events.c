@@ -138,7 +138,6 @@ static void on_jumped(void *data, struct machine_db *m)
     archiver_changed(g, m);
     if (db != NULL) {
         forgetting_unread(g->node, db);
-        db_group_note_jump(db);
         file_position_jumped(db);
         proposal_judge(db);
     }
@@ -157,12 +156,13 @@ static void on_holds(void *data, struct machine_db *m, uint64_t node)
 static void on_accepted(void *data, struct machine_db *m,
                         const struct machine_accept *a)
 {
-    const struct group_state *g = data;
+    struct group_state *g = data;
     struct database *db = m->local;
 
     archiver_accepted(g, m, a);
     outcomes_accepted(&g->node->outcomes, m, &g->node->env);
     if (db == NULL) {
+        known_positions_accepted(g, m, &a->txn->token);
         reports_mark(g->node, g->group, &m->uuid);
         return;
     }
@@ -312,10 +312,10 @@ static void on_apply(struct node *n, unsigned group, uint64_t index,
     catalog_requests_check(n);
 }
 
-static void on_found(struct node *n, unsigned group, const void *bytes,
-                     size_t len)
+static void on_found(struct node *n, unsigned group, struct piece snapshot,
+                     const struct piece *entries, size_t count)
 {
-    known_positions_add(&n->group[group], bytes, len);
+    known_positions_load(&n->group[group], snapshot, entries, count);
 }
 
 static int on_snapshot(struct node *n, unsigned group, struct buf *out)
@@ -348,7 +348,6 @@ static int on_restore(struct node *n, unsigned group, const void *bytes,
 
     binding_skip_entries(&n->group[group]);
     rv = machine_restore(&n->group[group].machine, bytes, len);
-    known_positions_add_unattached(&n->group[group]);
     db_group_restored(n);
     log_tail_forget(&n->group[group].unread);
     reports_mark_all(n, group);
@@ -416,11 +415,12 @@ static bool all_scanned(const struct node *n)
     return true;
 }
 
-/* These files have waited for the logs to give their database or their path. */
+/* These files have waited for the logs to give their database, their position
+ * or their path. */
 static void for_waiting(struct node *n)
 {
     for_each_database (db, n) {
-        if (db->m == NULL || location_is_outdated(n, db)) {
+        if (db->m == NULL || !db->copy.located || location_is_outdated(n, db)) {
             node_wake(n, db);
         }
     }

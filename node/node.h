@@ -56,7 +56,6 @@ struct group_state {
         uint64_t due_us;        /* The first epoch may be proposed again. */
     } epoch;                    /* singleton_fence.c */
     struct shard_reports reports;
-    uint64_t known_epoch; /* The shard has reached it after known_positions. */
     struct list known_positions;
     struct hash_table known_by_uuid; /* The index of that list. */
     struct list unread;              /* replication/copy/log_tail.h */

@@ -118,7 +118,6 @@ enum binding {
 /* What the catalog has done to the database (node/catalog/). */
 struct db_catalog {
     enum binding binding;
-    struct db_version old_base; /* copy.base before a move or a snapshot. */
     /* This was the name's release count when the database was bound. Unless it
      * is 0, a former database may have had the name. */
     uint64_t releases;

@@ -76,10 +76,6 @@ struct core *core_new(struct core_host *host,
 int core_load(struct core *c, char *why, size_t why_size);
 /* Replaces core_load() for a new shard, which starts with `conf` or empty. */
 void core_begin(struct core *c, const struct raft_buffer *conf);
-/* Calls `found` with core_options.data for each loaded command, committed or
- * not. Call this before core_start(). */
-void core_found(const struct core *c,
-                void (*found)(void *data, const void *bytes, size_t len));
 /* Returns 0 or < 0. */
 int core_start(struct core *c);
 void core_close(struct core *c);

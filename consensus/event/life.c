@@ -97,19 +97,6 @@ void core_begin(struct core *c, const struct raft_buffer *conf)
     take_log(c, &begun);
 }
 
-void core_found(const struct core *c,
-                void (*found)(void *data, const void *bytes, size_t len))
-{
-    const struct raft_entry *e;
-
-    for (raft_index i = c->log.first; (e = entries_at(&c->log, i)) != NULL;
-         i++) {
-        if (e->type == RAFT_COMMAND) {
-            found(c->options.data, e->buf.base, e->buf.len);
-        }
-    }
-}
-
 /* Passes copies of the entries, because C-Raft frees them on failure. */
 static int start(struct core *c)
 {

@@ -53,34 +53,18 @@ static void bind_first_shard(struct group_state *g, struct database *db,
     if (m->position.txid == 0 || db->copy.located) {
         return;
     }
-    known_positions_place(g, db, NULL); /* The state came from a snapshot. */
+    known_positions_place(g, db); /* The state came from a snapshot. */
     if (db->copy.located) {
         forgetting_unread(g->node, db);
     }
     record_position(g->node, db, g->group);
 }
 
-void db_group_note_jump(struct database *db)
-{
-    if (!db->copy.scanned && db->catalog.old_base.position.txid == 0) {
-        db->catalog.old_base = db->copy.base;
-    }
-}
-
 void db_group_place(struct node *n, struct database *db)
 {
-    const struct db_version *old = &db->catalog.old_base;
-
     for (unsigned i = 0; i < n->options->shards && !db->copy.located; i++) {
-        known_positions_place(&n->group[i], db, NULL);
-        known_positions_place(&n->group[i], db, &old->position);
+        known_positions_place(&n->group[i], db);
         record_position(n, db, i);
-    }
-    /* No entry names the state of the node's own last snapshot. */
-    if (!db->copy.located && db->m != NULL && old->position.txid > 0) {
-        (void)file_position_claim(db, &old->position, old->checksum,
-                                  old->pages);
-        record_position(n, db, db->group);
     }
 }
 
@@ -95,11 +79,6 @@ static void change_group(struct group_state *g, struct database *db,
     log_info("moved", "db=%s name=%s from=%u to=%u txid=%" PRIu64, db->name,
              m->name, db->group, g->group, m->position.txid);
     forgetting_gone(n, db);
-    /* A file that was locked during earlier moves needs the older base. */
-    db_group_place(n, db);
-    if (db->copy.scanned || db->catalog.old_base.position.txid == 0) {
-        db->catalog.old_base = db->copy.base;
-    }
     /* The new shard's state may be far ahead of the file. */
     db_group_place(n, db);
     database_bind(db, g->group, db->m);

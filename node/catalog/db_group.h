@@ -50,8 +50,4 @@ void db_group_place_by_name(struct node *n, struct database *db);
 /* The node has read the log of its shard to the end. */
 void db_group_caught_up(struct database *db);
 
-/* A snapshot replaces the shard's log. If the file has not been read yet,
- * db_group_place() can still find it in the entries that the node had. */
-void db_group_note_jump(struct database *db);
-
 #endif

@@ -434,8 +434,7 @@ void forgetting_begin(struct node *n, unsigned group, bool received)
         }
         if (received) {
             file_position_noted(db);
-            known_positions_place(&n->group[group], db,
-                                  &db->copy.base.position);
+            known_positions_place(&n->group[group], db);
         }
         want(n, db, received);
     }

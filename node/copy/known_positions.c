@@ -1,30 +1,19 @@
-/* States of databases that this node's own log names when it starts.
- *
- * A file that was written before the node died shows one of them. Usually the
- * log, as it is read again, comes to it (file_position.c). But when the peers
- * have forgotten that part of it, the rest is replaced by a snapshot before it
- * was read: then these tell that the file is not a stranger's, but only old. */
+/* Only the state machine can tell which entries a shard accepts, so a temporary
+ * one replays the log. */
+#include "node/copy/known_positions.h"
+
 #include <stdlib.h>
 
 #include "base/out_of_memory.h"
-#include "node/copy/known_positions.h"
+#include "node/core/catalog.h"
 #include "node/core/unattached.h"
-#include "node/node.h"
 #include "replication/copy/file_position.h"
-#include "wire/snapshot.h"
+#include "replication/fsm/silent_events.h"
 
 struct known_position {
     struct list link;
-    struct uuid db;
-    bool enrolled; /* the first one: it has no base */
-    struct position base, position;
-    uint64_t checksum;
-    uint32_t pages;
-    /* A large transaction has `parts` earlier entries with the same token. Such
-     * an entry has `is_part` and its `number`, and names no state. */
-    struct token token;
-    bool is_part;
-    uint32_t number, parts;
+    struct db_version version;
+    struct token token; /* It is zero unless a transaction led here. */
 };
 
 /* The positions of one database, in the order of the log. */
@@ -33,8 +22,25 @@ struct known_database {
     struct hash_link by_uuid;
     struct uuid db;
     struct list positions;
-    uint64_t epoch; /* Only a second reading of the log uses it. */
 };
+
+#define for_each_position(f, k)                                               \
+    for (const struct known_position *f = position_after(k, NULL); f != NULL; \
+         f = position_after(k, f))
+
+static const struct known_position *position_after(
+    const struct known_database *k, const struct known_position *f)
+{
+    const struct list *next;
+
+    if (k == NULL) {
+        return NULL;
+    }
+    next = f != NULL ? f->link.next : k->positions.next;
+    return next == &k->positions
+               ? NULL
+               : LIST_ENTRY(next, struct known_position, link);
+}
 
 static struct known_database *find(const struct group_state *g,
                                    const struct uuid *db)
@@ -65,241 +71,15 @@ static struct known_database *find_or_add(struct group_state *g,
     return k;
 }
 
-static void read_state(struct unpack *u, struct known_position *f)
+static void add_position(struct known_database *k, const struct machine_db *m,
+                         const struct token *token)
 {
-    struct snapshot_db s;
+    struct known_position *f = must_alloc(sizeof *f);
 
-    snapshot_next(u, &s);
-    *f = (struct known_position){.db = s.db,
-                                 .enrolled = true,
-                                 .position = s.position,
-                                 .checksum = s.checksum,
-                                 .pages = s.pages};
-}
-
-static bool read_entry(const struct entry *e, struct known_position *f)
-{
-    const struct entry_txn *t = &e->txn;
-
-    if (e->kind == ENTRY_ENROLL) {
-        *f = (struct known_position){.db = e->enroll.db,
-                                     .enrolled = true,
-                                     .checksum = e->enroll.checksum,
-                                     .pages = e->enroll.pages};
-        return true;
-    }
-    if (e->kind == ENTRY_CHANGE && e->change.action == CHANGE_ENROLL) {
-        *f = (struct known_position){.db = e->change.token,
-                                     .enrolled = true,
-                                     .checksum = e->change.checksum,
-                                     .pages = e->change.pages};
-        return true;
-    }
-    if (e->kind == ENTRY_ADOPT) {
-        struct unpack u = e->move.state;
-
-        read_state(&u, f);
-        return true;
-    }
-    if (e->kind != ENTRY_TXN && e->kind != ENTRY_PART) {
-        return false;
-    }
-    *f = (struct known_position){
-        .db = t->db,
-        .base = t->base,
-        .position =
-            position_next(&t->base, &t->token, t->db_pages, t->checksum),
-        .checksum = t->checksum,
-        .pages = t->db_pages,
-        .token = t->token,
-        .is_part = e->kind == ENTRY_PART,
-        .number = t->number,
-        .parts = t->parts};
-    return true;
-}
-
-/* Like read_entry(), but skips a transaction whose stamp the shard has
- * rejected.
- * `*epoch` is the least epoch that the earlier entries show. */
-static bool read_next(struct piece entry, uint64_t *epoch,
-                      struct known_position *f)
-{
-    struct entry e;
-
-    if (entry_decode(entry.bytes, entry.len, &e) != 0) {
-        return false;
-    }
-    if (e.kind == ENTRY_EPOCH && e.epoch.least > *epoch) {
-        *epoch = e.epoch.least;
-    }
-    return (e.stamp == 0 || e.stamp >= *epoch) && read_entry(&e, f);
-}
-
-void known_positions_add(struct group_state *g, const void *bytes, size_t len)
-{
-    struct known_position found, *f;
-
-    if (!read_next(piece_of(bytes, len), &g->known_epoch, &found)) {
-        return;
-    }
-    f = malloc(sizeof *f);
-    if (f == NULL) {
-        return; /* the file will be taken for a stranger's, and kept aside */
-    }
-    *f = found;
+    f->version = (struct db_version){m->position, m->checksum, m->pages};
+    f->token = *token;
     list_init(&f->link);
-    list_push(&find_or_add(g, &f->db)->positions, &f->link);
-}
-
-void known_positions_add_unattached(struct group_state *g)
-{
-    const struct list *all = &g->machine.dbs;
-
-    for (struct list *l = all->next; !g->caught_up && l != all; l = l->next) {
-        const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
-
-        if (unattached_may_include(g->node, m)) {
-            struct known_position *f = must_alloc(sizeof *f);
-
-            *f = (struct known_position){.db = m->uuid,
-                                         .enrolled = true,
-                                         .position = m->position,
-                                         .checksum = m->checksum,
-                                         .pages = m->pages};
-            list_init(&f->link);
-            list_push_front(&find_or_add(g, &m->uuid)->positions, &f->link);
-        }
-    }
-}
-
-static bool has_part(const struct known_database *k,
-                     const struct known_position *txn, uint32_t number)
-{
-    for (struct list *l = txn->link.prev; l != &k->positions; l = l->prev) {
-        const struct known_position *f =
-            LIST_ENTRY(l, struct known_position, link);
-        if (f->is_part && f->number == number &&
-            token_equal(&f->token, &txn->token)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* The state machine rejects a transaction if one of its parts was lost. */
-static bool continues(const struct known_database *k,
-                      const struct known_position *f, const struct position *at)
-{
-    bool accepted = !f->is_part && position_equal(&f->base, at);
-
-    for (uint32_t i = 0; accepted && i < f->parts; i++) {
-        accepted = has_part(k, f, i);
-    }
-    return accepted;
-}
-
-/* Nobody knows which of the last entries were committed, and some that were
- * had another base than the database's position: those happened nowhere. So the
- * bases are followed from one that is known, and the first state that fits is
- * the file's: an entry behind it that leaves the pages as they are, a fence for
- * one, may never have been accepted. Where the database came from another
- * group, perhaps not for the first time, its state was certain. */
-static const struct known_position *next_state(
-    const struct known_database *k, const struct known_position *previous,
-    const struct position *from)
-{
-    const struct position *at = previous != NULL ? &previous->position : from;
-
-    for (struct list *l = previous != NULL ? previous->link.next
-                                           : k->positions.next;
-         l != &k->positions; l = l->next) {
-        const struct known_position *f =
-            LIST_ENTRY(l, struct known_position, link);
-        if (f->enrolled || (at != NULL && continues(k, f, at))) {
-            return f;
-        }
-    }
-    return NULL;
-}
-
-/* The importer has the content before the shard accepts it, so its file does
- * not prove that the import was committed. The same holds for a later entry
- * that leaves the content unchanged. */
-static bool is_unconfirmed_import(const struct database *db,
-                                  const struct known_position *f)
-{
-    struct token token;
-    uint64_t hash;
-
-    return token_of_order(&f->token, db->env->node_id, f->token.start) &&
-           !machine_token(db->m, f->position.txid, &token, &hash);
-}
-
-static void place(const struct known_database *k, struct database *db,
-                  const struct position *from)
-{
-    const struct known_position *f = NULL;
-
-    while (k != NULL && (f = next_state(k, f, from)) != NULL) {
-        /* Once the log is read, an entry beyond its end was never committed. */
-        if (db->caught_up && !db->m->frozen &&
-            f->position.txid > db->m->position.txid) {
-            continue;
-        }
-        if (is_unconfirmed_import(db, f) && db->checksum.sum == f->checksum) {
-            return;
-        }
-        if (file_position_claim(db, &f->position, f->checksum, f->pages)) {
-            return;
-        }
-    }
-}
-
-void known_positions_place(struct group_state *g, struct database *db,
-                           const struct position *from)
-{
-    if (!db->copy.located && db->copy.scanned && db->m != NULL &&
-        !copy_is_importing(&db->copy)) {
-        place(find(g, &db->m->uuid), db, from);
-    }
-}
-
-static void keep_own(struct known_database *k,
-                     const struct known_position *found)
-{
-    if (uuid_equal(&found->db, &k->db)) {
-        struct known_position *f = must_alloc(sizeof *f);
-
-        *f = *found;
-        list_init(&f->link);
-        list_push(&k->positions, &f->link);
-    }
-}
-
-static void reread_entry(void *arg, struct piece entry)
-{
-    struct known_database *k = arg;
-    struct known_position found;
-
-    if (read_next(entry, &k->epoch, &found)) {
-        keep_own(k, &found);
-    }
-}
-
-static void reread_snapshot(struct known_database *k, struct piece state)
-{
-    struct known_position found;
-    struct snapshot_head head;
-    struct unpack u;
-
-    if (state.len == 0 || snapshot_check(state.bytes, state.len) != 0) {
-        return;
-    }
-    snapshot_begin(&u, state.bytes, state.len, &head);
-    for (unsigned i = 0; i < head.n_dbs; i++) {
-        read_state(&u, &found);
-        keep_own(k, &found);
-    }
+    list_push(&k->positions, &f->link);
 }
 
 static void free_positions(struct known_database *k)
@@ -311,17 +91,138 @@ static void free_positions(struct known_database *k)
     }
 }
 
+/* ---- replaying a log ----------------------------------------------------- */
+
+/* Records all databases in `all`, or else one database in `only`. */
+struct replay {
+    struct group_state *all;
+    struct known_database *only;
+    struct machine_events events;
+    struct machine machine;
+};
+
+static void record(const struct replay *r, const struct machine_db *m,
+                   const struct token *token)
+{
+    if (r->all != NULL) {
+        add_position(find_or_add(r->all, &m->uuid), m, token);
+    } else if (uuid_equal(&m->uuid, &r->only->db)) {
+        add_position(r->only, m, token);
+    }
+}
+
+static void on_arrived(void *data, struct machine_db *m)
+{
+    record(data, m, &(struct token){0});
+}
+
+static void on_accepted(void *data, struct machine_db *m,
+                        const struct machine_accept *a)
+{
+    record(data, m, &a->txn->token);
+}
+
+/* The shard itself reports a snapshot or an entry that cannot be read. */
+static void replay_begin(struct replay *r, unsigned group,
+                         struct piece snapshot)
+{
+    r->events = machine_silent_events(r);
+    r->events.enrolled = r->events.adopted = on_arrived;
+    r->events.accepted = on_accepted;
+    machine_init(&r->machine, &r->events);
+    r->machine.group = group;
+    if (snapshot.len > 0) {
+        (void)machine_restore(&r->machine, snapshot.bytes, snapshot.len);
+    }
+}
+
+static void replay_entry(void *data, struct piece entry)
+{
+    struct replay *r = data;
+
+    (void)machine_apply(&r->machine, entry);
+}
+
+void known_positions_load(struct group_state *g, struct piece snapshot,
+                          const struct piece *entries, size_t count)
+{
+    struct replay r = {.all = g};
+
+    replay_begin(&r, g->group, snapshot);
+    for (size_t i = 0; i < count; i++) {
+        replay_entry(&r, entries[i]);
+    }
+    machine_close(&r.machine);
+}
+
+void known_positions_accepted(struct group_state *g, const struct machine_db *m,
+                              const struct token *token)
+{
+    const struct database *db =
+        g->caught_up ? NULL : catalog_find_uuid(g->node, &m->uuid);
+
+    if (db != NULL && !db->copy.located) {
+        add_position(find_or_add(g, &m->uuid), m, token);
+    }
+}
+
+/* ---- placing a file ------------------------------------------------------ */
+
+/* The importer has the content before the shard accepts it, so its file does
+ * not prove that the import was committed. The same holds for a later entry
+ * that leaves the content unchanged. */
+static bool is_unconfirmed_import(const struct database *db,
+                                  const struct known_position *f)
+{
+    struct token token;
+    uint64_t hash;
+
+    return token_of_order(&f->token, db->env->node_id, f->token.start) &&
+           !machine_token(db->m, f->version.position.txid, &token, &hash);
+}
+
+/* The first match counts, because a later entry that leaves the pages unchanged
+ * may never have been committed. */
+static void place(const struct known_database *k, struct database *db)
+{
+    for_each_position (f, k) {
+        const struct db_version *v = &f->version;
+
+        /* Once the log is read, an entry beyond its end was never committed. */
+        if (db->caught_up && !db->m->frozen &&
+            v->position.txid > db->m->position.txid) {
+            continue;
+        }
+        if (is_unconfirmed_import(db, f) && db->checksum.sum == v->checksum) {
+            return;
+        }
+        if (file_position_claim(db, &v->position, v->checksum, v->pages)) {
+            return;
+        }
+    }
+}
+
+void known_positions_place(struct group_state *g, struct database *db)
+{
+    if (!db->copy.located && db->copy.scanned && db->m != NULL &&
+        !copy_is_importing(&db->copy)) {
+        place(find(g, &db->m->uuid), db);
+    }
+}
+
 bool known_positions_reread(const struct node *n, struct database *db)
 {
     struct known_database k = {.db = db->m->uuid};
+    struct replay r = {.only = &k};
 
     if (n->groups == NULL) {
         return false;
     }
     list_init(&k.positions);
-    reread_snapshot(&k, groups_last_snapshot(n->groups, db->group));
-    groups_reread(n->groups, db->group, reread_entry, &k);
-    place(&k, db, NULL);
+    replay_begin(&r, db->group, groups_last_snapshot(n->groups, db->group));
+    groups_reread(n->groups, db->group, replay_entry, &r);
+    machine_close(&r.machine);
+    place(&k, db);
     free_positions(&k);
     return db->copy.located;
 }
@@ -342,18 +243,15 @@ bool known_positions_identify(const struct node *n, const struct database *db,
 {
     const struct copy *c = &db->copy;
     const struct uuid *uuid = db->m != NULL ? &db->m->uuid : &db->follows;
-    const struct position *from = db->m != NULL ? &db->m->position : NULL;
 
     if (c->located) {
         return take_if_equal(db, c->at, out);
     }
     for (unsigned i = 0; i < n->options->shards; i++) {
         const struct known_database *k = find(&n->group[i], uuid);
-        const struct known_position *f = NULL;
-        while (k != NULL && (f = next_state(k, f, from)) != NULL) {
-            if (take_if_equal(
-                    db, (struct db_version){f->position, f->checksum, f->pages},
-                    out)) {
+
+        for_each_position (f, k) {
+            if (take_if_equal(db, f->version, out)) {
                 return true;
             }
         }
@@ -363,6 +261,8 @@ bool known_positions_identify(const struct node *n, const struct database *db,
            (c->record.coming.valid &&
             take_if_equal(db, c->record.coming.version, out));
 }
+
+/* ---- forgetting ---------------------------------------------------------- */
 
 void known_positions_forget_attached(struct group_state *g)
 {

@@ -1,18 +1,25 @@
-/* What the own log names at the start. */
+/* The states of databases that this node's own logs have at its start.
+ *
+ * A file that was written before a crash has one of these states. Usually the
+ * shard reaches it while it applies its log again (file_position.c). But a
+ * peer's snapshot can replace the log first, or the database can move to a
+ * shard whose log is read earlier. These states then show that the file is only
+ * old, so that it is not saved as a foreign one. */
 #ifndef NODE_FILES_KNOWN_POSITIONS_H
 #define NODE_FILES_KNOWN_POSITIONS_H
 
 #include "node/node.h"
 
-void known_positions_add(struct group_state *g, const void *bytes, size_t len);
-/* Adds the state that a snapshot has just given to each database whose file the
- * node could not attach. The log may be compacted before that file appears. */
-void known_positions_add_unattached(struct group_state *g);
-/* Put a scanned file that has no place yet where one of them says. They are
- * followed from this position on; NULL: from the enrolment, if it is among
- * them. */
-void known_positions_place(struct group_state *g, struct database *db,
-                           const struct position *from);
+/* Records the states in `snapshot`, which may be empty, and all that the shard
+ * would reach if it committed the entries that follow it. */
+void known_positions_load(struct group_state *g, struct piece snapshot,
+                          const struct piece *entries, size_t count);
+/* Call this for an accepted transaction that reaches no file. A program may
+ * have written it before this node's log had the entry. */
+void known_positions_accepted(struct group_state *g, const struct machine_db *m,
+                              const struct token *token);
+/* Places a scanned file without a position at the first state that matches. */
+void known_positions_place(struct group_state *g, struct database *db);
 /* Places a file that was attached after its shard had applied the file's state.
  * Reads the last snapshot and the whole log. Returns true on success. */
 bool known_positions_reread(const struct node *n, struct database *db);

@@ -4,6 +4,7 @@
 
 #include "base/out_of_memory.h"
 #include "replication/copy/file_position.h"
+#include "replication/fsm/silent_events.h"
 #include "replication/fsm/state_machine_internal.h"
 
 struct unread {
@@ -50,28 +51,19 @@ static void on_accepted(void *data, struct machine_db *m,
     }
 }
 
-static void on_decided(void *data, struct machine_db *m,
-                       const struct token *token, enum machine_verdict verdict)
-{
-    (void)data;
-    (void)m;
-    (void)token;
-    (void)verdict;
-}
-
 /* Replays the entries in a temporary state machine that starts at `from` with
  * `pages` pages. Returns true if they reach the database's position in the
  * shard. Unless `to` is NULL, the accepted transactions are queued for it. */
 static bool lead_on(const struct list *unread, const struct database *db,
                     struct position from, uint32_t pages, struct database *to)
 {
-    const struct machine_events events = {
-        .data = to, .accepted = on_accepted, .decided = on_decided};
+    struct machine_events events = machine_silent_events(to);
     const struct position *goal = &db->m->position;
     struct machine log;
     struct machine_db *m;
     bool there;
 
+    events.accepted = on_accepted;
     machine_init(&log, &events);
     m = machine_new_db(&log, &db->m->uuid);
     m->position = from;

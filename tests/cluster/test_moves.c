@@ -14,6 +14,7 @@
 #include "node/cluster/move.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
+#include "tests/sim/guest.h"
 #include "wire/placement.h"
 
 #define KEEP 16u
@@ -178,6 +179,41 @@ static void a_position_from_the_old_shard_survives_a_restart(void **state)
     sim_free(s);
 }
 
+/* C dies during a commit. Its program learns the outcome after the restart and
+ * writes the commit. C dies again before its log has that entry. */
+static void a_file_ahead_of_its_log_waits_for_the_old_shard(void **state)
+{
+    struct sim *s = start(2);
+    struct sim_node *c = &s->nodes[C];
+
+    (void)state;
+    s->plan.never_leads = 1u << C;
+    node_start(c);
+    pass(s, 10 * SECOND);
+    guests_init(c);
+    guest_ask(c->guests[0]);
+    while (c->guests[0]->state != GUEST_WAITING) {
+        assert_true(sim_step(s, 60 * SECOND));
+    }
+    s->net.gate = hide_shard_0_from_c;
+    pass(s, 100 * MS);
+    node_kill(c, false);
+    node_start(c);
+    pass(s, 5 * SECOND);
+    assert_int_equal(guest_commits(c->guests[0]), 1);
+    node_kill(c, false);
+    node_start(c);
+    commit(s, 2);
+    move_to_shard_1(s);
+    assert_int_equal(node_db(c, 0)->group, 1);
+    s->net.gate = NULL;
+    pass(s, 10 * SECOND);
+    assert_true(node_is_ready(c, 0));
+    assert_int_equal(node_db(c, 0)->copy.at.position.txid, check_txid(s, 0));
+    assert_int_equal(s->report.asides, 0);
+    sim_free(s);
+}
+
 static bool isolate_c(struct sim *s, unsigned from, unsigned to,
                       const struct packet *p)
 {
@@ -246,6 +282,7 @@ int main(void)
         cmocka_unit_test(a_name_that_a_move_frees_returns_to_its_shard),
         cmocka_unit_test(a_drop_in_the_new_shard_reaches_a_file_with_a_gap),
         cmocka_unit_test(a_position_from_the_old_shard_survives_a_restart),
+        cmocka_unit_test(a_file_ahead_of_its_log_waits_for_the_old_shard),
         cmocka_unit_test(a_move_that_the_shard_has_forgotten_is_no_drop),
         cmocka_unit_test(the_checks_notice_a_drop_that_follows_from_absence),
     };

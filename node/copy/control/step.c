@@ -69,9 +69,17 @@ static bool is_placing(const struct database *db)
            (db->copy.state == DB_PLACING || db->copy.state == DB_ENROLLING);
 }
 
-/* Lets other modules report what they know. Returns true if the database that
- * the file followed before the start is still being sought in the logs, or
- * if the file may belong to a database of another name. */
+/* The database may have moved, so any shard can have the file's state. */
+static bool may_be_in_unread_log(const struct node *n,
+                                 const struct database *db)
+{
+    return !db->copy.located && db->copy.record.member &&
+           copy_has_content(&db->copy) && !db_group_all_read(n);
+}
+
+/* Lets other modules report what they know. Returns true if the database or the
+ * state that the file had before the start is still being sought in the logs,
+ * or if the file may belong to a database of another name. */
 static bool observe(struct node *n, struct database *db)
 {
     if ((db->copy.state == DB_PLACING || db->copy.stale) && !copy_is_busy(db)) {
@@ -91,6 +99,7 @@ static bool observe(struct node *n, struct database *db)
     if (db->m != NULL && db->import == NULL && db->caught_up) {
         file_position_noted(db);
         db_group_place(n, db);
+        return may_be_in_unread_log(n, db);
     }
     return false;
 }

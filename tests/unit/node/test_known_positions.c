@@ -9,6 +9,7 @@
 
 #include "node/copy/known_positions.h"
 #include "node/node.h"
+#include "replication/fsm/silent_events.h"
 #include "tests/unit/replication/place.h"
 #include "wire/snapshot.h"
 
@@ -18,6 +19,10 @@ struct own_log {
     struct place p;
     struct group_state group;
     struct position at; /* the last one that was accepted */
+    struct buf snapshot;
+    struct piece entries[32];
+    size_t count;
+    uint64_t moves, adoptions;
 };
 
 static int setup(void **state)
@@ -28,14 +33,24 @@ static int setup(void **state)
     o->p.db.m = &o->p.m;
     o->p.db.caught_up = false; /* A snapshot comes before the log is read. */
     list_init(&o->group.known_positions);
+    buf_init(&o->snapshot, PACKET_BYTES_MAX);
     *state = o;
     return 0;
+}
+
+static void drop_entries(struct own_log *o)
+{
+    while (o->count > 0) {
+        piece_drop(o->entries[--o->count]);
+    }
 }
 
 static int teardown(void **state)
 {
     struct own_log *o = *state;
 
+    drop_entries(o);
+    buf_close(&o->snapshot);
     known_positions_forget(&o->group);
     return place_teardown(state);
 }
@@ -43,7 +58,8 @@ static int teardown(void **state)
 static void add(struct own_log *o, int rv, struct buf *bytes)
 {
     assert_int_equal(rv, 0);
-    known_positions_add(&o->group, bytes->data, bytes->len);
+    assert_true(o->count < sizeof o->entries / sizeof *o->entries);
+    o->entries[o->count++] = piece_keep(piece_of(bytes->data, bytes->len));
     buf_close(bytes);
 }
 
@@ -93,11 +109,12 @@ static void assert_at(const struct own_log *o, const struct position *p)
 
 static void place_from_start(struct own_log *o, uint64_t sum)
 {
-    const struct position start = {0};
-
+    known_positions_forget(&o->group);
+    known_positions_load(&o->group, piece_of(o->snapshot.data, o->snapshot.len),
+                         o->entries, o->count);
     place_scan(&o->p, sum);
     o->p.db.copy_rw.located = false;
-    known_positions_place(&o->group, &o->p.db, &start);
+    known_positions_place(&o->group, &o->p.db);
 }
 
 static void a_state_of_the_own_log_is_found(void **state)
@@ -167,16 +184,82 @@ static void from_the_enrolment_on_all_is_known(void **state)
 
     enrolled(o, 100);
     p = accepted(o, 101);
-    place_scan(&o->p, 101);
-    o->p.db.copy_rw.located = false;
-    known_positions_place(&o->group, &o->p.db, NULL);
+    place_from_start(o, 101);
     assert_at(o, &p);
+}
+
+static void frozen(struct own_log *o)
+{
+    struct entry_move e = {
+        .db = uuid, .number = ++o->moves, .group = 2, .name = "main"};
+    struct buf out;
+
+    buf_init(&out, PACKET_BYTES_MAX);
+    add(o, entry_encode_move(&e, &out), &out);
+}
+
+static void move_ended(struct own_log *o, bool is_adopted)
+{
+    struct entry_move e = {
+        .db = uuid, .number = o->moves, .adopted = is_adopted};
+    struct buf out;
+
+    buf_init(&out, PACKET_BYTES_MAX);
+    add(o, entry_encode_moved(&e, &out), &out);
+}
+
+static void a_transaction_during_a_refused_move_is_skipped(void **state)
+{
+    struct own_log *o = *state;
+    struct position p;
+
+    enrolled(o, 100);
+    frozen(o);
+    proposed(o, &o->at, 99, 777);
+    move_ended(o, false);
+    accepted(o, 101);
+    p = accepted(o, 102);
+    place_from_start(o, 102);
+    assert_at(o, &p);
+    place_from_start(o, 777);
+    assert_false(o->p.db.copy.located);
+}
+
+static void compact(struct own_log *o)
+{
+    struct machine_events events = machine_silent_events(NULL);
+    struct machine m;
+
+    machine_init(&m, &events);
+    for (size_t i = 0; i < o->count; i++) {
+        assert_int_equal(machine_apply(&m, o->entries[i]), 0);
+    }
+    assert_int_equal(machine_snapshot(&m, &o->snapshot), 0);
+    machine_close(&m);
+    drop_entries(o);
+}
+
+/* The database need not have had that state on this node since its start. */
+static void the_own_snapshot_is_a_beginning(void **state)
+{
+    struct own_log *o = *state;
+    struct position first, second;
+
+    enrolled(o, 100);
+    first = accepted(o, 101);
+    compact(o);
+    second = accepted(o, 102);
+    place_from_start(o, 101);
+    assert_at(o, &first);
+    place_from_start(o, 102);
+    assert_at(o, &second);
 }
 
 /* From another group, where it is at position `txid` now. */
 static void adopted(struct own_log *o, uint64_t txid, uint64_t sum)
 {
-    const struct entry_move e = {.number = 1, .group = 2, .adopted = true};
+    const struct entry_move e = {
+        .number = ++o->adoptions, .group = 2, .adopted = true};
     struct snapshot_db s = {.name = "main",
                             .db = uuid,
                             .position = {txid, txid},
@@ -187,6 +270,8 @@ static void adopted(struct own_log *o, uint64_t txid, uint64_t sum)
                             .n_ring = 1};
     struct buf out;
 
+    frozen(o);
+    move_ended(o, true);
     s.ring[0].hash = txid;
     s.ring[0].token = (struct token){1, 2, 3, 4};
     buf_init(&out, PACKET_BYTES_MAX);
@@ -206,9 +291,7 @@ static void what_comes_back_from_another_group_is_known_again(void **state)
     adopted(o, 80, 180);
     p = accepted(o, 181);
     accepted(o, 182);
-    place_scan(&o->p, 181);
-    o->p.db.copy_rw.located = false;
-    known_positions_place(&o->group, &o->p.db, NULL);
+    place_from_start(o, 181);
     assert_at(o, &p);
 }
 
@@ -228,9 +311,7 @@ static void an_enrollment_with_a_token_is_a_beginning(void **state)
     buf_init(&out, PACKET_BYTES_MAX);
     add(o, entry_encode_change(&e, &out), &out);
     p = accepted(o, 101);
-    place_scan(&o->p, 101);
-    o->p.db.copy_rw.located = false;
-    known_positions_place(&o->group, &o->p.db, NULL);
+    place_from_start(o, 101);
     assert_at(o, &p);
 }
 
@@ -263,6 +344,7 @@ static void a_transaction_counts_only_with_all_its_parts(void **state)
     struct own_log *o = *state;
     struct position p;
 
+    enrolled(o, 100);
     (void)in_parts(o, 1, 101);
     o->at = in_parts(o, 2, 102);
     p = accepted(o, 103);
@@ -275,9 +357,7 @@ static void without_a_beginning_nothing_is_known(void **state)
     struct own_log *o = *state;
 
     accepted(o, 101);
-    place_scan(&o->p, 101);
-    o->p.db.copy_rw.located = false;
-    known_positions_place(&o->group, &o->p.db, NULL);
+    place_from_start(o, 101);
     assert_false(o->p.db.copy.located);
 }
 
@@ -318,6 +398,8 @@ int main(void)
         T(an_entry_that_changes_nothing_is_not_claimed),
         T(a_state_that_was_never_accepted_is_not_found),
         T(from_the_enrolment_on_all_is_known),
+        T(a_transaction_during_a_refused_move_is_skipped),
+        T(the_own_snapshot_is_a_beginning),
         T(what_comes_back_from_another_group_is_known_again),
         T(an_enrollment_with_a_token_is_a_beginning),
         T(a_transaction_counts_only_with_all_its_parts),
