@@ -226,9 +226,12 @@ static void check_file_kept(struct sim_node *n, unsigned group, uint64_t index,
     uint64_t txid = d->position.txid;
     bool kept = is_since(m, file_synced(f), txid);
 
-    /* What has left the group is where it went, in the files of a majority. */
+    /* What has left the group is where it went, in the files of a majority. A
+     * file that is being detached does not follow its database to this group.
+     */
     f->excused = received || !m->in[group].here || m->in[group].frozen ||
                  index < m->in[group].arrived ||
+                 (db != NULL && copy_is_leaving(db) && db->group != group) ||
                  (f->excused && db == NULL); /* See files_note_unlink(). */
     if (f->excused != received || db == NULL || db->m == NULL ||
         !uuid_equal(&n->kept[group][m->place], &d->db) ||
@@ -627,6 +630,7 @@ void check_free(struct check *c)
     free(c->singleton.predecessors.slots);
     free(c->singleton.succeeded.slots);
     free(c->singleton.writers.slots);
+    free(c->singleton.origins.slots);
     check_files_free(c);
     model_free(c);
     free(c);

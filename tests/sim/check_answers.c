@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "node/sessions/freshness.h"
+#include "replication/commit/outcomes.h"
 #include "tests/sim/check.h"
 
 #define READ_POLL_US (4 * MS)
@@ -151,6 +152,14 @@ static bool resumes_first_commit_of_reused_name(const struct guest *g,
     return false;
 }
 
+/* Only a build with short histories has runs that are long enough. */
+static bool may_be_beyond_history(const struct guest *g,
+                                  const struct model_db *m)
+{
+    return m->position.txid >= g->answers.txid + TOKEN_RING &&
+           g->node->sim->report.entries > OUTCOME_BLOCKS_MAX;
+}
+
 /* In a network that reorders packets, a node can believe too early that it has
  * read the whole log. A node with an empty store knows no database. */
 void answers_unknown(struct guest *g)
@@ -160,7 +169,8 @@ void answers_unknown(struct guest *g)
 
     if (m != NULL && !m->dropped && g->answers.txid != 0 &&
         !is_empty_at(m, g->answers.txid - 1) &&
-        !resumes_first_commit_of_reused_name(g, m) && s->net.orderly &&
+        !resumes_first_commit_of_reused_name(g, m) &&
+        !may_be_beyond_history(g, m) && s->net.orderly &&
         s->report.duplicated == 0 && s->report.wipes == 0 &&
         s->now_us < g->answers.proposed_us + s->times.deadline_us) {
         violation(s, "node %u db %u: outcome unknown before the deadline",

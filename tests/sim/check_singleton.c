@@ -40,6 +40,43 @@ void check_role_restored(struct sim *s, const struct singleton *role)
     put(&s->check->singleton.succeeded, instance_key(role), 0);
 }
 
+/* Databases count from 1 in the order of their enrollment. */
+static unsigned number_of(const struct check *c, const struct uuid *db)
+{
+    unsigned number = c->n_dbs;
+
+    while (number > 0 && !uuid_equal(&c->dbs[number - 1]->uuid, db)) {
+        number--;
+    }
+    return number;
+}
+
+/* After a drop and a rename, the hosts' paths can lead to two databases, each
+ * with its own role. An instance has a successor in another database only if
+ * its own is older and has been dropped. */
+static bool has_other_role(const struct supervisor *v, uint64_t key)
+{
+    const struct check *c = v->node->sim->check;
+    uint64_t origin = map_get(&c->singleton.origins, key);
+    unsigned own = number_of(c, &v->instance.db);
+
+    return origin != 0 && origin != own &&
+           (!c->dbs[origin - 1]->dropped || origin > own);
+}
+
+/* Once a shard has forgotten the drop of an instance's database, the instance
+ * looks like one of another cluster, which is not fenced. */
+static bool may_be_forgotten(const struct check *c, uint64_t key)
+{
+    uint64_t origin = map_get(&c->singleton.origins, key);
+    unsigned drops = 0;
+
+    for (unsigned i = 0; i < c->n_dbs; i++) {
+        drops += c->dbs[i]->dropped;
+    }
+    return drops > CATALOG_DROPS && origin != 0 && c->dbs[origin - 1]->dropped;
+}
+
 void check_may_start(const struct supervisor *v, const struct singleton *role)
 {
     struct sim *s = v->node->sim;
@@ -53,7 +90,8 @@ void check_may_start(const struct supervisor *v, const struct singleton *role)
                                        : model_find(s->check, &db->m->uuid);
 
         if (m != NULL && !m->dropped && m->instance.key == before &&
-            db->copy.at.position.txid < m->instance.txid) {
+            db->copy.at.position.txid < m->instance.txid &&
+            !may_be_forgotten(s->check, before)) {
             violation(s,
                       "node %u db %u: an instance may start without commit "
                       "%" PRIu64 " of its predecessor",
@@ -62,73 +100,13 @@ void check_may_start(const struct supervisor *v, const struct singleton *role)
     }
 }
 
-static bool is_enrolled_after(const struct check *c, const struct uuid *db,
-                              const struct uuid *other)
-{
-    bool has_passed_other = false;
-
-    for (unsigned i = 0; i < c->n_dbs; i++) {
-        if (uuid_equal(&c->dbs[i]->uuid, db)) {
-            return has_passed_other;
-        }
-        has_passed_other |= uuid_equal(&c->dbs[i]->uuid, other);
-    }
-    return false;
-}
-
-static bool is_live(struct check *c, const struct uuid *db)
-{
-    const struct model_db *m = model_find(c, db);
-
-    return m != NULL && !m->dropped;
-}
-
-/* Returns the database whose role started the instance, or NULL if its host has
- * started another instance since. */
-static const struct uuid *origin_of(const struct sim *s, uint64_t key)
-{
-    for (unsigned i = 0; i < s->n_nodes; i++) {
-        const struct supervisor *v = s->nodes[i].supervisor;
-
-        if (v != NULL && v->started_key == key) {
-            return &v->instance.db;
-        }
-    }
-    return NULL;
-}
-
-/* After a drop and a rename, the hosts' paths can lead to two databases, each
- * with its own role. An instance has a successor in another database only if
- * its own is older and has been dropped. */
-static bool has_other_role(const struct supervisor *v, uint64_t key)
-{
-    const struct sim *s = v->node->sim;
-    const struct uuid *db = origin_of(s, key);
-
-    return db != NULL && !uuid_equal(db, &v->instance.db) &&
-           (is_live(s->check, db) ||
-            is_enrolled_after(s->check, db, &v->instance.db));
-}
-
-/* Once a shard has forgotten the drop of an instance's database, the instance
- * looks like one of another cluster, which is not fenced. */
-static bool may_be_forgotten(const struct sim *s, uint64_t key)
-{
-    const struct uuid *db = origin_of(s, key);
-    unsigned drops = 0;
-
-    for (unsigned i = 0; i < s->check->n_dbs; i++) {
-        drops += s->check->dbs[i]->dropped;
-    }
-    return drops > CATALOG_DROPS && db != NULL && !is_live(s->check, db);
-}
-
 void check_started(const struct supervisor *v)
 {
     struct check *c = v->node->sim->check;
     uint64_t key = instance_key(&v->candidate.seen.role);
 
     c->singleton.place = v->place;
+    put(&c->singleton.origins, key, number_of(c, &v->instance.db));
     while (!v->is_unfenced &&
            (key = map_get(&c->singleton.predecessors, key)) != 0 &&
            map_get(&c->singleton.succeeded, key) == 0) {
@@ -158,7 +136,7 @@ void check_instance_accepted(struct sim *s, struct model_db *m, uint64_t token)
     m->instance.key = key;
     m->instance.txid = m->position.txid;
     if (map_get(&c->singleton.succeeded, key) != 0 &&
-        !may_be_forgotten(s, key)) {
+        !may_be_forgotten(c, key)) {
         violation(s,
                   "%s: transaction %" PRIu64
                   " is a late commit of a former instance, in %s database",

@@ -537,6 +537,8 @@ void file_faults_begin(struct sim *s)
 void file_faults_end(struct sim *s)
 {
     for (unsigned k = 0; k < s->n_nodes; k++) {
-        s->nodes[k].data_full_until_us = 0;
+        if (s->nodes[k].data_full_until_us > s->now_us) {
+            s->nodes[k].data_full_until_us = s->now_us;
+        }
     }
 }

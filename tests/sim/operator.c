@@ -499,6 +499,16 @@ static bool is_named_wrongly(const struct database *db, const char *name)
            strcmp(name, db->name) != 0;
 }
 
+/* Programs make a dropped database again under its wrong name, so the operator
+ * finally detaches it as well. */
+static bool is_to_be_detached(const struct sim *s, const struct database *db,
+                              const char *name, const char *other)
+{
+    return other == NULL
+               ? is_named_wrongly(db, name)
+               : !s->faulty && db != NULL && strcmp(db->name, other) == 0;
+}
+
 /* Nodes were started with such a name, and somebody may have made another
  * database under it by now. */
 static void correct_names(struct sim *s)
@@ -514,10 +524,10 @@ static void correct_names(struct sim *s)
         trace(s, via->number + 1, "correct", place, 1, 0);
         node_turn_soon(via);
     }
-    for (unsigned k = 0; other == NULL && k < s->n_nodes; k++) {
+    for (unsigned k = 0; k < s->n_nodes; k++) {
         struct sim_node *n = &s->nodes[k];
         const struct database *db = node_db(n, place);
-        if (can_be_asked(n) && is_named_wrongly(db, name)) {
+        if (can_be_asked(n) && is_to_be_detached(s, db, name, other)) {
             (void)commands_detach(&n->node, db->name, why, sizeof why);
             trace(s, k + 1, "correct", place, 0, 0);
             node_turn_soon(n);

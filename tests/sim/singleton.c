@@ -101,11 +101,10 @@ static void start_program(struct supervisor *v)
     trace(v->node->sim, v->node->number + 1, "instance", c->generation, 0, 0);
     v->node->sim->report.instances++;
     v->instance = (struct singleton_instance){c->seen.db, c->generation};
-    v->started_key = instance_key(&c->seen.role);
     v->exit_at_us = 0;
     c->started = true;
     check_started(v);
-    replace_program(v, v->instance, v->started_key);
+    replace_program(v, v->instance, instance_key(&c->seen.role));
 }
 
 /* As watch_program in shim/run/singleton.c. A program also exits by itself. */

@@ -18,7 +18,6 @@ struct supervisor {
     unsigned place; /* The database at this place has the role. */
     struct candidate candidate;
     struct singleton_instance instance; /* It was started last. */
-    uint64_t started_key;               /* This is its instance_key(). */
     uint64_t clock_us, read_us; /* Its own clock, and when that was read. */
     unsigned clock_rate;
     uint64_t paused_until_us;
