@@ -227,6 +227,14 @@ static bool stamp(struct database *db, struct proposal *p)
     return false;
 }
 
+/* A snapshot may have replaced the entry that accepted the proposal. It must
+ * then not fail for its stamp; proposal_judge() finds the outcome. */
+static bool may_be_accepted(const struct database *db, const struct proposal *p)
+{
+    return p->sent &&
+           (db->m->position.txid > p->base.txid || db->limbo != NULL);
+}
+
 /* Each proposal is sent only after all earlier ones. */
 struct proposal *proposal_send_due(struct database *db)
 {
@@ -236,7 +244,7 @@ struct proposal *proposal_send_due(struct database *db)
 
     for (struct proposal *p = proposal_next(db, NULL); p != NULL && leader != 0;
          p = proposal_next(db, p)) {
-        if (p->accepted) {
+        if (p->accepted || may_be_accepted(db, p)) {
             continue;
         }
         if (p->bad || is_too_early(db, p) || (!leaving && gathers(db, p))) {

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "replication/commit/outcomes.h"
 #include "replication/commit/proposals.h"
 #include "replication/copy/file_position.h"
 #include "tests/unit/replication/fake_guest.h"
@@ -200,6 +201,88 @@ static void what_is_older_than_the_ring_is_unknown(void **state)
     assert_null(w->db.proposal);
 }
 
+/* These answers stand for a singleton that loses its role meanwhile. */
+static enum stamp_result next_stamp;
+static struct outcome peers_answer;
+
+static enum stamp_result stamp_write(void *data,
+                                     const struct singleton_instance *writer,
+                                     unsigned shard, struct epoch_stamp *stamp)
+{
+    (void)data;
+    (void)writer;
+    (void)shard;
+    (void)stamp;
+    return next_stamp;
+}
+
+static bool is_deposed(void *data, const struct session *s)
+{
+    (void)data;
+    (void)s;
+    return false;
+}
+
+static bool ask_peers(void *data, struct database *db, uint64_t txid,
+                      uint64_t *asked_us, struct outcome *out)
+{
+    (void)data;
+    (void)db;
+    (void)txid;
+    *asked_us = 1;
+    *out = peers_answer;
+    return peers_answer.hash != 0;
+}
+
+static struct guest *singleton_proposes(struct world *w)
+{
+    struct guest *g = guest_owner(w);
+
+    next_stamp = STAMP_VALID;
+    peers_answer = (struct outcome){0};
+    w->env.stamp_write = stamp_write;
+    w->env.is_deposed = is_deposed;
+    w->env.find_outcome = ask_peers;
+    g->session.singleton.generation = 1;
+    guest_last(w, g, 2);
+    return g;
+}
+
+static void a_deposed_writer_learns_the_outcome_from_a_peer(void **state)
+{
+    struct world *w = *state;
+    struct guest *g = singleton_proposes(w);
+    struct outcome ours;
+    struct ahead a;
+
+    ahead_open(&a, w);
+    ahead_reads_ours(&a, w);
+    assert_true(outcome_of_machine(a.db, 1, &ours));
+    ahead_reads_others(&a, TOKEN_RING);
+    next_stamp = STAMP_DEPOSED;
+    jump(w, &a);
+    proposal_step(&w->db);
+    guest_not_told(g);
+    peers_answer = ours;
+    proposal_step(&w->db);
+    (void)guest_told(g, SESSION_COMMITTED);
+}
+
+/* The snapshot lacked the database, so its last known state may be outdated. */
+static void a_commit_does_not_fail_while_its_shard_is_unknown(void **state)
+{
+    struct world *w = *state;
+    struct guest *g = singleton_proposes(w);
+
+    next_stamp = STAMP_DEPOSED;
+    w->db.limbo = w->db.m;
+    proposal_step(&w->db);
+    w->db.limbo = NULL;
+    guest_not_told(g);
+    proposal_step(&w->db);
+    (void)guest_failed(g, SESSION_FAILED, REASON_READONLY);
+}
+
 static void half_a_transaction_fails_at_its_last_part(void **state)
 {
     struct world *w = *state;
@@ -257,6 +340,8 @@ int main(void)
         T(its_session_publishes_and_the_file_is_behind_then),
         T(what_was_overtaken_is_a_conflict),
         T(what_is_older_than_the_ring_is_unknown),
+        T(a_deposed_writer_learns_the_outcome_from_a_peer),
+        T(a_commit_does_not_fail_while_its_shard_is_unknown),
         T(half_a_transaction_fails_at_its_last_part),
         T(a_snapshot_that_brings_nothing_decides_nothing),
         T(what_was_decided_before_is_not_decided_again),
