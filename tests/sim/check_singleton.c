@@ -24,10 +24,24 @@ uint64_t instance_key(const struct singleton *role)
                                       role->generation);
 }
 
+/* Databases count from 1 in the order of their enrollment. */
+static unsigned number_of(const struct check *c, const struct uuid *db)
+{
+    unsigned number = c->n_dbs;
+
+    while (number > 0 && !uuid_equal(&c->dbs[number - 1]->uuid, db)) {
+        number--;
+    }
+    return number;
+}
+
 /* A supervisor can use a generation again if the cluster has lost the role. */
-void check_role_wanted(struct sim *s, const struct singleton *was,
+void check_role_wanted(struct sim *s, const struct uuid *db,
+                       const struct singleton *was,
                        const struct singleton *next)
 {
+    put(&s->check->singleton.origins, instance_key(next),
+        number_of(s->check, db));
     put(&s->check->singleton.predecessors, instance_key(next),
         instance_key(was));
     put(&s->check->singleton.succeeded, instance_key(next), 0);
@@ -40,18 +54,7 @@ void check_role_restored(struct sim *s, const struct singleton *role)
     put(&s->check->singleton.succeeded, instance_key(role), 0);
 }
 
-/* Databases count from 1 in the order of their enrollment. */
-static unsigned number_of(const struct check *c, const struct uuid *db)
-{
-    unsigned number = c->n_dbs;
-
-    while (number > 0 && !uuid_equal(&c->dbs[number - 1]->uuid, db)) {
-        number--;
-    }
-    return number;
-}
-
-/* After a drop and a rename, the hosts' paths can lead to two databases, each
+/* After a rename, the hosts' paths can lead to two databases, each
  * with its own role. An instance has a successor in another database only if
  * its own is older and has been dropped. */
 static bool has_other_role(const struct supervisor *v, uint64_t key)
@@ -85,9 +88,10 @@ void check_may_start(const struct supervisor *v, const struct singleton *role)
 
     for (unsigned i = 0; before != 0 && !v->is_unfenced && i < SIM_DBS; i++) {
         const struct database *db = node_db(v->node, i);
-        const struct model_db *m = db == NULL || db->m == NULL
-                                       ? NULL
-                                       : model_find(s->check, &db->m->uuid);
+        const struct model_db *m =
+            db == NULL || db->m == NULL || copy_is_leaving(db)
+                ? NULL
+                : model_find(s->check, &db->m->uuid);
 
         if (m != NULL && !m->dropped && m->instance.key == before &&
             db->copy.at.position.txid < m->instance.txid &&

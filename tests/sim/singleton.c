@@ -166,7 +166,8 @@ static uint64_t ask(struct supervisor *v, struct database *db, uint64_t now)
 
     if (proposes && request->role.generation != c->seen.role.generation) {
         v->taken_in = c->seen.db;
-        check_role_wanted(v->node->sim, &c->seen.role, &request->role);
+        check_role_wanted(v->node->sim, &c->seen.db, &c->seen.role,
+                          &request->role);
     } else if (proposes && candidate_holds(c) &&
                c->generation < c->seen.role.generation &&
                !uuid_equal(&v->taken_in, &c->seen.db)) {

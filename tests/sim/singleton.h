@@ -57,7 +57,8 @@ void singleton_proposed(const struct guest *g);
 /* Returns the number under which the checks know an instance. */
 uint64_t instance_key(const struct singleton *role);
 /* A supervisor proposes to take the role `was`. */
-void check_role_wanted(struct sim *s, const struct singleton *was,
+void check_role_wanted(struct sim *s, const struct uuid *db,
+                       const struct singleton *was,
                        const struct singleton *next);
 /* A holder that has not started proposes its role to another database. */
 void check_role_restored(struct sim *s, const struct singleton *role);
