@@ -24,10 +24,7 @@ struct known_database {
     struct list positions;
 };
 
-#define for_each_position(f, k)                                               \
-    for (const struct known_position *f = position_after(k, NULL); f != NULL; \
-         f = position_after(k, f))
-
+/* Returns the first position if `f` is NULL. `k` may be NULL too. */
 static const struct known_position *position_after(
     const struct known_database *k, const struct known_position *f)
 {
@@ -185,7 +182,9 @@ static bool is_unconfirmed_import(const struct database *db,
  * may never have been committed. */
 static void place(const struct known_database *k, struct database *db)
 {
-    for_each_position (f, k) {
+    const struct known_position *f = NULL;
+
+    while ((f = position_after(k, f)) != NULL) {
         const struct db_version *v = &f->version;
 
         /* Once the log is read, an entry beyond its end was never committed. */
@@ -249,8 +248,9 @@ bool known_positions_identify(const struct node *n, const struct database *db,
     }
     for (unsigned i = 0; i < n->options->shards; i++) {
         const struct known_database *k = find(&n->group[i], uuid);
+        const struct known_position *f = NULL;
 
-        for_each_position (f, k) {
+        while ((f = position_after(k, f)) != NULL) {
             if (take_if_equal(db, f->version, out)) {
                 return true;
             }
