@@ -100,8 +100,8 @@ static bool stays(const struct node *n, uint64_t id)
     return m != NULL && !m->leaving;
 }
 
-/* A shard keeps a leaving node for as long as that has the only file. The new
- * shard may have let the node go already. */
+/* A shard delays the removal of a node that has the only copy of one of its
+ * databases. The target shard may have removed that node already. */
 static bool is_held_by_one_that_stays(const struct node *n,
                                       const struct moves *v)
 {

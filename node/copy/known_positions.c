@@ -13,7 +13,7 @@
 struct known_position {
     struct list link;
     struct db_version version;
-    struct token token; /* It is zero unless a transaction led here. */
+    struct token token; /* The transaction that led here, or zero. */
 };
 
 /* The positions of one database, in the order of the log. */
@@ -119,7 +119,7 @@ static void on_accepted(void *data, struct machine_db *m,
     record(data, m, &a->txn->token);
 }
 
-/* The shard itself reports a snapshot or an entry that cannot be read. */
+/* Errors are ignored here, because the real state machine reports them. */
 static void replay_begin(struct replay *r, unsigned group,
                          struct piece snapshot)
 {

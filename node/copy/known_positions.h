@@ -10,12 +10,12 @@
 
 #include "node/node.h"
 
-/* Records the states in `snapshot`, which may be empty, and all that the shard
- * would reach if it committed the entries that follow it. */
+/* Records the states in `snapshot`, which may be empty, and every state that
+ * the shard would reach by committing `entries`. */
 void known_positions_load(struct group_state *g, struct piece snapshot,
                           const struct piece *entries, size_t count);
-/* Call this for an accepted transaction that reaches no file. A program may
- * have written it before this node's log had the entry. */
+/* Call this if `m` accepts a transaction and has no local file. The file may
+ * follow another shard by now, and yet contain that transaction. */
 void known_positions_accepted(struct group_state *g, const struct machine_db *m,
                               const struct token *token);
 /* Places a scanned file without a position at the first state that matches. */

@@ -227,8 +227,8 @@ static bool stamp(struct database *db, struct proposal *p)
     return false;
 }
 
-/* A snapshot may have replaced the entry that accepted the proposal. It must
- * then not fail for its stamp; proposal_judge() finds the outcome. */
+/* A snapshot can hide that the shard has accepted the proposal. An outdated
+ * stamp must not fail such a proposal; proposal_judge() finds its outcome. */
 static bool may_be_accepted(const struct database *db, const struct proposal *p)
 {
     return p->sent &&

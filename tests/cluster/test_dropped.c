@@ -234,8 +234,8 @@ static void a_drop_waits_for_a_stalled_program_to_write_its_commit(void **state)
     sim_free(s);
 }
 
-/* B is left as by a crash right after it has renamed the dropped file. A reader
- * keeps the old index valid, so SQLite would use it for the next database. */
+/* Simulates a crash of B right after the rename of the dropped file. A reader
+ * keeps the old -shm open, so SQLite would use it for the next database. */
 static void a_restart_removes_the_sidecars_of_a_saved_file(void **state)
 {
     struct sim *s = renamed_without_b(1);

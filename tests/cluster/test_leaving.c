@@ -174,7 +174,7 @@ static void a_missing_report_does_not_let_the_only_holder_leave(void **state)
     sim_free(s);
 }
 
-/* Shard 1 has no reason to keep C, and lets it go at once. */
+/* Shard 1 has no database that needs C, so it removes C at once. */
 static void a_move_does_not_let_the_only_holder_leave(void **state)
 {
     struct sim_plan plan = {

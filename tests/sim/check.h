@@ -116,7 +116,7 @@ struct check {
         struct map predecessors; /* Each instance replaces this one. */
         struct map succeeded;    /* A successor of these has started. */
         struct map writers;      /* This instance has proposed a token. */
-        struct map origins; /* An instance belongs to dbs[this number - 1]. */
+        struct map origins;      /* The number of each instance's database. */
     } singleton;
     struct model_db **dbs; /* as they were enrolled */
     unsigned n_dbs;

@@ -152,7 +152,7 @@ static bool resumes_first_commit_of_reused_name(const struct guest *g,
     return false;
 }
 
-/* Only a build with short histories has runs that are long enough. */
+/* Only a build with short histories can forget an outcome within one run. */
 static bool may_be_beyond_history(const struct guest *g,
                                   const struct model_db *m)
 {

@@ -54,9 +54,9 @@ void check_role_restored(struct sim *s, const struct singleton *role)
     put(&s->check->singleton.succeeded, instance_key(role), 0);
 }
 
-/* After a rename, the hosts' paths can lead to two databases, each
- * with its own role. An instance has a successor in another database only if
- * its own is older and has been dropped. */
+/* After a rename, the hosts' paths can lead to two databases, each with its own
+ * role. An instance has a successor in another database only if the instance's
+ * own database is older and has been dropped. */
 static bool has_other_role(const struct supervisor *v, uint64_t key)
 {
     const struct check *c = v->node->sim->check;

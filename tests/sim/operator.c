@@ -499,8 +499,8 @@ static bool is_named_wrongly(const struct database *db, const char *name)
            strcmp(name, db->name) != 0;
 }
 
-/* Programs make a dropped database again under its wrong name, so the operator
- * finally detaches it as well. */
+/* Programs recreate a dropped database under the wrong name. Once the faults
+ * have ended, the operator therefore also detaches that name. */
 static bool is_to_be_detached(const struct sim *s, const struct database *db,
                               const char *name, const char *other)
 {
