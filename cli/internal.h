@@ -33,6 +33,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/command_error.h"
+
 struct cli_node;
 struct command;
 struct config;
@@ -77,8 +79,6 @@ void call_close(struct call *c);
 
 /* ---- print.c ---- */
 
-/* Print `marmot: ...` to stderr. Returns 1, the exit status. */
-int cli_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* As it came, with line breaks. Returns 0. */
 int show_json(const json_t *document);
 

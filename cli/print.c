@@ -1,23 +1,10 @@
 /* Output functions that all commands share. */
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/limits.h"
 #include "cli/internal.h"
-
-int cli_fail(const char *format, ...)
-{
-    va_list args;
-
-    fputs("marmot: ", stderr);
-    va_start(args, format);
-    vfprintf(stderr, format, args);
-    va_end(args);
-    fputc('\n', stderr);
-    return 1;
-}
 
 uint64_t show_number(const json_t *object, const char *key)
 {

@@ -5,6 +5,8 @@
 
 #include <stddef.h>
 
+#define LIBRARY_PRELOAD "libmarmot-preload.so"
+
 /* The name of the last row is NULL. */
 static const struct program_variable {
     const char *name, *value;

@@ -9,6 +9,7 @@
 #include "cli/library.h"
 #include "mirror/options.h"
 #include "mirror/process.h"
+#include "shim/run/entry_points.h"
 #include "shim/run/run.h"
 #include "vfs/client/guest_singleton.h"
 

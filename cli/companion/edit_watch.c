@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "cli/companion/unit_watch.h"
-#include "cli/setup/setup.h"
+#include "cli/setup/unit.h"
 
 /* systemd touches this file whenever it has loaded the units. */
 #define LOAD_STAMP "/run/systemd/systemd-units-load"

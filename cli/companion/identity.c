@@ -9,8 +9,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/command_error.h"
 #include "base/flags.h"
-#include "cli/internal.h"
 
 #define USER_GROUPS_MAX 1024
 

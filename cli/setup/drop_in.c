@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/out_of_memory.h"
-#include "cli/library.h"
 #include "cli/program_environment.h"
 #include "cli/setup/system.h"
 

@@ -51,8 +51,4 @@ bool setup_exec(const struct call *c);
 bool setup_upgrade(const struct call *c);
 bool setup_uninstall(const struct call *c);
 
-/* Returns true if the service has been edited in a way that its drop-in hides
- * or does not cover. It runs systemctl, and keeps no memory. */
-bool unit_is_outdated(const char *service);
-
 #endif

@@ -15,10 +15,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/command_error.h"
 #include "base/flags.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
-#include "cli/internal.h"
 
 #define READ_BYTES_MAX (1u << 20)
 

@@ -5,7 +5,6 @@
 
 #include "base/out_of_memory.h"
 #include "cli/setup/drop_in.h"
-#include "cli/setup/setup.h"
 
 bool unit_is(const char *unit, const char *suffix)
 {

@@ -34,6 +34,10 @@ bool unit_is_enabled(const char *unit);
  */
 const char *unit_lines(const char *service);
 
+/* Returns true if the service has been edited in a way that its drop-in hides
+ * or does not cover. It runs systemctl, and keeps no memory. */
+bool unit_is_outdated(const char *service);
+
 /* Runs systemctl for the units, if there are any. `words` are the command and
  * its options. Prints the reason for false. */
 bool unit_command(const char *words, const struct list *units);

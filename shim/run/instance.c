@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "shim/run/messages.h"
-#include "shim/run/program.h"
 #include "shim/run/run.h"
 #include "vfs/client/guest_singleton.h"
 
@@ -129,58 +128,6 @@ bool instance_has_started(struct instance *i)
     return i->preparing < 0;
 }
 
-static bool is_bystander(const struct bystanders *b, pid_t pid)
-{
-    for (unsigned i = 0; i < b->count; i++) {
-        if (b->inherited[i] != 0 &&
-            (pid == b->inherited[i] ||
-             program_descends_from(pid, b->inherited[i]))) {
-            return true;
-        }
-    }
-    return b->mirror != NULL && pid == *b->mirror;
-}
-
-/* Returns the next descendant that is no bystander. At the end, it closes
- * `proc` and returns 0. */
-static pid_t next_descendant(DIR *proc, const struct bystanders *b)
-{
-    const struct dirent *e;
-
-    if (proc == NULL) {
-        return 0;
-    }
-    while ((e = readdir(proc)) != NULL) {
-        pid_t pid = (pid_t)strtol(e->d_name, NULL, 10);
-
-        if (program_descends_from(pid, getpid()) && !is_bystander(b, pid)) {
-            return pid;
-        }
-    }
-    closedir(proc);
-    return 0;
-}
-
-/* A `pid` of 0 stands for any child. */
-static bool has_child(pid_t pid)
-{
-    siginfo_t info;
-
-    return waitid(pid != 0 ? P_PID : P_ALL, (id_t)pid, &info,
-                  WEXITED | WNOHANG | WNOWAIT) == 0;
-}
-
-void bystanders_find(struct bystanders *b)
-{
-    DIR *proc = has_child(0) ? opendir("/proc") : NULL;
-
-    for (pid_t pid; (pid = next_descendant(proc, b)) != 0;) {
-        if (b->count < BYSTANDERS_MAX && has_child(pid)) {
-            b->inherited[b->count++] = pid;
-        }
-    }
-}
-
 /* Every descendant is below a child, and a child stays in /proc until it is
  * collected, so the listing cannot miss all of them. */
 static bool has_only_bystanders(const struct bystanders *b)
@@ -188,7 +135,7 @@ static bool has_only_bystanders(const struct bystanders *b)
     DIR *proc = b->count > 0 ? opendir("/proc") : NULL;
     bool only = proc != NULL;
 
-    while (next_descendant(proc, b) != 0) {
+    while (descendants_next(proc, b) != 0) {
         only = false;
     }
     return only;
@@ -216,20 +163,11 @@ void instance_end_leftovers(struct instance *i, const struct bystanders *b)
 {
     DIR *proc = opendir("/proc");
 
-    for (pid_t pid; (pid = next_descendant(proc, b)) != 0;) {
+    for (pid_t pid; (pid = descendants_next(proc, b)) != 0;) {
         if (!i->link->terminated[signals_sentinel_for(pid)]) {
             kill(pid, SIGTERM);
         }
     }
     signal_link_free(i->link);
     i->link = NULL;
-}
-
-void instance_signal_all(int signal_number, const struct bystanders *b)
-{
-    DIR *proc = opendir("/proc");
-
-    for (pid_t pid; (pid = next_descendant(proc, b)) != 0;) {
-        kill(pid, signal_number);
-    }
 }

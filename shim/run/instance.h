@@ -7,6 +7,7 @@
 #include <sys/resource.h>
 #include <sys/types.h>
 
+#include "shim/run/descendants.h"
 #include "shim/run/role_link.h"
 #include "shim/run/service.h"
 #include "shim/run/signals.h"
@@ -23,19 +24,6 @@ struct instance_options {
     _Atomic pid_t *program; /* See run_program(). */
     int gate; /* Unless it is -1, the program waits until this is readable. */
 };
-
-#define BYSTANDERS_MAX 64
-
-/* These children of the supervisor, and their descendants, are no part of the
- * program. An entrypoint can start a logger before it executes marmot run. */
-struct bystanders {
-    unsigned count;
-    pid_t inherited[BYSTANDERS_MAX]; /* A child that has exited leaves 0. */
-    const _Atomic pid_t *mirror;     /* It may be NULL. */
-};
-
-/* Records the present children of the calling process. */
-void bystanders_find(struct bystanders *b);
 
 struct instance {
     pid_t pid;     /* The child process, or 0 after it has exited. */
@@ -68,8 +56,5 @@ bool instance_reap(struct instance *i, struct bystanders *b);
 /* Call this once after the child has exited. Sends SIGTERM to the remaining
  * processes, unless it has reached them with their process group or cgroup. */
 void instance_end_leftovers(struct instance *i, const struct bystanders *b);
-
-/* Signals every descendant of the calling process, except the bystanders. */
-void instance_signal_all(int signal_number, const struct bystanders *b);
 
 #endif

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "shim/run/entry_points.h"
 #include "shim/run/host_check.h"
 #include "shim/run/instance.h"
 #include "shim/run/run.h"
@@ -137,7 +138,7 @@ static void program_terminate(struct workload *w)
 
 static void program_kill(struct workload *w)
 {
-    instance_signal_all(SIGKILL, &program_of(w)->bystanders);
+    descendants_signal(SIGKILL, &program_of(w)->bystanders);
 }
 
 static void program_close(struct workload *w)

@@ -18,7 +18,6 @@
 #include <signal.h>
 #include <sys/types.h>
 
-#include "base/singleton_options.h"
 #include "shim/filter.h"
 #include "shim/run/signals.h"
 
@@ -52,15 +51,6 @@ __attribute__((visibility("default"))) int marmot_preload_run(
  * `pid` is NULL, it is shared memory that receives the pid of the program. */
 int run_program(char *const argv[], pid_t owner, struct signal_link *link,
                 _Atomic pid_t *pid);
-
-/* Like marmot_preload_run(), but runs the program only while this host has the
- * singleton role (singleton.c). A companion passes NULL for `argv`. */
-__attribute__((visibility("default"))) int marmot_preload_supervise(
-    const struct singleton_options *options, char *const argv[]);
-
-/* Commands up to 0.9.0 call this function instead. */
-__attribute__((visibility("default"))) int marmot_preload_singleton(
-    const char *database, unsigned grace_s, char *const argv[]);
 
 /* Returns the exit code in the wait status `status`. If the status is that of
  * a signal, the process dies of the same signal instead. */

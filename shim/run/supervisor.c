@@ -20,7 +20,7 @@
 
 #include "shim/no_sqlite.h"
 #include "shim/run/calls.h"
-#include "shim/run/instance.h"
+#include "shim/run/descendants.h"
 #include "shim/run/notices.h"
 #include "shim/run/program.h"
 #include "shim/run/run.h"
@@ -79,7 +79,7 @@ static void *kill_after_owner(void *arg)
            poll(&exited, 1, exited.fd < 0 ? KILL_AGAIN_MS : -1) != 1) {
     }
     for (;;) {
-        instance_signal_all(SIGKILL, &(struct bystanders){0});
+        descendants_signal(SIGKILL, &(struct bystanders){0});
         (void)poll(NULL, 0, KILL_AGAIN_MS);
     }
     return NULL;
