@@ -68,11 +68,13 @@ GUEST      := base/buf.c base/err.c base/failpoint.c base/fd_passing.c \
               wire/session.c wire/session_propose.c wire/session_singleton.c \
               wire/singleton_details.c base/application_files.c base/local_files.c \
               $(call sources,vfs/shared) $(VFS_CLIENT)
-SHIM       := $(call sources,shim) base/elf_look.c base/interception.c base/program_file.c
+ROLE       := $(call sources,hosting/forward hosting/role)
+SHIM       := $(call sources,shim) $(ROLE) \
+              base/elf_look.c base/interception.c base/program_file.c
 # Only marmot-nats links libnats.
 SINKS      := $(addprefix cdc/sinks/,feed.c streams.c url.c subject.c)
 SINKS_NATS := $(filter-out $(SINKS),$(call sources,cdc/sinks))
-NODE       := $(filter-out $(VFS_CLIENT) $(SINKS_NATS) cdc/sinks/subject.c, \
+NODE       := $(filter-out $(VFS_CLIENT) $(ROLE) $(SINKS_NATS) cdc/sinks/subject.c, \
               $(call sources,node $(USES_node)))
 
 # The objects of sources in $(2): obj, or ext for guests, which reach SQLite

@@ -1,7 +1,7 @@
 # The layers of the source tree. The Makefile links each unit test with the
 # modules that its own module uses, and scripts/check-layers enforces the rest.
 
-MODULES := base wire archive cdc vfs mirror shim consensus pane cli replication node
+MODULES := base wire archive cdc vfs shim hosting consensus pane cli replication node
 
 # The modules that each module may use, in link order.
 USES_base        :=
@@ -9,13 +9,13 @@ USES_wire        := base
 USES_archive     := wire base
 USES_cdc         := base
 USES_vfs         := wire base
-USES_mirror      := vfs wire base
 USES_shim        := vfs wire base
+USES_hosting     := shim vfs wire base
 USES_consensus   := wire base
 USES_pane        := base
-USES_cli         := pane archive cdc mirror vfs wire base
+USES_cli         := pane archive cdc hosting vfs wire base
 USES_replication := vfs wire base
-USES_node        := replication cli pane consensus archive cdc mirror vfs wire base
+USES_node        := replication cli pane consensus archive cdc hosting vfs wire base
 
 # The directories of a module, lowest first. A directory may use those before
 # it. Directories joined by "+" may use each other, and "." is the module's own
@@ -24,10 +24,14 @@ ORDER_archive     := .+released
 ORDER_cdc         := rows sinks
 ORDER_vfs         := shared file+file/image client+capture+chain
 ORDER_shim        := . syscall names preload run
+ORDER_hosting     := contract forward role mirror systemd companion
 ORDER_consensus   := store transport event .
-ORDER_cli         := .+changes+archive+dev+setup+companion
+ORDER_cli         := . changes archive companion dev setup/host setup/paths setup/units setup
 ORDER_replication := fsm .+copy+lease+commit
 ORDER_node        := core peers options changes copy+import transfer sessions catalog+directory archive copy/control cluster files admin .
+
+# These files hand a command, or a part of one, to a directory above their own.
+DISPATCHERS := cli/commands.c cli/import.c cli/singleton.c cli/status.c cli/verify.c
 
 # Each of these is the only header of its directory that others may include.
 PUBLIC_HEADERS += node/changes/changes.h cli/changes/changes.h

@@ -1,5 +1,5 @@
 /* What a node, its companions and the setup commands share about applications
- * (cli/companion/application.h). */
+ * (hosting/companion/application.h). */
 #ifndef BASE_APPLICATION_FILES_H
 #define BASE_APPLICATION_FILES_H
 

@@ -14,7 +14,7 @@
 #include "cli/singleton_pause.h"
 #include "cli/status_nodes.h"
 #include "cli/target.h"
-#include "mirror/options.h"
+#include "hosting/mirror/options.h"
 
 #define TIMEOUT_MAX_S 86400u
 

@@ -10,8 +10,8 @@
 
 #include "base/local_files.h"
 #include "cli/internal.h"
-#include "mirror/files_db.h"
-#include "mirror/tree.h"
+#include "hosting/mirror/files_db.h"
+#include "hosting/mirror/tree.h"
 #include "vfs/shared/managed.h"
 
 /* ---- import -------------------------------------------------------------- */

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "mirror/options.h"
+#include "hosting/mirror/options.h"
 
 #define MIRROR(name) .mirror = (name), .repeatable = true
 

@@ -6,8 +6,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "base/singleton_options.h"
-#include "cli/program_environment.h"
+#include "hosting/contract/singleton_options.h"
+#include "hosting/systemd/program_environment.h"
 
 struct sqlite3;
 
@@ -22,7 +22,7 @@ bool library_preload_entry(char *entry, size_t size);
  * supervisor alone serves the program. Returns 0, or -1 without memory. */
 int library_preload(void);
 
-/* The entry points of shim/run/run.h and shim/run/entry_points.h. */
+/* The entry points of shim/run/run.h and hosting/role/entry_points.h. */
 struct library_runner {
     int (*run)(char *const argv[]);
     int (*singleton)(const struct singleton_options *options,

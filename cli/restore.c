@@ -9,7 +9,7 @@
 #include "base/err.h"
 #include "cli/scratch.h"
 #include "cli/singleton_pause.h"
-#include "mirror/options.h"
+#include "hosting/mirror/options.h"
 
 /* ---- the steps ----------------------------------------------------------- */
 

@@ -3,7 +3,7 @@
 
 #include "cli/internal.h"
 #include "cli/library.h"
-#include "mirror/options.h"
+#include "hosting/mirror/options.h"
 
 static bool check_files(const struct call *c)
 {

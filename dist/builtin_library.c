@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "cli/library.h"
-#include "shim/run/entry_points.h"
+#include "hosting/role/entry_points.h"
 #include "shim/run/run.h"
 #include "vfs/client/guest_settings.h"
 

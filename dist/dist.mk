@@ -104,7 +104,7 @@ $(PORTABLE)/bin/marmot-nats: $(NATS_OBJECTS) $(call obj,dist/any_host.c)
 	    $(shell $(PKG_CONFIG) --libs openssl)
 
 $(PORTABLE)/bin/marmot-run: $(call obj,dist/launcher.c cli/library.c dist/builtin_library.c) \
-    $(PORTABLE)/client.o $(patsubst %,$(BUILD)/%.a,mirror $(USES_mirror))
+    $(PORTABLE)/client.o $(patsubst %,$(BUILD)/%.a,hosting $(USES_hosting))
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS) $(STATIC) -o $@ $^ $(shell $(PKG_CONFIG) --libs sqlite3 libcrypto)
 

@@ -5,11 +5,11 @@
 #include <string.h>
 
 #include "base/flags.h"
-#include "base/unit_lock.h"
 #include "cli/library.h"
-#include "mirror/options.h"
-#include "mirror/process.h"
-#include "shim/run/entry_points.h"
+#include "hosting/contract/unit_lock.h"
+#include "hosting/mirror/options.h"
+#include "hosting/mirror/process.h"
+#include "hosting/role/entry_points.h"
 #include "shim/run/run.h"
 #include "vfs/client/guest_singleton.h"
 

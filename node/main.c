@@ -13,7 +13,7 @@
 #include "cli/cli.h"
 #include "cli/library.h"
 #include "consensus/transport/secrets.h"
-#include "mirror/process.h"
+#include "hosting/mirror/process.h"
 #include "node/archive/archiver.h"
 #include "node/cleanup.h"
 #include "node/copy/socket_path.h"

@@ -12,9 +12,9 @@ QUICK := -Og -DXXH_NO_INLINE_HINTS=1
 
 # Each module is an archive, so that a test links only the modules that it uses.
 # The archives leave out main() and the functions that replace libc's and SQLite's.
-UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/syscall_db% shim/run/candidate.c \
-            shim/run/forwarder.c shim/run/relay.c shim/run/tcp.c shim/run/recovery.c \
-            shim/run/assessment.c base/%,$(SHIM))
+UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/syscall_db% hosting/role/candidate.c \
+            hosting/forward/forwarder.c hosting/forward/relay.c hosting/forward/tcp.c hosting/role/recovery.c \
+            hosting/role/assessment.c base/%,$(SHIM))
 $(MODULES:%=$(BUILD)/%.a): $(BUILD)/%.a: \
     $$(call obj,$$(filter-out $(UNLINKED),$$(call sources,$$*)))
 $(BUILD)/pane.a: $(BUILD)/obj/pane/page_html.o
@@ -58,7 +58,7 @@ $(BUILD)/tests/%: $(TESTS)/obj/tests/unit/%.o $$(call archives,$$*)
 # Its switch_ files hold code of the product.
 CLUSTER_WORLD := $(patsubst %.c,$(TESTS)/obj/%.o,$(filter-out \
     $(addprefix tests/sim/,switch_% sim.c),$(wildcard tests/sim/*.c))) \
-    $(call obj,$(wildcard tests/sim/switch_*.c) shim/run/candidate.c)
+    $(call obj,$(wildcard tests/sim/switch_*.c) hosting/role/candidate.c)
 # The linker wraps each function for which an object defines __wrap_NAME.
 CLUSTER_WRAP = $(patsubst __wrap_%,-Wl$(COMMA)--wrap=%,$(filter __wrap_%, \
     $(shell nm --defined-only --extern-only $(filter %.o,$^))))

@@ -2,7 +2,7 @@
  *
  * The role is a register in the database's shard. ENTRY_SINGLETON replaces it
  * by compare-and-swap on `version`. The supervisors of `marmot run -singleton`
- * decide what to write (shim/run/candidate.h). Pure. */
+ * decide what to write (hosting/role/candidate.h). Pure. */
 #ifndef WIRE_SINGLETON_H
 #define WIRE_SINGLETON_H
 

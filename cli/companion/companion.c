@@ -1,5 +1,5 @@
 /* marmot companion: splits into the controller (controller.h) and the
- * supervisor (shim/run/workload.h), and connects the first to systemd.
+ * supervisor (hosting/role/workload.h), and connects the first to systemd.
  *
  * Three things kill the singleton units before the lease ends. The supervisor
  * asks for it. If that is dead or paused, the controller does it by itself. If
@@ -25,9 +25,9 @@
 #include "base/out_of_memory.h"
 #include "base/service_manager.h"
 #include "cli/companion/companion.h"
-#include "cli/companion/controller.h"
-#include "cli/companion/identity.h"
 #include "cli/library.h"
+#include "hosting/companion/controller.h"
+#include "hosting/companion/identity.h"
 
 #define GRACE_S 30u
 #define REQUESTS_MAX 256

@@ -12,7 +12,7 @@
 #include "cli/companion/companion.h"
 #include "cli/node_name.h"
 #include "cli/scratch.h"
-#include "mirror/owners.h"
+#include "hosting/mirror/owners.h"
 #include "wire/ids.h"
 
 #define POLL_MS 200

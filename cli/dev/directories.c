@@ -8,7 +8,7 @@
 
 #include "cli/dev/child.h"
 #include "cli/internal.h"
-#include "mirror/filter.h"
+#include "hosting/mirror/filter.h"
 
 #define PLACEHOLDER "{dir}"
 

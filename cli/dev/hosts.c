@@ -18,7 +18,7 @@
 #include "cli/dev/keeper.h"
 #include "cli/dev/redirect.h"
 #include "cli/internal.h"
-#include "cli/program_environment.h"
+#include "hosting/systemd/program_environment.h"
 
 #define HEALTHY_MS 60000u
 #define PROGRESS_MS 5000u

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-#include "mirror/options.h"
+#include "hosting/mirror/options.h"
 
 #define HOSTS 3u
 #define HOSTS_DIRECTORY_BYTES 1024

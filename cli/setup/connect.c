@@ -18,15 +18,15 @@
 #include "base/forward_ports.h"
 #include "base/local_files.h"
 #include "cli/internal.h"
-#include "cli/setup/compose.h"
 #include "cli/setup/edits.h"
-#include "cli/setup/install.h"
-#include "cli/setup/interruption.h"
-#include "cli/setup/node_service.h"
-#include "cli/setup/proof.h"
+#include "cli/setup/host/install.h"
+#include "cli/setup/host/node_service.h"
 #include "cli/setup/setup.h"
-#include "cli/setup/unit.h"
-#include "cli/setup/volumes.h"
+#include "cli/setup/units/compose.h"
+#include "cli/setup/units/interruption.h"
+#include "cli/setup/units/proof.h"
+#include "cli/setup/units/volumes.h"
+#include "hosting/systemd/unit.h"
 
 #define LIST_FILES_MS 5000u
 #define STEP_US 100000u

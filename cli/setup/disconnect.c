@@ -3,16 +3,16 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "cli/setup/compose.h"
 #include "cli/setup/edits.h"
-#include "cli/setup/interruption.h"
-#include "cli/setup/members.h"
-#include "cli/setup/node_service.h"
-#include "cli/setup/quadlet.h"
-#include "cli/setup/settings.h"
+#include "cli/setup/host/node_service.h"
+#include "cli/setup/host/settings.h"
 #include "cli/setup/setup.h"
-#include "cli/setup/unit.h"
-#include "cli/setup/volumes.h"
+#include "cli/setup/units/compose.h"
+#include "cli/setup/units/interruption.h"
+#include "cli/setup/units/members.h"
+#include "cli/setup/units/quadlet.h"
+#include "cli/setup/units/volumes.h"
+#include "hosting/systemd/unit.h"
 
 /* Version 1.0.0 does not record the timers and sockets of a service. */
 static struct list units_of(const struct connected *c)

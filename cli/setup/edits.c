@@ -4,11 +4,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/setup/compose.h"
-#include "cli/setup/drop_in.h"
-#include "cli/setup/install.h"
-#include "cli/setup/node_service.h"
-#include "cli/setup/unit.h"
+#include "cli/setup/host/install.h"
+#include "cli/setup/host/node_service.h"
+#include "cli/setup/units/compose.h"
+#include "hosting/systemd/drop_in.h"
+#include "hosting/systemd/unit.h"
 
 struct draft {
     FILE *out;

@@ -10,15 +10,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/program_environment.h"
-#include "cli/setup/connected.h"
-#include "cli/setup/container.h"
-#include "cli/setup/hosting.h"
-#include "cli/setup/install.h"
-#include "cli/setup/node_service.h"
-#include "cli/setup/service.h"
+#include "cli/setup/host/install.h"
+#include "cli/setup/host/node_service.h"
+#include "cli/setup/paths/hosting.h"
 #include "cli/setup/setup.h"
-#include "cli/setup/unit.h"
+#include "cli/setup/units/connected.h"
+#include "cli/setup/units/container.h"
+#include "cli/setup/units/service.h"
+#include "hosting/systemd/program_environment.h"
+#include "hosting/systemd/unit.h"
 
 /* A timer or a socket stands for its service. */
 static const char *service_of(const struct connected *c, const char *word)

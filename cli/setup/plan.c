@@ -6,12 +6,12 @@
 
 #include "cli/commands.h"
 #include "cli/internal.h"
-#include "cli/setup/compose.h"
-#include "cli/setup/members.h"
-#include "cli/setup/node_service.h"
-#include "cli/setup/proof.h"
-#include "cli/setup/unit.h"
-#include "cli/setup/volumes.h"
+#include "cli/setup/host/node_service.h"
+#include "cli/setup/units/compose.h"
+#include "cli/setup/units/members.h"
+#include "cli/setup/units/proof.h"
+#include "cli/setup/units/volumes.h"
+#include "hosting/systemd/unit.h"
 
 /* The companion gives singleton units at least this long to stop. */
 #define STOP_TIMEOUT_S 30u

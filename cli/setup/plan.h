@@ -8,9 +8,9 @@
 #ifndef CLI_SETUP_PLAN_H
 #define CLI_SETUP_PLAN_H
 
-#include "cli/setup/connected.h"
-#include "cli/setup/mirrored.h"
-#include "cli/setup/service.h"
+#include "cli/setup/paths/mirrored.h"
+#include "cli/setup/units/connected.h"
+#include "cli/setup/units/service.h"
 
 struct call;
 

@@ -4,12 +4,12 @@
 #include <sys/stat.h>
 
 #include "cli/internal.h"
-#include "cli/setup/compose.h"
-#include "cli/setup/drop_in.h"
 #include "cli/setup/plan.h"
-#include "cli/setup/quadlet.h"
-#include "cli/setup/unit.h"
-#include "cli/setup/volumes.h"
+#include "cli/setup/units/compose.h"
+#include "cli/setup/units/quadlet.h"
+#include "cli/setup/units/volumes.h"
+#include "hosting/systemd/drop_in.h"
+#include "hosting/systemd/unit.h"
 
 bool plan_find_containers(struct plan *p)
 {

@@ -10,10 +10,10 @@
 
 #include "base/text.h"
 #include "cli/internal.h"
-#include "cli/setup/node_service.h"
+#include "cli/setup/host/node_service.h"
 #include "cli/setup/plan.h"
-#include "cli/setup/unit.h"
-#include "cli/setup/volumes.h"
+#include "cli/setup/units/volumes.h"
+#include "hosting/systemd/unit.h"
 #include "vfs/file/folder_names.h"
 #include "vfs/shared/path.h"
 

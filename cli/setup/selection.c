@@ -8,8 +8,8 @@
 #include "cli/commands.h"
 #include "cli/internal.h"
 #include "cli/node_choice.h"
-#include "cli/setup/connected.h"
-#include "cli/setup/node_service.h"
+#include "cli/setup/host/node_service.h"
+#include "cli/setup/units/connected.h"
 
 static bool is_unit(const char *word)
 {

@@ -9,10 +9,10 @@
 
 #include "base/environment.h"
 #include "cli/commands.h"
-#include "cli/setup/node_service.h"
-#include "cli/setup/proof.h"
+#include "cli/setup/host/node_service.h"
 #include "cli/setup/selection.h"
-#include "cli/setup/system.h"
+#include "cli/setup/units/proof.h"
+#include "hosting/systemd/system.h"
 
 #define LOCK_PATH "/run/marmot-setup.lock"
 

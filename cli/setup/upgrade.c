@@ -7,11 +7,11 @@
 #include "base/version.h"
 #include "cli/internal.h"
 #include "cli/setup/disconnect.h"
-#include "cli/setup/hosting.h"
-#include "cli/setup/install.h"
-#include "cli/setup/neighbours.h"
-#include "cli/setup/node_service.h"
-#include "cli/setup/settings.h"
+#include "cli/setup/host/install.h"
+#include "cli/setup/host/neighbours.h"
+#include "cli/setup/host/node_service.h"
+#include "cli/setup/host/settings.h"
+#include "cli/setup/paths/hosting.h"
 #include "cli/setup/setup.h"
 
 /* ---- upgrade ------------------------------------------------------------- */

@@ -240,7 +240,7 @@ class Dev(Case):
         self.assertLeavesNothing()
 
     def test_a_program_has_the_variables_of_connect_unless_the_user_sets_them(self):
-        header = (marmot.ROOT / "cli/program_environment.h").read_text()
+        header = (marmot.ROOT / "hosting/systemd/program_environment.h").read_text()
         begin = re.search(r'"MARMOT_BEGIN", "(\w+)"', header)[1]
         for env, expected in ({}, f"1 {begin}"), ({"MARMOT_REQUIRE": 0}, f"0 {begin}"):
             self.spawn("--", "sh", "-c", "echo has $MARMOT_REQUIRE $MARMOT_BEGIN", env=env)

@@ -107,7 +107,8 @@ static void start_program(struct supervisor *v)
     replace_program(v, v->instance, instance_key(&c->seen.role));
 }
 
-/* As watch_program in shim/run/singleton.c. A program also exits by itself. */
+/* As watch_program in hosting/role/singleton.c. A program also exits by itself.
+ */
 static void watch_program(struct supervisor *v, uint64_t now)
 {
     struct sim *s = v->node->sim;
@@ -151,7 +152,8 @@ void supervisor_told(struct supervisor *v, const struct session_message *m)
     }
 }
 
-/* As ask in shim/run/singleton.c. Returns the time until the next request. */
+/* As ask in hosting/role/singleton.c. Returns the time until the next request.
+ */
 static uint64_t ask(struct supervisor *v, struct database *db, uint64_t now)
 {
     struct candidate *c = &v->candidate;

@@ -1,16 +1,16 @@
 /* A singleton: on each host a supervisor, and a program that writes to all
  * databases.
  *
- * The supervisors decide with shim/run/candidate.c, and the nodes answer with
- * node/sessions/singleton.c. The second session of each database belongs to the
- * program, and writes only while an instance runs on its host. While faults
- * happen, the supervisors' clocks run at different rates, supervisors pause,
- * and programs survive their SIGKILL. One node may announce its features late,
- * or act as release 1.0.0 until it is upgraded. */
+ * The supervisors decide with hosting/role/candidate.c, and the nodes answer
+ * with node/sessions/singleton.c. The second session of each database belongs
+ * to the program, and writes only while an instance runs on its host. While
+ * faults happen, the supervisors' clocks run at different rates, supervisors
+ * pause, and programs survive their SIGKILL. One node may announce its features
+ * late, or act as release 1.0.0 until it is upgraded. */
 #ifndef TESTS_SIM_SINGLETON_H
 #define TESTS_SIM_SINGLETON_H
 
-#include "shim/run/candidate.h"
+#include "hosting/role/candidate.h"
 #include "tests/sim/sim.h"
 
 struct supervisor {

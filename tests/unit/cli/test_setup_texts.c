@@ -8,12 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/setup/drop_in.h"
-#include "cli/setup/node_service.h"
-#include "cli/setup/settings.h"
-#include "cli/setup/system.h"
-#include "cli/setup/token.h"
-#include "cli/setup/variables.h"
+#include "cli/setup/host/node_service.h"
+#include "cli/setup/host/settings.h"
+#include "cli/setup/host/token.h"
+#include "hosting/systemd/drop_in.h"
+#include "hosting/systemd/system.h"
+#include "hosting/systemd/variables.h"
 
 /* Takes `actual`. */
 static void assert_text(char *actual, const char *expected)

@@ -15,9 +15,9 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/internal.h"
-#include "cli/setup/node_service.h"
-#include "cli/setup/settings.h"
-#include "mirror/options.h"
+#include "cli/setup/host/node_service.h"
+#include "cli/setup/host/settings.h"
+#include "hosting/mirror/options.h"
 #include "node/options/options.h"
 #include "node/options/table.h"
 

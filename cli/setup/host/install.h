@@ -1,0 +1,36 @@
+/* The files of a release on this host. The Debian package installs its own;
+ * those of a tarball are copied to /opt/marmot. */
+#ifndef CLI_SETUP_HOST_INSTALL_H
+#define CLI_SETUP_HOST_INSTALL_H
+
+#include <limits.h>
+#include <stdbool.h>
+
+#define INSTALL_PREFIX "/opt/marmot"
+
+struct release {
+    bool is_package;
+    char top[PATH_MAX]; /* The tarball was unpacked here. */
+};
+
+bool install_has_package(void);
+
+/* Finds the release that this program belongs to, or prints why it has none. */
+bool install_find_release(struct release *out);
+
+/* Installs a tarball's files and its units. Each file is replaced atomically,
+ * so running programs keep their libraries. Pages of the manual that the
+ * tarball lacks are removed. */
+bool install_files(const struct release *r);
+
+/* Checks that the installed release is `r`. */
+bool install_check_same(const struct release *r);
+
+/* Removes what install_files() has written. */
+bool install_remove(void);
+
+/* These return the installed program, and the entry for LD_PRELOAD. */
+const char *install_program(void);
+bool install_library(char out[PATH_MAX]);
+
+#endif

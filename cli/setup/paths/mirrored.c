@@ -1,0 +1,195 @@
+#include "cli/setup/paths/mirrored.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/local_files.h"
+#include "cli/files.h"
+#include "hosting/mirror/files_db.h"
+#include "hosting/mirror/tree.h"
+#include "vfs/shared/path.h"
+
+bool mirrored_parse(struct mirrored *m, const struct mirror_flags *flags,
+                    const char *role, const char *files_db,
+                    struct mirror_flags *out)
+{
+    const struct mirror_root *root = m->options.roots;
+    struct failure failure = {0};
+
+    if (!mirror_options_parse(&m->options, role, flags, &failure)) {
+        return system_fail("%s", failure.why);
+    }
+    for (unsigned i = 0; i < flags->count; i++) {
+        const char *name = flags->list[i].name, *value = flags->list[i].value;
+
+        if (strcmp(name, MIRROR_FLAG_FILES) == 0) {
+            value = root->is_named
+                        ? kept_format("%s=%s", root->name, root->path)
+                        : root->path;
+            root++;
+        }
+        if (strcmp(name, MIRROR_FLAG_DB) != 0) {
+            mirror_flags_add(out, name, value);
+        }
+    }
+    if (flags->count > 0) {
+        snprintf(m->options.files_db, sizeof m->options.files_db, "%s",
+                 files_db);
+        mirror_flags_add(out, MIRROR_FLAG_DB, files_db);
+    }
+    return true;
+}
+
+struct lookup {
+    const char *path, *name;
+};
+
+static bool has_directory(void *arg)
+{
+    const struct lookup *l = arg;
+    struct failure failure = {0};
+    struct files_db db = {0};
+
+    if (system_exists(l->path) &&
+        sql_open(&db.sql, l->path, SQLITE_OPEN_READONLY, NULL, &failure)) {
+        files_db_begin(&db, l->name, false);
+        sql_close(&db.sql);
+    }
+    return failure.set ? system_fail("%s", failure.why) : db.directory != 0;
+}
+
+static bool has_file(const struct mirror_root *root, const char *name)
+{
+    char path[PATH_MAX + 32];
+
+    snprintf(path, sizeof path, "%s/%s", root->path, name);
+    return system_exists(path);
+}
+
+/* If the directory has no other database, those files are its databases. */
+void mirrored_spare_uploads(struct mirrored *m, struct hosting *h)
+{
+    for (struct hosted_path *p = h->paths; p < h->paths + h->count; p++) {
+        struct placement trial = p->placement;
+
+        for (unsigned i = 0; p->is_new && i < m->options.count; i++) {
+            const char *root = kept(path_resolve(m->options.roots[i].path));
+
+            if (root != NULL && strcmp(root, p->path.path) != 0 &&
+                app_path_is_below(root, p->path.path)) {
+                list_add(&trial.mirrored, root);
+            }
+        }
+        if (trial.mirrored.count > 0 &&
+            (placement_has_local(&trial) || placement_has_parked(&trial))) {
+            p->placement = trial;
+            list_add_all(&m->spared, &trial.mirrored);
+        }
+    }
+}
+
+/* Returns the path at which the node has the files database now. */
+static const char *find_database(const struct mirrored *m,
+                                 const struct hosting *h)
+{
+    for (unsigned i = 0; i < h->count; i++) {
+        const struct placement *p = &h->paths[i].placement;
+
+        if (strcmp(p->local, m->options.files_db) == 0 &&
+            (h->paths[i].is_new || system_exists(p->parked))) {
+            return p->parked;
+        }
+    }
+    return m->options.files_db;
+}
+
+bool mirrored_check(struct mirrored *m, const struct hosting *h, bool its_rows)
+{
+    const char *path = find_database(m, h);
+
+    for (unsigned i = 0; i < m->options.count; i++) {
+        const struct mirror_root *root = &m->options.roots[i];
+
+        m->imports[i] = !system_call_as(&h->user, has_directory,
+                                        &(struct lookup){path, root->name});
+        if (m->imports[i] && !its_rows && !has_file(root, TREE_IMPORT)) {
+            return system_fail(
+                "the cluster has no mirror of %1$s yet. On the host that has "
+                "these files, run marmot files import %1$s, connect that host, "
+                "and let the program start there",
+                root->path);
+        }
+        if (m->imports[i] && !system_exists(root->path)) {
+            return system_fail(
+                "%s does not exist. Check the path, or create the directory",
+                root->path);
+        }
+        if (!m->imports[i] && its_rows && !local_files_has_mark(root->path)) {
+            return system_fail(
+                "the cluster already has files for %s, which would replace "
+                "this host's. To use this host's, stop the application with "
+                "marmot stop, and run marmot drop %s first",
+                root->path, path);
+        }
+    }
+    return true;
+}
+
+struct request {
+    const char *path;
+    bool requested;
+};
+
+static bool set_request(void *arg)
+{
+    const struct request *r = arg;
+
+    return files_request_import(r->path, r->requested);
+}
+
+static bool mark(void *path)
+{
+    int fd = open(path, O_DIRECTORY | O_CLOEXEC);
+
+    if (fd < 0) {
+        return system_fail("cannot open %s: %s", (char *)path, strerror(errno));
+    }
+    local_files_mark_mirrored(fd);
+    close(fd);
+    return true;
+}
+
+bool mirrored_request(struct mirrored *m, const struct account *user,
+                      bool requested)
+{
+    for (unsigned i = 0; i < m->options.count; i++) {
+        struct request r = {m->options.roots[i].path, requested};
+
+        if (requested && !system_exists(r.path) &&
+            !system_make_directory(r.path, user, 0750)) {
+            return false;
+        }
+        if (!m->imports[i]) {
+            continue;
+        }
+        if (requested) {
+            printf("%s %s/" TREE_IMPORT
+                   ", so that the mirror takes these files\n",
+                   system_is_dry_run() ? "Would create" : "Creating", r.path);
+        }
+        if (!system_is_dry_run() && !system_call_as(user, set_request, &r)) {
+            return false;
+        }
+    }
+    for (unsigned i = 0; requested && i < m->spared.count; i++) {
+        if (!system_is_dry_run() &&
+            !system_call_as(user, mark, (void *)m->spared.items[i])) {
+            return false;
+        }
+    }
+    return true;
+}

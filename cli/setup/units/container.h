@@ -1,0 +1,68 @@
+/* A service that runs in a container of Docker Compose or Quadlet. A function
+ * that returns false has printed the reason.
+ *
+ * marmot-run takes the place of the engine's init program. The engine puts that
+ * before the entrypoint and the command at each start, so Marmot records
+ * nothing about them, and a new image needs no new connection.
+ *
+ * Marmot reads neither YAML nor Quadlet's files. It runs *one-off containers*,
+ * which have the service's settings but another command and no ports, and asks
+ * the engine about them. */
+#ifndef CLI_SETUP_UNITS_CONTAINER_H
+#define CLI_SETUP_UNITS_CONTAINER_H
+
+#include <jansson.h>
+
+#include "cli/setup/host/install.h"
+#include "hosting/systemd/list.h"
+
+#define CONTAINER_INIT INSTALL_PREFIX "/bin/marmot-run"
+
+struct compose;
+
+struct container {
+    const char *unit;
+    struct list engine;  /* These words run docker or podman. */
+    bool has_entrypoint; /* The service replaces that of its image. */
+
+    const struct compose *project; /* It is NULL for Quadlet. */
+    const char *service;           /* This is its name in the project. */
+    bool runs_alone;               /* It was running without its unit. */
+
+    /* container_inspect() fills the remaining fields. */
+    json_t *mounts;        /* These are in the form of docker inspect. */
+    struct list volumes;   /* Marmot adds these, as SOURCE:TARGET:ro. */
+    struct list variables; /* Marmot adds these, as NAME=VALUE. */
+    unsigned stop_timeout_s;
+
+    struct container *next;
+};
+
+/* Sets *out to the container that the service `unit` runs, or to NULL. Refuses
+ * a unit that starts a container in another way. If *project is NULL, it can
+ * receive the Compose project of the unit. */
+bool container_find(const char *unit, struct compose **project,
+                    struct container **out);
+
+/* Returns a sentence for an unknown unit that may be a container, or "". */
+const char *container_advice(void);
+
+/* Runs Marmot in a one-off container without the settings of marmot connect.
+ * The engine then fetches the image and creates the volumes, if it lacks them.
+ */
+bool container_inspect(struct container *c);
+
+/* Runs `argv` in a one-off container of the connected service. Prints no reason
+ * of its own. */
+bool container_run(const struct container *c, const char *const argv[]);
+
+/* The same as `uid`, with this process's input. Returns only after an error. */
+bool container_exec(const struct container *c, uid_t uid, char *const argv[]);
+
+/* Returns the engine's JSON answer to `words`, or NULL. */
+json_t *container_ask(const struct container *c, const char *const words[]);
+
+/* Returns the text of `key`, or "". */
+const char *container_text(const json_t *object, const char *key);
+
+#endif

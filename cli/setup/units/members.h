@@ -1,0 +1,26 @@
+/* The units of an application. A service and the timers and sockets that start
+ * it belong together, so naming one of them brings in the others. */
+#ifndef CLI_SETUP_UNITS_MEMBERS_H
+#define CLI_SETUP_UNITS_MEMBERS_H
+
+#include "hosting/systemd/list.h"
+
+/* Fails with a message unless systemd has loaded `unit`, and an application can
+ * have it. */
+bool members_check(const char *unit);
+
+/* Adds the services that timers and sockets in `units` start. */
+void members_add_services(struct list *units);
+
+/* Adds the timers and sockets that start a service in `units`, if they are
+ * enabled, active or in `known`. */
+void members_add_triggers(struct list *units, const struct list *known);
+
+/* Returns true if `unit` runs only when something asks for it. `units` are all
+ * units of its application. */
+bool members_is_on_demand(const char *unit, const struct list *units);
+
+/* Returns the TimeoutStopSec= that the service itself sets, or 0. */
+unsigned members_stop_timeout_s(const char *service, const char *lines);
+
+#endif

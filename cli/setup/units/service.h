@@ -1,0 +1,36 @@
+/* Decides how a service gets Marmot: through LD_PRELOAD alone, or through
+ * marmot run if its program may not load the library. */
+#ifndef CLI_SETUP_UNITS_SERVICE_H
+#define CLI_SETUP_UNITS_SERVICE_H
+
+#include "cli/setup/units/container.h"
+
+struct service {
+    const char *name;
+    struct account user;  /* It has the unit's Group= and further groups. */
+    const char *lines;    /* See unit_lines(). */
+    bool is_wrapped;      /* marmot run starts its commands. */
+    const char *settings; /* This is the [Service] section of its drop-in. */
+    const struct container *container; /* The service runs this; or NULL. */
+};
+
+/* The functions print the reason for false. */
+
+/* Finds the user and the groups that systemd gives to a loaded service. */
+bool service_find_user(const char *name, struct account *out);
+
+/* Adds the service's variables to this process, but not the companion's, which
+ * would tie a program to the active instance. */
+bool service_take_environment(const char *name);
+
+/* Fails if the loaded service cannot be connected to a node of `node`, or would
+ * lose one of its settings. Changes nothing. */
+bool service_init(struct service *s, const char *name,
+                  const struct account *node);
+
+bool service_init_container(struct service *s, const struct container *c);
+
+/* Checks what only the started service shows. */
+bool service_check_running(const struct service *s);
+
+#endif

@@ -1,0 +1,253 @@
+#include "cli/setup/units/volumes.h"
+
+#include <errno.h>
+#include <glob.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cli/setup/paths/app_path.h"
+#include "hosting/systemd/drop_in.h"
+#include "hosting/systemd/unit.h"
+#include "vfs/shared/path.h"
+
+/* An engine names an anonymous volume with this many hexadecimal digits. */
+#define ANONYMOUS_DIGITS 64
+
+static bool is_writable(const json_t *mount)
+{
+    return json_is_true(json_object_get(mount, "RW"));
+}
+
+static bool is_directory(const char *path)
+{
+    struct stat st;
+
+    return stat(path, &st) == 0 && S_ISDIR(st.st_mode);
+}
+
+static bool is_same_file(const char *a, const char *b)
+{
+    struct stat x, y;
+
+    return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev &&
+           x.st_ino == y.st_ino;
+}
+
+static const char *unit_path(const char *point)
+{
+    const char *name = kept(system_ask(
+        NULL, WORDS("systemd-escape", "--path", "--suffix=mount", point)));
+
+    return kept_format(UNIT_DIRECTORY "/%s", name != NULL ? name : "");
+}
+
+/* ---- finding a volume ---------------------------------------------------- */
+
+/* Returns the innermost mount whose path under `key` contains `path`. */
+static const json_t *find_mount(const struct container *c, const char *key,
+                                const char *path)
+{
+    const json_t *best = NULL;
+
+    for (size_t i = 0; i < json_array_size(c->mounts); i++) {
+        const json_t *mount = json_array_get(c->mounts, i);
+        const char *top = container_text(mount, key);
+
+        if (strlen(top) > strlen(container_text(best, key)) &&
+            app_path_is_below(path, top)) {
+            best = mount;
+        }
+    }
+    return best;
+}
+
+/* An engine mounts a volume with a device only while a container uses it. */
+static const char *fault_of(const struct container *c, const json_t *mount)
+{
+    const char *name = container_text(mount, "Name");
+    const char *source = container_text(mount, "Source");
+    const json_t *volume;
+
+    if (strcmp(container_text(mount, "Type"), "volume") == 0) {
+        if (strspn(name, "0123456789abcdef") == ANONYMOUS_DIGITS) {
+            return "is an anonymous volume, which belongs to one container";
+        }
+        volume = json_array_get(
+            container_ask(c, WORDS("volume", "inspect", name)), 0);
+        if (strcmp(container_text(volume, "Driver"), "local") != 0 ||
+            json_object_get(json_object_get(volume, "Options"), "device")) {
+            return "is a volume with a driver or a device of its own";
+        }
+    }
+    return !is_directory(source)          ? "is not a directory of this host"
+           : !is_writable(mount)          ? "is read-only"
+           : !drop_in_is_verbatim(source) ? "has a % or a backslash in its path"
+                                          : NULL;
+}
+
+/* A bind mount does not show what a container mounts below it. */
+static bool check_mount(const struct container *c, const json_t *mount,
+                        const char *inside)
+{
+    const char *fault = fault_of(c, mount);
+
+    if (fault != NULL) {
+        return system_fail(
+            "the mount at %s %s. Put the directory of %s on a writable named "
+            "volume or bind mount",
+            container_text(mount, "Destination"), fault, inside);
+    }
+    for (size_t i = 0; i < json_array_size(c->mounts); i++) {
+        const json_t *other = json_array_get(c->mounts, i);
+        const char *target = container_text(other, "Destination");
+
+        if (other != mount && is_writable(other) &&
+            is_directory(container_text(other, "Source")) &&
+            app_path_is_below(target, inside)) {
+            return system_fail(
+                "%s contains another volume at %s. Name paths that are each "
+                "within one volume",
+                inside, target);
+        }
+    }
+    return true;
+}
+
+/* ---- mounting ------------------------------------------------------------ */
+
+/* An entrypoint has not yet given a new volume to the application's user. */
+static bool adopt_if_empty(const char *point, const struct account *node)
+{
+    const char *entry = kept(system_ask(
+        NULL, WORDS("find", point, "-mindepth", "1", "-print", "-quit")));
+    struct stat st;
+
+    return entry == NULL || entry[0] != '\0' || stat(point, &st) != 0 ||
+           st.st_uid != 0 || chown(point, node->uid, (gid_t)-1) == 0 ||
+           system_fail("cannot give %s to %s: %s", point, node->name,
+                       strerror(errno));
+}
+
+/* Other users must not gain access to the volume. */
+static bool attach(struct volumes *v, const char *source, const char *point)
+{
+    const char *parent = kept_format(VOLUMES_DIRECTORY "/%s", v->application);
+    const struct account owner = {.uid = 0, .gid = v->node->gid};
+    const char *unit = unit_path(point), *former = kept(system_read_text(unit));
+
+    if (!is_same_file(source, point)) {
+        if (former != NULL &&
+            strstr(former, kept_format("\nWhat=%s\n", source)) == NULL) {
+            return system_fail(
+                "%s is connected to another volume than %s. Run marmot "
+                "disconnect %s first",
+                point, source, v->application);
+        }
+        if (!system_make_directory(parent, &owner, 0750)) {
+            return false;
+        }
+        /* The user may have deleted the volume that is mounted there. */
+        (void)umount2(point, MNT_DETACH | UMOUNT_NOFOLLOW);
+        (void)mkdir(point, 0755);
+        if (mount(source, point, NULL, MS_BIND, NULL) != 0) {
+            return system_fail("cannot mount %s at %s: %s", source, point,
+                               strerror(errno));
+        }
+    }
+    if (!list_has(&v->paths, unit)) {
+        list_add(&v->paths, unit);
+        list_add(
+            &v->texts,
+            kept_format("[Mount]\nWhat=%s\nWhere=%s\nType=none\nOptions=bind\n",
+                        source, point));
+    }
+    return adopt_if_empty(point, v->node);
+}
+
+static bool translate(struct volumes *v, const struct container *c,
+                      const json_t *mount, const char *rest, const char **out)
+{
+    const char *target = container_text(mount, "Destination");
+    char *name = kept_format("%s", target + 1);
+    char *inside = kept_format("%s%s", target, rest);
+    const char *point;
+
+    for (char *at = name; (at = strpbrk(at, "/%\\ ")) != NULL;) {
+        *at = '-';
+    }
+    point = kept_format(VOLUMES_DIRECTORY "/%s/%s", v->application, name);
+    *out = kept_format("%s%s", point, rest);
+    if (inside[strlen(inside) - 1] == '/') {
+        inside[strlen(inside) - 1] = '\0';
+    }
+    return check_mount(c, mount, inside) &&
+           attach(v, container_text(mount, "Source"), point);
+}
+
+bool volumes_translate(struct volumes *v, const char *path, const char **out)
+{
+    const char *resolved = kept(path_resolve(path));
+    bool has_slash = path[0] != '\0' && path[strlen(path) - 1] == '/';
+    const struct {
+        const char *key, *path;
+    } views[] = {{"Destination", path},
+                 {"Source", kept_format("%s%s", resolved ? resolved : "",
+                                        has_slash ? "/" : "")}};
+
+    *out = app_path_is_below(path, VOLUMES_DIRECTORY) ? path : NULL;
+    for (size_t i = 0; *out == NULL && i < sizeof views / sizeof *views; i++) {
+        for (const struct container *c = v->containers; c; c = c->next) {
+            const json_t *mount = find_mount(c, views[i].key, views[i].path);
+            size_t len = strlen(container_text(mount, views[i].key));
+
+            if (mount != NULL) {
+                return translate(v, c, mount, views[i].path + len, out);
+            }
+        }
+    }
+    return true;
+}
+
+const char *volumes_path_inside(const struct container *c, const char *path)
+{
+    const char *rest = path + strlen(VOLUMES_DIRECTORY), *point;
+
+    if (!app_path_is_below(path, VOLUMES_DIRECTORY)) {
+        return NULL;
+    }
+    for (int level = 0; level < 2 && rest[0] != '\0'; level++) {
+        rest = strchrnul(rest + 1, '/');
+    }
+    point = kept_format("%.*s", (int)(rest - path), path);
+    for (size_t i = 0; i < json_array_size(c->mounts); i++) {
+        const json_t *mount = json_array_get(c->mounts, i);
+
+        if (is_writable(mount) &&
+            is_same_file(container_text(mount, "Source"), point)) {
+            return kept_format("%s%s", container_text(mount, "Destination"),
+                               rest);
+        }
+    }
+    return NULL;
+}
+
+void volumes_prune(void)
+{
+    glob_t found = {0};
+
+    (void)glob(VOLUMES_DIRECTORY "/*/*", 0, NULL, &found);
+    for (size_t i = 0; !system_is_dry_run() && i < found.gl_pathc; i++) {
+        char *point = found.gl_pathv[i];
+
+        if (!system_exists(unit_path(point))) {
+            (void)umount2(point, MNT_DETACH | UMOUNT_NOFOLLOW);
+            (void)rmdir(point);
+            *strrchr(point, '/') = '\0';
+            (void)rmdir(point);
+            (void)rmdir(VOLUMES_DIRECTORY);
+        }
+    }
+    globfree(&found);
+}

@@ -1,0 +1,34 @@
+/* The node's way to the volumes of containers. A function that returns false
+ * has printed the reason.
+ *
+ * A volume is usually below a directory that only root may enter, and its path
+ * can differ between hosts. A bind mount therefore shows each volume that an
+ * application needs at a *mount point* in VOLUMES_DIRECTORY. That is named
+ * after the application and the volume's path in the container. */
+#ifndef CLI_SETUP_UNITS_VOLUMES_H
+#define CLI_SETUP_UNITS_VOLUMES_H
+
+#include "cli/setup/units/container.h"
+#include "hosting/mirror/owners.h"
+
+#define VOLUMES_DIRECTORY OWNERS_VOLUMES
+
+struct volumes {
+    const char *application;
+    const struct account *node;
+    const struct container *containers; /* They have been inspected. */
+    struct list paths, texts;           /* These mount units keep the mounts. */
+};
+
+/* Finds `path` in the volumes, as a container or this host sees it, and mounts
+ * that volume. Sets *out to the path at the mount point, or to NULL if no
+ * volume has the path. */
+bool volumes_translate(struct volumes *v, const char *path, const char **out);
+
+/* Returns the path at which `c` can write the translated `path`, or NULL. */
+const char *volumes_path_inside(const struct container *c, const char *path);
+
+/* Unmounts each volume that has no mount unit. */
+void volumes_prune(void);
+
+#endif

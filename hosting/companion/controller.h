@@ -1,0 +1,50 @@
+/* The part of a companion that runs as root: it starts, stops and watches the
+ * units as its supervisor asks (hosting/contract/companion_control.h).
+ *
+ * A run of the singleton units has these phases:
+ *
+ *   IDLE --> RUNNING --> STOPPING --> KILLING --> IDLE
+ *               |                        ^
+ *               +------------------------+  the lease is about to end
+ *
+ * Every run ends with SIGKILL, because a unit's KillMode= can spare processes.
+ * The controller begins with KILLING, because it knows nothing of the past. */
+#ifndef HOSTING_COMPANION_CONTROLLER_H
+#define HOSTING_COMPANION_CONTROLLER_H
+
+#include "hosting/companion/edit_watch.h"
+#include "hosting/companion/systemctl.h"
+#include "hosting/companion/unit_watch.h"
+
+enum run_phase { RUN_IDLE, RUN_RUNNING, RUN_STOPPING, RUN_KILLING };
+
+struct controller {
+    const struct application *application;
+    int runtime, state; /* These are RUNTIME and STATE of application.h. */
+    struct systemctl systemctl;
+    struct unit_watch watch;
+    struct edit_watch edits;
+    enum run_phase phase;
+    struct companion_request request; /* The caller stores the newest here. */
+    struct companion_report report;   /* The caller sends this. */
+    bool maintenance;                 /* The file COMPANION_STOPPED exists. */
+    uint64_t show_at_us;
+    uint64_t shown_us;   /* systemd last answered at this time. */
+    uint64_t changed_us; /* Units were last started or stopped then. */
+    char state_line[SINGLETON_PROBLEM_BYTES + 16]; /* See COMPANION_STATE. */
+};
+
+/* *c must be zeroed. Keeps `a`, and borrows the descriptors of the two
+ * directories. */
+void controller_init(struct controller *c, const struct application *a,
+                     int runtime, int state, uint64_t now_us);
+void controller_close(struct controller *c);
+
+/* Acts on c->request, and updates c->report. Call it when the request changes,
+ * when c->systemctl.output is readable, and at the time that it returns. */
+uint64_t controller_step(struct controller *c, uint64_t now_us);
+
+/* Returns true if the units must be killed at c->request.kill_at_us. */
+bool controller_has_deadline(const struct controller *c);
+
+#endif

@@ -1,0 +1,64 @@
+/* The messages between the two processes of a companion.
+ *
+ * The *controller* runs as root, and starts, stops and watches the units. The
+ * *supervisor* runs as the application's user, and does everything else. A
+ * request therefore has no name of a unit, command or path.
+ *
+ * The structs travel unencoded through a SOCK_SEQPACKET socket. Each message
+ * has the sender's whole state, so only the newest one counts. */
+#ifndef HOSTING_CONTRACT_COMPANION_CONTROL_H
+#define HOSTING_CONTRACT_COMPANION_CONTROL_H
+
+#include "wire/singleton.h"
+#include "wire/singleton_details.h"
+
+enum companion_goal { COMPANION_KILL, COMPANION_STOP, COMPANION_RUN };
+
+enum companion_maintenance {
+    COMPANION_MAINTENANCE_UNKNOWN, /* The node has not answered yet. */
+    COMPANION_MAINTENANCE_OFF,
+    COMPANION_MAINTENANCE_ON
+};
+
+struct companion_request {
+    uint64_t run; /* The supervisor counts the starts of the singleton units. */
+    struct singleton_instance instance; /* It is constant during a run. */
+    /* The run ends at this time of clock_boot_us(), whatever the goal is. */
+    uint64_t kill_at_us;
+    enum companion_goal goal;
+    enum companion_maintenance maintenance;
+    enum application_state state;
+    char text[SINGLETON_PROBLEM_BYTES]; /* This sentence explains `state`. */
+};
+
+/* A later value is worse. */
+enum unit_health {
+    UNIT_UP,
+    UNIT_STARTING,
+    UNIT_DOUBTFUL, /* A job has failed, or systemd does not answer. */
+    UNIT_DOWN
+};
+
+/* The health of the units that should run on this host now. */
+struct units_health {
+    /* These are of the main service, which is the first one, of the worst
+     * singleton unit, and of the worst unit. */
+    enum unit_health main, singletons, all;
+    uint32_t main_pid;    /* It may be 0. */
+    uint64_t main_starts; /* It changes when the main service starts again. */
+    char why[SINGLETON_PROBLEM_BYTES]; /* It is "" if `all` is UNIT_UP. */
+    /* This is "" unless any unit needs marmot connect again. */
+    char edited[SINGLETON_PROBLEM_BYTES];
+};
+
+struct companion_report {
+    uint64_t run; /* The controller has begun this run. */
+    bool ended;   /* All of its processes are dead. */
+    bool crashed; /* Some of them had no chance to exit in order. */
+    bool stopped; /* The other units have stopped for maintenance. */
+    struct units_health health;
+    /* The singleton units could not start for this reason, or it is "". */
+    char obstacle[SINGLETON_PROBLEM_BYTES];
+};
+
+#endif

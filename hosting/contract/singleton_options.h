@@ -1,0 +1,29 @@
+/* The flags of `marmot run -singleton` or a companion. The commands read them,
+ * and pass them to the supervisor in the library (shim/run/run.h). */
+#ifndef HOSTING_CONTRACT_SINGLETON_OPTIONS_H
+#define HOSTING_CONTRACT_SINGLETON_OPTIONS_H
+
+#include <stddef.h>
+
+#include "base/forward_ports.h"
+#include "hosting/contract/check_target.h"
+
+struct singleton_options {
+    size_t size; /* This sizeof exposes a library of another version. */
+    const char *database; /* This is the path of the role's database. */
+    unsigned grace_s;     /* The program has this long to exit after SIGTERM. */
+    struct forward_ports forward;
+    /* The mirror process gets these arguments. It is NULL without -files. */
+    char *const *mirror_argv;
+    struct check_target check;
+    /* Only a companion sets this (hosting/contract/companion_control.h). */
+    struct {
+        const char *application;
+        int controller;
+        uint32_t placement, units; /* See struct application_report. */
+        bool on_all_hosts;         /* Some units run without the role. */
+        bool needs_no_role;        /* All of them do. */
+    } companion;
+};
+
+#endif

@@ -1,0 +1,73 @@
+#include "hosting/mirror/entry.h"
+
+/* The EVP interface would link most of OpenSSL into marmot-run. */
+#define OPENSSL_SUPPRESS_DEPRECATED
+#include <openssl/sha.h>
+#include <stdio.h>
+#include <string.h>
+#include <xxhash.h>
+
+void file_entry_init(struct file_entry *e, const char *path,
+                     const struct stat *st)
+{
+    memset(e, 0, offsetof(struct file_entry, content));
+    snprintf(e->path, sizeof e->path, "%s", path);
+    if (st == NULL) {
+        return;
+    }
+    e->mode = st->st_mode;
+    e->uid = st->st_uid;
+    e->gid = st->st_gid;
+    if (S_ISREG(st->st_mode)) {
+        e->size = st->st_size;
+        e->mtime_ns = (int64_t)((uint64_t)st->st_mtim.tv_sec * 1000000000u +
+                                (uint64_t)st->st_mtim.tv_nsec);
+    }
+}
+
+int64_t file_entry_digest(const struct file_entry *e)
+{
+    const int64_t fields[] = {e->mode, e->uid, e->gid, e->mtime_ns, e->size};
+
+    return (int64_t)XXH64(e->content, e->content_len,
+                          XXH64(fields, sizeof fields, 0));
+}
+
+/* Equal hashes share a chunk, and uploads are untrusted, so the hash must be
+ * cryptographic. */
+void file_chunk_hash(const void *bytes, size_t len,
+                     uint8_t hash[MIRROR_HASH_BYTES])
+{
+    SHA256_CTX context;
+
+    SHA256_Init(&context);
+    SHA256_Update(&context, bytes, len);
+    SHA256_Final(hash, &context);
+}
+
+bool file_chunk_has_key(const uint8_t hash[MIRROR_HASH_BYTES],
+                        const uint8_t key[MIRROR_HASH_BYTES])
+{
+    return memcmp(hash + MIRROR_KEY_ID_BYTES, key + MIRROR_KEY_ID_BYTES,
+                  MIRROR_HASH_BYTES - MIRROR_KEY_ID_BYTES) == 0;
+}
+
+bool file_path_is_top(const char *path)
+{
+    return strcmp(path, MIRROR_TOP) == 0;
+}
+
+bool file_path_is_valid(const char *path)
+{
+    for (;; path++) {
+        size_t len = strcspn(path, "/");
+
+        if (len <= 2 && strspn(path, ".") == len) {
+            return false;
+        }
+        path += len;
+        if (*path == '\0') {
+            return true;
+        }
+    }
+}

@@ -1,0 +1,162 @@
+#include "hosting/mirror/process.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <signal.h>
+#include <sqlite3.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/linux_calls.h"
+#include "hosting/mirror/mirror.h"
+#include "vfs/client/guest_singleton.h"
+
+/* Events are read in steps, because a database in the directory would otherwise
+ * wake the process for each of its writes. */
+#define STEP_MS 100
+#define REPORT_MS 1000u
+#define LONG_STEP_MS 3000u
+/* This bounds the page caches of all directories together. */
+#define SQLITE_HEAP_BYTES (16 << 20)
+
+struct process {
+    struct mirror_options options;
+    struct mirror *mirrors[MIRROR_DIRECTORIES_MAX];
+    struct mirror_request request;
+    struct mirror_report sent;
+    uint64_t sent_ms;
+    uint64_t joined_run; /* New connections belong to this run's instance. */
+};
+
+/* Reads the newest request. Returns false if the supervisor has gone. */
+static bool receive(struct process *p, int wait_ms)
+{
+    struct pollfd socket = {.fd = STDIN_FILENO, .events = POLLIN};
+    ssize_t len;
+
+    if (poll(&socket, 1, wait_ms) == 0) {
+        return true;
+    }
+    do {
+        len = recv(socket.fd, &p->request, sizeof p->request,
+                   MSG_DONTWAIT | MSG_TRUNC);
+    } while (len == sizeof p->request);
+    return len < 0 && errno == EAGAIN;
+}
+
+static void send_report(struct process *p, const struct mirror_report *r)
+{
+    if ((r->ready != p->sent.ready || r->phase != p->sent.phase ||
+         r->run != p->sent.run || clock_ms() - p->sent_ms >= REPORT_MS) &&
+        send(STDIN_FILENO, r, sizeof *r, MSG_DONTWAIT) > 0) {
+        p->sent = *r;
+        p->sent_ms = clock_ms();
+    }
+}
+
+/* A long scan must not look like a process that hangs. */
+static void on_progress(void *arg)
+{
+    struct process *p = arg;
+
+    if (clock_ms() - p->sent_ms >= LONG_STEP_MS) {
+        p->sent.ready = false;
+        send_report(p, &p->sent);
+    }
+}
+
+/* Each directory gets the newest request, because the one before it may have
+ * taken long. The report counts only if all have answered the same. */
+static bool step_all(struct process *p)
+{
+    struct mirror_report report = {
+        .phase = p->request.phase, .run = p->request.run, .ready = true};
+    bool more = false;
+
+    for (unsigned i = 0; i < p->options.count; i++) {
+        if (i > 0 && (!receive(p, 0) || p->request.phase != report.phase ||
+                      p->request.run != report.run)) {
+            return true;
+        }
+        more |= mirror_step(p->mirrors[i], &p->request, (int64_t)clock_ms(),
+                            &report);
+    }
+    send_report(p, &report);
+    return more;
+}
+
+/* Makes later connections belong to the program's instance, so that the nodes
+ * refuse the mirror's writes together with those of the program. */
+static bool join_instance(struct process *p, mirror_load_cb *load)
+{
+    const struct singleton_instance *i = &p->request.instance;
+    char db[UUID_TEXT_BYTES], value[UUID_TEXT_BYTES + 24];
+    char why[MIRROR_TEXT_BYTES] = "out of memory";
+    sqlite3 *loader = NULL;
+
+    if (p->joined_run == p->request.run) {
+        return true;
+    }
+    uuid_text(&i->db, db);
+    snprintf(value, sizeof value, "%" PRIu64 ":%s", i->generation, db);
+    if (setenv(SINGLETON_HELPER_VARIABLE, value, 1) == 0 &&
+        load(&loader, why, sizeof why)) {
+        p->joined_run = p->request.run;
+    } else {
+        fprintf(stderr, "marmot: files: %s\n", why);
+    }
+    sqlite3_close(loader);
+    return p->joined_run == p->request.run;
+}
+
+bool mirror_is_process(int argc, char **argv)
+{
+    return argc > 1 && strcmp(argv[0], MIRROR_PROCESS_NAME) == 0;
+}
+
+int mirror_process_run(int argc, char **argv, mirror_load_cb *load)
+{
+    struct mirror_flags flags = {0};
+    struct failure failure = {0};
+    struct process p = {0};
+    sqlite3 *loader = NULL;
+    sigset_t all;
+
+    /* A terminal or systemd signals all processes, but the last files are
+     * stored after the program has exited. */
+    sigfillset(&all);
+    sigprocmask(SIG_BLOCK, &all, NULL);
+    linux_close_range(STDERR_FILENO + 1, ~0u);
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    prctl(PR_SET_NAME, MIRROR_PROCESS_NAME);
+    for (int i = 2; i + 1 < argc; i += 2) {
+        mirror_flags_add(&flags, argv[i], argv[i + 1]);
+    }
+    if (!mirror_options_parse(&p.options, argv[1], &flags, &failure) ||
+        !load(&loader, failure.why, sizeof failure.why)) {
+        fprintf(stderr, "marmot: files: %s\n", failure.why);
+        sqlite3_close(loader);
+        return 1;
+    }
+    p.options.on_progress = on_progress;
+    p.options.arg = &p;
+    sqlite3_soft_heap_limit64(SQLITE_HEAP_BYTES);
+    for (unsigned i = 0; i < p.options.count; i++) {
+        p.mirrors[i] = mirror_new(&p.options, &p.options.roots[i]);
+    }
+    /* Only the first request shows whether the program is running. */
+    for (int wait_ms = -1; receive(&p, wait_ms) && join_instance(&p, load);) {
+        wait_ms = step_all(&p) ? 0 : STEP_MS;
+    }
+    for (unsigned i = 0; i < p.options.count; i++) {
+        mirror_free(p.mirrors[i]);
+    }
+    sqlite3_close(loader);
+    return 0;
+}

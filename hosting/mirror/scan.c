@@ -1,0 +1,457 @@
+/* Finds the local files that differ from the index, and queues or undoes each
+ * difference. Standbys watch their directory too, so a takeover needs no scan.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/sidecar.h"
+#include "hosting/mirror/filter.h"
+#include "hosting/mirror/state.h"
+
+/* The kernel sets PF_EXITING before it closes the files of a process. */
+#define PROCESS_EXITING 4u
+#define STAT_FLAGS_FIELD 7 /* This counts from the name in /proc/PID/stat. */
+/* A program may live on without its main thread, or be hidden in /proc. */
+#define EXIT_NEWS_MS 5000
+/* A file that stays open is stored when it has not changed for this long. A
+ * large one must rest longer, so that it is not read all the time. */
+#define REST_MS 5000
+#define REST_BYTES_PER_MS 10000
+
+struct scan {
+    struct mirror *m;
+    enum scan_policy policy;
+    bool all;
+    int64_t linked; /* The other names of this signature have hints. */
+};
+
+/* One path, as the tree and the index have it. */
+struct finding {
+    struct tree_file file;
+    bool indexed;
+    struct index_row row;
+};
+
+static void scan_path(void *arg, const char *path);
+
+static void find(struct mirror *m, const char *path, struct finding *f)
+{
+    tree_stat(&m->tree, path, &f->file);
+    f->indexed = index_get(&m->index, path, &f->row);
+}
+
+/* A file that changes again keeps its place in the queue. */
+static void record(struct mirror *m, const struct finding *f,
+                   enum index_state state, int error)
+{
+    bool waited = f->indexed && state != INDEX_DELETED &&
+                  f->row.state != INDEX_STORED && f->row.state != INDEX_REFUSED;
+    struct index_row row = {.state = state,
+                            .since_ms = waited ? f->row.since_ms : m->now_ms,
+                            .error = error};
+
+    index_row_describe(&row, &f->file);
+    index_put(&m->index, &row);
+}
+
+static bool is_refused(const struct finding *f)
+{
+    return f->indexed && f->row.state == INDEX_REFUSED;
+}
+
+static bool was_busy_database(const struct finding *f)
+{
+    return is_refused(f) && f->row.error == EBUSY &&
+           S_ISREG(f->file.st.st_mode);
+}
+
+/* After a crash, the source keeps the files that it had seen closed. It forgets
+ * its deletions, because each may be one half of a rename. */
+static bool is_settled(const struct scan *s, const struct finding *f)
+{
+    const struct index_position *p = &s->m->index.position;
+
+    if (!f->indexed) {
+        return f->file.error == ENOENT;
+    }
+    if (was_busy_database(f)) {
+        return s->policy == SCAN_REVERT;
+    }
+    if (f->row.signature != f->file.signature) {
+        return false;
+    }
+    switch (f->row.state) {
+    case INDEX_STORED:
+        return true;
+    case INDEX_SMALL:
+    case INDEX_LARGE:
+        return p->is_source;
+    case INDEX_DELETED:
+        return s->policy == SCAN_RECORD || (p->is_source && p->exited);
+    case INDEX_REFUSED:
+        return f->file.error == 0 && !S_ISDIR(f->file.st.st_mode);
+    default:
+        return false;
+    }
+}
+
+static void resolve(const struct scan *s, const struct finding *f)
+{
+    if (s->policy == SCAN_REVERT) {
+        download_path(s->m, f->file.path);
+    } else if (f->file.error == ENOENT) {
+        record(s->m, f, INDEX_DELETED, 0);
+    } else {
+        bool large = S_ISREG(f->file.st.st_mode) &&
+                     f->file.st.st_size > MIRROR_CHUNK_BYTES;
+
+        record(s->m, f, large ? INDEX_LARGE : INDEX_SMALL, 0);
+    }
+}
+
+/* The file stays in place. If the mirror may have an earlier version, the
+ * refusal passes through a queue, so that the other hosts learn of it. */
+static void refuse(const struct scan *s, const struct finding *f, int error)
+{
+    struct mirror *m = s->m;
+    bool is_new = f->file.error == 0 && !is_refused(f);
+
+    if (s->policy == SCAN_RECORD) {
+        record(m, f, is_new && f->indexed ? INDEX_SMALL : INDEX_REFUSED, error);
+    } else if (is_new && (!m->index.position.is_source || error == ENXIO) &&
+               files_db_mode(&m->db, f->file.path) != 0) {
+        download_path(m, f->file.path);
+    } else {
+        record(m, f, INDEX_REFUSED, error);
+    }
+}
+
+/* inotify reports a change only under the name that the program has used. */
+static void hint_other_names(struct scan *s, int64_t inode, const char *path)
+{
+    struct index_row row = {.inode = inode};
+
+    while (inode != 0 && index_next_link(&s->m->index, &row)) {
+        if (strcmp(row.path, path) != 0) {
+            watcher_add_hint(&s->m->watcher, row.path, s->m->now_ms);
+        }
+    }
+}
+
+static void hint_links(struct scan *s, const struct finding *f)
+{
+    const struct stat *st = &f->file.st;
+
+    if (f->indexed && f->row.inode != (int64_t)st->st_ino) {
+        hint_other_names(s, f->row.inode, f->file.path);
+    }
+    if (S_ISREG(st->st_mode) && st->st_nlink > 1 &&
+        f->file.signature != s->linked) {
+        s->linked = f->file.signature;
+        hint_other_names(s, (int64_t)st->st_ino, f->file.path);
+    }
+}
+
+static bool has_just_changed(const struct stat *st)
+{
+    struct timespec now;
+    int64_t age_ms;
+
+    clock_gettime(CLOCK_REALTIME, &now);
+    age_ms = (now.tv_sec - st->st_ctim.tv_sec) * 1000 +
+             (now.tv_nsec - st->st_ctim.tv_nsec) / 1000000;
+    return age_ms >= 0 && age_ms < WATCHER_SETTLE_MS;
+}
+
+static bool is_alive(int32_t pid)
+{
+    char text[256];
+    const char *at = NULL;
+    FILE *file;
+
+    snprintf(text, sizeof text, "/proc/%d/stat", (int)pid);
+    file = fopen(text, "re");
+    if (file != NULL) {
+        text[fread(text, 1, sizeof text - 1, file)] = '\0';
+        at = strrchr(text, ')');
+        fclose(file);
+    }
+    for (int i = 0; at != NULL && i < STAT_FLAGS_FIELD; i++) {
+        at = strchr(at + 1, ' ');
+    }
+    return at != NULL && (strtoul(at, NULL, 10) & PROCESS_EXITING) == 0;
+}
+
+bool scan_may_have_crashed(struct mirror *m)
+{
+    int32_t pid = m->request.program;
+
+    if (m->request.phase != MIRROR_RUNNING || pid == 0 || is_alive(pid)) {
+        return false;
+    }
+    if (m->dying.pid != pid) {
+        m->dying.pid = pid;
+        m->dying.since_ms = m->now_ms;
+    }
+    return m->now_ms - m->dying.since_ms < EXIT_NEWS_MS;
+}
+
+/* Only the owner of a file can probe it. For other files, the events decide. */
+static bool is_unfinished(const struct scan *s, const struct finding *f,
+                          const struct hint *hint)
+{
+    int fd, error;
+
+    if (!S_ISREG(f->file.st.st_mode) || (s->all && s->policy == SCAN_REVERT)) {
+        return false;
+    }
+    if (hint == NULL && !s->all &&
+        (has_just_changed(&f->file.st) ||
+         watcher_find(&s->m->watcher, f->file.path) != NULL)) {
+        return true;
+    }
+    fd = tree_open_file(&s->m->tree, f->file.path);
+    if (fd < 0) {
+        return false;
+    }
+    error = tree_probe_writers(fd);
+    close(fd);
+    return error == EAGAIN || scan_may_have_crashed(s->m) ||
+           (error != 0 && !s->all && hint != NULL && hint->writing);
+}
+
+/* The watch comes before the listing, so that no new file is missed. */
+static void scan_directory(struct scan *s, int fd, const char *path)
+{
+    watcher_add_directory(&s->m->watcher, fd, path);
+    tree_list(&s->m->tree, fd, path, scan_path, s);
+}
+
+static void examine_directory(struct scan *s, const struct finding *f,
+                              bool deep)
+{
+    int fd = tree_open_directory(&s->m->tree, f->file.path);
+
+    if (fd < 0) {
+        if (fd != -ENOENT) {
+            record(s->m, f, INDEX_REFUSED, -fd);
+        }
+        return;
+    }
+    if (!is_settled(s, f)) {
+        resolve(s, f);
+    }
+    if (deep || (f->indexed && f->row.state == INDEX_REFUSED)) {
+        scan_directory(s, fd, f->file.path);
+    } else {
+        close(fd);
+    }
+}
+
+/* Programs never close some files, such as a search index. A version that has
+ * rested is what one host would have after a crash, so it is queued. */
+static void await_rest(struct scan *s, const struct finding *f,
+                       struct hint *hint)
+{
+    int64_t now_ms = s->m->now_ms;
+
+    if (hint->signature != f->file.signature) {
+        hint->signature = f->file.signature;
+        hint->changed_ms = now_ms;
+        hint->since_ms = hint->resting ? now_ms : hint->since_ms;
+        hint->resting = false;
+    } else if (now_ms - hint->changed_ms >=
+               REST_MS + f->file.st.st_size / REST_BYTES_PER_MS) {
+        hint->resting = true;
+        resolve(s, f);
+    }
+}
+
+/* A SQLite database that stays in use is refused, so that a crash does not
+ * undo its commits. Returns as examine(). */
+static bool examine_file(struct scan *s, const struct finding *f,
+                         struct hint *hint)
+{
+    struct mirror *m = s->m;
+    bool busy = mirror_is_busy_database(&m->tree, &f->file);
+
+    if (!busy && !is_unfinished(s, f, hint)) {
+        resolve(s, f);
+        return true;
+    }
+    if (s->policy == SCAN_RECORD && !mirror_is_sqlite(&m->tree, &f->file)) {
+        if (hint != NULL) {
+            await_rest(s, f, hint);
+        }
+        return false;
+    }
+    if (s->policy == SCAN_REVERT
+            ? !busy
+            : !(s->all || was_busy_database(f) ||
+                (hint != NULL &&
+                 m->now_ms - hint->since_ms >= MIRROR_LAGGING_MS))) {
+        return false;
+    }
+    refuse(s, f, EBUSY);
+    return true;
+}
+
+/* The mirror forgets what has become a database or a directory of Marmot's. A
+ * commit to a database that is not replicated may change only its -wal. */
+static void examine_skipped(struct scan *s, struct finding *f)
+{
+    size_t len = mirror_find_own_directory(&s->m->tree, &f->file);
+    const char *suffix = strrchr(f->file.path, '-');
+    char other[MIRROR_PATH_BYTES];
+    struct index_row row;
+
+    if (len == 0 && suffix != NULL && strcmp(suffix, SIDECAR_WAL) == 0) {
+        len = (size_t)(suffix - f->file.path);
+    }
+    snprintf(other, sizeof other, "%.*s", (int)len, f->file.path);
+    if (len != 0 && f->file.path[len] != '\0' &&
+        index_get(&s->m->index, other, &row)) {
+        watcher_add_hint(&s->m->watcher, other, s->m->now_ms);
+    }
+    if (f->indexed &&
+        (f->row.state != INDEX_DELETED || s->policy == SCAN_REVERT)) {
+        f->file.error = ENOENT;
+        resolve(s, f);
+    }
+}
+
+/* Two quick writes can leave the same timestamps, so a small file that was
+ * closed is always read again. */
+static bool is_unchanged(struct scan *s, struct finding *f,
+                         const struct hint *hint)
+{
+    if (S_ISDIR(f->file.st.st_mode) || !is_settled(s, f)) {
+        return false;
+    }
+    if (f->indexed && f->row.inode == 0 && S_ISREG(f->file.st.st_mode)) {
+        f->row.inode = (int64_t)f->file.st.st_ino; /* 1.0.0 wrote this row. */
+        index_put(&s->m->index, &f->row);
+    }
+    return s->policy == SCAN_REVERT || hint == NULL || f->file.error != 0 ||
+           !((hint->closed && f->file.st.st_size <= MIRROR_CHUNK_BYTES) ||
+             mirror_is_busy_database(&s->m->tree, &f->file));
+}
+
+/* Returns false if the file is still being written. A resting file keeps its
+ * hint too, because inotify does not report writes through a mapping. */
+static bool examine(struct scan *s, const char *path, struct hint *hint)
+{
+    struct mirror *m = s->m;
+    struct finding f;
+
+    mirror_note_progress(m);
+    find(m, path, &f);
+    if (file_path_is_top(path)) {
+        if (f.file.error == 0 && !is_settled(s, &f)) {
+            resolve(s, &f);
+        }
+        return true;
+    }
+    if (is_unchanged(s, &f, hint)) {
+        return s->policy == SCAN_REVERT || hint == NULL || !hint->resting ||
+               !is_unfinished(s, &f, hint);
+    }
+    if (mirror_skips_file(&m->tree, &f.file)) {
+        examine_skipped(s, &f);
+        return true;
+    }
+    if (hint == NULL || hint->reported) {
+        hint_links(s, &f);
+    }
+    if (mirror_refusal(&f.file) != 0) {
+        refuse(s, &f, mirror_refusal(&f.file));
+    } else if (S_ISDIR(f.file.st.st_mode)) {
+        examine_directory(s, &f, hint == NULL || hint->deep);
+    } else {
+        return examine_file(s, &f, hint);
+    }
+    return true;
+}
+
+static bool is_draft(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+
+    return strcmp(slash != NULL ? slash + 1 : path, TREE_DRAFT) == 0;
+}
+
+static void scan_path(void *arg, const char *path)
+{
+    struct scan *s = arg;
+
+    if (s->policy == SCAN_REVERT && is_draft(path)) {
+        tree_remove(&s->m->tree, path, false); /* A crash has left it. */
+    } else if (!mirror_skips_path(&s->m->options->rules, path) &&
+               !examine(s, path, NULL)) {
+        watcher_add_hint(&s->m->watcher, path, s->m->now_ms);
+    }
+}
+
+static void scan_missing(struct scan *s, const char *top)
+{
+    struct index_row row = {.path = ""};
+    struct tree_file f;
+
+    while (index_next_below(&s->m->index, top, &row)) {
+        mirror_note_progress(s->m);
+        if (!tree_stat(&s->m->tree, row.path, &f) && f.error == ENOENT) {
+            scan_path(s, row.path);
+        }
+    }
+}
+
+static bool on_hint(void *arg, struct hint *hint)
+{
+    bool finished = examine(arg, hint->path, hint);
+
+    if (hint->deep) {
+        scan_missing(arg, hint->path);
+    }
+    return finished;
+}
+
+/* A directory that the program has deleted has no files. */
+static void scan_all(struct scan *s)
+{
+    struct tree *t = &s->m->tree;
+    int fd = tree_open_directory(t, "");
+
+    if (fd < 0 && t->fd >= 0) {
+        tree_fail(t, "list", "", -fd);
+        return;
+    }
+    watcher_begin_scan(&s->m->watcher);
+    if (fd >= 0) {
+        scan_directory(s, fd, "");
+        scan_path(s, MIRROR_TOP);
+    }
+    scan_missing(s, "");
+}
+
+void scan_changes(struct mirror *m, enum scan_policy policy, bool all)
+{
+    struct scan s = {.m = m, .policy = policy, .all = all};
+    struct watcher *w = &m->watcher;
+
+    if (mirror_is_archive(&m->tree, MIRROR_TOP)) {
+        failure_set(&m->failure,
+                    "%s is an archive, which cannot be mirrored. Give -archive "
+                    "a directory of its own",
+                    m->root->path);
+        return;
+    }
+    watcher_read(w, m->now_ms);
+    if (w->needs_scan) {
+        scan_all(&s);
+    }
+    watcher_deliver(w, m->now_ms, all, on_hint, &s);
+}

@@ -1,0 +1,179 @@
+/* The state of one mirrored directory, and the steps that mirror.c runs on it.
+ *
+ *   active host:  tree --scan.c--> index --upload.c--> files database
+ *   standby:      files database --download.c--> tree and index
+ *
+ * The steps run inside the transactions that mirror.c has opened. */
+#ifndef HOSTING_MIRROR_STATE_H
+#define HOSTING_MIRROR_STATE_H
+
+#include "hosting/mirror/files_db.h"
+#include "hosting/mirror/index.h"
+#include "hosting/mirror/mounts.h"
+#include "hosting/mirror/options.h"
+#include "hosting/mirror/owners.h"
+#include "hosting/mirror/saved.h"
+#include "hosting/mirror/tree.h"
+#include "hosting/mirror/watcher.h"
+
+/* A file that has waited this long for the mirror is reported. */
+#define MIRROR_LAGGING_S 30
+#define MIRROR_LAGGING_MS (MIRROR_LAGGING_S * INT64_C(1000))
+
+struct upload {
+    int fd; /* It is -1 unless a file is being read. */
+    struct index_row row;
+    struct file_entry entry;
+};
+
+struct mirror {
+    const struct mirror_options *options;
+    const struct mirror_root *root;
+    struct failure failure;
+    struct tree tree;
+    struct watcher watcher;
+    struct state_directory state;
+    struct file_index index;
+    struct owners owners;
+    struct files_db db;
+    struct upload large; /* upload.c stores it over several transactions. */
+    struct {
+        int32_t pid;
+        int64_t since_ms;
+    } dying;         /* scan.c has seen this program exit. */
+    int64_t full_ms; /* problems.c has found the disk full since then; or 0. */
+    int64_t
+        space_ms; /* It last found space to mirror in this run then; or 0. */
+    uint8_t chunk[MIRROR_CHUNK_BYTES]; /* Any step may use this buffer. */
+
+    /* opening.c owns these fields. */
+    char index_path[PATH_MAX + 64];
+    struct stat index_file, db_file; /* These files are the open ones. */
+    struct mounts mounts;
+    int64_t run_mounts; /* The program has started with this hash; or 0. */
+    bool remounted;     /* The hash has changed since. */
+    bool marked;        /* The open tree has the mark of local_files.h. */
+    int registration;   /* This descriptor is from uploads.h; or -1. */
+
+    /* mirror.c owns the remaining fields. */
+    struct mirror_request request;
+    int64_t now_ms;
+    uint64_t claimed_run;  /* This host has become the writer for this run. */
+    uint64_t started_run;  /* This run may use the directory; or 0. */
+    bool import_requested; /* TREE_IMPORT existed before the last claim. */
+    bool caught_up;        /* The directory has been equal to the mirror. */
+    int64_t import_ms;     /* The first content was queued then; or 0. */
+    int64_t current_ms;    /* The directory last had all changes then. */
+    int64_t flaws_ms;      /* Missing attributes are next set again then. */
+    int64_t scan_ms;       /* Without inotify, the next scan is due then. */
+    int64_t retry_ms;      /* No step runs earlier, because one has failed. */
+    int64_t failed_ms; /* All steps have failed since then, unless it is 0. */
+};
+
+static inline void mirror_note_progress(const struct mirror *m)
+{
+    if (m->options->on_progress != NULL) {
+        m->options->on_progress(m->options->arg);
+    }
+}
+
+/* Returns true while the directory is right, and must not be changed: from the
+ * moment at which the program may start until its last changes are queued. */
+static inline bool mirror_is_live(const struct mirror *m)
+{
+    return m->request.phase >= MIRROR_RUNNING || m->started_run != 0;
+}
+
+/* ---- opening.c ---- */
+
+/* These open the tree and the index, or the files database, or open them again
+ * if other files are at their paths. */
+bool opening_directory(struct mirror *m);
+bool opening_database(struct mirror *m);
+void opening_close(struct mirror *m);
+
+/* Fails if a mount of the directory is missing, or has changed while the
+ * directory is live. */
+bool opening_check_mounts(struct mirror *m);
+
+/* Lets nodes and programs know that the directory is mirrored. */
+void opening_mark(struct mirror *m);
+
+/* ---- conversion.c ---- */
+
+/* Call these before and after the index is opened. */
+bool conversion_begin(struct mirror *m);
+bool conversion_finish(struct mirror *m);
+
+/* Returns true if saved files of version 1.0.0 are still in the directory. */
+bool conversion_has_left_files(const struct mirror *m);
+
+/* ---- download.c ---- */
+
+/* While the directory is live, the first two functions change only the index,
+ * so that the next scan stores the local files instead. */
+
+/* Applies some of the mirror's changes. Returns true if none is left. */
+bool download_changes(struct mirror *m);
+
+/* Prepares to apply all entries again, and removes the files that have none. */
+void download_restart(struct mirror *m);
+
+/* Makes one path equal to the mirror. */
+void download_path(struct mirror *m, const char *path);
+
+/* Sets missing attributes again. Returns true if more may be possible. */
+bool download_flawed(struct mirror *m);
+
+/* ---- scan.c ---- */
+
+enum scan_policy {
+    SCAN_RECORD, /* Local changes are queued for the mirror. */
+    SCAN_REVERT  /* Local changes are saved and undone. */
+};
+
+/* Examines the paths that may have changed. With `all`, the program does not
+ * run, and no path waits to settle. */
+void scan_changes(struct mirror *m, enum scan_policy policy, bool all);
+
+/* Returns true if the program is exiting, and the supervisor has not yet said
+ * how. A file that was found closed before this call may then be unfinished. */
+bool scan_may_have_crashed(struct mirror *m);
+
+/* ---- upload.c ---- */
+
+/* Returns true if upload_changes() has a change to store now. */
+bool upload_is_due(struct mirror *m);
+
+/* Stores some of the queued changes. */
+void upload_changes(struct mirror *m);
+
+/* Forgets the progress of a large file, which stays in its queue. */
+void upload_cancel(struct mirror *m);
+
+/* Returns since when the oldest file has been queued, or INT64_MAX. */
+int64_t upload_oldest_ms(struct mirror *m);
+
+/* ---- git_order.c ---- */
+
+/* Returns true if the file, as it was before this call, is a Git reference that
+ * may need an object which the mirror lacks. */
+bool git_reference_must_wait(struct mirror *m, const char *path);
+
+/* ---- location.c ---- */
+
+/* Records in a write transaction where this host has the directory. */
+void location_record(struct mirror *m);
+
+/* Fails if a directory without NAME= is at a new path that no active host has
+ * had, neither absolutely nor relative to the singleton's database. */
+void location_check(struct mirror *m);
+
+int64_t location_hash(const struct mirror *m);
+
+/* ---- problems.c ---- */
+
+/* Fills those texts of `report` that are still empty. */
+void mirror_report_problems(struct mirror *m, struct mirror_report *report);
+
+#endif

@@ -1,0 +1,96 @@
+#include "hosting/role/application_monitor.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "hosting/role/assessment.h"
+#include "wire/maintenance.h"
+
+void application_monitor_init(struct application_monitor *m,
+                              const struct singleton_options *options,
+                              const struct workload *w)
+{
+    *m = (struct application_monitor){.options = options, .workload = w};
+    check_init(&m->check, &options->check);
+}
+
+void application_monitor_close(struct application_monitor *m)
+{
+    check_reset(&m->check);
+}
+
+/* A main service that systemd has started again gets a new start's patience. */
+static void run_check(struct application_monitor *m, bool should_run,
+                      uint64_t now_us)
+{
+    uint64_t starts = m->workload->health.main_starts;
+
+    if (starts != m->main_starts) {
+        m->main_starts = starts;
+        check_repeat(&m->check);
+    }
+    if (should_run && m->options->check.text[0] != '\0') {
+        check_step(&m->check, now_us);
+    } else {
+        check_reset(&m->check);
+    }
+}
+
+static bool is_standby(const struct candidate *c)
+{
+    return c->seen.ready && !c->exiting && !candidate_holds(c) &&
+           c->seen.role.phase != SINGLETON_VACANT &&
+           !singleton_is_paused(&c->seen.role) && c->seen.served;
+}
+
+void application_monitor_update(struct application_monitor *m,
+                                const struct candidate *c, bool active,
+                                uint64_t now_us,
+                                struct singleton_details *report)
+{
+    const struct singleton_options *o = m->options;
+    const struct units_health *units = &m->workload->health;
+    const char *name = o->companion.application;
+    struct assessment_facts facts = {
+        .on_all_hosts = o->companion.on_all_hosts,
+        .active = active,
+        .running = c->running,
+        .standby = is_standby(c),
+        .forwards = o->forward.listen.port != 0 && !c->exiting,
+        .maintenance = maintenance_is_on(&c->seen.role),
+        .stopped = m->workload->stopped,
+        .asks_url = o->check.request[0] != '\0',
+        .units = units,
+        .target = o->check.text,
+        .check = &m->check.result};
+    struct assessment found;
+
+    if (name == NULL && o->check.text[0] == '\0') {
+        return;
+    }
+    run_check(m, !facts.maintenance && (facts.on_all_hosts || active), now_us);
+    assess(&facts, &found);
+    recovery_step(
+        &m->recovery,
+        &(struct recovery_facts){
+            .active = active,
+            .works =
+                active ? found.works : m->answer.works && !candidate_holds(c),
+            .down = units->singletons == UNIT_DOWN,
+            .busy = units->singletons != UNIT_UP || m->answer.migrating,
+            .has_standby = c->seen.has_standby,
+            .starts = facts.on_all_hosts ? 0 : units->main_starts},
+        now_us);
+    report->application =
+        (struct application_report){.state = found.state,
+                                    .placement = o->companion.placement,
+                                    .units = o->companion.units,
+                                    .takes_requests = found.takes_requests,
+                                    .needs_no_role = o->companion.needs_no_role,
+                                    .works = found.works};
+    snprintf(report->application.name, sizeof report->application.name, "%s",
+             name != NULL ? name : "");
+    memcpy(report->problems[SINGLETON_PROBLEM_APPLICATION], found.problem,
+           sizeof found.problem);
+    report->starting |= active && found.state == APPLICATION_STARTING;
+}

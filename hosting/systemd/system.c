@@ -1,0 +1,427 @@
+#include "hosting/systemd/system.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <limits.h>
+#include <pwd.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/command_error.h"
+#include "base/flags.h"
+#include "base/new_file.h"
+#include "base/out_of_memory.h"
+
+#define READ_BYTES_MAX (1u << 20)
+
+static bool dry_run;
+
+void system_begin_dry_run(void)
+{
+    dry_run = true;
+}
+
+bool system_is_dry_run(void)
+{
+    return dry_run;
+}
+
+/* ---- texts --------------------------------------------------------------- */
+
+__attribute__((format(printf, 1, 0))) static char *format_list(
+    const char *format, va_list arguments)
+{
+    char *text;
+
+    if (vasprintf(&text, format, arguments) < 0) {
+        out_of_memory(strlen(format));
+    }
+    return text;
+}
+
+char *system_format(const char *format, ...)
+{
+    va_list arguments;
+    char *text;
+
+    va_start(arguments, format);
+    text = format_list(format, arguments);
+    va_end(arguments);
+    return text;
+}
+
+bool system_fail(const char *format, ...)
+{
+    va_list arguments;
+    char *text;
+
+    va_start(arguments, format);
+    text = format_list(format, arguments);
+    va_end(arguments);
+    cli_fail("%s", text);
+    free(text);
+    return false;
+}
+
+bool system_is_plain(const char *text)
+{
+    for (const char *at = text; *at != '\0'; at++) {
+        if ((unsigned char)*at <= ' ' || strchr("\"#$%';\\", *at) != NULL) {
+            return false;
+        }
+    }
+    return text[0] != '\0';
+}
+
+/* ---- files --------------------------------------------------------------- */
+
+bool system_exists(const char *path)
+{
+    struct stat st;
+
+    return lstat(path, &st) == 0;
+}
+
+static char *read_all(int fd)
+{
+    char *text = must_alloc(READ_BYTES_MAX + 1);
+    size_t len = 0;
+    ssize_t got;
+
+    while ((got = read(fd, text + len, READ_BYTES_MAX - len)) > 0) {
+        len += (size_t)got;
+    }
+    if (got < 0 || len == READ_BYTES_MAX) {
+        int error = got < 0 ? errno : EFBIG;
+
+        free(text);
+        errno = error;
+        return NULL;
+    }
+    return must_grow(text, len + 1);
+}
+
+char *system_read_text(const char *path)
+{
+    int fd = strcmp(path, "-") == 0 ? dup(STDIN_FILENO)
+                                    : open(path, O_RDONLY | O_CLOEXEC);
+    char *text = fd < 0 ? NULL : read_all(fd);
+    int error = errno;
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    errno = error;
+    return text;
+}
+
+static int make_parents(const char *path)
+{
+    char parent[PATH_MAX];
+
+    for (const char *at = path + 1; (at = strchr(at, '/')) != NULL; at++) {
+        snprintf(parent, sizeof parent, "%.*s", (int)(at - path), path);
+        if (mkdir(parent, 0755) != 0 && errno != EEXIST) {
+            return -errno;
+        }
+    }
+    return 0;
+}
+
+static int replace(const char *path, const char *text, mode_t mode,
+                   const struct account *owner)
+{
+    char draft[PATH_MAX];
+    int rv = make_parents(path), fd;
+
+    snprintf(draft, sizeof draft, "%s.new", path);
+    (void)unlink(draft);
+    fd = rv != 0 ? -1
+                 : open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return rv != 0 ? rv : -errno;
+    }
+    rv = file_write_all(fd, text, strlen(text));
+    if (rv == 0 &&
+        (fchown(fd, owner->uid, owner->gid) != 0 || fchmod(fd, mode) != 0 ||
+         fsync(fd) != 0 || rename(draft, path) != 0)) {
+        rv = -errno;
+    }
+    close(fd);
+    (void)unlink(draft);
+    return rv != 0 ? rv : folder_sync_of(path);
+}
+
+static bool write_file(const char *path, const char *text, mode_t mode,
+                       const struct account *owner)
+{
+    char *old = system_read_text(path);
+    struct stat st;
+    bool same = old != NULL && strcmp(old, text) == 0 && stat(path, &st) == 0 &&
+                st.st_uid == owner->uid && st.st_gid == owner->gid;
+    int rv = same || dry_run ? 0 : replace(path, text, mode, owner);
+
+    free(old);
+    if (rv != 0) {
+        return system_fail("cannot write %s: %s", path, strerror(-rv));
+    }
+    if (!same) {
+        printf("%s %s\n", dry_run ? "Would write" : "Wrote", path);
+    }
+    return true;
+}
+
+bool system_write(const char *path, const char *text)
+{
+    return write_file(path, text, 0644, &(struct account){.uid = 0});
+}
+
+bool system_write_secret(const char *path, const char *text, gid_t group)
+{
+    return write_file(path, text, 0640, &(struct account){.gid = group});
+}
+
+bool system_write_private(const char *path, const char *text,
+                          const struct account *owner)
+{
+    return write_file(path, text, 0400, owner);
+}
+
+bool system_rewrite(const char *path, const char *text)
+{
+    struct stat st;
+
+    return stat(path, &st) != 0
+               ? system_write(path, text)
+               : write_file(
+                     path, text, st.st_mode & 0666,
+                     &(struct account){.uid = st.st_uid, .gid = st.st_gid});
+}
+
+bool system_write_quietly(const char *path, const char *text)
+{
+    int rv = dry_run ? 0 : replace(path, text, 0644, &(struct account){0});
+
+    return rv == 0 || system_fail("cannot write %s: %s", path, strerror(-rv));
+}
+
+bool system_remove(const char *path)
+{
+    if (!system_exists(path)) {
+        return true;
+    }
+    if (!dry_run && remove(path) != 0) {
+        return errno == ENOTEMPTY ||
+               system_fail("cannot remove %s: %s", path, strerror(errno));
+    }
+    printf("%s %s\n", dry_run ? "Would remove" : "Removed", path);
+    return true;
+}
+
+bool system_make_directory(const char *path, const struct account *owner,
+                           mode_t mode)
+{
+    int rv = 0, fd;
+
+    if (dry_run) {
+        if (!system_exists(path)) {
+            printf("Would create %s\n", path);
+        }
+        return true;
+    }
+    if (make_parents(path) == 0 && mkdir(path, 0700) == 0) {
+        printf("Created %s\n", path);
+    }
+    fd = open(path, O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0 || (owner != NULL && fchown(fd, owner->uid, owner->gid) != 0) ||
+        fchmod(fd, mode) != 0) {
+        rv = errno;
+    }
+    if (fd >= 0) {
+        close(fd);
+    }
+    return rv == 0 || system_fail("cannot create the directory %s: %s", path,
+                                  strerror(rv));
+}
+
+/* ---- programs and users -------------------------------------------------- */
+
+bool system_find_account(const char *user, struct account *out)
+{
+    uint64_t number;
+    const struct passwd *p = flags_number(user, 0, UINT32_MAX, &number)
+                                 ? getpwuid((uid_t)number)
+                                 : getpwnam(user);
+
+    if (p == NULL) {
+        return false;
+    }
+    *out = (struct account){.uid = p->pw_uid, .gid = p->pw_gid};
+    snprintf(out->name, sizeof out->name, "%s", p->pw_name);
+    return true;
+}
+
+bool system_add_group(struct account *user, const char *group)
+{
+    const struct group *g = getgrnam(group);
+    uint64_t gid = g != NULL ? g->gr_gid : 0;
+
+    if (g == NULL && !flags_number(group, 0, UINT32_MAX, &gid)) {
+        return system_fail("/etc/group has no group %s", group);
+    }
+    for (unsigned i = 0; i < user->group_count; i++) {
+        if (user->groups[i] == gid) {
+            return true;
+        }
+    }
+    if (user->group_count == ACCOUNT_GROUPS_MAX) {
+        return system_fail(
+            "the units give %s more than %d groups. Add the user to some of "
+            "them in /etc/group instead",
+            user->name, ACCOUNT_GROUPS_MAX);
+    }
+    user->groups[user->group_count++] = (gid_t)gid;
+    return true;
+}
+
+bool system_become(const struct account *user)
+{
+    gid_t *all = must_alloc((NGROUPS_MAX + ACCOUNT_GROUPS_MAX) * sizeof *all);
+    int count = NGROUPS_MAX;
+    bool done = getgrouplist(user->name, user->gid, all, &count) >= 0;
+
+    for (unsigned i = 0; done && i < user->group_count; i++) {
+        all[count++] = user->groups[i];
+    }
+    done = (done && setgroups((size_t)count, all) == 0 &&
+            setgid(user->gid) == 0 && setuid(user->uid) == 0) ||
+           system_fail("cannot become %s: %s", user->name, strerror(errno));
+    free(all);
+    return done;
+}
+
+/* The child dies with its parent, so that it cannot race with a repetition of
+ * the command. */
+static pid_t fork_as(const struct account *user)
+{
+    pid_t pid;
+
+    fflush(NULL);
+    pid = fork();
+    if (pid != 0) {
+        return pid;
+    }
+    if (user != NULL && (!system_become(user) || chdir("/") != 0)) {
+        _exit(1);
+    }
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    return 0;
+}
+
+static bool succeeds(pid_t pid)
+{
+    int status = 1;
+
+    if (pid < 0) {
+        return system_fail("cannot start a process: %s", strerror(errno));
+    }
+    return waitpid(pid, &status, 0) == pid && status == 0;
+}
+
+static _Noreturn void execute(const char *const argv[])
+{
+    int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
+
+    (void)dup2(null, STDIN_FILENO);
+    signal(SIGPIPE, SIG_DFL);
+    execvp(argv[0], (char *const *)argv);
+    _exit(cli_fail("cannot run %s: %s", argv[0], strerror(errno)));
+}
+
+static void print_words(FILE *out, const char *before, const char *const argv[],
+                        const char *after)
+{
+    fputs(before, out);
+    for (const char *const *word = argv; *word != NULL; word++) {
+        fprintf(out, " %s", *word);
+    }
+    fputs(after, out);
+}
+
+bool system_run(const struct account *user, const char *const argv[])
+{
+    pid_t pid;
+
+    if (dry_run) {
+        print_words(stdout, "Would run", argv, "\n");
+        return true;
+    }
+    pid = fork_as(user);
+    if (pid == 0) {
+        execute(argv);
+    }
+    if (!succeeds(pid)) {
+        print_words(stderr, "marmot: this command has failed:", argv, "\n");
+        return false;
+    }
+    return true;
+}
+
+bool system_reload_units(const char *unit)
+{
+    if (dry_run) {
+        return true;
+    }
+    /* This fails for a unit that has never run. */
+    free(system_ask(
+        NULL, WORDS("sh", "-c", "systemctl reset-failed \"$0\" 2>&1", unit)));
+    return system_run(NULL, WORDS("systemctl", "daemon-reload"));
+}
+
+char *system_ask(const struct account *user, const char *const argv[])
+{
+    char *text;
+    int ends[2];
+    size_t len;
+    pid_t pid;
+
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return NULL;
+    }
+    pid = fork_as(user);
+    if (pid == 0) {
+        (void)dup2(ends[1], STDOUT_FILENO);
+        execute(argv);
+    }
+    close(ends[1]);
+    text = read_all(ends[0]);
+    close(ends[0]);
+    (void)succeeds(pid);
+    len = text != NULL ? strlen(text) : 0;
+    if (len > 0 && text[len - 1] == '\n') {
+        text[len - 1] = '\0';
+    }
+    return text;
+}
+
+bool system_call_as(const struct account *user, bool (*work)(void *arg),
+                    void *arg)
+{
+    pid_t pid = fork_as(user);
+
+    if (pid == 0) {
+        bool done = work(arg);
+
+        fflush(NULL);
+        _exit(done ? 0 : 1);
+    }
+    return succeeds(pid);
+}
