@@ -3,8 +3,9 @@
  * The filter stops the calls that open a file for writing, or that rename or
  * delete one. The files of managed databases get descriptor numbers from
  * reserved ranges, and the filter also stops locks, writes and syncs on those
- * numbers. It stops sleeps that may be a busy handler's (run/sleep_call.h).
- * All other calls pass. */
+ * numbers. It stops sleeps that may be a busy handler's (run/sleep_call.h),
+ * and the sigaction() of a static program (run/handlers.h). All other calls
+ * pass. */
 #ifndef SHIM_FILTER_H
 #define SHIM_FILTER_H
 

@@ -13,6 +13,7 @@
 
 #include "base/sidecar.h"
 #include "shim/run/caller.h"
+#include "shim/run/handlers.h"
 #include "shim/run/name_call.h"
 #include "shim/run/open_call.h"
 #include "shim/run/program.h"
@@ -127,6 +128,9 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
     }
     if (u->has_vfs) {
         return SYSCALL_PASS;
+    }
+    if (l->l_type != F_UNLCK) {
+        handlers_check_at_lock(call);
     }
     if (region == REGION_SHM && syscall_db_may_stop_checkpoint(l)) {
         return lock_as_caller(call, u, l, region);
@@ -411,6 +415,9 @@ void calls_answer(const struct seccomp_notif *call)
     case SYS_nanosleep:
     case SYS_clock_nanosleep:
         sleep_call_answer(call);
+        break;
+    case SYS_rt_sigaction:
+        handlers_answer(call);
         break;
     case SYS_fcntl:
         on_lock(call, region_of((int)c->args[0]));

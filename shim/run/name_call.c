@@ -8,6 +8,7 @@
 
 #include "shim/names/names.h"
 #include "shim/run/caller.h"
+#include "shim/run/handlers.h"
 #include "shim/run/notices.h"
 #include "shim/run/program.h"
 #include "shim/run/reply.h"
@@ -140,6 +141,7 @@ bool name_call_answer(const struct seccomp_notif *call)
     if (!decode(&call->data, &r)) {
         return false;
     }
+    handlers_check_at_path(call);
     if (r.to.at != 0) {
         written_files_note((pid_t)call->pid, r.to.directory, r.to.at);
     }

@@ -15,6 +15,7 @@
 #include "base/err.h"
 #include "base/unsupervised.h"
 #include "shim/run/caller.h"
+#include "shim/run/handlers.h"
 #include "shim/run/program.h"
 #include "shim/run/reply.h"
 #include "shim/run/served.h"
@@ -407,6 +408,7 @@ void open_call_answer(const struct seccomp_notif *call, int folder,
     bool named;
     int what;
 
+    handlers_check_at_path(call);
     written_files_note(tid, folder, name_at);
     if (needs_no_decision(flags)) {
         reply_with(call, SYSCALL_PASS, 0);

@@ -1,11 +1,13 @@
 #include "shim/run/program.h"
 
+#include <elf.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/fsuid.h>
 #include <sys/syscall.h>
@@ -91,7 +93,7 @@ static FILE *open_text(pid_t tid, const char *name)
 }
 
 /* Returns the number after `key` in a file of /proc, or -1 if it is missing. */
-static int64_t number_in(pid_t tid, const char *file, const char *key)
+static int64_t number_in(pid_t tid, const char *file, const char *key, int base)
 {
     size_t len = strlen(key);
     int64_t number = -1;
@@ -100,7 +102,7 @@ static int64_t number_in(pid_t tid, const char *file, const char *key)
 
     while (f != NULL && fgets(line, sizeof line, f) != NULL) {
         if (strncmp(line, key, len) == 0) {
-            (void)sscanf(line + len, "%" SCNd64, &number);
+            number = (int64_t)strtoull(line + len, NULL, base);
             break;
         }
     }
@@ -110,21 +112,56 @@ static int64_t number_in(pid_t tid, const char *file, const char *key)
     return number;
 }
 
+static int64_t status_of(pid_t tid, const char *key, int base)
+{
+    char name[NAME_BYTES];
+
+    snprintf(name, sizeof name, "/proc/%d/status", tid);
+    return number_in(tid, name, key, base);
+}
+
+bool program_is_untraced(pid_t tid)
+{
+    return status_of(tid, "TracerPid:", 10) == 0;
+}
+
+uint64_t program_caught_signals(pid_t tid)
+{
+    int64_t mask = status_of(tid, "SigCgt:", 16);
+
+    return mask == -1 ? 0 : (uint64_t)mask;
+}
+
+bool program_is_static(pid_t tid)
+{
+    Elf64_auxv_t vector[32] = {0};
+    int fd = program_open(tid, "auxv", O_RDONLY);
+
+    if (fd >= 0) {
+        (void)!read(fd, vector, sizeof vector);
+        close(fd);
+    }
+    for (size_t i = 0; i < sizeof vector / sizeof *vector; i++) {
+        if (vector[i].a_type == AT_BASE) {
+            return vector[i].a_un.a_val == 0;
+        }
+    }
+    return false;
+}
+
 /* A cached result is valid as long as the process still has that thread. */
 pid_t program_of(pid_t tid)
 {
     static _Thread_local struct {
         pid_t tid, pid;
     } known[KNOWN];
-    char name[NAME_BYTES];
     unsigned i = (unsigned)tid % KNOWN;
     int64_t pid;
 
     if (known[i].tid == tid && syscall(SYS_tgkill, known[i].pid, tid, 0) == 0) {
         return known[i].pid;
     }
-    snprintf(name, sizeof name, "/proc/%d/status", tid);
-    pid = number_in(tid, name, "Tgid:");
+    pid = status_of(tid, "Tgid:", 10);
     known[i].tid = tid;
     known[i].pid = pid > 0 ? (pid_t)pid : 0;
     return known[i].pid;
@@ -132,11 +169,8 @@ pid_t program_of(pid_t tid)
 
 bool program_descends_from(pid_t pid, pid_t ancestor)
 {
-    char name[NAME_BYTES];
-
     for (int i = 0; i < ANCESTORS_MAX && pid > 1; i++) {
-        snprintf(name, sizeof name, "/proc/%d/status", pid);
-        pid = (pid_t)number_in(pid, name, "PPid:");
+        pid = (pid_t)status_of(pid, "PPid:", 10);
         if (pid == ancestor) {
             return true;
         }
@@ -258,6 +292,23 @@ bool program_file(pid_t tid, int fd, struct file_id *file)
     return rv == 0;
 }
 
+bool program_file_is_regular(pid_t tid, int fd)
+{
+    char name[NAME_BYTES];
+    struct stat st;
+    bool regular;
+    int file;
+
+    name_of(tid, "fd", fd, name);
+    file = open_entry(tid, name, O_PATH);
+    if (file < 0) {
+        return false;
+    }
+    regular = fstat(file, &st) == 0 && S_ISREG(st.st_mode);
+    close(file);
+    return regular;
+}
+
 /* After its first thread has exited, /proc/PID shows neither the descriptors
  * nor the executable of a process that is still running. */
 bool program_has_closed(pid_t pid, int fd, struct file_id file)
@@ -324,5 +375,5 @@ int64_t program_place(pid_t tid, int fd)
     char name[NAME_BYTES];
 
     name_of(tid, "fdinfo", fd, name);
-    return number_in(tid, name, "pos:");
+    return number_in(tid, name, "pos:", 10);
 }

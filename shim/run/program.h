@@ -16,6 +16,13 @@ pid_t program_of(pid_t tid);
 /* Returns true if `pid` is a child, or a later descendant, of `ancestor`. */
 bool program_descends_from(pid_t pid, pid_t ancestor);
 
+/* Returns true only if the thread certainly has no tracer. */
+bool program_is_untraced(pid_t tid);
+/* Returns a mask in which bit N - 1 is set if signal N has a handler. */
+uint64_t program_caught_signals(pid_t tid);
+/* Returns true only if the program was started without a dynamic loader. */
+bool program_is_static(pid_t tid);
+
 /* Opens /proc/TID/`entry`. Returns a descriptor, or -1 with errno. */
 int program_open(pid_t tid, const char *entry, int flags);
 /* Returns true if the kernel forbids us to inspect the thread. */
@@ -53,6 +60,7 @@ static inline bool file_id_equal(struct file_id a, struct file_id b)
 /* Identifies the file behind its descriptor. errno is ENOENT if that is not
  * open. */
 bool program_file(pid_t tid, int fd, struct file_id *file);
+bool program_file_is_regular(pid_t tid, int fd);
 /* Returns true only if the process certainly does not have that file open as
  * `fd` any more. */
 bool program_has_closed(pid_t pid, int fd, struct file_id file);

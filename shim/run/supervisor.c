@@ -25,6 +25,7 @@
 #include "shim/run/program.h"
 #include "shim/run/run.h"
 #include "shim/run/served.h"
+#include "shim/run/tracer.h"
 #include "shim/run/unfiltered.h"
 #include "shim/run/workers.h"
 #include "vfs/client/guest_log.h"
@@ -32,6 +33,7 @@
 #define KILL_AGAIN_MS 50
 #define CLOSE_WAIT_MS 1000
 #define WAITED_MAX 2048
+#define STATUS_STOPPED 0x7f /* WIFSTOPPED() tests for this. */
 
 static int listener;
 
@@ -45,13 +47,35 @@ static void notify_front(int *news, int what, int value)
     }
 }
 
+/* Like waitpid(), but handles the traps of traced threads, which only waitid()
+ * distinguishes from stops. Returns 0 if no child has stopped or exited. */
+static pid_t next_child(int *status)
+{
+    siginfo_t info;
+
+    do {
+        info.si_pid = 0;
+        if (waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WNOHANG) != 0 ||
+            info.si_pid == 0) {
+            return 0;
+        }
+    } while (info.si_code == CLD_TRAPPED &&
+             !tracer_handle_trap(info.si_pid, info.si_status));
+    if (info.si_code == CLD_STOPPED || info.si_code == CLD_TRAPPED) {
+        *status = (info.si_status & 0xff) << 8 | STATUS_STOPPED;
+    } else {
+        *status = info.si_status << (info.si_code == CLD_EXITED ? 8 : 0);
+    }
+    return info.si_pid;
+}
+
 /* Orphaned descendants of the program become children of this process. */
 static void look_at_children(pid_t *program, int *news)
 {
     int status;
     pid_t pid;
 
-    while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
+    while ((pid = next_child(&status)) > 0) {
         if (pid != *program) {
             continue;
         }
@@ -117,6 +141,7 @@ static void watch(pid_t program, int news)
         p[2] = (struct pollfd){.fd = news};
         /* This comes first, so a change during served_look() is not lost. */
         p[3] = (struct pollfd){.fd = served_news(), .events = POLLIN};
+        tracer_attach_requested();
         timeout_ms = program > 0 ? -1 : 1000;
         n = served_look(p + 4, WAITED_MAX - 4, &timeout_ms);
         if (program == 0 && (unfiltered ? !has_children() : p[0].fd < 0)) {
