@@ -300,8 +300,11 @@ static void report_units(const struct plan *p)
                s->is_wrapped ? "marmot run" : "LD_PRELOAD");
     }
     for (unsigned i = 0; i < a->n_units; i++) {
-        if (!a->units[i].singleton && !a->units[i].on_demand &&
-            unit_property_is(a->units[i].name, "UnitFileState", "disabled")) {
+        const struct unit *u = a->units[i].singleton || a->units[i].on_demand
+                                   ? NULL
+                                   : unit_read(a->units[i].name);
+
+        if (u != NULL && strcmp(u->file_state, "disabled") == 0) {
             list_add(&disabled, a->units[i].name);
         }
     }

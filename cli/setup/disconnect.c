@@ -14,26 +14,20 @@
 #include "cli/setup/units/volumes.h"
 #include "hosting/systemd/unit.h"
 
-/* Version 1.0.0 does not record the timers and sockets of a service. */
-static struct list units_of(const struct connected *c)
-{
-    struct list units = connected_all_units(c);
-
-    members_add_triggers(&units, &c->units);
-    return units;
-}
-
-static bool disable(const struct list *units)
+/* Disables the application's units, and lists them in *units. Version 1.0.0
+ * does not record the timers and sockets of a service. */
+static bool disable(const struct connected *c, struct list *units)
 {
     struct list enabled = {0};
 
-    for (unsigned i = 0; i < units->count; i++) {
-        if (unit_is_enabled(units->items[i])) {
-            printf("%s %s.\n",
-                   system_is_dry_run() ? "Would disable" : "Disabling",
-                   units->items[i]);
-            list_add(&enabled, units->items[i]);
-        }
+    *units = connected_all_units(c);
+    if (!members_add_triggers(units, &c->units) ||
+        !unit_select(units, unit_is_enabled, &enabled)) {
+        return false;
+    }
+    for (unsigned i = 0; i < enabled.count; i++) {
+        printf("%s %s.\n", system_is_dry_run() ? "Would disable" : "Disabling",
+               enabled.items[i]);
     }
     return unit_command("-q disable", &enabled);
 }
@@ -59,10 +53,10 @@ static void warn_of_users(const struct connected *c, struct app_path path)
 
     for (unsigned i = 0; i < c->units.count; i++) {
         const char *unit = c->units.items[i];
+        const struct unit *u = unit_read(unit);
 
-        if (unit_is(unit, ".service") &&
-            system_find_account(unit_property(unit, "User"), &user) &&
-            user.uid != 0 && node_service_user(&node) && user.uid != node.uid) {
+        if (u != NULL && system_find_account(u->user, &user) && user.uid != 0 &&
+            node_service_user(&node) && user.uid != node.uid) {
             printf(
                 "%s no longer runs with the node's group. Before you start it, "
                 "run: chown -R %s '%s'%s\n",
@@ -78,8 +72,9 @@ static void report_units(const struct connected *c)
 
     for (unsigned i = 0; i < c->units.count; i++) {
         const char *unit = c->units.items[i];
+        const struct unit *u = unit_read(unit);
 
-        if (quadlet_is_unit(unit)) {
+        if (u != NULL && quadlet_is_unit(u)) {
             printf(
                 "%s is disconnected and stopped. It starts at boot unless you "
                 "remove [Install] from its .container file.\n",
@@ -188,9 +183,8 @@ bool setup_disconnect(const struct call *call)
         return !node_service_has_systemd() ||
                system_reload_units(node_service_node()->unit);
     }
-    units = units_of(c);
     interruption_init(&killed_connect, c->description.name);
-    if (!disable(&units) || !interruption_stop(&units) ||
+    if (!disable(c, &units) || !interruption_stop(&units) ||
         !interruption_end(&killed_connect, &killed_connect.active) ||
         !release_paths(all, c, settings) || !remove_files(c) ||
         !system_reload_units(node_service_node()->unit)) {
@@ -218,9 +212,9 @@ bool disconnect_stop_all(void)
 bool disconnect_forget_all(void)
 {
     for (const struct connected *c = connected_list(); c != NULL; c = c->next) {
-        struct list units = units_of(c);
+        struct list units;
 
-        if (!disable(&units) || !remove_files(c)) {
+        if (!disable(c, &units) || !remove_files(c)) {
             return false;
         }
         report(c, NULL);

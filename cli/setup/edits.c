@@ -152,36 +152,34 @@ static void add_files(struct edits *e, const struct plan *p)
     }
 }
 
-static void add_units(struct edits *e, const struct plan *p)
+static bool add_units(struct edits *e, const struct plan *p)
 {
-    const char *own = connected_companion(p->application.name);
+    struct list own = {0}, enabled = {0}, omitted = {0};
 
-    if (!unit_is_enabled(own)) {
-        list_add(&e->enabled, own);
-    }
+    list_add(&own, connected_companion(p->application.name));
     for (const struct container *c = p->containers; c != NULL; c = c->next) {
-        if (c->project != NULL && !unit_is_enabled(c->unit)) {
-            list_add(&e->enabled, c->unit);
+        if (c->project != NULL) {
+            list_add(&own, c->unit);
         }
     }
     for (const struct connected *c = p->formers; c != NULL; c = c->next) {
         struct list all = connected_all_units(c);
-        struct list omitted = list_without(&all, &p->units);
 
-        for (unsigned i = 0; i < omitted.count; i++) {
-            if (strcmp(omitted.items[i], own) != 0 &&
-                unit_is_enabled(omitted.items[i])) {
-                list_add(&e->disabled, omitted.items[i]);
-            }
-        }
+        list_add_all(&omitted, &all);
     }
+    omitted = list_without(&omitted, &p->units);
+    omitted = list_without(&omitted, &own);
+    if (!unit_select(&own, unit_is_enabled, &enabled)) {
+        return false;
+    }
+    e->enabled = list_without(&own, &enabled);
+    return unit_select(&omitted, unit_is_enabled, &e->disabled);
 }
 
 bool edits_init(struct edits *e, const struct plan *p)
 {
     *e = (struct edits){0};
     add_files(e, p);
-    add_units(e, p);
     for (struct edit *edit = e->all; edit < e->all + e->count; edit++) {
         char *former = system_read_text(edit->path);
 
@@ -191,7 +189,7 @@ bool edits_init(struct edits *e, const struct plan *p)
         }
         edit->former = kept(former);
     }
-    return true;
+    return add_units(e, p);
 }
 
 /* Marmot has only two lines in the .env of a Compose project. */
@@ -243,9 +241,9 @@ bool edits_apply(const struct edits *e)
 
 bool edits_revert(const struct edits *e)
 {
-    bool done = e->enabled.count == 0 ||
-                !unit_is_enabled(e->enabled.items[0]) ||
-                unit_command("-q --no-reload disable", &e->enabled);
+    struct list enabled = {0};
+    bool done = unit_select(&e->enabled, unit_is_enabled, &enabled) &&
+                unit_command("-q --no-reload disable", &enabled);
 
     for (unsigned i = e->count; done && i-- > 0;) {
         done = set(e->all[i].path, e->all[i].former);

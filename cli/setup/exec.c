@@ -3,7 +3,6 @@
  * MARMOT_REQUIRE, so the tool cannot open a database that is not replicated. If
  * the service is a container, the tool runs in a one-off container. */
 #include <errno.h>
-#include <pwd.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,26 +18,34 @@
 #include "cli/setup/units/service.h"
 #include "hosting/systemd/program_environment.h"
 #include "hosting/systemd/unit.h"
+#include "hosting/systemd/unit_environment.h"
+#include "hosting/systemd/variables.h"
 
-/* A timer or a socket stands for its service. */
-static const char *service_of(const struct connected *c, const char *word)
+/* A timer or a socket stands for its service. Returns NULL after a message. */
+static const struct unit *service_of(const struct connected *c,
+                                     const char *word)
 {
     struct list units = {0};
 
     if (list_has(&c->units, unit_with_suffix(word))) {
-        units = unit_words(unit_with_suffix(word), "Id,Triggers");
+        const struct unit *named = unit_read(unit_with_suffix(word));
+
+        if (named == NULL || unit_is(named->name, ".service")) {
+            return named;
+        }
+        units = unit_words(named->triggers);
     }
     list_add_all(&units, &c->units);
     for (unsigned i = 0; i < units.count; i++) {
         if (unit_is(units.items[i], ".service")) {
-            return units.items[i];
+            return unit_read(units.items[i]);
         }
     }
-    return c->units.items[0];
+    return unit_read(c->units.items[0]);
 }
 
 /* A service such as PHP-FPM starts as root, and works as the node's user. */
-static bool find_user(const char *service, struct account *out)
+static bool find_user(const struct unit *service, struct account *out)
 {
     struct account node;
 
@@ -55,37 +62,40 @@ static bool find_user(const char *service, struct account *out)
     return true;
 }
 
-static bool take_environment(const char *service, const struct account *user)
+/* systemd removes these directories while the service is stopped, as it is on a
+ * standby. It sets their mode at the next start. */
+static bool make_runtime_directories(const struct unit *service,
+                                     const struct account *user)
 {
-    const struct passwd *account = getpwuid(user->uid);
+    struct list names = unit_words(service->runtime_directory);
+    bool done = true;
 
-    (void)setenv("HOME", account != NULL ? account->pw_dir : "/", 1);
-    (void)setenv("USER", user->name, 1);
-    (void)setenv("LOGNAME", user->name, 1);
-    for (const struct program_variable *v = program_environment;
-         v->name != NULL; v++) {
-        (void)setenv(v->name, v->value, 1);
+    for (unsigned i = 0; done && i < names.count; i++) {
+        const char *path = kept_format("/run/%s", names.items[i]);
+
+        done = system_exists(path) ||
+               system_make_directory_quietly(path, user, 0700);
     }
-    return service_take_environment(service);
+    return done;
 }
 
 /* Without WorkingDirectory=, the tool stays in the caller's directory if the
  * user may enter that. A ! marks a directory that may be missing. */
-static bool enter_directory(const char *service)
+static bool enter_directory(const struct unit *service, const char *home)
 {
-    const char *value = unit_property(service, "WorkingDirectory");
+    const char *value = service->working_directory;
     const char *path = value + (value[0] == '!');
     char here[PATH_MAX];
 
     if (strcmp(path, "~") == 0) {
-        path = getenv("HOME");
+        path = home;
     }
     if (path != NULL && path[0] != '\0' && chdir(path) == 0) {
         return true;
     }
     if (value[0] != '\0' && value[0] != '!') {
         return system_fail("cannot enter the WorkingDirectory %s of %s: %s",
-                           value, service, strerror(errno));
+                           value, service->name, strerror(errno));
     }
     return (getcwd(here, sizeof here) != NULL && chdir(here) == 0) ||
            chdir("/") == 0;
@@ -105,7 +115,7 @@ static void warn_on_standby(const struct application *a)
     }
 }
 
-static bool run(int count, char *const words[])
+static bool run(int count, char *const words[], const struct list *environment)
 {
     const char **argv = kept_alloc((size_t)(count + 4) * sizeof *argv);
 
@@ -115,14 +125,45 @@ static bool run(int count, char *const words[])
     memcpy(argv + 3, words, (size_t)count * sizeof *argv);
     signal(SIGHUP, SIG_DFL);
     signal(SIGPIPE, SIG_DFL);
-    execv(argv[0], (char *const *)argv);
+    execve(argv[0], (char *const *)argv, (char *const *)environment->items);
     return system_fail("cannot run %s: %s", argv[0], strerror(errno));
+}
+
+static bool run_as_service(const struct unit *service, int count,
+                           char *const words[])
+{
+    struct list environment = {0};
+    struct account user;
+
+    for (const struct program_variable *v = program_environment;
+         v->name != NULL; v++) {
+        variables_set(&environment, v->name, v->value);
+    }
+    if (!find_user(service, &user) ||
+        !unit_environment(service, &user, &environment) ||
+        !make_runtime_directories(service, &user)) {
+        return false;
+    }
+    umask((mode_t)strtoul(service->umask, NULL, 8));
+    return system_become(&user) &&
+           enter_directory(service, variables_get(&environment, "HOME")) &&
+           run(count, words, &environment);
+}
+
+/* A unit that is masked or missing shows no User=, which would mean root. */
+static bool check_loaded(const struct unit *service)
+{
+    return strcmp(service->load, "loaded") == 0 ||
+           system_fail(
+               "cannot tell the user of %1$s, because its state is %2$s. See "
+               "systemctl status %1$s",
+               service->name, service->load);
 }
 
 bool setup_exec(const struct call *call)
 {
     const struct connected *c = connected_find(connected_list(), call->argv[0]);
-    const char *service = c != NULL ? service_of(c, call->argv[0]) : NULL;
+    const struct unit *service;
     struct compose *project = NULL;
     struct container *container;
     struct account user;
@@ -143,15 +184,14 @@ bool setup_exec(const struct call *call)
             call->argv[0]);
     }
     warn_on_standby(&c->description);
-    if (!container_find(service, &project, &container)) {
+    service = service_of(c, call->argv[0]);
+    if (service == NULL || !check_loaded(service) ||
+        !container_find(service, &project, &container)) {
         return false;
     }
     if (container != NULL) {
         return node_service_user(&user) &&
                container_exec(container, user.uid, call->program);
     }
-    umask((mode_t)strtoul(unit_property(service, "UMask"), NULL, 8));
-    return find_user(service, &user) && take_environment(service, &user) &&
-           system_become(&user) && enter_directory(service) &&
-           run(count, call->program);
+    return run_as_service(service, count, call->program);
 }

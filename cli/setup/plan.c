@@ -132,24 +132,25 @@ static struct list singleton_units(const struct plan *p)
             }
         }
     }
-    members_add_services(&units);
-    members_add_triggers(&units, &p->units);
     return units;
 }
 
-static void describe_units(struct plan *p)
+static bool describe_units(struct plan *p)
 {
     struct list singletons = singleton_units(p);
     struct application *a = &p->application;
+    bool done = members_add_services(&singletons) &&
+                members_add_triggers(&singletons, &p->units);
 
-    for (unsigned i = 0; i < p->units.count; i++) {
-        const char *unit = p->units.items[i];
+    for (unsigned i = 0; done && i < p->units.count; i++) {
+        struct application_unit *u = &a->units[a->n_units++];
 
-        a->units[a->n_units++] =
-            (struct application_unit){unit, list_has(&singletons, unit),
-                                      members_is_on_demand(unit, &p->units)};
+        u->name = p->units.items[i];
+        u->singleton = list_has(&singletons, u->name);
+        done = members_find_on_demand(u->name, &p->units, &u->on_demand);
     }
     p->is_singleton = application_count_singletons(a) == a->n_units;
+    return done;
 }
 
 static bool is_taken(const char *name)
@@ -229,7 +230,9 @@ static const char *shared_name(const struct plan *p)
         }
     }
     json_decref(status);
-    return name != NULL && !is_taken(name) ? name : new_name(p);
+    return name != NULL && application_name_valid(name) && !is_taken(name)
+               ? name
+               : new_name(p);
 }
 
 bool plan_units(struct plan *p, const struct call *c)
@@ -252,10 +255,10 @@ bool plan_units(struct plan *p, const struct call *c)
     p->units = arguments(p, false);
     only_one = only_one_units(p);
     list_add_all(&p->units, &only_one);
-    if (!system_reload_units(node_service_node()->unit) || !check_units(p)) {
+    if (!system_reload_units(node_service_node()->unit) || !check_units(p) ||
+        !members_add_services(&p->units)) {
         return false;
     }
-    members_add_services(&p->units);
     find_formers(p);
     if (call_has(c, "add")) {
         struct list named = p->units;
@@ -263,7 +266,9 @@ bool plan_units(struct plan *p, const struct call *c)
         p->units = p->former_units;
         list_add_all(&p->units, &named);
     }
-    members_add_triggers(&p->units, &p->former_units);
+    if (!members_add_triggers(&p->units, &p->former_units)) {
+        return false;
+    }
     p->application.name = p->formers && connected_has_companion(p->formers)
                               ? p->formers->description.name
                               : shared_name(p);
@@ -314,7 +319,7 @@ static bool plan_service(struct plan *p, struct service *s, const char *unit)
 static unsigned stop_timeout_s(const struct service *s)
 {
     return s->container != NULL ? s->container->stop_timeout_s + 5
-                                : members_stop_timeout_s(s->name, s->lines);
+                                : members_stop_timeout_s(s->unit, s->lines);
 }
 
 static bool plan_services(struct plan *p)
@@ -526,10 +531,10 @@ bool plan_complete(struct plan *p)
 {
     struct list words = arguments(p, true);
 
-    describe_units(p);
-    return take_flags(p) && check_name(p) &&
+    return describe_units(p) && take_flags(p) && check_name(p) &&
            hosting_find_user(&p->hosting.user) && plan_containers(p, &words) &&
            plan_paths(p, &words) && plan_services(p) && check_permissions(p) &&
            consult_node(p) && plan_role(p) && choose_user(p) &&
-           describe_paths(p) && plan_hosting(p);
+           mirrored_resolve(&p->mirrored, &p->user) && describe_paths(p) &&
+           plan_hosting(p);
 }

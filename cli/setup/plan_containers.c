@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "cli/internal.h"
 #include "cli/setup/plan.h"
@@ -10,6 +11,7 @@
 #include "cli/setup/units/volumes.h"
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/unit.h"
+#include "hosting/systemd/user_path.h"
 
 bool plan_find_containers(struct plan *p)
 {
@@ -17,10 +19,13 @@ bool plan_find_containers(struct plan *p)
     bool has_compose = false;
 
     for (unsigned i = 0; i < p->units.count; i++) {
+        const struct unit *u;
+
         if (!unit_is(p->units.items[i], ".service")) {
             continue;
         }
-        if (!container_find(p->units.items[i], &p->compose, next)) {
+        u = unit_read(p->units.items[i]);
+        if (u == NULL || !container_find(u, &p->compose, next)) {
             return false;
         }
         p->has_programs = p->has_programs || *next == NULL;
@@ -112,6 +117,41 @@ static bool add_own_file(struct plan *p, const struct list *formers,
                              path);
 }
 
+static bool may_use_docker(void *unused)
+{
+    (void)unused;
+    return access("/run/docker.sock", W_OK) == 0;
+}
+
+/* Root runs what the project's files say, at each start of the unit. A user who
+ * may use Docker has that power already. */
+static bool check_project_owner(const struct plan *p)
+{
+    const struct account *user = &p->hosting.user;
+    const char *directory = p->compose->directory;
+    struct list files = p->compose->files;
+
+    if (user->uid == 0 || system_call_as(user, may_use_docker, NULL)) {
+        return true;
+    }
+    list_append(&files, WORDS(".env", ""));
+    for (unsigned i = 0; i < files.count; i++) {
+        const char *path = compose_path(p->compose, files.items[i]);
+
+        if (user_path_may_change(path, user)) {
+            system_fail(
+                "%sthe application's user %s can change %s, and could thereby "
+                "run any command as root. Give the Compose files, .env, %s and "
+                "the directories above it to root, or move the project to "
+                "/srv. The volumes keep their owner",
+                p->formers != NULL ? "warning: " : "", user->name, path,
+                directory);
+            return p->formers != NULL;
+        }
+    }
+    return true;
+}
+
 static bool add_project(struct plan *p, const struct list *formers)
 {
     const struct compose *project = p->compose;
@@ -200,6 +240,9 @@ bool plan_containers(struct plan *p, struct list *words)
                         .node = &p->hosting.user,
                         .containers = p->containers};
 
+    if (p->compose != NULL && !check_project_owner(p)) {
+        return false;
+    }
     for (struct container *c = p->containers; c != NULL; c = c->next) {
         bool moves =
             c->project != NULL && is_singleton(&p->application, c->unit);

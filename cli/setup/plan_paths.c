@@ -14,8 +14,8 @@
 #include "cli/setup/plan.h"
 #include "cli/setup/units/volumes.h"
 #include "hosting/systemd/unit.h"
+#include "hosting/systemd/user_path.h"
 #include "vfs/file/folder_names.h"
-#include "vfs/shared/path.h"
 
 #define DIRECTORY_ROLE "app.role"
 
@@ -41,17 +41,21 @@ static bool check_spelling(const char *word, const char *path)
 }
 
 /* A file without NAME= gets the name "". */
-static bool parse_word(const char *word, struct app_path *out)
+static bool parse_word(const char *word, const struct account *node,
+                       struct app_path *out)
 {
     struct app_path given = app_path_parse(word);
-    char *path = given.path[0] != '\0' ? kept(path_resolve(given.path)) : NULL;
+    char *path = given.path[0] != '\0' ? user_path_resolve(given.path, node)
+                                       : kept_alloc(1);
     struct stat st;
 
-    for (size_t len = path != NULL ? strlen(path) : 0;
-         len > 0 && path[len - 1] == '/';) {
+    if (path == NULL) {
+        return false;
+    }
+    for (size_t len = strlen(path); len > 0 && path[len - 1] == '/';) {
         path[--len] = '\0';
     }
-    *out = (struct app_path){path != NULL ? path : "", given.name};
+    *out = (struct app_path){path, given.name};
     if (!check_spelling(word, out->path)) {
         return false;
     }
@@ -135,7 +139,7 @@ static bool take_words(struct plan *p, const struct list *words)
     bool valid = true;
 
     for (unsigned i = 0; valid && i < words->count; i++) {
-        valid = parse_word(words->items[i], &paths[i]);
+        valid = parse_word(words->items[i], &p->hosting.user, &paths[i]);
     }
     for (unsigned i = 0; valid && i < words->count; i++) {
         valid = paths[i].name == NULL ||

@@ -10,6 +10,7 @@
 #include "cli/node_choice.h"
 #include "cli/setup/host/node_service.h"
 #include "cli/setup/units/connected.h"
+#include "hosting/systemd/unit.h"
 
 static bool is_unit(const char *word)
 {
@@ -46,17 +47,20 @@ static bool find_node_user(const struct host_node *n, struct account *out)
     return host_node_user(n, name) && system_find_account(name, out);
 }
 
+/* A node's test cannot fail, so this records that one had no answer. */
+static bool has_unread_unit;
+
 /* Returns false if `word` is no unit, or has no User=. */
 static bool find_unit_user(const char *word, struct account *out)
 {
-    char *name = is_unit(word) && node_service_has_systemd()
-                     ? system_ask(NULL, WORDS("systemctl", "show", "--value",
-                                              "-p", "User", word))
-                     : NULL;
-    bool found = name != NULL && system_find_account(name, out);
+    const struct unit *u;
 
-    free(name);
-    return found;
+    if (!is_unit(word) || !node_service_has_systemd() || has_unread_unit) {
+        return false;
+    }
+    u = unit_read(unit_with_suffix(word));
+    has_unread_unit = u == NULL;
+    return u != NULL && system_find_account(u->user, out);
 }
 
 static bool runs_as_unit(const struct host_node *n, const struct call *c)
@@ -149,7 +153,7 @@ bool selection_make(const struct call *c)
         }
         return false;
     }
-    if (!check_other_nodes(c, &chosen)) {
+    if (has_unread_unit || !check_other_nodes(c, &chosen)) {
         return false;
     }
     node_service_select(&chosen);

@@ -1,5 +1,6 @@
 #include "cli/setup/setup.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,12 +17,14 @@
 
 #define LOCK_PATH "/run/marmot-setup.lock"
 
-/* The descriptor stays open until the process exits. */
+/* The descriptor stays open until the process exits. A user who could open the
+ * file could also hold its lock. */
 static bool is_alone(void)
 {
-    FILE *lock = fopen(LOCK_PATH, "ae");
+    int lock = open(LOCK_PATH, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 
-    return lock == NULL || flock(fileno(lock), LOCK_EX | LOCK_NB) == 0 ||
+    (void)chmod(LOCK_PATH, 0600);
+    return lock < 0 || flock(lock, LOCK_EX | LOCK_NB) == 0 ||
            system_fail(
                "another marmot command is changing this host. Wait for it, "
                "and try again");
@@ -58,6 +61,8 @@ int setup_run(const struct call *c)
     signal(SIGHUP, SIG_IGN);
     signal(SIGPIPE, SIG_IGN);
     umask(022);
+    /* The caller may have activated the application's virtual environment. */
+    setenv("PATH", SYSTEM_PATH, 1);
     setvbuf(stdout, NULL, _IOLBF, 0);
     /* They would send the commands that we start to another node. */
     unsetenv("MARMOT_PANE");

@@ -16,15 +16,21 @@
 
 static_assert(APPLICATION_UNITS_MAX <= 255, "an exit status names a unit");
 
-/* Returns the position of the first edited service, counted from 1, or 0. */
+/* Returns the position of the first edited service, counted from 1, or 0.
+ * The process ends without an exit status if it cannot tell. */
 static int find_edited(const struct application *a)
 {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     for (unsigned i = 0; i < a->n_units; i++) {
         const char *name = a->units[i].name;
+        bool is_outdated = false;
 
         if (strcmp(strrchr(name, '.'), ".service") == 0 &&
-            !unit_is_template(name) && unit_is_outdated(name)) {
+            !unit_is_template(name) &&
+            !unit_find_outdated(name, &is_outdated)) {
+            raise(SIGKILL);
+        }
+        if (is_outdated) {
             return (int)i + 1;
         }
     }

@@ -3,16 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "hosting/systemd/properties.h"
+
 /* A unit keeps crashing if systemd has restarted it this often, and it has not
  * been up for STABLE_US since the first time. */
 #define CRASHES_MIN 3u
 #define STABLE_US 20000000u
-
-/* The values of one unit. An absent one is "". */
-struct properties {
-    const char *id, *load, *active, *sub, *result, *type, *job, *pid, *restarts,
-        *invocation, *cgroup;
-};
 
 static bool is(const char *value, const char *word)
 {
@@ -47,52 +43,19 @@ void unit_watch_begin(struct unit_watch *w, bool singleton)
 
 /* ---- reading ------------------------------------------------------------- */
 
-/* Reads the lines up to the next empty one. Returns false at the end. */
-static bool next_properties(char **text, struct properties *p)
-{
-    const struct {
-        const char *name, **value;
-    } keys[] = {{"Id", &p->id},
-                {"LoadState", &p->load},
-                {"ActiveState", &p->active},
-                {"SubState", &p->sub},
-                {"Result", &p->result},
-                {"Type", &p->type},
-                {"Job", &p->job},
-                {"MainPID", &p->pid},
-                {"NRestarts", &p->restarts},
-                {"InvocationID", &p->invocation},
-                {"ControlGroup", &p->cgroup}};
-    const size_t count = sizeof keys / sizeof *keys;
-
-    for (size_t i = 0; i < count; i++) {
-        *keys[i].value = "";
-    }
-    for (char *line; (line = strsep(text, "\n")) != NULL && line[0] != '\0';) {
-        const char *name = strsep(&line, "=");
-
-        for (size_t i = 0; line != NULL && i < count; i++) {
-            if (is(name, keys[i].name)) {
-                *keys[i].value = line;
-            }
-        }
-    }
-    return p->active[0] != '\0';
-}
-
-static bool is_alive(const struct properties *p)
+static bool is_alive(const struct unit *p)
 {
     return strtoul(p->job, NULL, 10) != 0 ||
            !(is(p->active, "inactive") || is(p->active, "failed"));
 }
 
-static bool is_up(const struct properties *p)
+static bool is_up(const struct unit *p)
 {
     return is(p->active, "active") || is(p->active, "reloading") ||
            is(p->active, "refreshing");
 }
 
-static void count_crashes(struct watched_unit *u, const struct properties *p,
+static void count_crashes(struct watched_unit *u, const struct unit *p,
                           uint64_t now_us)
 {
     uint64_t restarts = strtoull(p->restarts, NULL, 10);
@@ -120,8 +83,7 @@ static void set_health(struct watched_unit *u, enum unit_health health,
     u->phrase = phrase;
 }
 
-static void judge(struct watched_unit *u, const struct properties *p,
-                  bool on_demand)
+static void judge(struct watched_unit *u, const struct unit *p, bool on_demand)
 {
     bool awaits_restart = is(p->sub, "auto-restart");
     bool failed = (is(p->active, "failed") && !u->alive) ||
@@ -146,7 +108,7 @@ static void judge(struct watched_unit *u, const struct properties *p,
     }
 }
 
-static void take_unit(struct watched_unit *u, const struct properties *p,
+static void take_unit(struct watched_unit *u, const struct unit *p,
                       bool on_demand, uint64_t now_us)
 {
     u->alive = is_alive(p);
@@ -164,7 +126,7 @@ static void take_unit(struct watched_unit *u, const struct properties *p,
     judge(u, p, on_demand);
 }
 
-static void take_instance(struct unit_watch *w, const struct properties *p)
+static void take_instance(struct unit_watch *w, const struct unit *p)
 {
     for (unsigned i = 0; i < w->application->n_units; i++) {
         const char *name = w->application->units[i].name;
@@ -180,18 +142,18 @@ static void take_instance(struct unit_watch *w, const struct properties *p)
 bool unit_watch_read(struct unit_watch *w, char *text, uint64_t now_us)
 {
     const struct application *a = w->application;
-    struct properties p;
+    struct unit p;
 
     for (unsigned i = 0; i < a->n_units; i++) {
         if (unit_is_template(a->units[i].name)) {
             w->units[i].alive = false;
-        } else if (next_properties(&text, &p)) {
+        } else if (properties_parse(&text, &p)) {
             take_unit(&w->units[i], &p, a->units[i].on_demand, now_us);
         } else {
             return false;
         }
     }
-    while (next_properties(&text, &p)) {
+    while (properties_parse(&text, &p)) {
         take_instance(w, &p);
     }
     return true;

@@ -274,10 +274,14 @@ char *drop_in_text(const struct drop_in *d)
 
 char *drop_in_quote(const char *word, bool in_command)
 {
-    char *text = must_alloc(2 * strlen(word) + 3), *end = text;
+    char *text = must_alloc(4 * strlen(word) + 3), *end = text;
 
     *end++ = '"';
     for (const char *at = word; *at != '\0'; at++) {
+        if ((unsigned char)*at < ' ') {
+            end += snprintf(end, sizeof "\\x00", "\\x%02x", (unsigned char)*at);
+            continue;
+        }
         if (*at == '%' || (*at == '$' && in_command)) {
             *end++ = *at;
         } else if (*at == '"' || *at == '\\') {

@@ -19,6 +19,7 @@
 #include "base/flags.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
+#include "hosting/mirror/path.h"
 
 #define READ_BYTES_MAX (1u << 20)
 
@@ -109,10 +110,8 @@ static char *read_all(int fd)
     return must_grow(text, len + 1);
 }
 
-char *system_read_text(const char *path)
+char *system_read_descriptor(int fd)
 {
-    int fd = strcmp(path, "-") == 0 ? dup(STDIN_FILENO)
-                                    : open(path, O_RDONLY | O_CLOEXEC);
     char *text = fd < 0 ? NULL : read_all(fd);
     int error = errno;
 
@@ -123,40 +122,54 @@ char *system_read_text(const char *path)
     return text;
 }
 
-static int make_parents(const char *path)
+char *system_read_text(const char *path)
 {
-    char parent[PATH_MAX];
+    return system_read_descriptor(strcmp(path, "-") == 0
+                                      ? dup(STDIN_FILENO)
+                                      : open(path, O_RDONLY | O_CLOEXEC));
+}
 
-    for (const char *at = path + 1; (at = strchr(at, '/')) != NULL; at++) {
-        snprintf(parent, sizeof parent, "%.*s", (int)(at - path), path);
-        if (mkdir(parent, 0755) != 0 && errno != EEXIST) {
-            return -errno;
-        }
-    }
-    return 0;
+/* Returns a descriptor of the directory that has `path`, or -errno. */
+static int open_parent(const char *path, bool creates)
+{
+    char parent[PATH_MAX], resolved[PATH_MAX];
+
+    snprintf(parent, sizeof parent, "%.*s", (int)(basename(path) - path), path);
+    return path_open(parent, creates, resolved);
+}
+
+static bool fail_at(const char *verb, const char *path, int rv)
+{
+    return system_fail("cannot %s %s: %s%s", verb, path, strerror(-rv),
+                       rv == -EPERM
+                           ? ". Check that its path has no symbolic link that "
+                             "a user other than root can replace"
+                           : "");
 }
 
 static int replace(const char *path, const char *text, mode_t mode,
                    const struct account *owner)
 {
     char draft[PATH_MAX];
-    int rv = make_parents(path), fd;
+    int parent = open_parent(path, true), fd, rv;
 
-    snprintf(draft, sizeof draft, "%s.new", path);
-    (void)unlink(draft);
-    fd = rv != 0 ? -1
-                 : open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0) {
-        return rv != 0 ? rv : -errno;
+    if (parent < 0) {
+        return parent;
     }
-    rv = file_write_all(fd, text, strlen(text));
-    if (rv == 0 &&
-        (fchown(fd, owner->uid, owner->gid) != 0 || fchmod(fd, mode) != 0 ||
-         fsync(fd) != 0 || rename(draft, path) != 0)) {
+    snprintf(draft, sizeof draft, "%s.new", basename(path));
+    (void)unlinkat(parent, draft, 0);
+    fd = openat(parent, draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    rv = fd < 0 ? -errno : file_write_all(fd, text, strlen(text));
+    if (rv == 0 && (fchown(fd, owner->uid, owner->gid) != 0 ||
+                    fchmod(fd, mode) != 0 || fsync(fd) != 0 ||
+                    renameat(parent, draft, parent, basename(path)) != 0)) {
         rv = -errno;
     }
-    close(fd);
-    (void)unlink(draft);
+    if (fd >= 0) {
+        close(fd);
+    }
+    (void)unlinkat(parent, draft, 0);
+    close(parent);
     return rv != 0 ? rv : folder_sync_of(path);
 }
 
@@ -171,7 +184,7 @@ static bool write_file(const char *path, const char *text, mode_t mode,
 
     free(old);
     if (rv != 0) {
-        return system_fail("cannot write %s: %s", path, strerror(-rv));
+        return fail_at("write", path, rv);
     }
     if (!same) {
         printf("%s %s\n", dry_run ? "Would write" : "Wrote", path);
@@ -210,46 +223,75 @@ bool system_write_quietly(const char *path, const char *text)
 {
     int rv = dry_run ? 0 : replace(path, text, 0644, &(struct account){0});
 
-    return rv == 0 || system_fail("cannot write %s: %s", path, strerror(-rv));
+    return rv == 0 || fail_at("write", path, rv);
+}
+
+static int remove_name(const char *path)
+{
+    int parent = open_parent(path, false), rv = 0;
+
+    if (parent < 0) {
+        return parent;
+    }
+    if (unlinkat(parent, basename(path), 0) != 0 &&
+        (errno != EISDIR ||
+         unlinkat(parent, basename(path), AT_REMOVEDIR) != 0)) {
+        rv = -errno;
+    }
+    close(parent);
+    return rv;
 }
 
 bool system_remove(const char *path)
 {
+    int rv;
+
     if (!system_exists(path)) {
         return true;
     }
-    if (!dry_run && remove(path) != 0) {
-        return errno == ENOTEMPTY ||
-               system_fail("cannot remove %s: %s", path, strerror(errno));
+    rv = dry_run ? 0 : remove_name(path);
+    if (rv != 0) {
+        return rv == -ENOTEMPTY || fail_at("remove", path, rv);
     }
     printf("%s %s\n", dry_run ? "Would remove" : "Removed", path);
     return true;
 }
 
-bool system_make_directory(const char *path, const struct account *owner,
-                           mode_t mode)
+bool system_make_directory_quietly(const char *path,
+                                   const struct account *owner, mode_t mode)
 {
-    int rv = 0, fd;
+    char resolved[PATH_MAX];
+    int found, fd, rv = 0;
 
     if (dry_run) {
-        if (!system_exists(path)) {
-            printf("Would create %s\n", path);
-        }
         return true;
     }
-    if (make_parents(path) == 0 && mkdir(path, 0700) == 0) {
-        printf("Created %s\n", path);
+    found = path_open(path, true, resolved);
+    if (found < 0) {
+        return fail_at("create the directory", path, found);
     }
-    fd = open(path, O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    fd = openat(found, ".", O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 || (owner != NULL && fchown(fd, owner->uid, owner->gid) != 0) ||
         fchmod(fd, mode) != 0) {
-        rv = errno;
+        rv = -errno;
     }
     if (fd >= 0) {
         close(fd);
     }
-    return rv == 0 || system_fail("cannot create the directory %s: %s", path,
-                                  strerror(rv));
+    close(found);
+    return rv == 0 || fail_at("set the permissions of", path, rv);
+}
+
+bool system_make_directory(const char *path, const struct account *owner,
+                           mode_t mode)
+{
+    bool is_new = !system_exists(path);
+    bool done = system_make_directory_quietly(path, owner, mode);
+
+    if (done && is_new) {
+        printf("%s %s\n", dry_run ? "Would create" : "Created", path);
+    }
+    return done;
 }
 
 /* ---- programs and users -------------------------------------------------- */
@@ -386,7 +428,9 @@ bool system_reload_units(const char *unit)
     return system_run(NULL, WORDS("systemctl", "daemon-reload"));
 }
 
-char *system_ask(const struct account *user, const char *const argv[])
+/* A program of another user gets neither root's variables nor its terminal. */
+static char *read_output(const struct account *user, const char *const argv[],
+                         bool *succeeded)
 {
     char *text;
     int ends[2];
@@ -398,18 +442,42 @@ char *system_ask(const struct account *user, const char *const argv[])
     }
     pid = fork_as(user);
     if (pid == 0) {
+        if (user != NULL) {
+            (void)setsid();
+            (void)clearenv();
+            (void)setenv("PATH", SYSTEM_PATH, 1);
+        }
         (void)dup2(ends[1], STDOUT_FILENO);
         execute(argv);
     }
     close(ends[1]);
     text = read_all(ends[0]);
     close(ends[0]);
-    (void)succeeds(pid);
+    *succeeded = succeeds(pid);
     len = text != NULL ? strlen(text) : 0;
     if (len > 0 && text[len - 1] == '\n') {
         text[len - 1] = '\0';
     }
     return text;
+}
+
+char *system_ask(const struct account *user, const char *const argv[])
+{
+    bool succeeded = false;
+    char *text = read_output(user, argv, &succeeded);
+
+    if (!succeeded) {
+        free(text);
+        return NULL;
+    }
+    return text;
+}
+
+char *system_output_of(const struct account *user, const char *const argv[])
+{
+    bool succeeded;
+
+    return read_output(user, argv, &succeeded);
 }
 
 bool system_call_as(const struct account *user, bool (*work)(void *arg),

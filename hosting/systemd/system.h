@@ -1,5 +1,6 @@
 /* Files, programs and users of this host. A function that returns bool prints
  * the reason for false. In a dry run, those that change something only say so.
+ * They follow no symbolic link that a user other than root can replace.
  */
 #ifndef HOSTING_SYSTEMD_SYSTEM_H
 #define HOSTING_SYSTEMD_SYSTEM_H
@@ -10,6 +11,10 @@
 
 /* The arguments of a program, as an array that ends with NULL. */
 #define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
+
+/* Root finds its programs only here. */
+#define SYSTEM_PATH \
+    "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 #define ACCOUNT_GROUPS_MAX 30
 
@@ -38,8 +43,11 @@ bool system_is_plain(const char *text);
 bool system_exists(const char *path);
 
 /* Returns the content, which the caller frees, or NULL with errno. The path "-"
- * is the standard input. */
+ * is the standard input. This follows all links, so see user_path_read(). */
 char *system_read_text(const char *path);
+
+/* The same for a descriptor, which is taken and may be -1. */
+char *system_read_descriptor(int fd);
 
 /* Replaces the file atomically unless it has this content, and creates its
  * directory. Only root and `group` can read a secret file, and only root and
@@ -62,6 +70,8 @@ bool system_remove(const char *path);
  * it is NULL. */
 bool system_make_directory(const char *path, const struct account *owner,
                            mode_t mode);
+bool system_make_directory_quietly(const char *path,
+                                   const struct account *owner, mode_t mode);
 
 /* `user` is a name or a number. Prints nothing. */
 bool system_find_account(const char *user, struct account *out);
@@ -80,8 +90,11 @@ bool system_run(const struct account *user, const char *const argv[]);
 bool system_reload_units(const char *unit);
 
 /* Runs a program that changes nothing, also in a dry run. Returns its output
- * without the last line break, or NULL. The caller frees it. */
+ * without the last line break, or NULL if it fails. The caller frees it. */
 char *system_ask(const struct account *user, const char *const argv[]);
+
+/* The same, whatever the exit status is. */
+char *system_output_of(const struct account *user, const char *const argv[]);
 
 /* Returns the result of `work`, which runs in a process of `user`. Root must
  * not touch files in a directory where that user can plant links. */

@@ -1,9 +1,9 @@
 #include "hosting/systemd/unit.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/out_of_memory.h"
 #include "hosting/systemd/drop_in.h"
 
 bool unit_is(const char *unit, const char *suffix)
@@ -26,25 +26,37 @@ const char *unit_stem(const char *unit)
     return kept_format("%.*s", (int)(strrchr(unit, '.') - unit), unit);
 }
 
-static char *ask(const char *unit, const char *name)
-{
-    char *value = system_ask(
-        NULL, WORDS("systemctl", "show", "--value", "-p", name, "--", unit));
+#define PROPERTY_NAME(field, property) "," property
 
-    return value != NULL ? value : must_alloc(1);
+const struct unit *unit_read(const char *name)
+{
+    static const char names[] = UNIT_PROPERTIES(PROPERTY_NAME);
+    struct unit *u = kept_alloc(sizeof *u);
+    char *text = kept(system_ask(
+        NULL, WORDS("systemctl", "show", "-p", names + 1, "--", name)));
+
+    if (!properties_parse(&text, u)) {
+        system_fail(
+            "cannot read the unit %1$s from systemd. Check that systemctl show "
+            "%1$s works, and try again",
+            name);
+        return NULL;
+    }
+    u->name = name;
+    return u;
 }
 
-const char *unit_property(const char *unit, const char *name)
+const char *unit_manager_property(const char *name)
 {
-    char *value = ask(unit, name);
+    const char *value = kept(
+        system_ask(NULL, WORDS("systemctl", "show", "--value", "-p", name)));
 
-    (void)kept(value);
+    if (value == NULL) {
+        system_fail(
+            "systemd does not answer. Check that systemctl show works, and try "
+            "again");
+    }
     return value;
-}
-
-bool unit_property_is(const char *unit, const char *name, const char *value)
-{
-    return strcmp(unit_property(unit, name), value) == 0;
 }
 
 /* systemctl quotes a word that has a backslash, and doubles the backslash. */
@@ -63,9 +75,9 @@ static char *next_word(char **rest)
     return word;
 }
 
-struct list unit_words(const char *unit, const char *names)
+struct list unit_words(const char *value)
 {
-    char *rest = kept(ask(unit, names));
+    char *rest = kept_format("%s", value);
     struct list words = {0};
 
     for (const char *word; (word = next_word(&rest)) != NULL;) {
@@ -76,64 +88,75 @@ struct list unit_words(const char *unit, const char *names)
     return words;
 }
 
-bool unit_is_active(const char *unit)
+bool unit_is_active(const struct unit *u)
 {
-    const char *state = unit_property(unit, "ActiveState");
-
-    return strcmp(state, "active") == 0 || strcmp(state, "activating") == 0 ||
-           strcmp(state, "reloading") == 0;
+    return strcmp(u->active, "active") == 0 ||
+           strcmp(u->active, "activating") == 0 ||
+           strcmp(u->active, "reloading") == 0;
 }
 
-bool unit_is_enabled(const char *unit)
+bool unit_is_enabled(const struct unit *u)
 {
-    return unit_property_is(unit, "UnitFileState", "enabled");
+    return strcmp(u->file_state, "enabled") == 0;
 }
 
-/* Returns NULL if systemd names no file of the service that can be read. */
-static char *read_lines(const char *service)
+bool unit_select(const struct list *units, bool (*test)(const struct unit *u),
+                 struct list *out)
 {
-    char *main = ask(service, "FragmentPath");
-    char *others = ask(service, "DropInPaths"), *rest = others;
-    char *own = system_format(UNIT_DROP_IN_FORMAT, service);
-    char *text = system_read_text(main);
-    char *lines = text != NULL ? drop_in_collect("", text) : NULL;
+    for (unsigned i = 0; i < units->count; i++) {
+        const struct unit *u = unit_read(units->items[i]);
 
-    for (const char *path;
-         lines != NULL && (path = next_word(&rest)) != NULL;) {
-        free(text);
-        text = strcmp(path, own) != 0 ? system_read_text(path) : NULL;
-        if (text != NULL) {
-            char *more = drop_in_collect(lines, text);
-
-            free(lines);
-            lines = more;
+        if (u == NULL) {
+            return false;
+        }
+        if (test(u)) {
+            list_add(out, u->name);
         }
     }
-    free(text);
-    free(own);
-    free(others);
-    free(main);
+    return true;
+}
+
+const char *unit_lines(const struct unit *service)
+{
+    const char *own = kept_format(UNIT_DROP_IN_FORMAT, service->name),
+               *lines = "";
+    struct list files = {0}, drop_ins = unit_words(service->drop_ins);
+
+    list_add_split(&files, service->fragment, "\n");
+    list_add_all(&files, &drop_ins);
+    files = list_without(&files, &(struct list){&own, 1});
+    for (unsigned i = 0; i < files.count; i++) {
+        char *text = system_read_text(files.items[i]);
+
+        if (text == NULL) {
+            system_fail(
+                "cannot read %s: %s. If you have removed it, run systemctl "
+                "daemon-reload",
+                files.items[i], strerror(errno));
+            return NULL;
+        }
+        lines = kept(drop_in_collect(lines, kept(text)));
+    }
     return lines;
 }
 
-const char *unit_lines(const char *service)
+bool unit_find_outdated(const char *service, bool *out)
 {
-    const char *lines = kept(read_lines(service));
+    const char *text =
+        kept(system_read_text(kept_format(UNIT_DROP_IN_FORMAT, service)));
+    const struct unit *u;
+    const char *lines;
 
-    return lines != NULL ? lines : "";
-}
-
-bool unit_is_outdated(const char *service)
-{
-    char *path = system_format(UNIT_DROP_IN_FORMAT, service);
-    char *text = system_read_text(path);
-    char *lines = text != NULL ? read_lines(service) : NULL;
-    bool outdated = lines != NULL && drop_in_is_outdated(text, lines);
-
-    free(lines);
-    free(text);
-    free(path);
-    return outdated;
+    if (text == NULL) {
+        *out = false;
+        return true;
+    }
+    u = unit_read(service);
+    lines = u != NULL ? unit_lines(u) : NULL;
+    if (lines != NULL) {
+        *out = u->fragment[0] != '\0' && drop_in_is_outdated(text, lines);
+    }
+    return lines != NULL;
 }
 
 bool unit_command(const char *words, const struct list *units)

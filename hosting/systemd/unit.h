@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "hosting/systemd/list.h"
+#include "hosting/systemd/properties.h"
 
 #define UNIT_DIRECTORY "/etc/systemd/system"
 /* Drop-ins apply in the order of their names, and Marmot's must be last. */
@@ -19,24 +20,33 @@ bool unit_is(const char *unit, const char *suffix);
 const char *unit_with_suffix(const char *word);
 const char *unit_stem(const char *unit);
 
-const char *unit_property(const char *unit, const char *name)
-    __attribute__((returns_nonnull));
-bool unit_property_is(const char *unit, const char *name, const char *value);
+/* Returns the unit's present properties, also if no file defines the unit.
+ * Returns NULL after a message if systemd has not answered. */
+const struct unit *unit_read(const char *name)
+    __attribute__((warn_unused_result));
 
-/* Returns the words of the properties in `names`, which commas separate. */
-struct list unit_words(const char *unit, const char *names);
+/* Returns a property of systemd itself, or NULL after a message. */
+const char *unit_manager_property(const char *name);
+
+/* Returns the words of a property that is a list. */
+struct list unit_words(const char *value);
 
 /* A unit that is starting, or waiting for its restart, counts as active. */
-bool unit_is_active(const char *unit);
-bool unit_is_enabled(const char *unit);
+bool unit_is_active(const struct unit *u);
+bool unit_is_enabled(const struct unit *u);
 
-/* Returns the assignments of a service's own files, as drop_in_collect() does.
- */
-const char *unit_lines(const char *service);
+/* Adds those of the `units` that pass `test` to *out. Prints the reason for
+ * false. */
+bool unit_select(const struct list *units, bool (*test)(const struct unit *u),
+                 struct list *out);
 
-/* Returns true if the service has been edited in a way that its drop-in hides
- * or does not cover. It runs systemctl, and keeps no memory. */
-bool unit_is_outdated(const char *service);
+/* Returns the assignments of a service's own files, as drop_in_collect() does,
+ * or NULL after a message. */
+const char *unit_lines(const struct unit *service);
+
+/* Sets *out if the service has been edited in a way that its drop-in hides or
+ * does not cover. Returns false after a message if it cannot tell. */
+bool unit_find_outdated(const char *service, bool *out);
 
 /* Runs systemctl for the units, if there are any. `words` are the command and
  * its options. Prints the reason for false. */

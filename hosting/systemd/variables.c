@@ -18,8 +18,43 @@ static char control_character(char letter)
     return at != NULL ? controls[at - letters] : letter;
 }
 
-void variables_parse_words(char *text, variables_set_cb *set)
+static bool is_named(const char *variable, const char *name)
 {
+    size_t len = strlen(name);
+
+    return strncmp(variable, name, len) == 0 && variable[len] == '=';
+}
+
+const char *variables_get(const struct list *all, const char *name)
+{
+    for (unsigned i = 0; i < all->count; i++) {
+        if (is_named(all->items[i], name)) {
+            return all->items[i] + strlen(name) + 1;
+        }
+    }
+    return NULL;
+}
+
+void variables_unset(struct list *all, const char *word)
+{
+    for (unsigned i = 0; i < all->count; i++) {
+        if (is_named(all->items[i], word) || strcmp(all->items[i], word) == 0) {
+            *all = list_without(all, &(struct list){&all->items[i], 1});
+            return;
+        }
+    }
+}
+
+void variables_set(struct list *all, const char *name, const char *value)
+{
+    variables_unset(all, name);
+    list_add(all, kept_format("%s=%s", name, value));
+}
+
+void variables_parse_words(struct list *all, const char *source)
+{
+    char *text = kept_format("%s", source);
+
     while (*(text += strspn(text, " ")) != '\0') {
         bool is_quoted = *text == '"';
         struct cursor c = {text + is_quoted, text};
@@ -37,7 +72,7 @@ void variables_parse_words(char *text, variables_set_cb *set)
         c.to = strchr(word, '=');
         if (c.to != NULL) {
             *c.to = '\0';
-            set(word, c.to + 1);
+            variables_set(all, word, c.to + 1);
         }
     }
 }
@@ -91,8 +126,10 @@ static char *read_value(char *value)
     return next;
 }
 
-void variables_parse_file(char *text, variables_set_cb *set)
+void variables_parse_file(struct list *all, const char *source)
 {
+    char *text = kept_format("%s", source);
+
     while (*(text += strspn(text, BLANKS "\n")) != '\0') {
         char *name = text, *value = text + strcspn(text, "=\n");
 
@@ -107,7 +144,7 @@ void variables_parse_file(char *text, variables_set_cb *set)
             name[--len] = '\0';
         }
         if (strpbrk(name, BLANKS) == NULL) {
-            set(name, value);
+            variables_set(all, name, value);
         }
     }
 }

@@ -1,14 +1,21 @@
-/* The two notations in which systemd has a service's environment. The functions
- * change `text`, and call `set` for each variable in order. */
+/* An environment as a list of NAME=VALUE, and the two notations in which
+ * systemd has that of a service. */
 #ifndef HOSTING_SYSTEMD_VARIABLES_H
 #define HOSTING_SYSTEMD_VARIABLES_H
 
-typedef void variables_set_cb(const char *name, const char *value);
+#include "hosting/systemd/list.h"
 
-/* Parses what systemctl shows for Environment=. */
-void variables_parse_words(char *text, variables_set_cb *set);
+/* Returns the value, or NULL. */
+const char *variables_get(const struct list *all, const char *name);
+void variables_set(struct list *all, const char *name, const char *value);
 
-/* Parses a file of EnvironmentFile= (systemd.exec(5)). */
-void variables_parse_file(char *text, variables_set_cb *set);
+/* `word` is NAME, or NAME=VALUE to remove only that value. */
+void variables_unset(struct list *all, const char *word);
+
+/* Sets the variables that systemctl shows for Environment=. */
+void variables_parse_words(struct list *all, const char *source);
+
+/* Sets those in a file of EnvironmentFile= (systemd.exec(5)). */
+void variables_parse_file(struct list *all, const char *source);
 
 #endif

@@ -7,7 +7,10 @@ from machine import RELEASE, MachineCase
 
 # Each prints the file in /mnt/answers that its arguments select.
 PROGRAMS = {
-    "systemctl": '[ "$1" != show ] || cat /mnt/answers/"$4"',
+    "systemctl": """case "$*" in
+    *" Version") cat /mnt/answers/Version;;
+    show*) cd /mnt/answers && grep -H '' [A-Z]* | sed s/:/=/;;
+    esac""",
     "busctl": "cat /mnt/answers/command",
     "podman": "cat /mnt/answers/version",
     "docker": """case "$*" in
@@ -31,6 +34,7 @@ class Containers(MachineCase):
         for name, script in PROGRAMS.items():
             self.write(f"/usr/local/bin/{name}", f"#!/bin/sh\nexec 2>/dev/null\n{script}\nexit 0")
             self.type(f"chmod +x /usr/local/bin/{name}")
+        self.answer(ActiveState="inactive", Version="252.38-1")
         self.answer(info={"ServerVersion": "26"}, config={"name": "app", "services": {"web": {}}})
 
     def write(self, path, text):

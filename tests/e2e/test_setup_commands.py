@@ -11,7 +11,8 @@ STATIC_SERVICE = r"""
 echo 'char *a = "SQLite format 3", *b = "sqlite_sequence(name,seq)"; int main() {}' |
     gcc -static -xc -o /mnt/shop - &&
 printf '[Service]\nExecStart=/mnt/shop\n' >/mnt/shop.service && mkdir -p /run/systemd/system &&
-printf '#!/bin/sh\ncase $4 in LoadState) echo loaded;; FragmentPath) echo /mnt/shop.service;; esac' \
+printf '#!/bin/sh\ncase $4 in Version) echo 252;; --) echo %s; echo %s; echo %s;; esac' \
+    LoadState=loaded ActiveState=inactive FragmentPath=/mnt/shop.service \
     >/usr/local/bin/systemctl && chmod +x /usr/local/bin/systemctl"""
 PASTE = """
 import os, pty, sys

@@ -14,6 +14,7 @@
 #include "cli/internal.h"
 #include "cli/setup/host/peers.h"
 #include "cli/setup/host/settings.h"
+#include "hosting/systemd/unit.h"
 #include "pane/health_words.h"
 
 #define STEP_US 200000u
@@ -265,16 +266,13 @@ static bool is_current(const json_t *status)
     return current;
 }
 
+/* If systemd does not answer, the wait continues. */
 static bool has_failed(void)
 {
-    char *state =
-        system_ask(NULL, WORDS("systemctl", "show", "--value", "-p", "SubState",
-                               node_service_node()->unit));
-    bool failed = state != NULL && (strcmp(state, "failed") == 0 ||
-                                    strcmp(state, "auto-restart") == 0);
+    const struct unit *u = unit_read(node_service_node()->unit);
 
-    free(state);
-    return failed;
+    return u != NULL && (strcmp(u->sub, "failed") == 0 ||
+                         strcmp(u->sub, "auto-restart") == 0);
 }
 
 static const json_t *missing_hosts(const json_t *status)

@@ -20,7 +20,12 @@ bool hosting_find_user(struct account *out)
     bool found = node_service_user(out);
 
     if (node_service_has_systemd()) {
-        groups = unit_words(node_service_node()->unit, "SupplementaryGroups");
+        const struct unit *u = unit_read(node_service_node()->unit);
+
+        if (u == NULL) {
+            return false;
+        }
+        groups = unit_words(u->more_groups);
     }
     for (unsigned i = 0; found && i < groups.count; i++) {
         found = system_add_group(out, groups.items[i]);

@@ -10,8 +10,9 @@
 #include "base/local_files.h"
 #include "cli/files.h"
 #include "hosting/mirror/files_db.h"
+#include "hosting/mirror/path.h"
 #include "hosting/mirror/tree.h"
-#include "vfs/shared/path.h"
+#include "hosting/systemd/user_path.h"
 
 bool mirrored_parse(struct mirrored *m, const struct mirror_flags *flags,
                     const char *role, const char *files_db,
@@ -40,6 +41,17 @@ bool mirrored_parse(struct mirrored *m, const struct mirror_flags *flags,
         snprintf(m->options.files_db, sizeof m->options.files_db, "%s",
                  files_db);
         mirror_flags_add(out, MIRROR_FLAG_DB, files_db);
+    }
+    return true;
+}
+
+bool mirrored_resolve(struct mirrored *m, const struct account *user)
+{
+    for (unsigned i = 0; i < m->options.count; i++) {
+        m->resolved[i] = user_path_resolve(m->options.roots[i].path, user);
+        if (m->resolved[i] == NULL) {
+            return false;
+        }
     }
     return true;
 }
@@ -77,9 +89,9 @@ void mirrored_spare_uploads(struct mirrored *m, struct hosting *h)
         struct placement trial = p->placement;
 
         for (unsigned i = 0; p->is_new && i < m->options.count; i++) {
-            const char *root = kept(path_resolve(m->options.roots[i].path));
+            const char *root = m->resolved[i];
 
-            if (root != NULL && strcmp(root, p->path.path) != 0 &&
+            if (strcmp(root, p->path.path) != 0 &&
                 app_path_is_below(root, p->path.path)) {
                 list_add(&trial.mirrored, root);
             }
@@ -153,7 +165,7 @@ static bool set_request(void *arg)
 
 static bool mark(void *path)
 {
-    int fd = open(path, O_DIRECTORY | O_CLOEXEC);
+    int fd = path_open_file(path, O_DIRECTORY | O_CLOEXEC, 0);
 
     if (fd < 0) {
         return system_fail("cannot open %s: %s", (char *)path, strerror(errno));
@@ -170,7 +182,7 @@ bool mirrored_request(struct mirrored *m, const struct account *user,
         struct request r = {m->options.roots[i].path, requested};
 
         if (requested && !system_exists(r.path) &&
-            !system_make_directory(r.path, user, 0750)) {
+            !system_make_directory(m->resolved[i], user, 0750)) {
             return false;
         }
         if (!m->imports[i]) {

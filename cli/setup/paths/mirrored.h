@@ -8,6 +8,7 @@
 
 struct mirrored {
     struct mirror_options options;
+    const char *resolved[MIRROR_DIRECTORIES_MAX]; /* These have no links. */
     bool imports[MIRROR_DIRECTORIES_MAX];
     struct list spared; /* The node must not import their SQLite files. */
 };
@@ -17,6 +18,9 @@ struct mirrored {
 bool mirrored_parse(struct mirrored *m, const struct mirror_flags *flags,
                     const char *role, const char *files_db,
                     struct mirror_flags *out);
+
+/* Resolves the directories for `user`, which runs the mirror. */
+bool mirrored_resolve(struct mirrored *m, const struct account *user);
 
 /* Makes a new directory of databases leave the SQLite files in the mirrored
  * directories below it alone. */

@@ -19,6 +19,7 @@
 #include "cli/internal.h"
 #include "cli/setup/host/install.h"
 #include "cli/setup/host/node_service.h"
+#include "hosting/mirror/path.h"
 #include "vfs/file/folder_names.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/db_header.h"
@@ -79,7 +80,7 @@ void placement_exclude(struct placement *p, const char *settings)
 
 static bool is_database(const char *path)
 {
-    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    int fd = path_open_file(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC, 0);
     uint8_t header[DB_HEADER_BYTES];
     bool is = fd >= 0 && read(fd, header, sizeof header) == sizeof header &&
               db_header_has_magic(header);

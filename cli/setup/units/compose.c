@@ -14,14 +14,12 @@
 #define LISTED_FILE "compose.marmot.yaml"
 #define ENV_MARK \
     DROP_IN_MARK "'s next line, and marmot disconnect removes it.\n"
-#define SYSTEMD_PATH \
-    "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 #define RUNTIME "marmot.compose"
 #define LABEL "com.docker.compose."
 
 /* ---- the project's files ------------------------------------------------- */
 
-static const char *path_in(const struct compose *p, const char *file)
+const char *compose_path(const struct compose *p, const char *file)
 {
     return file[0] == '/'
                ? file
@@ -41,20 +39,12 @@ const char *compose_env_without_own(const char *text)
                        rest + (*rest != '\0'));
 }
 
-/* variables_parse_file() passes no argument to its function. */
-static const char *listed_files;
-
-static void take_variable(const char *name, const char *value)
-{
-    listed_files = strcmp(name, "COMPOSE_FILE") == 0 ? value : listed_files;
-}
-
 /* Adds the first of the `names` that the user has, as Compose does. */
 static bool add_first(struct compose *p, const char *const names[])
 {
     for (; *names != NULL; names++) {
-        if (system_exists(path_in(p, *names)) &&
-            !drop_in_has_mark(path_in(p, *names))) {
+        if (system_exists(compose_path(p, *names)) &&
+            !drop_in_has_mark(compose_path(p, *names))) {
             list_add(&p->files, *names);
             return true;
         }
@@ -64,16 +54,18 @@ static bool add_first(struct compose *p, const char *const names[])
 
 static bool find_files(struct compose *p)
 {
-    const char *env = kept(system_read_text(path_in(p, ".env")));
+    const char *env = kept(system_read_text(compose_path(p, ".env")));
+    struct list variables = {0};
+    const char *listed_files;
     bool is_listed = true;
 
     if (env == NULL && errno != ENOENT) {
-        return system_fail("cannot read %s: %s", path_in(p, ".env"),
+        return system_fail("cannot read %s: %s", compose_path(p, ".env"),
                            strerror(errno));
     }
     env = compose_env_without_own(env != NULL ? env : "");
-    listed_files = NULL;
-    variables_parse_file(kept_format("%s", env), take_variable);
+    variables_parse_file(&variables, env);
+    listed_files = variables_get(&variables, "COMPOSE_FILE");
     if (listed_files != NULL) {
         list_add_split(&p->files, listed_files, ":");
     } else if (add_first(
@@ -157,9 +149,9 @@ static bool read_config(struct compose *p)
             "above, and use Compose 2.20 or later",
             p->directory);
     }
-    return drop_in_has_mark(path_in(p, OVERRIDE_FILE)) ||
-           drop_in_has_mark(path_in(p, LISTED_FILE)) ||
-           drop_in_has_mark(path_in(p, ".env")) ||
+    return drop_in_has_mark(compose_path(p, OVERRIDE_FILE)) ||
+           drop_in_has_mark(compose_path(p, LISTED_FILE)) ||
+           drop_in_has_mark(compose_path(p, ".env")) ||
            json_equal(p->config, ask(p, "compose config --format=json")) ||
            system_fail(
                "docker compose reads other files in %s than %s. List them in "
@@ -178,10 +170,10 @@ bool compose_open(const char *directory, struct compose **out)
             "path must have no %% or backslash",
             directory);
     }
-    list_append(
-        &p->engine,
-        WORDS("env", "-i", "-C", p->directory, "HOME=/root", SYSTEMD_PATH,
-              kept_format("PWD=%s", p->directory), "docker"));
+    list_append(&p->engine,
+                WORDS("env", "-i", "-C", p->directory, "HOME=/root",
+                      kept_format("PATH=%s", SYSTEM_PATH),
+                      kept_format("PWD=%s", p->directory), "docker"));
     *out = p;
     return find_files(p) && check_engine(p) && read_config(p);
 }
@@ -209,7 +201,7 @@ bool compose_find(struct container *c, struct compose **project)
     json_t *services;
 
     if (*project == NULL &&
-        !compose_open(unit_property(c->unit, "WorkingDirectory"), project)) {
+        !compose_open(c->properties->working_directory, project)) {
         return false;
     }
     c->project = *project;
@@ -263,20 +255,22 @@ bool compose_check_existing(struct container *c)
                         "project.config_files\"}},"
                         "{{.Label \"" LABEL "project.environment_file\"}}");
 
-    list_append(&known,
-                WORDS(container_text(p->config, "name"), path_in(p, ".env"),
-                      path_in(p, OVERRIDE_FILE), path_in(p, LISTED_FILE)));
+    list_append(
+        &known,
+        WORDS(container_text(p->config, "name"), compose_path(p, ".env"),
+              compose_path(p, OVERRIDE_FILE), compose_path(p, LISTED_FILE)));
     for (unsigned i = 0; i < p->files.count; i++) {
-        list_add(&known, path_in(p, p->files.items[i]));
+        list_add(&known, compose_path(p, p->files.items[i]));
     }
     used = list_without(&used, &known);
-    c->runs_alone = list_has(&states, "running") && !unit_is_active(c->unit);
+    c->runs_alone =
+        list_has(&states, "running") && !unit_is_active(c->properties);
     return used.count == 0 ||
            system_fail(
                "the container of %s was created with %s, which a plain docker "
                "compose does not use. Move such options to %s, as COMPOSE_FILE "
                "or COMPOSE_PROJECT_NAME, and run docker compose up -d",
-               c->service, used.items[0], path_in(p, ".env"));
+               c->service, used.items[0], compose_path(p, ".env"));
 }
 
 struct list compose_one_off(const struct container *c, bool is_connected,

@@ -26,6 +26,9 @@ struct compose {
 /* Reads the project in `directory`, and changes nothing. */
 bool compose_open(const char *directory, struct compose **out);
 
+/* Returns the absolute path of one of the project's files. */
+const char *compose_path(const struct compose *p, const char *file);
+
 /* Returns the unit for the project's `service`. */
 const char *compose_unit(const struct compose *p, const char *service);
 bool compose_is_unit(const char *unit);

@@ -52,14 +52,14 @@ const char *container_advice(void)
 }
 
 /* A job that enters a running container with exec starts none. */
-static bool starts_container(const char *unit)
+static bool starts_container(const char *lines)
 {
     struct list engines = {0}, words = {0};
     bool has_engine = false;
 
     list_add_split(&engines,
                    "docker podman nerdctl docker-compose podman-compose", " ");
-    list_add_split(&words, kept(drop_in_values(unit_lines(unit), "ExecStart")),
+    list_add_split(&words, kept(drop_in_values(lines, "ExecStart")),
                    " \t\n\"';");
     for (unsigned i = 0; i < words.count; i++) {
         has_engine = has_engine || list_has(&engines, basename(words.items[i]));
@@ -69,17 +69,20 @@ static bool starts_container(const char *unit)
             list_has(&words, "up") || list_has(&words, "play"));
 }
 
-bool container_find(const char *unit, struct compose **project,
+bool container_find(const struct unit *unit, struct compose **project,
                     struct container **out)
 {
-    bool is_compose = compose_is_unit(unit);
+    bool is_compose = compose_is_unit(unit->name);
 
     *out = NULL;
     if (!is_compose && !quadlet_is_unit(unit)) {
-        return !starts_container(unit) ||
-               system_fail(
-                   "%s starts a container with a command of its own. " WAYS,
-                   unit);
+        const char *lines = unit_lines(unit);
+
+        return lines != NULL &&
+               (!starts_container(lines) ||
+                system_fail(
+                    "%s starts a container with a command of its own. " WAYS,
+                    unit->name));
     }
     if (install_has_package()) {
         return system_fail(
@@ -87,7 +90,8 @@ bool container_find(const char *unit, struct compose **project,
             "the Debian package lacks. Set up the hosts with the tarball");
     }
     *out = kept_alloc(sizeof **out);
-    (*out)->unit = unit;
+    (*out)->unit = unit->name;
+    (*out)->properties = unit;
     return is_compose ? compose_find(*out, project) : quadlet_find(*out);
 }
 

@@ -15,6 +15,7 @@
 
 #include "cli/setup/host/install.h"
 #include "hosting/systemd/list.h"
+#include "hosting/systemd/unit.h"
 
 #define CONTAINER_INIT INSTALL_PREFIX "/bin/marmot-run"
 
@@ -22,8 +23,9 @@ struct compose;
 
 struct container {
     const char *unit;
-    struct list engine;  /* These words run docker or podman. */
-    bool has_entrypoint; /* The service replaces that of its image. */
+    const struct unit *properties; /* They were read before any change. */
+    struct list engine;            /* These words run docker or podman. */
+    bool has_entrypoint;           /* The service replaces that of its image. */
 
     const struct compose *project; /* It is NULL for Quadlet. */
     const char *service;           /* This is its name in the project. */
@@ -41,7 +43,7 @@ struct container {
 /* Sets *out to the container that the service `unit` runs, or to NULL. Refuses
  * a unit that starts a container in another way. If *project is NULL, it can
  * receive the Compose project of the unit. */
-bool container_find(const char *unit, struct compose **project,
+bool container_find(const struct unit *unit, struct compose **project,
                     struct container **out);
 
 /* Returns a sentence for an unknown unit that may be a container, or "". */

@@ -7,8 +7,6 @@
 #include "hosting/companion/application.h"
 #include "hosting/systemd/unit.h"
 
-#define DEPENDENTS "RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo"
-
 void interruption_init(struct interruption *i, const char *name)
 {
     const char *text;
@@ -25,28 +23,41 @@ static bool save(const char *path, const struct list *units)
                                 kept_format("%s\n", list_join(units, "\n")));
 }
 
-static struct list with_triggers(const struct list *units)
+static bool add_triggers(struct list *units)
 {
-    struct list all = *units;
+    for (unsigned k = 0, count = units->count; k < count; k++) {
+        const struct unit *u = unit_read(units->items[k]);
+        struct list triggers;
 
-    for (unsigned k = 0; k < units->count; k++) {
-        struct list triggers = unit_words(units->items[k], "TriggeredBy");
-
-        list_add_all(&all, &triggers);
+        if (u == NULL) {
+            return false;
+        }
+        triggers = unit_words(u->triggered_by);
+        list_add_all(units, &triggers);
     }
-    return all;
+    return true;
 }
 
 bool interruption_note(struct interruption *i, const struct list *units)
 {
-    struct list all = with_triggers(units);
+    struct list all = *units;
 
+    if (!add_triggers(&all)) {
+        return false;
+    }
     for (unsigned k = 0; k < all.count; k++) {
-        struct list dependents = unit_words(all.items[k], DEPENDENTS);
+        const struct unit *u = unit_read(all.items[k]);
+        struct list dependents;
 
+        if (u == NULL) {
+            return false;
+        }
+        dependents = unit_words(
+            kept_format("%s %s %s %s %s", u->required_by, u->requisite_of,
+                        u->bound_by, u->consists_of, u->propagates_stop_to));
         list_add_all(&all, &dependents);
-        if (unit_is_active(all.items[k])) {
-            list_add(&i->active, all.items[k]);
+        if (unit_is_active(u)) {
+            list_add(&i->active, u->name);
         }
     }
     return save(i->path, &i->active);
@@ -67,18 +78,24 @@ static bool is_companion(const char *unit)
 /* A companion goes first, because it would restart its units. */
 bool interruption_stop(const struct list *units)
 {
-    struct list all = with_triggers(units), companions = {0}, others = {0};
+    struct list all = *units, companions = {0}, others = {0};
 
+    if (!add_triggers(&all)) {
+        return false;
+    }
     for (unsigned k = 0; k < all.count; k++) {
-        const char *unit = all.items[k];
+        const struct unit *u = unit_read(all.items[k]);
 
-        if (unit_property_is(unit, "LoadState", "not-found")) {
+        if (u == NULL) {
+            return false;
+        }
+        if (strcmp(u->load, "not-found") == 0) {
             continue;
         }
-        if (!system_is_dry_run() && unit_is_active(unit)) {
-            printf("Stopping %s.\n", unit);
+        if (!system_is_dry_run() && unit_is_active(u)) {
+            printf("Stopping %s.\n", u->name);
         }
-        list_add(is_companion(unit) ? &companions : &others, unit);
+        list_add(is_companion(u->name) ? &companions : &others, u->name);
     }
     return unit_command("-q stop", &companions) &&
            unit_command("-q stop", &others);
@@ -86,24 +103,28 @@ bool interruption_stop(const struct list *units)
 
 /* A job that was running starts again, but may take hours. A unit with
  * BindsTo= cannot start if this host has become a standby. */
-static bool should_wait_for(const char *unit)
+static bool should_wait_for(const struct unit *u)
 {
-    struct list needed = unit_words(unit, "BindsTo,Requisite");
-    bool waits = !unit_property_is(unit, "Type", "oneshot");
+    struct list needed =
+        unit_words(kept_format("%s %s", u->binds_to, u->requisite));
+    struct list active = {0};
 
-    for (unsigned k = 0; waits && k < needed.count; k++) {
-        waits = unit_is_active(needed.items[k]);
-    }
-    return waits;
+    return strcmp(u->type, "oneshot") != 0 &&
+           unit_select(&needed, unit_is_active, &active) &&
+           active.count == needed.count;
 }
 
 static bool start(const char *unit)
 {
-    if (unit_property_is(unit, "LoadState", "not-found") ||
-        unit_property_is(unit, "ActiveState", "active")) {
+    const struct unit *u = unit_read(unit);
+
+    if (u == NULL) {
+        return false;
+    }
+    if (strcmp(u->load, "not-found") == 0 || strcmp(u->active, "active") == 0) {
         return true;
     }
-    return unit_command(should_wait_for(unit) ? "start" : "start --no-block",
+    return unit_command(should_wait_for(u) ? "start" : "start --no-block",
                         &(struct list){&unit, 1});
 }
 

@@ -19,6 +19,7 @@ static bool is_marmot(const char *unit)
 
 bool members_check(const char *unit)
 {
+    const struct unit *u;
     const char *text;
 
     if (unit[0] == '-' || unit[0] == '.' || strpbrk(unit, "/*?[ \t\n")) {
@@ -27,13 +28,17 @@ bool members_check(const char *unit)
     if (is_marmot(unit)) {
         return system_fail("name the application's service, not Marmot's");
     }
-    if (!unit_property_is(unit, "LoadState", "loaded")) {
+    u = unit_read(unit);
+    if (u == NULL) {
+        return false;
+    }
+    if (strcmp(u->load, "loaded") != 0) {
         return system_fail(
             "systemd cannot load %s. Check the name, and install the "
             "application on this host first%s",
             unit, container_advice());
     }
-    if (unit_is(unit, ".socket") && unit_property_is(unit, "Accept", "yes")) {
+    if (unit_is(unit, ".socket") && strcmp(u->accept, "yes") == 0) {
         return system_fail(
             "%s starts a service for each connection, which marmot connect "
             "does not support. Start that program with marmot run instead",
@@ -47,86 +52,114 @@ bool members_check(const char *unit)
                        unit);
 }
 
-void members_add_services(struct list *units)
+/* Adds the services that `unit` starts, unless it is a service itself. */
+static bool add_started(struct list *services, const char *unit)
 {
-    for (unsigned i = 0; i < units->count; i++) {
-        struct list started = {0};
+    const struct unit *u;
+    struct list started;
 
-        if (!unit_is(units->items[i], ".service")) {
-            started = unit_words(units->items[i], "Triggers");
-        }
-        for (unsigned k = 0; k < started.count; k++) {
-            if (unit_is(started.items[k], ".service")) {
-                list_add(units, started.items[k]);
-            }
+    if (unit_is(unit, ".service")) {
+        return true;
+    }
+    u = unit_read(unit);
+    if (u == NULL) {
+        return false;
+    }
+    started = unit_words(u->triggers);
+    for (unsigned i = 0; i < started.count; i++) {
+        if (unit_is(started.items[i], ".service")) {
+            list_add(services, started.items[i]);
         }
     }
+    return true;
+}
+
+bool members_add_services(struct list *units)
+{
+    bool done = true;
+
+    for (unsigned i = 0; done && i < units->count; i++) {
+        done = add_started(units, units->items[i]);
+    }
+    return done;
 }
 
 /* TriggeredBy= lacks the units that systemd has had no reason to load. */
-static struct list triggers_of(const char *service, const struct list *known)
+static bool find_triggers(const struct unit *service, const struct list *known,
+                          struct list *out)
 {
-    struct list triggers = unit_words(service, "TriggeredBy"), others = *known;
+    struct list others = *known;
 
-    list_add(&others, kept_format("%s.timer", unit_stem(service)));
-    list_add(&others, kept_format("%s.socket", unit_stem(service)));
+    if (!unit_is(service->name, ".service")) {
+        return true;
+    }
+    *out = unit_words(service->triggered_by);
+    list_add(&others, kept_format("%s.timer", unit_stem(service->name)));
+    list_add(&others, kept_format("%s.socket", unit_stem(service->name)));
     for (unsigned i = 0; i < others.count; i++) {
         struct list started = {0};
 
-        if (!unit_is(others.items[i], ".service")) {
-            started = unit_words(others.items[i], "Triggers");
+        if (!add_started(&started, others.items[i])) {
+            return false;
         }
-        if (list_has(&started, service)) {
-            list_add(&triggers, others.items[i]);
+        if (list_has(&started, service->name)) {
+            list_add(out, others.items[i]);
         }
     }
-    return triggers;
+    return true;
 }
 
-void members_add_triggers(struct list *units, const struct list *known)
+bool members_add_triggers(struct list *units, const struct list *known)
 {
     for (unsigned i = 0; i < units->count; i++) {
+        const struct unit *member = unit_read(units->items[i]);
         struct list triggers = {0};
 
-        if (unit_is(units->items[i], ".service")) {
-            triggers = triggers_of(units->items[i], known);
+        if (member == NULL || !find_triggers(member, known, &triggers)) {
+            return false;
         }
         for (unsigned k = 0; k < triggers.count; k++) {
-            const char *unit = triggers.items[k];
+            const struct unit *u = unit_read(triggers.items[k]);
 
-            if (!unit_is(unit, ".path") &&
-                (list_has(known, unit) || unit_is_enabled(unit) ||
-                 unit_is_active(unit))) {
-                list_add(units, unit);
+            if (u == NULL) {
+                return false;
+            }
+            if (!unit_is(u->name, ".path") &&
+                (list_has(known, u->name) || unit_is_enabled(u) ||
+                 unit_is_active(u))) {
+                list_add(units, u->name);
             }
         }
     }
+    return true;
 }
 
 /* A socket that is not in use leaves its service an ordinary one. */
-bool members_is_on_demand(const char *unit, const struct list *units)
+bool members_find_on_demand(const char *unit, const struct list *units,
+                            bool *out)
 {
+    const struct unit *u = unit_read(unit);
     bool is_oneshot, is_triggered = false;
-    struct list triggers;
+    struct list triggers = {0};
 
-    if (!unit_is(unit, ".service")) {
+    if (u == NULL || !find_triggers(u, units, &triggers)) {
         return false;
     }
-    is_oneshot = unit_property_is(unit, "Type", "oneshot");
-    triggers = triggers_of(unit, units);
+    is_oneshot = strcmp(u->type, "oneshot") == 0;
     for (unsigned i = 0; i < triggers.count; i++) {
         is_triggered = is_triggered || list_has(units, triggers.items[i]) ||
                        !unit_is(triggers.items[i], ".socket");
     }
-    return is_triggered ? is_oneshot || !unit_is_enabled(unit)
-                        : is_oneshot &&
-                              !unit_property_is(unit, "RemainAfterExit", "yes");
+    *out = is_triggered
+               ? is_oneshot || !unit_is_enabled(u)
+               : is_oneshot && strcmp(u->remain_after_exit, "yes") != 0;
+    return true;
 }
 
 /* systemctl shows a time as "infinity", or in parts such as "1min 30s". */
-unsigned members_stop_timeout_s(const char *service, const char *lines)
+unsigned members_stop_timeout_s(const struct unit *service, const char *lines)
 {
-    struct list parts = unit_words(service, "TimeoutStopUSec");
+    struct list parts = unit_words(service->stop_timeout);
     double seconds = 0;
 
     if (strstr(lines, "TimeoutStopSec=") == NULL &&

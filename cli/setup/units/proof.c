@@ -151,7 +151,7 @@ static bool find_copies(const char *path, uint64_t txid, struct copies *out)
 
         found = strncmp(at, path, len) == 0 &&
                 (at[len] == '\0' || at[len] == '/') &&
-                !status_has_no_pages(database);
+                strstr(at, "/../") == NULL && !status_has_no_pages(database);
         if (found) {
             count_copies(database, txid, out);
         }
@@ -320,8 +320,12 @@ static enum outcome run_copy(const struct service *s, const char *vfs,
                         "systemctl start \"$0\" 2>/dev/null; echo $?", *copy)));
         if (said != NULL && strcmp(said, "0") == 0) {
             outcome = PASSED;
-        } else if (atoi(unit_property(*copy, "ExecMainStatus")) == NO_ACCESS) {
-            outcome = LACKS_ACCESS;
+        } else {
+            const struct unit *u = unit_read(*copy);
+
+            outcome = u != NULL && atoi(u->exit_status) == NO_ACCESS
+                          ? LACKS_ACCESS
+                          : FAILED;
         }
     }
     remove_copies();

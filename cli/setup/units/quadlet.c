@@ -3,10 +3,12 @@
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/environment.h"
 #include "cli/setup/units/service.h"
 #include "hosting/systemd/unit.h"
+#include "hosting/systemd/unit_environment.h"
 #include "vfs/client/guest_singleton.h"
 
 /* Marmot's arguments for podman run begin and end with these. */
@@ -29,14 +31,9 @@ static const char exclusive[] =
     "--mac-address --name --network-alias --pod --pod-id-file --publish "
     "--publish-all --replace --rm --rmi --sdnotify --tty ";
 
-static const char *source_of(const char *unit)
+bool quadlet_is_unit(const struct unit *u)
 {
-    return unit_property(unit, "SourcePath");
-}
-
-bool quadlet_is_unit(const char *unit)
-{
-    return unit_is(source_of(unit), ".container");
+    return unit_is(u->source, ".container");
 }
 
 /* systemctl show would not tell a space in a word from one between words. */
@@ -94,7 +91,7 @@ bool quadlet_find(struct container *c)
             c->unit);
     }
     c->has_entrypoint = strstr(list_join(&words, " "), " --entrypoint") != NULL;
-    if (!service_find_user(c->unit, &user)) {
+    if (!service_find_user(c->properties, &user)) {
         return false;
     }
     if (user.uid != 0) {
@@ -116,13 +113,16 @@ bool quadlet_find(struct container *c)
 
 bool quadlet_prepare(const struct container *c)
 {
-    struct list needed = unit_words(c->unit, "Requires"), resources = {0};
+    struct list needed = unit_words(c->properties->required), resources = {0};
 
     for (unsigned i = 0; i < needed.count; i++) {
-        const char *source = source_of(needed.items[i]);
+        const struct unit *u = unit_read(needed.items[i]);
 
-        if (unit_is(source, ".volume") || unit_is(source, ".network") ||
-            unit_is(source, ".image") || unit_is(source, ".build")) {
+        if (u == NULL) {
+            return false;
+        }
+        if (unit_is(u->source, ".volume") || unit_is(u->source, ".network") ||
+            unit_is(u->source, ".image") || unit_is(u->source, ".build")) {
             list_add(&resources, needed.items[i]);
         }
     }
@@ -150,10 +150,14 @@ bool quadlet_one_off(const struct container *c, bool is_connected,
     struct list words = command_of(c->unit);
     unsigned at = c->engine.count + 1;
     bool is_ours = false;
+    struct list environment = {0};
+    struct account root;
 
-    if (!service_take_environment(c->unit)) {
+    if (!service_find_user(c->properties, &root) ||
+        !unit_environment(c->properties, &root, &environment)) {
         return false;
     }
+    environ = (char **)environment.items;
     *out = c->engine;
     list_append(out, WORDS("run"));
     while (at + 1 < words.count && words.items[at][0] == '-') {
@@ -183,7 +187,7 @@ bool quadlet_one_off(const struct container *c, bool is_connected,
 const char *quadlet_path(const struct container *c)
 {
     return kept_format(QUADLET_DIRECTORY "/%s.d/zz-marmot.conf",
-                       basename(source_of(c->unit)));
+                       basename(c->properties->source));
 }
 
 const char *quadlet_text(const struct container *c)

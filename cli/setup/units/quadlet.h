@@ -8,7 +8,7 @@
 
 #define QUADLET_DIRECTORY "/etc/containers/systemd"
 
-bool quadlet_is_unit(const char *unit);
+bool quadlet_is_unit(const struct unit *u);
 
 /* Completes `c`, which has its unit. */
 bool quadlet_find(struct container *c);
@@ -17,7 +17,7 @@ bool quadlet_find(struct container *c);
 bool quadlet_prepare(const struct container *c);
 
 /* Writes the words up to the command of a one-off container. This process gets
- * the unit's environment. */
+ * the unit's environment in place of its own, so it must only execute them. */
 bool quadlet_one_off(const struct container *c, bool is_connected,
                      const struct list *flags, struct list *out);
 

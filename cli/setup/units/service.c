@@ -1,14 +1,12 @@
 #include "cli/setup/units/service.h"
 
 #include <endian.h>
-#include <glob.h>
 #include <jansson.h>
 #include <linux/capability.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/xattr.h>
 
-#include "base/application_files.h"
 #include "base/interception.h"
 #include "base/program_file.h"
 #include "cli/doctor.h"
@@ -18,18 +16,14 @@
 #include "cli/setup/host/node_service.h"
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/unit.h"
-#include "hosting/systemd/variables.h"
 
-#define OPTIONAL " (ignore_errors=yes)"
-
-bool service_find_user(const char *name, struct account *out)
+bool service_find_user(const struct unit *u, struct account *out)
 {
-    const char *user = unit_property(name, "User");
-    const char *group = unit_property(name, "Group");
-    struct list more = unit_words(name, "SupplementaryGroups");
-    bool found =
-        system_find_account(user[0] != '\0' ? user : "root", out) ||
-        system_fail("/etc/passwd has no user %s, as which %s runs", user, name);
+    const char *user = u->user, *group = u->group;
+    struct list more = unit_words(u->more_groups);
+    bool found = system_find_account(user[0] != '\0' ? user : "root", out) ||
+                 system_fail("/etc/passwd has no user %s, as which %s runs",
+                             user, u->name);
 
     if (found && group[0] != '\0') {
         found = system_add_group(out, group);
@@ -39,50 +33,6 @@ bool service_find_user(const char *name, struct account *out)
         found = system_add_group(out, more.items[i]);
     }
     return found;
-}
-
-/* ---- its environment ----------------------------------------------------- */
-
-static void set_variable(const char *name, const char *value)
-{
-    (void)setenv(name, value, 1);
-}
-
-static bool read_environment_file(const char *line)
-{
-    const char *pattern =
-        kept_format("%.*s", (int)(strrchr(line, ' ') - line), line);
-    glob_t found = {0};
-    bool done = glob(pattern, 0, NULL, &found) == 0;
-
-    for (size_t i = 0; done && i < found.gl_pathc; i++) {
-        char *text = kept(system_read_text(found.gl_pathv[i]));
-
-        done = text != NULL;
-        if (done) {
-            variables_parse_file(text, set_variable);
-        }
-    }
-    globfree(&found);
-    return done || strstr(line, OPTIONAL) != NULL ||
-           system_fail("cannot read the service's EnvironmentFile %s", pattern);
-}
-
-bool service_take_environment(const char *name)
-{
-    struct list files = {0};
-    bool done = true;
-
-    variables_parse_words(kept_format("%s", unit_property(name, "Environment")),
-                          set_variable);
-    list_add_split(&files, unit_property(name, "EnvironmentFiles"), "\n");
-    for (unsigned i = 0; done && i < files.count; i++) {
-        const char *line = files.items[i];
-
-        done = strstr(line, "/run/" COMPANION_PREFIX) == line ||
-               strchr(line, ' ') == NULL || read_environment_file(line);
-    }
-    return done;
 }
 
 /* ---- its programs -------------------------------------------------------- */
@@ -128,7 +78,7 @@ static bool has_finding(const json_t *report, enum finding finding)
  * verdict also covers the user's access to other applications' databases. */
 static enum loading ask_doctor(const struct service *s, const char *program)
 {
-    const char *text = kept(system_ask(
+    const char *text = kept(system_output_of(
         &s->user, WORDS(install_program(), "doctor", "-json", "-name",
                         node_service_node()->name, "--", program)));
     json_t *report = text != NULL ? json_loads(text, 0, NULL) : NULL;
@@ -180,7 +130,7 @@ static const char *capabilities_to_keep(const struct service *s, uint64_t mask)
 {
     struct list numbers = {0};
 
-    if (unit_property_is(s->name, "NoNewPrivileges", "yes")) {
+    if (strcmp(s->unit->no_new_privileges, "yes") == 0) {
         return NULL;
     }
     for (unsigned bit = 0; bit < 64; bit++) {
@@ -214,7 +164,7 @@ static bool check_kernel(const struct service *s, struct list programs,
 
 static bool forks(const struct service *s)
 {
-    return unit_property_is(s->name, "Type", "forking");
+    return strcmp(s->unit->type, "forking") == 0;
 }
 
 /* Under marmot run, a daemon is not systemd's child, so systemd does not learn
@@ -230,9 +180,8 @@ static bool needs_wrapping(const struct service *s, struct list programs)
         return true;
     }
     if (forks(s)) {
-        return realpath(kept_format("/proc/%s/exe",
-                                    unit_property(s->name, "MainPID")),
-                        daemon) != NULL &&
+        return realpath(kept_format("/proc/%s/exe", s->unit->pid), daemon) !=
+                   NULL &&
                ask_doctor(s, daemon) == NEEDS_RUN;
     }
     list_add_all(&helpers, &later);
@@ -241,7 +190,7 @@ static bool needs_wrapping(const struct service *s, struct list programs)
 
 static bool check_restart(const struct service *s)
 {
-    const char *policy = unit_property(s->name, "Restart");
+    const char *policy = s->unit->restart;
 
     return !s->is_wrapped || !forks(s) || strcmp(policy, "no") == 0 ||
            strcmp(policy, "always") == 0 ||
@@ -253,16 +202,21 @@ static bool check_restart(const struct service *s)
                s->name, policy);
 }
 
-static bool check_user(struct service *s)
+static bool read_service(struct service *s, const char *name)
 {
-    if (unit_property_is(s->name, "DynamicUser", "yes")) {
+    *s = (struct service){.name = name, .unit = unit_read(name)};
+    s->lines = s->unit != NULL ? unit_lines(s->unit) : NULL;
+    if (s->lines == NULL) {
+        return false;
+    }
+    if (strcmp(s->unit->dynamic_user, "yes") == 0) {
         return system_fail(
             "%1$s has DynamicUser=yes, so it shares no user with the node. Run "
             "systemctl edit %1$s, set DynamicUser=no and User= to the node's "
             "user under [Service], and restart it. Then try again",
             s->name);
     }
-    return service_find_user(s->name, &s->user);
+    return service_find_user(s->unit, &s->user);
 }
 
 bool service_init(struct service *s, const char *name,
@@ -273,10 +227,11 @@ bool service_init(struct service *s, const char *name,
     struct list programs;
     uint64_t capabilities;
 
-    *s = (struct service){.name = name, .lines = unit_lines(name)};
+    if (!read_service(s, name)) {
+        return false;
+    }
     programs = programs_of(s, "ExecStart");
-    if (!check_user(s) || !install_library(library) ||
-        !check_kernel(s, programs, library)) {
+    if (!install_library(library) || !check_kernel(s, programs, library)) {
         return false;
     }
     if (s->user.uid != node->uid) {
@@ -302,21 +257,24 @@ bool service_init(struct service *s, const char *name,
 /* The engine runs as root, and must not load the library. */
 bool service_init_container(struct service *s, const struct container *c)
 {
-    *s = (struct service){.name = c->unit,
-                          .lines = unit_lines(c->unit),
-                          .is_wrapped = true,
-                          .settings = "",
-                          .container = c};
-    return service_find_user(c->unit, &s->user);
+    bool done = read_service(s, c->unit);
+
+    s->is_wrapped = true;
+    s->settings = "";
+    s->container = c;
+    return done;
 }
 
 /* The test commit has shown the environment, but not what a script starts. */
 bool service_check_running(const struct service *s)
 {
-    const char *pid = unit_property(s->name, "MainPID");
-    const char *maps =
-        kept(system_read_text(kept_format("/proc/%s/maps", pid)));
+    const struct unit *u = unit_read(s->name);
+    const char *maps;
 
+    if (u == NULL) {
+        return false;
+    }
+    maps = kept(system_read_text(kept_format("/proc/%s/maps", u->pid)));
     return s->is_wrapped || !forks(s) || maps == NULL || maps[0] == '\0' ||
            strstr(maps, "/" LIBRARY_PRELOAD) != NULL ||
            system_fail(

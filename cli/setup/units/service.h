@@ -4,24 +4,22 @@
 #define CLI_SETUP_UNITS_SERVICE_H
 
 #include "cli/setup/units/container.h"
+#include "hosting/systemd/unit.h"
 
 struct service {
     const char *name;
-    struct account user;  /* It has the unit's Group= and further groups. */
-    const char *lines;    /* See unit_lines(). */
-    bool is_wrapped;      /* marmot run starts its commands. */
-    const char *settings; /* This is the [Service] section of its drop-in. */
+    const struct unit *unit; /* It was read before any change. */
+    struct account user;     /* It has the unit's Group= and further groups. */
+    const char *lines;       /* See unit_lines(). */
+    bool is_wrapped;         /* marmot run starts its commands. */
+    const char *settings;    /* This is the [Service] section of its drop-in. */
     const struct container *container; /* The service runs this; or NULL. */
 };
 
 /* The functions print the reason for false. */
 
 /* Finds the user and the groups that systemd gives to a loaded service. */
-bool service_find_user(const char *name, struct account *out);
-
-/* Adds the service's variables to this process, but not the companion's, which
- * would tie a program to the active instance. */
-bool service_take_environment(const char *name);
+bool service_find_user(const struct unit *u, struct account *out);
 
 /* Fails if the loaded service cannot be connected to a node of `node`, or would
  * lose one of its settings. Changes nothing. */

@@ -8,8 +8,10 @@
 #include <unistd.h>
 
 #include "cli/setup/paths/app_path.h"
+#include "hosting/mirror/path.h"
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/unit.h"
+#include "hosting/systemd/user_path.h"
 #include "vfs/shared/path.h"
 
 /* An engine names an anonymous volume with this many hexadecimal digits. */
@@ -130,6 +132,32 @@ static bool adopt_if_empty(const char *point, const struct account *node)
                        strerror(errno));
 }
 
+/* The descriptor keeps the user from exchanging the source after its check. */
+static bool bind_volume(const char *source, const char *point,
+                        const struct account *node)
+{
+    const char *checked = user_path_resolve(source, node);
+    char resolved[PATH_MAX];
+    int fd, rv;
+
+    if (checked == NULL) {
+        return false;
+    }
+    /* The user may have deleted the volume that is mounted there. */
+    (void)umount2(point, MNT_DETACH | UMOUNT_NOFOLLOW);
+    (void)mkdir(point, 0755);
+    rv = fd = path_open(checked, false, resolved);
+    if (fd >= 0) {
+        rv = mount(kept_format("/proc/self/fd/%d", fd), point, NULL, MS_BIND,
+                   NULL) == 0
+                 ? 0
+                 : -errno;
+        close(fd);
+    }
+    return rv == 0 || system_fail("cannot mount %s at %s: %s", source, point,
+                                  strerror(-rv));
+}
+
 /* Other users must not gain access to the volume. */
 static bool attach(struct volumes *v, const char *source, const char *point)
 {
@@ -145,15 +173,9 @@ static bool attach(struct volumes *v, const char *source, const char *point)
                 "disconnect %s first",
                 point, source, v->application);
         }
-        if (!system_make_directory(parent, &owner, 0750)) {
+        if (!system_make_directory(parent, &owner, 0750) ||
+            !bind_volume(source, point, v->node)) {
             return false;
-        }
-        /* The user may have deleted the volume that is mounted there. */
-        (void)umount2(point, MNT_DETACH | UMOUNT_NOFOLLOW);
-        (void)mkdir(point, 0755);
-        if (mount(source, point, NULL, MS_BIND, NULL) != 0) {
-            return system_fail("cannot mount %s at %s: %s", source, point,
-                               strerror(errno));
         }
     }
     if (!list_has(&v->paths, unit)) {

@@ -192,29 +192,27 @@ static void a_quoted_word_has_no_specifier_or_variable(void **state)
     assert_text(drop_in_quote("$a", true), "\"$$a\"");
 }
 
-static char variables[256];
-
-static void note_variable(const char *name, const char *value)
-{
-    size_t len = strlen(variables);
-
-    snprintf(variables + len, sizeof variables - len, "%s[%s]", name, value);
-}
-
 static void an_environment_is_read_as_systemd_does(void **state)
 {
     char words[] = "A=1 \"B=x \\\"y\\\" \\$z\\n\" C=";
     char file[] =
         "# A=0\n;A=0\n A = 1 2 \r\nno value\nB=\"x\n\\\"y\\n\"\nC='\\$' \n"
         "export D=1\nE=a\\\nb\\ \nF=it's #1\nG=";
+    struct list all = {0};
 
     (void)state;
-    variables_parse_words(words, note_variable);
-    assert_string_equal(variables, "A[1]B[x \"y\" $z\n]C[]");
-    variables[0] = '\0';
-    variables_parse_file(file, note_variable);
-    assert_string_equal(variables,
-                        "A[1 2]B[x\n\"y\\n]C[\\$]E[ab ]F[it's #1]G[]");
+    variables_parse_words(&all, words);
+    assert_string_equal(list_join(&all, "|"), "A=1|B=x \"y\" $z\n|C=");
+    variables_parse_file(&all, file);
+    assert_string_equal(list_join(&all, "|"),
+                        "A=1 2|B=x\n\"y\\n|C=\\$|E=ab |F=it's #1|G=");
+}
+
+static void a_file_name_cannot_add_a_line_to_a_unit(void **state)
+{
+    (void)state;
+    assert_string_equal(kept(drop_in_quote("/a\nUser=b\r", true)),
+                        "\"/a\\x0aUser=b\\x0d\"");
 }
 
 static void the_service_keeps_its_own_variables(void **state)
@@ -246,6 +244,7 @@ int main(void)
         cmocka_unit_test(only_an_edit_that_the_drop_in_hides_outdates_it),
         cmocka_unit_test(a_quoted_word_has_no_specifier_or_variable),
         cmocka_unit_test(an_environment_is_read_as_systemd_does),
+        cmocka_unit_test(a_file_name_cannot_add_a_line_to_a_unit),
         cmocka_unit_test(the_service_keeps_its_own_variables),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

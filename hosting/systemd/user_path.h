@@ -1,0 +1,25 @@
+/* Paths that an application's user may be able to change.
+ *
+ * A symbolic link is *trusted* if only root can replace it or a directory above
+ * it (hosting/mirror/path.h). Root follows only those. A deployment often has
+ * others, such as current -> releases/7. A process of the user follows these,
+ * so they lead to nothing that the user could not reach without Marmot.
+ *
+ * Results last until the command exits. */
+#ifndef HOSTING_SYSTEMD_USER_PATH_H
+#define HOSTING_SYSTEMD_USER_PATH_H
+
+#include "hosting/systemd/system.h"
+
+/* Returns the absolute path without links, which need not exist. Returns NULL
+ * after a message if an untrusted link leads where `user` cannot write. */
+char *user_path_resolve(const char *path, const struct account *user);
+
+/* Returns the content of a file, or NULL. */
+char *user_path_read(const char *path, const struct account *user);
+
+/* Returns true unless it is certain that `user` can neither write nor replace
+ * the absolute `path`. */
+bool user_path_may_change(const char *path, const struct account *user);
+
+#endif
