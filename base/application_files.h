@@ -10,6 +10,9 @@
 /* With an application's name, this names its companion's unit and directories.
  */
 #define COMPANION_PREFIX "marmot-companion-"
+/* marmot upgrade leaves this file in the directory in /run of a companion that
+ * it has not restarted. */
+#define COMPANION_OUTDATED "outdated"
 
 /* The state of an application on one host. The numbers are part of the
  * singleton details (FORMATS.md). */

@@ -7,6 +7,7 @@
 
 #include "base/addresses.h"
 #include "base/err.h"
+#include "base/flags.h"
 #include "base/out_of_memory.h"
 #include "base/probe.h"
 #include "base/text.h"
@@ -121,6 +122,20 @@ bool host_node_user(const struct host_node *n, char out[PATH_MAX])
 
     snprintf(file, sizeof file, "%s" HOST_NODE_USER_DROP_IN, n->drop_ins);
     return find_value(file, "User", NULL, NULL, out);
+}
+
+bool host_node_group(const struct host_node *n, gid_t *out)
+{
+    char file[PATH_MAX], value[PATH_MAX];
+    uint64_t number;
+
+    snprintf(file, sizeof file, "%s" HOST_NODE_USER_DROP_IN, n->drop_ins);
+    if (!find_value(file, "Group", NULL, NULL, value) ||
+        !flags_number(value, 0, UINT32_MAX, &number)) {
+        return false;
+    }
+    *out = (gid_t)number;
+    return true;
 }
 
 static bool overlaps(const char *a, const char *b)

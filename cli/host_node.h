@@ -10,6 +10,7 @@
 
 #include <limits.h>
 #include <stdbool.h>
+#include <sys/types.h>
 
 /* The user marmot-NAME must fit in 31 characters. */
 #define HOST_NODE_NAME_MAX 24
@@ -73,6 +74,9 @@ struct host_ports host_node_ports(const struct host_node *n);
 
 /* Writes the user that marmot init or join has chosen, if there is one. */
 bool host_node_user(const struct host_node *n, char out[PATH_MAX]);
+
+/* The same for the group, which stays if the user gets another one later. */
+bool host_node_group(const struct host_node *n, gid_t *out);
 
 /* Returns true if `path` is, contains or lies below one of the node's databases
  * or its directory of databases. `path` has no symbolic links. */

@@ -303,6 +303,11 @@ static const struct condition_info table[CONDITIONS] = {
         {"singleton-host-unfit", "a host cannot run a singleton",
          "Fix the cause in the message", .severity = SEVERITY_WARNING,
          .own_advice = true},
+    [CONDITION_COMPANION_OUTDATED] =
+        {"companion-outdated",
+         "a companion on this host runs the version from before an upgrade",
+         "Restart the unit in the message", .severity = SEVERITY_WARNING,
+         .own_advice = true},
     [CONDITION_NOT_WATCHED] =
         {"not-watched",
          "inotify cannot watch a path, so the node notices changes and readers "

@@ -9,7 +9,8 @@
  *   5. Each service makes a test commit.
  *   6. The companion and the units start, and then all other noted units.
  *
- * A failure undoes the steps in reverse. A repetition completes them. */
+ * A failure undoes the steps in reverse. A repetition completes them. If they
+ * are complete and the application works, a repetition stops nothing. */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -21,6 +22,7 @@
 #include "cli/setup/edits.h"
 #include "cli/setup/host/install.h"
 #include "cli/setup/host/node_service.h"
+#include "cli/setup/permissions.h"
 #include "cli/setup/setup.h"
 #include "cli/setup/units/compose.h"
 #include "cli/setup/units/interruption.h"
@@ -91,6 +93,7 @@ static bool stop_application(struct connect *k)
 static bool write_files(const struct connect *k)
 {
     return edits_apply(&k->edits) &&
+           permissions_update(&k->plan.hosting.user) &&
            tell_compose(&k->plan, true, "up --no-start --no-deps");
 }
 
@@ -105,18 +108,25 @@ static bool prove(const struct plan *p)
     return done;
 }
 
+static struct list units_on_all_hosts(const struct application *a)
+{
+    struct list units = {0};
+
+    for (unsigned i = 0; i < a->n_units; i++) {
+        if (!a->units[i].singleton && !a->units[i].on_demand) {
+            list_add(&units, a->units[i].name);
+        }
+    }
+    return units;
+}
+
 /* The companion starts the singleton units if this host gets the role. */
 static bool start_units(const struct connect *k)
 {
     const struct application *a = &k->plan.application;
-    struct list companion = {0}, everywhere = {0};
+    struct list companion = {0}, everywhere = units_on_all_hosts(a);
 
     list_add(&companion, connected_companion(a->name));
-    for (unsigned i = 0; i < a->n_units; i++) {
-        if (!a->units[i].singleton && !a->units[i].on_demand) {
-            list_add(&everywhere, a->units[i].name);
-        }
-    }
     unit_reset_failed(&k->affected);
     return unit_command("start", &companion) &&
            unit_command("start", &everywhere);
@@ -214,6 +224,55 @@ static bool change(struct connect *k)
            interruption_end(&k->interruption, &k->omitted);
 }
 
+/* ---- a repetition -------------------------------------------------------- */
+
+/* Returns true if a restart of the application would change nothing. */
+static bool is_connected(struct connect *k)
+{
+    const struct plan *p = &k->plan;
+    char text[512];
+    enum application_state state =
+        application_read_state(p->application.name, text, sizeof text);
+
+    if (state == APPLICATION_UNKNOWN || state == APPLICATION_FAILED ||
+        system_exists(k->interruption.path) || edits_change_units(&k->edits) ||
+        hosting_stops_node(&p->hosting) ||
+        !mirrored_is_complete(&p->mirrored)) {
+        return false;
+    }
+    k->state = state;
+    return true;
+}
+
+/* Repairs what needs no restart. A fault that leaves the application serving,
+ * such as a failed job, is left to marmot status. */
+static bool confirm(struct connect *k)
+{
+    const struct plan *p = &k->plan;
+    struct list wanted = units_on_all_hosts(&p->application), active = {0},
+                stopped = {0};
+
+    if (!unit_select(&wanted, unit_is_active, &active) ||
+        !edits_apply(&k->edits) || !permissions_update(&p->hosting.user)) {
+        return false;
+    }
+    if (k->state != APPLICATION_STOPPED) {
+        stopped = list_without(&wanted, &active);
+    }
+    if (system_count_changes() + k->edits.enabled.count + stopped.count == 0) {
+        printf(SETUP_UNCHANGED "%s is already connected in this way.\n",
+               p->application.name);
+    } else {
+        unit_reset_failed(&stopped);
+        if (!system_reload_units(node_service_node()->unit) ||
+            !unit_command("start", &stopped)) {
+            return false;
+        }
+    }
+    return system_is_dry_run() || is_success(k->state) ||
+           k->state == APPLICATION_IMPAIRED || await_companion(k);
+}
+
 /* ---- a failure ----------------------------------------------------------- */
 
 /* Otherwise the cluster would miss a singleton that has never run. */
@@ -251,7 +310,8 @@ static bool undo(struct connect *k)
     undone = interruption_stop(&k->affected);
     retire_new_role(k);
     (void)mirrored_request(&p->mirrored, &p->user, false);
-    undone = undone && hosting_undo(&p->hosting) && edits_revert(&k->edits);
+    undone = undone && hosting_undo(&p->hosting) && edits_revert(&k->edits) &&
+             permissions_update(&p->hosting.user);
     undone = node_service_start() && undone && restart_containers(p);
     return interruption_end(&k->interruption, &(struct list){0}) && undone;
 }
@@ -418,7 +478,7 @@ static void report(const struct connect *k)
 
 static bool connect_units(struct connect *k)
 {
-    bool done;
+    bool is_repetition, done;
 
     interruption_init(&k->interruption, k->plan.application.name);
     if (!plan_complete(&k->plan) || !edits_init(&k->edits, &k->plan)) {
@@ -426,13 +486,14 @@ static bool connect_units(struct connect *k)
         return false;
     }
     list_units(k);
-    done = change(k);
+    is_repetition = is_connected(k);
+    done = is_repetition ? confirm(k) : change(k);
     if (system_is_dry_run()) {
         return done;
     }
     if (done) {
         report(k);
-    } else {
+    } else if (!is_repetition) {
         report_failure(k, undo(k));
     }
     return done;

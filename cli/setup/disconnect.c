@@ -6,6 +6,7 @@
 #include "cli/setup/edits.h"
 #include "cli/setup/host/node_service.h"
 #include "cli/setup/host/settings.h"
+#include "cli/setup/permissions.h"
 #include "cli/setup/setup.h"
 #include "cli/setup/units/compose.h"
 #include "cli/setup/units/interruption.h"
@@ -173,6 +174,7 @@ bool setup_disconnect(const struct call *call)
     const struct connected *all = settings != NULL ? connected_list() : NULL;
     const struct connected *c = connected_find(all, call->argv[0]);
     struct interruption killed_connect;
+    struct account user;
     struct list units;
 
     if (settings == NULL) {
@@ -192,7 +194,7 @@ bool setup_disconnect(const struct call *call)
     }
     volumes_prune();
     report(c, kept(node_service_settings()));
-    return true;
+    return node_service_user(&user) && permissions_update(&user);
 }
 
 /* ---- marmot uninstall ---------------------------------------------------- */

@@ -66,6 +66,31 @@ static const char *drop_in(const struct plan *p,
     return end(&d);
 }
 
+/* The node does not require a mount. It reports a missing path, keeps voting,
+ * and serves the path as soon as that appears. */
+static void print_mounts(FILE *out, const struct plan *p,
+                         const struct list *directories)
+{
+    struct list mounts = {0};
+
+    for (unsigned i = 0; i < directories->count; i++) {
+        const char *mount = unit_mounting(directories->items[i]);
+
+        if (mount != NULL) {
+            list_add(&mounts, mount);
+        }
+    }
+    for (unsigned i = 0; i < p->container_paths.count; i++) {
+        if (unit_is(p->container_paths.items[i], ".mount")) {
+            list_add(&mounts, basename(p->container_paths.items[i]));
+        }
+    }
+    fputs("[Unit]\n", out);
+    for (unsigned i = 0; i < mounts.count; i++) {
+        fprintf(out, "Wants=%1$s\nAfter=%1$s\n", mounts.items[i]);
+    }
+}
+
 static const char *node_drop_in(const struct plan *p)
 {
     const struct account *user = &p->hosting.user;
@@ -79,17 +104,7 @@ static const char *node_drop_in(const struct plan *p)
         }
     }
     begin(&d);
-    fputs("[Unit]\n", d.out);
-    for (unsigned i = 0; i < directories.count; i++) {
-        fprintf(d.out, "RequiresMountsFor=%s\n",
-                kept(drop_in_quote(directories.items[i], false)));
-    }
-    for (unsigned i = 0; i < p->container_paths.count; i++) {
-        if (unit_is(p->container_paths.items[i], ".mount")) {
-            fprintf(d.out, "Requires=%1$s\nAfter=%1$s\n",
-                    basename(p->container_paths.items[i]));
-        }
-    }
+    print_mounts(d.out, p, &directories);
     fputs("\n[Service]\n", d.out);
     for (unsigned i = 0; i < directories.count; i++) {
         fprintf(d.out, "ReadWritePaths=%s\n",
@@ -190,6 +205,21 @@ bool edits_init(struct edits *e, const struct plan *p)
         edit->former = kept(former);
     }
     return add_units(e, p);
+}
+
+bool edits_change_units(const struct edits *e)
+{
+    for (const struct edit *edit = e->all; edit < e->all + e->count; edit++) {
+        bool is_same = edit->text == NULL || edit->former == NULL
+                           ? edit->text == edit->former
+                           : strcmp(edit->text, edit->former) == 0;
+
+        if (!is_same &&
+            !app_path_is_below(edit->path, node_service_node()->drop_ins)) {
+            return true;
+        }
+    }
+    return e->disabled.count > 0;
 }
 
 /* Marmot has only two lines in the .env of a Compose project. */

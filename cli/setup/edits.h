@@ -19,6 +19,9 @@ struct edits {
 /* Composes the files, and reads what they replace. */
 bool edits_init(struct edits *e, const struct plan *p);
 
+/* Returns true if the application must restart for the edits to take effect. */
+bool edits_change_units(const struct edits *e);
+
 bool edits_apply(const struct edits *e);
 bool edits_revert(const struct edits *e);
 

@@ -194,7 +194,9 @@ static bool add_files(struct plan *p, const struct volumes *v)
     for (unsigned i = 0; i < formers.count; i++) {
         const char *text = kept(system_read_text(formers.items[i]));
 
-        if (unit_is(formers.items[i], ".mount") && text != NULL) {
+        if ((unit_is(formers.items[i], ".mount") ||
+             strstr(formers.items[i], ".mount.d/") != NULL) &&
+            text != NULL) {
             add_file(p, formers.items[i], text);
         }
     }

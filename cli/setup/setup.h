@@ -5,9 +5,12 @@
  *   connect.c       connect
  *   disconnect.c    disconnect
  *   exec.c          exec
- *   upgrade.c       upgrade, uninstall
+ *   upgrade.c       upgrade
+ *   uninstall.c     uninstall
  *   selection.c     which node of this host a command means
  *   plan*.c         the application that connect is asked for
+ *   new_node.c      the files that init and join write
+ *   permissions.c   which users can reach the node's files
  *   edits.c         the files that connect writes
  *   units/          how services and containers get Marmot
  *   paths/          how databases and mirrored directories reach the node
@@ -19,6 +22,9 @@
 #define CLI_SETUP_SETUP_H
 
 #include "cli/internal.h"
+
+/* A repeated command begins a line with this, and scripts match it. */
+#define SETUP_UNCHANGED "Nothing to change. "
 
 /* Prepares the process, and runs the command's step. Returns the exit status.
  */

@@ -1,4 +1,11 @@
-/* marmot upgrade and uninstall. */
+/* marmot upgrade. It installs the release, and then for each node:
+ *
+ *   1. It corrects the permissions of the node's files.
+ *   2. It restarts the node if that runs another program.
+ *   3. It does the same for each companion, unless that would stop a singleton.
+ *
+ * The Debian package installs its files and restarts the nodes by itself, and
+ * then runs this command for the rest. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -6,15 +13,14 @@
 #include "base/out_of_memory.h"
 #include "base/version.h"
 #include "cli/internal.h"
-#include "cli/setup/disconnect.h"
 #include "cli/setup/host/install.h"
 #include "cli/setup/host/neighbours.h"
 #include "cli/setup/host/node_service.h"
 #include "cli/setup/host/settings.h"
-#include "cli/setup/paths/hosting.h"
+#include "cli/setup/permissions.h"
 #include "cli/setup/setup.h"
-
-/* ---- upgrade ------------------------------------------------------------- */
+#include "cli/setup/units/connected.h"
+#include "hosting/systemd/unit.h"
 
 /* Returns the release in the output of `program version`, or NULL. */
 static char *release_of(const char *program)
@@ -86,31 +92,111 @@ static struct host_node *nodes_to_restart(const struct call *c, unsigned *count)
     return nodes;
 }
 
-static bool restart(void)
+/* ---- companions ---------------------------------------------------------- */
+
+/* Units on all hosts do not depend on their companion. */
+static void advise_restart(const struct application *a)
+{
+    struct list services = {0};
+
+    for (const struct application_unit *u = a->units; u < a->units + a->n_units;
+         u++) {
+        if (!u->singleton && unit_is(u->name, ".service") && !u->on_demand) {
+            list_add(&services, u->name);
+        }
+    }
+    if (services.count > 0) {
+        printf("To load the new library, run: systemctl try-restart %s\n",
+               list_join(&services, " "));
+    }
+}
+
+/* The node reports a companion while it has the file COMPANION_OUTDATED, which
+ * systemd removes when the companion stops. */
+static bool upgrade_companion(const struct release *release,
+                              const struct connected *c)
+{
+    const struct unit *u = unit_read(connected_companion(c->description.name));
+    const char *runtime =
+        kept_format("/run/" COMPANION_PREFIX "%s/", c->description.name);
+
+    if (u == NULL || atoi(u->pid) == 0 || install_is_running(release, u->pid)) {
+        return u != NULL;
+    }
+    advise_restart(&c->description);
+    if (system_exists(kept_format("%s" COMPANION_ENVIRONMENT, runtime))) {
+        printf(
+            "%s is active on this host, and still uses the old version. When "
+            "all hosts are upgraded, run: systemctl restart %s\n",
+            c->description.name, u->name);
+        return system_write_quietly(
+            kept_format("%s" COMPANION_OUTDATED, runtime), "");
+    }
+    system_report("Restarting", "restart", u->name);
+    return system_run(NULL, WORDS("systemctl", "try-restart", u->name));
+}
+
+/* ---- nodes --------------------------------------------------------------- */
+
+/* Sets *out if this command must restart the selected node. */
+static bool find_outdated(const struct release *release, bool *out)
+{
+    const struct unit *u;
+
+    *out = false;
+    if (release->is_package || !node_service_has_systemd()) {
+        return true;
+    }
+    u = unit_read(node_service_node()->unit);
+    *out = u != NULL && !install_is_running(release, u->pid);
+    return u != NULL;
+}
+
+/* The administrator owns the permissions of a manual setup. */
+static bool repair_permissions(void)
+{
+    char name[PATH_MAX];
+    struct account user;
+
+    return !host_node_user(node_service_node(), name) ||
+           (node_service_user(&user) && permissions_update(&user));
+}
+
+static bool upgrade_node(const struct release *release)
 {
     const struct host_node *n = node_service_node();
+    bool is_outdated,
+        done = repair_permissions() && find_outdated(release, &is_outdated);
 
-    if (!node_service_stop() || !node_service_start() ||
-        !node_service_wait_current()) {
-        return false;
+    if (!done || !node_service_has_systemd()) {
+        return done;
     }
-    if (!system_is_dry_run()) {
-        printf(
-            "%s%s runs version %s. Applications load the new library at their "
-            "next start.\n",
-            n->is_named ? "The node " : "This host", n->is_named ? n->name : "",
-            version_text);
+    if (is_outdated) {
+        system_report("Restarting", "restart", n->unit);
+        done = node_service_stop();
+    }
+    done = done && (release->is_package ||
+                    (node_service_start() && node_service_wait_current()));
+    for (const struct connected *c = connected_list(); done && c != NULL;
+         c = c->next) {
+        done = !connected_has_companion(c) || upgrade_companion(release, c);
+    }
+    if (done && !release->is_package && !system_is_dry_run()) {
+        printf("%s%s runs version %s.\n",
+               n->is_named ? "The node " : "This host",
+               n->is_named ? n->name : "", version_text);
         node_service_print_summary();
     }
-    return true;
+    return done;
 }
 
 /* A new version that fails in one node must not take the others down. */
-static bool restart_all(const struct host_node *nodes, unsigned count)
+static bool upgrade_nodes(const struct release *release,
+                          const struct host_node *nodes, unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
         node_service_select(&nodes[i]);
-        if (!restart()) {
+        if (!upgrade_node(release)) {
             return i + 1 < count &&
                    system_fail(
                        "the nodes from %s on still run the old version. Repeat "
@@ -125,25 +211,31 @@ static bool upgrade(const struct call *c, const struct release *release,
                     const struct host_node *nodes, unsigned count)
 {
     for (unsigned i = 0; !call_has(c, "yes") && i < count; i++) {
+        bool is_outdated;
+
         node_service_select(&nodes[i]);
-        if (!check_others()) {
+        if (!find_outdated(release, &is_outdated) ||
+            (is_outdated && !check_others())) {
             return false;
         }
     }
-    if (!install_files(release)) {
+    if (!install_files(release) || !upgrade_nodes(release, nodes, count)) {
         return false;
     }
-    if (!node_service_has_systemd()) {
+    if (system_count_changes() == 0) {
+        printf(SETUP_UNCHANGED "Version %s is installed%s.\n", version_text,
+               release->is_package ? ". To upgrade the package, use apt install"
+                                   : "");
+    } else if (!node_service_has_systemd()) {
         printf("Restart the node%s to complete the upgrade.\n",
                count > 1 ? "s" : "");
-        return true;
-    }
-    if (call_has(c, "name") && neighbours_exist()) {
+    } else if (call_has(c, "name") && neighbours_exist()) {
         puts(
             "The other nodes of this host get the new version at their next "
-            "start.");
+            "start. To complete their upgrade, repeat the command without "
+            "-name.");
     }
-    return restart_all(nodes, count);
+    return true;
 }
 
 bool setup_upgrade(const struct call *c)
@@ -156,11 +248,7 @@ bool setup_upgrade(const struct call *c)
     if (!install_find_release(&release)) {
         return false;
     }
-    if (release.is_package) {
-        return system_fail(
-            "upgrade the Debian package with: apt install ./marmot_*.deb");
-    }
-    if (!system_exists(install_program())) {
+    if (!system_exists(INSTALL_PREFIX "/bin") && !release.is_package) {
         return system_fail("Marmot is not installed in " INSTALL_PREFIX
                            ". Use marmot init or marmot join");
     }
@@ -168,88 +256,4 @@ bool setup_upgrade(const struct call *c)
     done = check_versions() && upgrade(c, &release, nodes, count);
     free(nodes);
     return done;
-}
-
-/* ---- uninstall ----------------------------------------------------------- */
-
-static bool stop_all(void)
-{
-    if (!node_service_has_systemd()) {
-        return true;
-    }
-    if (!disconnect_stop_all()) {
-        return false;
-    }
-    node_service_try_to_catch_up();
-    return node_service_stop() &&
-           system_run(NULL, WORDS("systemctl", "-q", "disable",
-                                  node_service_node()->unit));
-}
-
-/* -cleanup refuses if a file lacks a commit of this node's log. */
-static bool release_all(void)
-{
-    struct account user;
-
-    if (!hosting_find_user(&user) ||
-        !system_run(&user, WORDS(install_program(), "-cleanup", "-config",
-                                 node_service_node()->config))) {
-        return system_fail(
-            "the node and its services are stopped, and nothing was removed. "
-            "To go back, run: systemctl enable --now %s",
-            node_service_node()->unit);
-    }
-    return disconnect_forget_all();
-}
-
-/* Without a configuration, an earlier attempt has released the databases. */
-static bool release_databases(void)
-{
-    char *settings;
-    bool done;
-
-    if (!system_exists(node_service_node()->config)) {
-        return true;
-    }
-    settings = node_service_settings();
-    done = settings != NULL && stop_all() && release_all() &&
-           system_remove(node_service_node()->config);
-    if (done && !system_is_dry_run()) {
-        char *top = settings_get(settings, "db-dir", "");
-
-        printf("Databases without a service remain in %s.\n",
-               top != NULL ? top : node_service_node()->databases);
-        free(top);
-    }
-    free(settings);
-    return done;
-}
-
-/* The program stays while another node needs it. */
-bool setup_uninstall(const struct call *c)
-{
-    const struct host_node *n = node_service_node();
-    bool has_package = install_has_package(), is_last = !neighbours_exist();
-
-    (void)c;
-    if (!release_databases() || !system_remove(n->secret) ||
-        !system_remove(n->archive_keys) || !node_service_unset_user() ||
-        !system_remove(n->config_dir)) {
-        return false;
-    }
-    if ((is_last && !install_remove()) ||
-        (node_service_has_systemd() && !system_reload_units(n->unit))) {
-        return false;
-    }
-    if (!system_is_dry_run()) {
-        printf(
-            "The databases are ordinary SQLite files.\nIf the cluster "
-            "continues, run marmot remove for this host "
-            "on another one.\n%s",
-            !is_last
-                ? "Marmot stays installed for the other nodes of this host.\n"
-            : has_package ? "To remove the program, run: apt remove marmot\n"
-                          : "");
-    }
-    return true;
 }

@@ -24,6 +24,7 @@
 #define READ_BYTES_MAX (1u << 20)
 
 static bool dry_run;
+static unsigned changes;
 
 void system_begin_dry_run(void)
 {
@@ -33,6 +34,17 @@ void system_begin_dry_run(void)
 bool system_is_dry_run(void)
 {
     return dry_run;
+}
+
+void system_report(const char *done, const char *verb, const char *object)
+{
+    printf("%s%s %s\n", dry_run ? "Would " : "", dry_run ? verb : done, object);
+    changes++;
+}
+
+unsigned system_count_changes(void)
+{
+    return changes;
 }
 
 /* ---- texts --------------------------------------------------------------- */
@@ -108,6 +120,14 @@ static char *read_all(int fd)
         return NULL;
     }
     return must_grow(text, len + 1);
+}
+
+bool system_is_same_file(const char *a, const char *b)
+{
+    struct stat x, y;
+
+    return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev &&
+           x.st_ino == y.st_ino;
 }
 
 char *system_read_descriptor(int fd)
@@ -187,7 +207,7 @@ static bool write_file(const char *path, const char *text, mode_t mode,
         return fail_at("write", path, rv);
     }
     if (!same) {
-        printf("%s %s\n", dry_run ? "Would write" : "Wrote", path);
+        system_report("Wrote", "write", path);
     }
     return true;
 }
@@ -195,11 +215,6 @@ static bool write_file(const char *path, const char *text, mode_t mode,
 bool system_write(const char *path, const char *text)
 {
     return write_file(path, text, 0644, &(struct account){.uid = 0});
-}
-
-bool system_write_secret(const char *path, const char *text, gid_t group)
-{
-    return write_file(path, text, 0640, &(struct account){.gid = group});
 }
 
 bool system_write_private(const char *path, const char *text,
@@ -253,45 +268,73 @@ bool system_remove(const char *path)
     if (rv != 0) {
         return rv == -ENOTEMPTY || fail_at("remove", path, rv);
     }
-    printf("%s %s\n", dry_run ? "Would remove" : "Removed", path);
+    system_report("Removed", "remove", path);
     return true;
 }
 
-bool system_make_directory_quietly(const char *path,
-                                   const struct account *owner, mode_t mode)
+static bool give(const char *path, const struct account *owner, mode_t mode)
 {
-    char resolved[PATH_MAX];
-    int found, fd, rv = 0;
+    int fd = path_open_file(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC, 0), rv = 0;
 
-    if (dry_run) {
-        return true;
-    }
-    found = path_open(path, true, resolved);
-    if (found < 0) {
-        return fail_at("create the directory", path, found);
-    }
-    fd = openat(found, ".", O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0 || (owner != NULL && fchown(fd, owner->uid, owner->gid) != 0) ||
+    if (fd < 0 || fchown(fd, owner->uid, owner->gid) != 0 ||
         fchmod(fd, mode) != 0) {
         rv = -errno;
     }
     if (fd >= 0) {
         close(fd);
     }
-    close(found);
     return rv == 0 || fail_at("set the permissions of", path, rv);
+}
+
+bool system_set_permissions(const char *path, const struct account *owner,
+                            mode_t mode)
+{
+    struct stat st;
+
+    if (stat(path, &st) == 0 && st.st_uid == owner->uid &&
+        st.st_gid == owner->gid && (st.st_mode & 07777) == mode) {
+        return true;
+    }
+    if (!dry_run && !give(path, owner, mode)) {
+        return false;
+    }
+    system_report("Changed the permissions of", "change the permissions of",
+                  path);
+    return true;
+}
+
+bool system_make_directory_quietly(const char *path,
+                                   const struct account *owner, mode_t mode)
+{
+    char inside[PATH_MAX];
+    int fd;
+
+    if (dry_run) {
+        return true;
+    }
+    fd = path_open(path, true, inside);
+    if (fd < 0) {
+        return fail_at("create the directory", path, fd);
+    }
+    close(fd);
+    snprintf(inside, sizeof inside, "%s/", path);
+    return give(inside, owner, mode);
 }
 
 bool system_make_directory(const char *path, const struct account *owner,
                            mode_t mode)
 {
-    bool is_new = !system_exists(path);
-    bool done = system_make_directory_quietly(path, owner, mode);
+    char inside[PATH_MAX];
 
-    if (done && is_new) {
-        printf("%s %s\n", dry_run ? "Would create" : "Created", path);
+    if (system_exists(path)) {
+        snprintf(inside, sizeof inside, "%s/", path);
+        return system_set_permissions(inside, owner, mode);
     }
-    return done;
+    if (!system_make_directory_quietly(path, owner, mode)) {
+        return false;
+    }
+    system_report("Created", "create", path);
+    return true;
 }
 
 /* ---- programs and users -------------------------------------------------- */

@@ -30,6 +30,11 @@ struct account {
 void system_begin_dry_run(void);
 bool system_is_dry_run(void);
 
+/* Prints "DONE OBJECT", or "Would VERB OBJECT" in a dry run, and counts that as
+ * a change of this host. */
+void system_report(const char *done, const char *verb, const char *object);
+unsigned system_count_changes(void);
+
 /* Prints an error, and returns false. */
 bool system_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
@@ -41,6 +46,7 @@ char *system_format(const char *format, ...)
 bool system_is_plain(const char *text);
 
 bool system_exists(const char *path);
+bool system_is_same_file(const char *a, const char *b);
 
 /* Returns the content, which the caller frees, or NULL with errno. The path "-"
  * is the standard input. This follows all links, so see user_path_read(). */
@@ -50,10 +56,8 @@ char *system_read_text(const char *path);
 char *system_read_descriptor(int fd);
 
 /* Replaces the file atomically unless it has this content, and creates its
- * directory. Only root and `group` can read a secret file, and only root and
- * `owner` a private one. */
+ * directory. Only root and `owner` can read a private file. */
 bool system_write(const char *path, const char *text);
-bool system_write_secret(const char *path, const char *text, gid_t group);
 bool system_write_private(const char *path, const char *text,
                           const struct account *owner);
 
@@ -66,8 +70,11 @@ bool system_write_quietly(const char *path, const char *text);
 /* Removes a file or an empty directory, if it exists. */
 bool system_remove(const char *path);
 
-/* Creates the missing directories of `path`. `owner` gets the last one, unless
- * it is NULL. */
+bool system_set_permissions(const char *path, const struct account *owner,
+                            mode_t mode);
+
+/* Creates the missing directories of `path`. The last one gets `owner` and
+ * `mode`, and the others the owner of their parent. */
 bool system_make_directory(const char *path, const struct account *owner,
                            mode_t mode);
 bool system_make_directory_quietly(const char *path,

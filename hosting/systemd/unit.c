@@ -1,9 +1,12 @@
 #include "hosting/systemd/unit.h"
 
+#include <ctype.h>
 #include <errno.h>
+#include <mntent.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "hosting/mirror/path.h"
 #include "hosting/systemd/drop_in.h"
 
 bool unit_is(const char *unit, const char *suffix)
@@ -24,6 +27,38 @@ const char *unit_with_suffix(const char *word)
 const char *unit_stem(const char *unit)
 {
     return kept_format("%.*s", (int)(strrchr(unit, '.') - unit), unit);
+}
+
+const char *unit_of_mount(const char *path)
+{
+    const char *name = "";
+
+    for (const char *at = path + 1; *at != '\0'; at++) {
+        bool is_plain = isalnum((unsigned char)*at) ||
+                        strchr(at == path + 1 ? ":_" : ":_./", *at) != NULL;
+
+        name = is_plain ? kept_format("%s%c", name, *at == '/' ? '-' : *at)
+                        : kept_format("%s\\x%02x", name, (unsigned char)*at);
+    }
+    return kept_format("%s.mount", name);
+}
+
+const char *unit_mounting(const char *path)
+{
+    FILE *table = setmntent("/proc/self/mounts", "re");
+    const char *point = "/";
+
+    for (const struct mntent *m;
+         table != NULL && (m = getmntent(table)) != NULL;) {
+        if (strlen(m->mnt_dir) > strlen(point) &&
+            path_is_within(path, m->mnt_dir)) {
+            point = kept_format("%s", m->mnt_dir);
+        }
+    }
+    if (table != NULL) {
+        endmntent(table);
+    }
+    return point[1] != '\0' ? unit_of_mount(point) : NULL;
 }
 
 #define PROPERTY_NAME(field, property) "," property

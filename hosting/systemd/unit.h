@@ -20,6 +20,13 @@ bool unit_is(const char *unit, const char *suffix);
 const char *unit_with_suffix(const char *word);
 const char *unit_stem(const char *unit);
 
+/* Returns the name of the mount unit for the mount point `path`. */
+const char *unit_of_mount(const char *path);
+
+/* Returns the mount unit of the file system that has `path` now, or NULL for
+ * the root file system. */
+const char *unit_mounting(const char *path);
+
 /* Returns the unit's present properties, also if no file defines the unit.
  * Returns NULL after a message if systemd has not answered. */
 const struct unit *unit_read(const char *name)

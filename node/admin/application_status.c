@@ -1,7 +1,9 @@
 #include "node/admin/application_status.h"
 
+#include <stdio.h>
 #include <string.h>
 
+#include "base/probe.h"
 #include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
@@ -169,6 +171,23 @@ static void add_stopped(const struct node *n, const struct role *r,
                    role_any_companion(n, r) != NULL ? "" : r->name);
 }
 
+static void check_version(const char *name, struct conditions *found)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path,
+             "/run/" COMPANION_PREFIX "%s/" COMPANION_OUTDATED, name);
+    if (probe_path(path) == 0) {
+        conditions_add(
+            found, CONDITION_COMPANION_OUTDATED,
+            "the companion of %1$s on this host still runs the version from "
+            "before the upgrade. Run systemctl restart " COMPANION_PREFIX
+            "%1$s, which briefly interrupts the application if it is active "
+            "here",
+            name);
+    }
+}
+
 void application_conditions(struct node *n, struct conditions *found)
 {
     for_each_role (r, n) {
@@ -185,6 +204,7 @@ void application_conditions(struct node *n, struct conditions *found)
         }
         if (here != NULL && here->placement != 0) {
             compare_hosts(n, r, here, found);
+            check_version(here->name, found);
         }
         for (unsigned i = 0; i < n->n_members; i++) {
             check_host(n, r, n->members[i].id, found);

@@ -75,8 +75,8 @@ class WithoutSystemd(MachineCase):
         self.assertRegex(said, "^Paste the token")
         self.assertNotIn("marmot-token", said)
         self.type("diff -r before /etc/marmot && grep -x 'bind 0.0.0.0:8620' before/marmot.conf")
-        modes = self.type("cd /etc/marmot && stat -c '%a %G' secret archive-keys")
-        self.assertEqual(modes, "640 shop\n" * 2)
+        modes = self.type("cd /etc/marmot && stat -c '%a %U' secret archive-keys")
+        self.assertEqual(modes, "400 shop\n" * 2)
 
     def test_an_upgrade_removes_the_pages_that_have_moved(self):
         self.type("mkdir -p release/{docs/old,share/man}")

@@ -181,7 +181,7 @@ static bool admit_node(const char *path, const char *database)
         if (fd < 0) {
             return false;
         }
-        admitted = rights_share_private(fd, node.st_uid) == 0;
+        admitted = rights_share_private(fd, node.st_uid, R_OK | W_OK) == 0;
         close(fd);
     }
     copy_permissions(path, SIDECAR_WAL);

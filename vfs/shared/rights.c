@@ -273,15 +273,15 @@ int rights_copy(int fd, const char *path, enum rights_as as)
     return rv == 0 ? give(fd, &a, as != RIGHTS_WITHOUT_CHOWN) : rv;
 }
 
-int rights_share_private(int fd, uid_t user)
+int rights_share_private(int fd, uid_t user, mode_t may)
 {
     struct access a = {.list.version = 2};
     char path[32];
 
-    add(&a, THE_OWNER, BOTH, NOBODY_NAMED);
-    add(&a, A_USER, BOTH, user);
+    add(&a, THE_OWNER, BOTH | may, NOBODY_NAMED);
+    add(&a, A_USER, may, user);
     add(&a, THE_GROUP, 0, NOBODY_NAMED);
-    add(&a, THE_MASK, BOTH, NOBODY_NAMED);
+    add(&a, THE_MASK, may, NOBODY_NAMED);
     add(&a, OTHERS, 0, NOBODY_NAMED);
     path_of(fd, path);
     return setxattr(path, ACCESS_LIST, &a.list,

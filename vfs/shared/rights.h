@@ -43,8 +43,9 @@ int rights_copy(int fd, const char *path, enum rights_as as);
 /* `mode`, and the owner and group of `like`. */
 int rights_give(int fd, const struct stat *like, mode_t mode);
 
-/* Lets only the file's owner and `user` read and write it. */
-int rights_share_private(int fd, uid_t user);
+/* Closes the file to all but its owner and `user`, which gets the permissions
+ * in `may`, such as R_OK | W_OK. */
+int rights_share_private(int fd, uid_t user, mode_t may);
 
 /* Sets `mode` on a file or directory, but gives the group's part of it to
  * `group`. The file's own group gets what others get. */

@@ -13,6 +13,7 @@
 #include "base/err.h"
 #include "base/probe.h"
 #include "cli/library.h"
+#include "hosting/systemd/list.h"
 #include "hosting/systemd/system.h"
 
 #define PACKAGE_PROGRAM "/usr/bin/marmot"
@@ -74,6 +75,11 @@ bool install_library(char out[PATH_MAX])
 
 /* ---- copying ------------------------------------------------------------- */
 
+static mode_t installed_mode(const struct stat *st)
+{
+    return (st->st_mode & S_IXUSR) != 0 ? 0755 : 0644;
+}
+
 static int copy_file(const char *from, const char *draft, const struct stat *st)
 {
     int in = open(from, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), out, rv = 0;
@@ -83,7 +89,7 @@ static int copy_file(const char *from, const char *draft, const struct stat *st)
         return -errno;
     }
     out = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
-               (st->st_mode & S_IXUSR) != 0 ? 0755 : 0644);
+               installed_mode(st));
     do {
         sent = out < 0 ? -1 : sendfile(out, in, NULL, INT_MAX);
     } while (sent > 0);
@@ -107,8 +113,46 @@ static int copy_link(const char *from, const char *draft)
                : -errno;
 }
 
+static bool has_same_bytes(const char *a, const char *b)
+{
+    FILE *one = fopen(a, "re"), *other = fopen(b, "re");
+    bool same = one != NULL && other != NULL;
+
+    while (same && !feof(one)) {
+        char x[BUFSIZ], y[BUFSIZ];
+        size_t len = fread(x, 1, sizeof x, one);
+
+        same = !ferror(one) && fread(y, 1, sizeof y, other) == len &&
+               memcmp(x, y, len) == 0;
+    }
+    if (one != NULL) {
+        fclose(one);
+    }
+    if (other != NULL) {
+        fclose(other);
+    }
+    return same;
+}
+
+static bool is_installed(const char *from, const struct stat *st,
+                         const char *to)
+{
+    char x[PATH_MAX] = "", y[PATH_MAX] = "";
+    struct stat present;
+
+    if (S_ISLNK(st->st_mode)) {
+        return readlink(from, x, sizeof x - 1) > 0 &&
+               readlink(to, y, sizeof y - 1) > 0 && strcmp(x, y) == 0;
+    }
+    return stat(to, &present) == 0 &&
+           (S_ISDIR(st->st_mode) ||
+            ((present.st_mode & 07777) == installed_mode(st) &&
+             present.st_uid == 0 && has_same_bytes(from, to)));
+}
+
 /* nftw() passes no argument to its function. */
 static const char *release_top;
+static bool has_copied;
 
 static int copy_entry(const char *from, const struct stat *st, int type,
                       struct FTW *walk)
@@ -119,6 +163,13 @@ static int copy_entry(const char *from, const struct stat *st, int type,
     (void)walk;
     snprintf(to, sizeof to, INSTALL_PREFIX "%s", from + strlen(release_top));
     snprintf(draft, sizeof draft, "%s.new", to);
+    if (is_installed(from, st, to)) {
+        return 0;
+    }
+    has_copied = true;
+    if (system_is_dry_run()) {
+        return 0;
+    }
     if (type == FTW_D) {
         rv = mkdir(to, 0755) == 0 || errno == EEXIST ? 0 : -errno;
     } else {
@@ -162,13 +213,14 @@ static bool copy_tree(const char *top)
         return true;
     }
     release_top = top;
-    if (!system_is_dry_run() &&
-        ((mkdir("/opt", 0755) != 0 && errno != EEXIST) ||
-         nftw(top, copy_entry, OPEN_DIRECTORIES, FTW_PHYS) != 0)) {
+    if ((!system_is_dry_run() && mkdir("/opt", 0755) != 0 && errno != EEXIST) ||
+        nftw(top, copy_entry, OPEN_DIRECTORIES, FTW_PHYS) != 0) {
         return system_fail("cannot install %s in " INSTALL_PREFIX, top);
     }
-    printf("%s %s to " INSTALL_PREFIX "\n",
-           system_is_dry_run() ? "Would copy" : "Copied", top);
+    if (has_copied) {
+        system_report("Copied", "copy",
+                      kept_format("%s to " INSTALL_PREFIX, top));
+    }
     remove_obsolete_pages();
     return true;
 }
@@ -180,8 +232,7 @@ static void link_program(void)
 
     if (!system_exists(PROGRAM_LINK) &&
         (system_is_dry_run() || symlink(PROGRAM, PROGRAM_LINK) == 0)) {
-        printf("%s " PROGRAM_LINK "\n",
-               system_is_dry_run() ? "Would write" : "Wrote");
+        system_report("Wrote", "write", PROGRAM_LINK);
     } else if (readlink(PROGRAM_LINK, target, sizeof target - 1) < 0 ||
                strcmp(target, PROGRAM) != 0) {
         puts("Warning: " PROGRAM_LINK
@@ -230,7 +281,14 @@ bool install_files(const struct release *r)
     return true;
 }
 
-bool install_check_same(const struct release *r)
+bool install_is_running(const struct release *r, const char *pid)
+{
+    return has_same_bytes(
+        kept_format("/proc/%s/exe", pid),
+        r->is_package ? PACKAGE_PROGRAM : kept_format("%s/bin/marmot", r->top));
+}
+
+bool install_is_same_version(const struct release *r)
 {
     char *installed = system_ask(NULL, WORDS(install_program(), "version"));
     char *own = system_ask(NULL, WORDS("/proc/self/exe", "version"));
@@ -239,11 +297,17 @@ bool install_check_same(const struct release *r)
 
     free(own);
     free(installed);
-    return same || system_fail(
-                       "the other nodes of this host run another version of "
-                       "Marmot. Run %s/bin/marmot upgrade first, or use the "
-                       "installed program, " PROGRAM,
-                       r->top);
+    return same;
+}
+
+bool install_check_same(const struct release *r)
+{
+    return install_is_same_version(r) ||
+           system_fail(
+               "the other nodes of this host run another version of "
+               "Marmot. Run %s/bin/marmot upgrade first, or use the "
+               "installed program, " PROGRAM,
+               r->top);
 }
 
 /* ---- removing ------------------------------------------------------------ */

@@ -18,12 +18,17 @@ bool install_has_package(void);
 /* Finds the release that this program belongs to, or prints why it has none. */
 bool install_find_release(struct release *out);
 
-/* Installs a tarball's files and its units. Each file is replaced atomically,
- * so running programs keep their libraries. Pages of the manual that the
- * tarball lacks are removed. */
+/* Installs a tarball's files and its units. A file that differs is replaced
+ * atomically, so running programs keep their libraries. Pages of the manual
+ * that the tarball lacks are removed. */
 bool install_files(const struct release *r);
 
-/* Checks that the installed release is `r`. */
+/* Returns true if the process `pid` is known to run the program of `r`. */
+bool install_is_running(const struct release *r, const char *pid);
+
+/* Both return true if the installed release is `r`. The second prints why not.
+ */
+bool install_is_same_version(const struct release *r);
 bool install_check_same(const struct release *r);
 
 /* Removes what install_files() has written. */

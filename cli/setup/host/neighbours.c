@@ -174,7 +174,7 @@ static bool is_readable(void *path)
     return access(path, R_OK) == 0;
 }
 
-/* The default node's group can read its files, and users may share a group. */
+/* An administrator or an earlier version can have given the file to a group. */
 static bool check_file(const struct host_node *other, const char *flag,
                        const struct account *user)
 {

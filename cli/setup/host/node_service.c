@@ -108,43 +108,22 @@ char *node_service_init_command(const char *unit, const char *user)
 
 /* ---- the unit ------------------------------------------------------------ */
 
-struct unit_files {
-    char drop_in[PATH_MAX];
-    /* For the default node, this file hides the package's, which would give the
-     * directories back to the user marmot at each boot. */
-    char tmpfiles[PATH_MAX];
-};
-
-static void find_unit_files(const struct host_node *n, struct unit_files *out)
+static const char *user_drop_in(void)
 {
-    snprintf(out->drop_in, PATH_MAX, "%s" HOST_NODE_USER_DROP_IN, n->drop_ins);
-    snprintf(out->tmpfiles, PATH_MAX, "/etc/tmpfiles.d/%s.conf", n->stem);
+    return kept_format("%s" HOST_NODE_USER_DROP_IN,
+                       node_service_node()->drop_ins);
 }
 
 bool node_service_set_user(const struct account *user, const char *archive)
 {
-    const struct host_node *n = node_service_node();
-    char *drop_in = system_format(
-        "# marmot init or marmot join wrote this file.\n"
-        "[Service]\nUser=%s\nGroup=%u\n%s%s%s",
-        user->name, (unsigned)user->gid,
-        archive != NULL ? "ReadWritePaths=-" : "",
-        archive != NULL ? archive : "", archive != NULL ? "\n" : "");
-    char *tmpfiles = system_format(
-        "d %3$s 0755 %1$s %2$u\nd %4$s 2770 %1$s %2$u\nd %5$s 0700 %1$s %2$u\n",
-        user->name, (unsigned)user->gid, n->state, n->databases, n->raft);
-    struct unit_files files = {0};
-    bool done;
-
-    find_unit_files(n, &files);
-    done = system_write(files.drop_in, drop_in) &&
-           system_write(files.tmpfiles, tmpfiles) &&
-           system_make_directory(n->state, user, 0755) &&
-           system_make_directory(n->databases, user, 02770) &&
-           system_make_directory(n->raft, user, 0700);
-    free(tmpfiles);
-    free(drop_in);
-    return done;
+    return system_write(
+        user_drop_in(),
+        kept_format("# marmot init or marmot join wrote this file.\n"
+                    "[Service]\nUser=%s\nGroup=%u\n%s",
+                    user->name, (unsigned)user->gid,
+                    archive != NULL
+                        ? kept_format("ReadWritePaths=-%s\n", archive)
+                        : ""));
 }
 
 bool node_service_user(struct account *out)
@@ -152,19 +131,19 @@ bool node_service_user(struct account *out)
     const struct host_node *n = node_service_node();
     char name[PATH_MAX];
 
-    return (host_node_user(n, name) && system_find_account(name, out)) ||
-           system_fail(
-               "cannot find the node's user in %s" HOST_NODE_USER_DROP_IN
-               ". Repeat marmot init or marmot join",
-               n->drop_ins);
+    if (host_node_user(n, name) && system_find_account(name, out)) {
+        (void)host_node_group(n, &out->gid);
+        return true;
+    }
+    return system_fail(
+        "cannot find the node's user in %s" HOST_NODE_USER_DROP_IN
+        ". Repeat marmot init or marmot join",
+        n->drop_ins);
 }
 
 bool node_service_unset_user(void)
 {
-    struct unit_files files = {0};
-
-    find_unit_files(node_service_node(), &files);
-    return system_remove(files.tmpfiles) && system_remove(files.drop_in) &&
+    return system_remove(user_drop_in()) &&
            system_remove(node_service_node()->drop_ins);
 }
 

@@ -28,8 +28,8 @@ void node_service_set_timeout(unsigned seconds);
  * message, unless marmot init or join has written it. */
 char *node_service_settings(void);
 
-/* Gives the node's directories to `user`, and makes the unit run as that user.
- * `archive` is a directory that the node must be able to write, or NULL. */
+/* Makes the unit run as `user`. `archive` is a directory that the node must be
+ * able to write, or NULL. */
 bool node_service_set_user(const struct account *user, const char *archive);
 bool node_service_user(struct account *out);
 /* Removes what node_service_set_user() has written in /etc. */

@@ -317,15 +317,12 @@ static bool make_directory(const struct hosting *h, struct app_path path,
                            const struct account *user)
 {
     const char *directory = app_path_directory(path);
-    bool is_own = app_path_is_own(path);
     const struct account owner = {
-        .uid = is_own || user->uid == 0 ? h->user.uid : user->uid,
-        .gid = h->user.gid};
+        .uid = user->uid == 0 ? h->user.uid : user->uid, .gid = h->user.gid};
 
     return system_exists(directory) ||
-           system_make_directory(
-               directory, &owner,
-               !is_own && user->uid == h->user.uid ? 0750 : 02770);
+           system_make_directory(directory, &owner,
+                                 owner.uid == h->user.uid ? 0700 : 02770);
 }
 
 /* The node runs during these steps. */

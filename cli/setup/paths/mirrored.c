@@ -151,6 +151,16 @@ bool mirrored_check(struct mirrored *m, const struct hosting *h, bool its_rows)
     return true;
 }
 
+bool mirrored_is_complete(const struct mirrored *m)
+{
+    for (unsigned i = 0; i < m->options.count; i++) {
+        if (m->imports[i] || !system_exists(m->resolved[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
 struct request {
     const char *path;
     bool requested;
@@ -182,7 +192,7 @@ bool mirrored_request(struct mirrored *m, const struct account *user,
         struct request r = {m->options.roots[i].path, requested};
 
         if (requested && !system_exists(r.path) &&
-            !system_make_directory(m->resolved[i], user, 0750)) {
+            !system_make_directory(m->resolved[i], user, 0700)) {
             return false;
         }
         if (!m->imports[i]) {

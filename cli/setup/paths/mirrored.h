@@ -30,6 +30,9 @@ void mirrored_spare_uploads(struct mirrored *m, struct hosting *h);
  * supply them, which is the case if the cluster takes `its_rows` too. */
 bool mirrored_check(struct mirrored *m, const struct hosting *h, bool its_rows);
 
+/* Returns true if this host and the cluster have all the directories. */
+bool mirrored_is_complete(const struct mirrored *m);
+
 /* Creates the missing directories and requests those imports, or withdraws the
  * requests. `user` runs the mirror. */
 bool mirrored_request(struct mirrored *m, const struct account *user,

@@ -1,6 +1,7 @@
 #include "cli/setup/units/volumes.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <glob.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -13,6 +14,7 @@
 #include "hosting/systemd/unit.h"
 #include "hosting/systemd/user_path.h"
 #include "vfs/shared/path.h"
+#include "vfs/shared/rights.h"
 
 /* An engine names an anonymous volume with this many hexadecimal digits. */
 #define ANONYMOUS_DIGITS 64
@@ -29,20 +31,9 @@ static bool is_directory(const char *path)
     return stat(path, &st) == 0 && S_ISDIR(st.st_mode);
 }
 
-static bool is_same_file(const char *a, const char *b)
-{
-    struct stat x, y;
-
-    return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev &&
-           x.st_ino == y.st_ino;
-}
-
 static const char *unit_path(const char *point)
 {
-    const char *name = kept(system_ask(
-        NULL, WORDS("systemd-escape", "--path", "--suffix=mount", point)));
-
-    return kept_format(UNIT_DIRECTORY "/%s", name != NULL ? name : "");
+    return kept_format(UNIT_DIRECTORY "/%s", unit_of_mount(point));
 }
 
 /* ---- finding a volume ---------------------------------------------------- */
@@ -158,14 +149,60 @@ static bool bind_volume(const char *source, const char *point,
                                   strerror(-rv));
 }
 
-/* Other users must not gain access to the volume. */
+/* The directory belongs to root, so that the user cannot replace a mount point.
+ */
+bool volumes_close(const char *application, const struct account *node)
+{
+    const char *parent = kept_format(VOLUMES_DIRECTORY "/%s", application);
+    int fd, rv;
+
+    if (!system_exists(parent) || system_is_dry_run() ||
+        rights_has_list(parent)) {
+        return true;
+    }
+    fd = open(parent, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    rv = fd < 0 ? -errno : rights_share_private(fd, node->uid, R_OK | X_OK);
+    if (fd >= 0) {
+        close(fd);
+    }
+    if (rv == -ENOTSUP) {
+        printf(
+            "Warning: the group %u can enter the volumes in %s. To prevent "
+            "that, enable access control lists on that file system, and repeat "
+            "this command.\n",
+            (unsigned)node->gid, parent);
+        return true;
+    }
+    return rv == 0 || system_fail("cannot close %s to other users: %s", parent,
+                                  strerror(-rv));
+}
+
+/* If the volume's disk fails to mount at boot, the bind mount follows it later.
+ */
+static void add_units(struct volumes *v, const char *source, const char *point)
+{
+    const char *disk = unit_mounting(source);
+
+    list_add(&v->paths, unit_path(point));
+    list_add(
+        &v->texts,
+        kept_format("[Mount]\nWhat=%s\nWhere=%s\nType=none\nOptions=bind\n",
+                    source, point));
+    if (disk != NULL) {
+        list_add(&v->paths, kept_format(UNIT_DIRECTORY "/%s.d/%s.conf", disk,
+                                        unit_of_mount(point)));
+        list_add(&v->texts,
+                 kept_format("[Unit]\nWants=%s\n", unit_of_mount(point)));
+    }
+}
+
 static bool attach(struct volumes *v, const char *source, const char *point)
 {
     const char *parent = kept_format(VOLUMES_DIRECTORY "/%s", v->application);
     const struct account owner = {.uid = 0, .gid = v->node->gid};
     const char *unit = unit_path(point), *former = kept(system_read_text(unit));
 
-    if (!is_same_file(source, point)) {
+    if (!system_is_same_file(source, point)) {
         if (former != NULL &&
             strstr(former, kept_format("\nWhat=%s\n", source)) == NULL) {
             return system_fail(
@@ -174,16 +211,13 @@ static bool attach(struct volumes *v, const char *source, const char *point)
                 point, source, v->application);
         }
         if (!system_make_directory(parent, &owner, 0750) ||
+            !volumes_close(v->application, v->node) ||
             !bind_volume(source, point, v->node)) {
             return false;
         }
     }
     if (!list_has(&v->paths, unit)) {
-        list_add(&v->paths, unit);
-        list_add(
-            &v->texts,
-            kept_format("[Mount]\nWhat=%s\nWhere=%s\nType=none\nOptions=bind\n",
-                        source, point));
+        add_units(v, source, point);
     }
     return adopt_if_empty(point, v->node);
 }
@@ -247,7 +281,7 @@ const char *volumes_path_inside(const struct container *c, const char *path)
         const json_t *mount = json_array_get(c->mounts, i);
 
         if (is_writable(mount) &&
-            is_same_file(container_text(mount, "Source"), point)) {
+            system_is_same_file(container_text(mount, "Source"), point)) {
             return kept_format("%s%s", container_text(mount, "Destination"),
                                rest);
         }

@@ -28,6 +28,10 @@ bool volumes_translate(struct volumes *v, const char *path, const char **out);
 /* Returns the path at which `c` can write the translated `path`, or NULL. */
 const char *volumes_path_inside(const struct container *c, const char *path);
 
+/* Lets only root and `node` reach the application's mount points, if it has
+ * any. */
+bool volumes_close(const char *application, const struct account *node);
+
 /* Unmounts each volume that has no mount unit. */
 void volumes_prune(void);
 
