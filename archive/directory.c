@@ -80,14 +80,14 @@ static int fail(struct storage *s, const char *verb, const char *key, int rv)
     return storage_fail(s, ERR_NOT_FOUND, "%s/%s does not exist", s->url, key);
 }
 
-static int make_parents(const struct storage *s, char *path)
+static int make_parents(const struct storage *s, char *path, mode_t mode)
 {
     int rv = 0;
 
     for (char *slash = strchr(path + strlen(s->url) + 1, '/');
          rv == 0 && slash != NULL; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
-        if (mkdir(path, 0770) == 0) {
+        if (mkdir(path, mode) == 0) {
             rv = folder_sync_of(path);
         } else if (errno != EEXIST) {
             rv = -errno;
@@ -136,13 +136,13 @@ static int write_chunk(void *arg, const uint8_t *bytes, size_t len)
 }
 
 static int write_file(struct storage *s, const char *path,
-                      const struct storage_source *source)
+                      const struct storage_source *source, mode_t mode)
 {
     struct timespec when = {source->time_ms / 1000,
                             source->time_ms % 1000 * 1000000};
     const struct timespec times[2] = {when, when};
     struct target t = {
-        .fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0660)};
+        .fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)};
     int rv, error;
 
     if (t.fd < 0) {
@@ -196,14 +196,16 @@ static int directory_put(struct storage *s, const char *key,
 {
     char path[PATH_BYTES], temporary[PATH_BYTES + 32];
     int rv = storage_pace(s);
+    mode_t mode;
 
     if (rv != 0) {
         return rv;
     }
     path_of(s, key, path);
     storage_temporary_name(path, temporary, sizeof temporary);
-    rv = make_parents(s, path);
-    rv = rv == 0 ? write_file(s, temporary, source) : rv;
+    mode = folder_is_shared(s->url) ? 0770 : 0700;
+    rv = make_parents(s, path, mode);
+    rv = rv == 0 ? write_file(s, temporary, source, mode & 0666) : rv;
     rv = rv == 0 ? publish(temporary, path, create_only) : rv;
     if (rv != 0) {
         unlink(temporary);
@@ -212,17 +214,36 @@ static int directory_put(struct storage *s, const char *key,
     return 0;
 }
 
+static int open_object(const struct storage *s, int top, const char *key)
+{
+    const int flags = O_RDONLY | O_CLOEXEC | O_NONBLOCK;
+    char path[PATH_BYTES];
+    struct stat st;
+    int fd;
+
+    relative_path_of(key, path);
+    if (s->open_file == NULL) {
+        return openat(top, path, flags);
+    }
+    path_of(s, key, path);
+    fd = s->open_file(path, flags);
+    if (fd < 0 && errno == ENOENT) {
+        /* Only `top` can show that the object is gone. */
+        relative_path_of(key, path);
+        errno = fstatat(top, path, &st, 0) == 0 ? ESTALE : errno;
+    }
+    return fd;
+}
+
 static int directory_get(struct storage *s, const char *key, uint64_t limit,
                          storage_bytes_cb cb, void *arg)
 {
-    char path[PATH_BYTES];
     int top = open_top(s, "read"), fd, rv, error;
 
     if (top < 0) {
         return top;
     }
-    relative_path_of(key, path);
-    fd = openat(top, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    fd = open_object(s, top, key);
     error = -errno;
     close(top);
     if (fd < 0) {

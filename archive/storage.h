@@ -41,6 +41,8 @@ struct storage_source {
 
 struct storage {
     const struct storage_ops *ops;
+    /* If it is set, a directory's objects are read through this open(2). */
+    int (*open_file)(const char *path, int flags);
     char url[STORAGE_URL_BYTES]; /* without a trailing slash */
     char why[STORAGE_WHY_BYTES];
     /* When the running call last showed activity. */

@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 /* A path that the system takes, and the suffix. */
@@ -22,6 +23,22 @@ FILE *new_file_begin(const char *path)
 
     temp_of(path, temp);
     return fopen(temp, "we");
+}
+
+FILE *new_file_begin_private(const char *path)
+{
+    char temp[TEMP_BYTES];
+    FILE *f;
+    int fd;
+
+    temp_of(path, temp);
+    (void)unlink(temp);
+    fd = open(temp, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    f = fd < 0 ? NULL : fdopen(fd, "w");
+    if (fd >= 0 && f == NULL) {
+        close(fd);
+    }
+    return f;
 }
 
 static int finish(FILE *f)
@@ -117,10 +134,23 @@ int file_make_private(const char *path, bool create)
 
 int folder_make(const char *path)
 {
-    if (mkdir(path, 0777) != 0) {
+    if (mkdir(path, 0700) != 0) {
         return errno == EEXIST ? 0 : -errno;
     }
     return folder_sync_of(path);
+}
+
+/* Without the set-group-id bit, new files get the group of this process. That
+ * must be the chosen group, unless the directory keeps all others out. */
+bool folder_is_shared(const char *path)
+{
+    struct stat st;
+
+    return stat(path, &st) == 0 &&
+           ((st.st_mode & S_ISGID) != 0 ||
+            ((st.st_mode & (S_IWGRP | S_ISVTX)) == S_IWGRP &&
+             (st.st_gid == getegid() || (st.st_mode & S_IXOTH) == 0)) ||
+            getxattr(path, "system.posix_acl_default", NULL, 0) > 0);
 }
 
 int folder_sync_of(const char *path)

@@ -14,6 +14,9 @@
 /* Open `path`.new for writing. NULL: errno says why. */
 FILE *new_file_begin(const char *path);
 
+/* The same with mode 600. It replaces a link instead of following it. */
+FILE *new_file_begin_private(const char *path);
+
 /* Put it in the place of `path`, and free `f`. Returns 0 or -errno; also when
  * something of what was printed had failed. */
 int new_file_end(FILE *f, const char *path);
@@ -25,9 +28,13 @@ int file_write_all(int fd, const void *bytes, size_t len);
  * hard links. Returns 0, -EEXIST or another -errno. */
 int file_publish(const char *temp, const char *path);
 
-/* Make a folder, unless it is there, that a power cut does not take away.
+/* Creates a directory with mode 700 unless it exists, and syncs its parent.
  * Returns 0 or -errno. */
 int folder_make(const char *path);
+
+/* Returns true if the administrator shares the directory with a group: it is
+ * set-group-id or group-writable, or has a default access control list. */
+bool folder_is_shared(const char *path);
 
 /* Lets only the owner use the file at `path`, if there is one. With `create`,
  * a missing file is created empty. Returns 0 or -errno. */

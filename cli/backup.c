@@ -20,6 +20,7 @@
 #include "cli/backup_directory.h"
 #include "cli/check_file.h"
 #include "cli/internal.h"
+#include "cli/named_file.h"
 #include "pane/health_words.h"
 #include "wire/entry.h"
 #include "wire/page.h"
@@ -29,7 +30,10 @@
 
 struct backup {
     const char *name;
-    char part[PATH_MAX]; /* what is written to */
+    struct pinned_file target;
+    /* The incomplete file: its name in messages, and its path beside `target`.
+     */
+    char part[PATH_MAX + 16], pinned_part[PATH_MAX + 16];
     int fd;
     char position[64];
     bool freshness_unknown;
@@ -197,10 +201,13 @@ static int use_private_part(struct backup *b, const char *file)
     int fd;
 
     if (lseek(b->fd, 0, SEEK_END) == 0) {
-        unlink(b->part);
+        unlink(b->pinned_part);
     }
-    snprintf(b->part, sizeof b->part, "%s.XXXXXX.part", file);
-    fd = mkostemps(b->part, (int)strlen(".part"), O_CLOEXEC);
+    snprintf(b->pinned_part, sizeof b->pinned_part, "%s.XXXXXX.part",
+             b->target.path);
+    fd = mkostemps(b->pinned_part, (int)strlen(".part"), O_CLOEXEC);
+    snprintf(b->part, sizeof b->part, "%s%s", file,
+             b->pinned_part + strlen(b->target.path));
     if (fd < 0) {
         return cli_fail("%s: %s", b->part, strerror(errno));
     }
@@ -212,7 +219,7 @@ static int use_private_part(struct backup *b, const char *file)
 /* An interrupted backup leaves its file unlocked, and the next one reuses it.
  * Between the open and the lock, another backup may have published the file.
  * Without locks, each backup needs its own file. */
-static int claim_part(struct backup *b, const char *file)
+static int claim_part(struct backup *b, const char *file, bool is_new)
 {
     struct stat opened, named;
     bool locked = flock(b->fd, LOCK_EX | LOCK_NB) == 0;
@@ -220,11 +227,17 @@ static int claim_part(struct backup *b, const char *file)
     if (!locked && errno != EWOULDBLOCK) {
         return use_private_part(b, file);
     }
-    if (!locked || fstat(b->fd, &opened) != 0 || stat(b->part, &named) != 0 ||
-        opened.st_ino != named.st_ino) {
+    if (!locked || fstat(b->fd, &opened) != 0 ||
+        stat(b->pinned_part, &named) != 0 || opened.st_ino != named.st_ino) {
         return cli_fail(
             "another backup is writing %s. Wait for it, or name another file",
             b->part);
+    }
+    /* Another user may have prepared the file, in order to read the backup. */
+    if (!is_new && (opened.st_uid != geteuid() || opened.st_nlink != 1 ||
+                    (opened.st_mode & (S_IFMT | 0077)) != S_IFREG)) {
+        unlink(b->pinned_part);
+        return use_private_part(b, file);
     }
     return ftruncate(b->fd, 0) == 0
                ? 0
@@ -240,15 +253,39 @@ static int write_and_publish(const struct call *c, struct backup *b,
         rv = cli_fail("%s: %s", b->part, strerror(-rv));
     }
     if (rv != 0) {
-        unlink(b->part);
+        unlink(b->pinned_part);
         return rv;
     }
-    rv = file_publish(b->part, file);
+    rv = file_publish(b->pinned_part, b->target.path);
     if (rv != 0) {
         return cli_fail("cannot create %s: %s. The complete backup is in %s",
                         file, err_str(rv), b->part);
     }
     return 0;
+}
+
+static int write_pinned(const struct call *c, struct backup *b,
+                        const char *file)
+{
+    const int flags = O_WRONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+    bool is_new;
+    int rv;
+
+    snprintf(b->pinned_part, sizeof b->pinned_part, "%s.part", b->target.path);
+    b->fd = open(b->pinned_part, flags | O_EXCL, 0600);
+    is_new = b->fd >= 0;
+    if (!is_new && errno == EEXIST) {
+        b->fd = open(b->pinned_part, flags, 0600);
+    }
+    if (b->fd < 0) {
+        return cli_fail("%s: %s", b->part,
+                        errno == ELOOP ? "it is a symbolic link. Remove it"
+                                       : strerror(errno));
+    }
+    rv = claim_part(b, file, is_new);
+    rv = rv == 0 ? write_and_publish(c, b, file) : rv;
+    close(b->fd);
+    return rv;
 }
 
 static int to_file(const struct call *c, struct backup *b, const char *file)
@@ -259,13 +296,10 @@ static int to_file(const struct call *c, struct backup *b, const char *file)
         return 1;
     }
     snprintf(b->part, sizeof b->part, "%s.part", file);
-    b->fd = open(b->part, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    if (b->fd < 0) {
-        return cli_fail("%s: %s", b->part, strerror(errno));
-    }
-    rv = claim_part(b, file);
-    rv = rv == 0 ? write_and_publish(c, b, file) : rv;
-    close(b->fd);
+    rv = named_file_pin(&b->target, file);
+    rv = rv == 0 ? write_pinned(c, b, file)
+                 : cli_fail("%s: %s", b->part, err_str(rv));
+    named_file_unpin(&b->target);
     rv = rv == 0 ? check_content(b, file) : rv;
     return rv == 0 ? print_done(c, b, file) : rv;
 }
@@ -379,7 +413,7 @@ static int await_catch_up(const struct call *c)
 /* One failure does not keep the other databases from being backed up. */
 static int back_up_all(const struct call *c, const char *directory)
 {
-    int behind = await_catch_up(c);
+    int behind = await_catch_up(c), rv;
     json_t *status = http_get(c, "/status", false), *d;
     char file[PATH_MAX], room[32];
     unsigned failed = 0;
@@ -388,9 +422,10 @@ static int back_up_all(const struct call *c, const char *directory)
     if (status == NULL) {
         return 1;
     }
-    if (mkdir(directory, 0700) != 0 && errno != EEXIST) {
+    rv = named_file_make_directory(directory);
+    if (rv != 0) {
         json_decref(status);
-        return cli_fail("cannot create %s: %s", directory, strerror(errno));
+        return cli_fail("cannot create %s: %s", directory, err_str(rv));
     }
     json_array_foreach(json_object_get(status, "databases"), i, d)
     {

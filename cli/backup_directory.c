@@ -9,8 +9,10 @@
 
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/probe.h"
 #include "base/state_file.h"
 #include "cli/import_source.h"
+#include "cli/named_file.h"
 #include "vfs/shared/db_header.h"
 
 #define PATH_FILE "%s/.%s.path"
@@ -22,23 +24,35 @@ static void decode(const char *name, char path[FOLDER_FILE_BYTES])
     }
 }
 
-int backup_directory_set_path(const char *directory, const char *name,
-                              const char *path)
+/* Other users may write the directory, so the draft must be a new file. */
+static int write_path(const char *file, const char *path)
 {
-    char file[PATH_MAX], decoded[FOLDER_FILE_BYTES];
-    FILE *f;
+    FILE *f = new_file_begin_private(file);
 
-    decode(name, decoded);
-    snprintf(file, sizeof file, PATH_FILE, directory, name);
-    if (strcmp(decoded, path) == 0) {
-        return unlink(file) == 0 || errno == ENOENT ? 0 : -errno;
-    }
-    f = new_file_begin(file);
     if (f == NULL) {
         return -errno;
     }
     fprintf(f, "%s\n", path);
     return new_file_end(f, file);
+}
+
+int backup_directory_set_path(const char *directory, const char *name,
+                              const char *path)
+{
+    char file[PATH_MAX], decoded[FOLDER_FILE_BYTES];
+    struct pinned_file pinned;
+    int rv;
+
+    decode(name, decoded);
+    snprintf(file, sizeof file, PATH_FILE, directory, name);
+    rv = named_file_pin(&pinned, file);
+    if (rv == 0 && strcmp(decoded, path) != 0) {
+        rv = write_path(pinned.path, path);
+    } else if (rv == 0 && unlink(pinned.path) != 0 && errno != ENOENT) {
+        rv = -errno;
+    }
+    named_file_unpin(&pinned);
+    return rv;
 }
 
 static bool take_path(void *path, const char *line)
@@ -50,11 +64,18 @@ int backup_directory_get_path(const char *directory, const char *name,
                               char path[FOLDER_FILE_BYTES])
 {
     char file[PATH_MAX];
-    int rv;
+    int fd, rv;
 
     decode(name, path);
     snprintf(file, sizeof file, PATH_FILE, directory, name);
-    rv = state_file_read(file, take_path, path);
+    fd = named_file_open(file, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        rv = probe_error(errno);
+    } else {
+        snprintf(file, sizeof file, "/proc/self/fd/%d", fd);
+        rv = state_file_read(file, take_path, path);
+        close(fd);
+    }
     return rv == ERR_NOT_FOUND ? 0 : rv;
 }
 

@@ -15,6 +15,7 @@
 #include "base/new_file.h"
 #include "base/sidecar.h"
 #include "cli/internal.h"
+#include "cli/named_file.h"
 #include "vfs/shared/db_header.h"
 
 #define BLOCK_BYTES (64u << 10)
@@ -99,6 +100,25 @@ static int open_and_run(const char *path, int flags, const char *sql,
     return sqlite3_exec(*db, sql, NULL, NULL, NULL);
 }
 
+/* The first read also opens the WAL and its index. */
+static int begin_reading(const struct database_copy *c, sqlite3 **db)
+{
+    static const char sql[] = "BEGIN; PRAGMA schema_version";
+    char resolved[PATH_MAX];
+    int flags, rv;
+
+    if (!c->is_named) {
+        return open_and_run(c->from, SQLITE_OPEN_READONLY, sql, db);
+    }
+    flags = named_file_begin_sqlite(c->from, resolved);
+    if (flags < 0) {
+        return SQLITE_CANTOPEN;
+    }
+    rv = open_and_run(resolved, SQLITE_OPEN_READONLY | flags, sql, db);
+    named_file_end_sqlite();
+    return rv;
+}
+
 static const char *copy_snapshot(const struct database_copy *c,
                                  uint32_t page_size)
 {
@@ -109,8 +129,7 @@ static const char *copy_snapshot(const struct database_copy *c,
         return strerror(errno);
     }
     close(fd);
-    rv = open_and_run(c->from, SQLITE_OPEN_READONLY,
-                      "BEGIN; PRAGMA schema_version", &from);
+    rv = begin_reading(c, &from);
     if (rv == SQLITE_OK) {
         rv = open_and_run(c->to, SQLITE_OPEN_READWRITE,
                           "PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF",
@@ -168,7 +187,10 @@ static int copy_log(const struct database_copy *c, const char *suffix,
     struct stat before = {0};
     int fd = -1, rv;
 
-    if (realpath(c->from, real) != NULL) {
+    if (c->is_named && named_file_resolve(c->from, real)) {
+        fd = named_file_open(sidecar_path(path, sizeof path, real, suffix),
+                             O_RDONLY | O_CLOEXEC);
+    } else if (!c->is_named && realpath(c->from, real) != NULL) {
         fd = open(sidecar_path(path, sizeof path, real, suffix),
                   O_RDONLY | O_CLOEXEC);
     }

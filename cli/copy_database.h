@@ -18,6 +18,7 @@ struct database_copy {
     int fd;
     struct progress *progress; /* It may be NULL. */
     bool (*cancelled)(void);   /* It may be NULL. */
+    bool is_named;             /* `from` is opened by cli/named_file.h. */
 };
 
 /* Creates or overwrites `to`, without a sync. Returns NULL, or the reason for

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "cli/acting.h"
 
 #define RUN_MS 10000u
 
@@ -55,6 +56,19 @@ void doctor_say(struct doctor *d, enum finding finding, const char *about,
 
 /* ---- asking other programs ----------------------------------------------- */
 
+/* An interpreter runs code from its own directories, as in a virtual
+ * environment, so root must not run one that another user can change. */
+static bool become_owner(char *const argv[])
+{
+    for (size_t i = 0; argv[i] != NULL && geteuid() == 0; i++) {
+        if ((i == 0 || argv[i][0] == '/') && !acting_is_closed(argv[i]) &&
+            !acting_begin(acting_find_owner(argv[i], true))) {
+            return false;
+        }
+    }
+    return acting_make_permanent();
+}
+
 static int start(char *const argv[], pid_t *pid)
 {
     int ends[2], null;
@@ -69,7 +83,9 @@ static int start(char *const argv[], pid_t *pid)
         dup2(ends[1], 1);
         dup2(null, 2);
         unsetenv("LD_PRELOAD");
-        execv(argv[0], argv);
+        if (become_owner(argv)) {
+            execv(argv[0], argv);
+        }
         _exit(127);
     }
     close(ends[1]);

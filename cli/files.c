@@ -10,6 +10,7 @@
 
 #include "base/local_files.h"
 #include "cli/internal.h"
+#include "cli/named_file.h"
 #include "hosting/mirror/files_db.h"
 #include "hosting/mirror/tree.h"
 #include "vfs/shared/managed.h"
@@ -104,11 +105,11 @@ static void print_entry(void *json, const char *name,
 /* ---- get ----------------------------------------------------------------- */
 
 static void write_output(struct files_db *db, const struct file_entry *e,
-                         const char *output)
+                         const char *output, const char *pinned)
 {
     int fd = output == NULL
                  ? dup(STDOUT_FILENO)
-                 : open(output, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+                 : open(pinned, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
                         (mode_t)(e->mode & 0777));
     int rv = fd < 0 ? -errno : files_db_copy(db, e, fd);
 
@@ -121,7 +122,7 @@ static void write_output(struct files_db *db, const struct file_entry *e,
                     strerror(-rv));
     }
     if (db->sql.failure->set && fd >= 0 && output != NULL) {
-        (void)unlink(output);
+        (void)unlink(pinned);
     }
 }
 
@@ -129,7 +130,9 @@ static void get(struct files_db *db, const char *word, const char *output)
 {
     size_t len = strcspn(word, "/");
     char name[MIRROR_PATH_BYTES];
+    struct pinned_file pinned = {.directory = -1};
     struct file_entry e;
+    int rv;
 
     snprintf(name, sizeof name, "%.*s", (int)len, word);
     files_db_begin(db, name, false);
@@ -140,9 +143,13 @@ static void get(struct files_db *db, const char *word, const char *output)
     } else if (!S_ISREG(e.mode)) {
         failure_set(db->sql.failure, "%s is a %s. Name a regular file", word,
                     type_of(&e));
+    } else if (output != NULL && (rv = named_file_pin(&pinned, output)) != 0) {
+        failure_set(db->sql.failure, "cannot write %s: %s. Choose another file",
+                    output, strerror(-rv));
     } else {
-        write_output(db, &e, output);
+        write_output(db, &e, output, pinned.path);
     }
+    named_file_unpin(&pinned);
     sql_end(&db->sql);
 }
 
@@ -155,7 +162,9 @@ int files_command(const struct call *c)
 {
     struct failure failure = {0};
     bool json = c->json;
+    char resolved[PATH_MAX];
     struct files_db db;
+    int flags;
 
     if (asks(c, "import", 2)) {
         return import(c);
@@ -172,7 +181,12 @@ int files_command(const struct call *c)
             "run marmot restore -o FILE URL/DB.files -at TIME");
         return 2;
     }
-    if (sql_open(&db.sql, c->argv[1], SQLITE_OPEN_READONLY, NULL, &failure)) {
+    flags = named_file_begin_sqlite(c->argv[1], resolved);
+    if (flags < 0) {
+        return cli_fail("cannot open %s: %s", c->argv[1], strerror(errno));
+    }
+    if (sql_open_as(&db.sql, resolved, c->argv[1], SQLITE_OPEN_READONLY | flags,
+                    NULL, &failure)) {
         if (c->argc == 2) {
             files_db_list(&db, print_entry, &json);
         } else {
@@ -180,5 +194,6 @@ int files_command(const struct call *c)
         }
         sql_close(&db.sql);
     }
+    named_file_end_sqlite();
     return failure.set ? cli_fail("%s", failure.why) : 0;
 }

@@ -1,6 +1,7 @@
 /* One request, one answer, by libcurl. AUTH_KEY goes the way the node reads it
  * (base/auth_key.h). */
 #include <curl/curl.h>
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,14 +11,18 @@
 #include "base/auth_key.h"
 #include "base/buf.h"
 #include "base/clock.h"
+#include "base/err.h"
 #include "base/limits.h"
+#include "cli/acting.h"
 #include "cli/config.h"
 #include "cli/internal.h"
+#include "pane/peer_user.h"
 
 #define ANSWER_BYTES_MAX (64u << 20)
 
 /* For so long a question is repeated, where the node says Retry-After. */
 #define AGAIN_MS 10000u
+#define ACCEPT_POLL_US 1000u
 
 static size_t on_data(char *data, size_t size, size_t n, void *to)
 {
@@ -126,7 +131,9 @@ static CURLcode perform(const struct call *c, const char *path,
     if (how->post) {
         curl_easy_setopt(curl, CURLOPT_POSTFIELDS, "");
     }
+    acting_suspend(); /* The node admits root, and -ca may be private. */
     rv = curl_easy_perform(curl);
+    acting_resume();
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, status);
     curl_easy_getinfo(curl, CURLINFO_RETRY_AFTER, &wait_s);
     *again = wait_s > 0;
@@ -251,6 +258,52 @@ json_t *http_post_watched(const struct call *c, const char *path,
 {
     return ask(c, path,
                &(struct manner){.post = true, .tick = tick, .arg = arg});
+}
+
+/* ---- the user of the node ------------------------------------------------ */
+
+static bool is_local(CURL *curl)
+{
+    char *own = NULL, *other = NULL;
+
+    curl_easy_getinfo(curl, CURLINFO_LOCAL_IP, &own);
+    curl_easy_getinfo(curl, CURLINFO_PRIMARY_IP, &other);
+    return own == NULL || other == NULL || strcmp(own, other) == 0 ||
+           strncmp(other, "127.", strlen("127.")) == 0;
+}
+
+/* A connection has no user until the node has accepted it. */
+static int await_user(int fd, uid_t *out)
+{
+    uint64_t until_ms = clock_ms() + AGAIN_MS;
+    int rv;
+
+    while ((rv = peer_user(fd, out)) == ERR_NOT_FOUND &&
+           clock_ms() < until_ms) {
+        usleep(ACCEPT_POLL_US);
+    }
+    /* The first answer may combine the states before and after the accept. */
+    return rv == 0 ? peer_user(fd, out) : rv;
+}
+
+int http_find_user(const struct call *c, uid_t *out)
+{
+    struct curl_slist *headers;
+    CURL *curl = prepare(c, "/", &headers);
+    curl_socket_t fd;
+    int rv = ERR_IO;
+
+    if (curl == NULL) {
+        return -ENOMEM;
+    }
+    curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, 1L);
+    if (curl_easy_perform(curl) == CURLE_OK &&
+        curl_easy_getinfo(curl, CURLINFO_ACTIVESOCKET, &fd) == CURLE_OK) {
+        rv = is_local(curl) ? await_user(fd, out) : -EREMOTE;
+    }
+    curl_slist_free_all(headers);
+    curl_easy_cleanup(curl);
+    return rv;
 }
 
 /* ---- a stream of bytes --------------------------------------------------- */

@@ -14,8 +14,10 @@
 #include "base/new_file.h"
 #include "base/sidecar.h"
 #include "base/unsupervised.h"
+#include "cli/acting.h"
 #include "cli/check_file.h"
 #include "cli/copy_database.h"
+#include "cli/named_file.h"
 #include "cli/sql_dump.h"
 #include "vfs/shared/db_header.h"
 
@@ -225,9 +227,13 @@ static int convert(struct stream *s, const char *path, uint32_t page_size,
 {
     bool is_database = next_block(s) && db_header_has_magic(s->block);
     char log[PATH_MAX];
+    bool is_incomplete;
     int fd, rv;
 
-    if (is_database && omits_log(s, log)) {
+    acting_suspend(); /* The source's directory may be closed to the node. */
+    is_incomplete = is_database && omits_log(s, log);
+    acting_resume();
+    if (is_incomplete) {
         return refuse_without_log(log, why, size);
     }
     if (!is_database && !sql_dump_detect(s->block)) {
@@ -286,8 +292,10 @@ int import_source_read(const struct import_source *s, const char *path,
                        char *why, size_t size)
 {
     bool piped = strcmp(s->file, "-") == 0, is_database = false;
-    struct database_copy copy = {
-        .from = s->file, .to = path, .progress = s->progress};
+    struct database_copy copy = {.from = s->file,
+                                 .to = path,
+                                 .progress = s->progress,
+                                 .is_named = s->is_named};
     const char *problem;
     int rv;
 
@@ -295,7 +303,9 @@ int import_source_read(const struct import_source *s, const char *path,
         return explain(ERR_IO, "is a terminal. ", "Redirect it, or name a file",
                        why, size);
     }
-    copy.fd = piped ? dup(STDIN_FILENO) : open(s->file, O_RDONLY | O_CLOEXEC);
+    copy.fd = piped         ? dup(STDIN_FILENO)
+              : s->is_named ? named_file_open(s->file, O_RDONLY | O_CLOEXEC)
+                            : open(s->file, O_RDONLY | O_CLOEXEC);
     if (copy.fd < 0) {
         return cannot_read(why, size);
     }

@@ -23,6 +23,7 @@ struct import_source {
     const char *file;
     uint32_t page_size;        /* The target has this page size; 0 if none. */
     struct progress *progress; /* It may be NULL. */
+    bool is_named;             /* `file` is opened by cli/named_file.h. */
 };
 
 struct import_content {

@@ -32,6 +32,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #include "base/command_error.h"
 
@@ -131,6 +132,10 @@ void http_path_query(char *out, size_t size, const char *route,
 /* Returns the status document, which lists at least the database `name` if
  * the node has it. Otherwise as http_get. */
 json_t *http_status_of(const struct call *c, const char *name);
+
+/* Finds the user whose process answers at the control pane's address. Returns
+ * 0, -EREMOTE for an address of another host or container, or another error. */
+int http_find_user(const struct call *c, uid_t *out);
 
 /* ---- status.c ---- */
 

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "cli/acting.h"
 #include "cli/scratch.h"
 #include "cli/singleton_pause.h"
 #include "hosting/mirror/options.h"
@@ -16,8 +17,10 @@
 static bool read_source(struct restore *r, char scratch[PATH_MAX])
 {
     struct progress progress = {.what = "read", .name = r->request.label};
-    const struct import_source source = {r->request.file, r->page_size,
-                                         &progress};
+    const struct import_source source = {.file = r->request.file,
+                                         .page_size = r->page_size,
+                                         .progress = &progress,
+                                         .is_named = true};
     char why[PATH_MAX + 256];
     int rv = scratch_create(r->marker, scratch);
 
@@ -67,7 +70,12 @@ static bool confirm(struct restore *r)
 /* A singleton would write the rows that it has in memory over the new ones. */
 static void replace(struct restore *r)
 {
-    if (r->request.importing || singleton_pause(r->call, r->name) == 0) {
+    bool paused;
+
+    acting_suspend(); /* The thread of the pause inherits the identity. */
+    paused = r->request.importing || singleton_pause(r->call, r->name) == 0;
+    acting_resume();
+    if (paused) {
         restore_replace(r);
     } else {
         restore_fail(r, "cannot stop the singleton that may use %s", r->name);
@@ -207,6 +215,7 @@ int restore_run(const struct call *c, const struct restore_request *request)
     fflush(stdout);
     restore_close_target(&r);
     scratch_remove(scratch);
+    acting_end();
     interrupt_defer(false);
     if (r.result != RESULT_DONE) {
         interrupt_deliver();

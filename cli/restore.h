@@ -35,6 +35,10 @@ struct restore_request {
  * ends the process if a signal has cancelled the restore. */
 int restore_run(const struct call *c, const struct restore_request *request);
 
+/* Makes root act as the user of the node that has reported `path`, until
+ * acting_end(). Returns false after it has printed the reason. */
+bool restore_act_as_node(const struct call *c, const char *path);
+
 /* ---- between the three restore files ---- */
 
 struct restore {
@@ -65,6 +69,7 @@ struct restore {
 bool restore_fail(struct restore *r, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
+/* After a success, root acts as the node's user. */
 bool restore_find_target(struct restore *r);
 bool restore_open_target(struct restore *r);
 /* Checks that the name still belongs to the path. */

@@ -12,6 +12,7 @@
 #include "base/err.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "cli/acting.h"
 #include "cli/check_file.h"
 #include "cli/library.h"
 #include "cli/restore.h"
@@ -145,6 +146,29 @@ static bool check_may_create(struct restore *r, const json_t *status)
     return true;
 }
 
+/* The status cannot be trusted to name the node's user, so the kernel is asked.
+ * It does not know a node in another container that shares the volume. */
+bool restore_act_as_node(const struct call *c, const char *path)
+{
+    uid_t user = 0;
+    int rv = geteuid() == 0 ? http_find_user(c, &user) : 0;
+
+    if (rv == -EREMOTE) {
+        user = acting_find_owner(path, false);
+    } else if (rv != 0) {
+        cli_fail(
+            "cannot tell which user runs the node at %s. Run the command as "
+            "that user",
+            c->pane);
+        return false;
+    }
+    if (!acting_begin(user)) {
+        return false;
+    }
+    acting_reach_reported(path);
+    return true;
+}
+
 bool restore_find_target(struct restore *r)
 {
     json_t *status = http_status_of(r->call, r->request.name);
@@ -171,6 +195,10 @@ bool restore_find_target(struct restore *r)
     if (found && is_own_source(r)) {
         return restore_fail(r, "%s is the replicated file itself",
                             r->request.file);
+    }
+    if (found && !restore_act_as_node(
+                     r->call, r->name[0] != '\0' ? r->path : r->marker)) {
+        return restore_fail(r, "cannot write %s", r->path);
     }
     return found;
 }
@@ -248,7 +276,9 @@ static bool create_empty(struct restore *r)
                                                r->path, strerror(errno));
     }
     mode = 0600 | (owner.st_mode & 0060);
+    acting_suspend();
     mode |= stat(r->request.file, &source) == 0 ? source.st_mode & 0004 : 0;
+    acting_resume();
     give_to_node(fd, &owner, r->request.mode != 0 ? r->request.mode : mode);
     /* A path that the node already hosts is not removed after a failure. */
     r->created = r->name[0] == '\0';
@@ -260,9 +290,12 @@ static bool create_empty(struct restore *r)
 static bool load_library(struct restore *r)
 {
     char why[PATH_MAX + 512];
+    bool loaded;
 
-    return library_load_vfs(&r->loader, why, sizeof why) ||
-           restore_fail(r, "%s", why);
+    acting_suspend();
+    loaded = library_load_vfs(&r->loader, why, sizeof why);
+    acting_resume();
+    return loaded || restore_fail(r, "%s", why);
 }
 
 static int on_busy(void *arg, int count)

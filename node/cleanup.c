@@ -8,6 +8,7 @@
 #include "node/cleanup.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,13 +19,13 @@
 #include "base/log.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "cli/acting.h"
 #include "consensus/store/store_paths.h"
 #include "node/archive/archiver.h"
 #include "node/catalog/attached_list.h"
 #include "node/copy/member_file.h"
 #include "node/copy/member_record.h"
 #include "node/copy/socket_path.h"
-#include "node/core/owner.h"
 #include "node/directory/folder_claim.h"
 #include "node/directory/folder_walk.h"
 #include "node/node.h"
@@ -253,6 +254,25 @@ static int find_all(const struct options *o, struct found *f)
     return rv;
 }
 
+/* The mark of a file that cannot be written would remain. */
+static int check_writable(const char *path)
+{
+    char why[160];
+    int fd = open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC);
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    if (fd >= 0 || errno != EACCES) {
+        return 0;
+    }
+    snprintf(why, sizeof why,
+             "root acts as user %u here, who cannot write this file. If it is "
+             "a database of this node, give that user access",
+             geteuid());
+    return refuse(path, why);
+}
+
 /* ---- checking the log ---------------------------------------------------- */
 
 static int in_use(const char *path, const char *by)
@@ -352,7 +372,6 @@ static int check_log(const struct found *f)
     } else {
         rv = keep_log(o, o->raft_path, why);
     }
-    owner_give_files(o->raft_path);
     return rv;
 }
 
@@ -446,6 +465,9 @@ int cleanup_run(const struct options *options)
     struct found f = {.options = options};
     int rv = find_all(&o, &f);
 
+    for (unsigned i = 0; rv == 0 && acting_is_active() && i < f.n; i++) {
+        rv = check_writable(f.paths[i]);
+    }
     if (rv == 0) {
         rv = check_log(&f);
     }

@@ -10,6 +10,7 @@
 #include "base/err.h"
 #include "base/invariant.h"
 #include "base/log.h"
+#include "cli/acting.h"
 #include "cli/cli.h"
 #include "cli/library.h"
 #include "consensus/transport/secrets.h"
@@ -22,6 +23,7 @@
 #include "node/directory/path_lock.h"
 #include "node/init.h"
 #include "node/node.h"
+#include "node/offline.h"
 #include "node/options/hide.h"
 #include "node/options/options.h"
 #include "node/options/table.h"
@@ -56,6 +58,12 @@ static int run(struct options *options)
     int status;
 
     socket_use_directory(options->socket_dir);
+    if (options->cleanup || options->claim) {
+        if (!offline_act_as_node(options->raft_path, options)) {
+            return 1;
+        }
+        offline_make_directories(options);
+    }
     status = socket_make_directory();
     if (status != 0) {
         log_error("socket_dir",
@@ -187,6 +195,7 @@ int main(int argc, char **argv)
     log_never_wait();
     invariant_set_fatal(getenv("MARMOT_ABORT_ON_BUG") != NULL);
     status = run(&options);
+    acting_end();
     log_finish(LAST_LINES_MS);
     options_close(&options);
     return status == NODE_AGAIN ? process_again(argv) : status;

@@ -13,14 +13,15 @@
 #include "base/err.h"
 #include "base/flags.h"
 #include "base/probe.h"
+#include "cli/acting.h"
 #include "cli/internal.h"
 #include "cli/node_choice.h"
 #include "cli/node_name.h"
 #include "consensus/store/recover.h"
-#include "node/core/owner.h"
 #include "node/import/recover_from.h"
 #include "node/incomplete.h"
 #include "node/node.h"
+#include "node/offline.h"
 #include "node/recover.h"
 #include "wire/entry.h"
 
@@ -311,6 +312,9 @@ int recover_run(const struct call *c)
     if (rv != 0) {
         return rv;
     }
+    if (!offline_act_as_node(r.raft_path, &r.options)) {
+        return 1;
+    }
     rv = roster_read(r.raft_path, &r.roster, why, sizeof why);
     if (rv == 0 && r.roster.joining && r.roster.n == 0) {
         snprintf(why, sizeof why, "the node in %s has not joined a cluster",
@@ -325,11 +329,12 @@ int recover_run(const struct call *c)
     }
     if (rv != 0) {
         fprintf(stderr, "marmot: %s\n", why);
+        acting_end();
         return 1;
     }
     status = r.from != NULL ? make_truth(&r) : recover(&r, store);
     recover_close(store);
     options_close(&r.options);
-    owner_give_files(r.raft_path);
+    acting_end();
     return status;
 }

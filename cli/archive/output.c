@@ -11,8 +11,10 @@
 #include "archive/timestamp.h"
 #include "base/err.h"
 #include "base/new_file.h"
+#include "cli/acting.h"
 #include "cli/archive/internal.h"
 #include "cli/check_file.h"
+#include "cli/named_file.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
 
@@ -125,19 +127,22 @@ static void warn_of_result(const struct source *s)
     }
 }
 
-static int rebuild_beside(struct source *s, const char *beside, bool durable)
+/* Takes `fd`, the result of scratch_create() for s->temporary. */
+static int rebuild_into(struct source *s, int fd, const char *beside,
+                        bool durable)
 {
-    struct output *o = calloc(1, sizeof *o);
+    struct output *o = fd < 0 ? NULL : calloc(1, sizeof *o);
     const struct rebuild_sink sink = {o, on_begin, on_page, archive_progress};
     int rv;
 
-    rv = o == NULL ? -ENOMEM : scratch_create(beside, s->temporary);
-    if (o == NULL || rv < 0) {
-        free(o);
+    if (o == NULL) {
+        if (fd >= 0) {
+            close(fd);
+        }
         return cli_fail("cannot create a file beside %s: %s", beside,
-                        err_str(rv));
+                        err_str(fd < 0 ? fd : -ENOMEM));
     }
-    o->fd = rv;
+    o->fd = fd;
     o->durable = durable;
     o->progress = (struct progress){.what = "download", .name = s->url};
     rv = rebuild(&s->from.chain, &s->from.target, &sink, &s->result);
@@ -172,21 +177,30 @@ static json_t *describe(const struct source *s, char *label, size_t size)
                      json_sprintf("%016" PRIx64, s->result.checksum));
 }
 
+static int rebuild_as(struct source *s, const char *file)
+{
+    struct pinned_file pinned;
+    int rv = named_file_pin(&pinned, file);
+    int fd = rv == 0 ? scratch_create(pinned.path, s->temporary) : rv;
+
+    rv = rebuild_into(s, fd, file, true);
+    rv = rv == 0 && !s->from.chain.is_ours ? check_integrity(s) : rv;
+    if (rv == 0 && (rv = file_publish(s->temporary, pinned.path)) != 0) {
+        rv = cli_fail("cannot create %s: %s", file, err_str(rv));
+    }
+    scratch_remove(s->temporary);
+    named_file_unpin(&pinned);
+    return rv;
+}
+
 int archive_write_file(const struct call *c, struct source *s, const char *file)
 {
     char label[STORAGE_URL_BYTES + 128];
     json_t *answer;
-    int rv = rebuild_beside(s, file, true);
 
-    rv = rv == 0 && !s->from.chain.is_ours ? check_integrity(s) : rv;
-    if (rv != 0) {
-        return rv;
+    if (rebuild_as(s, file) != 0) {
+        return 1;
     }
-    rv = file_publish(s->temporary, file);
-    if (rv != 0) {
-        return cli_fail("cannot create %s: %s", file, err_str(rv));
-    }
-    (void)folder_sync_of(file);
     answer = describe(s, label, sizeof label);
     json_object_set_new(answer, "file", json_string(file));
     if (c->json) {
@@ -250,8 +264,14 @@ int archive_replace_live(const struct call *c, struct source *s,
     uint32_t mode = access->owner[0] == '\0' ? access->mode : 0;
     int64_t undo;
     json_t *more;
-    int rv = rebuild_beside(s, beside, false);
+    int fd, rv;
 
+    if (!restore_act_as_node(c, beside)) {
+        return 1;
+    }
+    fd = scratch_create(beside, s->temporary);
+    acting_end();
+    rv = rebuild_into(s, fd, beside, false);
     if (rv != 0) {
         return rv;
     }

@@ -6,9 +6,9 @@
 
 #include "archive/timestamp.h"
 #include "base/err.h"
-#include "base/new_file.h"
 #include "cli/archive/internal.h"
 #include "cli/check_file.h"
+#include "cli/named_file.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
 #include "vfs/file/folder_names.h"
@@ -35,7 +35,7 @@ static int write_below(const struct call *c, struct source *s, const char *file)
          slash = strchr(slash + 1, '/')) {
         int rv;
         *slash = '\0';
-        rv = folder_make(path);
+        rv = named_file_make_directory(path);
         if (rv != 0) {
             return cli_fail("cannot create %s: %s", path, err_str(rv));
         }

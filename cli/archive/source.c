@@ -8,6 +8,7 @@
 #include "base/err.h"
 #include "cli/archive/internal.h"
 #include "cli/config.h"
+#include "cli/named_file.h"
 #include "vfs/file/folder_names.h"
 
 #define POLL_US 50000u
@@ -21,9 +22,11 @@ int archive_open(const struct call *c, const char *url, struct storage **out)
         c->config->archive_keys[0] != '\0') {
         keys = c->config->archive_keys;
     }
-    return storage_open(url, keys, out, why, sizeof why) == 0
-               ? 0
-               : cli_fail("%s", why);
+    if (storage_open(url, keys, out, why, sizeof why) != 0) {
+        return cli_fail("%s", why);
+    }
+    (*out)->open_file = geteuid() == 0 ? named_file_open : NULL;
+    return 0;
 }
 
 bool archive_name_of(const char *text, char name[DB_NAME_MAX + 1])

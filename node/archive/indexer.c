@@ -16,6 +16,7 @@
 #include "node/archive/rows.h"
 #include "node/archive/state.h"
 #include "node/catalog/db_group.h"
+#include "node/core/owner.h"
 #include "replication/lease/lease.h"
 
 /* An upload begins only within this time after a poll has found no other
@@ -51,6 +52,10 @@ static int run_survey(struct task *task)
     struct indexer *k = &archiver_of(task)->indexer;
     int rv = index_survey_run(&k->io, &k->survey);
 
+    if (!storage_is_bucket(task->storage)) {
+        owner_close_directory(archiver_of(task)->node->options,
+                              task->storage->url);
+    }
     return rv == 0 ? check_lease(archiver_of(task)) : rv;
 }
 

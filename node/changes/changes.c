@@ -20,6 +20,7 @@
 #include "node/changes/publish.h"
 #include "node/core/history.h"
 #include "node/core/job.h"
+#include "node/core/owner.h"
 #include "node/core/wake.h"
 #include "replication/commit/proposals.h"
 
@@ -63,6 +64,7 @@ static int try_lock_directory(struct node *n)
         (n->changes->lock = opendir(path)) == NULL) {
         return -errno;
     }
+    owner_close_directory(n->options, path);
     rv = flock(dirfd(n->changes->lock), LOCK_EX | LOCK_NB) == 0 ? 0 : -errno;
     if (rv == -EWOULDBLOCK) {
         unlock_directory(n);

@@ -12,4 +12,9 @@ void owner_give_files(const char *folder);
  * Later a missing directory is an error, since its disk may not be mounted. */
 void owner_make_db_dir(const struct options *o);
 
+/* Closes the directory of -archive or -changes to other users, unless the
+ * administrator shares it. If it belongs to another user or holds databases,
+ * its subdirectories are closed instead. It may block on a network mount. */
+void owner_close_directory(const struct options *o, const char *path);
+
 #endif

@@ -4,7 +4,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
@@ -132,25 +131,6 @@ int import_each_page(const char *path, const struct pending_import *o,
     return rv;
 }
 
-/* The node may be another user than the caller. It owns the directory or is in
- * a group that may write to it, and nobody else may read the rows. */
-static void create_draft(const char *directory, const char *draft)
-{
-    int fd = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    struct stat st;
-
-    if (fd < 0) {
-        return;
-    }
-    if (stat(directory, &st) == 0 &&
-        (fchown(fd, st.st_uid, st.st_gid) == 0 ||
-         fchown(fd, (uid_t)-1, st.st_gid) == 0) &&
-        (st.st_mode & S_IWGRP) != 0) {
-        (void)fchmod(fd, 0640);
-    }
-    close(fd);
-}
-
 int import_draft(const char *directory, const char *name,
                  const struct import_source *source, struct pending_import *o,
                  char *why, size_t size)
@@ -160,7 +140,6 @@ int import_draft(const char *directory, const char *name,
     int rv;
 
     copy_database_remove(import_path(directory, name, IMPORT_DRAFT, draft));
-    create_draft(directory, draft);
     rv = import_source_read(source, draft, why, size);
     if (rv == 0) {
         rv = import_validate(draft, source->page_size, &content, why, size);

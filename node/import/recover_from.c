@@ -16,6 +16,7 @@
 #include "base/err.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "cli/acting.h"
 #include "cli/import_source.h"
 #include "node/copy/member_record.h"
 #include "node/import/pending.h"
@@ -94,6 +95,7 @@ static int choose(struct source *s)
 static int look_at_file(struct source *s)
 {
     const struct import_source source = {.file = s->given->file,
+                                         .is_named = true,
                                          .page_size = s->member.page_size};
     char wal[PATH_MAX + 8], why[TEXT_MAX] = "it ";
     struct stat st;
@@ -101,10 +103,12 @@ static int look_at_file(struct source *s)
     if (strcmp(source.file, "-") == 0 && !s->given->yes) {
         return fail("-from -", "the standard input needs -yes");
     }
+    acting_suspend();
     if (stat(sidecar_path(wal, sizeof wal, source.file, SIDECAR_WAL), &st) ==
         0) {
         s->wal_bytes = (uint64_t)st.st_size;
     }
+    acting_resume();
     return import_draft(s->given->raft_path, s->name, &source, &s->import,
                         why + strlen(why), sizeof why - strlen(why)) == 0
                ? 0
