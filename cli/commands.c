@@ -74,9 +74,10 @@ const struct command commands[] = {
      SETUP(setup_exec), .least = 1, .most = 1,
      .traits = COMMAND_STARTS_PROGRAM},
     {"upgrade", "", "install this tarball, and restart the nodes",
-     "Run it as root from the new tarball, on one host at a time. If the "
-     "restart would cost the majority because another host is down, it needs "
-     "-yes.",
+     "Run it as root from the new tarball, on one host at a time. It also "
+     "restarts the companions, except that of an active singleton. If the "
+     "restart of a node would cost the majority because another host is down, "
+     "it needs -yes.",
      SETUP(setup_upgrade)},
     {"uninstall", "", "remove Marmot from this host, and keep its databases",
      "The connected services stay stopped, and all databases become ordinary "

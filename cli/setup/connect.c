@@ -108,12 +108,12 @@ static bool prove(const struct plan *p)
     return done;
 }
 
-static struct list units_on_all_hosts(const struct application *a)
+static struct list units_to_run(const struct application *a, bool has_role)
 {
     struct list units = {0};
 
     for (unsigned i = 0; i < a->n_units; i++) {
-        if (!a->units[i].singleton && !a->units[i].on_demand) {
+        if ((has_role || !a->units[i].singleton) && !a->units[i].on_demand) {
             list_add(&units, a->units[i].name);
         }
     }
@@ -124,7 +124,7 @@ static struct list units_on_all_hosts(const struct application *a)
 static bool start_units(const struct connect *k)
 {
     const struct application *a = &k->plan.application;
-    struct list companion = {0}, everywhere = units_on_all_hosts(a);
+    struct list companion = {0}, everywhere = units_to_run(a, false);
 
     list_add(&companion, connected_companion(a->name));
     unit_reset_failed(&k->affected);
@@ -249,8 +249,12 @@ static bool is_connected(struct connect *k)
 static bool confirm(struct connect *k)
 {
     const struct plan *p = &k->plan;
-    struct list wanted = units_on_all_hosts(&p->application), active = {0},
-                stopped = {0};
+    struct list wanted = units_to_run(
+                    &p->application,
+                    system_exists(kept_format("/run/" COMPANION_PREFIX
+                                              "%s/" COMPANION_ACTIVE,
+                                              p->application.name))),
+                active = {0}, stopped = {0};
 
     if (!unit_select(&wanted, unit_is_active, &active) ||
         !edits_apply(&k->edits) || !permissions_update(&p->hosting.user)) {

@@ -1,8 +1,8 @@
 #include "cli/setup/plan.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "cli/commands.h"
 #include "cli/internal.h"
@@ -10,11 +10,11 @@
 #include "cli/setup/units/compose.h"
 #include "cli/setup/units/members.h"
 #include "cli/setup/units/proof.h"
-#include "cli/setup/units/volumes.h"
 #include "hosting/systemd/unit.h"
 
 /* The companion gives singleton units at least this long to stop. */
 #define STOP_TIMEOUT_S 30u
+#define SYSTEMD_VERSION_MIN 240
 
 static const char *unit_of(const struct plan *p, const char *word)
 {
@@ -235,19 +235,36 @@ static const char *shared_name(const struct plan *p)
                : new_name(p);
 }
 
+/* The companion needs $RUNTIME_DIRECTORY and $STATE_DIRECTORY, which RHEL 8 has
+ * added to its version 239. */
+static bool check_systemd(void)
+{
+    const char *version;
+
+    if (!node_service_has_systemd()) {
+        return system_fail(
+            "this host has no systemd. Start the application with marmot run "
+            "-- PROGRAM instead");
+    }
+    version = unit_manager_property("Version");
+    return version != NULL &&
+           (atoi(version + strcspn(version, "0123456789")) >=
+                SYSTEMD_VERSION_MIN ||
+            strstr(version, ".el8") != NULL ||
+            system_fail("marmot connect needs systemd %d or later, and this "
+                        "host has %s. Upgrade the host, or start the "
+                        "application with marmot run -- PROGRAM instead",
+                        SYSTEMD_VERSION_MIN, version));
+}
+
 bool plan_units(struct plan *p, const struct call *c)
 {
     const char *project = call_value(c, "compose");
     struct list only_one;
 
     *p = (struct plan){.call = c, .settings = kept(node_service_settings())};
-    if (p->settings == NULL) {
+    if (p->settings == NULL || !check_systemd()) {
         return false;
-    }
-    if (!node_service_has_systemd()) {
-        return system_fail(
-            "this host has no systemd. Start the application with marmot run "
-            "-- PROGRAM instead");
     }
     if (project != NULL && !compose_open(project, &p->compose)) {
         return false;
@@ -338,6 +355,10 @@ static bool plan_services(struct plan *p)
         if (!plan_service(p, s, u->name)) {
             return false;
         }
+        s->is_singleton = u->singleton;
+        if (!service_check_contained(s)) {
+            return false;
+        }
         p->service_count++;
         timeout_s = u->singleton ? stop_timeout_s(s) : 0;
         if (timeout_s > STOP_TIMEOUT_S && timeout_s > a->timeout_s) {
@@ -369,85 +390,6 @@ static bool choose_user(struct plan *p)
     for (unsigned i = 0; i < p->user.group_count; i++) {
         a->groups[a->n_groups++] =
             kept_format("%u", (unsigned)p->user.groups[i]);
-    }
-    return true;
-}
-
-/* Returns the service that owns `path`, or else the first one. The workers of a
- * service such as PHP-FPM show their user only in the files. */
-static const struct service *find_owner(const struct plan *p, const char *path,
-                                        struct account *user)
-{
-    const struct service *s = p->services;
-    struct stat st;
-    bool exists = stat(path, &st) == 0;
-
-    for (unsigned i = p->service_count; exists && i-- > 0;) {
-        s = p->services[i].user.uid == st.st_uid ? &p->services[i] : s;
-    }
-    *user = s->user;
-    if (exists && user->uid == 0) {
-        (void)system_find_account(kept_format("%u", (unsigned)st.st_uid), user);
-    }
-    return s;
-}
-
-/* A container's user has only a number, and shows only in the files. */
-static bool refuse_volume(const struct plan *p, struct app_path path)
-{
-    const struct account *node = &p->hosting.user;
-    struct stat st = {0};
-
-    if (stat(path.path, &st) != 0) {
-        (void)stat(app_path_directory(path), &st);
-    }
-    return system_fail(
-        "the node's user %1$s (%2$u) cannot write the database or its "
-        "directory in the volume, where the owner is user %3$u. If the "
-        "container works as user %2$u, give the volume to that user. "
-        "Otherwise give the application its own node, join the other hosts to "
-        "it, and repeat this command with its -name: %4$s",
-        node->name, (unsigned)node->uid, (unsigned)st.st_uid,
-        kept(node_service_init_command(
-            p->application.name, kept_format("%u", (unsigned)st.st_uid))));
-}
-
-static bool refuse_permissions(const struct plan *p, struct app_path path)
-{
-    const struct account *node = &p->hosting.user;
-    struct account user;
-    const struct service *s = find_owner(p, path.path, &user);
-
-    if (app_path_is_below(path.path, VOLUMES_DIRECTORY)) {
-        return refuse_volume(p, path);
-    }
-    if (user.uid == node->uid) {
-        return system_fail(
-            "the user %1$s cannot write %2$s or its directory. Run: chown -R "
-            "%1$s '%3$s'",
-            node->name, path.path, app_path_directory(path));
-    }
-    return system_fail(
-        "the node's user %s cannot write %s or its directory%s. Give the "
-        "application its own node, join the other hosts to it, and repeat this "
-        "command: %s",
-        node->name, path.path,
-        strstr(s->lines, "StateDirectory=") != NULL
-            ? ", and StateDirectory= resets such permissions at each start"
-            : "",
-        kept(node_service_init_command(s->name, user.name)));
-}
-
-static bool check_permissions(struct plan *p)
-{
-    for (unsigned i = 0; i < p->given.count; i++) {
-        struct app_path path = app_path_parse(p->given.items[i]);
-        struct placement placement;
-
-        placement_init(&placement, path, p->settings, &p->hosting.user);
-        if (!placement_is_writable(&placement)) {
-            return refuse_permissions(p, path);
-        }
     }
     return true;
 }
@@ -533,7 +475,7 @@ bool plan_complete(struct plan *p)
 
     return describe_units(p) && take_flags(p) && check_name(p) &&
            hosting_find_user(&p->hosting.user) && plan_containers(p, &words) &&
-           plan_paths(p, &words) && plan_services(p) && check_permissions(p) &&
+           plan_paths(p, &words) && plan_services(p) && plan_check_access(p) &&
            consult_node(p) && plan_role(p) && choose_user(p) &&
            mirrored_resolve(&p->mirrored, &p->user) && describe_paths(p) &&
            plan_hosting(p);

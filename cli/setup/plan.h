@@ -57,6 +57,9 @@ bool plan_complete(struct plan *p);
 bool plan_paths(struct plan *p, const struct list *words);
 bool plan_role(struct plan *p);
 
+/* plan_access.c: Checks that the node and the services can write the paths. */
+bool plan_check_access(const struct plan *p);
+
 /* plan_containers.c: Finds the containers of the units. */
 bool plan_find_containers(struct plan *p);
 

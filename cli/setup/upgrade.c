@@ -171,12 +171,9 @@ static bool upgrade_node(const struct release *release)
     if (!done || !node_service_has_systemd()) {
         return done;
     }
-    if (is_outdated) {
-        system_report("Restarting", "restart", n->unit);
-        done = node_service_stop();
-    }
-    done = done && (release->is_package ||
-                    (node_service_start() && node_service_wait_current()));
+    done = (!is_outdated || node_service_stop()) &&
+           (release->is_package ||
+            (node_service_start() && node_service_wait_current()));
     for (const struct connected *c = connected_list(); done && c != NULL;
          c = c->next) {
         done = !connected_has_companion(c) || upgrade_companion(release, c);

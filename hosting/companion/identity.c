@@ -6,11 +6,11 @@
 #include <pwd.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/command_error.h"
 #include "base/flags.h"
+#include "hosting/systemd/system.h"
 
 #define USER_GROUPS_MAX 1024
 
@@ -65,17 +65,6 @@ static bool find_user(const struct application *a, struct identity *id)
     return true;
 }
 
-/* The mirror does not inherit a capability, because it is a new program. */
-static bool keep_capabilities(uint32_t mask)
-{
-    struct __user_cap_header_struct header = {.version =
-                                                  _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {
-        {.effective = mask, .permitted = mask}};
-
-    return syscall(SYS_capset, &header, sets) == 0;
-}
-
 bool identity_assume(const struct application *a)
 {
     struct identity id = {.n_groups = 0};
@@ -100,7 +89,7 @@ bool identity_assume(const struct application *a)
         return false;
     }
     return id.user == 0 || a->forward == NULL ||
-           keep_capabilities(1u << CAP_NET_BIND_SERVICE) ||
-           keep_capabilities(0) ||
+           system_keep_capabilities(1u << CAP_NET_BIND_SERVICE) ||
+           system_keep_capabilities(0) ||
            cli_fail("cannot drop capabilities: %s", strerror(errno)) == 0;
 }

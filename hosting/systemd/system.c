@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <grp.h>
 #include <limits.h>
+#include <linux/capability.h>
 #include <pwd.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -12,6 +13,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -377,6 +379,16 @@ bool system_add_group(struct account *user, const char *group)
     return true;
 }
 
+bool system_keep_capabilities(uint32_t mask)
+{
+    struct __user_cap_header_struct header = {.version =
+                                                  _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {
+        {.effective = mask, .permitted = mask}};
+
+    return syscall(SYS_capset, &header, sets) == 0;
+}
+
 bool system_become(const struct account *user)
 {
     gid_t *all = must_alloc((NGROUPS_MAX + ACCOUNT_GROUPS_MAX) * sizeof *all);
@@ -387,7 +399,8 @@ bool system_become(const struct account *user)
         all[count++] = user->groups[i];
     }
     done = (done && setgroups((size_t)count, all) == 0 &&
-            setgid(user->gid) == 0 && setuid(user->uid) == 0) ||
+            setgid(user->gid) == 0 && setuid(user->uid) == 0 &&
+            (!user->lacks_capabilities || system_keep_capabilities(0))) ||
            system_fail("cannot become %s: %s", user->name, strerror(errno));
     free(all);
     return done;

@@ -7,6 +7,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 /* The arguments of a program, as an array that ends with NULL. */
@@ -25,6 +26,7 @@ struct account {
     /* A unit gives the user these groups besides those in /etc/group. */
     gid_t groups[ACCOUNT_GROUPS_MAX];
     unsigned group_count;
+    bool lacks_capabilities; /* The modes of files bind even root. */
 };
 
 void system_begin_dry_run(void);
@@ -85,6 +87,10 @@ bool system_find_account(const char *user, struct account *out);
 
 /* Adds a group, which is a name or a number, to user->groups. */
 bool system_add_group(struct account *user, const char *group);
+
+/* Drops all capabilities that are not in `mask`. A program that an ordinary
+ * user starts inherits none. Prints nothing. */
+bool system_keep_capabilities(uint32_t mask);
 
 /* Gives this process the identity of `user`. */
 bool system_become(const struct account *user);

@@ -80,6 +80,27 @@ class Containers(MachineCase):
         self.answer(info={"ServerVersion": "26", "SecurityOptions": ["name=rootless"]})
         self.assertRefused(f"{COMPOSE} /data/a.db", "rootless")
 
+    def test_a_project_that_the_application_could_change_is_refused(self):
+        self.type("touch /srv/app/.env")
+        for path in "/srv/app/compose.yaml", "/srv/app/.env", "/srv/app", "/srv":
+            self.type(f"chown shop {path}")
+            self.assertRefused(f"{COMPOSE} /data/a.db", "run any command as root")
+            self.type(f"chown root {path}")
+
+    def test_a_volume_behind_a_link_of_the_application_is_refused(self):
+        self.type("mkdir /etc/empty && chown shop /srv/app/data && ln -s /etc/empty /srv/app/data/db")
+        bind = {"Type": "bind", "Source": "/srv/app/data/db", "Destination": "/data", "RW": True}
+        self.answer(container=[{"Mounts": [bind]}])
+        self.assertRefused(f"{COMPOSE} /data/a.db", "symbolic link")
+        self.assertEqual(self.type("stat -c %U /etc/empty"), "root\n")
+
+    def test_an_old_systemd_is_refused(self):
+        self.answer(Version="237")
+        self.assertRefused("web /data/a.db", "needs systemd 240")
+        for version in "239 (239-82.el8)", "v245.4-1.fc32":
+            self.answer(Version=version)
+            self.assertRefused("web /data/a.db", "cannot load web.service")
+
     def test_a_path_that_the_node_cannot_share_is_refused(self):
         bind = {"Type": "bind", "Source": "/srv/app/data", "Destination": "/data", "RW": True}
         volume = {**bind, "Type": "volume", "Name": "data"}

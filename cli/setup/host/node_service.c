@@ -149,9 +149,14 @@ bool node_service_unset_user(void)
 
 bool node_service_start(void)
 {
-    return system_reload_units(node_service_node()->unit) &&
-           system_run(NULL, WORDS("systemctl", "start", "--no-block",
-                                  node_service_node()->unit));
+    const char *name = node_service_node()->unit;
+    const struct unit *u = system_reload_units(name) ? unit_read(name) : NULL;
+
+    if (u != NULL && !unit_is_active(u)) {
+        system_report("Starting", "start", name);
+    }
+    return u != NULL &&
+           system_run(NULL, WORDS("systemctl", "start", "--no-block", name));
 }
 
 bool node_service_stop(void)

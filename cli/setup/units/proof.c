@@ -71,12 +71,12 @@ int proof_commit(const char *vfs, const char *path)
             "the service would not load the library. Move LD_PRELOAD from its "
             "EnvironmentFile= to Environment=, and do not unset it");
     }
-    if (strcmp(vfs, PROOF_NO_COMMIT) == 0) {
-        return 0;
-    }
-    if (access(path, R_OK | W_OK) != 0) {
+    if (strcmp(path, "-") != 0 && access(path, R_OK | W_OK) != 0) {
         cli_fail("cannot write %s: %s", path, strerror(errno));
         return NO_ACCESS;
+    }
+    if (strcmp(vfs, PROOF_NO_COMMIT) == 0) {
+        return 0;
     }
     setenv("MARMOT_LOG", "stderr", 1);
     if (strcmp(vfs, "marmot") == 0 &&
@@ -362,6 +362,32 @@ bool proof_rehearse(const struct service *s, bool has_directories)
         "Marmot cannot run with the user and restrictions of %s. Fix the cause "
         "above",
         s->name);
+}
+
+/* A copy that fails for another reason, such as a directory that connect has
+ * yet to create, shows nothing. proof_run() decides then, as for a container.
+ */
+bool proof_check_writers(const struct service *services, unsigned count,
+                         const char *path)
+{
+    struct list denied = {0};
+    const char *copy = NULL;
+
+    if (system_is_dry_run() || !system_exists(path)) {
+        return true;
+    }
+    for (const struct service *s = services; s < services + count; s++) {
+        if (s->container != NULL ||
+            run_copy(s, PROOF_NO_COMMIT, path, &copy) != LACKS_ACCESS) {
+            return true;
+        }
+        list_add(&denied, s->name);
+    }
+    node_service_print_journal(copy);
+    return system_fail(
+        "%s cannot be written with the user and restrictions of %s. Check the "
+        "path, its permissions, and ReadWritePaths=",
+        path, list_join(&denied, " or "));
 }
 
 static const char *vfs_of(const struct service *s)

@@ -14,6 +14,7 @@
 #include "cli/library.h"
 #include "cli/setup/host/install.h"
 #include "cli/setup/host/node_service.h"
+#include "cli/setup/units/processes.h"
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/unit.h"
 
@@ -265,13 +266,34 @@ bool service_init_container(struct service *s, const struct container *c)
     return done;
 }
 
+static bool check_scope(const struct service *s, const char *scope)
+{
+    return scope == NULL || !s->is_singleton || s->container != NULL ||
+           system_fail(
+               "a process of %1$s leaves the unit for %2$s, where it would "
+               "keep running after this host has lost the role. Run systemctl "
+               "edit %1$s, start the server directly with User=, without "
+               "systemd-run, su or PAMName=, and restart it",
+               s->name, scope);
+}
+
+bool service_check_contained(const struct service *s)
+{
+    const char *run =
+        strstr(kept(drop_in_values(s->lines, "ExecStart")), "systemd-run ");
+
+    return check_scope(s, run != NULL && strstr(run, " --scope ") != NULL
+                              ? "a scope"
+                              : processes_find_scope(s->unit));
+}
+
 /* The test commit has shown the environment, but not what a script starts. */
 bool service_check_running(const struct service *s)
 {
     const struct unit *u = unit_read(s->name);
     const char *maps;
 
-    if (u == NULL) {
+    if (u == NULL || !check_scope(s, processes_find_scope(u))) {
         return false;
     }
     maps = kept(system_read_text(kept_format("/proc/%s/maps", u->pid)));

@@ -11,6 +11,7 @@ struct service {
     const struct unit *unit; /* It was read before any change. */
     struct account user;     /* It has the unit's Group= and further groups. */
     const char *lines;       /* See unit_lines(). */
+    bool is_singleton;       /* It runs only on the host that has the role. */
     bool is_wrapped;         /* marmot run starts its commands. */
     const char *settings;    /* This is the [Service] section of its drop-in. */
     const struct container *container; /* The service runs this; or NULL. */
@@ -27,6 +28,10 @@ bool service_init(struct service *s, const char *name,
                   const struct account *node);
 
 bool service_init_container(struct service *s, const struct container *c);
+
+/* Fails if the companion could not kill all processes of a singleton service.
+ */
+bool service_check_contained(const struct service *s);
 
 /* Checks what only the started service shows. */
 bool service_check_running(const struct service *s);
