@@ -58,14 +58,14 @@ class Layer:
         made.write_text(recipe, "utf-8")
 
 
-def released_tarball():
-    """Returns the tarball of 1.0.0. The first call builds it, and needs the network."""
-    cache = pathlib.Path(f"/var/cache/marmot/tarball-{RELEASED}")
+def released_tarball(commit=RELEASED):
+    """Returns the tarball of a release. The first call builds it, and needs the network."""
+    cache = pathlib.Path(f"/var/cache/marmot/tarball-{commit}")
     if not any(cache.glob("*.tar.gz")):
-        print(f"building the tarball of {RELEASED}", flush=True)
+        print(f"building the tarball of {commit}", flush=True)
         with tempfile.TemporaryDirectory() as source:
             do("git", "clone", "-q", "--no-checkout", hosts.ROOT, source)
-            do("git", "-C", source, "checkout", "-q", RELEASED)
+            do("git", "-C", source, "checkout", "-q", commit)
             do("make", "-C", source, f"-j{os.cpu_count()}", "tarball", "DIST_OPT=-O1")
             shutil.copytree(f"{source}/build/dist", cache, dirs_exist_ok=True)
     (path,) = cache.glob("*.tar.gz")

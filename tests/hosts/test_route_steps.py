@@ -114,6 +114,7 @@ class Mistakes(route.Route):
         self.assertRegex(db1.type("! marmot connect app /srv/app/app.db 9<&-"), r"process \d+ has")
         db1.type("exec 9<&-; marmot connect app /srv/app/app.db")
         db3.type("systemctl stop marmot")
+        db1.type(f"echo | tee -a {MARMOT}")  # This makes it another program.
         self.assertIn("would stop all writes", db1.type(f"! {MARMOT} upgrade"))
 
     def test_two_applications_with_one_file_name(self):

@@ -33,8 +33,14 @@ class SetupCommands(Booted):
             token = route.TOKEN.search(host.type("marmot token"))[0]
         for host in three:
             self.assertIn("reached 3 hosts", host.type("marmot connect app /srv/app/app.db"))
-        self.assertIn("apt install", db2.type("! marmot upgrade"))
+        self.assertIn("apt install", db2.type("marmot upgrade"))
+        # The host gets another program, and the permissions of version 1.1.0.
+        db2.type("cp /usr/bin/marmot old && echo >>old && mv old /usr/bin/marmot")
+        db2.type("systemctl restart marmot-companion-app")
+        db2.type("chown root /etc/marmot/secret && chmod 640 /etc/marmot/secret")
         db2.type("apt reinstall ./marmot_*.deb")
+        db2.type("cmp /usr/bin/marmot /proc/$(systemctl show -P MainPID marmot-companion-app)/exe")
+        self.assertEqual(db2.type("stat -c %a /etc/marmot/secret"), "400\n")
         db2.shut_down()
         db2.boot()
         insert = "sqlite3 -cmd '.timeout 20000' /srv/app/app.db \"INSERT INTO t VALUES('later')\""
