@@ -17,6 +17,7 @@
 
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/own_mark.h"
 #include "base/probe.h"
 
 #define CHUNK_BYTES (256u << 10)
@@ -201,6 +202,7 @@ static int directory_put(struct storage *s, const char *key,
     if (rv != 0) {
         return rv;
     }
+    own_mark_set(s->url); /* A mirror must not copy the archive. */
     path_of(s, key, path);
     storage_temporary_name(path, temporary, sizeof temporary);
     mode = folder_is_shared(s->url) ? 0770 : 0700;

@@ -40,7 +40,7 @@ void local_files_mark_mirrored(int fd)
 bool local_files_has_mark(const char *directory)
 {
     return getxattr(directory, MARK_ATTRIBUTE, NULL, 0) > 0 ||
-           exists_with(directory, strlen(directory), "/" MARK_DIRECTORY);
+           exists_with(directory, strlen(directory), "/" MARK_DIRECTORY "/");
 }
 
 bool local_files_is_mirrored(const char *path)

@@ -4,10 +4,12 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/own_mark.h"
 #include "base/probe.h"
 
 #define DIGITS "0123456789"
@@ -55,12 +57,16 @@ int saved_file_make(const char *from, const char *path,
                     char name[PATH_MAX])
 {
     int err = -EEXIST;
+    struct stat st;
 
     for (unsigned i = 1; err == -EEXIST && i <= SAVED_ATTEMPTS_MAX; i++) {
         err = saved_file_name(path, reason, i, name);
         if (err == 0) {
             err = take_name(from, name, method);
         }
+    }
+    if (err == 0 && lstat(name, &st) == 0 && S_ISREG(st.st_mode)) {
+        own_mark_set(name);
     }
     return err;
 }

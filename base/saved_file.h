@@ -25,7 +25,8 @@ int saved_file_name(const char *path, enum saved_reason reason,
                     unsigned attempt, char name[PATH_MAX]);
 
 /* Gives the file `from` an unused name for the database at `path`, and writes
- * that to `name`. The caller syncs the directory. Returns 0 or -errno. */
+ * that to `name`. The file gets the mark of own_mark.h. The caller syncs the
+ * directory. Returns 0 or -errno. */
 int saved_file_make(const char *from, const char *path,
                     enum saved_reason reason, enum saved_method method,
                     char name[PATH_MAX]);

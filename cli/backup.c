@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/own_mark.h"
 #include "base/paced_sync.h"
 #include "cli/backup_directory.h"
 #include "cli/check_file.h"
@@ -195,6 +196,15 @@ static int to_standard_output(const struct call *c, struct backup *b)
     return take(c, b) != 0 ? 1 : print_done(c, b, b->part);
 }
 
+/* Returns a path of the open file that no other user can replace. */
+static const char *opened_path(const struct backup *b)
+{
+    static char path[32];
+
+    snprintf(path, sizeof path, "/proc/self/fd/%d", b->fd);
+    return path;
+}
+
 /* An empty FILE.part is removed, because `restore -all` would report it. */
 static int use_private_part(struct backup *b, const char *file)
 {
@@ -233,12 +243,16 @@ static int claim_part(struct backup *b, const char *file, bool is_new)
             "another backup is writing %s. Wait for it, or name another file",
             b->part);
     }
+    if (opened.st_size > 0 && own_mark_get(opened_path(b)) == OWN_MARK_ABSENT) {
+        return use_private_part(b, file); /* No backup has left this file. */
+    }
     /* Another user may have prepared the file, in order to read the backup. */
     if (!is_new && (opened.st_uid != geteuid() || opened.st_nlink != 1 ||
                     (opened.st_mode & (S_IFMT | 0077)) != S_IFREG)) {
         unlink(b->pinned_part);
         return use_private_part(b, file);
     }
+    own_mark_set(opened_path(b));
     return ftruncate(b->fd, 0) == 0
                ? 0
                : cli_fail("%s: %s", b->part, strerror(errno));
@@ -256,6 +270,7 @@ static int write_and_publish(const struct call *c, struct backup *b,
         unlink(b->pinned_part);
         return rv;
     }
+    own_mark_remove(opened_path(b));
     rv = file_publish(b->pinned_part, b->target.path);
     if (rv != 0) {
         return cli_fail("cannot create %s: %s. The complete backup is in %s",

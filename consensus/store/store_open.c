@@ -16,6 +16,7 @@
 #include "base/err.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
+#include "base/own_mark.h"
 #include "base/sqlite_check.h"
 #include "consensus/store/reserve.h"
 #include "consensus/store/starts.h"
@@ -439,6 +440,7 @@ int store_db_open(struct store_db *s, const struct store_options *options,
                  options->folder);
         return -ENAMETOOLONG;
     }
+    own_mark_set(options->folder);
     rv = store_db_finish_salvage(options->folder);
     if (rv != 0) {
         snprintf(why, why_size, "cannot use %s: %s", path, err_str(rv));

@@ -78,7 +78,7 @@ bool conversion_finish(struct mirror *m)
 {
     static const char *const files[] = {
         MIRROR_STATE "/" INDEX_FILE, MIRROR_STATE "/" INDEX_FILE SIDECAR_WAL,
-        MIRROR_STATE "/" TREE_DRAFT, OLD_RUNNING};
+        MIRROR_STATE "/.marmot-draft", OLD_RUNNING};
 
     if (m->index.position.is_from_1_0) {
         queue_changes(m);

@@ -10,8 +10,6 @@
 #define SMALL_FILE_BYTES 8192
 #define COLLECT_BYTES (32 << 20)
 #define COLLECT_CHUNKS 512
-/* Version 1.0.0 ignores this path, but would refuse MIRROR_TOP. */
-#define STORED_TOP ".marmot-top"
 #define HASH_LEN ((size_t)MIRROR_HASH_BYTES)
 
 #define SELECT_ENTRY                                                      \
@@ -183,7 +181,7 @@ const char *files_db_name(struct files_db *db, int64_t id)
 
 static const char *stored_path(const char *path)
 {
-    return file_path_is_top(path) ? STORED_TOP : path;
+    return file_path_is_top(path) ? FILES_DB_TOP : path;
 }
 
 static bool fail_entry(struct files_db *db, const char *path)
@@ -217,7 +215,7 @@ static bool read_entry(struct files_db *db, sqlite3_stmt *row,
         strlen(e->path) != (size_t)sqlite3_column_bytes(row, 0)) {
         return fail_entry(db, e->path);
     }
-    if (strcmp(e->path, STORED_TOP) == 0) {
+    if (strcmp(e->path, FILES_DB_TOP) == 0) {
         if (!S_ISDIR(e->mode)) {
             return fail_entry(db, e->path);
         }

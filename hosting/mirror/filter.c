@@ -2,18 +2,24 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "base/saved_file.h"
+#include "base/local_files.h"
+#include "base/own_mark.h"
 #include "base/sidecar.h"
+#include "hosting/mirror/files_db.h"
+#include "hosting/mirror/index.h"
 #include "vfs/shared/db_header.h"
+#include "vfs/shared/leftovers.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
 #include "vfs/shared/slot_word.h"
+#include "wire/restore.h"
 
-#define OWN_PREFIX ".marmot-"
+#define HEX_8 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
 #define PAGE_BYTES_MIN 512
 #define SIDECAR_PATH_BYTES (MIRROR_PATH_BYTES + 32)
 
@@ -28,46 +34,143 @@ static bool remove_suffix(const char *path, const char *suffix,
                MIRROR_PATH_BYTES;
 }
 
-bool mirror_skips_path(const struct directory_rules *rules, const char *path)
+static const char *name_of(const char *path)
 {
     const char *slash = strrchr(path, '/');
 
-    return !file_path_is_top(path) &&
-           (strstr(path, OWN_PREFIX) == path ||
-            strstr(path, "/" OWN_PREFIX) != NULL ||
-            strstr(path, ".marmot-image") != NULL ||
-            strcmp(slash != NULL ? slash + 1 : path, FOLDER_SOCKET) == 0 ||
-            strcmp(path, "lost+found") == 0 || saved_file_origin(path) != 0 ||
-            directory_rules_exclude(rules, path));
+    return slash != NULL ? slash + 1 : path;
 }
 
-/* Returns the mode of the file `path` + `suffix`, or 0. It only decides to
- * leave files alone, so it may follow a link. */
-static mode_t mode_of(const struct tree *t, const char *path,
-                      const char *suffix)
+static bool name_matches(const char *path, const char *const patterns[])
+{
+    while (*patterns != NULL && fnmatch(*patterns, name_of(path), 0) != 0) {
+        patterns++;
+    }
+    return *patterns != NULL;
+}
+
+bool mirror_skips_path(const struct directory_rules *rules, const char *path)
+{
+    /* A scan can find these temporary files before they could have a mark. */
+    static const char *const temporary[] = {TREE_DRAFT,
+                                            ".marmot-staged-" HEX_8 "*",
+                                            ".marmot-new-[1-9]*",
+                                            RESTORE_FILE_PREFIX "??????",
+                                            RESTORE_FILE_PREFIX "??????[-.]*",
+                                            CLAIM_FILE ".new",
+                                            RULES_FILE ".new",
+                                            "*-marmot.marmot-image",
+                                            NULL};
+
+    return !file_path_is_top(path) &&
+           (directory_rules_match(rules, path) ||
+            (strstr(path, ".marmot-") != NULL &&
+             (name_matches(path, temporary) ||
+              fnmatch(TREE_IMPORT, path, FNM_LEADING_DIR) == 0 ||
+              fnmatch(FILES_DB_TOP, path, FNM_LEADING_DIR) == 0)));
+}
+
+/* Returns the status of the file `path` + `suffix`, or zeros. It only decides
+ * to leave files alone, so it may follow a link, and so may full_path(). */
+static struct stat status_of(const struct tree *t, const char *path,
+                             const char *suffix)
 {
     char name[SIDECAR_PATH_BYTES];
     struct stat st;
 
     return fstatat(t->fd, sidecar_path(name, sizeof name, path, suffix), &st,
                    AT_SYMLINK_NOFOLLOW) == 0
-               ? st.st_mode
-               : 0;
+               ? st
+               : (struct stat){0};
+}
+
+static mode_t mode_of(const struct tree *t, const char *path,
+                      const char *suffix)
+{
+    return status_of(t, path, suffix).st_mode;
+}
+
+static const char *full_path(const struct tree *t, const char *path,
+                             const char *suffix, char out[PATH_MAX])
+{
+    snprintf(out, PATH_MAX, "/proc/self/fd/%d/%s%s", t->fd, path, suffix);
+    return out;
+}
+
+static bool has_pages(struct stat st)
+{
+    return S_ISREG(st.st_mode) && st.st_size > 0 &&
+           st.st_size % PAGE_BYTES_MIN == 0;
+}
+
+/* Returns true if the mirror already treats `path` as the application's. */
+static bool is_indexed(const struct tree *t, const char *path)
+{
+    struct index_row row;
+
+    return t->index != NULL && index_get(t->index, path, &row) &&
+           row.state != INDEX_DELETED;
 }
 
 /* ---- Marmot's directories ------------------------------------------------ */
 
+static bool has_timeline(const struct tree *t, const char *path)
+{
+    char name[PATH_MAX];
+    DIR *index = opendir(full_path(t, path, "/@index", name));
+    const struct dirent *e;
+    bool found = false;
+
+    if (index == NULL) {
+        return errno != ENOENT && errno != ENOTDIR;
+    }
+    while (!found && (e = readdir(index)) != NULL) {
+        found = fnmatch(HEX_8 HEX_8, e->d_name, 0) == 0;
+    }
+    closedir(index);
+    return found;
+}
+
+/* Decides about a directory that has a file with a name of Marmot's. Nodes of
+ * version 1.1.0 set no mark, and a copy can lose it. The whole layout therefore
+ * counts too, but never removes a directory from the mirror where a node could
+ * have marked that. */
+static bool is_confirmed(const struct tree *t, const char *path,
+                         bool has_layout)
+{
+    char name[PATH_MAX];
+    enum own_mark mark = own_mark_get(full_path(t, path, "", name));
+
+    return mark == OWN_MARK_PRESENT ||
+           (has_layout && (mark == OWN_MARK_UNKNOWN || !is_indexed(t, path)));
+}
+
 bool mirror_is_archive(const struct tree *t, const char *path)
 {
-    return S_ISDIR(mode_of(t, path, "/@index")) ||
-           mode_of(t, path, "/@manifest.json") != 0 ||
-           mode_of(t, path, "/@container.json") != 0;
+    return (S_ISDIR(mode_of(t, path, "/@index")) ||
+            mode_of(t, path, "/@container.json") != 0) &&
+           is_confirmed(t, path, has_timeline(t, path));
+}
+
+static bool is_raft_directory(const struct tree *t, const char *path)
+{
+    struct stat store = status_of(t, path, "/store.db");
+
+    return store.st_mode != 0 &&
+           is_confirmed(t, path,
+                        has_pages(store) &&
+                            (has_pages(status_of(t, path, "/store.ring")) ||
+                             has_pages(status_of(t, path, "/store.reserve"))));
 }
 
 static bool is_own_directory(const struct tree *t, const char *path)
 {
-    return mirror_is_archive(t, path) || mode_of(t, path, "/store.ring") != 0 ||
-           mode_of(t, path, "/store.reserve") != 0;
+    static const char *const reserved[] = {
+        MIRROR_STATE, LOCAL_FILES_STATE_PREFIX "*", ".marmot-raft",
+        TREE_DISPLACED "[1-9]*-[0-9]*", NULL};
+
+    return name_matches(path, reserved) || strcmp(path, "lost+found") == 0 ||
+           mirror_is_archive(t, path) || is_raft_directory(t, path);
 }
 
 size_t mirror_find_own_directory(struct tree *t, const struct tree_file *f)
@@ -94,19 +197,22 @@ size_t mirror_find_own_directory(struct tree *t, const struct tree_file *f)
 
 /* ---- databases ----------------------------------------------------------- */
 
-/* While a node renames a database, only the file's mark identifies it. */
+/* A restored host has copied pointers until its node starts, but an upload can
+ * have the same content. While a node renames a database, only the file's mark
+ * identifies it. */
 static bool is_replicated(const struct tree *t, const struct tree_file *f)
 {
-    mode_t mode = mode_of(t, f->path, SIDECAR_SOCKET);
-    char path[PATH_MAX], target[PATH_MAX];
+    struct stat marker = status_of(t, f->path, SIDECAR_SOCKET);
+    char path[PATH_MAX];
 
-    snprintf(path, sizeof path, "/proc/self/fd/%d/%s%s", t->fd, f->path,
-             mode != 0 ? SIDECAR_SOCKET : "");
-    if (mode != 0) {
-        return S_ISSOCK(mode) || marker_read(path, target) != MARKER_NO_POINTER;
+    if (marker_is_valid(full_path(t, f->path, SIDECAR_SOCKET, path), &marker)) {
+        return true;
     }
-    return S_ISREG(f->st.st_mode) && f->st.st_size % PAGE_BYTES_MIN == 0 &&
-           managed_lacks_own_mark(path) == 0;
+    full_path(t, f->path, "", path);
+    return f->st.st_size % PAGE_BYTES_MIN == 0 &&
+           ((S_ISREG(marker.st_mode) && marker_is_beside(path) &&
+             !is_indexed(t, f->path)) ||
+            (S_ISREG(f->st.st_mode) && managed_lacks_own_mark(path) == 0));
 }
 
 /* Returns false unless the file has at least `len` bytes. */
@@ -170,14 +276,71 @@ static bool is_sidecar(const struct tree *t, const struct tree_file *f)
         tree_stat(t, stem, &database);
         return is_replicated(t, &database);
     }
-    return remove_suffix(f->path, SIDECAR_SLOT, stem);
+    return false;
+}
+
+/* ---- a node's other files ------------------------------------------------ */
+
+static bool is_claimed(const struct tree *t, const char *path)
+{
+    char name[PATH_MAX + MIRROR_PATH_BYTES];
+
+    snprintf(name, sizeof name, "%s/%s", t->resolved, path);
+    return managed_claim_find(name) > 0;
+}
+
+/* In -db-dir, a node creates these files before the database has a socket. */
+static bool is_slot_or_image(const struct tree *t, const struct tree_file *f)
+{
+    char stem[MIRROR_PATH_BYTES];
+    struct tree_file database;
+
+    if (!remove_suffix(f->path, SIDECAR_SLOT, stem) &&
+        !remove_suffix(f->path, ".marmot-image", stem)) {
+        return false;
+    }
+    tree_stat(t, stem, &database);
+    return is_replicated(t, &database) ||
+           (f->error == 0 && f->st.st_size % PAGE_BYTES_MIN == 0 &&
+            is_claimed(t, f->path));
+}
+
+static bool is_part_of_claim(const struct tree *t, const struct tree_file *f)
+{
+    const char *name = name_of(f->path);
+    char path[PATH_MAX], target[PATH_MAX];
+    struct stat claim;
+
+    if (strcmp(name, FOLDER_SOCKET) == 0) {
+        return S_ISSOCK(f->st.st_mode) ||
+               marker_read(full_path(t, f->path, "", path), target) !=
+                   MARKER_NO_POINTER;
+    }
+    if (strcmp(name, CLAIM_FILE) != 0 && strcmp(name, RULES_FILE) != 0) {
+        return false;
+    }
+    snprintf(path, sizeof path, "%.*s", (int)(name - f->path), f->path);
+    claim = status_of(t, path, CLAIM_FILE);
+    return managed_is_claim(&claim);
+}
+
+static bool is_saved_copy(const struct tree *t, const struct tree_file *f)
+{
+    char path[PATH_MAX];
+    enum saved_copy is =
+        leftovers_classify_copy(full_path(t, f->path, "", path));
+
+    return is == SAVED_COPY_YES ||
+           (is == SAVED_COPY_PROBABLY && is_claimed(t, f->path) &&
+            !is_indexed(t, f->path));
 }
 
 bool mirror_skips_file(struct tree *t, const struct tree_file *f)
 {
-    return mirror_find_own_directory(t, f) != 0 ||
+    return mirror_find_own_directory(t, f) != 0 || is_saved_copy(t, f) ||
            (!S_ISDIR(f->st.st_mode) && !S_ISLNK(f->st.st_mode) &&
-            (is_sidecar(t, f) || is_replicated(t, f)));
+            (is_sidecar(t, f) || is_replicated(t, f) ||
+             is_slot_or_image(t, f) || is_part_of_claim(t, f)));
 }
 
 int mirror_refusal(const struct tree_file *f)

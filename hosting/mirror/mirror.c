@@ -23,6 +23,7 @@
 #include "base/clock.h"
 #include "base/local_files.h"
 #include "base/out_of_memory.h"
+#include "hosting/mirror/filter.h"
 #include "hosting/mirror/state.h"
 
 #define RETRY_MS 500
@@ -188,7 +189,8 @@ static bool follow(struct mirror *m)
 {
     struct index_position *p = &m->index.position;
     int64_t oldest = m->db.head.version - FILES_DB_VERSIONS_KEPT;
-    int64_t patterns = hash_text(m->options->rules.patterns);
+    int64_t patterns =
+        hash_text(m->options->rules.patterns) ^ MIRROR_FILTER_VERSION;
     bool continued = is_continued(m);
 
     if (!continued || p->patterns != patterns ||

@@ -112,6 +112,7 @@ static bool open_tree(struct mirror *m)
         tree_close(&m->tree);
         return false;
     }
+    m->tree.index = &m->index;
     m->watcher.needs_scan |= m->tree.fd >= 0;
     m->marked = false;
     if (live) {

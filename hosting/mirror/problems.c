@@ -77,6 +77,20 @@ static void report_refused(struct mirror *m, struct mirror_report *report)
     }
 }
 
+/* Earlier versions give these two paths a meaning, so they cannot be stored. */
+static void report_reserved(const struct mirror *m, char *text)
+{
+    struct tree_file f;
+
+    if (tree_stat(&m->tree, FILES_DB_TOP, &f) ||
+        (tree_stat(&m->tree, TREE_IMPORT, &f) && f.st.st_size > 0)) {
+        describe(text,
+                 "%s/%s is not mirrored, because Marmot reserves that name. "
+                 "Rename the file",
+                 m->root->path, f.path);
+    }
+}
+
 static void report_open(struct mirror *m, struct mirror_report *report)
 {
     const struct hint *open = watcher_oldest_open(&m->watcher);
@@ -237,6 +251,7 @@ void mirror_report_problems(struct mirror *m, struct mirror_report *report)
     } else if (!m->failure.set) {
         report_refused(m, report);
         report_open(m, report);
+        report_reserved(m, report->skipped);
         report_flaws(m, report->skipped);
         report_lagging(m, report->lagging);
         sql_end(&m->index.sql);

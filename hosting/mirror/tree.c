@@ -108,8 +108,9 @@ bool tree_has_marker(struct tree *t, const char *marker)
 {
     struct tree_file f;
 
-    return tree_stat(t, marker, &f) ||
-           (f.error != ENOENT && tree_fail(t, "examine", marker, f.error));
+    return tree_stat(t, marker, &f)
+               ? S_ISREG(f.st.st_mode) && f.st.st_size == 0
+               : f.error != ENOENT && tree_fail(t, "examine", marker, f.error);
 }
 
 void tree_set_marker(struct tree *t, const char *marker, bool present)
@@ -125,8 +126,7 @@ void tree_set_marker(struct tree *t, const char *marker, bool present)
         }
         return;
     }
-    fd = openat(t->fd, marker, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC,
-                0600);
+    fd = openat(t->fd, marker, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0 || fsync(fd) != 0) {
         tree_fail(t, "create", marker, errno);
     }

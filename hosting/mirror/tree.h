@@ -12,17 +12,19 @@
 #include "hosting/mirror/failure.h"
 #include "vfs/shared/directory_rules.h"
 
-/* This file asks the host to supply the first content. */
+/* This empty file asks the host to supply the first content. */
 #define TREE_IMPORT ".marmot-import"
-/* A new file has this name in its directory until it is whole. */
-#define TREE_DRAFT ".marmot-draft"
+/* A new file has this name in its directory until it is whole. The digits
+ * are arbitrary, and keep it from replacing a user's file. */
+#define TREE_DRAFT ".marmot-draft-7c1e94b05fd2a638"
 
 struct tree {
     const char *path;
     struct failure *failure;
     int fd; /* It is -1 while the tree is closed, and no file exists then. */
     struct stat top;
-    char resolved[PATH_MAX]; /* See path_open(). */
+    char resolved[PATH_MAX];  /* See path_open(). */
+    struct file_index *index; /* Borrowed for filter.c, or NULL. */
     /* filter.c has found that no directory of this path is Marmot's own. */
     char ordinary[MIRROR_PATH_BYTES];
 };

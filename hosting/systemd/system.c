@@ -178,7 +178,7 @@ static int replace(const char *path, const char *text, mode_t mode,
     if (parent < 0) {
         return parent;
     }
-    snprintf(draft, sizeof draft, "%s.new", basename(path));
+    snprintf(draft, sizeof draft, "%s.marmot.new", basename(path));
     (void)unlinkat(parent, draft, 0);
     fd = openat(parent, draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     rv = fd < 0 ? -errno : file_write_all(fd, text, strlen(text));

@@ -222,7 +222,8 @@ static int listen_in(int dir, const char *path, int type, const char *marker,
     if (stale < 0) {
         return stale;
     }
-    snprintf(first, sizeof first, "%.*s.new-%d", len, path, (int)getpid());
+    snprintf(first, sizeof first, "%.*s.marmot-new-%d", len, path,
+             (int)getpid());
     (void)unlink(first); /* of a process long ago */
     fd = bind_at(dir, first, type);
     if (fd < 0) {

@@ -63,11 +63,11 @@ static int update_claim(const struct options *o)
 
     snprintf(claim, sizeof claim, "%s/" CLAIM_FILE, o->db_dir);
     directory_rules_read(o->db_dir, strlen(o->db_dir), &found);
-    if (lstat(claim, &st) == 0 && S_ISREG(st.st_mode) &&
+    if (lstat(claim, &st) == 0 && managed_is_claim(&st) &&
         (st.st_size > 0) == o->db_subdirs && same_rules(&found, &o->rules)) {
         return 0;
     }
-    rv = write_claim(claim, o->db_subdirs ? "subdirectories\n" : "");
+    rv = write_claim(claim, o->db_subdirs ? CLAIM_SUBDIRECTORIES : "");
     snprintf(path, sizeof path, "%s/" RULES_FILE, o->db_dir);
     if (same_rules(&o->rules, &(struct directory_rules){0})) {
         managed_mark_root(o->db_dir, false); /* LD_PRELOAD may be set here. */

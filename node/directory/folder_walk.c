@@ -125,9 +125,10 @@ static bool is_skipped(const struct walk *w, DIR *dir)
 {
     struct stat st;
 
-    return fstatat(dirfd(dir), CLAIM_FILE, &st, AT_SYMLINK_NOFOLLOW) == 0 ||
-           errno != ENOENT || fstat(dirfd(dir), &st) != 0 ||
-           is_same(&st, w->options->raft_path) ||
+    return (fstatat(dirfd(dir), CLAIM_FILE, &st, AT_SYMLINK_NOFOLLOW) == 0
+                ? managed_is_claim(&st)
+                : errno != ENOENT) ||
+           fstat(dirfd(dir), &st) != 0 || is_same(&st, w->options->raft_path) ||
            is_same(&st, w->options->changes);
 }
 

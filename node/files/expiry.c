@@ -22,6 +22,8 @@
 #include "node/directory/folder_walk.h"
 #include "node/directory/location.h"
 #include "node/node.h"
+#include "vfs/shared/leftovers.h"
+#include "vfs/shared/uploads.h"
 
 /* Events expire after this long if -saved-keep is not set. */
 #define EVENTS_KEEP_S ((time_t)7 * 24 * 3600)
@@ -117,13 +119,22 @@ static size_t name_copy(char *path)
     return saved_file_origin(path);
 }
 
+/* An upload can have the name and the content of a saved copy. */
+static bool is_saved_copy(const char *path)
+{
+    enum saved_copy is = leftovers_classify_copy(path);
+
+    return is == SAVED_COPY_YES ||
+           (is == SAVED_COPY_PROBABLY && !uploads_include(path));
+}
+
 static bool visit_in_directory(void *arg, const char *file)
 {
     struct sweep *e = arg;
     char path[2 * PATH_MAX];
 
     snprintf(path, sizeof path, "%s/%s", e->options->db_dir, file);
-    if (name_copy(path) > 0) {
+    if (is_saved_copy(path) && name_copy(path) > 0) {
         expire_copy(e, path);
     }
     return may_continue(e);

@@ -1,6 +1,7 @@
 """Commands whose output cannot be written where the user has sent it."""
 
 import fcntl
+import os
 
 import marmot
 import skips
@@ -63,6 +64,11 @@ class Output(Case):
             self.assertEqual(part.read_bytes(), content)
         done = pane.command("backup", "main", copy, node=self.node)
         self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertEqual(part.read_bytes(), content)
+        copy.unlink()
+        os.setxattr(part, "user.marmot.own", b"1")
+        pane.command("backup", "main", copy, node=self.node).check_returncode()
+        self.assertFalse(part.exists())
         self.assertLess(copy.stat().st_size, len(content))
 
     def test_a_stream_is_not_taken_for_a_file(self):

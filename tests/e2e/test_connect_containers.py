@@ -17,6 +17,8 @@ PROGRAMS = {
     info*) cat /mnt/answers/info;;
     "compose config"*) cat /mnt/answers/plain || cat /mnt/answers/config;;
     *" config "*) cat /mnt/answers/config;;
+    ps*label=marmot.connect=test) echo 0a1b;;
+    rm*) echo "$*" >>/mnt/removed;;
     ps*Label*) cat /mnt/answers/labels;;
     "container inspect"*) cat /mnt/answers/container;;
     "volume inspect"*) cat /mnt/answers/volume;;
@@ -117,6 +119,11 @@ class Containers(MachineCase):
             self.assertRefused(f"{COMPOSE} /data/", reason)
         self.answer(container=[{"Mounts": [bind], "HostConfig": {"PidMode": "host"}}])
         self.assertRefused(f"{COMPOSE} /data/", "shares its process namespace")
+
+    def test_only_containers_with_the_label_of_the_test_are_removed(self):
+        self.answer(container=[{"Mounts": []}])
+        self.assertRefused(f"{COMPOSE} /data/", "is not on a volume")
+        self.assertEqual(self.type("sort -u /mnt/removed").strip(), "rm -f -v 0a1b")
 
     def test_a_service_that_depends_on_a_singleton_must_be_named(self):
         services = {"web": {}, "proxy": {"depends_on": {"web": {}}}}

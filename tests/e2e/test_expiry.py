@@ -62,6 +62,24 @@ class Expiry(Case):
         self.assertBecomes(lambda: [path for path in own if path.exists()], [])
         self.assertEqual([path for path in [*foreign, attached] if not path.exists()], [])
 
+    def test_uploads_with_the_name_of_a_copy_stay(self):
+        self.start("-saved-keep", "2s")
+        os.setxattr(self.top / "shop", "user.marmot.mirrored", b"1")
+        plain_file(self.top / f"shop/map.dropped-{OLD}", 1)
+        (self.top / f"notes.dropped-{OLD}").write_text("text")
+        time.sleep(1)
+        plain_file(self.top / f"unmarked.db.dropped-{OLD}", 1)
+        self.assertBecomes(self.copies, [f"map.dropped-{OLD}", f"notes.dropped-{OLD}"])
+
+    def test_rmdir_does_not_take_uploads_for_leftovers(self):
+        self.start()
+        for name in "alpine-marmot", "calls.dropped-2023.csv", f"notes.dropped-{OLD}":
+            upload = self.top / "shop" / name
+            upload.write_text("text")
+            self.assertIn("not empty", marmot.run(["rmdir", upload.parent], preload=True).stdout)
+            upload.unlink()
+        marmot.run(["rmdir", self.top / "shop"], preload=True).check_returncode()
+
     def test_by_default_only_events_expire_after_a_week(self):
         self.start()
         self.node.stop()

@@ -46,12 +46,15 @@ static bool matches(const char *pattern, const char *file)
 
 bool directory_rules_exclude(const struct directory_rules *r, const char *file)
 {
+    return matches(MIRROR_STATE, file) ||
+           matches(LOCAL_FILES_STATE_PREFIX "*", file) ||
+           directory_rules_match(r, file);
+}
+
+bool directory_rules_match(const struct directory_rules *r, const char *file)
+{
     char pattern[sizeof r->patterns];
 
-    if (matches(MIRROR_STATE, file) ||
-        matches(LOCAL_FILES_STATE_PREFIX "*", file)) {
-        return true;
-    }
     for (const char *at = r->patterns, *end; (end = strchr(at, '\n')) != NULL;
          at = end + 1) {
         *(char *)mempcpy(pattern, at, (size_t)(end - at)) = '\0';

@@ -21,6 +21,8 @@ struct directory_rules {
 bool directory_rules_add(struct directory_rules *r, const char *pattern);
 
 /* Returns true if a pattern matches the relative path or a directory in it. */
+bool directory_rules_match(const struct directory_rules *r, const char *file);
+/* Also returns true for the state directories of -files. */
 bool directory_rules_exclude(const struct directory_rules *r, const char *file);
 
 void directory_rules_format(const struct directory_rules *r,

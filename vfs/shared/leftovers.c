@@ -7,8 +7,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/own_mark.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
+#include "vfs/shared/marker.h"
+
+#define PAGE_BYTES_MIN 512
 
 size_t leftovers_sidecar_length(const char *name)
 {
@@ -37,16 +41,57 @@ static const char *next_name(DIR *dir)
     return e == NULL ? NULL : e->d_name;
 }
 
+/* Removes the suffix of a -wal, -shm or -journal. Returns false without one. */
+static bool cut_sqlite_suffix(char *path)
+{
+    char *suffix = strrchr(path, '-');
+
+    if (suffix == NULL ||
+        (strcmp(suffix, SIDECAR_WAL) != 0 && strcmp(suffix, SIDECAR_SHM) != 0 &&
+         strcmp(suffix, SIDECAR_JOURNAL) != 0)) {
+        return false;
+    }
+    *suffix = '\0';
+    return true;
+}
+
+/* The file is not opened, because closing it could drop this process's locks.
+ */
+enum saved_copy leftovers_classify_copy(const char *path)
+{
+    char copy[PATH_MAX], database[PATH_MAX];
+    bool is_log;
+    struct stat st;
+
+    snprintf(copy, sizeof copy, "%s", path);
+    is_log = cut_sqlite_suffix(copy);
+    snprintf(database, sizeof database, "%.*s", (int)saved_file_origin(copy),
+             copy);
+    if (database[0] == '\0' || lstat(path, &st) != 0) {
+        return SAVED_COPY_NO;
+    }
+    is_log = cut_sqlite_suffix(database) || is_log;
+    if (own_mark_get(copy) == OWN_MARK_PRESENT || marker_is_beside(database)) {
+        return SAVED_COPY_YES;
+    }
+    return S_ISREG(st.st_mode) && (is_log || (st.st_size > 0 &&
+                                              st.st_size % PAGE_BYTES_MIN == 0))
+               ? SAVED_COPY_PROBABLY
+               : SAVED_COPY_NO;
+}
+
 /* Any file can end in -wal, so a sidecar counts only beside its socket. */
-static bool is_leftover(DIR *dir, const char *name)
+static bool is_leftover(const char *directory, const char *name)
 {
     size_t suffix = leftovers_sidecar_length(name);
-    char marker[NAME_MAX + 16];
+    char path[PATH_MAX + NAME_MAX + 1];
 
-    snprintf(marker, sizeof marker, "%.*s" SIDECAR_SOCKET,
-             (int)(strlen(name) - suffix), name);
-    return saved_file_matches(name) ||
-           (suffix > 0 && faccessat(dirfd(dir), marker, F_OK, 0) == 0);
+    snprintf(path, sizeof path, "%s/%s", directory, name);
+    if (leftovers_classify_copy(path) != SAVED_COPY_NO) {
+        return true;
+    }
+    path[strlen(path) - suffix] = '\0';
+    return suffix > 0 && marker_is_beside(path);
 }
 
 static bool move_to_parent(DIR *dir, const char *directory, const char *name)
@@ -70,7 +115,7 @@ bool leftovers_clear(const char *directory)
         return false;
     }
     while (ok && (name = next_name(dir)) != NULL) {
-        ok = is_leftover(dir, name);
+        ok = is_leftover(directory, name);
     }
     rewinddir(dir);
     while (ok && (name = next_name(dir)) != NULL) {

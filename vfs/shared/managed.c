@@ -218,7 +218,7 @@ static size_t find_claim(const char *path, int *err)
             continue;
         }
         name[len] = '\0';
-        if (S_ISREG(st.st_mode) && is_trusted(name, &st)) {
+        if (managed_is_claim(&st) && is_trusted(name, &st)) {
             return (len == own || st.st_size > 0) && !is_excluded(path, len)
                        ? len
                        : 0;

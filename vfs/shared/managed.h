@@ -14,6 +14,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <sys/stat.h>
 
 #include "wire/ids.h"
 
@@ -30,9 +31,17 @@ bool managed_has_mark(int fd);
 void managed_set_cluster(const char *path, const struct uuid *cluster);
 bool managed_get_cluster(const char *path, struct uuid *out);
 
-/* A directory is claimed while it has this regular file. If the file is not
- * empty, the claim includes all subdirectories. */
+/* A directory is claimed while it has this regular file, which is empty or has
+ * the text that includes all subdirectories. */
 #define CLAIM_FILE ".marmot-claim"
+#define CLAIM_SUBDIRECTORIES "subdirectories\n"
+
+/* Returns false if a file with that name and this status is a user's. */
+static inline bool managed_is_claim(const struct stat *st)
+{
+    return S_ISREG(st->st_mode) &&
+           (st->st_size == 0 || st->st_size == sizeof CLAIM_SUBDIRECTORIES - 1);
+}
 
 /* Sets or removes the mark of a subdirectory. For a program that has only this
  * subdirectory mounted, as in a container, the mark stands for the claim. */

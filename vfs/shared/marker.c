@@ -9,6 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/sidecar.h"
+
 #define MAGIC "marmot-socket "
 #define ENDING MARKER_TARGET_SUFFIX "\n"
 #define POINTER_BYTES (PATH_MAX + 64)
@@ -63,6 +65,17 @@ bool marker_is_valid(const char *marker, const struct stat *st)
     return S_ISSOCK(st->st_mode) ||
            (S_ISREG(st->st_mode) &&
             marker_read(marker, target) == MARKER_POINTER);
+}
+
+bool marker_is_beside(const char *database)
+{
+    char marker[PATH_MAX], target[PATH_MAX];
+    struct stat st;
+
+    sidecar_path(marker, sizeof marker, database, SIDECAR_SOCKET);
+    return stat(marker, &st) == 0 &&
+           (S_ISSOCK(st.st_mode) ||
+            marker_read(marker, target) != MARKER_NO_POINTER);
 }
 
 const char *marker_socket(const char *marker, char buffer[PATH_MAX])

@@ -28,6 +28,10 @@ enum marker_pointer marker_read(const char *marker, char target[PATH_MAX]);
  */
 bool marker_is_valid(const char *marker, const struct stat *st);
 
+/* Returns true if `database`, which need not exist, has a marker or a copy of
+ * one. Any other file with the marker's name is a user's. */
+bool marker_is_beside(const char *database);
+
 /* Returns the path of the socket, which is either `marker` or `buffer`. */
 const char *marker_socket(const char *marker, char buffer[PATH_MAX]);
 

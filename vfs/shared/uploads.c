@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "base/local_files.h"
-#include "base/sidecar.h"
 #include "vfs/shared/managed.h"
+#include "vfs/shared/marker.h"
 
 #define FNV_OFFSET UINT64_C(0xcbf29ce484222325)
 #define FNV_PRIME UINT64_C(0x100000001b3)
@@ -78,9 +78,6 @@ static bool is_registered(const char *path)
 
 bool uploads_include(const char *path)
 {
-    char socket[PATH_MAX + 16];
-
-    sidecar_path(socket, sizeof socket, path, SIDECAR_SOCKET);
-    return access(socket, F_OK) != 0 &&
+    return !marker_is_beside(path) &&
            (local_files_is_mirrored(path) || is_registered(path));
 }

@@ -15,7 +15,7 @@
 #include "hosting/systemd/program_environment.h"
 #include "hosting/systemd/unit.h"
 
-#define INSPECTED "marmot-test"
+#define INSPECTED_LABEL "marmot.connect=test"
 #define RELEASE_VOLUME INSTALL_PREFIX ":" INSTALL_PREFIX ":ro"
 #define STOP_TIMEOUT_S 10u
 #define WAYS                                                                \
@@ -159,9 +159,24 @@ static bool try_engine(const struct container *c, const char *const words[])
     return said != NULL && strcmp(said, "0") == 0;
 }
 
+static const char *inspected_name(void)
+{
+    return kept_format("marmot-test-%d", (int)getpid());
+}
+
+/* This includes the containers that a killed command has left. */
 static void remove_inspected(const struct container *c)
 {
-    (void)try_engine(c, WORDS("rm", "-f", "-v", INSPECTED));
+    struct list argv = {0}, ids = {0};
+    const char *said;
+
+    list_append(&argv, c->engine.items);
+    list_append(&argv, WORDS("ps", "-aq", ("--filter=label=" INSPECTED_LABEL)));
+    said = kept(system_ask(NULL, argv.items));
+    list_add_split(&ids, said != NULL ? said : "", "\n");
+    for (unsigned i = 0; i < ids.count; i++) {
+        (void)try_engine(c, WORDS("rm", "-f", "-v", ids.items[i]));
+    }
 }
 
 static const char *find_variable(const json_t *config, const char *name)
@@ -213,14 +228,15 @@ static json_t *run_and_inspect(const struct container *c)
     const char *launcher = CONTAINER_INIT;
     struct one_off o = {
         .container = c,
-        .flags = WORDS("--name=" INSPECTED, "--volume=" RELEASE_VOLUME),
+        .flags = WORDS(kept_format("--name=%s", inspected_name()),
+                       "--label=" INSPECTED_LABEL, "--volume=" RELEASE_VOLUME),
         .argv = WORDS(launcher, "--", install_program(), "connect",
                       PROOF_ARGUMENT, PROOF_NO_COMMIT, "-")};
 
     return system_call_as(NULL, execute, &o)
-               ? json_array_get(
-                     container_ask(c, WORDS("container", "inspect", INSPECTED)),
-                     0)
+               ? json_array_get(container_ask(c, WORDS("container", "inspect",
+                                                       inspected_name())),
+                                0)
                : NULL;
 }
 
@@ -231,7 +247,8 @@ static bool check_init(const struct container *c, const char *name,
 {
     const char *pids =
         container_text(json_object_get(found, "HostConfig"), "PidMode");
-    const char *s6 = INSPECTED ":/package/admin/s6-overlay";
+    const char *s6 =
+        kept_format("%s:/package/admin/s6-overlay", inspected_name());
 
     if (pids[0] != '\0' && strcmp(pids, "private") != 0) {
         return system_fail(

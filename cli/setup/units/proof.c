@@ -28,6 +28,7 @@
 #define SCAN_MS 15000u
 #define ARRIVAL_MS 3000u
 #define TEST_PREFIX "/run/systemd/system/marmot-test-"
+#define TEST_MARK "# marmot connect removes this file after a test.\n"
 /* The test exits with this status if the service may not write the file. */
 #define NO_ACCESS 3
 
@@ -268,7 +269,7 @@ static const char *copy_of(const struct service *s, const char *vfs,
     size_t size;
     FILE *out = drop_in_open(&text, &size);
 
-    fputs("# marmot connect removes this file after a test.\n[Service]\n", out);
+    fputs(TEST_MARK "[Service]\n", out);
     for (const char *line; (line = strsep(&rest, "\n")) != NULL;) {
         if (!describes_process(line)) {
             print_setting(out, line, s->name);
@@ -291,6 +292,11 @@ static void remove_copies(void)
 
     (void)glob(TEST_PREFIX "*", 0, NULL, &found);
     for (size_t i = 0; i < found.gl_pathc; i++) {
+        const char *text = kept(system_read_text(found.gl_pathv[i]));
+
+        if (text == NULL || strstr(text, TEST_MARK) == NULL) {
+            continue;
+        }
         list_add(&names,
                  kept_format("%s", strrchr(found.gl_pathv[i], '/') + 1));
         (void)unlink(found.gl_pathv[i]);

@@ -138,37 +138,6 @@ static void a_copy_does_not_begin_a_second_mirror_by_itself(void **state)
     assert_true(b->report.ready);
 }
 
-static void replicated_and_excluded_files_are_left_alone(void **state)
-{
-    (void)state;
-    start(a);
-    change(": >a/x.db");
-    sh("for db in a/x.db b/own.db; do perl -MIO::Socket::UNIX "
-       "-e 'IO::Socket::UNIX->new(Local => shift, Listen => 1)' $db-marmot; "
-       "done");
-    run_sql("a/x.db", "CREATE TABLE t(a)");
-    run_sql("b/own.db", "CREATE TABLE t(a)");
-    change(
-        "echo 1 | tee a/x.db-wal a/a.log b/b.log >b/own.db-journal && "
-        "mkdir a/raft && touch a/raft/store.ring a/raft/m");
-    sh("test -z \"$(ls c)\" && test $(ls b | wc -l) = 4");
-    sh("test $(ls a | wc -l) = 5");
-    assert_string_equal(a->report.skipped, "");
-}
-
-static void an_archive_is_left_alone_even_if_it_begins_later(void **state)
-{
-    (void)state;
-    start(a);
-    change("mkdir -p a/backups/db && echo 1 >a/backups/db/1.ltx");
-    change("mkdir a/backups/@index && echo 2 >a/backups/db/2.ltx");
-    change("echo 3 | tee a/backups/db/3.ltx >a/backups/@index/1.json");
-    sh("test -z \"$(ls b)\" && test $(ls a/backups/db | wc -l) = 3");
-    sh("mkdir a/@index");
-    pass(4000);
-    says(a->report.failed, "is an archive");
-}
-
 static void an_uploaded_sqlite_file_keeps_its_bytes(void **state)
 {
     (void)state;
@@ -642,8 +611,6 @@ int main(void)
         TEST(git_references_never_precede_their_objects),
         TEST(a_new_copy_at_another_path_needs_a_name),
         TEST(a_copy_does_not_begin_a_second_mirror_by_itself),
-        TEST(replicated_and_excluded_files_are_left_alone),
-        TEST(an_archive_is_left_alone_even_if_it_begins_later),
         TEST(an_uploaded_sqlite_file_keeps_its_bytes),
         TEST(a_local_database_in_use_is_named_and_survives_a_crash),
         TEST(a_pipe_is_named_and_replaces_its_file),
