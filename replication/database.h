@@ -92,6 +92,7 @@ struct db_files {
     struct uuid cluster;
     uint64_t replaces;
     struct uuid proposed; /* The node has proposed to enroll it with this id. */
+    bool has_moved;       /* The member file still has another path. */
     int write_error;      /* The last write of the member file returned this. */
 };
 

@@ -102,6 +102,7 @@ static bool save_member(struct node *n, struct database *db,
         return false;
     }
     copy_recorded(db, r);
+    db->files.has_moved = false;
     db->files.cluster = cluster_of(n);
     db->files.replaces = replaced_checksum(db, r);
     return true;
@@ -323,6 +324,7 @@ int member_file_load(const struct node *n, struct database *db,
         db->follows = r.database;
         db->files.cluster = r.cluster;
     }
+    db->files.has_moved = r.path[0] != '\0' && strcmp(r.path, db->path) != 0;
     db->files.replaces = r.replaces;
     r.copy.noted.valid &= r.copy.member;
     copy_recorded(db, &r.copy);

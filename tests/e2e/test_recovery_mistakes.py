@@ -163,6 +163,20 @@ class Recover(Commands):
         cluster[1].start().wait_log("ready db=main")
         self.assertSees(cluster[1], [(1,)], COUNT)
 
+    def test_a_moved_copy_is_checked_at_its_new_path(self):
+        cluster = self.rows_cluster(2)
+        node = cluster[2]
+        node.stop()
+        shutil.move(node.path(), node.path("moved"))
+        for sidecar in node.folder.glob("main.db*"):
+            sidecar.unlink()
+        cluster.databases = []
+        node.start("-db-path", f"main={node.path('moved')}").wait_log("ready db=main")
+        node.kill()
+        done = command("recover", "-yes", "-raft-path", node.raft)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertNotIn("cannot tell whether", done.stdout)
+
     def test_a_node_that_was_fetching_is_not_recovered(self):
         flags = "-max-log-entries", "16", "-image-rate", "64K", "-shards", "1"
         flags += "-max-log-bytes", "1M", "-absent-log-bytes", "1M"

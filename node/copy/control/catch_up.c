@@ -274,6 +274,8 @@ void catch_up_follow(struct node *n, struct database *db)
     }
     if (db->origin == ORIGIN_COMMAND && !db->since_start) {
         member_file_claim_path(n, db);
+    } else if (db->files.has_moved) {
+        (void)member_file_write(n, db); /* marmot recover needs the path. */
     }
     file_watch_add(n, db);
     image_forget(db->path);
