@@ -87,6 +87,7 @@ static void on_adopted(void *data, struct machine_db *m)
 {
     const struct group_state *g = data;
 
+    db_group_note_departure(g->node);
     redundancy_adopted(g->node, g->group, m);
     on_enrolled(data, m);
 }
@@ -348,7 +349,7 @@ static int on_restore(struct node *n, unsigned group, const void *bytes,
 
     binding_skip_entries(&n->group[group]);
     rv = machine_restore(&n->group[group].machine, bytes, len);
-    db_group_restored(n);
+    db_group_note_departure(n);
     log_tail_forget(&n->group[group].unread);
     reports_mark_all(n, group);
     roles_scan(&n->group[group]);

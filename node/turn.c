@@ -9,6 +9,7 @@
 #include "node/archive/archiver.h"
 #include "node/catalog/attached_list.h"
 #include "node/catalog/detach.h"
+#include "node/catalog/former_name.h"
 #include "node/catalog/rename.h"
 #include "node/changes/changes.h"
 #include "node/cluster/founders.h"
@@ -226,6 +227,7 @@ void node_second(struct node *n)
     leases_tick(n);
     import_pause_tick(n);
     catalog_requests_tick(n);
+    former_name_tick(n);
     attached_list_retry(n);
     copies_tell(n);
     file_expiry_tick(n);

@@ -425,6 +425,19 @@ static json_t *overview_of(const struct pane_source *s,
                      activity_of(r), "disks", disks_of(r), "events", events);
 }
 
+static void add_former_name(void *names, const char *name, const char *current)
+{
+    json_object_set_new(names, name, json_string(current));
+}
+
+static json_t *former_names_json(const struct pane_source *s)
+{
+    json_t *names = json_object();
+
+    s->former_names(s->of, add_former_name, names);
+    return names;
+}
+
 json_t *document_status(const struct pane_source *s,
                         const struct selection *selection)
 {
@@ -454,6 +467,7 @@ json_t *document_status(const struct pane_source *s,
     json_object_set_new(document, "applications", applications_json(s));
     json_object_set_new(document, "applications_elsewhere",
                         applications_elsewhere_json(s));
+    json_object_set_new(document, "former_names", former_names_json(s));
     conditions_close(&status.found);
     return document;
 }

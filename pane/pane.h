@@ -411,6 +411,11 @@ struct pane_source {
                        void (*each)(void *arg,
                                     const struct pane_singleton *role),
                        void *arg);
+    /* Calls `each` for the names that marmot rename has replaced. */
+    void (*former_names)(struct node *n,
+                         void (*each)(void *arg, const char *name,
+                                      const char *current),
+                         void *arg);
     /* Calls `each` for the applications of this host (pane/application.h). */
     void (*applications)(struct node *n,
                          void (*each)(void *arg,

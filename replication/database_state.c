@@ -8,7 +8,8 @@
 static bool cannot_enroll(const struct database *db)
 {
     return db->copy.blocked == BLOCKED_NOT_ENROLLED ||
-           db->copy.blocked == BLOCKED_ALIAS;
+           db->copy.blocked == BLOCKED_ALIAS ||
+           db->copy.blocked == BLOCKED_FORMER_NAME;
 }
 
 bool database_is_refused(const struct database *db)

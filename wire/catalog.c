@@ -6,7 +6,7 @@
 #include "wire/page.h"
 #include "wire/placement.h"
 
-enum { CHANGE_FIELDS = 16, STATE_FIELDS = 4 };
+enum { CHANGE_FIELDS = 16, STATE_FIELDS = 4, FORMER_NAME_FIELDS = 4 };
 
 static bool content_valid(const struct entry_change *e)
 {
@@ -33,6 +33,9 @@ static bool change_valid(const struct entry_change *e)
         return names_db && db_name_valid(e->new_name) && e->to < SHARDS_MAX;
     case CHANGE_SHARDS:
         return e->from > 0 && e->from < e->to && e->to <= SHARDS_MAX;
+    case CHANGE_FORMER_NAME:
+        return db_name_valid(e->name) &&
+               (e->new_name[0] == '\0' || db_name_valid(e->new_name));
     }
     return false;
 }
@@ -82,7 +85,7 @@ int entry_decode_change(struct unpack *u, uint32_t fields,
     if (fields < CHANGE_FIELDS || fields > CHANGE_FIELDS + 2) {
         return ERR_CORRUPT;
     }
-    e->action = (enum change_action)unpack_uint(u, CHANGE_SHARDS);
+    e->action = (enum change_action)unpack_uint(u, CHANGE_FORMER_NAME);
     unpack_bin_exact(u, e->token.b, sizeof e->token.b);
     e->node = unpack_uint(u, UINT64_MAX);
     e->base = unpack_uint(u, UINT64_MAX);
@@ -154,6 +157,29 @@ void catalog_state_unpack(struct unpack *u, struct catalog_state *c)
     }
     unpack_leave(u);
     unpack_leave(u);
+}
+
+void former_name_pack(struct buf *out, const struct former_name *f)
+{
+    pack_array(out, FORMER_NAME_FIELDS);
+    pack_str(out, f->name);
+    pack_bin(out, f->db.b, sizeof f->db.b);
+    pack_str(out, f->new_name);
+    pack_bool(out, f->confirmed);
+}
+
+void former_name_unpack(struct unpack *u, struct former_name *f)
+{
+    memset(f, 0, sizeof *f);
+    unpack_array_of(u, FORMER_NAME_FIELDS);
+    unpack_str(u, f->name, sizeof f->name);
+    unpack_bin_exact(u, f->db.b, sizeof f->db.b);
+    unpack_str(u, f->new_name, sizeof f->new_name);
+    f->confirmed = unpack_bool(u);
+    unpack_leave(u);
+    if (!db_name_valid(f->name) || !db_name_valid(f->new_name)) {
+        unpack_fail(u, ERR_CORRUPT);
+    }
 }
 
 unsigned catalog_bucket(const char *name)

@@ -22,14 +22,18 @@
 #define CATALOG_DROPS HISTORY_LENGTH(64u)
 /* A prime, so that the names of one shard spread over all buckets. */
 #define CATALOG_BUCKETS HISTORY_LENGTH(61u)
+/* A shard remembers this many former names. */
+#define FORMER_NAMES_MAX GROUP_DATABASES_MAX
 
 enum change_action {
     CHANGE_ENROLL = 1,
     CHANGE_RECREATE, /* Drops a database that a program deleted on one host. */
     CHANGE_REPLACE,  /* Drops a database whose file was swapped on one host. */
-    CHANGE_DROP,     /* This action and the following ones are commands. */
+    CHANGE_DROP,     /* This action and the next two are commands. */
     CHANGE_RENAME,
-    CHANGE_SHARDS
+    CHANGE_SHARDS,
+    CHANGE_FORMER_NAME /* Sets a struct former_name; `new_name` "" removes it.
+                        */
 };
 
 enum change_verdict {
@@ -43,6 +47,8 @@ enum change_verdict {
 
 /* In `to` of a DROP, this means that the proposer imports a successor next. */
 #define DROP_FOR_IMPORT 1u
+/* In `from` of a RENAME, this means that FEATURE_FORMER_NAMES is enabled. */
+#define RENAME_STORES_NAME 1u
 
 /* Fields that an action does not use are zero or empty. */
 struct entry_change {
@@ -50,7 +56,8 @@ struct entry_change {
     struct uuid token; /* For ENROLL, this becomes the database's id. */
     uint64_t node;
     /* For a command, this is the `decided` count that the proposer saw. For
-     * ENROLL, it is the `releases` count of the name's bucket. */
+     * ENROLL and FORMER_NAME, it is the `releases` count of the name's bucket.
+     */
     uint64_t base;
     char name[DB_NAME_MAX + 1];
     struct uuid db;
@@ -75,6 +82,14 @@ struct catalog_drop {
     char name[DB_NAME_MAX + 1]; /* The database's paths keep it; or "". */
 };
 
+/* A name that marmot rename has taken from the database `db`. */
+struct former_name {
+    char name[DB_NAME_MAX + 1];
+    struct uuid db; /* This is none after marmot drop. */
+    char new_name[DB_NAME_MAX + 1];
+    bool confirmed; /* A CHANGE_FORMER_NAME has set it, so all nodes have it. */
+};
+
 struct catalog_state {
     bool active;      /* The shard has applied an ENTRY_CHANGE. */
     uint64_t decided; /* Command i has its verdict at i % CATALOG_VERDICTS. */
@@ -86,6 +101,12 @@ struct catalog_state {
     unsigned n_drops;
 };
 
+/* Returns true if the base of `e` is a release count. */
+static inline bool change_is_based_on_name(const struct entry_change *e)
+{
+    return e->action == CHANGE_ENROLL || e->action == CHANGE_FORMER_NAME;
+}
+
 /* Appends the entry to `out`. Returns 0 or the error that is in out->err. */
 int entry_encode_change(const struct entry_change *e, struct buf *out);
 /* Decodes the fields after kind and version. Returns 0 or ERR_*. */
@@ -95,6 +116,10 @@ int entry_decode_change(struct unpack *u, uint32_t fields,
 void catalog_state_pack(struct buf *out, const struct catalog_state *c);
 /* Sets u->err on failure. */
 void catalog_state_unpack(struct unpack *u, struct catalog_state *c);
+
+void former_name_pack(struct buf *out, const struct former_name *f);
+/* Sets u->err on failure. */
+void former_name_unpack(struct unpack *u, struct former_name *f);
 
 /* Returns the index of `name` in catalog_state.releases. */
 unsigned catalog_bucket(const char *name);

@@ -57,6 +57,9 @@
 /* The node keeps its supervisors from taking a role during maintenance. */
 #define FEATURE_MAINTENANCE (UINT64_C(1) << 18)
 
+/* The node reads CHANGE_FORMER_NAME and snapshots of version 9. */
+#define FEATURE_FORMER_NAMES (UINT64_C(1) << 19)
+
 /* The other bits of the hello's field have other meanings (wire/hello.h). */
 #define FEATURES_IN_HELLO UINT64_C(0xff8)
 

@@ -16,16 +16,23 @@ enum {
 };
 
 /* Elements of the outer array, by version. */
-static const uint32_t head_fields[] = {
-    [SNAPSHOT_VERSION] = 6,         [SNAPSHOT_VERSION_MOVES] = 7,
-    [SNAPSHOT_VERSION_CATALOG] = 9, [SNAPSHOT_VERSION_EXTENDED] = 9,
-    [SNAPSHOT_VERSION_PATHS] = 10,  [SNAPSHOT_VERSION_VACANCIES] = 11,
-    [SNAPSHOT_VERSION_DROPS] = 12,  [SNAPSHOT_VERSION_EPOCH] = 13};
+static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
+                                       [SNAPSHOT_VERSION_MOVES] = 7,
+                                       [SNAPSHOT_VERSION_CATALOG] = 9,
+                                       [SNAPSHOT_VERSION_EXTENDED] = 9,
+                                       [SNAPSHOT_VERSION_PATHS] = 10,
+                                       [SNAPSHOT_VERSION_VACANCIES] = 11,
+                                       [SNAPSHOT_VERSION_DROPS] = 12,
+                                       [SNAPSHOT_VERSION_EPOCH] = 13,
+                                       [SNAPSHOT_VERSION_FORMER_NAMES] = 14};
 
 /* ---- encoding ------------------------------------------------------------ */
 
 static unsigned version_for(const struct snapshot_head *h)
 {
+    if (h->former_names.stored) {
+        return SNAPSHOT_VERSION_FORMER_NAMES;
+    }
     if (h->epoch != 0) {
         return SNAPSHOT_VERSION_EPOCH;
     }
@@ -80,6 +87,12 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
     if (version >= SNAPSHOT_VERSION_EPOCH) {
         pack_uint(out, h->epoch);
     }
+    if (version >= SNAPSHOT_VERSION_FORMER_NAMES) {
+        pack_array(out, h->former_names.count);
+        for (unsigned i = 0; i < h->former_names.count; i++) {
+            former_name_pack(out, &h->former_names.all[i]);
+        }
+    }
     pack_array(out, h->n_dbs);
     return out->err;
 }
@@ -131,7 +144,7 @@ static uint64_t read_version(struct unpack *u)
     uint32_t fields = unpack_array(u);
     uint64_t version = unpack_uint(u, UINT32_MAX);
 
-    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_EPOCH) {
+    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_FORMER_NAMES) {
         unpack_fail(u, ERR_VERSION);
     } else if (fields != head_fields[version]) {
         unpack_fail(u, ERR_CORRUPT);
@@ -157,6 +170,19 @@ static void read_drops(struct unpack *u, struct catalog_state *c)
         if (d->name[0] != '\0' && !db_name_valid(d->name)) {
             unpack_fail(u, ERR_CORRUPT);
         }
+    }
+    unpack_leave(u);
+}
+
+static void check_former_names(struct unpack *u, struct snapshot_head *h)
+{
+    struct former_name f;
+
+    h->former_names.stored = true;
+    h->former_names.count = unpack_count(u, 1, FORMER_NAMES_MAX);
+    h->former_names.packed = *u;
+    for (unsigned i = 0; i < h->former_names.count; i++) {
+        former_name_unpack(u, &f);
     }
     unpack_leave(u);
 }
@@ -201,6 +227,9 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
     }
     if (version >= SNAPSHOT_VERSION_EPOCH) {
         h->epoch = unpack_uint(u, UINT64_MAX);
+    }
+    if (version >= SNAPSHOT_VERSION_FORMER_NAMES) {
+        check_former_names(u, h);
     }
     h->n_dbs = unpack_array(u);
     if (h->n_dbs > GROUP_DATABASES_MAX) {

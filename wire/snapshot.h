@@ -20,9 +20,9 @@
 
 /* Version 2 adds `moves`, version 3 adds `features` and `catalog`, version
  * 4 allows extended database records, version 5 adds paths, version 6 adds
- * vacant votes, version 7 adds drops, and version 8 adds the epoch. The encoder
- * writes the lowest version that holds the state, so that older nodes can read
- * it. */
+ * vacant votes, version 7 adds drops, version 8 adds the epoch, and version 9
+ * adds former names. The encoder writes the lowest version that holds the
+ * state, so that older nodes can read it. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3
@@ -31,6 +31,7 @@
 #define SNAPSHOT_VERSION_VACANCIES 6
 #define SNAPSHOT_VERSION_DROPS 7
 #define SNAPSHOT_VERSION_EPOCH 8
+#define SNAPSHOT_VERSION_FORMER_NAMES 9
 
 struct snapshot_head {
     struct uuid cluster; /* none: not named yet, or not group 0 */
@@ -40,6 +41,14 @@ struct snapshot_head {
     uint64_t features;
     struct catalog_state catalog;
     uint64_t epoch;
+    /* The encoder borrows `all`. The decoder sets `packed` instead, from which
+     * former_name_unpack() reads them. */
+    struct {
+        bool stored; /* Otherwise the snapshot leaves them out. */
+        unsigned count;
+        const struct former_name *all;
+        struct unpack packed;
+    } former_names;
     bool extended; /* At least one database has an extended record. */
     bool paths;    /* At least one database has a path. */
     uint32_t n_dbs;

@@ -22,6 +22,7 @@
 #include "node/admin/singleton_status.h"
 #include "node/admin/verify.h"
 #include "node/archive/archiver.h"
+#include "node/catalog/name_target.h"
 #include "node/changes/changes.h"
 #include "node/cluster/role.h"
 #include "node/cluster/shards.h"
@@ -234,6 +235,7 @@ static void fill_source(struct node *n)
         .cancel_restore = cancel_restore,
         .restored = log_restored,
         .singleton = singleton_find,
+        .former_names = name_target_list,
         .singletons = singleton_list,
         .applications = application_list,
         .change_singleton = singleton_command,

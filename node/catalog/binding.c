@@ -14,8 +14,10 @@
 
 static const unsigned may_become[] = {
     [BINDING_NONE] = TO(NEW) | TO(UNDECIDED) | TO(SOUGHT),
-    [BINDING_NEW] = TO(PROPOSED) | TO(BOUND),
-    [BINDING_PROPOSED] = TO(PROPOSED) | TO(UNDECIDED) | TO(BOUND),
+    [BINDING_NEW] =
+        TO(NEW) | TO(PROPOSED) | TO(UNDECIDED) | TO(SOUGHT) | TO(BOUND),
+    [BINDING_PROPOSED] =
+        TO(NEW) | TO(PROPOSED) | TO(UNDECIDED) | TO(SOUGHT) | TO(BOUND),
     [BINDING_UNDECIDED] = TO(PROPOSED) | TO(BOUND),
     [BINDING_SOUGHT] = TO(NEW) | TO(BOUND),
     [BINDING_BOUND] = TO(NEW) | TO(UNDECIDED) | TO(SOUGHT),
@@ -67,7 +69,7 @@ bool binding_offer(struct group_state *g, struct machine_db *m)
     db = catalog_find_follower(n, &m->uuid);
     if (db == NULL) {
         db = g->caught_up ? catalog_find(n, m->name) : NULL;
-        if (db == NULL || !is_in(db, TO(NEW) | TO(PROPOSED))) {
+        if (db == NULL || !binding_goes_by_name(db)) {
             return false;
         }
         /* The shard rejects a proposal once another database has the name. */
@@ -85,7 +87,7 @@ bool binding_offer(struct group_state *g, struct machine_db *m)
 static struct machine_db *candidate(struct machine *shard,
                                     const struct database *db)
 {
-    if (is_in(db, TO(NEW) | TO(PROPOSED))) {
+    if (binding_goes_by_name(db)) {
         return machine_find(shard, db->name);
     }
     if (is_in(db, TO(UNDECIDED))) {
@@ -163,6 +165,14 @@ bool binding_waits(struct node *n, struct database *db)
         binding_begin(n, db);
     }
     return copy_is_leaving(db);
+}
+
+void binding_follow(struct group_state *g, struct database *db,
+                    struct machine_db *m)
+{
+    member_file_withdraw(g->node, db);
+    db_group_attach(g, db, m);
+    become(g->node, db, BINDING_BOUND);
 }
 
 void binding_release(struct node *n, struct database *db)

@@ -2,7 +2,8 @@
  *
  * A file with a member file is bound by the id in it. Any other file is bound
  * by its name, but only in a shard that has caught up, because a replayed log
- * has the names of earlier databases too.
+ * has the names of earlier databases too. A file with a former name is bound to
+ * the renamed database, or begins again under the new name (former_name.h).
  *
  *   NEW --> PROPOSED <--> UNDECIDED     SOUGHT --> NEW
  *    ^         |             ^            ^
@@ -30,6 +31,17 @@ bool binding_propose(struct node *n, struct database *db,
 bool binding_waits(struct node *n, struct database *db);
 /* Unbinds a file that is not in use from a renamed or dropped `db->m`. */
 void binding_release(struct node *n, struct database *db);
+
+/* Returns true if only its name can give `db` a database. */
+static inline bool binding_goes_by_name(const struct database *db)
+{
+    return db->catalog.binding == BINDING_NEW ||
+           db->catalog.binding == BINDING_PROPOSED;
+}
+
+/* Binds such a file to a database of another name, which has no file here. */
+void binding_follow(struct group_state *g, struct database *db,
+                    struct machine_db *m);
 
 /* Asserts the invariants that hold between the steps of a database. */
 void binding_check(const struct database *db);

@@ -155,7 +155,7 @@ bool db_group_absence_is_certain(struct node *n)
     return certain;
 }
 
-void db_group_restored(struct node *n)
+void db_group_note_departure(struct node *n)
 {
     n->catalog.departure_us = lease_clock_us(&n->env);
 }
@@ -166,7 +166,7 @@ void db_group_left(struct group_state *g, struct machine_db *m)
     struct database *db = m->local;
     struct machine_db *copy;
 
-    g->node->catalog.departure_us = lease_clock_us(&g->node->env);
+    db_group_note_departure(g->node);
     if (db == NULL) {
         return;
     }

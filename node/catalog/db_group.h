@@ -14,8 +14,9 @@ void db_group_attach(struct group_state *g, struct database *db,
                      struct machine_db *m);
 /* Call this when `g` no longer has the database, and has not dropped it. */
 void db_group_left(struct group_state *g, struct machine_db *m);
-/* Call this after a snapshot. Databases may have come and gone within it. */
-void db_group_restored(struct node *n);
+/* Call this when a database may have left a shard, as after a snapshot or an
+ * adoption. */
+void db_group_note_departure(struct node *n);
 /* Call this when a shard has decided a step of the database's move. */
 void db_group_moved(struct node *n, const struct uuid *uuid);
 

@@ -47,18 +47,6 @@ bool dropped_is_its(const struct database *db)
            database_has_proposed(db, &db->m->uuid);
 }
 
-/* Returns the drop that the path of `id` has had last, if a shard knows it. */
-static const struct catalog_drop *find_drop(const struct node *n,
-                                            const struct uuid *id)
-{
-    const struct catalog_drop *drop = NULL;
-
-    for (unsigned i = 0; drop == NULL && i < n->options->shards; i++) {
-        drop = machine_find_drop(&n->group[i].machine, id);
-    }
-    return drop;
-}
-
 /* If `again` is true, the path keeps the name for its next database. */
 static void let_go(struct database *db, enum removal removal, bool again)
 {
@@ -76,7 +64,7 @@ static bool expect_successor(const struct node *n, struct database *db,
                              const struct uuid *id, bool missed)
 {
     const struct catalog_drop *drop =
-        missed ? find_drop(n, id)
+        missed ? catalog_find_drop(n, id)
                : machine_find_drop(&n->group[db->group].machine, id);
 
     if (database_is_of_directory(db) || db->copy.removal == REMOVAL_DETACH ||
@@ -196,7 +184,7 @@ const char *dropped_missed_name(struct node *n, const struct database *db)
     const struct catalog_drop *drop =
         db->catalog.binding == BINDING_UNDECIDED && db->import == NULL &&
                 database_awaits_successor(db) && db_group_absence_is_certain(n)
-            ? find_drop(n, &db->files.proposed)
+            ? catalog_find_drop(n, &db->files.proposed)
             : NULL;
 
     return drop != NULL && catalog_find(n, drop->name) == NULL ? drop->name

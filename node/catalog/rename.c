@@ -6,6 +6,7 @@
 #include "node/catalog/attached_list.h"
 #include "node/catalog/binding.h"
 #include "node/catalog/dropped.h"
+#include "node/catalog/name_target.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder.h"
@@ -26,7 +27,7 @@ static bool is_due(const struct database *db)
     return name_differs(db) && db->caught_up && dropped_is_its(db);
 }
 
-static bool set_name(struct node *n, struct database *db, const char *name)
+bool rename_copy(struct node *n, struct database *db, const char *name)
 {
     if (database_is_of_directory(db) && db->m != NULL &&
         db->m->path[0] != '\0') {
@@ -58,7 +59,7 @@ static bool free_name(struct node *n, struct database *db,
 
     if (is_due(other)) {
         uuid_text(&other->m->uuid, id);
-        return set_name(n, other, id);
+        return rename_copy(n, other, id);
     }
     if (database_is_of_directory(other)) {
         if (!copy_has_content(&other->copy)) {
@@ -79,11 +80,12 @@ void rename_step(struct node *n, struct database *db)
     const char *missed = copy_is_busy(db) ? NULL : dropped_missed_name(n, db);
 
     if (missed != NULL && missed[0] != '\0') {
-        (void)set_name(n, db, missed);
+        (void)rename_copy(n, db, missed);
     } else if (missed != NULL) {
         detach_begin(db, REMOVAL_DROP_FOREIGN, db->flag);
     }
-    if (name_differs(db) && !dropped_is_its(db)) {
+    if (name_differs(db) && !dropped_is_its(db) &&
+        !name_target_has_bound(n, db)) {
         const struct machine_db *m = db->m;
 
         member_file_disregard(n, db);
@@ -98,7 +100,7 @@ void rename_step(struct node *n, struct database *db)
     while (db != NULL && is_due(db)) {
         struct database *other = catalog_find(n, db->m->name);
         if ((other != NULL && !free_name(n, db, other)) ||
-            !set_name(n, db, db->m->name)) {
+            !rename_copy(n, db, db->m->name)) {
             db->env->wake_after(db->env->data, db, AGAIN_US);
             return;
         }

@@ -98,6 +98,8 @@ int move_rename(struct node *n, const char *name, const char *to,
             catalog_change_of(CHANGE_RENAME, machine_find(&g->machine, name));
         snprintf(e.new_name, sizeof e.new_name, "%s", to);
         e.to = target;
+        e.from =
+            features_enabled(n, FEATURE_FORMER_NAMES) ? RENAME_STORES_NAME : 0;
         keep_path(n, name, &e.file);
         log_info("rename", "db=%s to=%s shard=%u to_shard=%u", name, to,
                  g->group, target);

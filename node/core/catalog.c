@@ -227,6 +227,17 @@ struct database *catalog_find_inode(const struct node *n, uint64_t device,
     return NULL;
 }
 
+const struct catalog_drop *catalog_find_drop(const struct node *n,
+                                             const struct uuid *id)
+{
+    const struct catalog_drop *drop = NULL;
+
+    for (unsigned i = 0; drop == NULL && i < n->options->shards; i++) {
+        drop = machine_find_drop(&n->group[i].machine, id);
+    }
+    return drop;
+}
+
 /* All shards count, because adding shards changes the shard of a name. */
 bool catalog_has_release(const struct node *n, const char *name)
 {

@@ -78,6 +78,10 @@ int catalog_report_unknown(const struct node *n, const char *holder,
 /* Returns true if `name`, or with NULL any name, may have been released. */
 bool catalog_has_release(const struct node *n, const char *name);
 
+/* Returns the drop that the path of `id` has had last, if a shard knows it. */
+const struct catalog_drop *catalog_find_drop(const struct node *n,
+                                             const struct uuid *id);
+
 /* Cursors go round all databases. catalog_peek returns the database that
  * catalog_next will return and pass. Both return NULL if there is none. */
 struct database *catalog_peek(struct node *n, enum catalog_cursor cursor);

@@ -149,7 +149,7 @@ int catalog_propose(struct node *n, unsigned group, struct entry_change *e)
         return ERR_BUSY;
     }
     e->node = n->env.node_id;
-    e->base = e->action == CHANGE_ENROLL
+    e->base = change_is_based_on_name(e)
                   ? m->catalog.releases[catalog_bucket(e->name)]
                   : m->catalog.decided;
     if (!has_tokens(n, group) && !may_send_legacy(n, group, e)) {

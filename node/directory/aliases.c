@@ -160,16 +160,16 @@ static const struct alias *find_alias(struct node *n, const struct database *db)
 }
 
 /* Returns the database that the alias still stands for, or NULL. A path in the
- * catalog overrides an alias. If this node hosts the database under its own
- * name, a flag with the former name asks for a new database. */
+ * catalog overrides an alias. If this node has been given another path for the
+ * database, a flag with the former name asks for a new database. */
 static const struct machine_db *resolve(struct node *n, const struct alias *a)
 {
     const struct machine_db *m = shard_search(n, &a->database, NULL).m;
 
-    return m != NULL &&
-                   (a->flag[0] == '\0' ? m->path[0] == '\0' : m->local == NULL)
-               ? m
-               : NULL;
+    if (m == NULL || a->flag[0] == '\0') {
+        return m != NULL && m->path[0] == '\0' ? m : NULL;
+    }
+    return m->local == NULL || database_is_of_directory(m->local) ? m : NULL;
 }
 
 static void refuse(const struct node *n, struct database *db,

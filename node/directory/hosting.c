@@ -11,6 +11,7 @@
 #include "base/state_file.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/detach.h"
+#include "node/catalog/name_target.h"
 #include "node/copy/member_file.h"
 #include "node/copy/member_record.h"
 #include "node/core/catalog.h"
@@ -55,7 +56,7 @@ static bool host(struct folder *f, const char *name, const char *heard)
     }
     /* The database may be moving between shards, or be dropped further on. */
     if (catalog_is_awaited(n, &m->uuid) || catalog_find(n, name) != NULL ||
-        !catalog_group(n, name)->caught_up) {
+        !catalog_group(n, name)->caught_up || name_target_reserves(n, m)) {
         return false;
     }
     known = m->path[0] != '\0' ? m->path : aliases_file_of(n, m);

@@ -262,7 +262,8 @@ static void lock(struct session *s, bool reserves)
                              "start this node with -write-through");
         return;
     }
-    if (db->copy.state == DB_REFUSED || db->copy.blocked == BLOCKED_ALIAS) {
+    if (db->copy.state == DB_REFUSED || db->copy.blocked == BLOCKED_ALIAS ||
+        db->copy.blocked == BLOCKED_FORMER_NAME) {
         session_refuse(s, REASON_IO, copy_blocked_text(&db->copy));
         return;
     }

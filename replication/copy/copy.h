@@ -56,6 +56,7 @@ enum blocked {
     BLOCKED_DIFFERS,      /* The file holds another database. */
     BLOCKED_NOT_ENROLLED, /* This node cannot enroll the database. */
     BLOCKED_ALIAS,        /* Other nodes know the file under another name. */
+    BLOCKED_FORMER_NAME,  /* Its renamed database has another file here. */
     BLOCKED_NOT_IMPORTED, /* This node cannot import the file's content. */
     BLOCKED_NO_SOURCE,    /* No reachable node has the content. */
     BLOCKED_CORRUPT,      /* The only copy in the cluster is corrupt. */

@@ -42,6 +42,7 @@ void machine_close(struct machine *m)
         machine_drop_parts(&db->parts);
         free(db);
     }
+    free(m->former_names);
     hash_table_close(&m->by_name);
     hash_table_close(&m->by_path);
     hash_table_close(&m->by_uuid);
@@ -160,6 +161,7 @@ void machine_set_name(struct machine *m, struct machine_db *db,
 {
     memcpy(db->name, name, strnlen(name, DB_NAME_MAX) + 1);
     hash_table_put(&m->by_name, &db->by_name, hash_text(db->name));
+    machine_forget_former_name(m, name);
 }
 
 struct machine_db *machine_new_db(struct machine *m, const struct uuid *uuid)

@@ -146,6 +146,10 @@ struct machine {
     struct moves moves;
     struct catalog_state catalog;
     bool stores_drops; /* All members can read snapshots with catalog.drops. */
+    /* The oldest is first. No verdict depends on them, so nodes may differ. */
+    struct former_name *former_names;
+    unsigned n_former_names;
+    bool stores_former_names; /* All members can read them in a snapshot. */
     const struct machine_events *events;
     uint64_t ignored; /* entries that were no-ops: unknown, malformed */
 };
@@ -176,6 +180,8 @@ struct machine_db *machine_find_uuid(struct machine *m, const struct uuid *u);
 struct machine_db *machine_find_stem(struct machine *m, const struct uuid *u);
 /* Finds the drop of the last database with the stem of `u`. */
 struct catalog_drop *machine_find_drop(struct machine *m, const struct uuid *u);
+struct former_name *machine_find_former_name(const struct machine *m,
+                                             const char *name);
 
 /* Who took the database to `txid`, and the position's hash there. False when
  * that is too long ago, or not yet. */

@@ -4,6 +4,7 @@
  * - ENROLL is accepted only if its name has not been released since. A late
  *   copy therefore cannot bring back a dropped or renamed database. With the id
  *   of an empty database, it adds the permissions that were not known before.
+ * - FORMER_NAME has the same condition, and counts as a release itself.
  * - RECREATE and REPLACE are accepted only at the position at which the file
  *   changed, so they never discard a commit that was made afterwards.
  * - DROP and RENAME are accepted only if the name still means that database.
@@ -103,7 +104,7 @@ enum change_verdict machine_check_change(struct machine *m,
 {
     bool current;
 
-    if (e->action == CHANGE_ENROLL) {
+    if (change_is_based_on_name(e)) {
         current = CATALOG_RULE(
             RELEASE, e->base == m->catalog.releases[catalog_bucket(e->name)]);
     } else if (e->action == CHANGE_SHARDS) {
@@ -132,6 +133,21 @@ static void enroll(struct machine *m, const struct entry_change *e)
     machine_enroll(m, &enroll, e->file.path);
 }
 
+static void set_former_name(struct machine *m, const struct entry_change *e)
+{
+    struct former_name f = {.db = e->db, .confirmed = true};
+
+    memcpy(f.name, e->name, sizeof f.name);
+    memcpy(f.new_name, e->new_name, sizeof f.new_name);
+    m->stores_former_names = true;
+    machine_release_name(m, e->name);
+    if (e->new_name[0] == '\0' || machine_find(m, e->name) != NULL) {
+        machine_forget_former_name(m, e->name);
+    } else {
+        machine_add_former_name(m, &f);
+    }
+}
+
 static void carry_out(struct machine *m, const struct entry_change *e)
 {
     struct entry_shards grow = {
@@ -142,10 +158,13 @@ static void carry_out(struct machine *m, const struct entry_change *e)
 
     if (e->action == CHANGE_ENROLL) {
         enroll(m, e);
+    } else if (e->action == CHANGE_FORMER_NAME) {
+        set_former_name(m, e);
     } else if (e->action == CHANGE_SHARDS) {
         machine_shards(m, &grow);
     } else if (e->action == CHANGE_RENAME) {
         memcpy(move.name, e->new_name, sizeof move.name);
+        m->stores_former_names |= e->from == RENAME_STORES_NAME;
         machine_move_file(m, &move, &e->file);
     } else {
         db->made_anew = e->action != CHANGE_DROP;
@@ -168,7 +187,7 @@ void machine_change(struct machine *m, const struct entry_change *e)
 {
     struct catalog_state *c = &m->catalog;
     enum change_verdict verdict = machine_check_change(m, e);
-    bool command = e->action >= CHANGE_DROP;
+    bool command = e->action >= CHANGE_DROP && e->action <= CHANGE_SHARDS;
 
     c->active = true;
     if (command && !CATALOG_RULE(ONCE, is_undecided(c, e))) {

@@ -25,6 +25,13 @@ void machine_release_name(struct machine *m, const char *name);
 /* Completes the verdict of a rename that moved a database to another shard. */
 void machine_rename_ended(struct machine *m, bool adopted);
 
+/* ---- state_machine_names.c ---- */
+void machine_add_former_name(struct machine *m, const struct former_name *f);
+void machine_forget_former_name(struct machine *m, const char *name);
+/* Call this before `db` gives up its name for `to`. */
+void machine_note_rename(struct machine *m, const struct machine_db *db,
+                         const char *to, const struct rename_file *file);
+
 /* ---- state_machine_singleton.c ---- */
 void machine_singleton(struct machine *m, const struct entry_singleton *e);
 

@@ -77,6 +77,7 @@ static void rename_db(struct machine *m, struct machine_db *db,
     }
     machine_set_path(m, db, file->path);
     machine_release_name(m, db->name);
+    machine_note_rename(m, db, name, file);
     machine_set_name(m, db, name);
     m->events->renamed(m->events->data, db);
 }
@@ -167,18 +168,19 @@ void machine_moved(struct machine *m, const struct entry_move *e)
     db = machine_find_uuid(m, &e->db);
     m->moves.active = false;
     m->moves.n_held = 0;
-    m->moves.file = (struct rename_file){0};
     machine_rename_ended(m, e->adopted);
     if (db == NULL) {
         m->ignored++; /* a snapshot that was not made by us */
     } else if (e->adopted) {
         remember(&m->moves);
+        machine_note_rename(m, db, m->moves.name, &m->moves.file);
         machine_release_name(m, db->name);
         m->events->left(m->events->data, db, m->moves.to);
         machine_forget(m, db);
     } else {
         db->frozen = false;
     }
+    m->moves.file = (struct rename_file){0};
     tell(m);
 }
 

@@ -57,6 +57,9 @@ int machine_snapshot(const struct machine *m, struct buf *out)
         h.n_dbs++;
     }
     h.catalog.n_drops = m->stores_drops ? h.catalog.n_drops : 0;
+    h.former_names.all = m->former_names;
+    h.former_names.count = m->n_former_names;
+    h.former_names.stored = m->stores_former_names;
     snapshot_encode_head(&h, out);
     for (l = m->dbs.next; l != &m->dbs; l = l->next) {
         machine_describe(LIST_ENTRY(l, struct machine_db, link), &d);
@@ -137,6 +140,18 @@ static void mark_old(struct machine *m)
     }
 }
 
+static void restore_former_names(struct machine *m, struct snapshot_head *h)
+{
+    struct former_name f;
+
+    m->n_former_names = 0;
+    for (unsigned i = 0; i < h->former_names.count; i++) {
+        former_name_unpack(&h->former_names.packed, &f);
+        machine_add_former_name(m, &f);
+    }
+    m->stores_former_names = h->former_names.stored;
+}
+
 int machine_restore(struct machine *m, const void *bytes, size_t len)
 {
     int rv = snapshot_check(bytes, len);
@@ -163,6 +178,7 @@ int machine_restore(struct machine *m, const void *bytes, size_t len)
     m->features = h.features;
     m->catalog = h.catalog;
     m->epoch = h.epoch;
+    restore_former_names(m, &h);
     mark_old(m);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
         snapshot_next(&u, &s);

@@ -156,6 +156,7 @@ static void repeat_enrollment_after(const char *new_name, bool at_once)
     assert_null(machine_find_uuid(&n->group[0].machine, &late.db));
 
     /* A node that has seen the command can use the name again. */
+    s->plan.mutant = MUTANT_NO_FORMER_NAMES; /* Allow a second database. */
     memcpy(fresh.name, late.name, sizeof fresh.name);
     assert_int_equal(catalog_propose(n, 0, &fresh), 0);
     node_turn_soon(leader);

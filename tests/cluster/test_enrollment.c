@@ -191,6 +191,7 @@ static void import_backup_after_rename(const char *to, unsigned log_entries,
     struct sim_node *a = &s->nodes[A], *c = &s->nodes[C];
     struct uuid id;
 
+    s->plan.mutant = MUTANT_NO_FORMER_NAMES; /* Allow a second database. */
     for (unsigned i = 0; i < 8; i++) {
         commit_on(a);
     }
@@ -236,6 +237,7 @@ static void enroll_after_restart(const char *to, unsigned late_shard)
     struct sim_node *a = &s->nodes[A], *c = &s->nodes[C];
     const struct machine_db *m;
 
+    s->plan.mutant = MUTANT_NO_FORMER_NAMES; /* Allow a second database. */
     commit_on(a);
     assert_int_equal(rename_on(a, to), 0);
     file_put(&c->files[0], file_now(&a->files[0]));

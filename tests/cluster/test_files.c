@@ -459,7 +459,7 @@ static void a_file_becomes_the_first_commit_of_an_empty_database(void **state)
 
     (void)state;
     guest_ask(g);
-    for (unsigned i = 0; check_name(s, 0, 0) == NULL; i++) {
+    for (unsigned i = 0; check_name(s, 0) == NULL; i++) {
         assert_true(i < 100000);
         pass(s, 50);
     }

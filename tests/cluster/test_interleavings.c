@@ -60,7 +60,7 @@ static bool is_settled(struct sim *s)
         }
     }
     return check_drained(s) &&
-           (files_are_intact(s) || check_name(s, 0, 0) == NULL);
+           (files_are_intact(s) || check_name(s, 0) == NULL);
 }
 
 static void settle(struct sim *s)

@@ -91,7 +91,7 @@ static void an_import_that_races_with_the_removal_is_whole_or_void(void **state)
         attach_on_c(s);
         pass(s, 8 * SECOND);
         assert_int_equal(check_registry(s)->n, 2);
-        if (check_name(s, PLACE, 0) != NULL) {
+        if (check_name(s, PLACE) != NULL) {
             assert_true(node_is_ready(&s->nodes[A], PLACE) ||
                         node_is_ready(&s->nodes[B], PLACE));
             enrolled++;
@@ -114,7 +114,7 @@ static void a_node_that_knows_of_its_removal_imports_nothing(void **state)
     }
     attach_on_c(s);
     pass(s, 5 * SECOND);
-    assert_null(check_name(s, PLACE, 0));
+    assert_null(check_name(s, PLACE));
     assert_int_equal(node_db(c, PLACE)->copy.blocked, BLOCKED_NOT_ENROLLED);
     assert_int_equal(
         commands_detach(&c->node, sim_places[PLACE], why, sizeof why), 0);

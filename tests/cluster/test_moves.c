@@ -108,7 +108,7 @@ static void the_new_shard_keeps_its_log_until_the_file_follows(void **state)
 }
 
 /* C has no file yet, and its flag has the old name. */
-static void a_name_that_a_move_frees_returns_to_its_shard(void **state)
+static void a_flag_with_the_old_name_follows_the_move(void **state)
 {
     struct sim *s = start(2);
     const struct database *db;
@@ -120,9 +120,9 @@ static void a_name_that_a_move_frees_returns_to_its_shard(void **state)
     s->net.gate = NULL;
     pass(s, 5 * SECOND);
     db = node_db(&s->nodes[C], 0);
-    assert_null(db->m);
-    assert_int_equal(db->catalog.binding, BINDING_NEW);
-    assert_int_equal(db->entry.shard, 0);
+    assert_true(node_is_ready(&s->nodes[C], 0));
+    assert_string_equal(db->name, "shops-3");
+    assert_int_equal(db->entry.shard, 1);
     sim_free(s);
 }
 
@@ -147,7 +147,7 @@ static void a_drop_in_the_new_shard_reaches_a_file_with_a_gap(void **state)
     s->net.gate = NULL;
     pass(s, 10 * SECOND);
     assert_true(s->report.installs > 0);
-    assert_null(check_name(s, 0, 0));
+    assert_null(check_name(s, 0));
     assert_int_equal(file_now(&c->files[0])->pages, 0);
     sim_free(s);
 }
@@ -279,7 +279,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_new_shard_keeps_its_log_until_the_file_follows),
-        cmocka_unit_test(a_name_that_a_move_frees_returns_to_its_shard),
+        cmocka_unit_test(a_flag_with_the_old_name_follows_the_move),
         cmocka_unit_test(a_drop_in_the_new_shard_reaches_a_file_with_a_gap),
         cmocka_unit_test(a_position_from_the_old_shard_survives_a_restart),
         cmocka_unit_test(a_file_ahead_of_its_log_waits_for_the_old_shard),

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "node/catalog/commands.h"
 #include "node/cluster/move.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
@@ -225,6 +226,39 @@ static void a_rename_and_a_drop_do_not_hide_the_successor(void **state)
     sim_free(s);
 }
 
+/* After a rename, B gets an empty path under the former name. */
+static struct sim *attach_by_former_name(enum sim_mutant mutant)
+{
+    struct sim *s = run_on_c(mutant);
+    struct sim_node *b = &s->nodes[B];
+    const char *name = sim_places[ROLE];
+    char why[TEXT_MAX];
+
+    assert_int_equal(
+        move_rename(&b->node, name, "shops-1", NULL, why, sizeof why), 0);
+    pass(s, 3 * SECOND);
+    assert_int_equal(commands_detach(&b->node, "shops-1", why, sizeof why), 0);
+    pass(s, SECOND);
+    file_remove(&b->files[ROLE]);
+    assert_int_equal(
+        commands_attach(&b->node, name, b->flags[ROLE].path, why, sizeof why),
+        0);
+    (void)sim_pass(s, 20 * SECOND);
+    return s;
+}
+
+static void a_former_name_starts_no_second_instance(void **state)
+{
+    struct sim *s = attach_by_former_name(MUTANT_NO_FORMER_NAMES);
+
+    (void)state;
+    assert_string_equal(s->report.why, "two instances run, on nodes 3 and 2");
+    sim_free(s);
+    s = attach_by_former_name(MUTANT_NONE);
+    assert_int_equal(s->report.instances, 1);
+    finish(s, B);
+}
+
 static void each_rule_of_the_fence_is_needed(void **state)
 {
     (void)state;
@@ -308,6 +342,7 @@ int main(void)
         cmocka_unit_test(an_upgrade_fails_no_commit_of_the_instance),
         cmocka_unit_test(a_new_cluster_runs_no_instance_without_the_fence),
         cmocka_unit_test(a_rename_and_a_drop_do_not_hide_the_successor),
+        cmocka_unit_test(a_former_name_starts_no_second_instance),
         cmocka_unit_test(each_rule_of_the_fence_is_needed),
         cmocka_unit_test(the_takeover_of_another_singleton_fails_no_commit),
         cmocka_unit_test(a_drop_in_flight_does_not_follow_the_successor),

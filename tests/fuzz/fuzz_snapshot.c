@@ -4,12 +4,17 @@
 
 static void encode(const uint8_t *data, size_t size, struct buf *out)
 {
+    static struct former_name names[FORMER_NAMES_MAX];
     struct snapshot_head h;
     struct snapshot_db db;
     struct unpack u;
 
     buf_init(out, SNAPSHOT_BYTES_MAX);
     snapshot_begin(&u, data, size, &h);
+    for (unsigned i = 0; i < h.former_names.count; i++) {
+        former_name_unpack(&h.former_names.packed, &names[i]);
+    }
+    h.former_names.all = names;
     CHECK(snapshot_encode_head(&h, out) == 0);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
         snapshot_next(&u, &db);

@@ -372,9 +372,9 @@ void check_put_aside(struct sim_node *n, unsigned db,
 
 /* ---- what sessions are told ---------------------------------------------- */
 
-const char *check_name(struct sim *s, unsigned db, unsigned next)
+const char *check_name(struct sim *s, unsigned db)
 {
-    const struct model_db *m = model_at(s->check, db, next);
+    const struct model_db *m = model_at(s->check, db);
 
     for (unsigned i = 0; m != NULL && i < SIM_SHARDS; i++) {
         if (m->in[i].here && !m->in[i].frozen) {
@@ -404,7 +404,7 @@ static struct model_db *content_of(struct sim *s, unsigned content)
 uint64_t check_acknowledged(struct sim *s, unsigned db, unsigned *content)
 {
     const struct check *c = s->check;
-    const struct model_db *m = model_at(c, db, 0);
+    const struct model_db *m = model_at(c, db);
 
     for (*content = c->n_dbs; *content > 0 && c->dbs[*content - 1] != m;) {
         --*content;
@@ -577,7 +577,7 @@ void check_node(struct sim_node *n)
 
 uint64_t check_txid(struct sim *s, unsigned db)
 {
-    const struct model_db *m = model_at(s->check, db, 0);
+    const struct model_db *m = model_at(s->check, db);
 
     return m == NULL ? 0 : m->position.txid;
 }

@@ -133,9 +133,8 @@ void model_apply(struct sim *s, unsigned group, const void *bytes, size_t len);
 uint64_t token_key(const struct model_db *m, const struct token *t);
 /* NULL: there never was one. */
 struct model_db *model_find(const struct check *c, const struct uuid *uuid);
-/* What the cluster has for a place; NULL: nothing, or no more. There is a
- * `next` one where a node was started with a name of long ago. */
-struct model_db *model_at(const struct check *c, unsigned place, unsigned next);
+/* What the cluster has for a place; NULL: nothing, or no more. */
+struct model_db *model_at(const struct check *c, unsigned place);
 bool model_is_taken(const struct check *c, unsigned group, const char *name);
 void model_drop_parts(struct model_db *m);
 void model_release(struct check *c, unsigned group, const char *name);

@@ -28,7 +28,7 @@ static const char *what_is_left(struct sim_node *n, unsigned i)
 /* A database that nobody has written to yet is where it should be. */
 static const char *what_is_missing(struct sim_node *n, unsigned i)
 {
-    const struct model_db *m = model_at(n->sim->check, i, 0);
+    const struct model_db *m = model_at(n->sim->check, i);
     const struct database *db = node_db(n, i);
 
     if (n->out || (n->witness && n->alive)) {
@@ -51,7 +51,7 @@ static const char *what_is_missing(struct sim_node *n, unsigned i)
     }
     return db->m == NULL   ? "not known to this node"
            : db->m->frozen ? "on its way to another group"
-           : strcmp(db->name, check_name(n->sim, i, 0)) != 0
+           : strcmp(db->name, check_name(n->sim, i)) != 0
                ? "called by another name"
            : db->copy.state != DB_READY     ? "not ready"
            : db->proposal != NULL           ? "an undecided proposal"
@@ -75,9 +75,6 @@ bool check_drained(struct sim *s)
         return false;
     }
     for (unsigned i = 0; i < SIM_DBS; i++) {
-        if (model_at(s->check, i, 1) != NULL) {
-            return false; /* the operator has to drop one of them */
-        }
         for (unsigned k = 0; k < s->n_nodes; k++) {
             if (what_is_missing(&s->nodes[k], i) != NULL) {
                 return false;

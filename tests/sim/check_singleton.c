@@ -54,19 +54,6 @@ void check_role_restored(struct sim *s, const struct singleton *role)
     put(&s->check->singleton.succeeded, instance_key(role), 0);
 }
 
-/* After a rename, the hosts' paths can lead to two databases, each with its own
- * role. An instance has a successor in another database only if the instance's
- * own database is older and has been dropped. */
-static bool has_other_role(const struct supervisor *v, uint64_t key)
-{
-    const struct check *c = v->node->sim->check;
-    uint64_t origin = map_get(&c->singleton.origins, key);
-    unsigned own = number_of(c, &v->instance.db);
-
-    return origin != 0 && origin != own &&
-           (!c->dbs[origin - 1]->dropped || origin > own);
-}
-
 /* Once a shard has forgotten the drop of an instance's database, the instance
  * looks like one of another cluster, which is not fenced. */
 static bool may_be_forgotten(const struct check *c, uint64_t key)
@@ -104,17 +91,38 @@ void check_may_start(const struct supervisor *v, const struct singleton *role)
     }
 }
 
+/* Two databases would each have a role, and neither would fence the other. */
+static void check_one_role(const struct supervisor *v)
+{
+    struct sim *s = v->node->sim;
+    const struct model_db *own = model_find(s->check, &v->instance.db);
+
+    for (unsigned i = 0; own != NULL && !own->dropped && i < s->n_nodes; i++) {
+        const struct supervisor *other = s->nodes[i].supervisor;
+        const struct model_db *m =
+            other != NULL && other->candidate.running
+                ? model_find(s->check, &other->instance.db)
+                : NULL;
+
+        if (m != NULL && m != own && !m->dropped) {
+            violation(s, "two instances run, on nodes %u and %u", i + 1,
+                      v->node->number + 1);
+        }
+    }
+}
+
 void check_started(const struct supervisor *v)
 {
     struct check *c = v->node->sim->check;
     uint64_t key = instance_key(&v->candidate.seen.role);
 
+    check_one_role(v);
     c->singleton.place = v->place;
     put(&c->singleton.origins, key, number_of(c, &v->instance.db));
     while (!v->is_unfenced &&
            (key = map_get(&c->singleton.predecessors, key)) != 0 &&
            map_get(&c->singleton.succeeded, key) == 0) {
-        put(&c->singleton.succeeded, key, !has_other_role(v, key));
+        put(&c->singleton.succeeded, key, 1);
     }
 }
 

@@ -352,7 +352,6 @@ static bool has_other_copy(struct file *f)
     unsigned others = 0;
 
     if (f->tampered || s->plan.absent_log_bytes != 0 ||
-        check_name(s, f->place, 1) != NULL ||
         !path_is_member(f->node, f->place) || file_now(f)->pages == 0 ||
         (s->plan.members && operator_changes_members(s))) {
         return false;

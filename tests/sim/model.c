@@ -41,10 +41,10 @@ struct model_db *model_find(const struct check *c, const struct uuid *uuid)
     return NULL;
 }
 
-struct model_db *model_at(const struct check *c, unsigned place, unsigned next)
+struct model_db *model_at(const struct check *c, unsigned place)
 {
     for (unsigned i = 0; i < c->n_dbs; i++) {
-        if (c->dbs[i]->place == place && !c->dbs[i]->dropped && next-- == 0) {
+        if (c->dbs[i]->place == place && !c->dbs[i]->dropped) {
             return c->dbs[i];
         }
     }
@@ -164,6 +164,11 @@ static void enroll(struct sim *s, unsigned group, const struct entry_enroll *e)
     if (model_is_taken(c, group, e->name) || (m != NULL && !m->dropped)) {
         return;
     }
+    /* The mutant goes on until two instances of a singleton run. */
+    if (model_at(c, place_by(e->name)) != NULL &&
+        s->plan.mutant != MUTANT_NO_FORMER_NAMES) {
+        violation(s, "%s: a second database is enrolled for one path", e->name);
+    }
     m = must_alloc(sizeof *m);
     c->dbs = must_grow(c->dbs, (c->n_dbs + 1) * sizeof(struct model_db *));
     c->dbs[c->n_dbs++] = m;
@@ -223,6 +228,12 @@ static void change(struct sim *s, unsigned group, const struct entry_change *e)
             .db = e->db, .number = c->moves[group].number + 1, .group = e->to}};
 
     c->catalog[group].active = true;
+    if (e->action == CHANGE_FORMER_NAME) {
+        uint64_t *count = &c->catalog[group].releases[catalog_bucket(e->name)];
+
+        *count += e->base == *count;
+        return;
+    }
     if (e->action == CHANGE_ENROLL &&
         e->base == c->catalog[group].releases[catalog_bucket(e->name)]) {
         memcpy(added.name, e->name, sizeof added.name);

@@ -376,12 +376,14 @@ void end_by_itself(struct node *node, const char *why)
 
 /* ---- life ---------------------------------------------------------------- */
 
-/* Who starts a node that has forgotten all looks up what its databases are
- * called today. */
+/* On half of the nodes, the operator gives an empty disk the current names. */
 static void correct_flags(struct sim_node *n)
 {
+    if ((n->sim->plan.seed / 2 + n->number) % 2 == 0) {
+        return;
+    }
     for (unsigned i = 0; i < SIM_DBS && n->flags[i].name[0] != '\0'; i++) {
-        const char *name = check_name(n->sim, i, 0);
+        const char *name = check_name(n->sim, i);
         if (!path_is_member(n, i) && name != NULL && name[0] != '\0' &&
             strcmp(name, n->flags[i].name) != 0) {
             snprintf(n->flags[i].name, sizeof n->flags[i].name, "%s", name);

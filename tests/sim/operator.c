@@ -163,15 +163,9 @@ bool operator_changes_members(struct sim *s)
     return s->wiped != 0 || anybody_leaves(s);
 }
 
-/* What only it has is lost with it: so nothing may be. While two databases
- * share a place, the other nodes may be ready with the other one. */
+/* What only it has is lost with it: so nothing may be. */
 static bool others_have_all(struct sim *s, const struct sim_node *n)
 {
-    for (unsigned i = 0; i < SIM_DBS; i++) {
-        if (model_at(s->check, i, 1) != NULL) {
-            return false;
-        }
-    }
     for (unsigned k = 0; k < s->n_nodes; k++) {
         const struct sim_node *other = &s->nodes[k];
         for (unsigned i = 0; other != n && !other->out && i < SIM_DBS; i++) {
@@ -217,14 +211,11 @@ static void wipe(struct sim *s)
 {
     struct sim_node *n = any_node(s);
     bool files = chance(s, 1, 2);
-    /* After a rename, a kept file returns as a second database under its old
-     * name, and correct_names() drops that. */
-    bool loses_content = files || s->plan.churn;
 
     if (s->wiped != 0 || n->out || !files_are_intact(s) || !is_member(s, n) ||
         anybody_leaves(s) || check_voters(s) < 3 || !check_followed(s) ||
         (n->number == 0 && s->report.moves > 0) || !all_have_met(s, n) ||
-        (loses_content && !others_have_all(s, n))) {
+        (files && !others_have_all(s, n))) {
         return;
     }
     s->report.wipes++;
@@ -297,6 +288,13 @@ static void drop(struct sim *s)
     }
 }
 
+/* Until all members have announced the feature, a snapshot loses former names.
+ */
+static bool may_rename(const struct sim_node *via)
+{
+    return via != NULL && features_enabled(&via->node, FEATURE_FORMER_NAMES);
+}
+
 /* Does the new name belong to the group that has the old one? */
 static bool stays(const char *name, const char *to)
 {
@@ -309,10 +307,10 @@ static void move_one(struct sim *s)
 {
     struct sim_node *via = any_that_listens(s);
     unsigned place = chance(s, 1, 6) ? 0 : 1 + (unsigned)draw(s, SIM_DBS - 1);
-    const char *name = check_name(s, place, 0);
+    const char *name = check_name(s, place);
     char to[DB_NAME_MAX + 1], why[TEXT_MAX];
 
-    if (via == NULL || name == NULL) {
+    if (!may_rename(via) || name == NULL) {
         return;
     }
     do {
@@ -330,11 +328,12 @@ static void rename_one(struct sim *s)
 {
     struct sim_node *via = any_that_listens(s);
     unsigned place = (unsigned)draw(s, SIM_DBS);
-    const char *name = check_name(s, place, 0);
+    const char *name = check_name(s, place);
     char to[DB_NAME_MAX + 1], why[TEXT_MAX];
 
     snprintf(to, sizeof to, "%s-%u", sim_places[place], (unsigned)draw(s, 8));
-    if (via != NULL && name != NULL && (s->plan.far_names || stays(name, to)) &&
+    if (may_rename(via) && name != NULL &&
+        (s->plan.far_names || stays(name, to)) &&
         move_rename(&via->node, name, to, NULL, why, sizeof why) == 0) {
         trace(s, via->number + 1, "rename", place, 0, 0);
         node_turn_soon(via);
@@ -408,11 +407,13 @@ static void race(struct sim *s)
     e.node = via->number + 1;
     e.base = e.action == CHANGE_ENROLL ? c->releases[catalog_bucket(e.name)]
                                        : c->decided;
+    e.from = e.action == CHANGE_RENAME ? RENAME_STORES_NAME : 0;
     e.to = db->group;
     snprintf(e.new_name, sizeof e.new_name, "%s-%u", sim_places[place],
              (unsigned)draw(s, 8));
     if (!c->active || db->limbo != NULL ||
-        (e.action == CHANGE_RENAME && !stays(e.name, e.new_name))) {
+        (e.action == CHANGE_RENAME &&
+         !(may_rename(via) && stays(e.name, e.new_name)))) {
         return;
     }
     for (unsigned i = 0; i < 3; i++) {
@@ -464,7 +465,7 @@ static void bring(struct sim *s, struct file *f)
  * the cluster. Who does that wants the file that is there. */
 static void attach(struct sim *s, struct sim_node *n, unsigned place)
 {
-    const char *name = check_name(s, place, 0);
+    const char *name = check_name(s, place);
     char path[64], why[TEXT_MAX];
 
     if (name != NULL && name[0] == '\0') {
@@ -488,50 +489,6 @@ static void attach(struct sim *s, struct sim_node *n, unsigned place)
         trace(s, n->number + 1, "attach", place,
               file_now(&n->files[place])->pages, 0);
         node_turn_soon(n);
-    }
-}
-
-/* Does a node wait for a database by a name of long ago? */
-static bool is_named_wrongly(const struct database *db, const char *name)
-{
-    return db != NULL && db->m == NULL && db->caught_up &&
-           uuid_is_none(&db->follows) && name != NULL && name[0] != '\0' &&
-           strcmp(name, db->name) != 0;
-}
-
-/* Programs recreate a dropped database under the wrong name. Once the faults
- * have ended, the operator therefore also detaches that name. */
-static bool is_to_be_detached(const struct sim *s, const struct database *db,
-                              const char *name, const char *other)
-{
-    return other == NULL
-               ? is_named_wrongly(db, name)
-               : !s->faulty && db != NULL && strcmp(db->name, other) == 0;
-}
-
-/* Nodes were started with such a name, and somebody may have made another
- * database under it by now. */
-static void correct_names(struct sim *s)
-{
-    unsigned place = (unsigned)draw(s, SIM_DBS);
-    const char *name = check_name(s, place, 0);
-    const char *other = check_name(s, place, 1);
-    struct sim_node *via = other == NULL ? NULL : any_that_listens(s);
-    char why[TEXT_MAX];
-
-    if (via != NULL) {
-        (void)commands_drop(&via->node, other, NULL, why, sizeof why);
-        trace(s, via->number + 1, "correct", place, 1, 0);
-        node_turn_soon(via);
-    }
-    for (unsigned k = 0; k < s->n_nodes; k++) {
-        struct sim_node *n = &s->nodes[k];
-        const struct database *db = node_db(n, place);
-        if (can_be_asked(n) && is_to_be_detached(s, db, name, other)) {
-            (void)commands_detach(&n->node, db->name, why, sizeof why);
-            trace(s, k + 1, "correct", place, 0, 0);
-            node_turn_soon(n);
-        }
     }
 }
 
@@ -640,7 +597,6 @@ static void on_operate(struct sim *s, void *data)
     }
     if (s->plan.names) {
         attach_missing(s);
-        correct_names(s);
     }
     if (s->faulty && s->plan.churn) {
         move_one(s);

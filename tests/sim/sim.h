@@ -103,9 +103,10 @@ enum sim_mutant {
     MUTANT_IDENTITY_BY_PATH,  /* An open trusts the paths that it finds last. */
     MUTANT_ABSENT_IS_DROPPED, /* A forgotten departure counts as a drop. */
     /* switch_fence.c has the following ones. */
-    MUTANT_NO_EPOCHS,    /* A singleton's commits have no stamps. */
-    MUTANT_NO_RAISE,     /* A successor starts without raising the epochs. */
-    MUTANT_STAMP_UNREAD, /* A node stamps without reading the role again. */
+    MUTANT_NO_EPOCHS,       /* A singleton's commits have no stamps. */
+    MUTANT_NO_RAISE,        /* A successor starts without raising the epochs. */
+    MUTANT_STAMP_UNREAD,    /* A node stamps without reading the role again. */
+    MUTANT_NO_FORMER_NAMES, /* See mutants_names.c. */
 };
 
 struct sim_plan {
@@ -472,8 +473,8 @@ bool check_is_a_state(struct sim *s, unsigned db, const struct file_state *f);
 /* A program brings a database that the cluster has not seen. */
 void check_brought(struct sim *s, const struct file_state *f);
 /* What the cluster calls the database of a place now; "": it is on its way to
- * another group; NULL: there is none. A `next` one should not be there. */
-const char *check_name(struct sim *s, unsigned db, unsigned next);
+ * another group; NULL: there is none. */
+const char *check_name(struct sim *s, unsigned db);
 /* Which of all that were ever enrolled `db` is; 0: none. */
 unsigned check_content(struct sim *s, const struct database *db);
 void check_leader(struct sim_node *n, unsigned group, uint64_t term);

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "node/catalog/binding.h"
 #include "node/catalog/db_group.h"
+#include "node/catalog/former_name.h"
 #include "node/copy/changed.h"
 #include "node/copy/control/file_watch.h"
 #include "node/copy/member_file.h"
@@ -174,8 +175,8 @@ void catch_up_enroll(struct node *n, struct database *db)
                              .checksum = db->checksum.sum};
 
     ASSERT(db->m == NULL && !db->env->replica);
-    if (!choose_id(db, &e.token) || !add_path(n, db, &e) ||
-        !add_permissions(n, db, &e)) {
+    if (!choose_id(db, &e.token) || !former_name_claim(n, db, &e.token) ||
+        !add_path(n, db, &e) || !add_permissions(n, db, &e)) {
         note_proposed(db, ERR_BUSY);
         return;
     }

@@ -6,6 +6,7 @@
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/catalog/dropped.h"
+#include "node/catalog/former_name.h"
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "node/copy/control/catch_up.h"
@@ -92,7 +93,8 @@ static bool observe(struct node *n, struct database *db)
         db_wake_after(db, REREAD_US);
         return db->m == NULL && !db_group_all_read(n);
     }
-    if (db->limbo != NULL || binding_waits(n, db) || aliases_hold_back(n, db) ||
+    if (db->limbo != NULL || binding_waits(n, db) ||
+        former_name_holds_back(n, db) || aliases_hold_back(n, db) ||
         dropped_before_join(n, db)) {
         return true;
     }

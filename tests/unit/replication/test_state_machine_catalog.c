@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -206,6 +207,72 @@ static void a_shard_forgets_its_oldest_drop(void **state)
     assert_string_equal(machine_find_drop(&w->machine, &second)->name, "");
 }
 
+static void a_snapshot_has_former_names_once_all_can_read_them(void **state)
+{
+    struct world *w = *state, older, newer;
+    struct entry_change back = change_of(CHANGE_RENAME, 3);
+
+    world_init(&older);
+    world_init(&newer);
+    submit(w, change_of(CHANGE_ENROLL, 1));
+    submit(w, change_of(CHANGE_RENAME, 2));
+    assert_non_null(machine_find_former_name(&w->machine, "a"));
+    assert_int_equal(copy_by_snapshot(w, &older), SNAPSHOT_VERSION_CATALOG);
+    back.name[0] = 'b';
+    back.new_name[0] = 'a';
+    back.from = RENAME_STORES_NAME;
+    submit(w, back);
+    assert_int_equal(copy_by_snapshot(w, &newer),
+                     SNAPSHOT_VERSION_FORMER_NAMES);
+    assert_int_equal(newer.machine.n_former_names, 1);
+    assert_string_equal(machine_find_former_name(&newer.machine, "b")->new_name,
+                        "a");
+    machine_close(&older.machine);
+    machine_close(&newer.machine);
+}
+
+static void the_rename_of_a_file_leaves_no_former_name(void **state)
+{
+    struct world *w = *state;
+    struct entry_change rename = change_of(CHANGE_RENAME, 2);
+
+    submit(w, change_of(CHANGE_ENROLL, 1));
+    rename.file.path[0] = 'b';
+    assert_int_equal(submit(w, rename), CHANGE_ACCEPTED);
+    assert_int_equal(w->machine.n_former_names, 0);
+}
+
+static void a_claim_excludes_changes_that_have_not_seen_it(void **state)
+{
+    struct world *w = *state;
+    struct entry_change rival = change_of(CHANGE_FORMER_NAME, 2);
+
+    submit(w, change_of(CHANGE_FORMER_NAME, 1));
+    rival.new_name[0] = 'c';
+    submit(w, rival);
+    submit(w, change_of(CHANGE_ENROLL, 3));
+    assert_int_equal(w->machine.n_dbs, 0);
+    assert_string_equal(machine_find_former_name(&w->machine, "a")->new_name,
+                        "b");
+}
+
+static void a_shard_forgets_its_oldest_former_name(void **state)
+{
+    struct world *w = *state, other;
+    struct entry_change e = change_of(CHANGE_FORMER_NAME, 1);
+
+    for (unsigned i = 0; i <= FORMER_NAMES_MAX; i++) {
+        snprintf(e.name, sizeof e.name, "n%u", i);
+        e.base = w->machine.catalog.releases[catalog_bucket(e.name)];
+        submit(w, e);
+    }
+    world_init(&other);
+    copy_by_snapshot(w, &other);
+    assert_int_equal(other.machine.n_former_names, FORMER_NAMES_MAX);
+    assert_null(machine_find_former_name(&other.machine, "n0"));
+    machine_close(&other.machine);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -217,6 +284,10 @@ int main(void)
         TEST(an_empty_database_gets_its_permissions_once),
         TEST(a_drop_is_remembered_until_a_successor_follows),
         TEST(a_shard_forgets_its_oldest_drop),
+        TEST(a_snapshot_has_former_names_once_all_can_read_them),
+        TEST(the_rename_of_a_file_leaves_no_former_name),
+        TEST(a_claim_excludes_changes_that_have_not_seen_it),
+        TEST(a_shard_forgets_its_oldest_former_name),
         TEST(a_late_enrollment_does_not_revive_a_name),
         TEST(a_command_is_decided_once_even_after_its_verdict_is_gone),
     };
