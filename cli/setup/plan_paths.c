@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "cli/internal.h"
 #include "cli/setup/host/node_service.h"
+#include "cli/setup/paths/renamed.h"
 #include "cli/setup/plan.h"
 #include "cli/setup/units/volumes.h"
 #include "hosting/systemd/unit.h"
@@ -232,10 +233,9 @@ static struct app_path role_of(const struct plan *p, const char *text)
                              DIRECTORY_ROLE));
 }
 
-static struct app_path files_database(const struct plan *p)
+static struct app_path files_named_after(const struct plan *p, const char *name)
 {
     char file[FOLDER_FILE_BYTES];
-    const char *name = p->role.name;
 
     if (app_path_host(p->role, p->settings).name == NULL ||
         app_path_is_own(p->role)) {
@@ -243,6 +243,20 @@ static struct app_path files_database(const struct plan *p)
     }
     name = kept_format("%s" MIRROR_DB_SUFFIX, name);
     return app_path_own(name_at(p, "", name));
+}
+
+/* The files keep their database when the role's database is renamed. */
+static struct app_path files_database(const struct plan *p)
+{
+    struct app_path files = files_named_after(p, p->role.name);
+    struct list names = renamed_names(p->role.name);
+
+    for (unsigned i = 0; i < names.count && !renamed_path(files.name); i++) {
+        files = files_named_after(p, names.items[i]);
+    }
+    return renamed_path(files.name) != NULL
+               ? files
+               : files_named_after(p, p->role.name);
 }
 
 /* Returns the path of the role of a connected singleton. */
@@ -278,11 +292,14 @@ static struct roles cluster_roles(void)
     for (size_t i = 0; i < json_array_size(singletons); i++) {
         const json_t *role = json_array_get(singletons, i);
         const char *name = kept_format("%s", show_text(role, "name", room));
+        struct list names = renamed_names(name);
 
-        list_add(&roles.all, name);
-        if (json_is_true(json_object_get(role, "running")) &&
-            strcmp(show_text(role, "here", room), "active") != 0) {
-            list_add(&roles.elsewhere, name);
+        for (unsigned k = 0; k < names.count; k++) {
+            list_add(&roles.all, names.items[k]);
+            if (json_is_true(json_object_get(role, "running")) &&
+                strcmp(show_text(role, "here", room), "active") != 0) {
+                list_add(&roles.elsewhere, names.items[k]);
+            }
         }
     }
     json_decref(status);

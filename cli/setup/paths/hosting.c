@@ -6,6 +6,7 @@
 #include "cli/internal.h"
 #include "cli/setup/host/node_service.h"
 #include "cli/setup/host/settings.h"
+#include "cli/setup/paths/renamed.h"
 #include "hosting/contract/mirror_control.h"
 #include "hosting/systemd/unit.h"
 
@@ -303,9 +304,11 @@ static bool release(struct app_path path, const struct account *user,
 
 bool hosting_release(struct hosting *h)
 {
-    bool done = h->released.count == 0 || node_service_stop();
     struct placement p;
+    bool done;
 
+    renamed_load();
+    done = h->released.count == 0 || node_service_stop();
     for (unsigned i = 0; done && i < h->released.count; i++) {
         h->has_released = true;
         done = release(app_path_parse(h->released.items[i]), &h->user, &p);

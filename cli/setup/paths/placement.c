@@ -19,6 +19,7 @@
 #include "cli/internal.h"
 #include "cli/setup/host/install.h"
 #include "cli/setup/host/node_service.h"
+#include "cli/setup/paths/renamed.h"
 #include "hosting/mirror/path.h"
 #include "vfs/file/folder_names.h"
 #include "vfs/file/image/image.h"
@@ -34,17 +35,33 @@
 static const char *const parts[] = {"", SIDECAR_WAL, SIDECAR_JOURNAL};
 #define PARTS (sizeof parts / sizeof *parts)
 
+/* A copy keeps its file name when its database is renamed. */
+static const char *parked_file(struct app_path path, const char *settings)
+{
+    const char *tops[] = {node_service_node()->databases,
+                          app_path_top(settings)};
+    struct list names = renamed_names(path.name);
+    const char *copy = names.count > 1 ? renamed_path(path.name) : NULL;
+    char *file = kept_alloc(FOLDER_FILE_BYTES);
+
+    for (size_t i = 0; copy != NULL && i < sizeof tops / sizeof *tops; i++) {
+        if (app_path_is_below(copy, tops[i]) && strcmp(copy, path.path) != 0) {
+            return copy + strlen(tops[i]) + 1;
+        }
+    }
+    return folder_names_decode(names.items[0], file) ? file : names.items[0];
+}
+
 /* The copy of a file is still in the node's own directory if a command was
  * interrupted after it had changed -db-dir. */
 static const char *parked_path(struct app_path path, const char *settings)
 {
     const char *databases = node_service_node()->databases, *own, *file;
-    char decoded[FOLDER_FILE_BYTES];
 
     if (path.name == NULL) {
         return databases;
     }
-    file = folder_names_decode(path.name, decoded) ? decoded : path.name;
+    file = parked_file(path, settings);
     own = kept_format("%s/%s", databases, file);
     return system_exists(own)
                ? own
