@@ -214,6 +214,18 @@ static void note_recorded(struct sim *s, const char *raft_path,
     check_brought(s, &recorded);
 }
 
+/* marmot recover works as the owner of the Raft directory. */
+static void give_to_node(const char *raft_path, const char *name)
+{
+    char path[IMPORT_PATH_BYTES];
+    struct location at;
+
+    if (fs_locate(import_path(raft_path, name, IMPORT_CONTENT, path), &at) &&
+        fs_find(at.directory, at.name) != NULL) {
+        fs_find(at.directory, at.name)->uid = NODE_UID;
+    }
+}
+
 /* This is what `marmot recover -from` does after its questions. */
 void fault_import(struct file *f, const char *name,
                   const struct file_state *content)
@@ -237,6 +249,7 @@ void fault_import(struct file *f, const char *name,
         violation(f->node->sim, "%s cannot be imported: %s", path, why);
     }
     note_recorded(f->node->sim, raft_path, name, &import);
+    give_to_node(raft_path, name);
     fs_as_program = false;
     delete_part(f, ".import");
 }
