@@ -14,6 +14,7 @@ from one_host import TIMER, OneHost, noted, states, write_service, write_unit
 HOSTS = 3
 SYSTEMCTL = """\
 #!/bin/sh
+test -n "$STEP" || exec /usr/bin/systemctl "$@"
 case $1 in show | reset-failed) exec /usr/bin/systemctl "$@";; esac
 echo "$*" >> /root/calls
 test "$(wc -l < /root/calls)" = "$STEP" || exec /usr/bin/systemctl "$@"
@@ -23,11 +24,11 @@ test "$FAULT" = kill || exit 1
 kill -KILL "$(cat /root/pid)"
 """
 STRACE = "strace -o trace -e trace={0} -e inject={0}:{1}:when={{step}}"
-WITH_SYSTEMCTL = "FAULT={} STEP={{step}} PATH=/root/faulty:$PATH sh -c 'echo $$ > pid; exec \"$@\"' -"
+WITH_SYSTEMCTL = "FAULT={} STEP={{step}} sh -c 'echo $$ > pid; exec \"$@\"' -"
 KILL_AT_LINE = STRACE.format("write", "signal=KILL") + " -P /root/said"
 KILL_AT_CALL = WITH_SYSTEMCTL.format("kill")
 FAIL_AT_CALL = WITH_SYSTEMCTL.format("fail")
-FAIL_AT_FILE = STRACE.format("rename", "error=ENOSPC")
+FAIL_AT_FILE = STRACE.format("renameat", "error=ENOSPC")
 
 
 class Application:
@@ -108,9 +109,8 @@ class Faults(OneHost):
 
     def try_all_steps(self, fault, flags):
         def work(host, first):
-            host.path("/root/faulty").mkdir()
-            host.write("/root/faulty/systemctl", SYSTEMCTL)
-            host.path("/root/faulty/systemctl").chmod(0o755)
+            host.write("/usr/local/bin/systemctl", SYSTEMCTL)
+            host.path("/usr/local/bin/systemctl").chmod(0o755)
             return next(s for s in itertools.count(first, HOSTS) if not self.try_step(host, fault, s, flags))
 
         numbers = range(1, HOSTS + 1)

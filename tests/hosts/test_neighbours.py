@@ -151,7 +151,7 @@ class Neighbours(ApplicationRoute):
         self.assertCompanionIsSmall(self.active(three, "mumble-server"))
 
         standby = next(host for host in three if host is not first)
-        standby.type(f"NTFY_PASSWORD={PASSWORD} marmot exec ntfy -- ntfy user add reader")
+        standby.type(f"marmot exec ntfy -- env NTFY_PASSWORD={PASSWORD} ntfy user add reader")
         answer = fetch(BALANCER, 8082, "/news", "old", "PUT", {"Filename": "a.txt"})
         attachment = json.loads(answer)["attachment"]["url"].removeprefix("http://db5:8082")
         self.assertReinstallingMumbleIsHarmless(three, clients)

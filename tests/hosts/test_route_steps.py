@@ -50,7 +50,9 @@ class Kills(route.Route):
             for host, flags in (db1, ""), (db2, "-keep cluster"):
                 make_service(host, name, host.name)
                 killed |= killed_at(host, step, f"marmot connect {flags} {name} {path}")
-                self.assertIn("reached 3 hosts", host.type(f"marmot connect {flags} {name} {path}"))
+                # If the first command had finished its work, the second one makes no test commit.
+                said = host.type(f"cat said && marmot connect {flags} {name} {path}")
+                self.assertIn("reached 3 hosts", said)
                 self.assertEqual(rows(host, path), ["db1"])
             self.assertIn("db2", rows(db2, f"{path}.before-marmot-*[0-9]"))
             killed |= killed_at(db2, step, f"marmot disconnect {name}")
