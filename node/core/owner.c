@@ -15,7 +15,6 @@
 #include "base/new_file.h"
 #include "hosting/mirror/path.h"
 #include "vfs/shared/path.h"
-#include "vfs/shared/rights.h"
 
 #define NO_GROUP 65534
 
@@ -85,9 +84,8 @@ static bool is_group_for_sharing(gid_t gid)
            strncmp(group->gr_name, "marmot-", strlen("marmot-")) == 0;
 }
 
-/* The node writes a database that root has created through the directory's
- * group, and the library arranges that only in mode 2770. If the group was not
- * chosen, an access control list keeps that mode, but shuts the group out. */
+/* Programs of other users create databases through the directory's group, if
+ * the administrator has chosen it for that. */
 static void set_db_dir_permissions(int fd, const char *path)
 {
     char parent[PATH_MAX + 4];
@@ -95,8 +93,7 @@ static void set_db_dir_permissions(int fd, const char *path)
 
     snprintf(parent, sizeof parent, "%s/..", path);
     if (fstat(fd, &st) == 0 &&
-        (folder_is_shared(parent) || is_group_for_sharing(st.st_gid) ||
-         rights_share_group(fd, 0, 0770) == 0)) {
+        (folder_is_shared(parent) || is_group_for_sharing(st.st_gid))) {
         (void)fchmod(fd, S_ISGID | 0770);
     }
 }

@@ -96,6 +96,14 @@ class Containers(MachineCase):
         self.assertRefused(f"{COMPOSE} /data/a.db", "symbolic link")
         self.assertEqual(self.type("stat -c %U /etc/empty"), "root\n")
 
+    def test_only_the_node_can_enter_the_directory_of_the_volumes(self):
+        self.type("mkdir /etc/marmot/marmot.applications && useradd -g shop member")
+        self.write("/etc/marmot/marmot.applications/web", "unit web.service\nrole /a\nuser shop")
+        self.type("install -d -m 750 -g shop /var/lib/marmot.volumes/web")
+        self.type("/mnt/release/bin/marmot init -user shop localhost -timeout 1; :")
+        enter = "env -C /var/lib/marmot.volumes/web true"
+        self.type(f"runuser -u shop -- {enter} && ! runuser -u member -- {enter}")
+
     def test_an_old_systemd_is_refused(self):
         self.answer(Version="237")
         self.assertRefused("web /data/a.db", "needs systemd 240")

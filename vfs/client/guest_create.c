@@ -55,7 +55,7 @@ static void share_with_node(const struct guest_db *db)
         if (mode != (own.st_mode & 0777)) {
             (void)chmod(db->path, mode);
         }
-        if (own.st_uid == 0 && own.st_gid != in.st_gid) {
+        if (own.st_uid == 0) {
             guest_private_inherit(db->path, &in);
         }
     }

@@ -112,6 +112,13 @@ static void inherit_permissions(int fd, const struct stat *st,
 {
     mode_t mode = st->st_mode & 07777;
 
+    /* Only the owner can enter such a directory, so nobody else gains access.
+     */
+    if (st->st_uid == 0 && parent->st_uid != 0 &&
+        (parent->st_mode & 0077) == 0) {
+        (void)guest_private_assign(fd, parent->st_uid, parent->st_gid, mode);
+        return;
+    }
     if (st->st_gid != parent->st_gid &&
         ((mode & S_IROTH) == 0 || (parent->st_mode & S_IWGRP) == 0)) {
         return;

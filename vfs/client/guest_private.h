@@ -34,7 +34,8 @@ void guest_private_share(const char *path);
 void guest_private_prepare(const char *path, const char *database);
 
 /* Root has created the database `path`. If the group of its directory may write
- * there, the file gets that group, as with set-group-id. */
+ * there, the file gets that group, as with set-group-id. If the directory is
+ * private, the file gets its owner. */
 void guest_private_inherit(const char *path, const struct stat *directory);
 
 /* Gives `fd` the permissions of the file at `path`, as far as possible. */

@@ -273,39 +273,36 @@ int rights_copy(int fd, const char *path, enum rights_as as)
     return rv == 0 ? give(fd, &a, as != RIGHTS_WITHOUT_CHOWN) : rv;
 }
 
-int rights_share_private(int fd, uid_t user, mode_t may)
-{
-    struct access a = {.list.version = 2};
-    char path[32];
-
-    add(&a, THE_OWNER, BOTH | may, NOBODY_NAMED);
-    add(&a, A_USER, may, user);
-    add(&a, THE_GROUP, 0, NOBODY_NAMED);
-    add(&a, THE_MASK, may, NOBODY_NAMED);
-    add(&a, OTHERS, 0, NOBODY_NAMED);
-    path_of(fd, path);
-    return setxattr(path, ACCESS_LIST, &a.list,
-                    sizeof(uint32_t) + a.n * sizeof(struct entry), 0) == 0
-               ? 0
-               : -errno;
-}
-
-int rights_share_group(int fd, gid_t group, mode_t mode)
+/* Sets the owner's and others' part of `mode`, and gives the group's part to
+ * one named user or group. */
+static int share_with(int fd, enum tag tag, uint32_t id, mode_t mode)
 {
     const uint16_t shared = (mode >> 3) & 7, others = mode & 7;
+    const struct entry named = {(uint16_t)tag, shared, id};
+    const struct entry group = {THE_GROUP, others, NOBODY_NAMED};
     const struct {
         uint32_t version;
         struct entry entries[5];
     } list = {2,
               {{THE_OWNER, (mode >> 6) & 7, NOBODY_NAMED},
-               {THE_GROUP, others, NOBODY_NAMED},
-               {A_GROUP, shared, group},
+               tag == A_USER ? named : group,
+               tag == A_USER ? group : named,
                {THE_MASK, shared, NOBODY_NAMED},
                {OTHERS, others, NOBODY_NAMED}}};
     char path[32];
 
     path_of(fd, path);
     return setxattr(path, ACCESS_LIST, &list, sizeof list, 0) == 0 ? 0 : -errno;
+}
+
+int rights_share_private(int fd, uid_t user, mode_t may)
+{
+    return share_with(fd, A_USER, user, (BOTH | may) << 6 | may << 3);
+}
+
+int rights_share_group(int fd, gid_t group, mode_t mode)
+{
+    return share_with(fd, A_GROUP, group, mode);
 }
 
 bool rights_has_list(const char *path)
