@@ -29,6 +29,7 @@
 
 enum {
     LINUX_STATX_INO = 0x100,
+    LINUX_STATX_BTIME = 0x800,
     LINUX_STATX_MNT_ID = 0x1000,
     LINUX_STATX_ATTR_MOUNT_ROOT = 0x2000
 };
@@ -37,7 +38,9 @@ enum {
 struct linux_statx {
     uint64_t unused_0, stx_attributes;
     uint16_t unused_16[6], stx_mode, unused_30;
-    uint64_t stx_ino, stx_size, unused_48, stx_attributes_mask, unused_64[6];
+    uint64_t stx_ino, stx_size, unused_48, stx_attributes_mask, unused_64[2];
+    int64_t stx_btime_sec;
+    uint32_t stx_btime_nsec, unused_92[5];
     int64_t stx_mtime_sec;
     uint32_t stx_mtime_nsec, unused_124[3], stx_dev_major, stx_dev_minor;
     uint64_t stx_mnt_id, unused_152[13];

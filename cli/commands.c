@@ -69,8 +69,8 @@ const struct command commands[] = {
      "run an administration tool as a connected application",
      "Run it as root on any host. The program gets the user, groups, "
      "environment and working directory of the application's first service, or "
-     "of the service that you name. It cannot open a database that is not "
-     "replicated.",
+     "of the service that you name. Marmot names each database that the "
+     "program writes and that is not replicated.",
      SETUP(setup_exec), .least = 1, .most = 1,
      .traits = COMMAND_STARTS_PROGRAM},
     {"upgrade", "", "install this tarball, and restart the nodes",

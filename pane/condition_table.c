@@ -334,6 +334,13 @@ static const struct condition_info table[CONDITIONS] = {
          "could not replicate it",
          "Fix the cause in the message", .severity = SEVERITY_WARNING,
          .own_advice = true},
+    [CONDITION_LOCAL_DATABASE] =
+        {"local-database",
+         "in the last hour, a connected application has kept writing a "
+         "database that is not replicated",
+         "Repeat marmot connect with that path, or with -local PATH if other "
+         "hosts do not need it",
+         .severity = SEVERITY_WARNING},
     [CONDITION_HARD_LINK] = {"hard-link", "a database file has a hard link",
                              "Remove the link, and copy the file instead",
                              .severity = SEVERITY_WARNING},

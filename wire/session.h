@@ -142,6 +142,10 @@ enum session_kind {
     SESSION_FILE_RESULT = 90
 };
 
+/* A SESSION_REPORT that begins with this is about a commit to a local database.
+ * Others begin with the name of a process, which is shorter. */
+#define SESSION_REPORT_LOCAL "commit-to-local-database "
+
 /* Why the node says no; each door translates it to its own codes. */
 enum session_reason {
     REASON_BUSY = 1, /* not now: contention, no quorum, catching up */

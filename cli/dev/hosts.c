@@ -153,6 +153,7 @@ static void set_program_environment(const struct host *h)
 {
     char pane[32];
 
+    setenv("MARMOT_REQUIRE", "1", 0);
     for (const struct program_variable *v = program_environment;
          v->name != NULL; v++) {
         setenv(v->name, v->value, 0);

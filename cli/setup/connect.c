@@ -477,6 +477,7 @@ static void report(const struct connect *k)
     }
     report_users(p);
     report_local_files(p);
+    plan_report_forgotten(p);
     report_differences();
 }
 

@@ -1,7 +1,7 @@
 /* marmot exec: runs a tool with the user, groups, environment and directory of
- * a connected service, under marmot run. The environment includes the drop-in's
- * MARMOT_REQUIRE, so the tool cannot open a database that is not replicated. If
- * the service is a container, the tool runs in a one-off container. */
+ * a connected service, under marmot run. That prints the name of each local
+ * database that the tool writes. If the service is a container, the tool runs
+ * in a one-off container. */
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/connected_paths.h"
 #include "cli/setup/host/install.h"
 #include "cli/setup/host/node_service.h"
 #include "cli/setup/paths/hosting.h"
@@ -144,6 +145,13 @@ static bool run_as_service(const struct unit *service, int count,
         !make_runtime_directories(service, &user)) {
         return false;
     }
+    /* Version 1.1.0 and earlier have connected the service without its paths.
+     */
+    if (variables_get(&environment, CONNECTED_PATHS_VARIABLE) == NULL &&
+        variables_get(&environment, "MARMOT_REQUIRE") == NULL) {
+        variables_set(&environment, "MARMOT_REQUIRE", "1");
+    }
+    variables_set(&environment, SHOW_LOCAL_VARIABLE, "1");
     umask((mode_t)strtoul(service->umask, NULL, 8));
     return system_become(&user) &&
            enter_directory(service, variables_get(&environment, "HOME")) &&

@@ -327,7 +327,8 @@ static bool plan_service(struct plan *p, struct service *s, const char *unit)
             return service_init_container(s, c);
         }
     }
-    return service_init(s, unit, &p->hosting.user) &&
+    return service_init(s, unit, plan_paths_variable(p, NULL),
+                        &p->hosting.user) &&
            lend_groups(s, &p->hosting.user) &&
            proof_rehearse(s, has_directories(p));
 }
@@ -475,7 +476,8 @@ bool plan_complete(struct plan *p)
 
     return describe_units(p) && take_flags(p) && check_name(p) &&
            hosting_find_user(&p->hosting.user) && plan_containers(p, &words) &&
-           plan_paths(p, &words) && plan_services(p) && plan_check_access(p) &&
+           plan_paths(p, &words) && plan_container_files(p) &&
+           plan_services(p) && plan_local(p) && plan_check_access(p) &&
            consult_node(p) && plan_role(p) && choose_user(p) &&
            mirrored_resolve(&p->mirrored, &p->user) && describe_paths(p) &&
            plan_hosting(p);

@@ -11,6 +11,7 @@
 #include "cli/setup/paths/mirrored.h"
 #include "cli/setup/units/connected.h"
 #include "cli/setup/units/service.h"
+#include "cli/setup/units/volumes.h"
 
 struct call;
 
@@ -27,13 +28,15 @@ struct plan {
     unsigned service_count;
     struct compose *compose; /* Its services are among the units; or NULL. */
     struct container *containers;
+    struct volumes volumes;
     bool has_programs; /* A service runs outside a container. */
     /* The containers need these files, with these contents. */
     struct list container_paths, container_texts;
     bool is_singleton;   /* All units are singleton units. */
     struct account user; /* The companion works as this user. */
 
-    struct list given; /* The command line has these paths. */
+    struct list given;   /* The command line has these paths. */
+    struct list spelled; /* The same, but with their symbolic links. */
     struct list named; /* These were written as NAME=PATH, and lack the name. */
     struct list paths; /* These include kept ones, and Marmot's own. */
     struct app_path role;
@@ -63,9 +66,22 @@ bool plan_check_access(const struct plan *p);
 /* plan_containers.c: Finds the containers of the units. */
 bool plan_find_containers(struct plan *p);
 
-/* plan_containers.c: Inspects the containers, and composes their files.
+/* plan_containers.c: Inspects the containers.
  * Replaces the paths in `words` and those of -files with paths of this host. */
 bool plan_containers(struct plan *p, struct list *words);
+/* Composes their files, after plan_paths(). */
+bool plan_container_files(struct plan *p);
 void plan_preview_containers(const struct plan *p);
+
+/* plan_local.c: Returns the assignment of MARMOT_PATHS for a container, or for
+ * the host if `c` is NULL. Call it between plan_paths() and plan_role(). */
+const char *plan_paths_variable(const struct plan *p,
+                                const struct container *c);
+
+/* plan_local.c: Takes the values of -local. */
+bool plan_local(struct plan *p);
+
+/* plan_local.c: Warns of the other databases that the running services use. */
+void plan_report_forgotten(const struct plan *p);
 
 #endif

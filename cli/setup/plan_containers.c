@@ -238,9 +238,9 @@ static bool is_singleton(const struct application *a, const char *unit)
 
 bool plan_containers(struct plan *p, struct list *words)
 {
-    struct volumes v = {.application = p->application.name,
-                        .node = &p->hosting.user,
-                        .containers = p->containers};
+    p->volumes = (struct volumes){.application = p->application.name,
+                                  .node = &p->hosting.user,
+                                  .containers = p->containers};
 
     if (p->compose != NULL && !check_project_owner(p)) {
         return false;
@@ -253,8 +253,15 @@ bool plan_containers(struct plan *p, struct list *words)
             return false;
         }
     }
-    return (p->containers == NULL || translate_all(p, &v, words)) &&
-           add_files(p, &v);
+    return p->containers == NULL || translate_all(p, &p->volumes, words);
+}
+
+bool plan_container_files(struct plan *p)
+{
+    for (struct container *c = p->containers; c != NULL; c = c->next) {
+        list_add(&c->variables, plan_paths_variable(p, c));
+    }
+    return add_files(p, &p->volumes);
 }
 
 void plan_preview_containers(const struct plan *p)

@@ -134,6 +134,20 @@ static const char *next_top(const struct plan *p, const struct app_path *paths,
     return top;
 }
 
+/* If a link is missing later, the application must not create a local database
+ * in its place. */
+static void add_spelling(struct plan *p, const char *word, const char *name)
+{
+    char *path = kept_format("%s", app_path_parse(word).path);
+
+    for (size_t len = strlen(path); len > 0 && path[len - 1] == '/';) {
+        path[--len] = '\0';
+    }
+    if (path[0] == '/') {
+        list_add(&p->spelled, app_path_text((struct app_path){path, name}));
+    }
+}
+
 static bool take_words(struct plan *p, const struct list *words)
 {
     struct app_path *paths = kept_alloc(words->count * sizeof *paths);
@@ -147,6 +161,7 @@ static bool take_words(struct plan *p, const struct list *words)
                 give_name(p, &paths[i], next_top(p, paths, words->count));
         if (valid) {
             list_add(&p->given, app_path_text(paths[i]));
+            add_spelling(p, words->items[i], paths[i].name);
         }
     }
     return valid;

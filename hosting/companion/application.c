@@ -10,6 +10,7 @@
 #include "base/out_of_memory.h"
 #include "hosting/contract/check_target.h"
 #include "hosting/contract/mirror_control.h"
+#include "hosting/mirror/path.h"
 
 #define UNIT_CHARACTERS \
     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:-_.@\\"
@@ -88,7 +89,22 @@ bool application_check(const struct application *a, struct failure *failure)
     for (unsigned i = 0; valid && i < a->n_paths; i++) {
         valid = check_line(a->paths[i], failure);
     }
+    for (unsigned i = 0; valid && i < a->n_locals; i++) {
+        valid = check_line(a->locals[i], failure);
+    }
     return valid && check_line(a->role, failure) && check_flags(a, failure);
+}
+
+bool application_is_local(const struct application *a, const char *path)
+{
+    bool is = path_is_within(path, "/tmp") ||
+              path_is_within(path, "/var/tmp") ||
+              path_is_within(path, "/run") || path_is_within(path, "/dev/shm");
+
+    for (unsigned i = 0; !is && i < a->n_locals; i++) {
+        is = path_is_within(path, a->locals[i]);
+    }
+    return is;
 }
 
 unsigned application_count_singletons(const struct application *a)
@@ -160,6 +176,9 @@ static bool take_line(struct application *a, const char *key, char *value)
         a->groups[a->n_groups++] = value;
     } else if (strcmp(key, "path") == 0 && a->n_paths < APPLICATION_PATHS_MAX) {
         a->paths[a->n_paths++] = value;
+    } else if (strcmp(key, "local") == 0 &&
+               a->n_locals < APPLICATION_PATHS_MAX) {
+        a->locals[a->n_locals++] = value;
     } else if (strcmp(key, "container-file") == 0 &&
                a->n_container_files < APPLICATION_PATHS_MAX) {
         a->container_files[a->n_container_files++] = value;
@@ -253,6 +272,9 @@ void application_print(const struct application *a, FILE *out)
     }
     for (unsigned i = 0; i < a->n_paths; i++) {
         print_line(out, "path", a->paths[i]);
+    }
+    for (unsigned i = 0; i < a->n_locals; i++) {
+        print_line(out, "local", a->locals[i]);
     }
     for (unsigned i = 0; i < a->n_container_files; i++) {
         print_line(out, "container-file", a->container_files[i]);

@@ -50,10 +50,11 @@ struct application {
     unsigned timeout_s; /* Singleton units get this long to stop; 0 is 30. */
     struct mirror_flags files;
     struct application_unit units[APPLICATION_UNITS_MAX];
-    const char *paths[APPLICATION_PATHS_MAX]; /* Only connect uses these. */
+    const char *paths[APPLICATION_PATHS_MAX];  /* Only connect uses these. */
+    const char *locals[APPLICATION_PATHS_MAX]; /* The values of -local. */
     /* connect has written these files for the application's containers. */
     const char *container_files[APPLICATION_PATHS_MAX];
-    unsigned n_groups, n_units, n_paths, n_container_files;
+    unsigned n_groups, n_units, n_paths, n_locals, n_container_files;
     char *text; /* After application_read(), it owns the texts. */
 };
 
@@ -65,6 +66,10 @@ bool application_check(const struct application *a, struct failure *failure);
 bool application_read(struct application *a, const char *path,
                       struct failure *failure);
 void application_close(struct application *a);
+
+/* Returns true if other hosts do not need the file at `path`, because -local
+ * covers it or it is in a temporary directory. */
+bool application_is_local(const struct application *a, const char *path);
 
 /* Returns the number of singleton units. */
 unsigned application_count_singletons(const struct application *a);

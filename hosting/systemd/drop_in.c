@@ -113,6 +113,9 @@ static void print_preload(FILE *out, const struct drop_in *d)
 
 static void print_variables(FILE *out, const struct drop_in *d)
 {
+    if (d->paths != NULL) {
+        fprintf(out, "Environment=%s\n", d->paths);
+    }
     for (const struct program_variable *v = program_environment;
          v->name != NULL; v++) {
         char assignment[64];

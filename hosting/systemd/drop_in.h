@@ -33,6 +33,7 @@ bool drop_in_has_mark(const char *path);
 struct drop_in {
     const char *lines;   /* drop_in_collect() has read the unit's own files. */
     const char *library; /* This is the entry for LD_PRELOAD. */
+    const char *paths;   /* The assignment of MARMOT_PATHS, or NULL. */
     const char *program; /* It runs the commands; NULL for LD_PRELOAD alone. */
     const char *group;   /* The service needs this group; or NULL. */
     const char *identifier;   /* This is the file name of its own program. */

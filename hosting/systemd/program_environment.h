@@ -11,7 +11,6 @@
 static const struct program_variable {
     const char *name, *value;
 } program_environment[] = {
-    {"MARMOT_REQUIRE", "1"},
     {"MARMOT_BEGIN", "reserve"},
     {NULL, NULL},
 };

@@ -3,11 +3,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/probe.h"
 #include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/directory/unconnected.h"
+#include "node/sessions/local_databases.h"
 #include "pane/application.h"
 #include "pane/conditions.h"
 #include "wire/maintenance.h"
@@ -188,8 +190,28 @@ static void check_version(const char *name, struct conditions *found)
     }
 }
 
+struct local_search {
+    const struct node *node;
+    struct conditions *found;
+};
+
+static bool add_local(void *arg, const char *path)
+{
+    const struct local_search *s = arg;
+
+    if (applications_have_local(s->node, path)) {
+        return false;
+    }
+    conditions_add(s->found, CONDITION_LOCAL_DATABASE,
+                   "the application keeps writing %s, which is not replicated",
+                   path);
+    return true;
+}
+
 void application_conditions(struct node *n, struct conditions *found)
 {
+    local_databases_each(clock_ms(), add_local,
+                         &(struct local_search){n, found});
     for_each_role (r, n) {
         const struct application_report *here = role_application(n, r);
 

@@ -1,7 +1,11 @@
 #include "node/core/applications.h"
 
 #include <dirent.h>
+#include <stdlib.h>
 #include <string.h>
+
+#include "base/out_of_memory.h"
+#include "hosting/companion/application.h"
 
 static bool is_description(const char *name)
 {
@@ -23,18 +27,44 @@ static bool reports(const struct node *n, const char *name)
     return false;
 }
 
+/* Returns NULL if there are no descriptions. */
+static DIR *open_descriptions(const struct node *n, char path[PATH_MAX])
+{
+    application_directory(n->options->config, path);
+    return n->options->config[0] != '\0' ? opendir(path) : NULL;
+}
+
+bool applications_have_local(const struct node *n, const char *path)
+{
+    char top[PATH_MAX], file[PATH_MAX + NAME_MAX + 1];
+    DIR *directory = open_descriptions(n, top);
+    struct application *a;
+    bool have = false;
+
+    if (directory == NULL) {
+        return false;
+    }
+    a = must_alloc(sizeof *a);
+    for (const struct dirent *e; !have && (e = readdir(directory)) != NULL;) {
+        snprintf(file, sizeof file, "%s/%s", top, e->d_name);
+        if (is_description(e->d_name) &&
+            application_read(a, file, &(struct failure){0})) {
+            have = application_is_local(a, path);
+            application_close(a);
+        }
+    }
+    free(a);
+    closedir(directory);
+    return have;
+}
+
 void applications_each_silent(const struct node *n,
                               void (*each)(void *arg, const char *name),
                               void *arg)
 {
     char path[PATH_MAX];
-    DIR *directory;
+    DIR *directory = open_descriptions(n, path);
 
-    if (n->options->config[0] == '\0') {
-        return;
-    }
-    application_directory(n->options->config, path);
-    directory = opendir(path);
     if (directory == NULL) {
         return;
     }

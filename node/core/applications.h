@@ -2,13 +2,16 @@
  *
  * An application is expected here if it has a description beside the node's
  * configuration (base/application_files.h). The node reads only the names of
- * those files. Everything else comes from the reports of the companions, which
- * the roles store (roles.h). `marmot run -singleton -check` reports in the same
- * way, without a name. */
+ * those files and their local paths. Everything else comes from the reports of
+ * the companions, which the roles store (roles.h). `marmot run -singleton
+ * -check` reports in the same way, without a name. */
 #ifndef NODE_CORE_APPLICATIONS_H
 #define NODE_CORE_APPLICATIONS_H
 
 #include "node/core/roles.h"
+
+/* Returns true if a description declares `path` local. */
+bool applications_have_local(const struct node *n, const char *path);
 
 /* Calls `each` for the expected applications whose companion does not report.
  */

@@ -30,7 +30,7 @@ static bool is_known(const char *entry)
      * last two kinds for a Service named "marmot". */
     static const char others[] =
         "MARMOT_@(ABORT_ON_BUG|AFTER|BEGIN|DB|FAIL*|GAP|HOOK_KEY|INIT_FD|"
-        "LIBRARY|"
+        "LIBRARY|PATHS|SHOW_LOCAL|"
         "LOCK_WAIT|LOG|PANE|PUBLISH_URL|READ|REQUIRE|RESULTS|RESUMES|SINGLETON|"
         "STREAMS|UNFILTERED|PORT*|SERVICE_*)=*";
     char name[ENVIRONMENT_NAME_BYTES];

@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "node/sessions/local_databases.h"
 #include "node/sessions/refused_programs.h"
 
 #define PERIOD_MS 10000
@@ -12,6 +13,9 @@ void refusal_log_add(struct refusal_log *log, const char *path,
 {
     char why[WHY_BYTES] = "";
 
+    if (local_databases_add_report(text, len, clock_ms())) {
+        return;
+    }
     if (log_once_per(&log->period, clock_ms(), PERIOD_MS)) {
         log->lines = 0;
     }

@@ -16,7 +16,8 @@ struct refusal_log {
     unsigned lines; /* This many lines were logged in this period. */
 };
 
-/* `text` comes from a program, and may contain any bytes. */
+/* `text` comes from a program, and may contain any bytes. A report of a
+ * local commit is no refusal, and goes to local_databases.h. */
 void refusal_log_add(struct refusal_log *log, const char *path,
                      const char *text, size_t len);
 

@@ -411,7 +411,7 @@ static bool may_open(struct copy *c)
 {
     copy_prepare(c);
     return c->registered || beginning != NULL || is_too_old(c) ||
-           !guest_settings_require();
+           !guest_settings_may_refuse();
 }
 
 int copy_open(struct copy *c, const char *name, struct sqlite3 **db)

@@ -1,12 +1,15 @@
 /* The calls of libc that start a program.
  *
- * They pass unchanged unless `marmot run` has no system call filter
- * (shim/run/unfiltered.h). The filter would follow every descendant, so the
- * library then does two things in its place. It refuses to start a program that
- * only the filter could replicate. And it adds itself and its variables to an
- * environment from which it was removed.
+ * They pass unchanged, except in two cases:
  *
- * The caller may be a child of vfork(), so nothing here allocates memory. */
+ * 1. In a connected application, the library adds itself and its variables to
+ * an environment from which they were removed, so that every process can write.
+ * 2. If `marmot run` has no system call filter (shim/run/unfiltered.h), the
+ *    library does the same. It also refuses to start a program that only the
+ *    filter could replicate.
+ *
+ * The caller may be a child of vfork(), so only system() and popen() allocate
+ * memory. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <spawn.h>
@@ -17,6 +20,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/connected_paths.h"
 #include "base/program_file.h"
 #include "shim/lookup.h"
 #include "vfs/client/guest_log.h"
@@ -27,10 +31,20 @@
 #define EXPORT __attribute__((visibility("default")))
 #define LIBRARY "libmarmot-preload.so"
 #define PRELOAD "LD_PRELOAD="
+#define PATHS CONNECTED_PATHS_VARIABLE "="
 
-enum function { EXECVE, EXECVPE, FEXECVE, SPAWN, SPAWNP, FUNCTIONS };
+enum function {
+    SYSTEM,
+    POPEN,
+    EXECVE,
+    EXECVPE,
+    FEXECVE,
+    SPAWN,
+    SPAWNP,
+    FUNCTIONS
+};
 
-/* The arguments of any of these functions, except the environment. */
+/* The arguments of an exec or spawn function, except the environment. */
 struct launch {
     enum function function;
     const char *file;
@@ -41,23 +55,31 @@ struct launch {
     const posix_spawnattr_t *attributes;
 };
 
-/* With a filter, the supervisor applies these to a program without the library.
- */
-static const char *const kept_names[] = {
-    UNFILTERED_VARIABLE "=", SINGLETON_VARIABLE "=", "MARMOT_REQUIRE=",
-    "MARMOT_READ=",          "MARMOT_LOCK_WAIT=",    "MARMOT_LOG="};
+static const char *const kept_names[] = {UNFILTERED_VARIABLE "=",
+                                         SINGLETON_VARIABLE "=",
+                                         SHOW_LOCAL_VARIABLE "=",
+                                         PATHS,
+                                         "MARMOT_REQUIRE=",
+                                         "MARMOT_BEGIN=",
+                                         "MARMOT_READ=",
+                                         "MARMOT_LOCK_WAIT=",
+                                         "MARMOT_LOG="};
 #define KEPT (sizeof kept_names / sizeof *kept_names)
 
 /* These are copies, because a server may overwrite its environment. */
 static char *kept[KEPT];
 static char *own_entry; /* This library's part of LD_PRELOAD, or NULL. */
+/* The file that the loader has chosen, or NULL outside a connected application.
+ */
+static const char *own_file;
 
 /* ---- libc's functions ---------------------------------------------------- */
 
 static void *next(enum function function)
 {
-    static const char *const names[FUNCTIONS] = {"execve", "execvpe", "fexecve",
-                                                 "posix_spawn", "posix_spawnp"};
+    static const char *const names[FUNCTIONS] = {
+        "system",  "popen",       "execve",      "execvpe",
+        "fexecve", "posix_spawn", "posix_spawnp"};
     static void *cache[FUNCTIONS];
     void *found = __atomic_load_n(&cache[function], __ATOMIC_RELAXED);
 
@@ -126,18 +148,54 @@ static void keep_variables(void)
 /* A child of fork() may be unable to look a function up. */
 __attribute__((constructor)) static void prepare(void)
 {
+    const char *paths = secure_getenv(CONNECTED_PATHS_VARIABLE);
+    Dl_info own;
+
     for (int i = 0; i < FUNCTIONS; i++) {
         (void)next((enum function)i);
     }
-    if (secure_getenv(UNFILTERED_VARIABLE) != NULL) {
+    if (paths != NULL && paths[0] != '\0' && dladdr((void *)kept, &own) != 0) {
+        own_file = own.dli_fname;
+    }
+    if (own_file != NULL || secure_getenv(UNFILTERED_VARIABLE) != NULL) {
         keep_variables();
     }
 }
 
-/* `others` is the value of LD_PRELOAD in `envp`. */
-static int pass_with_library(const struct launch *l, char *const envp[],
-                             const char *others)
+static const char *preload_of(char *const envp[])
 {
+    const char *entry = find_variable(envp, PRELOAD);
+
+    return entry != NULL ? entry + strlen(PRELOAD) : "";
+}
+
+/* After a chroot, the loader would complain about a missing library. */
+static bool needs_restoring(char *const envp[])
+{
+    bool lacks_library;
+
+    if (own_entry == NULL) {
+        return false;
+    }
+    lacks_library = strstr(preload_of(envp), LIBRARY) == NULL;
+    return (lacks_library && guest_unfiltered() != NULL) ||
+           (own_file != NULL &&
+            (lacks_library || find_variable(envp, PATHS) == NULL) &&
+            access(own_file, R_OK) == 0);
+}
+
+/* Writes the entry for LD_PRELOAD, whose former value is `others`. */
+static void format_preload(char *out, size_t size, const char *others)
+{
+    const char *own = strstr(others, LIBRARY) == NULL ? own_entry : "";
+
+    snprintf(out, size, PRELOAD "%s%s%s", own,
+             own[0] != '\0' && others[0] != '\0' ? ":" : "", others);
+}
+
+static int pass_with_library(const struct launch *l, char *const envp[])
+{
+    const char *others = preload_of(envp);
     size_t size = sizeof PRELOAD + strlen(own_entry) + strlen(others) + 1;
     size_t count = 0, used = 1;
     char **all;
@@ -147,8 +205,7 @@ static int pass_with_library(const struct launch *l, char *const envp[],
     }
     all = (char **)__builtin_alloca((count + KEPT + 2) * sizeof *all);
     all[0] = __builtin_alloca(size);
-    snprintf(all[0], size, PRELOAD "%s%s%s", own_entry,
-             others[0] != '\0' ? ":" : "", others);
+    format_preload(all[0], size, others);
     for (size_t i = 0; i < count; i++) {
         if (strncmp(envp[i], PRELOAD, strlen(PRELOAD)) != 0) {
             all[used++] = envp[i];
@@ -161,6 +218,46 @@ static int pass_with_library(const struct launch *l, char *const envp[],
     }
     all[used] = NULL;
     return pass(l, all);
+}
+
+static void print_export(FILE *out, const char *entry)
+{
+    fputs("export '", out);
+    for (; *entry != '\0'; entry++) {
+        fprintf(out, *entry == '\'' ? "'\\'%c" : "%c", *entry);
+    }
+    fputs("'; ", out);
+}
+
+/* system() and popen() do not start their shell through the functions here, so
+ * the command has to set the variables. Returns it for free(), or NULL if it
+ * can stay as it is. */
+static char *with_exports(const char *command)
+{
+    char preload[2 * PATH_MAX], *text = NULL;
+    size_t size;
+    bool failed;
+    FILE *out = command != NULL && needs_restoring(environ)
+                    ? open_memstream(&text, &size)
+                    : NULL;
+
+    if (out == NULL) {
+        return NULL;
+    }
+    format_preload(preload, sizeof preload, preload_of(environ));
+    print_export(out, preload);
+    for (size_t i = 0; i < KEPT; i++) {
+        if (kept[i] != NULL && find_variable(environ, kept_names[i]) == NULL) {
+            print_export(out, kept[i]);
+        }
+    }
+    fputs(command, out);
+    failed = ferror(out) != 0;
+    if (fclose(out) != 0 || failed) {
+        free(text);
+        return NULL;
+    }
+    return text;
 }
 
 /* ---- the decision -------------------------------------------------------- */
@@ -196,22 +293,16 @@ __attribute__((noinline)) static bool refuses(const struct launch *l)
 
 static int launch(const struct launch *l, char *const envp[])
 {
-    const char *preload;
-
     /* Marmot's commands start themselves again to get rid of the library. */
     if (own_entry == NULL || l->file == NULL ||
         strcmp(l->file, "/proc/self/exe") == 0) {
         return pass(l, envp);
     }
-    if (refuses(l)) {
+    if (guest_unfiltered() != NULL && refuses(l)) {
         errno = EPERM;
         return l->function >= SPAWN ? EPERM : -1;
     }
-    preload = find_variable(envp, PRELOAD);
-    preload = preload != NULL ? preload + strlen(PRELOAD) : "";
-    return strstr(preload, LIBRARY) != NULL
-               ? pass(l, envp)
-               : pass_with_library(l, envp, preload);
+    return needs_restoring(envp) ? pass_with_library(l, envp) : pass(l, envp);
 }
 
 /* ---- the exported functions ---------------------------------------------- */
@@ -327,4 +418,24 @@ EXPORT int posix_spawnp(pid_t *pid, const char *file,
     return launch(
         &(struct launch){SPAWNP, file, argv, -1, pid, actions, attributes},
         envp);
+}
+
+EXPORT int system(const char *command)
+{
+    char *longer = with_exports(command);
+    int status =
+        ((__typeof__(&system))next(SYSTEM))(longer != NULL ? longer : command);
+
+    free(longer);
+    return status;
+}
+
+EXPORT FILE *popen(const char *command, const char *mode)
+{
+    char *longer = with_exports(command);
+    FILE *stream = ((__typeof__(&popen))next(POPEN))(
+        longer != NULL ? longer : command, mode);
+
+    free(longer);
+    return stream;
 }

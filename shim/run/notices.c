@@ -12,6 +12,7 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
+#include "vfs/client/guest_settings.h"
 
 #define PERIOD_MS 10000u
 
@@ -32,9 +33,13 @@ static bool is_regular(int fd)
     return fstat(fd, &st) == 0 && S_ISREG(st.st_mode);
 }
 
+/* A local database can be named just after the program's exit. A pipe without a
+ * writer would already have lost its reader. */
 int notices_open(void)
 {
-    int fd = is_regular(STDERR_FILENO) ? -1 : reopen("/proc/self/fd/2");
+    int fd = is_regular(STDERR_FILENO) || guest_settings_shows_local()
+                 ? -1
+                 : reopen("/proc/self/fd/2");
 
     if (fd < 0) {
         return fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);

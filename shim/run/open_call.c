@@ -16,6 +16,7 @@
 #include "base/unsupervised.h"
 #include "shim/run/caller.h"
 #include "shim/run/handlers.h"
+#include "shim/run/local_watch.h"
 #include "shim/run/program.h"
 #include "shim/run/reply.h"
 #include "shim/run/served.h"
@@ -24,6 +25,7 @@
 #include "shim/run/written_files.h"
 #include "shim/syscall/syscall_db.h"
 #include "shim/syscall/unlocked.h"
+#include "vfs/client/guest_local.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_report.h"
 #include "vfs/client/guest_settings.h"
@@ -267,10 +269,42 @@ static bool has_sqlite_header(const char *path)
     return memcmp(head, magic, sizeof magic) == 0;
 }
 
+/* Returns the resolved path without the name's last "-" and the text after it,
+ * or NULL. The caller frees it. */
+static char *database_of(const char *sidecar)
+{
+    char base[PATH_MAX];
+
+    snprintf(base, sizeof base, "%.*s", (int)(strrchr(sidecar, '-') - sidecar),
+             sidecar);
+    return path_resolve(base);
+}
+
+/* A connected directory may also have files that are not databases. */
+static bool is_connected_database(const struct open_request *r)
+{
+    char *path;
+    bool is;
+
+    if (guest_settings_paths() == NULL) {
+        return false;
+    }
+    if (!is_journal_of_new_unmanaged(r->name)) {
+        return guest_local_is_listed(r->base) ||
+               (has_sqlite_header(r->name) && guest_local_is_refused(r->base));
+    }
+    path = database_of(r->name);
+    is = path == NULL || guest_local_is_refused(path);
+    free(path);
+    return is;
+}
+
 /* Returns true if the file must not be written, because its node is absent or
  * MARMOT_REQUIRE=1 demands a node. SQLite then opens the file read-only. */
-static bool is_refused(const char *path, int err)
+static bool is_refused(const struct open_request *r, int err)
 {
+    const char *path = r->name;
+
     if (err < 0) {
         guest_log(SQLITE_IOERR, "%s: " MANAGED_UNKNOWN_FORMAT, path,
                   err_str(err));
@@ -285,6 +319,8 @@ static bool is_refused(const char *path, int err)
                   "%s cannot be written: its database is not managed and "
                   "MARMOT_REQUIRE=1. Start the node first, or correct the path",
                   path);
+    } else if (is_connected_database(r)) {
+        guest_log(SQLITE_PERM, GUEST_LOCAL_REFUSAL, path);
     } else {
         return false;
     }
@@ -292,18 +328,23 @@ static bool is_refused(const char *path, int err)
 }
 
 /* A database that is not managed shows itself by its journal or its WAL. */
-static void trace_unmanaged(const char *name)
+static void note_unmanaged(const struct open_request *r)
 {
-    char base[PATH_MAX], *path;
+    bool is_connected = guest_settings_paths() != NULL;
+    char *path;
 
-    if (guest_settings_trace() == NULL ||
-        (!ends_in(name, "-wal") && !ends_in(name, "-journal"))) {
+    if ((guest_settings_trace() == NULL && !is_connected) ||
+        (!ends_in(r->name, "-wal") && !ends_in(r->name, "-journal"))) {
         return;
     }
-    snprintf(base, sizeof base, "%.*s", (int)(strrchr(name, '-') - name), name);
-    path = path_resolve(base);
+    path = database_of(r->name);
     if (path != NULL && managed_confirm_absence(path) == 0) {
         guest_report_trace(TRACE_UNMANAGED, TRACE_SUPERVISOR, path, "");
+        if (is_connected && r->region == REGION_WAL) {
+            local_watch_wal(path, &r->caller);
+        } else if (is_connected) {
+            local_watch_journal(path);
+        }
     }
     free(path);
 }
@@ -343,11 +384,10 @@ static int classify(struct open_request *r)
     if (belongs(r->name, r->base, &r->region, &found)) {
         r->hosted = unlocked_is_hosted(r->base);
         what = reads || r->hosted ? SYSCALL_DONE : SYSCALL_PASS;
-    } else if (reads && r->region == REGION_MAIN &&
-               is_refused(r->name, found)) {
+    } else if (reads && r->region == REGION_MAIN && is_refused(r, found)) {
         what = -EACCES;
     } else {
-        trace_unmanaged(r->name);
+        note_unmanaged(r);
     }
     caller_leave(&r->caller);
     return r->hosted && (r->flags & O_TRUNC) != 0
@@ -375,7 +415,7 @@ static bool is_unrelated(const struct open_request *r)
     struct stat st;
 
     return !ends_in(r->name, "-wal") && !ends_in(r->name, "-shm") &&
-           !ends_in(r->name, "-journal") && !guest_settings_require() &&
+           !ends_in(r->name, "-journal") && !guest_settings_may_refuse() &&
            caller_has_our_root(r->tid) &&
            lstat(directory_socket(r->name, name), &st) != 0 &&
            errno == ENOENT && has_no_symlink(r->name) &&

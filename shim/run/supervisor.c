@@ -21,6 +21,7 @@
 #include "shim/no_sqlite.h"
 #include "shim/run/calls.h"
 #include "shim/run/descendants.h"
+#include "shim/run/local_watch.h"
 #include "shim/run/notices.h"
 #include "shim/run/program.h"
 #include "shim/run/run.h"
@@ -83,6 +84,7 @@ static void look_at_children(pid_t *program, int *news)
             notify_front(news, NEWS_STOPPED, status);
             continue;
         }
+        local_watch_flush();
         notices_release();
         notify_front(news, NEWS_ENDED, status);
         close(*news);
@@ -143,6 +145,7 @@ static void watch(pid_t program, int news)
         p[3] = (struct pollfd){.fd = served_news(), .events = POLLIN};
         tracer_attach_requested();
         timeout_ms = program > 0 ? -1 : 1000;
+        local_watch_poll(&timeout_ms);
         n = served_look(p + 4, WAITED_MAX - 4, &timeout_ms);
         if (program == 0 && (unfiltered ? !has_children() : p[0].fd < 0)) {
             return;

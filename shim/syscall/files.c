@@ -477,7 +477,7 @@ int files_write(struct shim_file *f, int fd, const void *bytes, size_t len,
         return syscall_db_is_creating(f->door->door)
                    ? syscall_db_write_first(f->door->door, fd, bytes, len,
                                             offset)
-                   : syscall_db_write_other(f->door->door);
+                   : syscall_db_write_main(f->door->door, offset);
     }
     return offset < 0
                ? -EIO

@@ -370,13 +370,19 @@ int syscall_db_lock_shm(struct syscall_db *d, int fd, const struct flock *l)
 /* Like guest_vfs.c, refuses a database that must not be used without a node. */
 static bool refuses(struct syscall_db *d, bool writes)
 {
-    bool required = guest_settings_require();
+    bool required = guest_settings_require(), connected;
 
-    if (syscall_db_managed(d, true) ||
-        (!required && (!writes || !managed_is_marked(d->db->path)))) {
+    if (syscall_db_managed(d, true)) {
         return false;
     }
-    if (!d->refused) {
+    connected = guest_local_is_refused(d->db->path);
+    if (!required && !connected &&
+        (!writes || !managed_is_marked(d->db->path))) {
+        return false;
+    }
+    if (!d->refused && connected) {
+        guest_log(SQLITE_PERM, GUEST_LOCAL_REFUSAL, d->db->path);
+    } else if (!d->refused) {
         guest_log(SQLITE_PERM, "%s %s: start marmot with it as -db-path",
                   d->db->path,
                   required ? "is not managed and MARMOT_REQUIRE=1"
@@ -413,6 +419,12 @@ static int admit(struct syscall_db *d, int fd)
     }
     if (refuses(d, writes)) {
         return -EPERM;
+    }
+    if (writes && !d->db->managed && guest_settings_paths() != NULL) {
+        uint8_t header[DB_HEADER_BYTES] = {0};
+
+        (void)!pread(fd, header, sizeof header, 0);
+        guest_local_init(&d->db->local, d->db->path, header);
     }
     d->allowed = writes ? SYSCALL_MAY_WRITE : SYSCALL_MAY_READ;
     return 0;
@@ -488,7 +500,8 @@ int syscall_db_lock_main(struct syscall_db *d, int fd, const struct flock *l)
 static bool may_write_locally(struct syscall_db *d)
 {
     if (d->allowed != SYSCALL_MAY_WRITE && !syscall_db_managed(d, false) &&
-        managed_confirm_absence(d->db->path) == 0) {
+        managed_confirm_absence(d->db->path) == 0 &&
+        !guest_local_is_refused(d->db->path)) {
         d->allowed = SYSCALL_MAY_WRITE;
     }
     return d->allowed == SYSCALL_MAY_WRITE && !syscall_db_managed(d, false);
@@ -505,6 +518,16 @@ int syscall_db_write_other(struct syscall_db *d)
         guest_report_refusal(d->db->path, d->db->program, UNLOCKED_REFUSAL);
     }
     return -EIO;
+}
+
+int syscall_db_write_main(struct syscall_db *d, int64_t offset)
+{
+    int answer = syscall_db_write_other(d);
+
+    if (answer == SYSCALL_PASS) {
+        guest_local_note_write(&d->db->local, d->db->path, offset);
+    }
+    return answer;
 }
 
 int syscall_db_truncate_main(struct syscall_db *d)
@@ -551,6 +574,7 @@ int syscall_db_write_wal(struct syscall_db *d, int fd, const void *bytes,
     int rc;
 
     if (may_write_locally(d)) {
+        guest_local_note_wal_write(&db->local, db->path, bytes, len);
         return guest_exclusive_refuses_write(db) ? -EIO : SYSCALL_PASS;
     }
     if (!enter(d, true)) {

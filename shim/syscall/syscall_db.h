@@ -107,7 +107,8 @@ void syscall_db_connection(struct syscall_db *d, int change);
  * if that rules out the connection that was counted last, and reports it. */
 bool syscall_db_admits_connection(struct syscall_db *d);
 #define SYSCALL_POOL_REFUSAL                                               \
-    "with MARMOT_READ=now and MARMOT_REQUIRE=1, a compiled-in SQLite may " \
+    "with MARMOT_READ=now and MARMOT_REQUIRE=1 or marmot connect, a "      \
+    "compiled-in SQLite may "                                              \
     "have only one connection to a database in each process, because the " \
     "reads of a second one cannot be checked. Limit the pool to one "      \
     "connection, or link the program to the shared SQLite"
@@ -134,6 +135,8 @@ void syscall_db_report_mode(struct syscall_db *d);
 /* Decides about a write to the database or its WAL that cannot be part of a
  * replicated transaction. It passes only if the database is not managed. */
 int syscall_db_write_other(struct syscall_db *d);
+/* The same for a write to the main file whose offset is known. */
+int syscall_db_write_main(struct syscall_db *d, int64_t offset);
 int syscall_db_truncate_main(struct syscall_db *d);
 int syscall_db_sync_main(struct syscall_db *d, int fd);
 

@@ -149,7 +149,8 @@ static bool rest(struct syscall_db *d)
 
 bool syscall_db_admits_connection(struct syscall_db *d)
 {
-    if (atomic_load(&d->connections) < 2 || !guest_settings_strict_reads()) {
+    if (atomic_load(&d->connections) < 2 || !guest_settings_strict_reads() ||
+        !syscall_db_managed(d, true)) {
         return true;
     }
     guest_report_refusal(d->db->path, d->db->program, SYSCALL_POOL_REFUSAL);

@@ -8,6 +8,7 @@ from one_host import AT_BOOT, TIMER, OneHost, noted, states, write_service, writ
 
 MAIN, CACHE = "/srv/my shop/100%.db", "/var/cache/my shop"
 PAGES = f"{CACHE}/pages.db"
+REQUIRING = "User=shop\nEnvironment=MARMOT_REQUIRE=1"
 # It starts as root and works as shop, as PHP-FPM does.
 POOL = """\
 import os, pwd, sys
@@ -29,7 +30,7 @@ class Applications(OneHost):
     def test_one_command_connects_and_changes_an_application(self):
         db1 = self.alone()
         db1.type(f"install -d -o shop '/srv/my shop' '/srv/my shop/up loads' '{CACHE}'")
-        write_service(db1, "web", MAIN, PAGES)
+        write_service(db1, "web", MAIN, PAGES, more=REQUIRING)
         write_service(db1, "worker", MAIN)
         write_service(db1, "nightly", MAIN, kind="job")
         write_unit(db1, "nightly.timer", TIMER)
@@ -52,10 +53,10 @@ class Applications(OneHost):
         self.assertIn("one directory", db1.type(f"! {connect} web '{MAIN}' '/srv/my shop/'"))
         self.assertNoted(db1, PAGES, "web", 2)
 
-        # The service still opens the directory, so the change is undone.
+        # The service still opens the directory, and requires a node, so the change is undone.
         self.assertIn("web is as before", db1.type(f"! {connect} web nightly.timer '{MAIN}'"))
-        self.assertActive(db1, "web worker nightly.timer proxy marmot")
         self.assertNoted(db1, PAGES, "web", 3)
+        self.assertActive(db1, "web worker nightly.timer proxy marmot")
         write_service(db1, "web", MAIN)
         said = db1.type(f"{connect} web nightly.timer '{MAIN}'")
         self.assertRegex(said, f"worker.service is disconnected.*\n{CACHE} is no longer replicated")
@@ -135,8 +136,9 @@ class Applications(OneHost):
         self.assertEqual(said, 'shop media\n/srv/shop\n0027\nmy "shop" shop.db\n')
         db1.type("echo \"INSERT INTO t VALUES('tool');\" | marmot exec shop.service -- sqlite3 shop.db")
         self.assertNoted(db1, "/srv/shop/shop.db", "tool", 1)
-        db1.type("! marmot exec shop -- sqlite3 other.db 'CREATE TABLE t(a)'")
-        db1.type("test ! -s /srv/shop/other.db; marmot exec shop -- sh -c 'exit 7'; test $? = 7")
+        said = db1.type("marmot exec shop -- sqlite3 other.db 'CREATE TABLE t(a)'")
+        self.assertIn("/srv/shop/other.db is a local database", said)
+        db1.type("marmot exec shop -- sh -c 'exit 7'; test $? = 7")
 
     def test_packaged_units_connect_as_they_are(self):
         db1 = self.alone()

@@ -347,8 +347,8 @@ class StaticImage(Containers):
             'services:\n  pb:\n    image: localhost/pb\n    ports: ["8000:8090"]\n'
             '    volumes: ["data:/pb_data"]\n'
             '  proxy:\n    image: localhost/pb\n    depends_on: [pb]\n    ports: ["8001:8090"]\n'
-            '    entrypoint: [/bin/pocketbase, serve, --dir=/tmp/own, "--http=0.0.0.0:8090"]\n'
-            '    environment: [MARMOT_REQUIRE=0]\nvolumes:\n  data:\n'
+            '    entrypoint: [/bin/pocketbase, serve, --dir=/own, "--http=0.0.0.0:8090"]\n'
+            "volumes:\n  data:\n"
         )
     }
 
@@ -371,9 +371,14 @@ class StaticImage(Containers):
         connect = "marmot connect -compose /srv/pb -singleton pb proxy /pb_data/"
         connect += " -check http://localhost:8000/api/health"
         for host in three:
-            self.assertIn("reached 3 hosts", host.type(connect))
+            said = host.type(connect)
+            self.assertIn("reached 3 hosts", said)
+            self.assertEqual("also uses the database /own/data.db" in said, host is first, said)
+            self.assertNotIn("the database /pb_data", said)
         tool = f"/bin/pocketbase --dir=/pb_data superuser upsert {MAIL} {PASSWORD}"
-        third.type(f"marmot exec pb -- {tool} </dev/null")
+        self.assertNotIn("local database", third.type(f"marmot exec pb -- {tool} </dev/null"))
+        said = third.type(f"marmot exec pb -- {tool} --dir=/elsewhere </dev/null")
+        self.assertIn("/elsewhere/data.db is a local database", said)
         login = "collections/_superusers/auth-with-password"
         token = self.call(first, login, identity=MAIL, password=PASSWORD)["token"]
         self.assertTrue(self.call(first, "collections", token, name="notes", type="base"))

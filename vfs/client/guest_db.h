@@ -19,6 +19,7 @@
 #include "vfs/client/guest_checkpoint.h"
 #include "vfs/client/guest_client.h"
 #include "vfs/client/guest_exclusive.h"
+#include "vfs/client/guest_local.h"
 #include "vfs/client/guest_new.h"
 #include "vfs/client/guest_reserve.h"
 #include "vfs/client/guest_settings.h"
@@ -58,6 +59,7 @@ struct guest_db {
     bool maybe_empty; /* it was, when last looked at */
     uint64_t dev, inode;
     struct guest_exclusive exclusive;
+    struct guest_local local;
 
     volatile void *index; /* region 0 of the wal-index; NULL: not mapped */
     uint8_t read_locks;   /* READ slots held SHARED, one bit each */

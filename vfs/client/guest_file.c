@@ -291,6 +291,12 @@ static int file_write(sqlite3_file *file, const void *bytes, int len,
     int rc;
 
     if (!is_managed(f) || f->kind == GUEST_JOURNAL) {
+        if (f->kind == GUEST_WAL) {
+            guest_local_note_wal_write(&f->db->local, f->db->path, bytes,
+                                       (size_t)len);
+        } else if (f->kind == GUEST_MAIN) {
+            guest_local_note_write(&f->db->local, f->db->path, offset);
+        }
         return f->kind == GUEST_WAL && guest_exclusive_refuses_write(f->db)
                    ? SQLITE_IOERR_WRITE
                    : f->real->pMethods->xWrite(f->real, bytes, len, offset);

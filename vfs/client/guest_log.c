@@ -60,6 +60,11 @@ void guest_log_set_printer(void (*print)(const char *text))
     printer = print;
 }
 
+void guest_log_print(const char *text)
+{
+    printer(text);
+}
+
 void guest_log(int code, const char *format, ...)
 {
     const char *path = guest_settings_log();

@@ -12,6 +12,9 @@
 /* The supervisor calls this once, to print its own messages directly. */
 void guest_log_set_printer(void (*print)(const char *text));
 
+/* Has `marmot run` print `text`, whatever MARMOT_LOG is. */
+void guest_log_print(const char *text);
+
 /* `code` is the SQLite code that goes with the message. A message with
  * SQLITE_OK reports no fault, and goes only to MARMOT_LOG. */
 void guest_log(int code, const char *format, ...)

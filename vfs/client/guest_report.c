@@ -125,7 +125,7 @@ static bool send_to_database(const char *path, const char *text)
 }
 
 /* A new file has no socket of its own (node/directory/folder_news.c). */
-static void send_to_directory(const char *path, const char *text)
+static bool send_to_directory(const char *path, const char *text)
 {
     size_t len = managed_claim_find(path);
     struct iovec parts[] = {with_terminator(path + len), with_terminator(text)};
@@ -135,6 +135,7 @@ static void send_to_directory(const char *path, const char *text)
                              .msg_iov = parts,
                              .msg_iovlen = 2};
     char name[PATH_MAX + sizeof FOLDER_SOCKET], target[PATH_MAX];
+    bool sent = false;
     int file, fd;
 
     snprintf(name, sizeof name, "%.*s" FOLDER_SOCKET, (int)len, path);
@@ -142,15 +143,21 @@ static void send_to_directory(const char *path, const char *text)
                     : open(marker_socket(name, target),
                            O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (file < 0) {
-        return;
+        return false;
     }
     snprintf(to.sun_path, sizeof to.sun_path, "/proc/self/fd/%d", file);
     fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd >= 0) {
-        (void)sendmsg(fd, &m, MSG_DONTWAIT);
+        sent = sendmsg(fd, &m, MSG_DONTWAIT) > 0;
         close(fd);
     }
     close(file);
+    return sent;
+}
+
+bool guest_report_send(const char *path, const char *text)
+{
+    return send_to_database(path, text) || send_to_directory(path, text);
 }
 
 void guest_report_refusal_of(const char *path,
@@ -173,9 +180,7 @@ void guest_report_refusal_of(const char *path,
     guest_report_trace(TRACE_REFUSED, TRACE_NO_METHOD, path, why);
     snprintf(text, sizeof text, "%s (pid %d): %s", program->name, program->pid,
              why);
-    if (!send_to_database(path, text)) {
-        send_to_directory(path, text);
-    }
+    (void)guest_report_send(path, text);
 }
 
 void guest_report_refusal(const char *path, pid_t program, const char *why)

@@ -24,6 +24,10 @@ void guest_report_refusal_of(const char *path,
                              const struct guest_program *program,
                              const char *why);
 
+/* Sends a SESSION_REPORT to the node of a database, or of a directory whose
+ * `path` ends with a slash. Returns false if no node runs there. */
+bool guest_report_send(const char *path, const char *text);
+
 /* Returns true for two seconds after this process has refused a write. */
 bool guest_report_was_refused(const char *path);
 

@@ -5,11 +5,13 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/connected_paths.h"
 #include "wire/trace.h"
 
 #define WAITS_MAGIC 0x3153544941574d4dull
 #define RESULTS_MAGIC 0x31544c5345524d4dull
 #define BEGIN_MAGIC 0x314e494745424d4dull
+#define PATHS_MAGIC 0x3153485441504d4dull
 #define WAIT_DEFAULT_MS 5000u
 #define MS_DIGITS_MAX 9
 
@@ -44,6 +46,20 @@ static void load(char *field, size_t size, bool inherited, const char *name)
     }
 }
 
+static void load_paths(void)
+{
+    const char *paths = setting("", CONNECTED_PATHS_VARIABLE), *copy;
+
+    if (at_load.paths_magic == PATHS_MAGIC) {
+        return;
+    }
+    copy = paths[0] != '\0' ? strdup(paths) : NULL;
+    at_load.paths_magic = PATHS_MAGIC;
+    at_load.paths = copy == NULL && paths[0] != '\0' ? paths : copy;
+    at_load.require_is_off = strcmp(setting("", "MARMOT_REQUIRE"), "0") == 0;
+    at_load.shows_local = secure_getenv(SHOW_LOCAL_VARIABLE) != NULL;
+}
+
 __attribute__((constructor)) void guest_settings_load(void)
 {
     const char *log = env_log();
@@ -68,6 +84,7 @@ __attribute__((constructor)) void guest_settings_load(void)
     inherited = at_load.begin_magic == BEGIN_MAGIC;
     at_load.begin_magic = BEGIN_MAGIC;
     load(at_load.begin, sizeof at_load.begin, inherited, "MARMOT_BEGIN");
+    load_paths();
 }
 
 const struct guest_settings *guest_settings_at_load(void)
@@ -78,6 +95,21 @@ const struct guest_settings *guest_settings_at_load(void)
 bool guest_settings_require(void)
 {
     return at_load.require || env_require();
+}
+
+const char *guest_settings_paths(void)
+{
+    return at_load.paths;
+}
+
+bool guest_settings_shows_local(void)
+{
+    return at_load.shows_local;
+}
+
+bool guest_settings_may_refuse(void)
+{
+    return at_load.paths != NULL || guest_settings_require();
 }
 
 const char *guest_settings_trace(void)
@@ -138,7 +170,8 @@ bool guest_settings_strict_reads(void)
     struct guest_read_setting read = guest_settings_read();
 
     return read.level != READ_LOCAL && read.age_ms == 0 &&
-           guest_settings_require();
+           (guest_settings_require() ||
+            (at_load.paths != NULL && !at_load.require_is_off));
 }
 
 bool guest_settings_provisional_results(void)

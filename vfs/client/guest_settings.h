@@ -25,10 +25,23 @@ struct guest_settings {
     /* A preloaded library of release fea86da5 has no fields from here on. */
     uint64_t begin_magic;
     char begin[16]; /* MARMOT_BEGIN, or "" */
+    /* A preloaded library of release 5b649a85 has no fields from here on. */
+    uint64_t paths_magic;
+    const char *paths;   /* MARMOT_PATHS, or NULL; it is never freed. */
+    bool require_is_off; /* MARMOT_REQUIRE=0 */
+    bool shows_local;    /* MARMOT_SHOW_LOCAL */
 };
 
 /* Returns true if databases that no node manages must be refused. */
 bool guest_settings_require(void);
+
+/* These return the variables of base/connected_paths.h. The paths are NULL
+ * unless the program belongs to a connected application. */
+const char *guest_settings_paths(void);
+bool guest_settings_shows_local(void);
+
+/* Returns true if any database that no node manages may have to be refused. */
+bool guest_settings_may_refuse(void);
 
 /* Returns the path of the log file, "stderr", or NULL. */
 const char *guest_settings_log(void);
@@ -48,8 +61,9 @@ struct guest_read_setting {
 /* Returns MARMOT_READ. */
 struct guest_read_setting guest_settings_read(void);
 
-/* Returns true with MARMOT_READ=now and MARMOT_REQUIRE=1. A read that cannot be
- * checked must then fail. */
+/* Returns true with MARMOT_READ=now and MARMOT_REQUIRE=1, which is the default
+ * for this purpose in a connected application. A read that cannot be checked
+ * must then fail. */
 bool guest_settings_strict_reads(void);
 
 /* Returns how long a compiled-in SQLite waits for the cluster to recover. */

@@ -87,6 +87,10 @@ static bool refuses(const sqlite3_vfs *vfs, struct guest_db *db,
                  db->path, base->zName);
         return true;
     }
+    if (guest_local_is_refused(db->path)) {
+        snprintf(why, UNOPENED_WHY_BYTES, GUEST_LOCAL_REFUSAL, db->path);
+        return true;
+    }
     if (vfs == &by_name) {
         snprintf(why, UNOPENED_WHY_BYTES,
                  "%s is not managed but was opened with vfs=" NAME
@@ -186,6 +190,16 @@ static int leave_unopened(const char *name, sqlite3_file *file, int flags,
                                 attached ? open_attached : NULL);
 }
 
+static void identify_local(struct guest_db *db)
+{
+    uint8_t header[DB_HEADER_BYTES] = {0};
+
+    if (!db->managed && guest_settings_paths() != NULL) {
+        (void)db->main->pMethods->xRead(db->main, header, sizeof header, 0);
+        guest_local_init(&db->local, db->path, header);
+    }
+}
+
 static int open_main(const sqlite3_vfs *vfs, const char *name,
                      sqlite3_file *file, int flags, int *out_flags)
 {
@@ -222,6 +236,7 @@ static int open_main(const sqlite3_vfs *vfs, const char *name,
     db->open_flags = flags;
     db->reserve.enabled = guest_settings_reserves();
     guest_db_identify(db);
+    identify_local(db);
     __atomic_store_n(&db->client.sqlite_name, name, __ATOMIC_RELEASE);
     guest_file_begin(file, db->main, GUEST_MAIN, db);
     return SQLITE_OK;

@@ -244,6 +244,13 @@ static struct list ask_existing(const struct container *c, const char *format)
     return values;
 }
 
+const char *compose_container_id(const struct container *c)
+{
+    struct list ids = ask_existing(c, "{{.ID}}");
+
+    return ids.count > 0 ? ids.items[0] : NULL;
+}
+
 bool compose_check_existing(struct container *c)
 {
     const struct compose *p = c->project;

@@ -36,6 +36,9 @@ bool compose_is_unit(const char *unit);
 /* Completes `c`, which has its unit. See container_find() for `project`. */
 bool compose_find(struct container *c, struct compose **project);
 
+/* Returns the start of the id of the service's container, or NULL. */
+const char *compose_container_id(const struct container *c);
+
 /* Fails if the service's container was created with other files than Marmot
  * would use. Sets c->runs_alone. */
 bool compose_check_existing(struct container *c);

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/connected_paths.h"
 #include "base/program_file.h"
 #include "cli/library.h"
 #include "cli/setup/host/node_service.h"
@@ -138,8 +139,9 @@ bool container_run(const struct container *c, const char *const argv[])
 bool container_exec(const struct container *c, uid_t uid, char *const argv[])
 {
     const char *user = kept_format("--user=%u", (unsigned)uid);
+    const char *show = "--env=" SHOW_LOCAL_VARIABLE "=1";
 
-    return execute(&(struct one_off){c, true, true, WORDS("--rm", user),
+    return execute(&(struct one_off){c, true, true, WORDS("--rm", user, show),
                                      (const char *const *)argv});
 }
 

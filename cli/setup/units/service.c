@@ -220,11 +220,11 @@ static bool read_service(struct service *s, const char *name)
     return service_find_user(s->unit, &s->user);
 }
 
-bool service_init(struct service *s, const char *name,
+bool service_init(struct service *s, const char *name, const char *paths,
                   const struct account *node)
 {
     char library[PATH_MAX];
-    struct drop_in d = {.library = library};
+    struct drop_in d = {.library = library, .paths = paths};
     struct list programs;
     uint64_t capabilities;
 

@@ -23,8 +23,8 @@ struct service {
 bool service_find_user(const struct unit *u, struct account *out);
 
 /* Fails if the loaded service cannot be connected to a node of `node`, or would
- * lose one of its settings. Changes nothing. */
-bool service_init(struct service *s, const char *name,
+ * lose one of its settings. `paths` assigns MARMOT_PATHS. Changes nothing. */
+bool service_init(struct service *s, const char *name, const char *paths,
                   const struct account *node);
 
 bool service_init_container(struct service *s, const struct container *c);

@@ -1,0 +1,131 @@
+/* The part of a plan that separates connected databases from local ones
+ * (vfs/client/guest_local.h). */
+#include <string.h>
+
+#include "base/connected_paths.h"
+#include "cli/commands.h"
+#include "cli/internal.h"
+#include "cli/setup/plan.h"
+#include "cli/setup/units/open_databases.h"
+#include "cli/setup/units/volumes.h"
+#include "hosting/systemd/drop_in.h"
+#include "hosting/systemd/user_path.h"
+
+/* Returns `path` as the container sees it, or NULL. `c` is NULL for the host.
+ */
+static const char *seen_from(const struct container *c, const char *path)
+{
+    return c != NULL ? volumes_path_inside(c, path) : path;
+}
+
+const char *plan_paths_variable(const struct plan *p, const struct container *c)
+{
+    struct list paths = p->paths;
+    char *text;
+    size_t size;
+    FILE *out = drop_in_open(&text, &size);
+
+    list_add_all(&paths, &p->spelled);
+    for (unsigned i = 0; i < paths.count; i++) {
+        struct app_path path = app_path_parse(paths.items[i]);
+        const char *seen = seen_from(c, path.path);
+
+        if (seen != NULL) {
+            connected_paths_print(out, seen, path.name == NULL);
+        }
+    }
+    fclose(out);
+    return kept_format(CONNECTED_PATHS_VARIABLE "=%s%s", kept(text),
+                       size == 0 ? ":" : "");
+}
+
+static bool is_connected_in(const struct plan *p, const struct container *c,
+                            const char *path)
+{
+    for (unsigned i = 0; i < p->paths.count; i++) {
+        const char *top = seen_from(c, app_path_parse(p->paths.items[i]).path);
+
+        if (top != NULL && app_path_is_below(path, top)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The library reports resolved paths. A container's links are not known. */
+static bool add_local(const struct plan *p, const char *word, struct list *all)
+{
+    char *path = kept_format("%s", word);
+    bool is_connected = false;
+
+    if (word[0] != '/') {
+        return system_fail("-local %s: give an absolute path", word);
+    }
+    if (p->containers == NULL &&
+        (path = user_path_resolve(word, &p->hosting.user)) == NULL) {
+        return false;
+    }
+    for (size_t len = strlen(path); len > 1 && path[len - 1] == '/';) {
+        path[--len] = '\0';
+    }
+    for (unsigned i = 0; i < p->service_count; i++) {
+        is_connected |= is_connected_in(p, p->services[i].container, path);
+    }
+    list_add(all, path);
+    return !is_connected ||
+           system_fail(
+               "-local %s: that path is connected. To keep a file in a "
+               "connected directory local, add db-exclude PATTERN to the "
+               "configuration of every node",
+               word);
+}
+
+bool plan_local(struct plan *p)
+{
+    const struct call *c = p->call;
+    struct application *a = &p->application;
+    struct list all = {0};
+
+    for (const struct connected *former = p->formers;
+         former != NULL && call_has(c, "add"); former = former->next) {
+        for (unsigned i = 0; i < former->description.n_locals; i++) {
+            list_add(&all, former->description.locals[i]);
+        }
+    }
+    for (unsigned i = 0; i < c->flag_count; i++) {
+        if (strcmp(c->flags[i].row->text.name, "local") == 0 &&
+            !add_local(p, c->flags[i].value, &all)) {
+            return false;
+        }
+    }
+    if (all.count > APPLICATION_PATHS_MAX) {
+        return system_fail(
+            "an application can have at most %d local paths. Give -local their "
+            "directory",
+            APPLICATION_PATHS_MAX);
+    }
+    for (unsigned i = 0; i < all.count; i++) {
+        a->locals[a->n_locals++] = all.items[i];
+    }
+    return true;
+}
+
+void plan_report_forgotten(const struct plan *p)
+{
+    for (const struct service *s = p->services;
+         s < p->services + p->service_count; s++) {
+        struct list open = {0};
+
+        open_databases_add_local(s, &open);
+        for (unsigned i = 0; i < open.count; i++) {
+            if (!application_is_local(&p->application, open.items[i]) &&
+                !is_connected_in(p, s->container, open.items[i])) {
+                printf(
+                    "Warning: %s also uses the database %s, which is not "
+                    "replicated. Repeat the command with that path, or with "
+                    "-local PATH if other hosts do not need it.\n",
+                    s->name, open.items[i]);
+            }
+        }
+    }
+}
