@@ -90,12 +90,12 @@ static void set_db_dir_permissions(int fd, const char *path)
 {
     char parent[PATH_MAX + 4];
     struct stat st;
+    bool is_shared;
 
     snprintf(parent, sizeof parent, "%s/..", path);
-    if (fstat(fd, &st) == 0 &&
-        (folder_is_shared(parent) || is_group_for_sharing(st.st_gid))) {
-        (void)fchmod(fd, S_ISGID | 0770);
-    }
+    is_shared = folder_is_shared(parent) ||
+                (fstat(fd, &st) == 0 && is_group_for_sharing(st.st_gid));
+    (void)fchmod(fd, S_ISGID | (is_shared ? 0770 : 0700));
 }
 
 void owner_make_db_dir(const struct options *o)

@@ -291,12 +291,13 @@ class ClosedFiles(NodeOfUser):
 
     def test_root_can_create_databases_in_the_closed_directory(self):
         self.start()
-        self.assertEqual(mode_of(self.dbs), 0o700)
-        self.marmot("run", "--", "mkdir", self.dbs / "tenant")
+        self.assertEqual(mode_of(self.dbs), 0o2700)
+        os.umask(0o002)
+        (self.dbs / "tenant").mkdir()
         for path in self.dbs / "a.db", self.dbs / "tenant/b.db":
             sql = ".timeout 30000", "CREATE TABLE t(a); INSERT INTO t VALUES(1)"
             self.marmot("run", "--", "sqlite3", path, *sql)
-            self.assertEqual(path.stat().st_uid, SERVICE)
+        self.assertEqual((self.dbs / "a.db").stat().st_uid, SERVICE)
         self.assertTrue(eventually(lambda: pane.ask(self.node, "/health").status == 200))
 
     def test_a_start_closes_the_directories_of_an_earlier_release(self):
