@@ -319,11 +319,18 @@ static void on_found(struct node *n, unsigned group, struct piece snapshot,
     known_positions_load(&n->group[group], snapshot, entries, count);
 }
 
+/* After a start, only shard 0 tells whether a snapshot may have the drops. */
+static bool may_lose_drops(const struct node *n, unsigned group)
+{
+    return n->group[group].machine.catalog.n_drops > 0 && group != 0 &&
+           !n->group[0].caught_up && !features_enabled(n, FEATURE_VACANCIES);
+}
+
 static int on_snapshot(struct node *n, unsigned group, struct buf *out)
 {
     int rv;
 
-    if (!forgetting_may_take(n, group)) {
+    if (may_lose_drops(n, group) || !forgetting_may_take(n, group)) {
         return ERR_BUSY;
     }
     n->group[group].machine.stores_drops =

@@ -23,12 +23,12 @@ enum { A, B, C };
 
 /* Starts the first `running` of three voters. A imports a database into shard
  * 0. */
-static struct sim *start(unsigned running)
+static struct sim *start_keeping(unsigned running, unsigned entries)
 {
     struct sim_plan plan = {.seed = 1,
                             .voters = 3,
                             .steady = true,
-                            .log_entries_keep = KEEP,
+                            .log_entries_keep = entries,
                             .log_bytes_keep = 1u << 30};
     struct sim *s = sim_new(&plan);
 
@@ -42,6 +42,11 @@ static struct sim *start(unsigned running)
     }
     pass(s, 10 * SECOND);
     return s;
+}
+
+static struct sim *start(unsigned running)
+{
+    return start_keeping(running, KEEP);
 }
 
 static void rename_and_wait(struct sim *s, const char *from, const char *to)
@@ -104,6 +109,35 @@ static void the_new_shard_keeps_its_log_until_the_file_follows(void **state)
     assert_int_equal(s->report.images, images);
     commit(s, 10);
     assert_true(disk_snapshot_index(c, 1) > 0);
+    sim_free(s);
+}
+
+/* Without the drop, C would not fence a singleton that had its role there. */
+static void a_snapshot_keeps_its_drops_before_shard_0_is_read(void **state)
+{
+    struct sim *s = start_keeping(3, 4 * KEEP);
+    struct sim_node *a = &s->nodes[A], *c = &s->nodes[C];
+    char why[TEXT_MAX];
+
+    (void)state;
+    move_to_shard_1(s);
+    assert_int_equal(commands_drop(&a->node, "shops-3", NULL, why, sizeof why),
+                     0);
+    pass(s, SECOND);
+    node_kill(c, false);
+    s->net.gate = hide_shard_0_from_c;
+    node_start(c);
+    for (unsigned i = 0; i < 8 * KEEP; i++) {
+        guest_ask(a->guests[1]);
+        pass(s, 200 * MS);
+    }
+    assert_int_equal(c->node.group[0].machine.features, 0);
+    assert_true(disk_snapshot_index(a, 1) > 0);
+    node_kill(c, false);
+    s->net.gate = NULL;
+    node_start(c);
+    pass(s, 5 * SECOND);
+    assert_int_equal(c->node.group[1].machine.catalog.n_drops, 1);
     sim_free(s);
 }
 
@@ -279,6 +313,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_new_shard_keeps_its_log_until_the_file_follows),
+        cmocka_unit_test(a_snapshot_keeps_its_drops_before_shard_0_is_read),
         cmocka_unit_test(a_flag_with_the_old_name_follows_the_move),
         cmocka_unit_test(a_drop_in_the_new_shard_reaches_a_file_with_a_gap),
         cmocka_unit_test(a_position_from_the_old_shard_survives_a_restart),
