@@ -55,8 +55,8 @@ class Applications(OneHost):
 
         # The service still opens the directory, and requires a node, so the change is undone.
         self.assertIn("web is as before", db1.type(f"! {connect} web nightly.timer '{MAIN}'"))
-        self.assertNoted(db1, PAGES, "web", 3)
         self.assertActive(db1, "web worker nightly.timer proxy marmot")
+        self.assertNoted(db1, PAGES, "web", 3)
         write_service(db1, "web", MAIN)
         said = db1.type(f"{connect} web nightly.timer '{MAIN}'")
         self.assertRegex(said, f"worker.service is disconnected.*\n{CACHE} is no longer replicated")
