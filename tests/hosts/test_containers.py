@@ -304,8 +304,10 @@ class ComposeOnAllHosts(Containers):
         first.type("(cd beat && docker compose up -d)")
         self.assertTrue(eventually(lambda: self.writers(first) == ["db1:101"]))
         self.create_cluster(three, "-user 101")
-        for host in [*three, first]:
-            self.assertIn("reached 3 hosts", host.type(f"marmot connect -compose beat worker {DATA}/"))
+        connect = f"marmot connect -compose beat worker {DATA}/"
+        for host in three:
+            self.assertIn("reached 3 hosts", host.type(connect))
+        self.assertIn("Nothing to change", first.type(connect))
         everyone = ["db1:101", "db2:101", "db3:101"]
         self.assertTrue(eventually(lambda: all(self.writers(h) == everyone for h in three), PATIENCE))
         self.assertFiles(three, self.files)
