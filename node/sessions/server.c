@@ -407,12 +407,11 @@ static int explain(struct database *db, int rv, char *why, size_t size)
                  "the directory",
                  db->path, err_str(rv));
     } else if (rv == -EACCES) {
-        snprintf(
-            why, size,
-            "cannot listen at %s-marmot: %s. The node runs as uid %u, gid %u. "
-            "Give it write access to the directory (chgrp %u, chmod g+rwxs), "
-            "and create directories with umask 002",
-            db->path, err_str(rv), geteuid(), getegid(), getegid());
+        snprintf(why, size,
+                 "cannot listen at %s-marmot: %s. If its disk is not mounted, "
+                 "mount it. Otherwise let the node (uid %u, gid %u) own the "
+                 "directory, or share it (chgrp %u, chmod g+rwxs, umask 002)",
+                 db->path, err_str(rv), geteuid(), getegid(), getegid());
     } else {
         snprintf(why, size, "cannot listen at %s-marmot: %s", db->path,
                  err_str(rv));

@@ -51,7 +51,7 @@ static void say_what_to_do(const struct node *n, const struct database *db,
         snprintf(why, size, "%s: %simport a copy with marmot recover -from",
                  who,
                  n->n_members == 1
-                     ? ""
+                     ? "mount its disk, or "
                      : "wait for nodes that are still opening their files, "
                        "start the nodes that are down, or, if none has it, ");
     }

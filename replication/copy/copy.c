@@ -297,7 +297,7 @@ static void begin_restoring(struct database *db, enum path_change change)
 
 bool copy_file_changed(struct database *db, enum path_change change)
 {
-    if (db->copy.state == DB_REFUSED) {
+    if (db->copy.state == DB_REFUSED || change == PATH_MOUNTED) {
         copy_become(db, DB_OPENING);
     } else if (change == PATH_FILLED) {
         if (copy_awaits_content(db)) {

@@ -77,6 +77,7 @@ enum path_change {
     PATH_REPLACED,     /* Another file is in its place. */
     PATH_SIDECAR_LOST, /* The -wal or -shm was deleted, cut or replaced. */
     PATH_WRITTEN,      /* The file was modified in place. */
+    PATH_MOUNTED,      /* A missing file has returned with its directory. */
     PATH_FILLED        /* A complete database lies where there was none. */
 };
 

@@ -109,7 +109,7 @@ class Empty(Case):
         cluster[1].wait_log("ready db=main")
         cluster.stop()
         os.unlink(cluster[1].path())
-        cluster[1].start().wait_log("E nobody_has_it .*no other node: import a "
+        cluster[1].start().wait_log("E nobody_has_it .*no other node: mount .* import a "
                                     "copy with marmot recover -from")
 
     def test_without_a_majority_nobody_knows(self):

@@ -35,6 +35,7 @@
 #include "node/directory/folder.h"
 #include "node/directory/location.h"
 #include "node/sessions/server.h"
+#include "node/transfer/images.h"
 #include "pane/conditions.h"
 #include "replication/copy/health.h"
 #include "vfs/file/base_files.h"
@@ -334,6 +335,20 @@ static void look_at_index(struct node *n, struct database *db)
     node_wake(n, db);
 }
 
+/* If the node has started on an empty mount point, and no other node has the
+ * content, only the disk that is mounted later can bring the file back. */
+static void look_for_mount(struct node *n, struct database *db)
+{
+    if (db->copy.state == DB_FETCHING &&
+        db->copy.blocked == BLOCKED_NO_SOURCE &&
+        !file_watch_has_directory(db) && probe_path(db->path) == 0 &&
+        copy_claim(db, ACCESS_EXCLUSIVE)) {
+        image_fetch_cancel(db);
+        file_watch_add(n, db);
+        changed_report(db, PATH_MOUNTED);
+    }
+}
+
 static void look_at(struct node *n, struct database *db)
 {
     list_remove(&db->entry.unchecked);
@@ -366,6 +381,7 @@ static void look_at(struct node *n, struct database *db)
     }
     if (db->apply == NULL) {
         look_for_content(db);
+        look_for_mount(n, db);
         return;
     }
     changed_look(db);
