@@ -302,6 +302,20 @@ static bool restart_containers(const struct plan *p)
     return done;
 }
 
+/* Units that depend on a singleton can start only when its companion has the
+ * role again. The application may have been failing before this command. */
+static void restart_companion(struct connect *k)
+{
+    const char *unit = connected_companion(k->plan.application.name);
+
+    k->state = APPLICATION_UNKNOWN;
+    if (k->plan.formers != NULL && k->plan.formers->is_singleton &&
+        list_has(&k->interruption.active, unit) &&
+        unit_command("start", &(struct list){&unit, 1})) {
+        (void)await_companion(k);
+    }
+}
+
 /* The units start even if a step fails, because their drop-ins are reverted
  * only after the files have become ordinary again. */
 static bool undo(struct connect *k)
@@ -317,6 +331,9 @@ static bool undo(struct connect *k)
     undone = undone && hosting_undo(&p->hosting) && edits_revert(&k->edits) &&
              permissions_update(&p->hosting.user);
     undone = node_service_start() && undone && restart_containers(p);
+    if (undone) {
+        restart_companion(k);
+    }
     return interruption_end(&k->interruption, &(struct list){0}) && undone;
 }
 
