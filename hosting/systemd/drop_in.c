@@ -175,6 +175,9 @@ static bool print_run(FILE *out, const struct drop_in *d)
     /* The others are missing from @system-service in an old systemd. */
     allow(out, d, "SystemCallFilter",
           "seccomp clone3 close_range faccessat2 pidfd_open");
+    if (d->needs_tracing) {
+        allow(out, d, "SystemCallFilter", "ptrace");
+    }
     if (d->capabilities != NULL) {
         fprintf(out, "AmbientCapabilities=%s\n", d->capabilities);
     }

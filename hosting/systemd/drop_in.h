@@ -38,6 +38,7 @@ struct drop_in {
     const char *group;   /* The service needs this group; or NULL. */
     const char *identifier;   /* This is the file name of its own program. */
     const char *capabilities; /* `program` must pass these on; or NULL. */
+    bool needs_tracing;       /* See shim/run/tracer.h. */
 };
 
 /* Returns a [Service] section, or NULL if a command cannot be run through

@@ -296,6 +296,23 @@ class ComposeOnAllHosts(Containers):
         sql = "SELECT DISTINCT host || ':' || user FROM beats ORDER BY 1"
         return host.type(f"sqlite3 -readonly /root/beat/data/worker.db \"{sql}\"; :").split()
 
+    def test_a_volume_is_used_when_its_disk_is_mounted_after_the_boot(self):
+        three = self.boot_three(self.files)
+        host = three[0]
+        host.write("/etc/fstab", "/disk /data none bind,nofail 0 0\n")
+        host.type("install -d -o 101 /disk/beat && mkdir /data && mount /data")
+        host.type(f"sed -i -E 's,[a-z./]+:{DATA},/data/beat:{DATA},' beat/*.y*ml")
+        host.type("(cd beat && echo NAME=db1 >.env && docker compose up -d)")
+        self.assertTrue(eventually(host.path("/disk/beat/worker.db").exists, PATIENCE))
+        self.create_cluster(three, "-user 101")
+        host.type(f"marmot connect -singleton -compose beat worker {DATA}/")
+        host.write("/etc/fstab", "/absent /data ext4 nofail 0 0\n")
+        self.reboot([host])
+        host.type("until marmot info; do sleep 1; done; mount --bind /disk /data")
+        count = "sqlite3 -readonly /disk/beat/worker.db 'SELECT count(*) FROM beats'"
+        before = int(host.type(count))
+        self.assertTrue(eventually(lambda: int(host.type(count)) > before, PATIENCE))
+
     def test_every_host_writes_and_tools_are_replicated(self):
         three = self.boot_three(self.files)
         for host in three:

@@ -1,11 +1,24 @@
 """The setup commands stop nothing if they refuse, or if nothing has changed."""
 
-from hosts import eventually
+from hosts import do, eventually
 from one_host import AT_BOOT, OneHost, write_service, write_unit
 
 DB = "/srv/shop/a.db"
 UNCHANGED = "(?m)^Nothing to change\\."
 RELEASE = "/root/marmot-*/bin/marmot"
+WITH_HANDLER = """#include <signal.h>
+#include <sqlite3.h>
+#include <unistd.h>
+static void ignore(int number) {}
+int main(int argc, char **argv) {
+    sqlite3 *db;
+    sigaction(SIGUSR1, &(struct sigaction){.sa_handler = ignore}, NULL);
+    sqlite3_open(argv[1], &db);
+    sqlite3_busy_timeout(db, 30000);
+    sqlite3_exec(db, "CREATE TABLE t AS SELECT 'static' AS a", NULL, NULL, NULL);
+    return pause();
+}
+"""
 
 
 def invocations(host, units="marmot marmot-companion-shop shop"):
@@ -90,9 +103,15 @@ class Repetition(OneHost):
 
 class Boot(OneHost):
     def test_a_disk_that_fails_to_mount_is_used_when_it_is_mounted(self):
+        self.boot_without_disk("mkdir /data")
+
+    def test_a_writable_mount_point_does_not_replace_the_disk(self):
+        self.boot_without_disk("install -d -o shop /data/my-shop")
+
+    def boot_without_disk(self, make_mount_point):
         host, path = self.alone(), "/data/my-shop/a.db"
         host.write("/etc/fstab", "/disk /data none bind,nofail 0 0\n")
-        host.type("install -d -o shop /disk/my-shop && mkdir /data && mount /data")
+        host.type(f"install -d -o shop /disk/my-shop && {make_mount_point} && mount /data")
         host.type(f"runuser -u shop sqlite3 {path} VACUUM")
         write_service(host, "shop", path)
         host.type(f"marmot connect -singleton shop {path}")
@@ -100,6 +119,20 @@ class Boot(OneHost):
         host.write("/etc/fstab", "/absent /data ext4 nofail 0 0\n")
         self.reboot([host])
         self.assertTrue(eventually(lambda: path in host.type("marmot status; :")))
+        host.type(f"! marmot exec shop -- sqlite3 {path} 'CREATE TABLE lost(a)'")
         host.type("mount --bind /disk /data")
         self.assertVerdict(host, "^healthy")
         self.assertNoted(host, path, "shop", 2)
+
+
+class StaticProgram(OneHost):
+    def test_a_filter_of_system_calls_lets_the_supervisor_trace_it(self):
+        host = self.alone()
+        create_database(host)
+        host.write("/srv/shop.c", WITH_HANDLER)
+        do("cc", "-static", "-o", host.path("/srv/server"), host.path("/srv/shop.c"), "-lsqlite3", "-lm")
+        settings = f"User=shop\nExecStart=/srv/server {DB}\nSystemCallFilter=@system-service"
+        write_unit(host, "shop.service", f"[Service]\n{settings}\n")
+        host.type(f"marmot connect shop {DB}")
+        self.assertNoted(host, DB, "static", 1)
+        host.type("grep -E '^TracerPid:.[1-9]' /proc/$(pgrep -x server)/status")

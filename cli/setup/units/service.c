@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/xattr.h>
 
+#include "base/elf_look.h"
 #include "base/interception.h"
 #include "base/program_file.h"
 #include "cli/doctor.h"
@@ -142,6 +143,23 @@ static const char *capabilities_to_keep(const struct service *s, uint64_t mask)
     return numbers.count > 0 ? list_join(&numbers, " ") : NULL;
 }
 
+/* Only a static program can have a signal handler that interrupts its commits.
+ * Those of Go never do. */
+static bool needs_tracing(struct list programs)
+{
+    for (unsigned i = 0; i < programs.count; i++) {
+        struct elf_look look;
+        char path[PATH_MAX];
+
+        if (program_file_find(programs.items[i], path) &&
+            elf_look(path, &look) == 0 && look.holds &&
+            look.interp[0] == '\0' && !look.go) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool check_kernel(const struct service *s, struct list programs,
                          const char *library)
 {
@@ -243,6 +261,7 @@ bool service_init(struct service *s, const char *name, const char *paths,
     d.lines = s->lines;
     d.program = s->is_wrapped ? install_program() : NULL;
     d.identifier = programs.count > 0 ? basename(programs.items[0]) : NULL;
+    d.needs_tracing = needs_tracing(programs);
     d.capabilities = capabilities_to_keep(s, capabilities);
     s->settings = kept(drop_in_text(&d));
     if (s->settings == NULL) {
