@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import platform
 import re
 import signal
 
@@ -38,6 +39,21 @@ def own_cgroup():
     tree = do("findmnt", "-n", "-o", "TARGET", "-t", "cgroup2").stdout.split()[0]
     lines = pathlib.Path("/proc/self/cgroup").read_text("ascii")
     return pathlib.Path(tree + lines.split("0::")[1].split()[0])
+
+
+def obstacle():
+    """Returns why this machine cannot boot hosts, or None."""
+    if os.geteuid() != 0 or platform.machine() != "x86_64":
+        return "that needs root on amd64"
+    if do("findmnt", "-t", "cgroup2", check=False).returncode != 0:
+        return "cgroup v2 is not mounted"
+    script = """mkdir "$0"; rmdir "$0"
+        ip link add lan type bridge; ip link add port type veth
+        mount -t tmpfs hosts /mnt; cd /mnt; mkdir lower upper work; mknod null c 1 3
+        mount -t overlay overlay -o lowerdir=lower,upperdir=upper,workdir=work lower"""
+    cgroup = own_cgroup() / f"marmot-trial-{os.getpid()}"
+    done = do("unshare", "-nmpuf", "--mount-proc", "sh", "-ec", script, cgroup, check=False)
+    return done.stdout.strip() if done.returncode != 0 else None
 
 
 class Host(hosts.Host):

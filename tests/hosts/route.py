@@ -1,4 +1,4 @@
-"""Fresh Debian 13 hosts that follow GETTING-STARTED.md with the tarball."""
+"""Fresh Debian hosts that follow GETTING-STARTED.md with the tarball."""
 
 import itertools
 import json
@@ -17,7 +17,9 @@ import manual
 from hosts import do, eventually
 from hosts_case import say
 
-BASE = "/var/cache/marmot/route-13"
+DEBIAN = os.environ.get("MARMOT_HOSTS_DEBIAN", "13")
+BASE = f"/var/cache/marmot/route-{DEBIAN}"
+GIVEN_TARBALL = os.environ.get("MARMOT_TARBALL")
 PACKAGES = "python3 sqlite3 iproute2 strace python3-django gunicorn"
 TOKEN = re.compile(r"^marmot-token-\S+$", re.MULTILINE)
 PAUSE_SECONDS_MAX = 30
@@ -28,7 +30,7 @@ def make_base():
     made = pathlib.Path(f"{BASE}.made")
     if not made.exists() or made.read_text("utf-8") != PACKAGES:
         do("rm", "-rf", "--one-file-system", BASE, f"{BASE}-booted.made")
-        do(hosts.ROOT / "scripts/debian-root", 13, BASE)
+        do(hosts.ROOT / "scripts/debian-root", DEBIAN, BASE)
         script = f"apt-get update -q && apt-get install -yq --no-install-recommends {PACKAGES}"
         do("chroot", BASE, "env", "DEBIAN_FRONTEND=noninteractive", "sh", "-ec", script)
         made.write_text(PACKAGES, "utf-8")
@@ -73,6 +75,8 @@ def released_tarball(commit=RELEASED):
 
 
 def tarball():
+    if GIVEN_TARBALL:
+        return pathlib.Path(GIVEN_TARBALL)
     (path,) = (hosts.ROOT / "build/dist").glob("marmot-*-linux-amd64.tar.gz")
     return path
 
@@ -141,6 +145,18 @@ class Route(unittest.TestCase):
         self.network.hosts.remove(host)
         self.assertEqual(host.close(), [])
         shutil.rmtree(host.folder)
+
+    def quick_cluster(self, count):
+        """Returns hosts whose nodes stop without waiting for a load balancer."""
+        cluster = [self.boot(number + 1) for number in range(count)]
+        marmot = "tar xf marmot-*.tar.gz && marmot-*/bin/marmot"
+        printed = cluster[0].type(f"{marmot} init -user shop {' '.join(h.name for h in cluster)}")
+        for host in cluster[1:]:
+            host.write("/root/token", TOKEN.search(printed)[0])
+            host.type(f"{marmot} join < token")
+        for host in cluster:
+            host.type("sed -i /^stop-delay/d /etc/marmot/marmot.conf")
+        return cluster
 
     # ---- the manual
 

@@ -1,5 +1,5 @@
 """Three hosts in an afternoon, in a few minutes: run.py [-package FILE]
-[-old FILE] [-base FOLDER] [-route|-no-route] [PATTERN...]
+[-old FILE] [-base FOLDER] [-route|-no-route] [-ci] [-prepare] [PATTERN...]
 
 Packages are installed on hosts that are made for it (hosts.py). -package is the
 one that is tested; without it `make deb` makes it. -old is the package that
@@ -9,9 +9,16 @@ when it is missing and kept for the next time. Needs root, and what
 
 The tests of the setup commands build the tarball, and use it on Debian 13. With
 -route, only they run, and no package is built. -no-route runs all the others.
+MARMOT_TARBALL names another tarball for them, and MARMOT_HOSTS_DEBIAN=12 gives
+their hosts Debian 12.
+
+-ci selects the tests of ci.txt, and skips them if this machine cannot boot hosts.
+-prepare only builds what the tests need. The totals are appended to the file
+$MARMOT_COUNTS, and the names of failed tests to $MARMOT_FAILED.
 """
 
 import argparse
+import fnmatch
 import os
 import pathlib
 import platform
@@ -40,8 +47,15 @@ def options():
     part = parser.add_mutually_exclusive_group()
     part.add_argument("-route", action="store_true")
     part.add_argument("-no-route", action="store_true")
+    parser.add_argument("-ci", action="store_true")
+    parser.add_argument("-prepare", action="store_true")
     parser.add_argument("patterns", nargs="*")
-    return parser.parse_args()
+    given = parser.parse_args()
+    if given.ci:
+        lines = (ROOT / "tests/hosts/ci.txt").read_text("utf-8").splitlines()
+        given.patterns += [line for line in lines if line and not line.startswith("#")]
+        given.route = True
+    return given
 
 
 def make_package(source=ROOT):
@@ -117,14 +131,31 @@ def select_tests(given):
         sys.exit("".join(loader.errors))
     with_tarball = [] if given.no_route else [t for t in tests if isinstance(t, route.Route)]
     with_package = [] if given.route else [t for t in tests if not isinstance(t, route.Route)]
+    for pattern in given.patterns:
+        if not fnmatch.filter([test.id() for test in with_tarball + with_package], f"*{pattern}*"):
+            sys.exit(f"no test matches {pattern}")
     return with_tarball, with_package
 
 
 def prepare_route(tests):
     route.make_base()
-    subprocess.run(["make", "-s", f"-j{os.cpu_count()}", "-C", ROOT, "tarball"], check=True)
+    if not route.GIVEN_TARBALL:
+        subprocess.run(["make", "-s", f"-j{os.cpu_count()}", "-C", ROOT, "tarball"], check=True)
     for kind in dict.fromkeys(map(type, tests)):
         kind.prepare()
+
+
+def append(variable, line):
+    if variable in os.environ:
+        with open(os.environ[variable], "a", encoding="utf-8") as file:
+            print(line, file=file)
+
+
+def skip(tests, reason):
+    for test in tests:
+        print(f"SKIP {test.id()}: this machine cannot boot hosts: {reason}")
+    print(f"0 passed, 0 failed, {len(tests)} skipped")
+    append("MARMOT_COUNTS", f"hosts 0 0 {len(tests)}")
 
 
 def main():
@@ -133,9 +164,15 @@ def main():
     not_run = [test for test in with_tarball if test.missing_input()]
     with_tarball = [test for test in with_tarball if test not in not_run]
     if INSIDE not in os.environ:
+        if given.ci and (reason := booted.obstacle()):
+            if not given.prepare:
+                skip(with_tarball, reason)
+            return
         if with_tarball:
             prepare_route(with_tarball)
         os.environ[INSIDE] = os.pathsep.join(prepare_packages(given) if with_package else ("", ""))
+        if given.prepare:
+            return
         os.execvp(
             "unshare",
             [
@@ -160,7 +197,11 @@ def main():
     result = unittest.TextTestRunner(verbosity=2, stream=sys.stdout).run(suite)
     # These tests run as root on hosts made for them, so no skip is expected.
     bad = result.failures + result.errors + result.skipped
-    failed = len({test.id() for test, _ in bad})
+    names = {test.id() for test, _ in bad}
+    failed = len(names)
+    for name in sorted(names):
+        append("MARMOT_FAILED", f"FAIL {name} (make hosts)")
+    append("MARMOT_COUNTS", f"hosts {result.testsRun - failed} {failed} {len(not_run)}")
     for test in not_run:
         print(f"not run: {test.id()}: {test.missing_input()}")
     more = f", {len(not_run)} not run" if not_run else ""

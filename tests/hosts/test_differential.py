@@ -1,0 +1,103 @@
+"""Compares connected applications with the same units on a plain host.
+
+Both sides run every shape of shapes.py through the same steps (shape_site.py). After
+each step, they must have the same starts, signals, hooks, environments, rows and
+files, except for INTENDED. The plain host stops and starts its units in place of a
+switchover, and kills them in place of a lost lease.
+"""
+
+import collections
+import concurrent.futures
+import operator
+import re
+import time
+
+import hosts
+import route
+import shape_site
+from hosts_case import say
+from shapes import COMMON, SHAPES
+
+# Each row has words of the manual's list, a pattern for units, and the part of a
+# fact that is not compared.
+INTENDED = [
+    ("`LD_PRELOAD`", "", r"^variable LD_PRELOAD=[^:]*libmarmot[^:]*$|/[^:]*libmarmot[^:]*:"),
+    ("`MARMOT_`", "", r"^variable MARMOT_.*"),
+    ("the node's group", "cron|nginx|php_fpm", r"^Groups:.*"),
+    ("`NOTIFY_SOCKET`", "script", r"(?<=^variable NOTIFY_SOCKET=).*"),
+    ("`NoNewPrivileges=yes`", "script", r"^NoNewPrivs:.*"),
+]
+STEPS = ["start", "reload", "restart", "crash", "stop_units", "pause", "maintenance"]
+ROLE_STEPS = ["switchover", "lost_lease"]
+
+
+def comparable(facts):
+    kept = collections.Counter()
+    for unit, fact in facts.elements():
+        rest = fact
+        for _, units, part in INTENDED:
+            rest = re.sub(part, "", rest) if re.match(units, unit) else rest
+        kept[unit, rest] += rest != ""
+    return kept
+
+
+def surplus(side, facts):
+    units = collections.defaultdict(list)
+    for unit, fact in sorted(facts.elements()):
+        units[unit].append(fact)
+    for unit, own in units.items():
+        yield f"{unit}: only {side}: {'answer' if 'answer' in own else '; '.join(own)}"
+
+
+def take(site, step):
+    getattr(site, step)()
+    site.ask(step)
+    return comparable(site.news())
+
+
+class Differential(route.Route):
+    def setUp(self):
+        # A host dies with the thread that has booted it, so the threads end last.
+        self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor())
+        super().setUp()
+
+    def install_application(self, host):
+        shape_site.install(host, self.shapes)
+
+    def compare(self, shapes, flags, steps):
+        self.shapes = shapes
+        cluster = self.quick_cluster(2 if "switchover" in steps else 1)
+        connected = shape_site.Connected(cluster, shapes, flags)
+        plain = shape_site.Plain([self.boot(4)], shapes)
+        sites, count = {"plain": plain, "connected": connected}, 0
+        list(self.pool.map(operator.methodcaller("prepare"), sites.values()))
+        connected.news()
+        for step in steps:
+            began = time.monotonic()
+            expected, found = self.pool.map(take, sites.values(), [step] * 2)
+            lines = [*surplus("plain", expected - found), *surplus("connected", found - expected)]
+            lines += [f"plain: {u}: {fact}" for u, fact in expected if fact.startswith("error")]
+            for name, site in sites.items():
+                lines += [f"{name}: {problem}" for problem in site.problems]
+                site.problems.clear()
+            say(f"{step}: {expected.total()} facts, {time.monotonic() - began:.0f} s")
+            for line in lines:
+                say(f"    {line}")
+            count += len(lines)
+        log = connected.host.type("journalctl -n 60 -u 'marmot-companion-*'")
+        self.assertEqual(count, 0, f"The differences are listed above.\n{log}")
+
+    def test_the_common_shapes_as_a_singleton(self):
+        self.compare(COMMON, "-singleton", [*STEPS, *ROLE_STEPS, "reboot"])
+
+    def test_all_shapes_as_singletons(self):
+        self.compare(SHAPES, "-singleton", [*STEPS, *ROLE_STEPS, "reboot"])
+
+    def test_all_shapes_on_all_hosts(self):
+        self.compare(SHAPES, "", [*STEPS, "reboot"])
+
+    def test_the_manual_lists_the_intended_differences(self):
+        page = (hosts.ROOT / "docs/reference/SETUP-COMMANDS.md").read_text("utf-8")
+        section = page.split("\n## Differences from a plain host\n")[1].split("\n## ")[0]
+        for words, _, _ in INTENDED:
+            self.assertIn(words, section)
