@@ -52,13 +52,12 @@ const struct command commands[] = {
      SETUP(setup_token), .traits = COMMAND_REPORTS},
     {"connect", "UNIT... [NAME=]PATH...",
      "replicate the databases of an application's systemd units",
-     "Run it as root on every host. UNIT is a service, timer or socket, and "
-     "PATH is a database or a directory of databases. For a Compose service or "
-     "a Quadlet unit, give the paths inside the container. The command stops "
-     "the "
-     "units, imports the databases or takes the cluster's, makes a test commit "
-     "as each service, and starts the application. Repeat it with other "
-     "arguments to change the application.",
+     "Run it as root on every host. UNIT is a service, timer, socket or path "
+     "unit, and PATH is a database or a directory of databases. For a Compose "
+     "service or a Quadlet unit, give the paths inside the container. The "
+     "command stops the units, imports the databases or takes the cluster's, "
+     "makes a test commit as each service, and starts the application. Repeat "
+     "it with other arguments to change the application.",
      SETUP(setup_connect), .least = 2, .most = ANY},
     {"disconnect", "APPLICATION", "undo marmot connect on this host",
      "Name the application or one of its units. All of its units stay stopped, "

@@ -104,6 +104,11 @@ const struct command_flag command_flags[] = {
       "Unix socket must accept a connection. /health includes the result. A "
       "singleton that fails for 30 s is restarted, and then moved."},
      .commands = "connect run"},
+    {{"grace", "DURATION", "10m", "how long a singleton may start or pause",
+      "This limits a start, a unit that someone has stopped, and a check that "
+      "answers 503. The singleton is then restarted or moved. Without this "
+      "flag, marmot run counts 503 as a failure."},
+     .commands = "connect run"},
     {{"online", "", "", "do not stop any singleton",
       "Use it only if no singleton keeps rows of that database in memory."},
      .commands = "restore",

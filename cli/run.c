@@ -19,10 +19,12 @@ int run_command(const struct call *c)
 {
     const char *forward = call_value(c, "forward");
     const char *check = call_value(c, "check");
+    const char *grace = call_value(c, "grace");
     struct library_runner runner;
     char database[PATH_MAX];
-    struct singleton_options options = {
-        .size = sizeof options, .database = database, .grace_s = c->timeout_s};
+    struct singleton_options options = {.size = sizeof options,
+                                        .database = database,
+                                        .stop_timeout_s = c->timeout_s};
     const char *mirror_argv[MIRROR_ARGV_MAX];
     int status;
 
@@ -35,6 +37,11 @@ int run_command(const struct call *c)
                           !check_target_parse(check, &options.check))) {
         cli_fail(call_has(c, "singleton") ? CHECK_TARGET_USAGE
                                           : "-check needs -singleton");
+        return 2;
+    }
+    if (grace != NULL &&
+        (check == NULL || !singleton_grace_parse(grace, &options.grace_s))) {
+        cli_fail(check != NULL ? SINGLETON_GRACE_USAGE : "-grace needs -check");
         return 2;
     }
     if (!check_files(c)) {

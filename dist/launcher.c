@@ -13,15 +13,14 @@
 #include "shim/run/run.h"
 #include "vfs/client/guest_singleton.h"
 
-#define GRACE_S 30
-#define GRACE_S_MAX 86400
+#define STOP_TIMEOUT_S 30
+#define STOP_TIMEOUT_S_MAX 86400
 
 static const char synopsis[] =
     "usage: marmot-run [-singleton PATH] [-forward PORT:PORT] [-timeout "
     "SECONDS]\n"
-    "    [-check URL|PORT|PATH] [-files DIR] [-files-exclude PATTERN] "
-    "[-files-db PATH] -- PROGRAM "
-    "[ARGUMENT]...";
+    "    [-check URL|PORT|PATH] [-grace DURATION] [-files DIR]\n"
+    "    [-files-exclude PATTERN] [-files-db PATH] -- PROGRAM [ARGUMENT]...";
 
 static int usage(const char *why)
 {
@@ -72,7 +71,7 @@ static int start(struct singleton_options options,
 
 /* Returns NULL, or what is wrong. */
 static const char *take_values(struct singleton_options *o, const char *forward,
-                               const char *check)
+                               const char *check, const char *grace)
 {
     if (o->database != NULL && strchr(o->database, '/') == NULL) {
         return "-singleton needs the path of a database, with a slash";
@@ -83,6 +82,10 @@ static const char *take_values(struct singleton_options *o, const char *forward,
     }
     if (check != NULL && o->database == NULL) {
         return "-check needs -singleton";
+    }
+    if (grace != NULL &&
+        (check == NULL || !singleton_grace_parse(grace, &o->grace_s))) {
+        return check != NULL ? SINGLETON_GRACE_USAGE : "-grace needs -check";
     }
     return check == NULL || check_target_parse(check, &o->check)
                ? NULL
@@ -95,6 +98,7 @@ static int launch(int argc, char **argv)
         {"singleton", required_argument, NULL, 's'},
         {"forward", required_argument, NULL, 'f'},
         {"check", required_argument, NULL, 'c'},
+        {"grace", required_argument, NULL, 'g'},
         {"files", required_argument, NULL, 'm'},
         {"files-exclude", required_argument, NULL, 'x'},
         {"files-db", required_argument, NULL, 'd'},
@@ -107,8 +111,9 @@ static int launch(int argc, char **argv)
     struct flags flags = {
         .known = known, .repeatable = repeatable, .in_order = true};
     struct singleton_options options = {.size = sizeof options};
-    const char *database = NULL, *forward = NULL, *check = NULL, *wrong;
-    uint64_t grace_s = GRACE_S;
+    const char *database = NULL, *forward = NULL, *check = NULL, *grace = NULL,
+               *wrong;
+    uint64_t stop_timeout_s = STOP_TIMEOUT_S;
     char why[512];
     int flag;
 
@@ -125,25 +130,28 @@ static int launch(int argc, char **argv)
             forward = optarg;
         } else if (flag == 'c') {
             check = optarg;
+        } else if (flag == 'g') {
+            grace = optarg;
         } else if (flag != 't') {
             mirror_flags_add(&files,
                              flag == 'm'   ? MIRROR_FLAG_FILES
                              : flag == 'd' ? MIRROR_FLAG_DB
                                            : MIRROR_FLAG_EXCLUDE,
                              optarg);
-        } else if (!flags_duration(optarg, 1000, 1, GRACE_S_MAX, &grace_s)) {
+        } else if (!flags_duration(optarg, 1000, 1, STOP_TIMEOUT_S_MAX,
+                                   &stop_timeout_s)) {
             return usage("-timeout must be a duration from 1s to 1d");
         }
     }
     options.database = database;
-    wrong = take_values(&options, forward, check);
+    wrong = take_values(&options, forward, check, grace);
     if (wrong != NULL) {
         return usage(wrong);
     }
     if (optind == argc) {
         return usage("the program is missing");
     }
-    options.grace_s = (unsigned)grace_s;
+    options.stop_timeout_s = (unsigned)stop_timeout_s;
     return start(options, &files, argv + optind);
 }
 

@@ -29,7 +29,6 @@
 #include "hosting/companion/controller.h"
 #include "hosting/companion/identity.h"
 
-#define GRACE_S 30u
 #define REQUESTS_MAX 256
 #define NOTIFY_US 250000u
 #define WATCHDOG_US 30000000u
@@ -90,11 +89,12 @@ static int run_supervisor(const struct application *a, int controller,
     struct singleton_options options = {
         .size = sizeof options,
         .database = a->role,
-        .grace_s = a->timeout_s != 0 ? a->timeout_s : GRACE_S,
+        .stop_timeout_s = application_stop_timeout_s(a),
         .mirror_argv = mirror_flags_argv(&a->files, a->role, mirror_argv),
         .companion = {.application = a->name,
                       .controller = controller,
                       .units = digest_units(a, false),
+                      .has_several = singletons > 1,
                       .on_all_hosts = singletons < a->n_units,
                       .needs_no_role = singletons == 0}};
     struct library_runner runner;
@@ -104,6 +104,9 @@ static int run_supervisor(const struct application *a, int controller,
     }
     if (a->check != NULL) {
         (void)check_target_parse(a->check, &options.check);
+    }
+    if (a->grace != NULL) {
+        (void)singleton_grace_parse(a->grace, &options.grace_s);
     }
     options.companion.placement = placement_of(a, &options.check);
     if (library_load_runner(&runner) != 0 || !identity_assume(a)) {
@@ -245,7 +248,8 @@ static void control(struct companion *k)
             {.fd = c->systemctl.output, .events = POLLIN}};
 
         if (k->supervisor == 0 &&
-            (c->phase == RUN_IDLE || now_us >= k->exit_at_us)) {
+            (c->phase == RUN_IDLE ||
+             (c->phase == RUN_SWEEPING && now_us >= k->exit_at_us))) {
             return;
         }
         notify_systemd(k, now_us);

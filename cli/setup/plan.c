@@ -406,9 +406,11 @@ static bool take_flags(struct plan *p)
 
     a->check = call_value(c, "check");
     a->forward = call_value(c, "forward");
+    a->grace = call_value(c, "grace");
     if (call_has(c, "add") && p->formers != NULL) {
         a->check = a->check ? a->check : p->formers->description.check;
         a->forward = a->forward ? a->forward : p->formers->description.forward;
+        a->grace = a->grace ? a->grace : p->formers->description.grace;
     }
     if (call_has(c, "singleton") && call_has(c, "only-one")) {
         return system_fail(

@@ -10,11 +10,14 @@
 #include "base/out_of_memory.h"
 #include "hosting/contract/check_target.h"
 #include "hosting/contract/mirror_control.h"
+#include "hosting/contract/singleton_options.h"
 #include "hosting/mirror/path.h"
+#include "hosting/systemd/unit.h"
 
 #define UNIT_CHARACTERS \
     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:-_.@\\"
 #define UNIT_NAME_MAX 255
+#define TIMEOUT_S 30
 #define TIMEOUT_S_MAX 86400
 
 /* ---- checking ------------------------------------------------------------ */
@@ -33,9 +36,9 @@ static bool check_unit(const struct application_unit *u,
     if (u->name[len] != '\0' || len > UNIT_NAME_MAX || u->name[0] == '-' ||
         suffix == NULL || suffix == u->name ||
         (strcmp(suffix, ".service") != 0 && strcmp(suffix, ".timer") != 0 &&
-         strcmp(suffix, ".socket") != 0)) {
+         strcmp(suffix, ".socket") != 0 && strcmp(suffix, ".path") != 0)) {
         return refuse(failure, u->name,
-                      "give the name of a service, a timer or a socket");
+                      "give the name of a service, timer, socket or path unit");
     }
     return suffix[-1] != '@' || u->on_demand ||
            refuse(failure, u->name, "name an instance of this template");
@@ -53,6 +56,7 @@ static bool check_flags(const struct application *a, struct failure *failure)
     struct mirror_options *mirror = must_alloc(sizeof *mirror);
     struct forward_ports ports;
     struct check_target target;
+    unsigned grace_s;
     bool valid = mirror_options_parse(mirror, is_singleton ? a->role : NULL,
                                       &a->files, failure);
 
@@ -63,6 +67,10 @@ static bool check_flags(const struct application *a, struct failure *failure)
     return valid && check_line(a->check, failure) &&
            (a->check == NULL || check_target_parse(a->check, &target) ||
             refuse(failure, a->check, CHECK_TARGET_USAGE)) &&
+           (a->grace == NULL ||
+            (application_count_singletons(a) > 0 &&
+             singleton_grace_parse(a->grace, &grace_s)) ||
+            refuse(failure, a->grace, SINGLETON_GRACE_USAGE)) &&
            (a->forward == NULL ||
             (is_singleton && forward_ports_parse(a->forward, &ports)) ||
             refuse(failure, a->forward, FORWARD_PORTS_USAGE));
@@ -115,6 +123,22 @@ unsigned application_count_singletons(const struct application *a)
         count += a->units[i].singleton;
     }
     return count;
+}
+
+const struct application_unit *application_find_unit(
+    const struct application *a, const char *name)
+{
+    for (unsigned i = 0; i < a->n_units; i++) {
+        if (strcmp(a->units[i].name, name) == 0) {
+            return &a->units[i];
+        }
+    }
+    return NULL;
+}
+
+unsigned application_stop_timeout_s(const struct application *a)
+{
+    return a->timeout_s != 0 ? a->timeout_s : TIMEOUT_S;
 }
 
 uint32_t application_hash(const char *unit)
@@ -171,6 +195,8 @@ static bool take_line(struct application *a, const char *key, char *value)
         a->check = value;
     } else if (strcmp(key, "forward") == 0) {
         a->forward = value;
+    } else if (strcmp(key, "grace") == 0) {
+        a->grace = value;
     } else if (strcmp(key, "group") == 0 &&
                a->n_groups < APPLICATION_GROUPS_MAX) {
         a->groups[a->n_groups++] = value;
@@ -286,6 +312,7 @@ void application_print(const struct application *a, FILE *out)
     }
     print_line(out, "check", a->check);
     print_line(out, "forward", a->forward);
+    print_line(out, "grace", a->grace);
     for (unsigned i = 0; i < a->files.count; i++) {
         print_line(out, a->files.list[i].name + 1, a->files.list[i].value);
     }
@@ -315,28 +342,56 @@ static void print_argument(FILE *out, const char *word, bool is_unit)
 }
 
 static void print_systemctl(const struct application *a, const char *command,
-                            bool has_timers, FILE *out)
+                            bool only_services, FILE *out)
 {
     fprintf(out, "ExecStopPost=-systemctl %s", command);
     for (unsigned i = 0; i < a->n_units; i++) {
         if (a->units[i].singleton &&
-            (has_timers ||
-             strcmp(strrchr(a->units[i].name, '.'), ".timer") != 0)) {
+            (!only_services || unit_is(a->units[i].name, ".service"))) {
             print_argument(out, a->units[i].name, true);
         }
     }
     fputc('\n', out);
 }
 
+/* The units' own ExecStopPost= needs the environment file, which systemd
+ * removes after the last of these commands. The second kill is for a service
+ * that has restarted before its stop was queued. */
+static void print_last_commands(const struct application *a, FILE *out)
+{
+    fprintf(out,
+            "# The units must not outlive the lease if the companion dies."
+            "\nExecStopPost=-rm -f /run/" COMPANION_PREFIX
+            "%s/" COMPANION_ACTIVE "\n",
+            a->name);
+    print_systemctl(a, "kill --quiet --signal=KILL", true, out);
+    print_systemctl(a, "stop --no-block", false, out);
+    print_systemctl(a, "kill --quiet --signal=KILL --kill-who=main", true, out);
+    print_systemctl(a, "stop", false, out);
+}
+
+/* systemd forgets how a service has ended unless another unit refers to it. */
+static void print_references(const struct application *a, FILE *out)
+{
+    for (const struct application_unit *u = a->units; u < a->units + a->n_units;
+         u++) {
+        if (!u->on_demand && unit_is(u->name, ".service")) {
+            fprintf(out, "Before=%s\n", u->name);
+        }
+    }
+}
+
 void application_print_companion(const struct application *a,
                                  const char *program, const char *path,
                                  const char *node_unit, FILE *out)
 {
+    fprintf(out, "[Unit]\nDescription=Marmot's companion of %s\nAfter=%s\n",
+            a->name, node_unit);
+    print_references(a, out);
     fprintf(out,
-            "[Unit]\nDescription=Marmot's companion of %s\nAfter=%s\n"
             "StartLimitIntervalSec=0\n\n[Service]\nType=notify\n"
             "ExecStart=%s companion",
-            a->name, node_unit, program);
+            program);
     print_argument(out, path, false);
     fprintf(out,
             "\nRestart=always\nRestartSec=2\nKillMode=mixed\n"
@@ -345,20 +400,13 @@ void application_print_companion(const struct application *a,
             "%s\nStateDirectory=" COMPANION_PREFIX "%s\n",
             a->timeout_s + 90, a->name, a->name);
     if (application_count_singletons(a) > 0) {
-        fprintf(out,
-                "# The units must not outlive the lease if the companion dies."
-                "\nExecStopPost=-rm -f /run/" COMPANION_PREFIX
-                "%s/" COMPANION_ACTIVE " /run/" COMPANION_PREFIX
-                "%s/" COMPANION_ENVIRONMENT "\n",
-                a->name, a->name);
-        print_systemctl(a, "kill --quiet --signal=KILL", false, out);
-        print_systemctl(a, "stop --no-block", true, out);
+        print_last_commands(a, out);
     }
     fputs("\n[Install]\nWantedBy=multi-user.target\n", out);
 }
 
-/* Sockets and timers start before all services, so they cannot wait for the
- * companion. */
+/* Sockets, timers and paths start before all services, so they cannot wait for
+ * the companion. */
 void application_print_drop_in(const struct application *a,
                                const struct application_unit *unit, FILE *out)
 {

@@ -34,7 +34,7 @@ struct application_unit {
      * instances, and must be on demand. */
     const char *name;
     bool singleton;
-    bool on_demand; /* A timer or a socket starts it, and not the companion. */
+    bool on_demand; /* A timer, socket or path starts it, not the companion. */
 };
 
 /* All texts are borrowed, and have no line break. Optional ones may be NULL. */
@@ -46,7 +46,7 @@ struct application {
     /* The role, the mirror, the forwarder and the check run as this user. The
      * first group is the primary one. Each is a name or a number. */
     const char *user, *groups[APPLICATION_GROUPS_MAX];
-    const char *check, *forward; /* These are the values of the flags. */
+    const char *check, *forward, *grace; /* The values of these flags. */
     unsigned timeout_s; /* Singleton units get this long to stop; 0 is 30. */
     struct mirror_flags files;
     struct application_unit units[APPLICATION_UNITS_MAX];
@@ -73,6 +73,13 @@ bool application_is_local(const struct application *a, const char *path);
 
 /* Returns the number of singleton units. */
 unsigned application_count_singletons(const struct application *a);
+
+/* Returns the unit with this name, or NULL. */
+const struct application_unit *application_find_unit(
+    const struct application *a, const char *name);
+
+/* Returns how long the singleton units may take to stop. */
+unsigned application_stop_timeout_s(const struct application *a);
 
 /* The digest of a set of units is the sum of these values. */
 uint32_t application_hash(const char *unit);

@@ -6,14 +6,49 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/invariant.h"
+#include "hosting/companion/cgroup.h"
+#include "hosting/companion/related.h"
+#include "hosting/companion/timer_stamp.h"
 #include "vfs/client/guest_singleton.h"
 
 /* systemd is asked often while units start or stop, and rarely on a standby. */
 #define SHOW_SOON_US 50000u
+#define SHOW_ENDING_US 250000u
 #define SHOW_US 2000000u
 #define SHOW_IDLE_US 10000000u
 #define SILENCE_US 30000000u
+/* After a kill, ExecStopPost= gets this long if a successor is waiting. */
+#define CLEANUP_US 5000000u
+/* A new command is killed unless systemd identifies it within this time. */
+#define UNSEEN_US_MAX 2000000u
+#define SECOND_US UINT64_C(1000000)
 #define DRAFT ".new"
+
+#define TO(phase) (1u << RUN_##phase)
+
+/*  IDLE --> RUNNING --> STOPPING -------------> SWEEPING --> IDLE
+ *              |           |                       ^
+ *              +-----------+------> KILLING -------+
+ *         the lease or the stop's time limit ends
+ *
+ * Every run ends with a sweep, because KillMode= can spare processes. The
+ * controller also begins with one, because it knows nothing of the past. */
+static const struct {
+    unsigned may_become;
+    bool may_start; /* The file COMPANION_ACTIVE exists. */
+    /* COMPANION_ENVIRONMENT exists. Without it, a unit can run no command. */
+    bool may_execute;
+    bool needs_lease; /* The application's processes may be running. */
+    bool is_ending;   /* The units are stopped again until they are dead. */
+} phases[RUN_PHASES] = {
+    [RUN_IDLE] = {.may_become = TO(RUNNING) | TO(SWEEPING)},
+    [RUN_RUNNING] = {TO(STOPPING) | TO(KILLING), .may_start = true,
+                     .may_execute = true, .needs_lease = true},
+    [RUN_STOPPING] = {TO(KILLING) | TO(SWEEPING), .may_execute = true,
+                      .needs_lease = true, .is_ending = true},
+    [RUN_KILLING] = {TO(SWEEPING), .may_execute = true, .is_ending = true},
+    [RUN_SWEEPING] = {TO(IDLE), .is_ending = true}};
 
 /* ---- files --------------------------------------------------------------- */
 
@@ -47,44 +82,7 @@ static void publish_state(struct controller *c)
     }
 }
 
-/* ---- the singleton units ------------------------------------------------- */
-
-/* This does not wait for systemd, which may be busy with a reload. It needs
- * Linux 5.14, so STEP_KILL follows anyway. */
-static void kill_cgroups(const struct controller *c)
-{
-    for (unsigned i = 0; i < c->application->n_units; i++) {
-        const char *cgroup = c->watch.units[i].cgroup;
-        char path[PATH_MAX];
-        int fd;
-
-        if (!c->application->units[i].singleton || cgroup[0] == '\0') {
-            continue;
-        }
-        snprintf(path, sizeof path, "/sys/fs/cgroup%s/cgroup.kill", cgroup);
-        fd = open(path, O_WRONLY | O_CLOEXEC);
-        if (fd >= 0) {
-            (void)!write(fd, "1", 1);
-            close(fd);
-        }
-    }
-}
-
-/* Without its environment file, a unit cannot start a process even if systemd
- * skips the condition, as it does for an automatic restart. */
-static void kill_units(struct controller *c)
-{
-    (void)unlinkat(c->runtime, COMPANION_ACTIVE, 0);
-    (void)unlinkat(c->runtime, COMPANION_ENVIRONMENT, 0);
-    kill_cgroups(c);
-    systemctl_interrupt(&c->systemctl);
-    systemctl_cancel(&c->systemctl, STEP_START);
-    systemctl_add(&c->systemctl, STEP_KILL);
-    systemctl_add(&c->systemctl, STEP_STOP);
-    c->phase = RUN_KILLING;
-}
-
-static void start_units(struct controller *c)
+static bool permit_start(const struct controller *c)
 {
     const struct singleton_instance *instance = &c->request.instance;
     char db[UUID_TEXT_BYTES], line[UUID_TEXT_BYTES + 64];
@@ -92,52 +90,206 @@ static void start_units(struct controller *c)
     uuid_text(&instance->db, db);
     snprintf(line, sizeof line, SINGLETON_VARIABLE "=%" PRIu64 ":%s\n",
              instance->generation, db);
-    if (!write_file(c->runtime, COMPANION_ENVIRONMENT, line) ||
-        !write_file(c->runtime, COMPANION_ACTIVE, "")) {
-        kill_units(c);
-        return;
+    return write_file(c->runtime, COMPANION_ENVIRONMENT, line) &&
+           write_file(c->runtime, COMPANION_ACTIVE, "");
+}
+
+static void update_timer_stamps(const struct controller *c, uint64_t now_us)
+{
+    for (unsigned i = 0; i < c->application->n_units; i++) {
+        const struct application_unit *unit = &c->application->units[i];
+        const struct watched_unit *u = &c->watch.units[i];
+        int rv = 0;
+
+        if (unit->singleton && u->persistent) {
+            rv = timer_stamp_update(TIMER_STAMP_DIRECTORY, unit->name,
+                                    u->delay_s,
+                                    (now_us - c->elsewhere_us) / SECOND_US);
+        }
+        if (rv != 0) {
+            fprintf(stderr,
+                    "marmot: %s may skip or repeat a run after a takeover: "
+                    "cannot write in " TIMER_STAMP_DIRECTORY ": %s\n",
+                    unit->name, strerror(-rv));
+        }
     }
-    unit_watch_begin(&c->watch, true);
-    if (c->systemctl.step == STEP_SHOW) {
+}
+
+/* ---- commands ------------------------------------------------------------ */
+
+/* Drops the queries whose answers a command is about to outdate. */
+static void note_change(struct controller *c, uint64_t now_us)
+{
+    systemctl_cancel(&c->systemctl, STEP_SHOW);
+    systemctl_cancel(&c->systemctl, STEP_FAILURES);
+    c->changed_us = c->show_at_us = now_us;
+}
+
+/* Adds a step for the singleton units, or for the others. systemctl queues one
+ * job after the other, so After= holds only if the arguments follow it. */
+static void command(struct controller *c, enum systemctl_step step,
+                    bool singleton)
+{
+    const struct application *a = c->application;
+    unsigned order[APPLICATION_UNITS_MAX];
+
+    unit_watch_order(&c->watch, order);
+    for (unsigned i = 0; i < a->n_units; i++) {
+        const struct application_unit *u =
+            &a->units[order[step == STEP_STOP ? a->n_units - 1 - i : i]];
+
+        if (u->singleton == singleton &&
+            !(step == STEP_START && u->on_demand)) {
+            systemctl_add(&c->systemctl, step, u->name);
+        }
+    }
+}
+
+static void start_units(struct controller *c, bool singleton)
+{
+    const struct application *a = c->application;
+
+    command(c, STEP_START, singleton);
+    word_set_clear(&c->related);
+    for (unsigned i = 0; i < a->n_units; i++) {
+        if (a->units[i].singleton == singleton) {
+            unit_watch_forget(&c->watch, i);
+            related_search(&c->related, &c->systemctl, a->units[i].name);
+        }
+    }
+}
+
+/* If one unit has failed and someone has stopped another, only the deadline of
+ * the first has passed. */
+static void restart_worst_units(struct controller *c, uint64_t now_us)
+{
+    const struct application *a = c->application;
+    enum unit_health worst = c->report.health.singletons;
+
+    word_set_clear(&c->related);
+    for (unsigned i = 0; worst != UNIT_UP && i < a->n_units; i++) {
+        const char *name = a->units[i].name;
+
+        if (unit_is_essential(&a->units[i]) &&
+            c->watch.units[i].health == worst) {
+            fprintf(stderr, "marmot: application %s: restarting %s, which %s\n",
+                    a->name, name, c->watch.units[i].phrase);
+            unit_watch_forget(&c->watch, i);
+            systemctl_add(&c->systemctl, STEP_RESET, name);
+            systemctl_add(&c->systemctl, STEP_RESTART, name);
+            related_search(&c->related, &c->systemctl, name);
+        }
+    }
+    note_change(c, now_us);
+}
+
+/* With `asks_systemd`, systemctl kills the units whose cgroups are unknown. */
+static void kill_units(struct controller *c, bool asks_systemd, uint64_t now_us)
+{
+    bool spares = c->phase == RUN_KILLING;
+    uint64_t since_us = now_us - c->unseen_us < UNSEEN_US_MAX
+                            ? c->unseen_us
+                            : now_us - UNSEEN_US_MAX;
+
+    for (unsigned i = 0; i < c->application->n_units; i++) {
+        const struct application_unit *unit = &c->application->units[i];
+        const struct watched_unit *u = &c->watch.units[i];
+        pid_t spared = spares ? u->cleanup_pid : 0;
+
+        if (unit->singleton &&
+            !cgroup_kill(u->cgroup, spared, spares ? since_us : UINT64_MAX) &&
+            asks_systemd && spared == 0) {
+            systemctl_add(&c->systemctl, STEP_KILL, unit->name);
+        }
+    }
+}
+
+static void end_units(struct controller *c, uint64_t now_us)
+{
+    if (!phases[c->phase].needs_lease) {
+        kill_units(c, true, now_us);
+    }
+    command(c, STEP_STOP, true);
+}
+
+/* ---- the phases ---------------------------------------------------------- */
+
+/* The only place where the phase changes. */
+static void become(struct controller *c, enum run_phase next, uint64_t now_us)
+{
+    ASSERT(phases[c->phase].may_become & 1u << next);
+    ASSERT(next != RUN_IDLE || unit_watch_all_dead(&c->watch, true));
+    if (c->phase == RUN_RUNNING) {
+        c->unseen_us = now_us;
+    }
+    c->phase = next;
+    note_change(c, now_us);
+    /* The missing file also disarms the starts that are still pending. */
+    if (!phases[next].may_start) {
+        (void)unlinkat(c->runtime, COMPANION_ACTIVE, 0);
+    }
+    if (!phases[next].may_execute) {
+        (void)unlinkat(c->runtime, COMPANION_ENVIRONMENT, 0);
+    }
+    if (phases[next].is_ending) {
         systemctl_interrupt(&c->systemctl);
+        end_units(c, now_us);
+    } else if (next == RUN_RUNNING) {
+        start_units(c, true);
+    } else {
+        command(c, STEP_RESET, true);
     }
-    systemctl_add(&c->systemctl, STEP_START);
-    c->phase = RUN_RUNNING;
 }
 
 bool controller_has_deadline(const struct controller *c)
 {
-    return c->phase == RUN_RUNNING || c->phase == RUN_STOPPING;
+    return phases[c->phase].needs_lease;
+}
+
+static void check_invariants(const struct controller *c, uint64_t now_us)
+{
+    const struct companion_request *r = &c->request;
+
+    ASSERT(!phases[c->phase].needs_lease ||
+           (now_us < r->kill_at_us && r->goal != COMPANION_KILL));
+    ASSERT(!phases[c->phase].may_start || r->goal == COMPANION_RUN);
+    ASSERT(!phases[c->phase].needs_lease ||
+           c->systemctl.pending[STEP_KILL].count == 0);
+    ASSERT(c->phase != RUN_KILLING ||
+           (c->report.crashed && now_us < c->sweep_at_us));
 }
 
 static void follow_goal(struct controller *c, uint64_t now_us)
 {
     const struct companion_request *r = &c->request;
-    enum companion_goal goal =
-        now_us < r->kill_at_us ? r->goal : COMPANION_KILL;
-    enum run_phase before = c->phase;
+    bool has_lease = now_us < r->kill_at_us;
+    enum companion_goal goal = has_lease ? r->goal : COMPANION_KILL;
 
     if (c->phase == RUN_IDLE && r->run != c->report.run) {
         c->report.run = r->run;
         c->report.crashed = false;
         if (goal == COMPANION_RUN) {
-            start_units(c);
+            become(c, permit_start(c) ? RUN_RUNNING : RUN_SWEEPING, now_us);
         }
-    } else if (controller_has_deadline(c) && goal == COMPANION_KILL) {
+    } else if (phases[c->phase].needs_lease && goal == COMPANION_KILL) {
         c->report.crashed = true;
-        kill_units(c);
-    } else if (c->phase == RUN_RUNNING && goal == COMPANION_STOP) {
-        (void)unlinkat(c->runtime, COMPANION_ACTIVE, 0);
-        systemctl_cancel(&c->systemctl, STEP_START);
-        systemctl_add(&c->systemctl, STEP_STOP);
-        c->phase = RUN_STOPPING;
+        c->sweep_at_us =
+            now_us + (has_lease ? CLEANUP_US
+                                : application_stop_timeout_s(c->application) *
+                                      SECOND_US);
+        become(c, RUN_KILLING, now_us);
+    } else if (c->phase == RUN_RUNNING && goal != COMPANION_RUN) {
+        become(c, RUN_STOPPING, now_us);
+    } else if (c->phase == RUN_RUNNING &&
+               r->unit_restarts != c->unit_restarts) {
+        restart_worst_units(c, now_us);
+    } else if (c->phase == RUN_KILLING && now_us >= c->sweep_at_us) {
+        become(c, RUN_SWEEPING, now_us);
+    } else if (c->phase == RUN_KILLING) {
+        kill_units(c, false, now_us);
     }
-    if (c->phase != before) {
-        c->changed_us = now_us;
-    }
+    c->unit_restarts = r->unit_restarts;
 }
-
-/* ---- the other units ----------------------------------------------------- */
 
 static void follow_maintenance(struct controller *c, uint64_t now_us)
 {
@@ -150,70 +302,99 @@ static void follow_maintenance(struct controller *c, uint64_t now_us)
     if (is_on) {
         (void)write_file(c->state, COMPANION_STOPPED, "");
         (void)fsync(c->state);
-        systemctl_cancel(&c->systemctl, STEP_START_OTHERS);
-        systemctl_add(&c->systemctl, STEP_STOP_OTHERS);
+        command(c, STEP_STOP, false);
     } else {
         (void)unlinkat(c->state, COMPANION_STOPPED, 0);
-        unit_watch_begin(&c->watch, false);
-        systemctl_add(&c->systemctl, STEP_RESET_OTHERS);
-        systemctl_add(&c->systemctl, STEP_START_OTHERS);
+        command(c, STEP_RESET, false);
+        start_units(c, false);
     }
     c->maintenance = is_on;
-    c->changed_us = now_us;
+    note_change(c, now_us);
 }
 
 /* ---- watching ------------------------------------------------------------ */
-
-/* A command that has failed is repeated here until it has had its effect. */
-static void on_shown(struct controller *c, uint64_t now_us)
-{
-    bool dead = unit_watch_all_dead(&c->watch, true);
-
-    if (c->phase == RUN_STOPPING && !dead) {
-        if (now_us - c->changed_us >= SHOW_US) {
-            systemctl_add(&c->systemctl, STEP_STOP);
-            c->changed_us = now_us;
-        }
-    } else if (c->phase == RUN_STOPPING) {
-        c->report.crashed = unit_watch_any_killed(&c->watch);
-        kill_units(c);
-    } else if (c->phase == RUN_KILLING && dead) {
-        systemctl_add(&c->systemctl, STEP_RESET);
-        c->phase = RUN_IDLE;
-    }
-    c->shown_us = now_us;
-}
 
 static uint64_t show_interval_us(const struct controller *c, uint64_t now_us)
 {
     const struct application *a = c->application;
     bool has_others = application_count_singletons(a) < a->n_units;
     uint64_t us = SHOW_SOON_US + (now_us - c->changed_us) / 4;
+    uint64_t us_max = phases[c->phase].is_ending ? SHOW_ENDING_US : SHOW_US;
 
     if (c->phase == RUN_IDLE && !has_others) {
         return SHOW_IDLE_US;
     }
-    return us < SHOW_US ? us : SHOW_US;
+    return us < us_max ? us : us_max;
+}
+
+static void ask_for_units(struct controller *c, uint64_t now_us)
+{
+    const struct application *a = c->application;
+
+    for (int templates = 0; templates <= 1; templates++) {
+        for (unsigned i = 0; i < a->n_units; i++) {
+            if (unit_is_template(a->units[i].name) == (templates != 0)) {
+                systemctl_add(&c->systemctl, STEP_SHOW, a->units[i].name);
+            }
+        }
+    }
+    c->show_at_us = now_us;
+}
+
+static void ask_for_failures(struct controller *c)
+{
+    for (unsigned i = 0; i < c->application->n_units; i++) {
+        if (c->watch.units[i].missed[0] != '\0') {
+            systemctl_add(&c->systemctl, STEP_FAILURES,
+                          c->watch.units[i].missed);
+        }
+    }
+}
+
+/* A command that has failed is repeated here until it has had its effect. */
+static void on_shown(struct controller *c, char *text, uint64_t now_us)
+{
+    bool is_known = unit_watch_read(&c->watch, text, now_us);
+
+    if (is_known) {
+        c->unseen_us = c->show_at_us;
+        c->shown_us = now_us;
+    }
+    c->show_at_us = now_us + show_interval_us(c, now_us);
+    if (c->maintenance && !unit_watch_all_dead(&c->watch, false)) {
+        command(c, STEP_STOP, false);
+    }
+    if (c->phase == RUN_IDLE) {
+        update_timer_stamps(c, now_us);
+    }
+    if (!phases[c->phase].is_ending) {
+        ask_for_failures(c);
+    } else if (!is_known || !unit_watch_all_dead(&c->watch, true)) {
+        end_units(c, now_us);
+    } else if (c->phase == RUN_SWEEPING) {
+        become(c, RUN_IDLE, now_us);
+    } else {
+        c->report.crashed |= unit_watch_any_killed(&c->watch);
+        become(c, RUN_SWEEPING, now_us);
+    }
 }
 
 static void watch_units(struct controller *c, uint64_t now_us)
 {
-    char *text;
+    struct systemctl *s = &c->systemctl;
 
-    if (systemctl_is_idle(&c->systemctl) && now_us >= c->show_at_us) {
-        systemctl_add(&c->systemctl, STEP_SHOW);
-        if (c->phase == RUN_KILLING) {
-            kill_units(c);
-        }
-        if (c->maintenance && !unit_watch_all_dead(&c->watch, false)) {
-            systemctl_add(&c->systemctl, STEP_STOP_OTHERS);
-        }
+    if (systemctl_is_idle(s) && now_us >= c->show_at_us) {
+        ask_for_units(c, now_us);
     }
-    while ((text = systemctl_continue(&c->systemctl)) != NULL) {
-        if (unit_watch_read(&c->watch, text, now_us)) {
-            on_shown(c, now_us);
+    for (char *text; (text = systemctl_continue(s)) != NULL;) {
+        if (s->step == STEP_SHOW) {
+            on_shown(c, text, now_us);
+        } else if (s->step == STEP_FAILURES) {
+            unit_watch_read_failures(&c->watch, text, now_us);
+        } else if (s->step == STEP_SHOW_STARTED ||
+                   s->step == STEP_SHOW_RELATED) {
+            related_take(&c->related, s, c->application, text);
         }
-        c->show_at_us = now_us + show_interval_us(c, now_us);
     }
 }
 
@@ -252,35 +433,40 @@ void controller_init(struct controller *c, const struct application *a,
     c->runtime = runtime;
     c->state = state;
     c->maintenance = faccessat(state, COMPANION_STOPPED, F_OK, 0) == 0;
-    c->shown_us = c->changed_us = now_us;
+    c->shown_us = c->elsewhere_us = now_us;
     c->request = (struct companion_request){
         .state = APPLICATION_WAITING,
         .text = "waiting: the directory of its role does not exist"};
-    systemctl_init(&c->systemctl, a);
+    systemctl_init(&c->systemctl);
     unit_watch_init(&c->watch, a);
-    kill_units(c);
+    become(c, RUN_SWEEPING, now_us);
 }
 
 void controller_close(struct controller *c)
 {
     systemctl_close(&c->systemctl);
+    word_set_clear(&c->related);
 }
 
 uint64_t controller_step(struct controller *c, uint64_t now_us)
 {
     uint64_t due_us;
 
+    if (now_us - c->request.elsewhere_s * SECOND_US > SINGLETON_LEASE_US) {
+        c->elsewhere_us = now_us;
+    }
     follow_goal(c, now_us);
     follow_maintenance(c, now_us);
     watch_units(c, now_us);
     edit_watch_step(&c->edits, c->application);
     update_report(c, now_us);
     publish_state(c);
+    check_invariants(c, now_us);
     if (c->phase == RUN_IDLE && c->request.run != c->report.run) {
         return now_us;
     }
-    due_us =
-        systemctl_is_idle(&c->systemctl) ? c->show_at_us : now_us + SHOW_US;
+    due_us = systemctl_is_idle(&c->systemctl) ? c->show_at_us
+                                              : now_us + SHOW_ENDING_US;
     return controller_has_deadline(c) && c->request.kill_at_us < due_us
                ? c->request.kill_at_us
                : due_us;

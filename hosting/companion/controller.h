@@ -1,14 +1,8 @@
 /* The part of a companion that runs as root: it starts, stops and watches the
  * units as its supervisor asks (hosting/contract/companion_control.h).
  *
- * A run of the singleton units has these phases:
- *
- *   IDLE --> RUNNING --> STOPPING --> KILLING --> IDLE
- *               |                        ^
- *               +------------------------+  the lease is about to end
- *
- * Every run ends with SIGKILL, because a unit's KillMode= can spare processes.
- * The controller begins with KILLING, because it knows nothing of the past. */
+ * A *run* lasts from the start of the singleton units until their last process
+ * is dead. controller.c has the table of its phases. */
 #ifndef HOSTING_COMPANION_CONTROLLER_H
 #define HOSTING_COMPANION_CONTROLLER_H
 
@@ -16,7 +10,14 @@
 #include "hosting/companion/systemctl.h"
 #include "hosting/companion/unit_watch.h"
 
-enum run_phase { RUN_IDLE, RUN_RUNNING, RUN_STOPPING, RUN_KILLING };
+enum run_phase {
+    RUN_IDLE,
+    RUN_RUNNING,
+    RUN_STOPPING, /* systemd stops the units in its ordinary way. */
+    RUN_KILLING,  /* Only their ExecStopPost= may still run. */
+    RUN_SWEEPING, /* Every process that is left is killed. */
+    RUN_PHASES
+};
 
 struct controller {
     const struct application *application;
@@ -28,9 +29,15 @@ struct controller {
     struct companion_request request; /* The caller stores the newest here. */
     struct companion_report report;   /* The caller sends this. */
     bool maintenance;                 /* The file COMPANION_STOPPED exists. */
-    uint64_t show_at_us;
-    uint64_t shown_us;   /* systemd last answered at this time. */
-    uint64_t changed_us; /* Units were last started or stopped then. */
+    struct word_set related;          /* The units that related.h has seen. */
+    uint64_t unit_restarts; /* The last value of the request's counter. */
+    uint64_t sweep_at_us;   /* The deadline of RUN_KILLING. */
+    /* A command that systemd has started since then may be ExecStopPost=. */
+    uint64_t unseen_us;
+    uint64_t elsewhere_us; /* Another host has run the units since then. */
+    uint64_t show_at_us;   /* The time of the next or the running STEP_SHOW. */
+    uint64_t shown_us;     /* systemd last answered at this time. */
+    uint64_t changed_us;   /* Units were last started or stopped then. */
     char state_line[SINGLETON_PROBLEM_BYTES + 16]; /* See COMPANION_STATE. */
 };
 

@@ -9,55 +9,119 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/invariant.h"
 #include "base/out_of_memory.h"
 #include "hosting/companion/unit_watch.h"
+#include "hosting/systemd/properties.h"
 
 #define OUTPUT_BYTES_MAX (16u << 20)
-#define OPTION_WORDS 4
+#define COMMAND_WORDS_MAX 8
+#define SHOW(properties)                        \
+    {                                           \
+        "systemctl", "show", "-p", (properties) \
+    }
+#define RELATED_PROPERTIES                                          \
+    "Id,ActiveState,UnitFileState,WantedBy,TriggeredBy,RequiredBy," \
+    "RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo"
+/* systemd logs "Failed with result" with this ID. */
+#define FAILURE_MATCH "MESSAGE_ID=d9b373ed55a64feb8242e02dbe79a49c"
 
 /* No step waits for a unit, because a kill must never wait for a step. */
 static const struct {
-    const char *verb, *option;
-    bool singleton;
-    bool starts; /* It leaves out the units that are on demand. */
-    bool quiet;  /* It fails for a unit that has no process or is not loaded. */
+    const char *words[COMMAND_WORDS_MAX];
+    bool quiet; /* It fails in ordinary cases, as for a unit without a process.
+                 */
 } steps[STEPS] = {
-    [STEP_KILL] = {"kill", "--signal=KILL", .singleton = true, .quiet = true},
-    [STEP_STOP] = {"stop", "--no-block", .singleton = true},
-    [STEP_RESET] = {"reset-failed", "--quiet", .singleton = true,
-                    .quiet = true},
-    [STEP_START] = {"start", "--no-block", .singleton = true, .starts = true},
-    [STEP_STOP_OTHERS] = {"stop", "--no-block", .singleton = false},
-    [STEP_RESET_OTHERS] = {"reset-failed", "--quiet", .quiet = true},
-    [STEP_START_OTHERS] = {"start", "--no-block", .starts = true},
-    [STEP_SHOW] = {"show", "--property=" UNIT_WATCH_PROPERTIES,
-                   .quiet = false}};
+    [STEP_KILL] = {{"systemctl", "kill", "--signal=KILL"}, .quiet = true},
+    [STEP_STOP] = {.words = {"systemctl", "stop", "--no-block"}},
+    [STEP_RESET] = {{"systemctl", "reset-failed"}, .quiet = true},
+    [STEP_RESTART] = {.words = {"systemctl", "restart", "--no-block"}},
+    [STEP_START] = {.words = {"systemctl", "start", "--no-block"}},
+    [STEP_SHOW_STARTED] = {.words = SHOW(RELATED_PROPERTIES)},
+    [STEP_SHOW_RELATED] = {.words = SHOW(RELATED_PROPERTIES)},
+    [STEP_SHOW] = {.words = SHOW(UNIT_WATCH_PROPERTIES)},
+    [STEP_FAILURES] = {
+        {"journalctl", "--system", "--output=export", "_PID=1", FAILURE_MATCH},
+        .quiet = true}};
 
-void systemctl_init(struct systemctl *s, const struct application *a)
+bool word_set_add(struct word_set *set, const char *word)
 {
-    *s = (struct systemctl){.application = a, .output = -1};
+    size_t size = strlen(word) + 1;
+
+    for (unsigned i = 0; i < set->count; i++) {
+        if (strcmp(set->items[i], word) == 0) {
+            return false;
+        }
+    }
+    if (set->count == SYSTEMCTL_WORDS_MAX) {
+        fprintf(stderr,
+                "marmot: %s is left out, because an application can have at "
+                "most %d own and related units\n",
+                word, SYSTEMCTL_WORDS_MAX);
+        return false;
+    }
+    set->items[set->count++] = memcpy(must_alloc(size), word, size);
+    return true;
+}
+
+void word_set_clear(struct word_set *set)
+{
+    while (set->count > 0) {
+        free(set->items[--set->count]);
+    }
+}
+
+void systemctl_init(struct systemctl *s)
+{
+    s->output = -1;
     buf_init(&s->text, OUTPUT_BYTES_MAX);
 }
 
 void systemctl_close(struct systemctl *s)
 {
-    systemctl_interrupt(s);
+    for (enum systemctl_step step = 0; step < STEPS; step++) {
+        systemctl_cancel(s, step);
+    }
+    word_set_clear(&s->arguments);
     buf_close(&s->text);
 }
 
-void systemctl_add(struct systemctl *s, enum systemctl_step step)
+void systemctl_add(struct systemctl *s, enum systemctl_step step,
+                   const char *word)
 {
-    s->pending |= 1u << step | 1u << STEP_SHOW;
+    const char *suffix = strrchr(word, '.');
+    char pattern[UNIT_NAME_BYTES + 1];
+
+    if (suffix != NULL && unit_is_template(word)) {
+        snprintf(pattern, sizeof pattern, "%.*s*%s", (int)(suffix - word), word,
+                 suffix);
+        word = pattern;
+    }
+    (void)word_set_add(&s->pending[step], word);
 }
 
 void systemctl_cancel(struct systemctl *s, enum systemctl_step step)
 {
-    s->pending &= ~(1u << step);
+    if (s->step == step) {
+        systemctl_interrupt(s);
+    }
+    word_set_clear(&s->pending[step]);
+}
+
+/* Returns STEPS if no step is pending. */
+static enum systemctl_step next_step(const struct systemctl *s)
+{
+    enum systemctl_step step = 0;
+
+    while (step < STEPS && s->pending[step].count == 0) {
+        step++;
+    }
+    return step;
 }
 
 bool systemctl_is_idle(const struct systemctl *s)
 {
-    return s->pid == 0 && s->pending == 0;
+    return s->pid == 0 && next_step(s) == STEPS;
 }
 
 /* Returns true if the process has succeeded. */
@@ -77,40 +141,10 @@ void systemctl_interrupt(struct systemctl *s)
     if (s->pid != 0) {
         kill(s->pid, SIGKILL);
         (void)reap(s);
-        systemctl_add(s, s->step);
-    }
-}
-
-/* Returns the name or, for a template, its pattern. The caller frees it. */
-static char *argument_for(const char *name)
-{
-    const char *suffix = strrchr(name, '.');
-    size_t size = strlen(name) + 2;
-    char *word = must_alloc(size);
-
-    snprintf(word, size, "%.*s%s%s", (int)(suffix - name), name,
-             unit_is_template(name) ? "*" : "", suffix);
-    return word;
-}
-
-static unsigned list_units(const struct systemctl *s, char **words)
-{
-    const struct application *a = s->application;
-    unsigned count = 0;
-
-    for (int templates = 0; templates <= 1; templates++) {
-        for (const struct application_unit *u = a->units;
-             u < a->units + a->n_units; u++) {
-            bool is_meant = s->step == STEP_SHOW ||
-                            (u->singleton == steps[s->step].singleton &&
-                             !(u->on_demand && steps[s->step].starts));
-
-            if (is_meant && unit_is_template(u->name) == (templates != 0)) {
-                words[count++] = argument_for(u->name);
-            }
+        for (unsigned i = 0; i < s->arguments.count; i++) {
+            systemctl_add(s, s->step, s->arguments.items[i]);
         }
     }
-    return count;
 }
 
 /* Returns 0 or an errno. */
@@ -141,22 +175,32 @@ static int spawn(struct systemctl *s, char *const argv[])
     return 0;
 }
 
-/* Without units, some commands would concern every unit of the host. */
-static void begin_step(struct systemctl *s)
+static bool begin_step(struct systemctl *s, enum systemctl_step step)
 {
-    char *argv[OPTION_WORDS + APPLICATION_UNITS_MAX + 1] = {
-        "systemctl", (char *)steps[s->step].verb, (char *)steps[s->step].option,
-        "--"};
-    unsigned count = list_units(s, argv + OPTION_WORDS);
-    int error = count > 0 ? spawn(s, argv) : 0;
+    char *argv[COMMAND_WORDS_MAX + SYSTEMCTL_WORDS_MAX + 1] = {0};
+    unsigned count = 0;
+    int error;
 
-    if (error != 0) {
-        fprintf(stderr, "marmot: cannot run systemctl: %s\n", strerror(error));
+    /* Without arguments, some commands would concern every unit of the host. */
+    ASSERT(s->pid == 0 && s->pending[step].count > 0);
+    word_set_clear(&s->arguments);
+    s->arguments = s->pending[step];
+    s->pending[step].count = 0;
+    s->step = step;
+    for (; steps[step].words[count] != NULL; count++) {
+        argv[count] = (char *)steps[step].words[count];
     }
-    for (unsigned i = 0; i < count; i++) {
-        free(argv[OPTION_WORDS + i]);
+    argv[count++] = "--";
+    for (unsigned i = 0; i < s->arguments.count; i++) {
+        argv[count++] = s->arguments.items[i];
     }
     buf_reset(&s->text);
+    error = spawn(s, argv);
+    if (error != 0) {
+        fprintf(stderr, "marmot: cannot run %s: %s\n", argv[0],
+                strerror(error));
+    }
+    return error == 0;
 }
 
 /* Returns true at the end of the output. */
@@ -174,25 +218,14 @@ static bool read_output(struct systemctl *s)
 char *systemctl_continue(struct systemctl *s)
 {
     static char failed[] = "";
+    enum systemctl_step next = next_step(s);
 
-    if (s->pid != 0) {
-        bool succeeded;
-
-        if (!read_output(s)) {
-            return NULL;
-        }
-        succeeded = reap(s) && buf_append(&s->text, "", 1) == 0;
-        if (s->step == STEP_SHOW && s->pending == 0) {
-            return succeeded ? (char *)s->text.data : failed;
-        }
+    if (s->pid == 0) {
+        return next == STEPS || begin_step(s, next) ? NULL : failed;
     }
-    while (s->pid == 0 && s->pending != 0) {
-        s->step = (enum systemctl_step)__builtin_ctz(s->pending);
-        systemctl_cancel(s, s->step);
-        begin_step(s);
-        if (s->pid == 0 && s->step == STEP_SHOW) {
-            return failed;
-        }
+    if (!read_output(s)) {
+        return NULL;
     }
-    return NULL;
+    return reap(s) && buf_append(&s->text, "", 1) == 0 ? (char *)s->text.data
+                                                       : failed;
 }

@@ -4,9 +4,10 @@
 #include <string.h>
 
 #include "hosting/systemd/properties.h"
+#include "hosting/systemd/unit.h"
 
-/* A unit keeps crashing if systemd has restarted it this often, and it has not
- * been up for STABLE_US since the first time. */
+/* A unit keeps crashing if systemd has restarted it after this many failures,
+ * and it has not been up for STABLE_US since the first. */
 #define CRASHES_MIN 3u
 #define STABLE_US 20000000u
 
@@ -20,33 +21,50 @@ bool unit_is_template(const char *name)
     return strrchr(name, '.')[-1] == '@';
 }
 
+bool unit_is_essential(const struct application_unit *unit)
+{
+    return unit->singleton && !unit->on_demand &&
+           (unit_is(unit->name, ".service") || unit_is(unit->name, ".socket"));
+}
+
 void unit_watch_init(struct unit_watch *w, const struct application *a)
 {
     w->application = a;
-    unit_watch_begin(w, true);
-    unit_watch_begin(w, false);
+    for (unsigned i = 0; i < a->n_units; i++) {
+        unit_watch_forget(w, i);
+    }
 }
 
-void unit_watch_begin(struct unit_watch *w, bool singleton)
+void unit_watch_forget(struct unit_watch *w, unsigned index)
 {
-    for (unsigned i = 0; i < w->application->n_units; i++) {
-        const struct application_unit *unit = &w->application->units[i];
+    bool on_demand = w->application->units[index].on_demand;
 
-        if (unit->singleton == singleton) {
-            w->units[i] = (struct watched_unit){
-                .health = unit->on_demand ? UNIT_UP : UNIT_STARTING,
-                .phrase = "is starting",
-                .alive = true};
-        }
-    }
+    w->units[index] =
+        (struct watched_unit){.health = on_demand ? UNIT_UP : UNIT_STARTING,
+                              .phrase = "is starting",
+                              .alive = true};
 }
 
 /* ---- reading ------------------------------------------------------------- */
 
+static uint64_t number(const char *value)
+{
+    return strtoull(value, NULL, 10);
+}
+
+static bool is_inactive(const struct unit *p)
+{
+    return is(p->active, "inactive") || is(p->active, "failed");
+}
+
+static bool awaits_restart(const struct unit *p)
+{
+    return strstr(p->sub, "auto-restart") != NULL;
+}
+
 static bool is_alive(const struct unit *p)
 {
-    return strtoul(p->job, NULL, 10) != 0 ||
-           !(is(p->active, "inactive") || is(p->active, "failed"));
+    return number(p->job) != 0 || !is_inactive(p) || awaits_restart(p);
 }
 
 static bool is_up(const struct unit *p)
@@ -55,25 +73,59 @@ static bool is_up(const struct unit *p)
            is(p->active, "refreshing");
 }
 
+static void note_crash(struct watched_unit *u, uint64_t now_us)
+{
+    u->crashes++;
+    u->unstable_us = now_us;
+}
+
+/* systemd shows a result only until the restart, by default for 100 ms. */
 static void count_crashes(struct watched_unit *u, const struct unit *p,
                           uint64_t now_us)
 {
-    uint64_t restarts = strtoull(p->restarts, NULL, 10);
-    bool waits_in_order =
-        is(p->sub, "auto-restart") && is(p->result, "success");
+    bool has_succeeded = awaits_restart(p) && is(p->result, "success");
 
-    if (restarts < u->restarts) {
+    if (number(p->restarts) < u->restarts) {
         u->crashes = 0; /* A command has started the unit. */
-    } else if (u->unstable_us != 0) {
-        u->crashes += (unsigned)(restarts - u->restarts);
     }
-    if (u->unstable_us == 0 || restarts != u->restarts ||
-        !(is_up(p) || waits_in_order)) {
+    if (p->invocation[0] != '\0' && !is(p->invocation, u->invocation)) {
+        if (number(p->restarts) > u->restarts && u->starts > 0 &&
+            !u->end_counted) {
+            snprintf(u->missed, sizeof u->missed, "INVOCATION_ID=%s",
+                     u->invocation);
+        }
+        snprintf(u->invocation, sizeof u->invocation, "%s", p->invocation);
+        u->starts++;
+        u->end_counted = false;
+    }
+    if (awaits_restart(p) && !has_succeeded && !u->end_counted) {
+        note_crash(u, now_us);
+    }
+    u->end_counted |= awaits_restart(p);
+    u->restarts = number(p->restarts);
+    if (!is_up(p) && !has_succeeded) {
         u->unstable_us = now_us;
     } else if (now_us - u->unstable_us >= STABLE_US) {
         u->crashes = 0;
     }
-    u->restarts = restarts;
+}
+
+/* Returns true if a request has ended an inactive unit. Such a unit leaves the
+ * active state before its main process exits, whatever the exit status is. */
+static bool was_stopped(const struct unit *p)
+{
+    uint64_t left_us = number(p->active_exit), exit_us = number(p->main_exit);
+
+    if (is(p->active, "failed")) {
+        return number(p->main_start) <= left_us && left_us < exit_us &&
+               !is(p->result, "watchdog") && !is(p->result, "oom-kill");
+    }
+    if (exit_us != 0) {
+        return left_us < exit_us;
+    }
+    /* A socket never ends by itself. A service without a known main process
+     * skips the state "deactivating" if it does. */
+    return p->type[0] == '\0' || left_us != number(p->inactive_enter);
 }
 
 static void set_health(struct watched_unit *u, enum unit_health health,
@@ -85,25 +137,30 @@ static void set_health(struct watched_unit *u, enum unit_health health,
 
 static void judge(struct watched_unit *u, const struct unit *p, bool on_demand)
 {
-    bool awaits_restart = is(p->sub, "auto-restart");
     bool failed = (is(p->active, "failed") && !u->alive) ||
-                  (awaits_restart && !is(p->result, "success"));
+                  (awaits_restart(p) && !is(p->result, "success"));
+    bool is_oneshot = is(p->type, "oneshot");
+    enum unit_health down = on_demand ? UNIT_DOUBTFUL : UNIT_DOWN;
 
-    if (failed) {
-        set_health(u, on_demand ? UNIT_DOUBTFUL : UNIT_DOWN, "has failed");
-    } else if (u->missing && !u->alive) {
-        set_health(u, on_demand ? UNIT_DOUBTFUL : UNIT_DOWN,
+    if (u->missing && !u->alive) {
+        set_health(u,
+                   !on_demand && u->masked && u->has_run ? UNIT_STOPPED : down,
                    "cannot be loaded");
+    } else if (!u->alive && u->has_run && !on_demand && !is_oneshot &&
+               was_stopped(p)) {
+        set_health(u, UNIT_STOPPED, "is not running");
+    } else if (failed) {
+        set_health(u, down, "has failed");
     } else if (on_demand) {
         set_health(u, UNIT_UP, "");
     } else if (u->crashes >= CRASHES_MIN) {
         set_health(u, UNIT_DOWN, "keeps crashing");
-    } else if (u->alive && !is_up(p) && !awaits_restart) {
+    } else if (u->alive && !is_up(p) && !awaits_restart(p)) {
         set_health(
             u, UNIT_STARTING,
             is(p->active, "deactivating") ? "is stopping" : "is starting");
     } else {
-        set_health(u, u->alive || is(p->type, "oneshot") ? UNIT_UP : UNIT_DOWN,
+        set_health(u, u->alive || is_oneshot ? UNIT_UP : UNIT_DOWN,
                    "is not running");
     }
 }
@@ -116,14 +173,32 @@ static void take_unit(struct watched_unit *u, const struct unit *p,
                 is(p->result, "core-dump") || is(p->result, "watchdog") ||
                 is(p->result, "oom-kill");
     u->missing = !is(p->load, "loaded");
-    u->pid = (uint32_t)strtoul(p->pid, NULL, 10);
+    u->masked = is(p->load, "masked");
+    u->has_run |= !is_inactive(p);
+    u->pid = (uint32_t)number(p->pid);
+    u->cleanup_pid =
+        is(p->sub, "stop-post") ? (pid_t)number(p->control_pid) : 0;
     snprintf(u->cgroup, sizeof u->cgroup, "%s", p->cgroup);
-    if (p->invocation[0] != '\0' && !is(p->invocation, u->invocation)) {
-        snprintf(u->invocation, sizeof u->invocation, "%s", p->invocation);
-        u->starts++;
-    }
+    u->persistent = is(p->persistent, "yes");
+    u->delay_s =
+        properties_seconds(p->accuracy) + properties_seconds(p->random_delay);
     count_crashes(u, p, now_us);
     judge(u, p, on_demand);
+}
+
+static void take_order(struct unit_watch *w, unsigned index, const char *after)
+{
+    const struct application *a = w->application;
+    char name[UNIT_NAME_BYTES];
+
+    memset(w->after[index], 0, sizeof w->after[index]);
+    while (properties_next_word(&after, name, sizeof name)) {
+        const struct application_unit *earlier = application_find_unit(a, name);
+
+        if (earlier != NULL) {
+            w->after[index][earlier - a->units] = true;
+        }
+    }
 }
 
 static void take_instance(struct unit_watch *w, const struct unit *p)
@@ -149,6 +224,7 @@ bool unit_watch_read(struct unit_watch *w, char *text, uint64_t now_us)
             w->units[i].alive = false;
         } else if (properties_parse(&text, &p)) {
             take_unit(&w->units[i], &p, a->units[i].on_demand, now_us);
+            take_order(w, i, p.after);
         } else {
             return false;
         }
@@ -157,6 +233,59 @@ bool unit_watch_read(struct unit_watch *w, char *text, uint64_t now_us)
         take_instance(w, &p);
     }
     return true;
+}
+
+void unit_watch_read_failures(struct unit_watch *w, const char *text,
+                              uint64_t now_us)
+{
+    for (unsigned i = 0; i < w->application->n_units; i++) {
+        struct watched_unit *u = &w->units[i];
+
+        if (u->missed[0] != '\0' && strstr(text, u->missed) != NULL) {
+            note_crash(u, now_us);
+        }
+        u->missed[0] = '\0';
+    }
+}
+
+/* ---- the order of the starts --------------------------------------------- */
+
+/* A socket refuses to start while its service runs, and a job may need the
+ * services. Units in a cycle come last. */
+enum turn { TURN_SOCKET, TURN_SERVICE, TURN_TRIGGER, TURN_BLOCKED, TURN_NONE };
+
+static enum turn turn_of(const struct unit_watch *w, unsigned index,
+                         const bool *placed)
+{
+    const char *name = w->application->units[index].name;
+
+    for (unsigned k = 0; k < w->application->n_units; k++) {
+        if (w->after[index][k] && !placed[k]) {
+            return TURN_BLOCKED;
+        }
+    }
+    return unit_is(name, ".socket")    ? TURN_SOCKET
+           : unit_is(name, ".service") ? TURN_SERVICE
+                                       : TURN_TRIGGER;
+}
+
+void unit_watch_order(const struct unit_watch *w, unsigned *order)
+{
+    bool placed[APPLICATION_UNITS_MAX] = {false};
+
+    for (unsigned count = 0; count < w->application->n_units; count++) {
+        enum turn best = TURN_NONE;
+
+        for (unsigned i = 0; i < w->application->n_units; i++) {
+            enum turn turn = placed[i] ? TURN_NONE : turn_of(w, i, placed);
+
+            if (turn < best) {
+                best = turn;
+                order[count] = i;
+            }
+        }
+        placed[order[count]] = true;
+    }
 }
 
 /* ---- reporting ----------------------------------------------------------- */
@@ -217,7 +346,8 @@ void unit_watch_report(const struct unit_watch *w, bool runs,
         const struct application_unit *unit = &a->units[i];
         const struct watched_unit *u = &w->units[i];
 
-        if (unit->singleton && u->missing) {
+        if (unit->singleton && u->missing &&
+            (!u->masked || unit_is_essential(unit))) {
             snprintf(r->obstacle, sizeof r->obstacle,
                      "systemd cannot load %s. Install or unmask it",
                      unit->name);
@@ -225,7 +355,7 @@ void unit_watch_report(const struct unit_watch *w, bool runs,
         if (unit->singleton && !runs) {
             continue;
         }
-        if (unit->singleton && !unit->on_demand && u->health > h->singletons) {
+        if (unit_is_essential(unit) && u->health > h->singletons) {
             h->singletons = u->health;
         }
         if (u->health > h->all) {

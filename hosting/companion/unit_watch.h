@@ -2,12 +2,16 @@
 #ifndef HOSTING_COMPANION_UNIT_WATCH_H
 #define HOSTING_COMPANION_UNIT_WATCH_H
 
+#include <sys/types.h>
 #include "hosting/companion/application.h"
 #include "hosting/contract/companion_control.h"
 
 #define UNIT_WATCH_PROPERTIES                                              \
     "Id,LoadState,ActiveState,SubState,Result,Type,Job,MainPID,NRestarts," \
-    "InvocationID,ControlGroup"
+    "InvocationID,ControlGroup,ControlPID,After,Persistent,AccuracyUSec,"  \
+    "RandomizedDelayUSec,ExecMainStartTimestampMonotonic,"                 \
+    "ExecMainExitTimestampMonotonic,ActiveExitTimestampMonotonic,"         \
+    "InactiveEnterTimestampMonotonic"
 
 struct watched_unit {
     enum unit_health health;
@@ -15,30 +19,49 @@ struct watched_unit {
     bool alive;         /* It may have a process, or is about to start. */
     bool killed;        /* A signal that it did not handle has ended it. */
     bool missing;       /* systemd cannot load it. */
+    bool masked;        /* Someone has intended that. */
+    bool has_run; /* It has left the inactive state since it was started. */
     uint32_t pid;
+    pid_t cleanup_pid; /* The process of its ExecStopPost=, or 0. */
+    char cgroup[512];  /* It may be "". */
+
     char invocation[33];
-    uint64_t starts;      /* It counts the changes of `invocation`. */
-    uint64_t restarts;    /* This is systemd's count of automatic restarts. */
-    unsigned crashes;     /* No stable time has followed this many of them. */
-    uint64_t unstable_us; /* It last restarted or was not up at this time. */
-    char cgroup[512];     /* It may be "". */
+    uint64_t starts;   /* It counts the changes of `invocation`. */
+    uint64_t restarts; /* This is systemd's count of automatic restarts. */
+    bool end_counted;  /* The result of `invocation` has been seen. */
+    /* The journal's match for an invocation that systemd has restarted before
+     * its result was seen, or "". */
+    char missed[64];
+    unsigned crashes;     /* No stable time has followed this many failures. */
+    uint64_t unstable_us; /* It last crashed or was not up at this time. */
+
+    bool persistent;  /* It is a timer with Persistent=true. */
+    uint64_t delay_s; /* That timer can start its job this much late. */
 };
 
 struct unit_watch {
     const struct application *application;
     struct watched_unit units[APPLICATION_UNITS_MAX];
+    /* after[i][k] is set if unit i starts after unit k. */
+    bool after[APPLICATION_UNITS_MAX][APPLICATION_UNITS_MAX];
 };
 
-/* Keeps `a`. */
+/* *w must be zeroed. Keeps `a`. */
 void unit_watch_init(struct unit_watch *w, const struct application *a);
 
-/* Forgets the past of the singleton units, or of the others, which start now.
- */
-void unit_watch_begin(struct unit_watch *w, bool singleton);
+/* Forgets the failures of the unit at `index`, which starts now. */
+void unit_watch_forget(struct unit_watch *w, unsigned index);
 
 /* Takes the output for all units in their order, with the patterns of templates
  * last. Changes `text`. Returns false if a unit is absent. */
 bool unit_watch_read(struct unit_watch *w, char *text, uint64_t now_us);
+
+/* Takes the journal's entries about failures of the `missed` invocations. */
+void unit_watch_read_failures(struct unit_watch *w, const char *text,
+                              uint64_t now_us);
+
+/* Fills `order` with the indexes of all units, in the order of their starts. */
+void unit_watch_order(const struct unit_watch *w, unsigned *order);
 
 /* Returns true if none of the singleton units, or of the others, is alive. */
 bool unit_watch_all_dead(const struct unit_watch *w, bool singleton);
@@ -49,6 +72,10 @@ bool unit_watch_any_killed(const struct unit_watch *w);
 /* Fills r->health and r->obstacle. The singleton units count only if `runs`. */
 void unit_watch_report(const struct unit_watch *w, bool runs,
                        struct companion_report *r);
+
+/* Returns true if the singleton does not work without this unit. The failure
+ * of a timer, path or job is only reported. */
+bool unit_is_essential(const struct application_unit *unit);
 
 bool unit_is_template(const char *name);
 

@@ -25,6 +25,10 @@ struct companion_request {
     struct singleton_instance instance; /* It is constant during a run. */
     /* The run ends at this time of clock_boot_us(), whatever the goal is. */
     uint64_t kill_at_us;
+    uint64_t unit_restarts; /* If this changes, the faulty units restart. */
+    /* The singleton was last seen to work on another host at this second of
+     * clock_boot_us(). It is 0 if the singleton does not work there now. */
+    uint64_t elsewhere_s;
     enum companion_goal goal;
     enum companion_maintenance maintenance;
     enum application_state state;
@@ -36,13 +40,14 @@ enum unit_health {
     UNIT_UP,
     UNIT_STARTING,
     UNIT_DOUBTFUL, /* A job has failed, or systemd does not answer. */
+    UNIT_STOPPED,  /* Someone has asked systemd to stop the unit. */
     UNIT_DOWN
 };
 
 /* The health of the units that should run on this host now. */
 struct units_health {
     /* These are of the main service, which is the first one, of the worst
-     * singleton unit, and of the worst unit. */
+     * singleton unit that is no timer, path or job, and of the worst unit. */
     enum unit_health main, singletons, all;
     uint32_t main_pid;    /* It may be 0. */
     uint64_t main_starts; /* It changes when the main service starts again. */

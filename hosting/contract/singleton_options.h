@@ -8,10 +8,15 @@
 #include "base/forward_ports.h"
 #include "hosting/contract/check_target.h"
 
+#define SINGLETON_GRACE_S 600u
+#define SINGLETON_GRACE_USAGE \
+    "-grace needs a singleton, and a duration from 1s to 7d, such as 30m"
+
 struct singleton_options {
     size_t size; /* This sizeof exposes a library of another version. */
-    const char *database; /* This is the path of the role's database. */
-    unsigned grace_s;     /* The program has this long to exit after SIGTERM. */
+    const char *database;    /* This is the path of the role's database. */
+    unsigned stop_timeout_s; /* The time from SIGTERM to SIGKILL. */
+    unsigned grace_s;        /* The value of -grace, or 0 for the default. */
     struct forward_ports forward;
     /* The mirror process gets these arguments. It is NULL without -files. */
     char *const *mirror_argv;
@@ -21,9 +26,13 @@ struct singleton_options {
         const char *application;
         int controller;
         uint32_t placement, units; /* See struct application_report. */
+        bool has_several;          /* More than one unit needs the role. */
         bool on_all_hosts;         /* Some units run without the role. */
         bool needs_no_role;        /* All of them do. */
     } companion;
 };
+
+/* Parses the value of -grace. */
+bool singleton_grace_parse(const char *text, unsigned *seconds);
 
 #endif

@@ -10,7 +10,12 @@ void application_monitor_init(struct application_monitor *m,
                               const struct singleton_options *options,
                               const struct workload *w)
 {
-    *m = (struct application_monitor){.options = options, .workload = w};
+    uint64_t grace_s =
+        options->grace_s != 0 ? options->grace_s : SINGLETON_GRACE_S;
+
+    *m = (struct application_monitor){.options = options,
+                                      .workload = w,
+                                      .recovery.grace_us = grace_s * 1000000u};
     check_init(&m->check, &options->check);
 }
 
@@ -60,6 +65,8 @@ void application_monitor_update(struct application_monitor *m,
         .maintenance = maintenance_is_on(&c->seen.role),
         .stopped = m->workload->stopped,
         .asks_url = o->check.request[0] != '\0',
+        /* The check of marmot run may stand for a liveness probe. */
+        .may_pause = name != NULL || o->grace_s != 0,
         .units = units,
         .target = o->check.text,
         .check = &m->check.result};
@@ -76,10 +83,10 @@ void application_monitor_update(struct application_monitor *m,
             .active = active,
             .works =
                 active ? found.works : m->answer.works && !candidate_holds(c),
-            .down = units->singletons == UNIT_DOWN,
-            .busy = units->singletons != UNIT_UP || m->answer.migrating,
-            .has_standby = c->seen.has_standby,
-            .starts = facts.on_all_hosts ? 0 : units->main_starts},
+            .failed = found.failed,
+            .migrating = m->answer.migrating && units->singletons != UNIT_DOWN,
+            .partial = o->companion.has_several && units->singletons != UNIT_UP,
+            .has_standby = c->seen.has_standby},
         now_us);
     report->application =
         (struct application_report){.state = found.state,

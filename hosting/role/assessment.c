@@ -8,7 +8,7 @@
 static enum application_state state_of_check(const struct assessment_facts *f)
 {
     /* A socket unit accepts connections even while its service is down. */
-    if (f->units->main == UNIT_DOWN && !(f->check->passed && f->asks_url)) {
+    if (f->units->main >= UNIT_STOPPED && !(f->check->passed && f->asks_url)) {
         return APPLICATION_FAILED;
     }
     if (f->check->passed) {
@@ -23,7 +23,7 @@ static enum application_state state_of_check(const struct assessment_facts *f)
 
 static enum application_state state_of_main(const struct assessment_facts *f)
 {
-    return f->units->main == UNIT_DOWN       ? APPLICATION_FAILED
+    return f->units->main >= UNIT_STOPPED    ? APPLICATION_FAILED
            : f->units->main == UNIT_STARTING ? APPLICATION_STARTING
                                              : APPLICATION_RUNNING;
 }
@@ -48,6 +48,15 @@ static void describe(const struct assessment_facts *f, bool fails_check,
     }
 }
 
+/* A unit that is starting or was stopped explains a check that fails. */
+static bool has_failed(const struct assessment_facts *f)
+{
+    return f->units->singletons == UNIT_UP
+               ? f->check->has_passed &&
+                     !(f->check->unavailable && f->may_pause)
+               : f->units->singletons == UNIT_DOWN;
+}
+
 /* The check, or else the main service, decides about requests, so that a failed
  * worker does not take the application out of its load balancer. */
 static void assess_service(const struct assessment_facts *f,
@@ -62,6 +71,7 @@ static void assess_service(const struct assessment_facts *f,
     out->works = f->active && f->units->singletons == UNIT_UP &&
                  (f->on_all_hosts || !has_check ||
                   (f->check->passed && f->check->has_passed));
+    out->failed = f->active && !out->works && has_failed(f);
     if (out->state == APPLICATION_RUNNING && f->units->all != UNIT_UP) {
         out->state = f->units->all == UNIT_STARTING ? APPLICATION_STARTING
                                                     : APPLICATION_IMPAIRED;

@@ -12,7 +12,8 @@ struct assessment_facts {
     bool running;      /* A process of it may exist. */
     bool standby;      /* This host is fit, and another one has the role. */
     bool forwards;     /* The port of -forward is open. */
-    bool asks_url; /* The check needs an answer, and not only a connection. */
+    bool asks_url;  /* The check needs an answer, and not only a connection. */
+    bool may_pause; /* An answer of 503 may be intended. */
     bool maintenance;
     bool stopped; /* The units on all hosts have stopped for it. */
     const struct units_health *units;
@@ -24,6 +25,7 @@ struct assessment {
     enum application_state state;
     bool takes_requests; /* A load balancer should use this host. */
     bool works;          /* The singleton needs no recovery. */
+    bool failed; /* It does not work, and nobody can have intended that. */
     char problem[SINGLETON_PROBLEM_BYTES]; /* It may be "". */
 };
 

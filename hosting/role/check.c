@@ -20,6 +20,7 @@
  * from that time. The first one is therefore repeated after this long. */
 #define FIRST_CONNECTION_US 1000000u
 #define STATUS_FAILED_MIN 400
+#define STATUS_UNAVAILABLE 503
 #define DRAIN_BYTES 65536
 
 void check_init(struct check *c, const struct check_target *target)
@@ -56,7 +57,7 @@ static void pass(struct check *c, uint64_t now_us)
 
 static void fail(struct check *c, const char *why, uint64_t now_us)
 {
-    c->result.passed = false;
+    c->result.passed = c->result.unavailable = false;
     c->result.failures++;
     snprintf(c->result.why, sizeof c->result.why, "%s", why);
     c->next_us = now_us + (c->phase == CHECK_CONNECTING ? AFTER_REFUSAL_US
@@ -150,6 +151,7 @@ static void judge_answer(struct check *c, uint64_t now_us)
     } else if (status >= STATUS_FAILED_MIN) {
         snprintf(why, sizeof why, "the answer has the status %ld", status);
         fail(c, why, now_us);
+        c->result.unavailable = status == STATUS_UNAVAILABLE;
     } else {
         pass(c, now_us);
     }

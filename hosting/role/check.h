@@ -9,6 +9,7 @@
 struct check_result {
     bool passed;       /* The last attempt has passed. */
     bool has_passed;   /* One has passed since the last check_repeat(). */
+    bool unavailable;  /* The last attempt got the status 503. */
     unsigned failures; /* This many attempts in a row have failed. */
     char why[96];      /* The last one has failed for this reason. */
 };

@@ -11,6 +11,6 @@ __attribute__((visibility("default"))) int marmot_preload_supervise(
 
 /* Commands up to 0.9.0 call this function instead. */
 __attribute__((visibility("default"))) int marmot_preload_singleton(
-    const char *database, unsigned grace_s, char *const argv[]);
+    const char *database, unsigned stop_timeout_s, char *const argv[]);
 
 #endif

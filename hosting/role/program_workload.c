@@ -177,11 +177,11 @@ int marmot_preload_supervise(const struct singleton_options *options,
                         : unit_workload_supervise(options);
 }
 
-int marmot_preload_singleton(const char *database, unsigned grace_s,
+int marmot_preload_singleton(const char *database, unsigned stop_timeout_s,
                              char *const argv[])
 {
     struct singleton_options options = {.database = database,
-                                        .grace_s = grace_s};
+                                        .stop_timeout_s = stop_timeout_s};
 
     return supervise_program(&options, argv);
 }

@@ -42,7 +42,7 @@
 /* An exiting supervisor tries this long to release the role. */
 #define RELEASE_US 2000000u
 /* A program that cannot commit has at most this long to exit. */
-#define UNFIT_GRACE_US 5000000u
+#define UNFIT_STOP_US 5000000u
 /* An announcement is repeated, and must not delay the program's signals. */
 #define ANNOUNCE_MS 50
 #define LIST_FILES_MS 300u
@@ -314,7 +314,7 @@ static const char *reason_to_stop(const struct supervisor *s, uint64_t now)
     const struct candidate *c = &s->candidate;
 
     if (now < candidate_terminate_at_us(c)) {
-        if (s->monitor.recovery.action == RECOVERY_RESTART) {
+        if (s->monitor.recovery.state == RECOVERY_RESTARTING) {
             return "it does not work, so it is restarted";
         }
         if (c->seen.restart) {
@@ -354,14 +354,14 @@ static const char *reason_to_stop(const struct supervisor *s, uint64_t now)
                : "a switchover was requested";
 }
 
-static uint64_t grace_us(const struct supervisor *s)
+static uint64_t stop_timeout_us(const struct supervisor *s)
 {
     const struct session_singleton *seen = &s->candidate.seen;
-    uint64_t us = s->options->grace_s * UINT64_C(1000000);
-    bool hurries = seen->unfit || seen->restart ||
-                   s->monitor.recovery.action != RECOVERY_NONE;
+    uint64_t us = s->options->stop_timeout_s * UINT64_C(1000000);
+    bool hurries =
+        seen->unfit || seen->restart || recovery_ends_run(&s->monitor.recovery);
 
-    return hurries && us > UNFIT_GRACE_US ? UNFIT_GRACE_US : us;
+    return hurries && us > UNFIT_STOP_US ? UNFIT_STOP_US : us;
 }
 
 /* The supervisor exits with its program, so the nodes count failed starts. */
@@ -413,7 +413,7 @@ static void watch_program(struct supervisor *s, uint64_t now)
     if (s->stop.kill_at_us == 0 && (reason = reason_to_stop(s, now)) != NULL) {
         report(s, "stopping the program: %s", reason);
         s->stop.by_supervisor = true;
-        s->stop.kill_at_us = now + grace_us(s);
+        s->stop.kill_at_us = now + stop_timeout_us(s);
         w->terminate(w);
     }
     if (s->stop.kill_at_us != 0 &&
@@ -437,7 +437,8 @@ static void on_signal(struct supervisor *s, const struct signalfd_siginfo *info,
         exit_with(s, number);
     }
     if (number == SIGTERM && s->candidate.running && s->stop.kill_at_us == 0) {
-        s->stop.kill_at_us = now + s->options->grace_s * UINT64_C(1000000);
+        s->stop.kill_at_us =
+            now + s->options->stop_timeout_s * UINT64_C(1000000);
     }
 }
 
@@ -449,6 +450,10 @@ static void tell_workload(struct supervisor *s)
     const char *problem = s->details.problems[SINGLETON_PROBLEM_APPLICATION];
     struct workload_news news = {
         .kill_at_us = c->running ? candidate_kill_at_us(c) : 0,
+        .unit_restarts = s->monitor.recovery.unit_restarts,
+        .elsewhere_s = s->monitor.answer.works && !candidate_holds(c)
+                           ? c->lease_seen_us / 1000000u
+                           : 0,
         .active = is_active(s),
         .replaced = s->stop.by_supervisor,
         .maintenance = c->seen.node == 0 ? COMPANION_MAINTENANCE_UNKNOWN
@@ -522,7 +527,8 @@ static void supervise_role(struct supervisor *s)
         routing_update(&s->routing, c, is_active(s), &s->details);
         application_monitor_update(&s->monitor, c, is_active(s), now,
                                    &s->details);
-        c->failing = c->running && s->monitor.recovery.action == RECOVERY_MOVE;
+        c->failing =
+            c->running && s->monitor.recovery.state == RECOVERY_OFFERING;
         tell_workload(s);
         if (is_request_due(s, now)) {
             ask(s, now);

@@ -101,8 +101,10 @@ static bool has_changed(const struct companion_request *a,
                         const struct companion_request *b)
 {
     return a->run != b->run || a->kill_at_us != b->kill_at_us ||
-           a->goal != b->goal || a->maintenance != b->maintenance ||
-           a->state != b->state || strcmp(a->text, b->text) != 0;
+           a->unit_restarts != b->unit_restarts ||
+           a->elsewhere_s != b->elsewhere_s || a->goal != b->goal ||
+           a->maintenance != b->maintenance || a->state != b->state ||
+           strcmp(a->text, b->text) != 0;
 }
 
 static void units_tell(struct workload *w, const struct workload_news *news)
@@ -111,6 +113,8 @@ static void units_tell(struct workload *w, const struct workload_news *news)
     struct companion_request *r = &u->request;
 
     r->kill_at_us = news->kill_at_us;
+    r->unit_restarts = news->unit_restarts;
+    r->elsewhere_s = news->elsewhere_s;
     r->maintenance = news->maintenance;
     r->state = news->state;
     snprintf(r->text, sizeof r->text, "%s", news->text);

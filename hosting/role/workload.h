@@ -28,8 +28,9 @@ struct workload_setup {
 /* What the supervisor tells its workload in each turn of its loop. */
 struct workload_news {
     uint64_t kill_at_us; /* The lease allows the run until this time. */
-    bool active;         /* The run has started, and is not being stopped. */
-    bool replaced;       /* The supervisor stops the run, and stays. */
+    uint64_t unit_restarts, elsewhere_s; /* See struct companion_request. */
+    bool active;   /* The run has started, and is not being stopped. */
+    bool replaced; /* The supervisor stops the run, and stays. */
     enum companion_maintenance maintenance;
     enum application_state state;
     const char *text; /* This is the supervisor's last message. */

@@ -19,7 +19,7 @@ bool unit_is(const char *unit, const char *suffix)
 const char *unit_with_suffix(const char *word)
 {
     return unit_is(word, ".service") || unit_is(word, ".timer") ||
-                   unit_is(word, ".socket")
+                   unit_is(word, ".socket") || unit_is(word, ".path")
                ? word
                : kept_format("%s.service", word);
 }
@@ -94,30 +94,15 @@ const char *unit_manager_property(const char *name)
     return value;
 }
 
-/* systemctl quotes a word that has a backslash, and doubles the backslash. */
-static char *next_word(char **rest)
-{
-    char *word = strsep(rest, " \n"), *end = word;
-
-    if (word == NULL || word[0] != '"') {
-        return word;
-    }
-    for (const char *at = word + 1; *at != '"' && *at != '\0'; at++) {
-        at += at[0] == '\\' && at[1] != '\0';
-        *end++ = *at;
-    }
-    *end = '\0';
-    return word;
-}
-
 struct list unit_words(const char *value)
 {
-    char *rest = kept_format("%s", value);
+    size_t size = strlen(value) + 1;
+    char *word = kept_alloc(size);
     struct list words = {0};
 
-    for (const char *word; (word = next_word(&rest)) != NULL;) {
+    while (properties_next_word(&value, word, size)) {
         if (word[0] != '\0') {
-            list_add(&words, word);
+            list_add(&words, kept_format("%s", word));
         }
     }
     return words;

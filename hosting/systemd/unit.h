@@ -15,7 +15,8 @@
 /* `suffix` begins with a dot. */
 bool unit_is(const char *unit, const char *suffix);
 
-/* Returns `word`, with ".service" unless it names a service, timer or socket.
+/* Returns `word`, with ".service" unless it names a service, timer, socket or
+ * path.
  */
 const char *unit_with_suffix(const char *word);
 const char *unit_stem(const char *unit);

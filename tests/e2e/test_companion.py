@@ -322,7 +322,7 @@ class Health(Companions):
         web, migration = only.pid("web"), cluster.session(1)
         migration.sql("BEGIN IMMEDIATE")
         migration.sql("CREATE TABLE migrated(a)")
-        only.answer.write_text("503")
+        only.answer.write_text("500")
         end = time.monotonic() + 40
         while time.monotonic() < end:
             migration.sql(SOME_WORK)
@@ -446,6 +446,8 @@ class Health(Companions):
 
     def test_a_wrong_check_is_refused(self):
         for flags, saying in (
+            (("-singleton", "/a", "-grace", "1m"), "-grace needs -check"),
+            (("-singleton", "/a", "-check", "80", "-grace", "soon"), "a duration from 1s"),
             (("-check", "80"), "-check needs -singleton"),
             (("-singleton", "/a", "-check", "https://a/"), "For HTTPS, give the port"),
         ):

@@ -96,6 +96,7 @@ static bool find_triggers(const struct unit *service, const struct list *known,
     *out = unit_words(service->triggered_by);
     list_add(&others, kept_format("%s.timer", unit_stem(service->name)));
     list_add(&others, kept_format("%s.socket", unit_stem(service->name)));
+    list_add(&others, kept_format("%s.path", unit_stem(service->name)));
     for (unsigned i = 0; i < others.count; i++) {
         struct list started = {0};
 
@@ -124,9 +125,8 @@ bool members_add_triggers(struct list *units, const struct list *known)
             if (u == NULL) {
                 return false;
             }
-            if (!unit_is(u->name, ".path") &&
-                (list_has(known, u->name) || unit_is_enabled(u) ||
-                 unit_is_active(u))) {
+            if (list_has(known, u->name) || unit_is_enabled(u) ||
+                unit_is_active(u)) {
                 list_add(units, u->name);
             }
         }
@@ -156,25 +156,13 @@ bool members_find_on_demand(const char *unit, const struct list *units,
     return true;
 }
 
-/* systemctl shows a time as "infinity", or in parts such as "1min 30s". */
 unsigned members_stop_timeout_s(const struct unit *service, const char *lines)
 {
-    struct list parts = unit_words(service->stop_timeout);
-    double seconds = 0;
+    uint64_t seconds = properties_seconds(service->stop_timeout);
 
     if (strstr(lines, "TimeoutStopSec=") == NULL &&
         strstr(lines, "TimeoutSec=") == NULL) {
         return 0;
-    }
-    for (unsigned i = 0; i < parts.count; i++) {
-        char *unit;
-        double number = strtod(parts.items[i], &unit);
-
-        seconds += strcmp(unit, "s") == 0              ? number
-                   : strcmp(unit, "min") == 0          ? number * 60
-                   : strcmp(unit, "h") == 0            ? number * 3600
-                   : unit[0] != '\0' && unit[1] == 's' ? 1
-                                                       : DAY_S;
     }
     return seconds < DAY_S ? (unsigned)seconds : DAY_S;
 }

@@ -1,6 +1,6 @@
-/* The units of an application. A service and the timers and sockets that start
- * it belong together, so naming one of them brings in the others. A function
- * that returns false has printed the reason. */
+/* The units of an application. A service and the timers, sockets and paths that
+ * start it belong together, so naming one of them brings in the others. A
+ * function that returns false has printed the reason. */
 #ifndef CLI_SETUP_UNITS_MEMBERS_H
 #define CLI_SETUP_UNITS_MEMBERS_H
 
@@ -11,11 +11,11 @@
  * have it. */
 bool members_check(const char *unit);
 
-/* Adds the services that timers and sockets in `units` start. */
+/* Adds the services that timers, sockets and paths in `units` start. */
 bool members_add_services(struct list *units);
 
-/* Adds the timers and sockets that start a service in `units`, if they are
- * enabled, active or in `known`. */
+/* Adds the timers, sockets and paths that start a service in `units`, if they
+ * are enabled, active or in `known`. */
 bool members_add_triggers(struct list *units, const struct list *known);
 
 /* Sets *out if `unit` runs only when something asks for it. `units` are all

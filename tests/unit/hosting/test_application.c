@@ -37,7 +37,8 @@ static void a_description_is_printed_as_it_was_read(void **state)
         "unit web.service singleton\nunit job@.service singleton on-demand\n"
         "path /srv/my shop/100%.db\nrole /srv/my shop/100%.db\nuser "
         "shop\ngroup 33\n"
-        "check 8000\nforward 80:8000\nfiles /srv/my shop/up\ntimeout 90\n";
+        "check 8000\nforward 80:8000\ngrace 1h\n"
+        "files /srv/my shop/up\ntimeout 90\n";
     char printed[1024] = "";
     FILE *out = fmemopen(printed, sizeof printed, "w");
 
@@ -60,8 +61,9 @@ static void the_unit_kills_exactly_the_singleton_units(void **state)
     application_print_companion(&application, "/bin/marmot", "/etc/a",
                                 "marmot.service", out);
     fclose(out);
+    assert_non_null(strstr(printed, "KILL \"c@*.service\"\n"));
     assert_non_null(
-        strstr(printed, "KILL \"a\\\\x2db.socket\" \"c@*.service\"\n"));
+        strstr(printed, "stop \"a\\\\x2db.socket\" \"c@*.service\"\n"));
 }
 
 static void a_wrong_description_is_refused(void **state)
@@ -79,6 +81,9 @@ static void a_wrong_description_is_refused(void **state)
         MINIMAL "check https://a/\n",
         MINIMAL "unit b.service\nforward 80:81\n",
         MINIMAL "unit b.service\nfiles /srv/up\n",
+        MINIMAL "grace 0\n",
+        MINIMAL "grace 8d\n",
+        "unit a.service\nrole /a\nuser shop\ngrace 1m\n",
         MINIMAL "timeout 0\n"};
 
     (void)state;

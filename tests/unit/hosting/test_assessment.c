@@ -90,6 +90,37 @@ static void a_standby_takes_requests_only_to_forward_them(void **state)
     expect(f, APPLICATION_STOPPED, false, false);
 }
 
+static void a_check_is_a_failure_only_if_nothing_explains_it(void **state)
+{
+    static const struct {
+        enum unit_health units;
+        bool has_passed, unavailable, may_pause, failed;
+    } rows[] = {{UNIT_UP, true, false, true, true},
+                {UNIT_UP, false, false, true, false},
+                {UNIT_UP, true, true, true, false},
+                {UNIT_UP, true, true, false, true},
+                {UNIT_STOPPED, true, false, true, false},
+                {UNIT_DOWN, false, true, true, true}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        struct units_health units = {.singletons = rows[i].units};
+        struct check_result check = {.has_passed = rows[i].has_passed,
+                                     .unavailable = rows[i].unavailable,
+                                     .failures = 2};
+        struct assessment_facts f = {.active = true,
+                                     .may_pause = rows[i].may_pause,
+                                     .units = &units,
+                                     .target = CHECK,
+                                     .check = &check};
+        struct assessment found;
+
+        assess(&f, &found);
+        assert_int_equal(found.failed, rows[i].failed);
+        assert_false(found.takes_requests);
+    }
+}
+
 static void maintenance_has_begun_when_every_unit_has_stopped(void **state)
 {
     struct assessment_facts f = {.on_all_hosts = true, .maintenance = true};
@@ -110,6 +141,7 @@ int main(void)
         cmocka_unit_test(
             the_check_of_units_on_all_hosts_does_not_move_the_role),
         cmocka_unit_test(a_standby_takes_requests_only_to_forward_them),
+        cmocka_unit_test(a_check_is_a_failure_only_if_nothing_explains_it),
         cmocka_unit_test(maintenance_has_begun_when_every_unit_has_stopped),
     };
 

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 #include <string.h>
 
+#include "hosting/companion/systemctl.h"
 #include "hosting/companion/unit_watch.h"
 
 #define SECOND_US 1000000u
@@ -73,30 +74,125 @@ static void a_failed_job_is_reported_but_needs_no_recovery(void **state)
     assert_non_null(strstr(h.why, "job.service has failed"));
 }
 
-static void a_service_keeps_crashing_from_three_restarts_to_a_stable_time(
+/* Shows an invocation whose predecessor has ended between two queries. */
+static enum unit_health restart(const char *state, unsigned count,
+                                bool has_failed, unsigned second)
+{
+    char web[128], journal[64];
+
+    snprintf(web, sizeof web, "%sNRestarts=%u\nInvocationID=%032x\n", state,
+             count, count);
+    snprintf(journal, sizeof journal, "INVOCATION_ID=%032x\n", count - 1);
+    show(web, IDLE, second);
+    unit_watch_read_failures(&watch, has_failed ? journal : "",
+                             (1 + (uint64_t)second) * SECOND_US);
+    return show(web, IDLE, second).main;
+}
+
+static void a_service_keeps_crashing_from_three_failures_to_a_stable_time(
     void **state)
 {
     (void)state;
     unit_watch_init(&watch, &shop);
-    assert_int_equal(show(UP "NRestarts=40\n", IDLE, 0).main, UNIT_UP);
-    assert_int_equal(show(UP "NRestarts=42\n", IDLE, 2).main, UNIT_UP);
-    assert_int_equal(show(UP "NRestarts=43\n", IDLE, 4).main, UNIT_DOWN);
-    assert_int_equal(show(UP "NRestarts=43\n", IDLE, 23).main, UNIT_DOWN);
-    assert_int_equal(show(UP "NRestarts=43\n", IDLE, 24).main, UNIT_UP);
+    assert_int_equal(restart(UP, 40, true, 0), UNIT_UP);
+    assert_int_equal(restart(UP, 41, true, 1), UNIT_UP);
+    restart(WAITS "Result=signal\n", 41, true, 2);
+    assert_int_equal(restart(UP, 42, true, 3), UNIT_UP);
+    assert_int_equal(restart(UP, 43, true, 4), UNIT_DOWN);
+    assert_int_equal(restart(UP, 43, true, 23), UNIT_DOWN);
+    assert_int_equal(restart(UP, 43, true, 24), UNIT_UP);
+}
+
+static void a_successful_exit_is_no_crash(void **state)
+{
+    (void)state;
+    unit_watch_init(&watch, &shop);
+    for (unsigned s = 0; s < 20; s++) {
+        assert_int_equal(
+            restart(s % 2 ? UP : WAITS "Result=success\n", s, false, s),
+            UNIT_UP);
+    }
 }
 
 static void a_start_that_always_times_out_is_no_slow_start(void **state)
 {
-    char web[64];
-
     (void)state;
     unit_watch_init(&watch, &shop);
     for (unsigned s = 0; s < 300; s += 2) {
-        snprintf(web, sizeof web, "ActiveState=activating\nNRestarts=%u\n",
-                 s / 90);
-        assert_int_equal(show(web, IDLE, s).main,
+        assert_int_equal(restart("ActiveState=activating\n", s / 90, true, s),
                          s < 270 ? UNIT_STARTING : UNIT_DOWN);
     }
+}
+
+static void a_requested_stop_is_no_failure(void **state)
+{
+    static const struct {
+        const char *state;
+        unsigned main_start, active_exit, main_exit, inactive_enter;
+        enum unit_health health;
+    } rows[] = {
+        {IDLE, 1, 2, 3, 4, UNIT_STOPPED},
+        {FAILED, 1, 2, 3, 4, UNIT_STOPPED},
+        {IDLE, 1, 3, 2, 4, UNIT_DOWN},
+        {FAILED, 1, 3, 2, 4, UNIT_DOWN},
+        {FAILED, 2, 1, 3, 4, UNIT_DOWN},
+        {"ActiveState=failed\nResult=watchdog\n", 1, 2, 3, 4, UNIT_DOWN},
+        {IDLE, 0, 2, 0, 4, UNIT_STOPPED},
+        {IDLE, 0, 4, 0, 4, UNIT_DOWN},
+        {IDLE, 0, 0, 0, 0, UNIT_DOWN}};
+    char web[256];
+
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        snprintf(web, sizeof web,
+                 "%sType=simple\nExecMainStartTimestampMonotonic=%u\n"
+                 "ActiveExitTimestampMonotonic=%u\n"
+                 "ExecMainExitTimestampMonotonic=%u\n"
+                 "InactiveEnterTimestampMonotonic=%u\n",
+                 rows[i].state, rows[i].main_start, rows[i].active_exit,
+                 rows[i].main_exit, rows[i].inactive_enter);
+        unit_watch_init(&watch, &shop);
+        assert_int_equal(show(web, IDLE, 0).main, UNIT_DOWN);
+        show(UP, IDLE, 1);
+        assert_int_equal(show(web, IDLE, 2).main, rows[i].health);
+    }
+}
+
+static void units_start_in_their_order_even_with_a_cycle(void **state)
+{
+    unsigned order[3];
+
+    (void)state;
+    unit_watch_init(&watch, &shop);
+    show(UP "After=\"a\\\\x2d.mount\" job.service\n", IDLE, 0);
+    unit_watch_order(&watch, order);
+    assert_memory_equal(order, ((unsigned[]){0, 2, 1}), sizeof order);
+    show(UP "After=job.service\n", IDLE "After=web.service\n", 0);
+    unit_watch_order(&watch, order);
+    assert_memory_equal(order, ((unsigned[]){0, 1, 2}), sizeof order);
+}
+
+static void a_timer_is_late_by_its_accuracy_and_its_random_delay(void **state)
+{
+    (void)state;
+    unit_watch_init(&watch, &shop);
+    show(UP "AccuracyUSec=1us\nRandomizedDelayUSec=1d 2h 1min 1.500000s\n",
+         IDLE, 0);
+    assert_int_equal(watch.units[1].delay_s, 1 + 26 * 3600 + 62);
+}
+
+static void a_set_of_arguments_has_a_limit(void **state)
+{
+    struct word_set set = {.count = 0};
+    char word[16];
+
+    (void)state;
+    for (unsigned i = 0; i <= SYSTEMCTL_WORDS_MAX; i++) {
+        snprintf(word, sizeof word, "%u.service", i);
+        assert_int_equal(word_set_add(&set, word), i < SYSTEMCTL_WORDS_MAX);
+        assert_false(word_set_add(&set, "0.service"));
+    }
+    word_set_clear(&set);
 }
 
 static void units_are_dead_only_if_systemd_says_so_of_all(void **state)
@@ -121,8 +217,13 @@ int main(void)
         cmocka_unit_test(each_state_of_a_service_has_its_health),
         cmocka_unit_test(a_failed_job_is_reported_but_needs_no_recovery),
         cmocka_unit_test(
-            a_service_keeps_crashing_from_three_restarts_to_a_stable_time),
+            a_service_keeps_crashing_from_three_failures_to_a_stable_time),
+        cmocka_unit_test(a_successful_exit_is_no_crash),
         cmocka_unit_test(a_start_that_always_times_out_is_no_slow_start),
+        cmocka_unit_test(a_requested_stop_is_no_failure),
+        cmocka_unit_test(units_start_in_their_order_even_with_a_cycle),
+        cmocka_unit_test(a_timer_is_late_by_its_accuracy_and_its_random_delay),
+        cmocka_unit_test(a_set_of_arguments_has_a_limit),
         cmocka_unit_test(units_are_dead_only_if_systemd_says_so_of_all),
     };
 
