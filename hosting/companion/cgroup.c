@@ -8,10 +8,17 @@
 #include <string.h>
 #include <unistd.h>
 
+#define ROOT "/sys/fs/cgroup"
 /* A process can fork between the listing and its signal. */
 #define PASSES 3
 /* In /proc/PID/stat, this many spaces lie between the name and the start. */
 #define SPACES_BEFORE_START 20
+
+struct action {
+    bool pauses;
+    pid_t spared;
+    uint64_t spared_since_us;
+};
 
 /* Returns the latest time at which the process can have started, or 0. */
 static uint64_t start_us(pid_t pid)
@@ -35,54 +42,76 @@ static uint64_t start_us(pid_t pid)
     return at != NULL ? (strtoull(at, NULL, 10) + 1) * tick_us : 0;
 }
 
-static bool kill_listed(const char *path, pid_t spared, uint64_t since_us)
+/* A new command is in systemd's session for a moment. Pausing it then could
+ * block systemd. */
+static void signal_process(pid_t pid, const struct action *a)
+{
+    pid_t session = getsid(pid), leader = session > 1 ? session : pid;
+
+    if (!a->pauses) {
+        bool is_spared =
+            leader == a->spared || start_us(leader) >= a->spared_since_us;
+
+        kill(pid, is_spared ? SIGCONT : SIGKILL);
+    } else if (session > 1) {
+        kill(pid, SIGSTOP);
+    }
+}
+
+static void signal_listed(const char *path, const struct action *a)
 {
     FILE *file = fopen(path, "re");
     char line[32];
 
     if (file == NULL) {
-        return false;
+        return;
     }
     while (fgets(line, sizeof line, file) != NULL) {
-        pid_t pid = (pid_t)strtol(line, NULL, 10), session = getsid(pid);
-        /* A new command is in systemd's session for a moment. */
-        pid_t leader = session > 1 ? session : pid;
+        pid_t pid = (pid_t)strtol(line, NULL, 10);
 
-        if (pid > 1 && leader != spared && start_us(leader) < since_us) {
-            kill(pid, SIGKILL);
+        if (pid > 1) {
+            signal_process(pid, a);
         }
     }
     fclose(file);
-    return true;
 }
 
-static bool kill_tree(char *root, pid_t spared, uint64_t since_us)
+static void signal_tree(const char *cgroup, const struct action *a)
 {
-    FTS *tree = fts_open((char *[]){root, NULL},
-                         FTS_PHYSICAL | FTS_NOCHDIR | FTS_NOSTAT, NULL);
-    bool listed = false;
+    char root[PATH_MAX];
+    FTS *tree;
 
+    /* The root has every process of the host. */
+    if (strlen(cgroup) <= 1) {
+        return;
+    }
+    snprintf(root, sizeof root, ROOT "%s", cgroup);
+    tree = fts_open((char *[]){root, NULL},
+                    FTS_PHYSICAL | FTS_NOCHDIR | FTS_NOSTAT, NULL);
     if (tree == NULL) {
-        return false;
+        return;
     }
     for (const FTSENT *entry; (entry = fts_read(tree)) != NULL;) {
         if (strcmp(entry->fts_name, "cgroup.procs") == 0) {
-            listed |= kill_listed(entry->fts_path, spared, since_us);
+            signal_listed(entry->fts_path, a);
         }
     }
     fts_close(tree);
-    return listed;
 }
 
-bool cgroup_kill(const char *cgroup, pid_t spared, uint64_t spared_since_us)
+bool cgroup_is_supported(void)
 {
-    char root[PATH_MAX];
-    int passes = 0;
+    return access(ROOT "/cgroup.procs", F_OK) == 0;
+}
 
-    snprintf(root, sizeof root, "/sys/fs/cgroup%s", cgroup);
-    while (cgroup[0] != '\0' && passes < PASSES &&
-           kill_tree(root, spared, spared_since_us)) {
-        passes++;
+void cgroup_pause(const char *cgroup)
+{
+    signal_tree(cgroup, &(struct action){.pauses = true});
+}
+
+void cgroup_kill(const char *cgroup, pid_t spared, uint64_t spared_since_us)
+{
+    for (int i = 0; i < PASSES; i++) {
+        signal_tree(cgroup, &(struct action){false, spared, spared_since_us});
     }
-    return passes > 0;
 }

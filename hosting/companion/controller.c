@@ -22,15 +22,22 @@
 #define CLEANUP_US 5000000u
 /* A new command is killed unless systemd identifies it within this time. */
 #define UNSEEN_US_MAX 2000000u
+/* A stop sends SIGCONT, so the pause is repeated this often. */
+#define PAUSE_US 5000u
 #define SECOND_US UINT64_C(1000000)
 #define DRAFT ".new"
 
 #define TO(phase) (1u << RUN_##phase)
 
-/*  IDLE --> RUNNING --> STOPPING -------------> SWEEPING --> IDLE
- *              |           |                       ^
- *              +-----------+------> KILLING -------+
+/*  IDLE --> RUNNING --> STOPPING --------------------> SWEEPING --> IDLE
+ *              |           |                              ^
+ *              +-----------+--> (PAUSING) --> KILLING ----+
  *         the lease or the stop's time limit ends
+ *
+ * systemd restarts a killed unit without checking its condition, unless its
+ * stop is queued. Removing the environment file prevents that restart, but also
+ * ExecStopPost=. The processes are therefore paused until the stop is queued.
+ * If that is impossible or takes too long, the sweep follows at once.
  *
  * Every run ends with a sweep, because KillMode= can spare processes. The
  * controller also begins with one, because it knows nothing of the past. */
@@ -43,10 +50,14 @@ static const struct {
     bool is_ending;   /* The units are stopped again until they are dead. */
 } phases[RUN_PHASES] = {
     [RUN_IDLE] = {.may_become = TO(RUNNING) | TO(SWEEPING)},
-    [RUN_RUNNING] = {TO(STOPPING) | TO(KILLING), .may_start = true,
-                     .may_execute = true, .needs_lease = true},
-    [RUN_STOPPING] = {TO(KILLING) | TO(SWEEPING), .may_execute = true,
-                      .needs_lease = true, .is_ending = true},
+    [RUN_RUNNING] = {TO(STOPPING) | TO(PAUSING) | TO(SWEEPING),
+                     .may_start = true, .may_execute = true,
+                     .needs_lease = true},
+    [RUN_STOPPING] = {TO(PAUSING) | TO(KILLING) | TO(SWEEPING),
+                      .may_execute = true, .needs_lease = true,
+                      .is_ending = true},
+    [RUN_PAUSING] = {TO(KILLING) | TO(SWEEPING), .may_execute = true,
+                     .is_ending = true},
     [RUN_KILLING] = {TO(SWEEPING), .may_execute = true, .is_ending = true},
     [RUN_SWEEPING] = {TO(IDLE), .is_ending = true}};
 
@@ -135,11 +146,13 @@ static void command(struct controller *c, enum systemctl_step step,
 
     unit_watch_order(&c->watch, order);
     for (unsigned i = 0; i < a->n_units; i++) {
-        const struct application_unit *u =
-            &a->units[order[step == STEP_STOP ? a->n_units - 1 - i : i]];
+        unsigned index = order[step == STEP_STOP ? a->n_units - 1 - i : i];
+        const struct application_unit *u = &a->units[index];
+        const struct watched_unit *seen = &c->watch.units[index];
+        bool is_exempt =
+            step == STEP_START ? u->on_demand : seen->missing && !seen->alive;
 
-        if (u->singleton == singleton &&
-            !(step == STEP_START && u->on_demand)) {
+        if (u->singleton == singleton && !is_exempt) {
             systemctl_add(&c->systemctl, step, u->name);
         }
     }
@@ -183,31 +196,42 @@ static void restart_worst_units(struct controller *c, uint64_t now_us)
     note_change(c, now_us);
 }
 
-/* With `asks_systemd`, systemctl kills the units whose cgroups are unknown. */
-static void kill_units(struct controller *c, bool asks_systemd, uint64_t now_us)
+static void signal_units(const struct controller *c, uint64_t now_us)
 {
-    bool spares = c->phase == RUN_KILLING;
     uint64_t since_us = now_us - c->unseen_us < UNSEEN_US_MAX
                             ? c->unseen_us
                             : now_us - UNSEEN_US_MAX;
 
     for (unsigned i = 0; i < c->application->n_units; i++) {
-        const struct application_unit *unit = &c->application->units[i];
         const struct watched_unit *u = &c->watch.units[i];
-        pid_t spared = spares ? u->cleanup_pid : 0;
 
-        if (unit->singleton &&
-            !cgroup_kill(u->cgroup, spared, spares ? since_us : UINT64_MAX) &&
-            asks_systemd && spared == 0) {
-            systemctl_add(&c->systemctl, STEP_KILL, unit->name);
+        if (!c->application->units[i].singleton) {
+            continue;
+        }
+        if (c->phase == RUN_PAUSING) {
+            cgroup_pause(u->cgroup);
+        } else if (c->phase == RUN_KILLING) {
+            cgroup_kill(u->cgroup, u->cleanup_pid, since_us);
+        } else if (c->phase == RUN_SWEEPING) {
+            cgroup_kill(u->cgroup, 0, UINT64_MAX);
         }
     }
 }
 
+/* systemctl kills the units that signal_units() cannot reach. */
 static void end_units(struct controller *c, uint64_t now_us)
 {
-    if (!phases[c->phase].needs_lease) {
-        kill_units(c, true, now_us);
+    const struct application *a = c->application;
+
+    signal_units(c, now_us);
+    for (unsigned i = 0; !phases[c->phase].needs_lease && i < a->n_units; i++) {
+        const struct watched_unit *u = &c->watch.units[i];
+        bool is_reached = u->cgroup[0] != '\0' && cgroup_is_supported();
+
+        if (a->units[i].singleton && (c->phase == RUN_SWEEPING ||
+                                      (!is_reached && u->cleanup_pid == 0))) {
+            systemctl_add(&c->systemctl, STEP_KILL, a->units[i].name);
+        }
     }
     command(c, STEP_STOP, true);
 }
@@ -221,6 +245,7 @@ static void become(struct controller *c, enum run_phase next, uint64_t now_us)
     ASSERT(next != RUN_IDLE || unit_watch_all_dead(&c->watch, true));
     if (c->phase == RUN_RUNNING) {
         c->unseen_us = now_us;
+        c->stop_queued = false;
     }
     c->phase = next;
     note_change(c, now_us);
@@ -246,6 +271,11 @@ bool controller_has_deadline(const struct controller *c)
     return phases[c->phase].needs_lease;
 }
 
+static bool is_cleaning_up(const struct controller *c)
+{
+    return phases[c->phase].may_execute && !phases[c->phase].needs_lease;
+}
+
 static void check_invariants(const struct controller *c, uint64_t now_us)
 {
     const struct companion_request *r = &c->request;
@@ -255,8 +285,27 @@ static void check_invariants(const struct controller *c, uint64_t now_us)
     ASSERT(!phases[c->phase].may_start || r->goal == COMPANION_RUN);
     ASSERT(!phases[c->phase].needs_lease ||
            c->systemctl.pending[STEP_KILL].count == 0);
-    ASSERT(c->phase != RUN_KILLING ||
+    ASSERT(c->phase != RUN_KILLING || c->stop_queued);
+    ASSERT(!is_cleaning_up(c) ||
            (c->report.crashed && now_us < c->sweep_at_us));
+}
+
+/* A container can run outside its unit, and then ends only when the unit dies.
+ */
+static void begin_kill(struct controller *c, bool has_lease, uint64_t now_us)
+{
+    const struct application *a = c->application;
+    bool can_pause = cgroup_is_supported() && a->n_container_files == 0;
+
+    c->report.crashed = true;
+    c->sweep_at_us =
+        now_us +
+        (has_lease ? CLEANUP_US : application_stop_timeout_s(a) * SECOND_US);
+    if (c->phase == RUN_STOPPING && c->stop_queued) {
+        become(c, RUN_KILLING, now_us);
+    } else {
+        become(c, can_pause ? RUN_PAUSING : RUN_SWEEPING, now_us);
+    }
 }
 
 static void follow_goal(struct controller *c, uint64_t now_us)
@@ -272,21 +321,16 @@ static void follow_goal(struct controller *c, uint64_t now_us)
             become(c, permit_start(c) ? RUN_RUNNING : RUN_SWEEPING, now_us);
         }
     } else if (phases[c->phase].needs_lease && goal == COMPANION_KILL) {
-        c->report.crashed = true;
-        c->sweep_at_us =
-            now_us + (has_lease ? CLEANUP_US
-                                : application_stop_timeout_s(c->application) *
-                                      SECOND_US);
-        become(c, RUN_KILLING, now_us);
+        begin_kill(c, has_lease, now_us);
     } else if (c->phase == RUN_RUNNING && goal != COMPANION_RUN) {
         become(c, RUN_STOPPING, now_us);
     } else if (c->phase == RUN_RUNNING &&
                r->unit_restarts != c->unit_restarts) {
         restart_worst_units(c, now_us);
-    } else if (c->phase == RUN_KILLING && now_us >= c->sweep_at_us) {
+    } else if (is_cleaning_up(c) && now_us >= c->sweep_at_us) {
         become(c, RUN_SWEEPING, now_us);
-    } else if (c->phase == RUN_KILLING) {
-        kill_units(c, false, now_us);
+    } else {
+        signal_units(c, now_us);
     }
     c->unit_restarts = r->unit_restarts;
 }
@@ -379,6 +423,17 @@ static void on_shown(struct controller *c, char *text, uint64_t now_us)
     }
 }
 
+/* A start that was still pending can replace a queued stop. */
+static void note_jobs(struct controller *c, bool stop_queued, uint64_t now_us)
+{
+    c->stop_queued = stop_queued;
+    if (c->phase == RUN_PAUSING && stop_queued) {
+        become(c, RUN_KILLING, now_us);
+    } else if (c->phase == RUN_KILLING && !stop_queued) {
+        become(c, RUN_SWEEPING, now_us);
+    }
+}
+
 static void watch_units(struct controller *c, uint64_t now_us)
 {
     struct systemctl *s = &c->systemctl;
@@ -394,6 +449,8 @@ static void watch_units(struct controller *c, uint64_t now_us)
         } else if (s->step == STEP_SHOW_STARTED ||
                    s->step == STEP_SHOW_RELATED) {
             related_take(&c->related, s, c->application, text);
+        } else if (s->step != STEP_KILL && s->step != STEP_RESET) {
+            note_jobs(c, s->step == STEP_STOP && s->succeeded, now_us);
         }
     }
 }
@@ -464,6 +521,9 @@ uint64_t controller_step(struct controller *c, uint64_t now_us)
     check_invariants(c, now_us);
     if (c->phase == RUN_IDLE && c->request.run != c->report.run) {
         return now_us;
+    }
+    if (c->phase == RUN_PAUSING) {
+        return now_us + PAUSE_US;
     }
     due_us = systemctl_is_idle(&c->systemctl) ? c->show_at_us
                                               : now_us + SHOW_ENDING_US;

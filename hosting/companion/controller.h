@@ -14,6 +14,7 @@ enum run_phase {
     RUN_IDLE,
     RUN_RUNNING,
     RUN_STOPPING, /* systemd stops the units in its ordinary way. */
+    RUN_PAUSING,  /* Their processes are paused until the stop is queued. */
     RUN_KILLING,  /* Only their ExecStopPost= may still run. */
     RUN_SWEEPING, /* Every process that is left is killed. */
     RUN_PHASES
@@ -31,7 +32,8 @@ struct controller {
     bool maintenance;                 /* The file COMPANION_STOPPED exists. */
     struct word_set related;          /* The units that related.h has seen. */
     uint64_t unit_restarts; /* The last value of the request's counter. */
-    uint64_t sweep_at_us;   /* The deadline of RUN_KILLING. */
+    uint64_t sweep_at_us;   /* The deadline of PAUSING and KILLING. */
+    bool stop_queued;       /* systemd will restart no singleton unit. */
     /* A command that systemd has started since then may be ExecStopPost=. */
     uint64_t unseen_us;
     uint64_t elsewhere_us; /* Another host has run the units since then. */

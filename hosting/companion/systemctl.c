@@ -221,11 +221,12 @@ char *systemctl_continue(struct systemctl *s)
     enum systemctl_step next = next_step(s);
 
     if (s->pid == 0) {
+        s->succeeded = false;
         return next == STEPS || begin_step(s, next) ? NULL : failed;
     }
     if (!read_output(s)) {
         return NULL;
     }
-    return reap(s) && buf_append(&s->text, "", 1) == 0 ? (char *)s->text.data
-                                                       : failed;
+    s->succeeded = reap(s) && buf_append(&s->text, "", 1) == 0;
+    return s->succeeded ? (char *)s->text.data : failed;
 }

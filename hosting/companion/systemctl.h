@@ -43,6 +43,7 @@ struct systemctl {
     struct word_set arguments;      /* The arguments of that step. */
     pid_t pid;                      /* The process of that step, or 0. */
     int output;                     /* The pipe from that process, or -1. */
+    bool succeeded; /* The result of the last step that has ended. */
     struct buf text;
 };
 

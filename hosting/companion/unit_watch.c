@@ -178,7 +178,9 @@ static void take_unit(struct watched_unit *u, const struct unit *p,
     u->pid = (uint32_t)number(p->pid);
     u->cleanup_pid =
         is(p->sub, "stop-post") ? (pid_t)number(p->control_pid) : 0;
-    snprintf(u->cgroup, sizeof u->cgroup, "%s", p->cgroup);
+    if (p->cgroup[0] != '\0') {
+        snprintf(u->cgroup, sizeof u->cgroup, "%s", p->cgroup);
+    }
     u->persistent = is(p->persistent, "yes");
     u->delay_s =
         properties_seconds(p->accuracy) + properties_seconds(p->random_delay);

@@ -23,7 +23,7 @@ struct watched_unit {
     bool has_run; /* It has left the inactive state since it was started. */
     uint32_t pid;
     pid_t cleanup_pid; /* The process of its ExecStopPost=, or 0. */
-    char cgroup[512];  /* It may be "". */
+    char cgroup[512];  /* The last one that it had, or "". */
 
     char invocation[33];
     uint64_t starts;   /* It counts the changes of `invocation`. */

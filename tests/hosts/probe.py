@@ -121,6 +121,8 @@ def record_order(moment):
 def handle(number):
     if number in STOPS:
         hang_if_asked()
+        if os.path.exists(f"{NOTES}/hang"):
+            sys.exit()  # The kill could have come first, so this signal is not compared.
     record(f"signal {signal.Signals(number).name}")
     if number in RELOADS:
         return

@@ -11,7 +11,7 @@ import dataclasses
 import re
 
 DEFAULTS = {
-    "service": "[Service]; User=shop; Restart=on-failure",
+    "service": "[Service]; User=shop; Restart=on-failure; Nice=10",
     "socket": "[Socket]",
     "timer": "[Timer]; AccuracySec=10ms",
     "path": "[Path]",

@@ -10,6 +10,7 @@ import collections
 import concurrent.futures
 import operator
 import re
+import shutil
 import time
 
 import hosts
@@ -28,6 +29,7 @@ INTENDED = [
     ("`NoNewPrivileges=yes`", "script", r"^NoNewPrivs:.*"),
 ]
 STEPS = ["start", "reload", "restart", "crash", "stop_units", "pause", "maintenance"]
+VERSION_1_1 = "5b649a85"
 ROLE_STEPS = ["switchover", "lost_lease"]
 
 
@@ -55,7 +57,7 @@ def take(site, step):
     return comparable(site.news())
 
 
-class Differential(route.Route):
+class Comparison(route.Route):
     def setUp(self):
         # A host dies with the thread that has booted it, so the threads end last.
         self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor())
@@ -64,10 +66,10 @@ class Differential(route.Route):
     def install_application(self, host):
         shape_site.install(host, self.shapes)
 
-    def compare(self, shapes, flags, steps):
+    def compare(self, shapes, flags, steps, kind=shape_site.Connected):
         self.shapes = shapes
         cluster = self.quick_cluster(2 if "switchover" in steps else 1)
-        connected = shape_site.Connected(cluster, shapes, flags)
+        connected = kind(cluster, shapes, flags)
         plain = shape_site.Plain([self.boot(4)], shapes)
         sites, count = {"plain": plain, "connected": connected}, 0
         list(self.pool.map(operator.methodcaller("prepare"), sites.values()))
@@ -87,6 +89,8 @@ class Differential(route.Route):
         log = connected.host.type("journalctl -n 60 -u 'marmot-companion-*'")
         self.assertEqual(count, 0, f"The differences are listed above.\n{log}")
 
+
+class Differential(Comparison):
     def test_the_common_shapes_as_a_singleton(self):
         self.compare(COMMON, "-singleton", [*STEPS, *ROLE_STEPS, "reboot"])
 
@@ -101,3 +105,26 @@ class Differential(route.Route):
         section = page.split("\n## Differences from a plain host\n")[1].split("\n## ")[0]
         for words, _, _ in INTENDED:
             self.assertIn(words, section)
+
+
+class Upgraded(shape_site.Connected):
+    def prepare(self):
+        super().prepare()
+        self.host.type("cd /root/next && tar xf marmot-*.tar.gz && marmot-*/bin/marmot upgrade")
+
+
+class FormerSetup(Comparison):
+    @classmethod
+    def prepare(cls):
+        route.released_tarball(VERSION_1_1)
+
+    def install_application(self, host):
+        super().install_application(host)
+        host.path("/root/next").mkdir()
+        shutil.move(host.path(f"/root/{route.tarball().name}"), host.path("/root/next"))
+        shutil.copy(route.released_tarball(VERSION_1_1), host.path("/root"))
+
+    def test_the_files_that_1_1_0_has_written_keep_working(self):
+        names = "simple", "hooks", "script", "after", "required", "apt", "inbox"
+        steps = ["start", "restart", "crash", "maintenance", "lost_lease", "reboot"]
+        self.compare([s for s in SHAPES if s.name in names], "-singleton", steps, Upgraded)

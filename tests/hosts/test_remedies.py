@@ -28,6 +28,7 @@ SHAPES = [
         f"{SERVER}; RestartSec=9; ExecStopPost=PROBE hook cleanup delay=3 result",
         application="locked",
     ),
+    Shape("eager", f"{SERVER}; RestartSec=0; ExecStopPost=PROBE hook cleanup", application="eager"),
     Shape(
         "nightly",
         "Type=oneshot; ExecStart=PROBE hook run",
@@ -95,11 +96,26 @@ class Remedies(route.Route):
 
     def test_a_unit_cleans_up_after_the_death_of_its_companion(self):
         (host,) = self.start(1, "locked")
+        host.type(f"touch {NOTES}/hang")
+        self.addCleanup(host.type, f"rm {NOTES}/hang")
         for count, user in enumerate(("root", "shop"), 1):
             host.type(f"kill -KILL $(pgrep -o -u {user} -f '^[^ ]*marmot companion')")
             self.assertCount(count, "locked")
             self.assertCount(count, "locked", "hook cleanup signal killed KILL")
             self.site.await_state(host, "running")
+
+    def test_a_unit_does_not_outlive_its_lease_while_systemctl_hangs(self):
+        (host,) = self.start(1, "eager")
+        slow = "/usr/local/bin/systemctl"
+        host.write(slow, f'#!/bin/sh\nwhile test -e {slow}; do sleep 0.1; done\nsystemctl "$@"\n')
+        host.type(f"touch {NOTES}/hang; chmod +x {slow}; /usr/bin/systemctl kill -s STOP marmot")
+        state = f"ps -o state= -p $(cat {NOTES}/eager.pid); :"
+        self.assertTrue(eventually(lambda: host.type(state) == "T\n"))
+        host.type(f"rm {slow}")
+        self.site.await_end()
+        self.assertEqual((self.count("eager"), self.count("eager", "hook cleanup")), (0, 1))
+        host.type(f"rm {NOTES}/hang; systemctl kill -s CONT marmot")
+        self.assertCount(1, "eager")
 
     def schedule(self, cluster):
         due = int(time.time()) + 10
