@@ -344,7 +344,7 @@ static void print_argument(FILE *out, const char *word, bool is_unit)
 static void print_systemctl(const struct application *a, const char *command,
                             bool only_services, FILE *out)
 {
-    fprintf(out, "ExecStopPost=-systemctl %s", command);
+    fprintf(out, "ExecStopPost=-%s", command);
     for (unsigned i = 0; i < a->n_units; i++) {
         if (a->units[i].singleton &&
             (!only_services || unit_is(a->units[i].name, ".service"))) {
@@ -364,10 +364,13 @@ static void print_last_commands(const struct application *a, FILE *out)
             "\nExecStopPost=-rm -f /run/" COMPANION_PREFIX
             "%s/" COMPANION_ACTIVE "\n",
             a->name);
-    print_systemctl(a, "kill --quiet --signal=KILL", true, out);
-    print_systemctl(a, "stop --no-block", false, out);
-    print_systemctl(a, "kill --quiet --signal=KILL --kill-who=main", true, out);
-    print_systemctl(a, "stop", false, out);
+    print_systemctl(a, "systemctl kill --quiet --signal=KILL", true, out);
+    print_systemctl(a, "systemctl stop --no-block", false, out);
+    print_systemctl(a,
+                    "sh -c 'systemctl \"$$@\" 2>/dev/null' - "
+                    "kill --signal=KILL --kill-who=main",
+                    true, out);
+    print_systemctl(a, "systemctl stop", true, out);
 }
 
 /* systemd forgets how a service has ended unless another unit refers to it. */

@@ -10,15 +10,9 @@
 
 #define ROOT "/sys/fs/cgroup"
 /* A process can fork between the listing and its signal. */
-#define PASSES 3
+#define PASSES 2
 /* In /proc/PID/stat, this many spaces lie between the name and the start. */
 #define SPACES_BEFORE_START 20
-
-struct action {
-    bool pauses;
-    pid_t spared;
-    uint64_t spared_since_us;
-};
 
 /* Returns the latest time at which the process can have started, or 0. */
 static uint64_t start_us(pid_t pid)
@@ -44,21 +38,20 @@ static uint64_t start_us(pid_t pid)
 
 /* A new command is in systemd's session for a moment. Pausing it then could
  * block systemd. */
-static void signal_process(pid_t pid, const struct action *a)
+static void signal_process(pid_t pid, pid_t spared, uint64_t before_us)
 {
     pid_t session = getsid(pid), leader = session > 1 ? session : pid;
 
-    if (!a->pauses) {
-        bool is_spared =
-            leader == a->spared || start_us(leader) >= a->spared_since_us;
-
-        kill(pid, is_spared ? SIGCONT : SIGKILL);
+    if (leader == spared) {
+        kill(pid, SIGCONT);
+    } else if (start_us(leader) < before_us) {
+        kill(pid, SIGKILL);
     } else if (session > 1) {
         kill(pid, SIGSTOP);
     }
 }
 
-static void signal_listed(const char *path, const struct action *a)
+static void signal_listed(const char *path, pid_t spared, uint64_t before_us)
 {
     FILE *file = fopen(path, "re");
     char line[32];
@@ -70,13 +63,13 @@ static void signal_listed(const char *path, const struct action *a)
         pid_t pid = (pid_t)strtol(line, NULL, 10);
 
         if (pid > 1) {
-            signal_process(pid, a);
+            signal_process(pid, spared, before_us);
         }
     }
     fclose(file);
 }
 
-static void signal_tree(const char *cgroup, const struct action *a)
+static void signal_tree(const char *cgroup, pid_t spared, uint64_t before_us)
 {
     char root[PATH_MAX];
     FTS *tree;
@@ -93,7 +86,7 @@ static void signal_tree(const char *cgroup, const struct action *a)
     }
     for (const FTSENT *entry; (entry = fts_read(tree)) != NULL;) {
         if (strcmp(entry->fts_name, "cgroup.procs") == 0) {
-            signal_listed(entry->fts_path, a);
+            signal_listed(entry->fts_path, spared, before_us);
         }
     }
     fts_close(tree);
@@ -104,14 +97,9 @@ bool cgroup_is_supported(void)
     return access(ROOT "/cgroup.procs", F_OK) == 0;
 }
 
-void cgroup_pause(const char *cgroup)
-{
-    signal_tree(cgroup, &(struct action){.pauses = true});
-}
-
-void cgroup_kill(const char *cgroup, pid_t spared, uint64_t spared_since_us)
+void cgroup_signal(const char *cgroup, pid_t spared, uint64_t before_us)
 {
     for (int i = 0; i < PASSES; i++) {
-        signal_tree(cgroup, &(struct action){false, spared, spared_since_us});
+        signal_tree(cgroup, spared, before_us);
     }
 }

@@ -10,14 +10,14 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* Returns true if this host has cgroup v2, which the other functions need. */
+/* Returns true if this host has cgroup v2, which cgroup_signal() needs. */
 bool cgroup_is_supported(void);
 
-/* Sends SIGSTOP to the processes in and below a unit's `cgroup`. */
-void cgroup_pause(const char *cgroup);
-
-/* Sends them SIGKILL. The session `spared`, which may be 0, and the sessions
- * that have begun since `spared_since_us` of clock_boot_us() get SIGCONT. */
-void cgroup_kill(const char *cgroup, pid_t spared, uint64_t spared_since_us);
+/* Signals the processes in and below a unit's `cgroup`, by their sessions:
+ *
+ *   1. The session `spared`, which may be 0, gets SIGCONT.
+ *   2. Those that began before `before_us` of clock_boot_us() get SIGKILL.
+ *   3. The others get SIGSTOP, until the caller knows what they are. */
+void cgroup_signal(const char *cgroup, pid_t spared, uint64_t before_us);
 
 #endif

@@ -10,6 +10,7 @@
 #include "hosting/companion/cgroup.h"
 #include "hosting/companion/related.h"
 #include "hosting/companion/timer_stamp.h"
+#include "hosting/systemd/unit.h"
 #include "vfs/client/guest_singleton.h"
 
 /* systemd is asked often while units start or stop, and rarely on a standby. */
@@ -20,8 +21,6 @@
 #define SILENCE_US 30000000u
 /* After a kill, ExecStopPost= gets this long if a successor is waiting. */
 #define CLEANUP_US 5000000u
-/* A new command is killed unless systemd identifies it within this time. */
-#define UNSEEN_US_MAX 2000000u
 /* A stop sends SIGCONT, so the pause is repeated this often. */
 #define PAUSE_US 5000u
 #define SECOND_US UINT64_C(1000000)
@@ -136,6 +135,21 @@ static void note_change(struct controller *c, uint64_t now_us)
     c->changed_us = c->show_at_us = now_us;
 }
 
+/* A stop fails for a missing unit. It also stops the units that depend on a
+ * dead one, which the sweep at boot must not do. */
+static bool needs_step(const struct controller *c, enum systemctl_step step,
+                       unsigned index)
+{
+    const struct application_unit *unit = &c->application->units[index];
+    const struct watched_unit *u = &c->watch.units[index];
+
+    if (step == STEP_STOP &&
+        (u->missing || (unit->singleton && c->phase == RUN_SWEEPING))) {
+        return u->has_run && !u->dead;
+    }
+    return step != STEP_START || !unit->on_demand;
+}
+
 /* Adds a step for the singleton units, or for the others. systemctl queues one
  * job after the other, so After= holds only if the arguments follow it. */
 static void command(struct controller *c, enum systemctl_step step,
@@ -148,11 +162,8 @@ static void command(struct controller *c, enum systemctl_step step,
     for (unsigned i = 0; i < a->n_units; i++) {
         unsigned index = order[step == STEP_STOP ? a->n_units - 1 - i : i];
         const struct application_unit *u = &a->units[index];
-        const struct watched_unit *seen = &c->watch.units[index];
-        bool is_exempt =
-            step == STEP_START ? u->on_demand : seen->missing && !seen->alive;
 
-        if (u->singleton == singleton && !is_exempt) {
+        if (u->singleton == singleton && needs_step(c, step, index)) {
             systemctl_add(&c->systemctl, step, u->name);
         }
     }
@@ -196,12 +207,8 @@ static void restart_worst_units(struct controller *c, uint64_t now_us)
     note_change(c, now_us);
 }
 
-static void signal_units(const struct controller *c, uint64_t now_us)
+static void signal_units(const struct controller *c)
 {
-    uint64_t since_us = now_us - c->unseen_us < UNSEEN_US_MAX
-                            ? c->unseen_us
-                            : now_us - UNSEEN_US_MAX;
-
     for (unsigned i = 0; i < c->application->n_units; i++) {
         const struct watched_unit *u = &c->watch.units[i];
 
@@ -209,27 +216,28 @@ static void signal_units(const struct controller *c, uint64_t now_us)
             continue;
         }
         if (c->phase == RUN_PAUSING) {
-            cgroup_pause(u->cgroup);
+            cgroup_signal(u->cgroup, u->cleanup_pid, 0);
         } else if (c->phase == RUN_KILLING) {
-            cgroup_kill(u->cgroup, u->cleanup_pid, since_us);
+            cgroup_signal(u->cgroup, u->cleanup_pid, c->unseen_us);
         } else if (c->phase == RUN_SWEEPING) {
-            cgroup_kill(u->cgroup, 0, UINT64_MAX);
+            cgroup_signal(u->cgroup, 0, UINT64_MAX);
         }
     }
 }
 
 /* systemctl kills the units that signal_units() cannot reach. */
-static void end_units(struct controller *c, uint64_t now_us)
+static void end_units(struct controller *c)
 {
     const struct application *a = c->application;
 
-    signal_units(c, now_us);
+    signal_units(c);
     for (unsigned i = 0; !phases[c->phase].needs_lease && i < a->n_units; i++) {
         const struct watched_unit *u = &c->watch.units[i];
         bool is_reached = u->cgroup[0] != '\0' && cgroup_is_supported();
 
-        if (a->units[i].singleton && (c->phase == RUN_SWEEPING ||
-                                      (!is_reached && u->cleanup_pid == 0))) {
+        if (a->units[i].singleton && unit_is(a->units[i].name, ".service") &&
+            (c->phase == RUN_SWEEPING ||
+             (!is_reached && u->cleanup_pid == 0))) {
             systemctl_add(&c->systemctl, STEP_KILL, a->units[i].name);
         }
     }
@@ -258,7 +266,7 @@ static void become(struct controller *c, enum run_phase next, uint64_t now_us)
     }
     if (phases[next].is_ending) {
         systemctl_interrupt(&c->systemctl);
-        end_units(c, now_us);
+        end_units(c);
     } else if (next == RUN_RUNNING) {
         start_units(c, true);
     } else {
@@ -330,7 +338,7 @@ static void follow_goal(struct controller *c, uint64_t now_us)
     } else if (is_cleaning_up(c) && now_us >= c->sweep_at_us) {
         become(c, RUN_SWEEPING, now_us);
     } else {
-        signal_units(c, now_us);
+        signal_units(c);
     }
     c->unit_restarts = r->unit_restarts;
 }
@@ -414,7 +422,7 @@ static void on_shown(struct controller *c, char *text, uint64_t now_us)
     if (!phases[c->phase].is_ending) {
         ask_for_failures(c);
     } else if (!is_known || !unit_watch_all_dead(&c->watch, true)) {
-        end_units(c, now_us);
+        end_units(c);
     } else if (c->phase == RUN_SWEEPING) {
         become(c, RUN_IDLE, now_us);
     } else {

@@ -39,10 +39,8 @@ void unit_watch_forget(struct unit_watch *w, unsigned index)
 {
     bool on_demand = w->application->units[index].on_demand;
 
-    w->units[index] =
-        (struct watched_unit){.health = on_demand ? UNIT_UP : UNIT_STARTING,
-                              .phrase = "is starting",
-                              .alive = true};
+    w->units[index] = (struct watched_unit){
+        .health = on_demand ? UNIT_UP : UNIT_STARTING, .phrase = "is starting"};
 }
 
 /* ---- reading ------------------------------------------------------------- */
@@ -65,6 +63,14 @@ static bool awaits_restart(const struct unit *p)
 static bool is_alive(const struct unit *p)
 {
     return number(p->job) != 0 || !is_inactive(p) || awaits_restart(p);
+}
+
+/* During a shutdown, the stop of a socket or path waits for all services,
+ * including the companion. */
+static bool is_dead(const struct unit *p)
+{
+    return (is_inactive(p) && !awaits_restart(p)) ||
+           (number(p->job) != 0 && !unit_is(p->id, ".service"));
 }
 
 static bool is_up(const struct unit *p)
@@ -137,16 +143,16 @@ static void set_health(struct watched_unit *u, enum unit_health health,
 
 static void judge(struct watched_unit *u, const struct unit *p, bool on_demand)
 {
-    bool failed = (is(p->active, "failed") && !u->alive) ||
+    bool failed = (is(p->active, "failed") && !is_alive(p)) ||
                   (awaits_restart(p) && !is(p->result, "success"));
     bool is_oneshot = is(p->type, "oneshot");
     enum unit_health down = on_demand ? UNIT_DOUBTFUL : UNIT_DOWN;
 
-    if (u->missing && !u->alive) {
+    if (u->missing && !is_alive(p)) {
         set_health(u,
                    !on_demand && u->masked && u->has_run ? UNIT_STOPPED : down,
                    "cannot be loaded");
-    } else if (!u->alive && u->has_run && !on_demand && !is_oneshot &&
+    } else if (!is_alive(p) && u->has_run && !on_demand && !is_oneshot &&
                was_stopped(p)) {
         set_health(u, UNIT_STOPPED, "is not running");
     } else if (failed) {
@@ -155,12 +161,12 @@ static void judge(struct watched_unit *u, const struct unit *p, bool on_demand)
         set_health(u, UNIT_UP, "");
     } else if (u->crashes >= CRASHES_MIN) {
         set_health(u, UNIT_DOWN, "keeps crashing");
-    } else if (u->alive && !is_up(p) && !awaits_restart(p)) {
+    } else if (is_alive(p) && !is_up(p) && !awaits_restart(p)) {
         set_health(
             u, UNIT_STARTING,
             is(p->active, "deactivating") ? "is stopping" : "is starting");
     } else {
-        set_health(u, u->alive || is_oneshot ? UNIT_UP : UNIT_DOWN,
+        set_health(u, is_alive(p) || is_oneshot ? UNIT_UP : UNIT_DOWN,
                    "is not running");
     }
 }
@@ -168,7 +174,7 @@ static void judge(struct watched_unit *u, const struct unit *p, bool on_demand)
 static void take_unit(struct watched_unit *u, const struct unit *p,
                       bool on_demand, uint64_t now_us)
 {
-    u->alive = is_alive(p);
+    u->dead = is_dead(p);
     u->killed = is(p->result, "signal") || is(p->result, "timeout") ||
                 is(p->result, "core-dump") || is(p->result, "watchdog") ||
                 is(p->result, "oom-kill");
@@ -210,7 +216,8 @@ static void take_instance(struct unit_watch *w, const struct unit *p)
 
         if (unit_is_template(name) &&
             strncmp(name, p->id, strcspn(name, "@") + 1) == 0) {
-            w->units[i].alive |= is_alive(p);
+            w->units[i].dead &= is_dead(p);
+            w->units[i].has_run = true;
         }
     }
 }
@@ -223,7 +230,7 @@ bool unit_watch_read(struct unit_watch *w, char *text, uint64_t now_us)
 
     for (unsigned i = 0; i < a->n_units; i++) {
         if (unit_is_template(a->units[i].name)) {
-            w->units[i].alive = false;
+            w->units[i].dead = true;
         } else if (properties_parse(&text, &p)) {
             take_unit(&w->units[i], &p, a->units[i].on_demand, now_us);
             take_order(w, i, p.after);
@@ -296,7 +303,7 @@ bool unit_watch_all_dead(const struct unit_watch *w, bool singleton)
 {
     for (unsigned i = 0; i < w->application->n_units; i++) {
         if (w->application->units[i].singleton == singleton &&
-            w->units[i].alive) {
+            !w->units[i].dead) {
             return false;
         }
     }

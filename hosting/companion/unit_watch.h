@@ -16,10 +16,10 @@
 struct watched_unit {
     enum unit_health health;
     const char *phrase; /* This explains `health`, as in "has failed". */
-    bool alive;         /* It may have a process, or is about to start. */
-    bool killed;        /* A signal that it did not handle has ended it. */
-    bool missing;       /* systemd cannot load it. */
-    bool masked;        /* Someone has intended that. */
+    bool dead;    /* It runs nothing, and cannot while its condition fails. */
+    bool killed;  /* A signal that it did not handle has ended it. */
+    bool missing; /* systemd cannot load it. */
+    bool masked;  /* Someone has intended that. */
     bool has_run; /* It has left the inactive state since it was started. */
     uint32_t pid;
     pid_t cleanup_pid; /* The process of its ExecStopPost=, or 0. */
@@ -63,7 +63,7 @@ void unit_watch_read_failures(struct unit_watch *w, const char *text,
 /* Fills `order` with the indexes of all units, in the order of their starts. */
 void unit_watch_order(const struct unit_watch *w, unsigned *order);
 
-/* Returns true if none of the singleton units, or of the others, is alive. */
+/* Returns true if all singleton units, or all others, are dead. */
 bool unit_watch_all_dead(const struct unit_watch *w, bool singleton);
 
 /* Returns true if a singleton unit had no chance to exit in order. */

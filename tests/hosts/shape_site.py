@@ -5,6 +5,7 @@ import collections
 import json
 import shutil
 import stat
+import subprocess
 import time
 
 import hosts
@@ -163,7 +164,11 @@ class Site:
         self.revive()
 
     def reboot(self):
-        self.host.shut_down()
+        try:
+            self.host.shut_down()
+        except subprocess.TimeoutExpired as error:
+            journal = do("journalctl", "-n", 200, "-D", self.host.path("/var/log/journal"))
+            raise AssertionError(f"the shutdown hangs:\n{journal.stdout}") from error
         self.host.boot()
 
 

@@ -63,7 +63,7 @@ static void the_unit_kills_exactly_the_singleton_units(void **state)
     fclose(out);
     assert_non_null(strstr(printed, "KILL \"c@*.service\"\n"));
     assert_non_null(
-        strstr(printed, "stop \"a\\\\x2db.socket\" \"c@*.service\"\n"));
+        strstr(printed, "--no-block \"a\\\\x2db.socket\" \"c@*.service\"\n"));
 }
 
 static void a_wrong_description_is_refused(void **state)

@@ -203,7 +203,9 @@ static void units_are_dead_only_if_systemd_says_so_of_all(void **state)
     unit_watch_init(&watch, &shop);
     assert_false(unit_watch_all_dead(&watch, true));
     assert_false(unit_watch_read(&watch, short_text, SECOND_US));
-    show(IDLE, IDLE "Job=7\n", 1);
+    show(IDLE "Job=6\n", UP "Id=job.socket\nJob=7\n", 1);
+    assert_true(unit_watch_all_dead(&watch, true));
+    show(IDLE, UP "Id=job.service\nJob=7\n", 1);
     assert_false(unit_watch_all_dead(&watch, true));
     show(IDLE, IDLE "\nId=each@1.service\n" UP, 2);
     assert_false(unit_watch_all_dead(&watch, true));
