@@ -147,7 +147,10 @@ SHAPES = [
     Shape("script_mixed", "ExecStart=SCRIPT serve linger=1; KillMode=mixed; KillSignal=SIGQUIT"),
     Shape("script_filtered", f"ExecStart=SCRIPT serve; {SANDBOX}; {FILTERS}"),
     # ---- children and other databases
+    Shape("mailman3", f"{FORKING}; {SERVER} fork clean; ExecStop=PROBE hook stop"),
     Shape("script_clean", "ExecStart=SCRIPT serve clean"),
+    Shape("backup", f"{SERVER} backup"),
+    Shape("scratch", f"{SERVER} scratch"),
     # ---- several services
     Shape(
         "postgresql",
