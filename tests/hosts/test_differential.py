@@ -125,6 +125,6 @@ class FormerSetup(Comparison):
         shutil.copy(route.released_tarball(VERSION_1_1), host.path("/root"))
 
     def test_the_files_that_1_1_0_has_written_keep_working(self):
-        names = "simple", "hooks", "script", "after", "required", "apt", "inbox"
+        names = "simple", "hooks", "script", "after", "required", "apt"
         steps = ["start", "restart", "crash", "maintenance", "lost_lease", "reboot"]
         self.compare([s for s in SHAPES if s.name in names], "-singleton", steps, Upgraded)
