@@ -304,7 +304,7 @@ class Health(Companions):
             if first.pid("web") in (0, hung):
                 self.assertNotEqual(verdict, "healthy")
                 return False
-            return health(cluster[1])[0] == 200
+            return health(cluster[1]) == (200, "healthy")
 
         self.assertTrue(eventually(serves_again, 60))
         self.assertTrue(30 < time.monotonic() - began < 60)
