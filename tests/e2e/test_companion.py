@@ -1,5 +1,5 @@
-"""marmot companion, stop and resume, and -check. tests/hosts/test_companion.py has
-the cases that need a real systemd."""
+"""The reports and commands around marmot companion, with a stand-in for systemctl.
+tests/hosts checks what happens to the units, under a real systemd."""
 
 import http.client
 import os
@@ -79,24 +79,18 @@ class Companions(Case):
 
 
 class Role(Companions):
-    def test_the_units_follow_the_role(self):
-        cluster = self.nodes()
-        first, second, third = self.singleton(cluster)
-        self.assertSees(cluster[3], [(1, 1)], GENERATIONS)
-        self.assertBecomes(lambda: health(cluster[1]), (200, "healthy"))
+    def test_a_standby_and_a_stopped_companion_are_reported(self):
+        cluster = self.nodes(2)
+        first, _ = self.singleton(cluster)
         self.assertBecomes(lambda: health(cluster[2]), (503, "healthy"))
         self.assertEqual(pane.ask(cluster[2], "/health").json()["status"], "standby")
-        self.assertEqual(health(cluster[2], "?check=node"), (200, "healthy"))
-        self.assertEqual((first.running(), second.running()), (BOTH, []))
         self.assertRegex(
             self.succeeds(cluster[2], "status"),
-            r"application shop: standby here; running on .*, standby on ",
+            r"application shop: standby here; running on ",
         )
 
         first.process.terminate()
         self.assertEqual(first.process.wait(marmot.DEADLINE), 0)
-        self.assertEqual(first.running(), [])
-        self.assertTrue(eventually(lambda: BOTH in (second.running(), third.running())))
         self.assertCondition(cluster[1], "application-unwatched", "companion-shop")
         self.assertEqual(health(cluster[1]), (503, "degraded"))
 
@@ -112,12 +106,6 @@ class Role(Companions):
         self.assertSees(cluster[3], [(1, 1), (2, 2)], GENERATIONS)
         self.succeeds(cluster[3], "restore", "-yes", "main", backup)
         self.assertSees(cluster[3], [(1, 1), (4, 2)], GENERATIONS)
-
-    def test_the_units_die_with_the_supervisor(self):
-        (only,) = self.singleton(self.nodes(1))
-        os.kill(only.supervisor(), signal.SIGKILL)
-        self.assertEqual(only.process.wait(marmot.DEADLINE), 1)
-        self.assertEqual(only.running(), [])
 
     @marmot.expensive
     def test_the_units_of_a_paused_supervisor_die_before_a_takeover(self):
