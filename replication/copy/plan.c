@@ -76,6 +76,14 @@ static struct plan convert(const struct copy *c, const struct copy_facts *f)
                       act(ACTION_CONVERT));
 }
 
+/* Returns true if the last conversion has failed. The file may be in WAL mode
+ * nevertheless, because the job can fail after the switch. */
+static bool conversion_has_failed(const struct copy *c)
+{
+    return c->kind == FILE_ROLLBACK &&
+           (c->blocked == BLOCKED_DISK_FULL || c->blocked == BLOCKED_LOCKED);
+}
+
 static struct plan propose(enum copy_action action, const struct copy_facts *f)
 {
     return f->entry_wait_us > 0 ? wait_for(f->entry_wait_us)
@@ -140,7 +148,9 @@ static struct plan plan_unknown_content(const struct copy *c,
                                         : propose(ACTION_IMPORT_FILE, f);
     }
     if (!c->record.member) {
-        return act(ACTION_FETCH_COMPARE);
+        /* The fetch records the file's checksum, which must be current. */
+        return conversion_has_failed(c) ? open_file(c, f)
+                                        : act(ACTION_FETCH_COMPARE);
     }
     if (f->alone && !f->replica) {
         return act(c->blocked == BLOCKED_CORRUPT ? ACTION_WAIT

@@ -487,23 +487,53 @@ static void a_replica_saves_a_file_that_it_cannot_enroll(void **state)
     finish(s, B);
 }
 
-/* Node B has a foreign file, and the install of the cluster's copy fails at its
- * Nth sync. The checks fail if the drop that follows takes the foreign file, or
- * if B enrolls the dropped content. Returns false if there is no Nth sync. */
-static bool drop_after_a_failed_install(unsigned nth, bool crash)
+static struct sim *b_joins_with_a_foreign_file(unsigned failing_sync)
 {
     struct sim *s = create(3, 0);
     struct sim_node *b = &s->nodes[B];
-    char why[TEXT_MAX];
-    bool failed;
 
     file_bring_new(file_of(s, A));
     b->out = true;
     write_on(start(s), A, 2);
     file_bring_new(file_of(s, B));
     b->out = false;
-    b->failing_sync = nth;
+    b->failing_sync = failing_sync;
     node_start(b);
+    return s;
+}
+
+/* B switches its file to WAL mode, but lacks the disk space to open it. A then
+ * creates the database. */
+static struct sim *b_fails_to_convert_its_file(unsigned failing_sync)
+{
+    struct sim *s = start(create(3, 0));
+    struct sim_node *b = &s->nodes[B];
+    struct file_state content;
+
+    node_kill(b, false);
+    pages_fill(s, &content);
+    pages_set_rollback_mode(&content);
+    check_brought(s, &content);
+    file_put(file_of(s, B), &content);
+    node_start(b);
+    fault_disk_full(file_of(s, B), 15 * SECOND);
+    pass(s, 8 * SECOND);
+    assert_int_equal(node_db(b, 0)->copy.blocked, BLOCKED_DISK_FULL);
+    assert_int_equal(node_db(b, 0)->copy.kind, FILE_ROLLBACK);
+    write_on(s, A, 2);
+    b->failing_sync = failing_sync;
+    return s;
+}
+
+/* Node B has a foreign file, and the install of the cluster's copy fails at its
+ * Nth sync. The checks fail if the drop that follows takes the foreign file, or
+ * if B enrolls the dropped content. Returns false if there is no Nth sync. */
+static bool drop_after_a_failed_install(struct sim *s, bool crash)
+{
+    struct sim_node *b = &s->nodes[B];
+    char why[TEXT_MAX];
+    bool failed;
+
     while (b->failing_sync != 0 && !node_is_ready(b, 0)) {
         pass(s, MS);
     }
@@ -526,8 +556,21 @@ static void a_drop_tells_a_foreign_file_from_an_installed_one(void **state)
     unsigned nth = 1;
 
     (void)state;
-    while (drop_after_a_failed_install(nth, false) &&
-           drop_after_a_failed_install(nth, true)) {
+    while (
+        drop_after_a_failed_install(b_joins_with_a_foreign_file(nth), false) &&
+        drop_after_a_failed_install(b_joins_with_a_foreign_file(nth), true)) {
+        nth++;
+    }
+    assert_true(nth > 4);
+}
+
+static void a_drop_leaves_a_foreign_file_whose_conversion_failed(void **state)
+{
+    unsigned nth = 1;
+
+    (void)state;
+    while (
+        drop_after_a_failed_install(b_fails_to_convert_its_file(nth), true)) {
         nth++;
     }
     assert_true(nth > 4);
@@ -614,6 +657,7 @@ int main(void)
         cmocka_unit_test(a_file_becomes_the_first_commit_of_an_empty_database),
         cmocka_unit_test(a_replica_saves_a_file_that_it_cannot_enroll),
         cmocka_unit_test(a_drop_tells_a_foreign_file_from_an_installed_one),
+        cmocka_unit_test(a_drop_leaves_a_foreign_file_whose_conversion_failed),
         cmocka_unit_test(alone_a_write_while_the_node_is_down_counts),
         cmocka_unit_test(alone_another_file_becomes_the_database),
         cmocka_unit_test(alone_a_file_that_is_no_database_waits_for_a_backup),
