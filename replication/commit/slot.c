@@ -473,8 +473,12 @@ void slot_gone(struct session *s)
         db->proposal->session = NULL; /* it goes on without the session */
     } else if (db->owner == s && s->turn != TURN_OWNED) {
         /* After COMMITTED it may or may not have published: look at the file
-         * before anything is appended to it. */
-        if (s->turn == TURN_COMMITTING) {
+         * before anything is appended to it. A drop does not wait for an
+         * unanswered session, which still writes its accepted commit if a
+         * restarted node answers it. The node must not append that commit. */
+        if (s->turn == TURN_COMMITTING ||
+            (copy_is_dropped(&db->copy) && s->turn == TURN_PROPOSING &&
+             db->proposal->accepted)) {
             copy_mark_stale(db);
         }
         proposal_free(db);

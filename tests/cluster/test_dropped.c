@@ -234,6 +234,46 @@ static void a_drop_waits_for_a_stalled_program_to_write_its_commit(void **state)
     sim_free(s);
 }
 
+/* Behaves like a node that has not written the commit's change events yet. */
+static bool withhold_answer(void *data, struct database *db, uint64_t txid)
+{
+    (void)data;
+    (void)db;
+    (void)txid;
+    return false;
+}
+
+/* A restarted node could still answer the program, which would then write its
+ * commit over the frames that the node has appended. */
+static void a_drop_does_not_append_a_commit_that_awaits_its_answer(void **state)
+{
+    struct guest *g = accepted_commit(false);
+    struct sim_node *n = g->node;
+    struct sim *s = n->sim;
+    struct database *db = node_db(n, 0);
+    char why[512];
+
+    (void)state;
+    guest_continue(g, GUEST_PUBLISHING, 0);
+    pass(s, SECOND);
+    n->node.env.may_show = withhold_answer;
+    guest_ask(g);
+    while (db->proposal == NULL || !db->proposal->accepted) {
+        assert_true(sim_step(s, 600 * SECOND));
+    }
+    assert_int_equal(g->state, GUEST_WAITING);
+    assert_int_equal(
+        commands_drop(&n->node, sim_places[0], NULL, why, sizeof why), 0);
+    node_turn_soon(n);
+    while (s->report.put_aside == 0) {
+        assert_true(sim_step(s, 600 * SECOND));
+    }
+    assert_true(g->writing);
+    assert_int_equal(program_sees(&g->program)->sum, g->seen);
+    assert_true(check_is_saved(&n->files[0], &n->files[0].aside));
+    sim_free(s);
+}
+
 /* Simulates a crash of B right after the rename of the dropped file. A reader
  * keeps the old -shm open, so SQLite would use it for the next database. */
 static void a_restart_removes_the_sidecars_of_a_saved_file(void **state)
@@ -272,6 +312,8 @@ int main(void)
         cmocka_unit_test(a_drop_keeps_the_free_pages_of_an_accepted_commit),
         cmocka_unit_test(
             a_drop_waits_for_a_stalled_program_to_write_its_commit),
+        cmocka_unit_test(
+            a_drop_does_not_append_a_commit_that_awaits_its_answer),
         cmocka_unit_test(a_restart_removes_the_sidecars_of_a_saved_file),
     };
 
