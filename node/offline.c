@@ -14,19 +14,29 @@
 #include "node/copy/socket_path.h"
 #include "node/core/owner.h"
 
-/* Returns true if root has the Raft directory and its log to itself. */
-static bool is_node_of_root(const char *raft_path)
+/* Returns true if root owns `path` and the file `name` in it, and the way there
+ * has no link of another user. */
+static bool belongs_to_root(const char *path, const char *name)
 {
     char resolved[PATH_MAX];
-    int fd = path_open(raft_path, false, resolved);
-    struct stat directory, store;
+    int fd = path_open(path, false, resolved);
+    struct stat directory, file;
     bool found = fd >= 0 && fstat(fd, &directory) == 0 &&
-                 fstatat(fd, "store.db", &store, AT_SYMLINK_NOFOLLOW) == 0;
+                 fstatat(fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0;
 
     if (fd >= 0) {
         close(fd);
     }
-    return found && directory.st_uid == 0 && store.st_uid == 0;
+    return found && directory.st_uid == 0 && file.st_uid == 0;
+}
+
+/* Before its first start, a node may have nothing but its -db-dir. */
+static bool is_node_of_root(const char *raft_path, const struct options *o)
+{
+    return belongs_to_root(raft_path, "store.db") ||
+           (o->claim && !o->raft_path_given && o->n_dbs == 0 &&
+            probe_path(raft_path) == ERR_NOT_FOUND &&
+            belongs_to_root(o->db_dir, "."));
 }
 
 /* Without a Raft directory, the owner of the databases' directory stands in. */
@@ -35,7 +45,7 @@ static uid_t find_user(const char *raft_path, const struct options *o)
     char store[PATH_MAX + 16];
     uid_t user;
 
-    if (geteuid() != 0 || is_node_of_root(raft_path)) {
+    if (geteuid() != 0 || is_node_of_root(raft_path, o)) {
         return 0;
     }
     snprintf(store, sizeof store, "%s/store.db", raft_path);
