@@ -27,7 +27,7 @@ void handlers_answer(const struct seccomp_notif *call)
     int number = (int)call->data.args[0];
     struct {
         uint64_t handler, flags;
-    } action;
+    } action = {0};
 
     if (number >= 1 && number <= 64 && (BIT(number) & SYNCHRONOUS) == 0 &&
         program_read((pid_t)call->pid, call->data.args[1], &action,
