@@ -177,6 +177,8 @@ class SettingUp(NamedCase):
     def test_a_shared_group_never_reveals_a_secret(self):
         self.type("usermod -g shop blog")
         self.init("-user shop localhost")
+        self.type("! runuser -u blog -- cat /etc/marmot/secret")
+        self.type("chown root /etc/marmot/secret && chmod 640 /etc/marmot/secret")  # As in 1.1.0.
         said = self.type("! marmot init -name blog -user blog localhost")
         self.type(re.search("chown .*", said)[0])
         self.assertIn("Add -name to", self.init("-name blog -user blog localhost"))

@@ -43,7 +43,8 @@ class SavedCommits(Case):
 
     def wait_for_expiry(self):
         other = self.directory / "other.db.before-marmot-20231114-221320"
-        other.write_text("rows")
+        marmot.make_database(draft := self.directory.parent / "draft", "CREATE TABLE t(a)")
+        draft.rename(other)
         self.assertBecomes(other.exists, False)
 
     def test_commits_from_an_outage_are_reported_until_the_copy_is_moved(self):
