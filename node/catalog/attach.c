@@ -19,6 +19,7 @@
 #include "node/catalog/binding.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog.h"
+#include "node/core/mounts.h"
 #include "node/directory/location.h"
 #include "node/import/pending.h"
 #include "node/node.h"
@@ -68,6 +69,10 @@ static int look_at_file(struct node *n, struct database *db, const char *path,
         rv = allowed_is_store(n, db->path)
                  ? ERR_BUSY
                  : file_classify(db->path, &kind, &page_size);
+    }
+    if (rv == 0 && kind == FILE_MISSING &&
+        mounts_lack(n->options, real, why, size)) {
+        return -ENOENT;
     }
     if (rv == -EACCES) {
         /* The applier reports the error and waits for the permissions. */

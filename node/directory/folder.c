@@ -28,6 +28,7 @@
 #include "base/probe.h"
 #include "node/catalog/detach.h"
 #include "node/core/catalog.h"
+#include "node/core/mounts.h"
 #include "node/core/work.h"
 #include "node/directory/folder_attach.h"
 #include "node/directory/folder_claim.h"
@@ -443,6 +444,8 @@ static int find_directory(struct folder *f)
         rv = -errno;
     } else if (!S_ISDIR(f->seen.st_mode)) {
         rv = -ENOTDIR;
+    } else if (mounts_lack(f->node->options, root, f->fault, sizeof f->fault)) {
+        return -ENOENT;
     } else {
         memcpy(f->root, root, sizeof root);
         rv = access(root, R_OK | X_OK) == 0 ? 0 : -errno;

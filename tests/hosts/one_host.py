@@ -55,5 +55,5 @@ class OneHost(route.Route):
         self.assertEqual(set(states(host, units)), {"active"}, (units, states(host, units)))
 
     def assertVerdict(self, host, pattern):
-        eventually(lambda: host.type(f"marmot status | grep -cE '{pattern}'; :") != "0\n", 60)
+        eventually(lambda: host.type(f"marmot status 2>&1 | grep -cE '{pattern}'; :") != "0\n", 60)
         self.assertRegex(host.type("marmot status; :"), f"(?m){pattern}")

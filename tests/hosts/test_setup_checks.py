@@ -1,11 +1,12 @@
 """The setup commands stop nothing if they refuse, or if nothing has changed."""
 
-from hosts import do, eventually
+from hosts import do
 from one_host import AT_BOOT, OneHost, write_service, write_unit
 
 DB = "/srv/shop/a.db"
 UNCHANGED = "(?m)^Nothing to change\\."
 RELEASE = "/root/marmot-*/bin/marmot"
+FAILING = "/absent /data/ ext4 nofail 0 0\n"
 WITH_HANDLER = """#include <signal.h>
 #include <sqlite3.h>
 #include <unistd.h>
@@ -103,22 +104,28 @@ class Repetition(OneHost):
 
 class Boot(OneHost):
     def test_a_disk_that_fails_to_mount_is_used_when_it_is_mounted(self):
-        self.boot_without_disk("mkdir /data")
+        self.boot_without_disk("mkdir /data", remedy="Mount its disk")
 
     def test_a_writable_mount_point_does_not_replace_the_disk(self):
         self.boot_without_disk("install -d -o shop /data/my-shop")
 
-    def boot_without_disk(self, make_mount_point):
+    def test_the_same_for_a_directory_of_databases(self):
+        self.boot_without_disk("install -d -o shop /data/my-shop", file="")
+
+    def test_a_disk_that_fstab_has_lost_is_used_when_it_is_mounted(self):
+        self.boot_without_disk("install -d -o shop /data/my-shop", fstab="", remedy="mount its disk")
+
+    def boot_without_disk(self, make_mount_point, file="a.db", fstab=FAILING, remedy="/data is not mounted"):
         host, path = self.alone(), "/data/my-shop/a.db"
         host.write("/etc/fstab", "/disk /data none bind,nofail 0 0\n")
         host.type(f"install -d -o shop /disk/my-shop && {make_mount_point} && mount /data")
         host.type(f"runuser -u shop sqlite3 {path} VACUUM")
         write_service(host, "shop", path)
-        host.type(f"marmot connect -singleton shop {path}")
+        host.type(f"marmot connect -singleton shop /data/my-shop/{file}")
         self.assertIn("data.mount", host.type("systemctl show -P After marmot"))
-        host.write("/etc/fstab", "/absent /data ext4 nofail 0 0\n")
+        host.write("/etc/fstab", fstab)
         self.reboot([host])
-        self.assertTrue(eventually(lambda: path in host.type("marmot status; :")))
+        self.assertVerdict(host, remedy)
         host.type(f"! marmot exec shop -- sqlite3 {path} 'CREATE TABLE lost(a)'")
         host.type("mount --bind /disk /data")
         self.assertVerdict(host, "^healthy")
