@@ -165,11 +165,12 @@ static void ask(struct supervisor *s, uint64_t now)
     bool soon;
     int rv;
 
-    s->lacks = c->running ? NULL
-               : recovery_refuses_role(&s->monitor.recovery, now)
-                   ? "the application has failed here even after a restart, "
-                     "and has not worked on another host for 45 s since"
-                   : s->workload->obstacle(s->workload);
+    s->lacks =
+        c->running ? NULL
+        : recovery_refuses_role(&s->monitor.recovery, now)
+            ? "the application has not worked here within its deadlines, "
+              "and has not worked on another host for 45 s since"
+            : s->workload->obstacle(s->workload);
     c->lacks_program = s->lacks != NULL;
     c->lacks_files = mirror_link_lacks_files(&s->mirror, now);
     c->lacks_space = s->mirror.report.lacks_space;
@@ -335,7 +336,8 @@ static const char *reason_to_stop(const struct supervisor *s, uint64_t now)
         return "marmot stop has begun maintenance";
     }
     if (c->failing) {
-        return "a standby takes over, because a restart has not helped";
+        return "a standby takes over, because the application does not work "
+               "here";
     }
     if (c->lacks_space) {
         return "a standby takes over, because a disk of the mirrored files is "

@@ -299,7 +299,7 @@ class Health(Companions):
         first.answer.write_text("500")
         self.assertTrue(eventually(lambda: second.running() or third.running(), 50))
         self.assertEqual(first.running(), [])
-        self.assertCondition(cluster[2], "singleton-host-unfit", "even after a restart")
+        self.assertCondition(cluster[2], "singleton-host-unfit", "has not worked here")
 
     @marmot.expensive
     def test_a_check_that_fails_during_a_long_migration_restarts_nothing(self):
