@@ -7,7 +7,7 @@
 #include "base/application_files.h"
 #include "base/probe.h"
 #include "hosting/mirror/path.h"
-#include "node/options/options.h"
+#include "node/node.h"
 
 /* Returns the length of the innermost mount point of `path` in the table
  * `file`, or -1 if that cannot be read. */
