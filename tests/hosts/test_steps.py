@@ -43,6 +43,7 @@ class SetupCommands(Booted):
         self.assertEqual(db2.type("stat -c %a /etc/marmot/secret"), "400\n")
         db2.shut_down()
         db2.boot()
+        db2.type("systemctl start app")  # It is not enabled.
         insert = "sqlite3 -cmd '.timeout 20000' /srv/app/app.db \"INSERT INTO t VALUES('later')\""
         self.assertTrue(eventually(lambda: db2.type("marmot status; :").startswith("healthy")))
         db2.type(f"(cd / && runuser -u shop -- marmot run -- {insert})")
