@@ -117,7 +117,7 @@ static bool open_may_wait(pid_t tid, int directory, const uint64_t args[2])
 static bool fcntl_may_wait(const struct interrupted_call *c)
 {
     int command = (int)c->args[1];
-    struct flock l;
+    struct flock l = {0};
 
     return (command == F_SETLKW || command == F_OFD_SETLKW) &&
            !(program_read(c->tid, c->args[2], &l, sizeof l) &&
@@ -167,7 +167,7 @@ bool interrupted_call_find(pid_t tid, struct interrupted_call *out)
 
 static bool has_word(pid_t tid, uint64_t at, uint64_t expected)
 {
-    uint64_t word;
+    uint64_t word = 0;
 
     return program_read(tid, at, &word, sizeof word) && word == expected;
 }
