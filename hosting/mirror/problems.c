@@ -41,8 +41,6 @@ static const char *explain(int error)
         return "its path is longer than 1,024 bytes";
     case EXDEV:
         return "it is on another file system, which needs its own -files";
-    case ENXIO:
-        return "it is a socket, a pipe or a device";
     case EBUSY:
         return "it is a SQLite database that no node replicates, and is open "
                "or needs a checkpoint of its -wal";
@@ -51,7 +49,7 @@ static const char *explain(int error)
     }
 }
 
-/* A socket or a pipe has no content, so only a running program can miss it. */
+/* A socket, a pipe or a device has no content that the next host could miss. */
 static void report_refused(struct mirror *m, struct mirror_report *report)
 {
     struct index_row row;
@@ -59,9 +57,6 @@ static void report_refused(struct mirror *m, struct mirror_report *report)
     char others[48] = "";
 
     report->incomplete |= count > 0;
-    if (count == 0 && m->request.phase == MIRROR_RUNNING) {
-        count = index_count_refused(&m->index, 0, &row);
-    }
     if (count > 1) {
         snprintf(others, sizeof others, ". Nor %s %d more",
                  count == 2                ? "is"
@@ -224,9 +219,9 @@ static void report_reserve(struct mirror *m, struct mirror_report *report)
     }
 }
 
-static void report_saved(const struct mirror *m, char *text)
+static void report_saved(struct mirror *m, char *text)
 {
-    bool saved = faccessat(m->state.fd, SAVED_DIRECTORY, F_OK, 0) == 0;
+    bool saved = saved_needs_attention(&m->state, m->now_ms);
 
     if (saved || conversion_has_left_files(m)) {
         describe(text,

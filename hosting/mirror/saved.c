@@ -2,7 +2,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/sendfile.h>
@@ -13,6 +15,10 @@
 #include "hosting/mirror/path.h"
 
 #define ATTEMPTS_MAX 1000u
+/* A process id has at most seven digits, which a lock file may pad to ten. */
+#define PID_FILE_BYTES 12
+#define PID_MAX 4194304ul
+#define SEARCH_AGAIN_MS 1000
 #define DIRECTORY_FLAGS (O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
 /* ---- the state directory ------------------------------------------------- */
@@ -283,4 +289,75 @@ void saved_add(struct state_directory *s, struct tree *t, const char *path)
                 "Such files are saved in %s/" SAVED_DIRECTORY "/%s\n",
                 t->path, path, s->path, label);
     }
+}
+
+/* ---- pid and lock files -------------------------------------------------- */
+
+static bool is_named_like_lock(const char *name)
+{
+    static const char *const patterns[] = {
+        "pid",        "lock",      "*[._-]pid", "*.pidfile",
+        "*[._-]lock", "*lockfile", "*.lck"};
+
+    for (size_t i = 0; i < sizeof patterns / sizeof *patterns; i++) {
+        if (fnmatch(patterns[i], name, FNM_CASEFOLD) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* An upload can have any name, so the file must also be empty, or have nothing
+ * but a process id. */
+static bool is_lock_file(int directory, const char *name)
+{
+    char text[PID_FILE_BYTES + 1] = "", *end;
+    int fd = is_named_like_lock(name)
+                 ? openat(directory, name,
+                          O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
+                 : -1;
+    ssize_t len = fd >= 0 ? read(fd, text, PID_FILE_BYTES) : -1;
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    return len >= 0 && len < PID_FILE_BYTES &&
+           strtoul(text, &end, 10) <= PID_MAX &&
+           end + strspn(end, " \r\n") == text + len;
+}
+
+/* Returns true if `name` is a pid or lock file, or a directory that has nothing
+ * else. A file that cannot be read counts as neither. */
+/* NOLINTNEXTLINE(misc-no-recursion): saved paths have a limited length */
+static bool has_only_locks(int parent, const char *name)
+{
+    int fd = openat(parent, name, DIRECTORY_FLAGS);
+    DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
+    const struct dirent *e;
+    bool only = true;
+
+    if (directory == NULL) {
+        if (fd >= 0) {
+            close(fd);
+        }
+        return is_lock_file(parent, name);
+    }
+    while (only && (e = readdir(directory)) != NULL) {
+        only = !file_path_is_valid(e->d_name) || has_only_locks(fd, e->d_name);
+    }
+    closedir(directory);
+    return only;
+}
+
+bool saved_needs_attention(struct state_directory *s, int64_t now_ms)
+{
+    if (!exists(s->fd, SAVED_DIRECTORY) ||
+        now_ms < s->harmless_ms + SEARCH_AGAIN_MS) {
+        return false;
+    }
+    if (!has_only_locks(s->fd, SAVED_DIRECTORY)) {
+        return true;
+    }
+    s->harmless_ms = now_ms;
+    return false;
 }

@@ -12,6 +12,7 @@ struct state_directory {
     int fd; /* It is -1 while the directory is closed. */
     char path[PATH_MAX];
     char reported[NAME_MAX + 32]; /* Files were last saved here. */
+    int64_t harmless_ms; /* The saved files last needed no attention then. */
 };
 
 /* Creates the directory if it is missing, and locks it. */
@@ -30,6 +31,9 @@ void saved_add(struct state_directory *s, struct tree *t, const char *path);
  * Creates a link to it in saved/, so that status reports it too. */
 void saved_add_link(const struct state_directory *s, struct tree *t,
                     const char *directory, const char *name);
+
+/* Returns true if there is a saved file other than a pid or lock file. */
+bool saved_needs_attention(struct state_directory *s, int64_t now_ms);
 
 /* Moves a file of the tree to saved/LABEL/REST, where `target` is LABEL/REST.
  * If that exists, LABEL gets a number. */

@@ -170,20 +170,37 @@ static void a_local_database_in_use_is_named_and_survives_a_crash(void **state)
     assert_string_equal(c->report.skipped, "");
 }
 
-static void a_pipe_is_named_and_replaces_its_file(void **state)
+static void a_pipe_is_no_problem_and_replaces_its_file(void **state)
 {
     (void)state;
     start(a);
     change("touch a/x");
     change("rm a/x && mkfifo a/x a/y");
-    says(a->report.skipped,
-         "it is a socket, a pipe or a device. Nor is 1 more");
+    assert_string_equal(a->report.skipped, "");
     sh("test ! -e b/x");
     stop(a);
     assert_false(a->report.incomplete);
     start(b);
     change("touch b/x b/y");
     sh(SAME "a b");
+}
+
+static void saved_pid_and_lock_files_need_no_attention(void **state)
+{
+    static const char *const uploads[] = {"echo report >b/x.lock",
+                                          "seq 9 >b/x.pid", "echo 4711 >b/x"};
+
+    (void)state;
+    start(a);
+    change("mkdir b/run && echo 4711 >b/run/app.pid && touch b/LOCK b/x.lock");
+    sh(SAME "a b && grep -q 4711 b" SAVED "/*/run/app.pid");
+    assert_string_equal(b->report.saved, "");
+    for (size_t i = 0; i < sizeof uploads / sizeof *uploads; i++) {
+        change(uploads[i]);
+        says(b->report.saved, "has files that the mirror lacks");
+        change("rm b" SAVED "/*/x*");
+        assert_string_equal(b->report.saved, "");
+    }
 }
 
 static void a_file_that_outgrows_the_limit_is_reported_everywhere(void **state)
@@ -613,7 +630,8 @@ int main(void)
         TEST(a_copy_does_not_begin_a_second_mirror_by_itself),
         TEST(an_uploaded_sqlite_file_keeps_its_bytes),
         TEST(a_local_database_in_use_is_named_and_survives_a_crash),
-        TEST(a_pipe_is_named_and_replaces_its_file),
+        TEST(a_pipe_is_no_problem_and_replaces_its_file),
+        TEST(saved_pid_and_lock_files_need_no_attention),
         TEST(a_file_that_outgrows_the_limit_is_reported_everywhere),
         TEST(a_removed_exclusion_brings_the_files),
         TEST(an_existing_application_waits_for_an_import),
