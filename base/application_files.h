@@ -14,6 +14,9 @@
  * it has not restarted. */
 #define COMPANION_OUTDATED "outdated"
 
+/* The tokens of one marmot drill have the same quotient by this number. */
+#define DRILL_ROUNDS 256u
+
 /* The state of an application on one host. The numbers are part of the
  * singleton details (FORMATS.md). */
 enum application_state {

@@ -7,11 +7,20 @@
 enum {
     HEAD_BYTES = 12,
     TAIL_BYTES = 10,
+    OBSERVED_BYTES = 37 + 4 * APPLICATION_VERSIONS,
     STARTING = 1,
     SHORT_LEASE = 2,
     DIRECTORY = 8
 };
-enum { TAKES_REQUESTS = 1, NEEDS_NO_ROLE = 2, WORKS = 4, MIGRATING = 8 };
+enum {
+    TAKES_REQUESTS = 1,
+    NEEDS_NO_ROLE = 2,
+    WORKS = 4,
+    MIGRATING = 8,
+    IS_JOB = 16,
+    IS_SERVER = 32
+};
+enum { HAS_IMAGES = 1, CONFIRMED = 2, DRILL_FAILED = 4 };
 
 static void put_text(struct buf *out, const char *text)
 {
@@ -24,12 +33,32 @@ static void put_application(struct buf *out, const struct application_report *a)
         (uint8_t)a->state,
         (uint8_t)(a->takes_requests * TAKES_REQUESTS +
                   a->needs_no_role * NEEDS_NO_ROLE + a->works * WORKS +
-                  a->migrating * MIGRATING)};
+                  a->migrating * MIGRATING + a->is_job * IS_JOB +
+                  a->is_server * IS_SERVER)};
 
     put_le32(tail + 2, a->placement);
     put_le32(tail + 6, a->units);
     put_text(out, a->name);
     (void)buf_append(out, tail, sizeof tail);
+}
+
+static void put_observations(struct buf *out,
+                             const struct application_observations *o)
+{
+    uint8_t fields[OBSERVED_BYTES] = {
+        (uint8_t)(o->has_images * HAS_IMAGES + o->confirmed * CONFIRMED +
+                  o->drill.failed * DRILL_FAILED)};
+
+    put_le64(fields + 1, o->drill_token);
+    put_le64(fields + 9, o->drill.token);
+    put_le64(fields + 17, o->history.installed_s);
+    put_le64(fields + 25, o->history.worked_s);
+    put_le32(fields + 33, o->history.worked_version);
+    for (size_t i = 0; i < APPLICATION_VERSIONS; i++) {
+        put_le32(fields + 37 + 4 * i, o->history.versions[i]);
+    }
+    (void)buf_append(out, fields, sizeof fields);
+    put_text(out, o->drill.log);
 }
 
 int singleton_details_encode(const struct singleton_details *d, struct buf *out)
@@ -48,8 +77,11 @@ int singleton_details_encode(const struct singleton_details *d, struct buf *out)
         put_text(out, d->problems[i]);
     }
     put_application(out, &d->application);
-    if (d->holder[0] != '\0') {
+    if (d->holder[0] != '\0' || d->observed.present) {
         put_text(out, d->holder);
+    }
+    if (d->observed.present) {
+        put_observations(out, &d->observed);
     }
     return out->err;
 }
@@ -88,8 +120,32 @@ static bool take_application(const uint8_t **at, const uint8_t *end,
         a->needs_no_role = (tail[1] & NEEDS_NO_ROLE) != 0;
         a->works = (tail[1] & WORKS) != 0;
         a->migrating = (tail[1] & MIGRATING) != 0;
+        a->is_job = (tail[1] & IS_JOB) != 0;
+        a->is_server = (tail[1] & IS_SERVER) != 0;
     }
     return true;
+}
+
+static void take_observations(const uint8_t *at, const uint8_t *end,
+                              struct application_observations *o)
+{
+    if (end - at < OBSERVED_BYTES) {
+        return;
+    }
+    o->present = true;
+    o->has_images = (at[0] & HAS_IMAGES) != 0;
+    o->confirmed = (at[0] & CONFIRMED) != 0;
+    o->drill.failed = (at[0] & DRILL_FAILED) != 0;
+    o->drill_token = get_le64(at + 1);
+    o->drill.token = get_le64(at + 9);
+    o->history.installed_s = get_le64(at + 17);
+    o->history.worked_s = get_le64(at + 25);
+    o->history.worked_version = get_le32(at + 33);
+    for (size_t i = 0; i < APPLICATION_VERSIONS; i++) {
+        o->history.versions[i] = get_le32(at + 37 + 4 * i);
+    }
+    at += OBSERVED_BYTES;
+    (void)take_text(&at, end, o->drill.log, sizeof o->drill.log);
 }
 
 bool singleton_details_decode(const void *text, size_t len,
@@ -117,8 +173,10 @@ bool singleton_details_decode(const void *text, size_t len,
         valid = take_text(&at, end, d.problems[i], sizeof d.problems[i]);
     }
     valid = valid && take_application(&at, end, &d.application);
+    if (valid && take_text(&at, end, d.holder, sizeof d.holder)) {
+        take_observations(at, end, &d.observed);
+    }
     if (valid) {
-        (void)take_text(&at, end, d.holder, sizeof d.holder);
         *out = d;
     }
     return valid;

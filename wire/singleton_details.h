@@ -35,11 +35,49 @@ struct application_report {
     uint32_t placement, units;
     bool takes_requests; /* A load balancer should use this host. */
     bool needs_no_role;  /* All units run on all hosts. */
+    bool is_job;         /* No unit of it runs permanently. */
+    bool is_server;      /* -check or -forward says that it has clients. */
     /* The singleton works on this host. In the answer, it works on the host
      * that has the role. */
     bool works;
     /* In the answer, a long write transaction makes progress on this host. */
     bool migrating;
+};
+
+#define APPLICATION_VERSIONS 4
+#define DRILL_LOG_BYTES 640u
+
+/* What a host remembers about its application. A *version* is a digest of the
+ * units and their main programs, or of the images, and 0 is none. The times are
+ * seconds since 1970. */
+struct application_history {
+    /* The installed version comes first, and then those that it has replaced.
+     */
+    uint32_t versions[APPLICATION_VERSIONS];
+    uint64_t installed_s; /* The installed version was first seen then. */
+    uint64_t worked_s;    /* The application last worked here then; or 0. */
+    uint32_t worked_version;
+};
+
+/* A host's answer to marmot drill, which identifies a request by a token. */
+struct drill_result {
+    uint64_t token; /* The host was inspected after this request; or 0. */
+    bool failed;    /* Its test commit has failed. */
+    /* The output of that test, or else the application's last log lines. */
+    char log[DRILL_LOG_BYTES];
+};
+
+/* What a companion has observed on its host. */
+struct application_observations {
+    bool present;    /* Companions before version 1.2 send none. */
+    bool has_images; /* The application runs in containers. */
+    bool
+        confirmed; /* It has worked here for several seconds, and still does. */
+    struct application_history history;
+    /* A drill on the sender's host has this token. In the answer, a drill on
+     * any host has it. */
+    uint64_t drill_token;
+    struct drill_result drill;
 };
 
 struct singleton_details {
@@ -61,6 +99,7 @@ struct singleton_details {
     struct application_report application;
     /* In the answer, this names the holder for people: "node 2 (db2)". */
     char holder[SINGLETON_HOLDER_BYTES];
+    struct application_observations observed;
 };
 
 /* Appends the details, which begin with a zero byte. Returns out->err. */

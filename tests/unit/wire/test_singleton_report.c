@@ -80,6 +80,64 @@ static void the_application_follows_the_problems(void **state)
     assert_false(singleton_details_decode(text, sizeof text - 1, &d));
 }
 
+static void the_observations_follow_the_holder(void **state)
+{
+    static const char tail[] =
+        "\0"
+        "\6"
+        "\1\0\0\0\0\0\0\0"
+        "\2\0\0\0\0\0\0\0"
+        "\3\0\0\0\0\0\0\0"
+        "\4\0\0\0\0\0\0\0"
+        "\5\0\0\0"
+        "\6\0\0\0\7\0\0\0\0\0\0\0\0\0\0\0"
+        "log";
+    struct singleton_details d = {.observed = {.present = true,
+                                               .confirmed = true,
+                                               .drill_token = 1,
+                                               .drill = {2, true, "log"},
+                                               .history = {{6, 7}, 3, 4, 5}}};
+    struct buf out;
+
+    (void)state;
+    buf_init(&out, TEXT_MAX);
+    assert_int_equal(singleton_details_encode(&d, &out), 0);
+    assert_memory_equal(out.data + out.len - sizeof tail, tail, sizeof tail);
+    assert_true(singleton_details_decode(out.data, out.len, &d));
+    assert_true(d.observed.present && d.observed.confirmed);
+    assert_true(d.observed.drill.failed && d.observed.drill.token == 2);
+    assert_int_equal(d.observed.history.versions[1], 7);
+    assert_string_equal(d.observed.drill.log, "log");
+    /* Version 1.1.1 sends this much. */
+    assert_true(singleton_details_decode(out.data, out.len - sizeof tail, &d));
+    assert_false(d.observed.present);
+    buf_close(&out);
+}
+
+static void fill(char *text, size_t size)
+{
+    memset(text, 'a', size - 1);
+}
+
+static void the_longest_request_of_a_supervisor_fits(void **state)
+{
+    struct singleton_details d = {.observed.present = true};
+    struct buf out;
+
+    (void)state;
+    fill(d.forward.ip, sizeof d.forward.ip);
+    fill(d.failure, sizeof d.failure);
+    fill(d.local_files, sizeof d.local_files);
+    for (unsigned i = 0; i < SINGLETON_PROBLEMS; i++) {
+        fill(d.problems[i], sizeof d.problems[i]);
+    }
+    fill(d.application.name, sizeof d.application.name);
+    fill(d.observed.drill.log, sizeof d.observed.drill.log);
+    buf_init(&out, TEXT_MAX - SINGLETON_PROBLEM_BYTES); /* for the obstacle */
+    assert_int_equal(singleton_details_encode(&d, &out), 0);
+    buf_close(&out);
+}
+
 static void an_oversized_detail_is_refused(void **state)
 {
     char text[TEXT_MAX] = "";
@@ -126,6 +184,8 @@ int main(void)
         cmocka_unit_test(a_truncated_or_oversized_report_is_refused),
         cmocka_unit_test(details_follow_the_text_and_may_lack_later_fields),
         cmocka_unit_test(the_application_follows_the_problems),
+        cmocka_unit_test(the_observations_follow_the_holder),
+        cmocka_unit_test(the_longest_request_of_a_supervisor_fits),
         cmocka_unit_test(an_oversized_detail_is_refused),
     };
 
