@@ -120,16 +120,21 @@ static bool decide_as_holder(const struct candidate *c, uint64_t now_us,
     return true;
 }
 
+/* A host on which the program would probably fail lets the fit ones go first.
+ */
 static bool may_take(const struct candidate *c, uint64_t now_us)
 {
     const struct singleton *role = &c->seen.role;
+    bool is_reserved = role->successor != 0 && role->successor != c->seen.node;
+    uint64_t delay_us =
+        c->lacks_program && c->seen.has_standby ? 2 * SUCCESSOR_US : 0;
 
     if (role->phase != SINGLETON_VACANT) {
         return now_us - c->lease_seen_us >=
-               singleton_lease_us(role) + SINGLETON_DRIFT_US;
+               singleton_lease_us(role) + SINGLETON_DRIFT_US + delay_us;
     }
-    return role->successor == 0 || role->successor == c->seen.node ||
-           now_us - c->phase_seen_us >= SUCCESSOR_US;
+    return now_us - c->phase_seen_us >=
+           delay_us + (is_reserved ? SUCCESSOR_US : 0);
 }
 
 static bool decide_as_standby(const struct candidate *c, uint64_t now_us,

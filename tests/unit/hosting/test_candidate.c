@@ -102,6 +102,20 @@ static void request_switchover(struct world *w, uint64_t to)
     w->role.successor = to;
 }
 
+static void a_host_without_the_program_takes_the_role_last(void **state)
+{
+    struct world w;
+
+    (void)state;
+    world_init(&w);
+    w.hosts[1].c.lacks_program = true;
+    assert_int_equal(run(&w, TICKS_PER_S), 1);
+    w.hosts[0].cut_off = true;
+    assert_int_equal(run(&w, 10 * TICKS_PER_S), 3);
+    w.hosts[2].cut_off = true;
+    assert_int_equal(run(&w, 16 * TICKS_PER_S), 2);
+}
+
 static void a_short_outage_does_not_stop_the_program(void **state)
 {
     struct world w;
@@ -248,6 +262,7 @@ int main(void)
         cmocka_unit_test(an_unconfirmed_short_lease_ends_a_long_one),
         cmocka_unit_test(a_switchover_needs_a_standby_on_its_target),
         cmocka_unit_test(an_unfit_host_keeps_the_role_until_another_is_fit),
+        cmocka_unit_test(a_host_without_the_program_takes_the_role_last),
         cmocka_unit_test(each_host_tries_a_start_that_stalls_once),
         cmocka_unit_test(two_programs_never_run_under_random_faults),
     };
