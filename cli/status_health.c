@@ -21,38 +21,61 @@ static void print_warnings(const json_t *health)
     }
 }
 
-/* A healthy node's status only repeats its role, and the reason for no-quorum
- * begins with that status. The verdict reports a lost majority at once, but
- * /health only after 5 s, so this line follows the verdict in the meantime. */
+static const json_t *worst_of(const json_t *health)
+{
+    return json_array_get(json_object_get(health, "conditions"), 0);
+}
+
+static bool has(const json_t *object, const char *key, const char *value)
+{
+    char room[32];
+
+    return strcmp(show_text(object, key, room), value) == 0;
+}
+
+/* Returns true if the health line has the first message of the worst condition.
+ */
+static bool explains_worst(const json_t *health)
+{
+    return has(worst_of(health), "severity", "unhealthy") &&
+           (json_is_string(json_object_get(health, "why")) ||
+            json_is_string(json_object_get(health, "refusal")) ||
+            has(worst_of(health), "name", "majority-down"));
+}
+
+/* The line has the answer of /health. The verdict reports a lost majority at
+ * once, but /health only after 5 s, so the line follows the verdict meanwhile.
+ */
 void status_print_health(const json_t *health, const json_t *verdict)
 {
-    const json_t *worst =
-        json_array_get(json_object_get(health, "conditions"), 0);
-    char room[32], state[32];
-    const char *status = show_text(health, "status", room);
+    const char *refusal = json_string_value(json_object_get(health, "refusal"));
     const char *why = json_string_value(json_object_get(health, "why"));
+    char room[32], other[32];
+    const char *status =
+        refusal != NULL ? refusal : show_text(health, "status", room);
 
-    if (why != NULL && worst != NULL) {
-        why = show_text(worst, "text", state);
+    if (has(worst_of(health), "name", "majority-down") ||
+        (why == NULL && worst_of(health) == NULL &&
+         has(verdict, "state", "unhealthy"))) {
+        puts("health: no quorum; /health reports it after 5 s");
+        return;
+    }
+    if (explains_worst(health)) {
+        why = show_text(worst_of(health), "text", other);
     }
     if (strcmp(status, "leader") == 0 || strcmp(status, "replica") == 0) {
         status = "ok";
     }
-    if (why == NULL &&
-        strcmp(show_text(worst, "name", state), "application-down") == 0) {
-        printf("health: not-serving: %s\n", show_text(worst, "text", state));
-    } else if (why == NULL &&
-               strcmp(show_text(verdict, "state", state), "unhealthy") == 0) {
-        printf("health: no quorum; /health reports it after 5 s\n");
-    } else if (why == NULL || strcmp(status, "no-quorum") == 0) {
+    /* The reason for no-quorum begins with that status. */
+    if (why == NULL || strcmp(status, "no-quorum") == 0) {
         printf("health: %s\n", why == NULL ? status : why);
     } else {
         printf("health: %s: %s\n", status, why);
     }
 }
 
-/* The health line has shown the first message of an unhealthy node. */
-static void print_condition(const json_t *condition, bool first, bool all)
+/* `begun` is true if the health line has shown the first message. */
+static void print_condition(const json_t *condition, bool begun, bool all)
 {
     char room[32];
     const char *severity = show_text(condition, "severity", room);
@@ -60,7 +83,7 @@ static void print_condition(const json_t *condition, bool first, bool all)
     const char *prefix = unhealthy                         ? "error"
                          : strcmp(severity, "notice") == 0 ? "notice"
                                                            : "warning";
-    size_t shown = first && unhealthy, i;
+    size_t shown = begun, i;
     const json_t *message;
 
     json_array_foreach(json_object_get(condition, "messages"), i, message)
@@ -85,7 +108,7 @@ void status_print_conditions(const json_t *health, bool all)
     }
     json_array_foreach(conditions, i, one)
     {
-        print_condition(one, i == 0, all);
+        print_condition(one, i == 0 && explains_worst(health), all);
         grouped = grouped || show_number(one, "count") > 1;
     }
     if (grouped && !all) {

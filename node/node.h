@@ -130,6 +130,8 @@ struct node {
     struct list verifies;
     struct changes *changes;   /* It is NULL without -changes. */
     struct archiver *archiver; /* It is NULL without -archive. */
+    /* All applications were last seen to be up then (core/applications.h). */
+    uint64_t applications_up_us;
     struct pane_source pane_source;
     struct watch watch;
 };

@@ -21,6 +21,7 @@
 #include "node/copy/scrub.h"
 #include "node/copy/writeback.h"
 #include "node/core/activity.h"
+#include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
@@ -224,6 +225,7 @@ void node_second(struct node *n)
     locator_tick(n);
     in_step_tick(n);
     roles_tick(n);
+    applications_tick(n);
     leases_tick(n);
     import_pause_tick(n);
     catalog_requests_tick(n);

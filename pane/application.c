@@ -1,10 +1,15 @@
 #include "pane/application.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
 #include "pane/answer.h"
 #include "pane/health_words.h"
 #include "pane/metrics_text.h"
 
 struct tally {
+    enum application_rank rank; /* Only those of this rank are counted. */
     unsigned all, serving, standbys;
 };
 
@@ -12,15 +17,21 @@ static void count(void *arg, const struct pane_application *a)
 {
     struct tally *t = arg;
 
-    t->all += !a->is_elsewhere || a->awaits_connect;
+    if ((a->is_elsewhere && !a->awaits_connect) || a->rank < t->rank) {
+        return;
+    }
+    if (a->rank > t->rank) {
+        *t = (struct tally){.rank = a->rank};
+    }
+    t->all++;
     t->serving += a->takes_requests;
-    t->standbys += a->state == APPLICATION_STANDBY;
+    t->standbys += a->here.state == APPLICATION_STANDBY;
 }
 
-/* Applications that share a node must not take each other out of service. */
+/* Servers that share a node must not take each other out of service. */
 const char *applications_refusal(const struct pane_source *s)
 {
-    struct tally t = {0};
+    struct tally t = {.rank = APPLICATION_JOB};
 
     s->applications(s->of, count, &t);
     if (t.all == 0 || t.serving > 0) {
@@ -29,27 +40,47 @@ const char *applications_refusal(const struct pane_source *s)
     return t.standbys == t.all ? HEALTH_STANDBY : HEALTH_NOT_SERVING;
 }
 
+static json_t *version_of(uint32_t version)
+{
+    return version != 0 ? json_sprintf("%08" PRIx32, version) : json_null();
+}
+
+static json_t *describe_host(const struct pane_application_host *host)
+{
+    json_t *one =
+        json_pack("{s:I, s:o, s:s, s:b}", "node", (json_int_t)host->node,
+                  "label", answer_string(host->label), "state",
+                  application_state_name(host->state), "serves", host->serves);
+
+    if (host->is_observed) {
+        json_object_set_new(one, "version", version_of(host->version));
+        json_object_set_new(one, "outdated", json_boolean(host->is_outdated));
+        json_object_set_new(one, "last_worked",
+                            host->worked_s != 0
+                                ? json_integer((json_int_t)host->worked_s)
+                                : json_null());
+        json_object_set_new(one, "last_worked_version",
+                            version_of(host->worked_version));
+    }
+    return one;
+}
+
 static void list_application(void *all, const struct pane_application *a)
 {
-    json_t *others;
+    json_t *one, *others;
 
     if (a->is_elsewhere) {
         return;
     }
     others = json_array();
     for (unsigned i = 0; i < a->n_others; i++) {
-        const struct pane_application_host *host = &a->others[i];
-
-        json_array_append_new(
-            others, json_pack("{s:I, s:o, s:s}", "node", (json_int_t)host->node,
-                              "label", answer_string(host->label), "state",
-                              application_state_name(host->state)));
+        json_array_append_new(others, describe_host(&a->others[i]));
     }
-    json_array_append_new(
-        all,
-        json_pack("{s:s, s:s?, s:s, s:b, s:o}", "name", a->name, "database",
-                  a->database, "state", application_state_name(a->state),
-                  "takes_requests", a->takes_requests, "others", others));
+    one = json_pack("{s:s, s:s?, s:b}", "name", a->name, "database",
+                    a->database, "takes_requests", a->takes_requests);
+    json_object_update_new(one, describe_host(&a->here));
+    json_object_set_new(one, "others", others);
+    json_array_append_new(all, one);
 }
 
 json_t *applications_json(const struct pane_source *s)
@@ -76,13 +107,69 @@ json_t *applications_elsewhere_json(const struct pane_source *s)
     return all;
 }
 
+struct drill_listing {
+    const char *database;
+    uint64_t token;
+    json_t *hosts;
+};
+
+static void add_drilled_host(const struct drill_listing *l,
+                             const struct pane_application_host *host)
+{
+    bool inspected = host->drill_token == l->token;
+    json_t *one;
+
+    if (host->is_optional &&
+        (host->state == APPLICATION_UNKNOWN ||
+         (host->unfit[0] != '\0' && host->problem[0] == '\0'))) {
+        return;
+    }
+    one = describe_host(host);
+    json_object_update_new(
+        one,
+        json_pack("{s:b, s:b, s:b, s:b, s:o, s:o, s:o, s:o}", "needs_role",
+                  host->needs_role, "confirmed", host->confirmed, "inspected",
+                  inspected, "commit_failed", inspected && host->drill_failed,
+                  "problem", answer_string(host->problem), "unfit",
+                  answer_string(host->unfit), "local_files",
+                  answer_string(host->local_files), "log",
+                  answer_string(inspected ? host->drill_log : "")));
+    json_array_append_new(l->hosts, one);
+}
+
+static void list_drilled(void *arg, const struct pane_application *a)
+{
+    const struct drill_listing *l = arg;
+
+    if (a->database != NULL && strcmp(a->database, l->database) == 0) {
+        add_drilled_host(l, &a->here);
+        for (unsigned i = 0; i < a->n_others; i++) {
+            add_drilled_host(l, &a->others[i]);
+        }
+    }
+}
+
+json_t *application_drill_json(const struct pane_source *s,
+                               const char *database, uint64_t token)
+{
+    struct drill_listing l = {database, token, json_array()};
+
+    s->applications(s->of, list_drilled, &l);
+    return l.hosts;
+}
+
+static void put_up(void *out, const char *name, bool is_up)
+{
+    put(out, "marmot_application_up{application=\"%s\"} %d\n", name, is_up);
+}
+
 static void put_states(void *out, const struct pane_application *a)
 {
     for (enum application_state s = 0;
          !a->is_elsewhere && s < APPLICATION_STATES; s++) {
         put(out,
             "marmot_application_state{application=\"%s\",state=\"%s\"} %d\n",
-            a->name, application_state_name(s), s == a->state);
+            a->name, application_state_name(s), s == a->here.state);
     }
 }
 
@@ -91,4 +178,8 @@ void application_metrics(const struct pane_source *s, struct buf *out)
     head(out, "marmot_application_state", "gauge",
          "1 for the state of an application on this host, 0 for the others.");
     s->applications(s->of, put_states, out);
+    head(
+        out, "marmot_application_up", "gauge",
+        "1 if some host serves an application, or marmot stop has stopped it.");
+    s->known_applications(s->of, put_up, out);
 }

@@ -88,6 +88,10 @@ static const struct condition_info table[CONDITIONS] = {
         {"application-down",
          "an application on this host is down or fails its check",
          "Read its log", .severity = SEVERITY_UNHEALTHY, .own_advice = true},
+    [CONDITION_APPLICATION_OUTAGE] =
+        {"application-outage", "no host has served an application for 30 s",
+         "Fix the causes that marmot status lists with it",
+         .severity = SEVERITY_UNHEALTHY},
 
     [CONDITION_APPLICATION_STOPPED] =
         {"application-stopped", "an application is stopped for maintenance",
@@ -106,8 +110,8 @@ static const struct condition_info table[CONDITIONS] = {
          .severity = SEVERITY_DEGRADED, .own_advice = true},
     [CONDITION_APPLICATION_FAULT] =
         {"application-fault",
-         "a unit or a check of an application fails on some host",
-         "Read the log of the unit on that host", .severity = SEVERITY_DEGRADED,
+         "an application fails on some host, or could not start there",
+         "Fix the cause in the message", .severity = SEVERITY_DEGRADED,
          .own_advice = true},
     [CONDITION_APPLICATION_STARTING] =
         {"application-starting",
@@ -209,7 +213,18 @@ static const struct condition_info table[CONDITIONS] = {
          .severity = SEVERITY_DEGRADED, .own_advice = true},
     [CONDITION_SINGLETON_NO_STANDBY] =
         {"singleton-no-standby", "no other host can take over a singleton",
-         "Start marmot run -singleton on another fit host",
+         "Make a standby fit, or add one with marmot connect or marmot run "
+         "-singleton",
+         .severity = SEVERITY_DEGRADED},
+    [CONDITION_APPLICATION_ONE_HOST] =
+        {"application-one-host",
+         "an application for all hosts runs on only one of them",
+         "Run the same marmot connect on the other hosts",
+         .severity = SEVERITY_DEGRADED},
+    [CONDITION_APPLICATION_OUTDATED] =
+        {"application-outdated",
+         "an application has changed on the active host, but not on a standby",
+         "Update that standby in the same way, and run marmot drill",
          .severity = SEVERITY_DEGRADED},
     [CONDITION_FILES_FAILED] = {"files-failed",
                                 "a host cannot store or write mirrored files",

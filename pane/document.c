@@ -459,7 +459,7 @@ json_t *document_status(const struct pane_source *s,
              add_sink, &status);
     document = json_pack(
         "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "node", node_of(&n),
-        "health", health_document(&status.found, health), "overview",
+        "health", health_document(s, &status.found, health), "overview",
         overview_of(s, &n, &status), "peers", status.peers, "groups",
         status.groups, "databases", listing_take(&status.databases), "sinks",
         listing_take(&status.sinks), "archive", archive_document(s),
@@ -494,7 +494,7 @@ json_t *document_health(const struct pane_source *s, unsigned *status)
 {
     struct conditions found = {0};
     enum pane_health health = s->conditions(s->of, &found);
-    json_t *document = health_document(&found, health);
+    json_t *document = health_document(s, &found, health);
 
     *status = health >= PANE_STARTING ? 503 : 200;
     conditions_close(&found);

@@ -1,6 +1,7 @@
 #include "pane/health.h"
 
 #include "pane/answer.h"
+#include "pane/application.h"
 #include "pane/conditions.h"
 #include "pane/metrics_text.h"
 
@@ -23,6 +24,15 @@ const char *health_word(enum pane_health status)
                                         [PANE_STOPPING] = "stopping"};
 
     return words[status];
+}
+
+/* Decides whether this host serves, for /health, /status and /metrics. Returns
+ * NULL if it does, and otherwise the status word of /health. */
+static const char *refusal_of(const struct pane_source *s,
+                              enum pane_health status)
+{
+    return status >= PANE_STARTING ? health_word(status)
+                                   : applications_refusal(s);
 }
 
 static json_t *messages_of(const struct conditions *found, enum condition c)
@@ -70,7 +80,8 @@ static json_t *why_of(const struct conditions *found)
     return answer_string(text);
 }
 
-json_t *health_document(const struct conditions *found, enum pane_health status)
+json_t *health_document(const struct pane_source *s,
+                        const struct conditions *found, enum pane_health status)
 {
     json_t *all = json_array(), *warnings = json_array();
     json_t *notices = json_array();
@@ -89,15 +100,15 @@ json_t *health_document(const struct conditions *found, enum pane_health status)
         }
         json_array_append_new(all, one);
     }
-    return json_pack("{s:s, s:o, s:s, s:o, s:o, s:o}", "status",
-                     health_word(status), "why", why_of(found), "verdict",
-                     grade_name(conditions_verdict(found, NULL, 0)),
-                     "conditions", all, "warnings", warnings, "notices",
-                     notices);
+    return json_pack(
+        "{s:s, s:o, s:s?, s:s, s:o, s:o, s:o}", "status", health_word(status),
+        "why", why_of(found), "refusal", refusal_of(s, status), "verdict",
+        grade_name(conditions_verdict(found, NULL, 0)), "conditions", all,
+        "warnings", warnings, "notices", notices);
 }
 
-void health_metrics(const struct conditions *found, enum pane_health status,
-                    struct buf *out)
+void health_metrics(const struct pane_source *s, const struct conditions *found,
+                    enum pane_health status, struct buf *out)
 {
     enum grade verdict = conditions_verdict(found, NULL, 0);
 
@@ -107,6 +118,8 @@ void health_metrics(const struct conditions *found, enum pane_health status,
         put(out, "marmot_health{state=\"%s\"} %d\n", health_word(h),
             h == status);
     }
+    head(out, "marmot_serving", "gauge", "1 if /health answers with 200.");
+    put(out, "marmot_serving %d\n", refusal_of(s, status) == NULL);
     head(out, "marmot_verdict", "gauge",
          "1 for the verdict of marmot status, 0 for the others.");
     for (enum grade g = 0; g < GRADES; g++) {

@@ -112,7 +112,7 @@ static void put_health(const struct pane_source *s, struct buf *out)
 {
     struct conditions found = {0};
 
-    health_metrics(&found, s->conditions(s->of, &found), out);
+    health_metrics(s, &found, s->conditions(s->of, &found), out);
     conditions_close(&found);
 }
 

@@ -116,12 +116,13 @@ struct pane_singleton_change {
         PANE_RESUME,
         PANE_RETIRE,
         PANE_STOP,
-        PANE_START
+        PANE_START,
+        PANE_DRILL
     } kind;
     const char *db;
     uint64_t to;         /* The target node, or 0 for any standby. */
     uint64_t generation; /* If not 0, only this generation is asked to stop. */
-    uint64_t token;      /* The client identifies its pause by this number. */
+    uint64_t token;      /* It identifies a pause, or a request of a drill. */
     bool done; /* The node sets this if no further request is needed. */
 };
 
@@ -421,6 +422,12 @@ struct pane_source {
                          void (*each)(void *arg,
                                       const struct pane_application *a),
                          void *arg);
+    /* Calls `each` for the applications of all hosts. `is_up` is true if a host
+     * serves the application, or if it is stopped for maintenance. */
+    void (*known_applications)(const struct node *n,
+                               void (*each)(void *arg, const char *name,
+                                            bool is_up),
+                               void *arg);
     /* Proposes one step. Returns 0, or an error with a line in `why`. */
     int (*change_singleton)(struct node *n,
                             struct pane_singleton_change *change, char *why,

@@ -38,6 +38,7 @@ static const struct {
     {"/retire/", ROUTE_RETIRE, true},
     {"/stop/", ROUTE_STOP, true},
     {"/start/", ROUTE_START, true},
+    {"/drill/", ROUTE_DRILL, true},
     {"/archive/", ROUTE_ARCHIVE, true},
 };
 

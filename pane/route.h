@@ -33,6 +33,7 @@ enum route_kind {
     ROUTE_RETIRE,
     ROUTE_STOP,
     ROUTE_START,
+    ROUTE_DRILL,      /* ?token= */
     ROUTE_SWITCHOVER, /* ?to=&generation= */
     ROUTE_RESTORED,   /* ?path= */
     ROUTE_RENAME,     /* ?to= */

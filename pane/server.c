@@ -11,7 +11,6 @@
 #include "base/addresses.h"
 #include "base/err.h"
 #include "pane/answer.h"
-#include "pane/application.h"
 #include "pane/archive.h"
 #include "pane/document.h"
 #include "pane/download.h"
@@ -64,9 +63,8 @@ static enum MHD_Result health(struct pane *p, struct MHD_Connection *c,
     const char *singleton =
         MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "singleton");
     bool of_reads = check != NULL && strcmp(check, "reads") == 0;
-    const char *refusal;
     unsigned status;
-    json_t *json;
+    json_t *json, *refusal;
 
     if (singleton != NULL) {
         return singleton_answer_health(&p->options, c, singleton);
@@ -78,10 +76,10 @@ static enum MHD_Result health(struct pane *p, struct MHD_Connection *c,
     }
     json = of_reads ? document_reads(p->options.source, &status)
                     : document_health(p->options.source, &status);
-    if (check == NULL && status == MHD_HTTP_OK &&
-        (refusal = applications_refusal(p->options.source)) != NULL) {
+    refusal = json_object_get(json, "refusal");
+    if (check == NULL && json_is_string(refusal)) {
         status = MHD_HTTP_SERVICE_UNAVAILABLE;
-        json_object_set_new(json, "status", json_string(refusal));
+        json_object_set(json, "status", refusal);
     }
     return health_age_serve(p, c, status, json, &request->age_check);
 }
@@ -206,6 +204,7 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
     case ROUTE_RETIRE:
     case ROUTE_STOP:
     case ROUTE_START:
+    case ROUTE_DRILL:
         return singleton_answer_change(s, c, r);
     case ROUTE_SHUFFLE:
         return shuffle(p, c);

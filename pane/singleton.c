@@ -4,6 +4,7 @@
 
 #include "base/flags.h"
 #include "pane/answer.h"
+#include "pane/application.h"
 #include "pane/metrics_text.h"
 #include "pane/server_internal.h"
 
@@ -141,10 +142,23 @@ static const char *parse_change(struct MHD_Connection *c, enum route_kind route,
                    : "/switchover/NAME?to=NODE&generation=N: NODE and N must "
                      "be positive numbers";
     }
-    out->kind = route == ROUTE_PAUSE ? PANE_PAUSE : PANE_RESUME;
+    out->kind = route == ROUTE_DRILL   ? PANE_DRILL
+                : route == ROUTE_PAUSE ? PANE_PAUSE
+                                       : PANE_RESUME;
     return read_number(c, "token", &out->token) && out->token != 0
                ? NULL
                : "add ?token=N, with a positive number";
+}
+
+static json_t *drill_json(const struct pane_source *s,
+                          const struct pane_singleton_change *change)
+{
+    struct pane_singleton role;
+    bool found = s->singleton(s->of, change->db, &role) == 0;
+
+    return json_pack("{s:o, s:o}", "singleton",
+                     found ? singleton_json(&role) : json_null(), "hosts",
+                     application_drill_json(s, change->db, change->token));
 }
 
 enum MHD_Result singleton_answer_change(const struct pane_source *s,
@@ -162,6 +176,9 @@ enum MHD_Result singleton_answer_change(const struct pane_source *s,
     rv = s->change_singleton(s->of, &change, why, sizeof why);
     if (rv != 0) {
         return changes_refused(c, rv, why);
+    }
+    if (change.kind == PANE_DRILL) {
+        return answer_json(c, MHD_HTTP_ACCEPTED, drill_json(s, &change));
     }
     return answer_json(
         c, MHD_HTTP_ACCEPTED,

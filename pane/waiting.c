@@ -25,7 +25,7 @@ static json_t *health_of(const struct pane_waiting *w)
     json_t *health;
 
     conditions_add(&found, CONDITION_STARTING, "%s", w->why);
-    health = health_document(&found, PANE_STARTING);
+    health = health_document(NULL, &found, PANE_STARTING);
     conditions_close(&found);
     return health;
 }
@@ -38,7 +38,7 @@ static enum MHD_Result send_metrics(struct MHD_Connection *c,
 
     buf_init(&out, METRICS_BYTES_MAX);
     conditions_add(&found, CONDITION_STARTING, "%s", w->why);
-    health_metrics(&found, PANE_STARTING, &out);
+    health_metrics(NULL, &found, PANE_STARTING, &out);
     conditions_close(&found);
     return answer_text(c, MHD_HTTP_OK,
                        "text/plain; version=0.0.4; charset=utf-8", &out);

@@ -33,12 +33,25 @@ groups:
           description: Start the missing voters. If they are lost permanently, use marmot recover.
 
       - alert: MarmotNodeUnhealthy
-        expr: marmot_condition{severity="unhealthy", condition!~"starting|stopping|removed"} > 0
+        expr: marmot_condition{severity="unhealthy", condition!~"starting|stopping|removed|application-outage"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is unhealthy: {{ $labels.condition }}."
           description: Run marmot status on that host for the cause and the remedy.
+
+      # The second term keeps the time running while no node answers.
+      - alert: MarmotApplicationDown
+        expr: |
+          max by (job, namespace, application) (marmot_application_up) == 0 or (
+            max by (job, namespace, application) (last_over_time(marmot_application_up[2m]))
+            unless on (job, namespace) marmot_health
+          )
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "No host of {{ $labels.job }} serves {{ $labels.application }}."
+          description: Run marmot status, and read the log of the application.
 
       - alert: MarmotSingletonDown
         expr: max by (job, namespace) (marmot_condition{condition=~"singleton-down|singleton-crashing"}) > 0

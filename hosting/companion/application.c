@@ -2,8 +2,10 @@
 #include "hosting/companion/application.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <xxhash.h>
 
 #include "base/flags.h"
@@ -17,6 +19,7 @@
 #define UNIT_CHARACTERS \
     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:-_.@\\"
 #define UNIT_NAME_MAX 255
+#define DRAFT ".new"
 #define TIMEOUT_S 30
 #define TIMEOUT_S_MAX 86400
 
@@ -427,6 +430,23 @@ void application_print_drop_in(const struct application *a,
                 "%s/" COMPANION_ENVIRONMENT "\n",
                 a->name);
     }
+}
+
+bool application_write_state(int directory, const char *name, const char *text)
+{
+    int fd = openat(directory, DRAFT, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
+                    0644);
+    bool written = fd >= 0 && dprintf(fd, "%s", text) >= 0 &&
+                   renameat(directory, DRAFT, directory, name) == 0;
+
+    if (!written) {
+        fprintf(stderr, "marmot: cannot write the companion's file %s: %s\n",
+                name, strerror(errno));
+    }
+    if (fd >= 0) {
+        close(fd);
+    }
+    return written;
 }
 
 enum application_state application_read_state(const char *name, char *text,

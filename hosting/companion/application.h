@@ -28,6 +28,7 @@
 #define COMPANION_ENVIRONMENT "environment"
 #define COMPANION_STATE "state"
 #define COMPANION_STOPPED "stopped"
+#define COMPANION_HISTORY "history"
 
 struct application_unit {
     /* It has its suffix. A template, such as a@.service, stands for all of its
@@ -96,6 +97,10 @@ void application_print_companion(const struct application *a,
 /* Prints the sections that the drop-in of `unit` needs for the companion. */
 void application_print_drop_in(const struct application *a,
                                const struct application_unit *unit, FILE *out);
+
+/* Replaces one of the companion's files in RUNTIME or STATE, which `directory`
+ * has open. Prints the reason for false. */
+bool application_write_state(int directory, const char *name, const char *text);
 
 /* Returns what the companion of the application `name` last reported. `text`
  * receives a sentence about that state. */

@@ -2,9 +2,11 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/clock.h"
 #include "base/probe.h"
+#include "hosting/companion/history.h"
 #include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
@@ -12,36 +14,75 @@
 #include "node/sessions/local_databases.h"
 #include "pane/application.h"
 #include "pane/conditions.h"
+#include "replication/lease/lease.h"
 #include "wire/maintenance.h"
+
+#define OUTAGE_US 30000000u
 
 struct listing {
     void (*each)(void *arg, const struct pane_application *a);
     void *arg;
 };
 
+/* The companion of a server may be the silent one, so a job must not decide. */
 static void list_silent(void *arg, const char *name)
 {
     const struct listing *l = arg;
 
-    l->each(l->arg, &(struct pane_application){.name = name});
+    l->each(l->arg, &(struct pane_application){.name = name,
+                                               .rank = APPLICATION_SERVICE});
 }
 
-static void describe_others(const struct node *n, const struct role *r,
-                            struct pane_application *out)
+static enum application_rank rank_of(const struct application_report *a)
 {
-    for (unsigned i = 0; i < n->n_members; i++) {
-        uint64_t id = n->members[i].id;
-        const struct singleton_report *report = role_report_of(n, r, id);
-        struct pane_application_host *host = &out->others[out->n_others];
+    return a->is_server ? APPLICATION_SERVER
+           : a->is_job  ? APPLICATION_JOB
+                        : APPLICATION_SERVICE;
+}
 
-        if (id != n->env.node_id) {
-            host->node = id;
-            host->state = report != NULL ? report->details.application.state
-                                         : APPLICATION_UNKNOWN;
-            member_label(n, id, host->label);
-            out->n_others++;
-        }
-    }
+static bool is_outdated(const struct node *n, const struct role *r,
+                        const struct singleton_report *host)
+{
+    const struct singleton_report *holder = role_report_of(n, r, r->state.node);
+
+    return holder != NULL && role_is_held(n, r) &&
+           history_is_behind(&host->details.observed.history,
+                             &holder->details.observed.history);
+}
+
+static struct pane_application_host describe_host(const struct node *n,
+                                                  const struct role *r,
+                                                  uint64_t id)
+{
+    static const struct singleton_report silence;
+    const struct singleton_report *report = role_report_of(n, r, id);
+    const struct singleton_details *d =
+        report != NULL ? &report->details : &silence.details;
+    const struct application_history *history = &d->observed.history;
+    const struct groups_member *member = member_find(n, id);
+    struct pane_application_host host = {
+        .node = id,
+        .state = d->application.state,
+        .serves = application_serves_on(report),
+        .is_optional = (member != NULL && member->replica) ||
+                       (n->groups != NULL && groups_is_witness(n->groups, id)),
+        .problem = d->problems[SINGLETON_PROBLEM_APPLICATION],
+        .unfit = report != NULL ? report->unfit : "",
+        .local_files = d->local_files,
+        .is_observed = d->observed.present,
+        .confirmed = d->observed.confirmed,
+        .is_outdated = report != NULL && is_outdated(n, r, report),
+        .needs_role = !d->application.needs_no_role,
+        .version = history->versions[0],
+        .worked_version = history->worked_version,
+        .worked_s =
+            d->observed.confirmed ? (uint64_t)time(NULL) : history->worked_s,
+        .drill_token = d->observed.drill.token,
+        .drill_failed = d->observed.drill.failed,
+        .drill_log = d->observed.drill.log};
+
+    member_label(n, id, host.label);
+    return host;
 }
 
 /* A service that version 1.0.0 has connected has no companion, but it has a
@@ -66,13 +107,21 @@ void application_list(struct node *n,
 
         if (report != NULL) {
             a.name = report->name[0] != '\0' ? report->name : r->name;
-            a.state = report->state;
             a.takes_requests = report->takes_requests;
-            describe_others(n, r, &a);
+            a.rank = rank_of(report);
+            a.here = describe_host(n, r, n->env.node_id);
+            a.here.state = report->state;
+            for (unsigned i = 0; i < n->n_members; i++) {
+                if (n->members[i].id != n->env.node_id) {
+                    a.others[a.n_others++] =
+                        describe_host(n, r, n->members[i].id);
+                }
+            }
             each(arg, &a);
         } else if ((report = role_any_companion(n, r)) != NULL) {
             each(arg,
                  &(struct pane_application){.name = report->name,
+                                            .rank = rank_of(report),
                                             .is_elsewhere = true,
                                             .awaits_connect = awaits_connect(n),
                                             .units = report->units});
@@ -119,6 +168,25 @@ static void check_host(const struct node *n, const struct role *r, uint64_t id,
                        "application %s on %s: %s", name_of(n, r),
                        member_label(n, id, label), problem);
     }
+    if (host != NULL && is_outdated(n, r, host)) {
+        conditions_add(found, CONDITION_APPLICATION_OUTDATED,
+                       "%s of application %s has changed on the active host, "
+                       "but not on %s",
+                       host->details.observed.has_images
+                           ? "an image"
+                           : "a unit or a program",
+                       name_of(n, r), member_label(n, id, label));
+    }
+}
+
+/* Only companions of version 1.2 say whether they have a check. */
+static bool differs_in_check(const struct singleton_report *host,
+                             const struct singleton_report *own)
+{
+    return own != NULL && own->details.observed.present &&
+           host->details.observed.present &&
+           own->details.application.is_server !=
+               host->details.application.is_server;
 }
 
 /* With other flags, marmot connect can also have chosen another role or name.
@@ -132,7 +200,9 @@ static bool differs_on(const struct node *n, const struct role *r,
             host != NULL ? &host->details.application : NULL;
 
         if (there != NULL && there->placement != 0 &&
-            (other == r ? there->placement != here->placement
+            (other == r ? there->placement != here->placement ||
+                              differs_in_check(
+                                  host, role_report_of(n, r, n->env.node_id))
                         : strcmp(there->name, here->name) == 0 ||
                               there->units == here->units)) {
             return true;
@@ -157,6 +227,39 @@ static void compare_hosts(const struct node *n, const struct role *r,
                 "run twice, or a check may fail after a takeover",
                 here->name, member_label(n, id, label));
         }
+    }
+}
+
+/* A singleton has the condition singleton-no-standby instead, and a member that
+ * is down has voter-down. */
+static void count_hosts(const struct node *n, const struct role *r,
+                        struct conditions *found)
+{
+    const struct application_report *any = role_any_companion(n, r);
+    unsigned count = 0;
+    uint64_t only = 0;
+    char label[NODE_LABEL_BYTES];
+
+    for (unsigned i = 0; i < n->n_members; i++) {
+        uint64_t id = n->members[i].id;
+
+        if (role_report_of(n, r, id) != NULL || !member_reached(n, id)) {
+            only = id;
+            count++;
+        }
+    }
+    if (any != NULL && any->needs_no_role && count == 1 && n->n_members > 1) {
+        conditions_add(found, CONDITION_APPLICATION_ONE_HOST,
+                       "application %s is connected only on %s", any->name,
+                       member_label(n, only, label));
+    }
+}
+
+static void add_outage(void *found, const char *name, bool is_up)
+{
+    if (!is_up) {
+        conditions_add(found, CONDITION_APPLICATION_OUTAGE,
+                       "no host has served application %s for 30 s", name);
     }
 }
 
@@ -231,9 +334,15 @@ void application_conditions(struct node *n, struct conditions *found)
         for (unsigned i = 0; i < n->n_members; i++) {
             check_host(n, r, n->members[i].id, found);
         }
+        count_hosts(n, r, found);
     }
     /* A node that does not serve its databases receives no reports. */
-    if (conditions_failing(found) == CONDITIONS) {
-        applications_each_silent(n, add_silent, found);
+    if (conditions_failing(found) != CONDITIONS) {
+        return;
+    }
+    applications_each_silent(n, add_silent, found);
+    if (n->applications_up_us != 0 &&
+        lease_clock_us(&n->env) - n->applications_up_us >= OUTAGE_US) {
+        applications_each_known(n, add_outage, found);
     }
 }

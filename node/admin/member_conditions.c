@@ -114,7 +114,13 @@ static void check_size(const struct node *n, struct conditions *found)
     const struct registry *registry = &n->group[0].machine.registry;
     unsigned voters = registry_voters(registry);
 
-    if (n->n_members == 1) {
+    if (n->n_members == 1 && n->options->expect > 1) {
+        conditions_add(
+            found, CONDITION_VOTER_MISSING,
+            "only this voter remains, so nothing is replicated. Add hosts, as "
+            "with marmot token and marmot join. To keep a single node, set "
+            "-expect 1");
+    } else if (n->n_members == 1) {
         conditions_add(found, CONDITION_FEW_VOTERS,
                        "this cluster has one node, so nothing is replicated. "
                        "Start other nodes with -%s %s",

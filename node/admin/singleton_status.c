@@ -1,5 +1,7 @@
 #include "node/admin/singleton_status.h"
 
+#include <string.h>
+
 #include "base/err.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
@@ -249,7 +251,10 @@ static void add_host_problems(const struct node *n, const struct role *r,
         return;
     }
     member_label(n, id, label);
-    if (host->unfit[0] != '\0') {
+    /* A fault of the application has its own condition. */
+    if (host->unfit[0] != '\0' &&
+        strcmp(host->unfit,
+               host->details.problems[SINGLETON_PROBLEM_APPLICATION]) != 0) {
         conditions_add(found, CONDITION_SINGLETON_HOST_UNFIT,
                        "%s is not fit to run singleton %s: %s", label, r->name,
                        host->unfit);

@@ -29,6 +29,7 @@
 #include "node/cluster/singleton_commands.h"
 #include "node/cluster/waiting.h"
 #include "node/copy/redundancy.h"
+#include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/import/staging.h"
@@ -238,6 +239,7 @@ static void fill_source(struct node *n)
         .former_names = name_target_list,
         .singletons = singleton_list,
         .applications = application_list,
+        .known_applications = applications_each_known,
         .change_singleton = singleton_command,
         .request_result = catalog_request_result,
         .request_close = catalog_request_close,

@@ -5,12 +5,17 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/core/members.h"
 #include "node/core/roles.h"
+#include "replication/lease/lease.h"
 #include "wire/features.h"
 #include "wire/maintenance.h"
+
+/* marmot drill repeats its request well within this time. */
+#define DRILL_US 3000000u
 
 /* ---- switchover ---------------------------------------------------------- */
 
@@ -128,6 +133,34 @@ static int set_maintenance(struct node *n, struct role *r,
     return 0;
 }
 
+/* ---- drill --------------------------------------------------------------- */
+
+/* The token reaches the other hosts with the reports of this host's companion.
+ */
+static int request_inspection(struct node *n, struct role *r, uint64_t token,
+                              char *why, size_t size)
+{
+    const struct singleton_report *here = role_report_of(n, r, n->env.node_id);
+    uint64_t running = application_any_drill(n, r);
+
+    if (here == NULL || !here->details.observed.present) {
+        snprintf(why, size,
+                 "no companion of this version reports %s to this node. A "
+                 "drill needs marmot connect; test marmot run -singleton with "
+                 "marmot switchover",
+                 r->name);
+        return ERR_MISMATCH;
+    }
+    if (running != 0 && running / DRILL_ROUNDS != token / DRILL_ROUNDS) {
+        snprintf(why, size,
+                 "another drill is running. Wait until it has ended");
+        return ERR_MISMATCH;
+    }
+    r->local.drill_token = token;
+    r->local.drill_until_us = lease_clock_us(&n->env) + DRILL_US;
+    return 0;
+}
+
 int singleton_command(struct node *n, struct pane_singleton_change *change,
                       char *why, size_t size)
 {
@@ -155,6 +188,8 @@ int singleton_command(struct node *n, struct pane_singleton_change *change,
     case PANE_RESUME:
         change->done = role_resume(n, r, instance);
         return 0;
+    case PANE_DRILL:
+        return request_inspection(n, r, change->token, why, size);
     case PANE_STOP:
     case PANE_START:
         return set_maintenance(n, r, change, why, size);

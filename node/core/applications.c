@@ -6,6 +6,8 @@
 
 #include "base/out_of_memory.h"
 #include "hosting/companion/application.h"
+#include "replication/lease/lease.h"
+#include "wire/maintenance.h"
 
 static bool is_description(const char *name)
 {
@@ -103,4 +105,111 @@ bool applications_all_standby(const struct node *n)
         applications_each_silent(n, clear, &all);
     }
     return all;
+}
+
+/* ---- outages ------------------------------------------------------------- */
+
+/* A program without -check reports no state, so it serves while it runs. */
+bool application_serves_on(const struct singleton_report *report)
+{
+    const struct application_report *a;
+
+    if (report == NULL || (report->serving != 0 && report->unfit[0] != '\0')) {
+        return false;
+    }
+    a = &report->details.application;
+    if (a->state == APPLICATION_UNKNOWN) {
+        return report->serving != 0;
+    }
+    return a->takes_requests && a->state != APPLICATION_STANDBY &&
+           a->state != APPLICATION_WAITING;
+}
+
+static bool role_is_up(const struct node *n, const struct role *r)
+{
+    bool is_up = maintenance_is_on(&r->state);
+
+    for (unsigned i = 0; !is_up && i < n->n_members; i++) {
+        is_up = application_serves_on(role_report_of(n, r, n->members[i].id));
+    }
+    return is_up;
+}
+
+struct known_search {
+    const struct node *node;
+    void (*each)(void *arg, const char *name, bool is_up);
+    void *arg;
+};
+
+/* If no companion reports, any role without a companion may be that of `name`.
+ */
+static void visit_silent(void *arg, const char *name)
+{
+    const struct known_search *s = arg;
+    bool is_up = false;
+
+    for_each_role (r, s->node) {
+        const struct application_report *a = role_any_companion(s->node, r);
+
+        if (a != NULL && strcmp(a->name, name) == 0) {
+            return;
+        }
+        is_up = is_up || (a == NULL && role_is_up(s->node, r));
+    }
+    s->each(s->arg, name, is_up);
+}
+
+void applications_each_known(const struct node *n,
+                             void (*each)(void *arg, const char *name,
+                                          bool is_up),
+                             void *arg)
+{
+    for_each_role (r, n) {
+        const struct application_report *a = role_application(n, r);
+
+        a = a != NULL ? a : role_any_companion(n, r);
+        if (a != NULL) {
+            each(arg, a->name[0] != '\0' ? a->name : r->name, role_is_up(n, r));
+        }
+    }
+    applications_each_silent(n, visit_silent,
+                             &(struct known_search){n, each, arg});
+}
+
+static void require_up(void *all_up, const char *name, bool is_up)
+{
+    (void)name;
+    *(bool *)all_up &= is_up;
+}
+
+void applications_tick(struct node *n)
+{
+    bool all_up = true;
+
+    applications_each_known(n, require_up, &all_up);
+    if (all_up || n->applications_up_us == 0) {
+        n->applications_up_us = lease_clock_us(&n->env);
+    }
+}
+
+/* ---- drills -------------------------------------------------------------- */
+
+uint64_t application_own_drill(const struct node *n, const struct role *r)
+{
+    return lease_clock_us(&n->env) < r->local.drill_until_us
+               ? r->local.drill_token
+               : 0;
+}
+
+uint64_t application_any_drill(const struct node *n, const struct role *r)
+{
+    uint64_t token = application_own_drill(n, r);
+
+    for (unsigned i = 0; token == 0 && i < n->n_members; i++) {
+        const struct singleton_report *host =
+            role_report_of(n, r, n->members[i].id);
+
+        token = host != NULL ? host->details.observed.drill_token : 0;
+    }
+    return token;
 }

@@ -23,4 +23,23 @@ void applications_each_silent(const struct node *n,
  * are standbys, so that none of their programs runs here. */
 bool applications_all_standby(const struct node *n);
 
+/* Returns true if the application takes requests on the host of `report`
+ * itself, and not only through -forward. `report` may be NULL. */
+bool application_serves_on(const struct singleton_report *report);
+
+/* Calls `each` for every application that any host is known to have. `is_up` is
+ * true if some host serves it, or if marmot stop has stopped it. */
+void applications_each_known(const struct node *n,
+                             void (*each)(void *arg, const char *name,
+                                          bool is_up),
+                             void *arg);
+
+/* Call once a second. Keeps n->applications_up_us. */
+void applications_tick(struct node *n);
+
+/* Returns the token of a drill that runs on this host, or 0. */
+uint64_t application_own_drill(const struct node *n, const struct role *r);
+/* Returns the token of a drill on any host, or 0. */
+uint64_t application_any_drill(const struct node *n, const struct role *r);
+
 #endif

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/core/members.h"
@@ -109,6 +110,7 @@ static void report_host(struct node *n, struct role *r,
     const struct session_singleton *reason = unfit ? answer : asked;
 
     memcpy(report.name, r->name, sizeof report.name);
+    report.details.observed.drill_token = application_own_drill(n, r);
     if (reason->why_len > 0) {
         snprintf(report.unfit, sizeof report.unfit, "%.*s",
                  (int)reason->why_len, reason->why);
@@ -203,11 +205,17 @@ static bool advises_short_lease(const struct node *n, const struct role *r)
 }
 
 /* The expired report of the last holder counts, because its successor needs the
- * same files. An unfit host may have a directory that was never mirrored. */
+ * same files. An unfit host may have a directory that was never mirrored.
+ * marmot connect on the last active host may remove a directory. */
 static uint8_t required_directories(const struct node *n, const struct role *r)
 {
+    const struct application_report *here = role_application(n, r);
     uint8_t most = 0;
 
+    if (here != NULL && here->name[0] != '\0' &&
+        r->state.node == n->env.node_id) {
+        return 0;
+    }
     for (const struct role_host *h = r->hosts; h < r->hosts + NODES_MAX; h++) {
         bool is_fit =
             role_report_of(n, r, h->node) != NULL && h->report.unfit[0] == '\0';
@@ -257,7 +265,8 @@ static void append_details(struct node *n, struct role *r,
         .forward = role_forward_target(n, r),
         .directories = required_directories(n, r),
         .short_lease = advises_short_lease(n, r),
-        .application = advise_recovery(n, r)};
+        .application = advise_recovery(n, r),
+        .observed.drill_token = application_any_drill(n, r)};
     char label[NODE_LABEL_BYTES];
 
     if (r->state.node != 0) {
@@ -265,6 +274,7 @@ static void append_details(struct node *n, struct role *r,
                  (int)sizeof details.holder - 1,
                  member_label(n, r->state.node, label));
     }
+    details.observed.present = details.observed.drill_token != 0;
     r->local.short_lease = details.short_lease || singleton_is_short(&r->state);
     (void)buf_append(text, answer->why, answer->why_len);
     if (singleton_details_encode(&details, text) == 0) {
