@@ -26,7 +26,7 @@ ORDER_vfs         := shared file+file/image client+capture+chain
 ORDER_shim        := . syscall names preload run
 ORDER_hosting     := contract forward role mirror systemd companion
 ORDER_consensus   := store transport event .
-ORDER_cli         := . changes archive companion dev setup/host setup/paths setup/units setup
+ORDER_cli         := . changes archive dev setup/host setup/paths setup/units companion setup
 ORDER_replication := fsm .+copy+lease+commit
 ORDER_node        := core peers options changes copy+import transfer sessions catalog+directory archive copy/control cluster files admin .
 

@@ -37,6 +37,12 @@ void local_files_mark_mirrored(int fd)
     }
 }
 
+void local_files_unmark_mirrored(int fd)
+{
+    (void)fremovexattr(fd, MARK_ATTRIBUTE);
+    (void)unlinkat(fd, MARK_DIRECTORY, AT_REMOVEDIR);
+}
+
 bool local_files_has_mark(const char *directory)
 {
     return getxattr(directory, MARK_ATTRIBUTE, NULL, 0) > 0 ||
@@ -122,7 +128,23 @@ bool local_files_includes(const char *path)
            !local_files_is_mirrored(path);
 }
 
+bool local_files_covers(const char *const *tops, unsigned count,
+                        const char *path)
+{
+    for (unsigned i = 0; i < count; i++) {
+        size_t len = strlen(tops[i]);
+
+        len -= len > 0 && tops[i][len - 1] == '/';
+        if (strncmp(path, tops[i], len) == 0 &&
+            (path[len] == '\0' || path[len] == '/')) {
+            return true;
+        }
+    }
+    return false;
+}
+
 struct search {
+    const struct local_files_search *options;
     char path[PATH_MAX];
     uint64_t until_ms;
     bool incomplete;
@@ -139,7 +161,9 @@ static bool next_path(struct search *s, DIR *dir, size_t len)
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
             (size_t)snprintf(s->path + len, sizeof s->path - len, "/%s",
                              e->d_name) < sizeof s->path - len &&
-            !is_code(s->path)) {
+            !is_code(s->path) &&
+            (s->options->skips == NULL ||
+             !s->options->skips(s->options->arg, s->path))) {
             return true;
         }
     }
@@ -176,10 +200,12 @@ static bool find_one(struct search *s, unsigned depth)
     return found;
 }
 
-void local_files_list(const char *directory, unsigned time_ms, char *out,
+void local_files_list(const char *directory,
+                      const struct local_files_search *search, char *out,
                       size_t size)
 {
-    struct search s = {.until_ms = clock_ms() + time_ms};
+    struct search s = {.options = search,
+                       .until_ms = clock_ms() + search->time_ms};
     DIR *dir = open_directory(directory);
     size_t top = strlen(directory), used = 0;
 

@@ -17,6 +17,7 @@
 /* Marks the open directory as mirrored, with an extended attribute. Where that
  * fails, an empty subdirectory is the mark. */
 void local_files_mark_mirrored(int fd);
+void local_files_unmark_mirrored(int fd);
 /* Returns true if the directory itself has that mark. */
 bool local_files_has_mark(const char *directory);
 
@@ -27,11 +28,23 @@ bool local_files_is_mirrored(const char *path);
  */
 bool local_files_includes(const char *path);
 
-/* Lists such files in and below `directory`, as in "key, uploads/", or writes
- * "". The search stops after `time_ms`, and an incomplete list ends with "...".
- * Program code is omitted if its name shows what it is. `size` is at least 8.
+/* Returns true if `path` is, or is below, one of the `count` paths in `tops`.
  */
-void local_files_list(const char *directory, unsigned time_ms, char *out,
+bool local_files_covers(const char *const *tops, unsigned count,
+                        const char *path);
+
+struct local_files_search {
+    unsigned time_ms; /* The search stops after this time. */
+    /* Unless this is NULL, it excludes a file or a whole directory. */
+    bool (*skips)(void *arg, const char *path);
+    void *arg;
+};
+
+/* Lists such files in and below `directory`, as in "key, uploads/", or writes
+ * "". An incomplete list ends with "...". Program code is omitted if its name
+ * shows what it is. `size` is at least 8. */
+void local_files_list(const char *directory,
+                      const struct local_files_search *search, char *out,
                       size_t size);
 
 #endif

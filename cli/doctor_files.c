@@ -47,7 +47,8 @@ static bool remains_changed(const char *path, time_t since)
     if (stat(path, &st) != 0 || st.st_ctim.tv_sec < since) {
         return false;
     }
-    local_files_list(path, SEARCH_MS, names, sizeof names);
+    local_files_list(path, &(struct local_files_search){.time_ms = SEARCH_MS},
+                     names, sizeof names);
     return names[0] != '\0' || local_files_includes(path);
 }
 

@@ -14,7 +14,7 @@ QUICK := -Og -DXXH_NO_INLINE_HINTS=1
 # The archives leave out main() and the functions that replace libc's and SQLite's.
 UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/syscall_db% hosting/role/candidate.c \
             hosting/forward/forwarder.c hosting/forward/relay.c hosting/forward/tcp.c hosting/role/recovery.c \
-            hosting/role/assessment.c base/%,$(SHIM))
+            hosting/role/assessment.c hosting/role/check.c base/%,$(SHIM))
 $(MODULES:%=$(BUILD)/%.a): $(BUILD)/%.a: \
     $$(call obj,$$(filter-out $(UNLINKED),$$(call sources,$$*)))
 $(BUILD)/pane.a: $(BUILD)/obj/pane/page_html.o

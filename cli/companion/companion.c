@@ -25,6 +25,7 @@
 #include "base/out_of_memory.h"
 #include "base/service_manager.h"
 #include "cli/companion/companion.h"
+#include "cli/companion/inspector.h"
 #include "cli/library.h"
 #include "hosting/companion/controller.h"
 #include "hosting/companion/identity.h"
@@ -91,12 +92,16 @@ static int run_supervisor(const struct application *a, int controller,
         .database = a->role,
         .stop_timeout_s = application_stop_timeout_s(a),
         .mirror_argv = mirror_flags_argv(&a->files, a->role, mirror_argv),
-        .companion = {.application = a->name,
-                      .controller = controller,
-                      .units = digest_units(a, false),
-                      .has_several = singletons > 1,
-                      .on_all_hosts = singletons < a->n_units,
-                      .needs_no_role = singletons == 0}};
+        .companion = {
+            .application = a->name,
+            .controller = controller,
+            .units = digest_units(a, false),
+            .has_several = singletons > 1,
+            .on_all_hosts =
+                singletons<a->n_units, .needs_no_role = singletons == 0,
+                           .has_containers = a->n_container_files> 0,
+            .locals = a->locals,
+            .n_locals = a->n_locals}};
     struct library_runner runner;
 
     if (a->forward != NULL) {
@@ -157,26 +162,16 @@ static void receive_request(struct companion *k)
     }
 }
 
-static bool is_same_report(const struct companion_report *a,
-                           const struct companion_report *b)
-{
-    const struct units_health *x = &a->health, *y = &b->health;
-
-    return a->run == b->run && a->ended == b->ended &&
-           a->stopped == b->stopped && x->main == y->main &&
-           x->singletons == y->singletons && x->all == y->all &&
-           x->main_pid == y->main_pid && x->main_starts == y->main_starts &&
-           strcmp(x->why, y->why) == 0 && strcmp(x->edited, y->edited) == 0 &&
-           strcmp(a->obstacle, b->obstacle) == 0;
-}
-
 static void send_report(struct companion *k)
 {
     const struct companion_report *r = &k->controller.report;
 
-    if (!is_same_report(r, &k->sent) &&
+    /* A difference in the padding only repeats a report.
+     * NOLINTNEXTLINE(bugprone-suspicious-memory-comparison,cert-exp42-c,cert-flp37-c)
+     */
+    if (memcmp(r, &k->sent, sizeof *r) != 0 &&
         send(k->socket, r, sizeof *r, MSG_DONTWAIT | MSG_NOSIGNAL) > 0) {
-        k->sent = *r;
+        memcpy(&k->sent, r, sizeof *r);
     }
 }
 
@@ -287,8 +282,8 @@ static int run(struct companion *k)
                         strerror(errno));
     }
     k->began_us = clock_boot_us();
-    controller_init(&k->controller, &k->application, runtime, state,
-                    k->began_us);
+    controller_init(&k->controller, &k->application, inspector_run, runtime,
+                    state, k->began_us);
     control(k);
     controller_close(&k->controller);
     return k->status == 0 || k->status == SIGTERM ? 0 : 1;
@@ -337,7 +332,10 @@ int companion_command(const struct call *c)
     status = application_read(&k->application, c->argv[0], &failure)
                  ? check_protected(c->argv[0])
                  : cli_fail("%s", failure.why);
-    status = status == 0 ? run(k) : status;
+    if (status == 0) {
+        inspector_select_node(c->argv[0]);
+        status = run(k);
+    }
     application_close(&k->application);
     free(k->notify_socket);
     free(k);

@@ -17,7 +17,6 @@
 
 #include "base/clock.h"
 #include "base/forward_ports.h"
-#include "base/local_files.h"
 #include "cli/internal.h"
 #include "cli/setup/edits.h"
 #include "cli/setup/host/install.h"
@@ -27,10 +26,10 @@
 #include "cli/setup/units/compose.h"
 #include "cli/setup/units/interruption.h"
 #include "cli/setup/units/proof.h"
+#include "cli/setup/units/reservation.h"
 #include "cli/setup/units/volumes.h"
 #include "hosting/systemd/unit.h"
 
-#define LIST_FILES_MS 5000u
 #define STEP_US 100000u
 #define PROGRESS_MS 3000u
 /* A program that cannot use its database usually exits within this time, and
@@ -85,6 +84,8 @@ static bool stop_application(struct connect *k)
         list_add(&stopping, node_service_node()->unit);
     }
     return interruption_note(&k->interruption, &stopping) &&
+           (!k->plan.mirrored.changes_on_holder ||
+            reservation_begin(k->plan.application.name)) &&
            interruption_stop(&k->affected) &&
            tell_compose(&k->plan, false, "stop");
 }
@@ -128,7 +129,7 @@ static bool start_units(const struct connect *k)
 
     list_add(&companion, connected_companion(a->name));
     unit_reset_failed(&k->affected);
-    return unit_command("start", &companion) &&
+    return unit_command("start", &companion) && reservation_end(a->name) &&
            unit_command("start", &everywhere);
 }
 
@@ -215,7 +216,9 @@ static bool change(struct connect *k)
 {
     struct plan *p = &k->plan;
 
-    return stop_application(k) && hosting_release(&p->hosting) &&
+    return stop_application(k) &&
+           mirrored_discard_stale(&p->mirrored, &p->hosting.user) &&
+           hosting_release(&p->hosting) &&
            mirrored_request(&p->mirrored, &p->user, true) &&
            interruption_exempt(&k->interruption, &k->omitted) &&
            write_files(k) && hosting_host(&p->hosting, &p->services[0].user) &&
@@ -311,7 +314,8 @@ static void restart_companion(struct connect *k)
     k->state = APPLICATION_UNKNOWN;
     if (k->plan.formers != NULL && k->plan.formers->is_singleton &&
         list_has(&k->interruption.active, unit) &&
-        unit_command("start", &(struct list){&unit, 1})) {
+        unit_command("start", &(struct list){&unit, 1}) &&
+        reservation_end(k->plan.application.name)) {
         (void)await_companion(k);
     }
 }
@@ -414,28 +418,6 @@ static void report_removals(const struct connect *k)
     }
 }
 
-static void report_local_files(const struct plan *p)
-{
-    struct list directories = {0};
-    char names[512];
-
-    for (unsigned i = 0; i < p->given.count; i++) {
-        list_add(&directories,
-                 app_path_directory(app_path_parse(p->given.items[i])));
-    }
-    for (unsigned i = 0; i < directories.count; i++) {
-        local_files_list(directories.items[i], LIST_FILES_MS, names,
-                         sizeof names);
-        if (names[0] != '\0') {
-            printf(
-                "Note: %s has files that other hosts do not get: "
-                "%s. " LOCAL_FILES_REMEDY
-                ". Ignore files that you install on every host.\n",
-                directories.items[i], names);
-        }
-    }
-}
-
 static void report_users(const struct plan *p)
 {
     const struct account *node = &p->hosting.user;
@@ -452,18 +434,22 @@ static void report_users(const struct plan *p)
     }
 }
 
-/* This is no error, because a change of the flags begins on one host. */
-static void report_differences(void)
+/* These are no errors, because a change begins on one host, and the application
+ * may be installed on a standby later. */
+static void report_conditions(void)
 {
+    struct list names = {0};
     json_t *status = node_service_status();
     const json_t *all =
         json_object_get(json_object_get(status, "health"), "conditions");
     char room[32];
 
+    list_append(&names, WORDS("application-differs", "application-fault",
+                              "application-outdated"));
     for (size_t i = 0; i < json_array_size(all); i++) {
         const json_t *one = json_array_get(all, i);
 
-        if (strcmp(show_text(one, "name", room), "application-differs") == 0) {
+        if (list_has(&names, show_text(one, "name", room))) {
             printf("Warning: %s.\n", show_text(one, "text", room));
         }
     }
@@ -493,9 +479,8 @@ static void report(const struct connect *k)
             (unsigned)ports.listen.port);
     }
     report_users(p);
-    report_local_files(p);
-    plan_report_forgotten(p);
-    report_differences();
+    mirrored_report(&p->mirrored);
+    report_conditions();
 }
 
 static bool connect_units(struct connect *k)
@@ -508,12 +493,15 @@ static bool connect_units(struct connect *k)
         return false;
     }
     list_units(k);
+    plan_report_local(&k->plan);
     is_repetition = is_connected(k);
     done = is_repetition ? confirm(k) : change(k);
     if (system_is_dry_run()) {
         return done;
     }
     if (done) {
+        mirrored_release(&k->plan.mirrored, &k->plan.user);
+        plan_report_local(&k->plan);
         report(k);
     } else if (!is_repetition) {
         report_failure(k, undo(k));
@@ -530,6 +518,9 @@ bool setup_connect(const struct call *c)
         return false;
     }
     if (system_is_dry_run() && k->plan.containers != NULL) {
+        struct list words = plan_path_words(&k->plan);
+
+        plan_preview_local(&k->plan, &words);
         plan_preview_containers(&k->plan);
         return true;
     }

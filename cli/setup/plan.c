@@ -10,6 +10,7 @@
 #include "cli/setup/units/compose.h"
 #include "cli/setup/units/members.h"
 #include "cli/setup/units/proof.h"
+#include "cli/setup/units/reservation.h"
 #include "hosting/systemd/unit.h"
 
 /* The companion gives singleton units at least this long to stop. */
@@ -45,6 +46,11 @@ static struct list arguments(const struct plan *p, bool are_paths)
         }
     }
     return words;
+}
+
+struct list plan_path_words(const struct plan *p)
+{
+    return arguments(p, true);
 }
 
 static struct list only_one_units(const struct plan *p)
@@ -416,6 +422,9 @@ static bool take_flags(struct plan *p)
         return system_fail(
             "-singleton runs all units on one host. Remove it or -only-one");
     }
+    if (!connected_check_address(a)) {
+        return false;
+    }
     return keep == NULL || strcmp(keep, "local") == 0 ||
            strcmp(keep, "cluster") == 0 ||
            system_fail("-keep %s: must be cluster or local", keep);
@@ -452,6 +461,17 @@ static bool consult_node(const struct plan *p)
            (node_service_start() && node_service_wait_current());
 }
 
+/* A killed command may have stopped the singleton while it was active here. */
+static bool is_holder(const struct connected *former)
+{
+    const char *name = former->description.name;
+
+    return former->is_singleton &&
+           (system_exists(kept_format(
+                "/run/" COMPANION_PREFIX "%s/" COMPANION_ACTIVE, name)) ||
+            reservation_exists(name));
+}
+
 static bool plan_hosting(struct plan *p)
 {
     const char *keep = call_value(p->call, "keep");
@@ -466,6 +486,10 @@ static bool plan_hosting(struct plan *p)
         return false;
     }
     mirrored_spare_uploads(&p->mirrored, &p->hosting);
+    if (p->formers != NULL && connected_has_companion(p->formers)) {
+        mirrored_compare(&p->mirrored, &p->formers->description,
+                         is_holder(p->formers));
+    }
     return hosting_check_rows(&p->hosting, keep, &p->named) &&
            mirrored_check(&p->mirrored, &p->hosting,
                           hosting_imports(&p->hosting) ||
@@ -474,7 +498,7 @@ static bool plan_hosting(struct plan *p)
 
 bool plan_complete(struct plan *p)
 {
-    struct list words = arguments(p, true);
+    struct list words = plan_path_words(p);
 
     return describe_units(p) && take_flags(p) && check_name(p) &&
            hosting_find_user(&p->hosting.user) && plan_containers(p, &words) &&

@@ -43,6 +43,7 @@ struct plan {
     bool role_is_new; /* The cluster has not had this singleton. */
     struct hosting hosting;
     struct mirrored mirrored;
+    struct list reported; /* plan_report_local() has named these paths. */
 };
 
 /* plan.c: Finds the units and the application's name. */
@@ -51,6 +52,9 @@ bool plan_units(struct plan *p, const struct call *c);
 /* plan.c: Returns the name that an application takes from the service `unit`.
  */
 const char *plan_name_of(const char *unit);
+
+/* plan.c: Returns the arguments that are paths. */
+struct list plan_path_words(const struct plan *p);
 
 /* plan.c: Completes the plan. */
 bool plan_complete(struct plan *p);
@@ -81,7 +85,11 @@ const char *plan_paths_variable(const struct plan *p,
 /* plan_local.c: Takes the values of -local. */
 bool plan_local(struct plan *p);
 
-/* plan_local.c: Warns of the other databases that the running services use. */
-void plan_report_forgotten(const struct plan *p);
+/* plan_local.c: Names the files and databases that other hosts do not get,
+ * except those that an earlier call has named. */
+void plan_report_local(struct plan *p);
+
+/* plan_local.c: The same for a dry run with containers, after plan_units(). */
+void plan_preview_local(struct plan *p, const struct list *words);
 
 #endif

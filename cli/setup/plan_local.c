@@ -6,7 +6,7 @@
 #include "cli/commands.h"
 #include "cli/internal.h"
 #include "cli/setup/plan.h"
-#include "cli/setup/units/open_databases.h"
+#include "cli/setup/units/local_state.h"
 #include "cli/setup/units/volumes.h"
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/user_path.h"
@@ -52,6 +52,20 @@ static bool is_connected_in(const struct plan *p, const struct container *c,
     return false;
 }
 
+/* The companion sees a container's files at the mount points of its volumes. */
+static void add_host_paths(const struct plan *p, const struct container *c,
+                           const char *path, struct list *all)
+{
+    for (unsigned i = 0; c != NULL && i < p->paths.count; i++) {
+        const char *top = app_path_directory(app_path_parse(p->paths.items[i]));
+        const char *seen = seen_from(c, top);
+
+        if (seen != NULL && app_path_is_below(path, seen)) {
+            list_add(all, kept_format("%s%s", top, path + strlen(seen)));
+        }
+    }
+}
+
 /* The library reports resolved paths. A container's links are not known. */
 static bool add_local(const struct plan *p, const char *word, struct list *all)
 {
@@ -68,10 +82,11 @@ static bool add_local(const struct plan *p, const char *word, struct list *all)
     for (size_t len = strlen(path); len > 1 && path[len - 1] == '/';) {
         path[--len] = '\0';
     }
+    list_add(all, path);
     for (unsigned i = 0; i < p->service_count; i++) {
         is_connected |= is_connected_in(p, p->services[i].container, path);
+        add_host_paths(p, p->services[i].container, path, all);
     }
-    list_add(all, path);
     return !is_connected ||
            system_fail(
                "-local %s: that path is connected. To keep a file in a "
@@ -110,22 +125,80 @@ bool plan_local(struct plan *p)
     return true;
 }
 
-void plan_report_forgotten(const struct plan *p)
-{
-    for (const struct service *s = p->services;
-         s < p->services + p->service_count; s++) {
-        struct list open = {0};
+/* ---- the report ---------------------------------------------------------- */
 
-        open_databases_add_local(s, &open);
-        for (unsigned i = 0; i < open.count; i++) {
-            if (!application_is_local(&p->application, open.items[i]) &&
-                !is_connected_in(p, s->container, open.items[i])) {
-                printf(
-                    "Warning: %s also uses the database %s, which is not "
-                    "replicated. Repeat the command with that path, or with "
-                    "-local PATH if other hosts do not need it.\n",
-                    s->name, open.items[i]);
-            }
+/* Returns the flags that would mirror the `names` in `directory`. */
+static const char *files_flags(const char *directory, const char *names)
+{
+    const char *comma = strchrnul(names, ',');
+
+    return *comma == '\0' && comma[-1] == '/'
+               ? kept_format("-files %s/%.*s", directory,
+                             (int)(comma - names - 1), names)
+               : kept_format("-files %s", directory);
+}
+
+static void report(struct plan *p, const struct local_state *found)
+{
+    bool has_note = false;
+
+    for (unsigned i = 0; i < found->directories.count; i++) {
+        const char *directory = found->directories.items[i];
+
+        if (!list_has(&p->reported, directory)) {
+            printf(
+                "Note: %s has files that other hosts do not get: %s. To mirror "
+                "them, add %s%s.\n",
+                directory, found->names.items[i],
+                p->is_singleton || call_has(p->call, "singleton")
+                    ? ""
+                    : "-singleton ",
+                files_flags(directory, found->names.items[i]));
+            has_note = true;
         }
+    }
+    if (has_note) {
+        puts(
+            "If other hosts do not need a file or directory, or have their own "
+            "copy, add -local PATH.");
+    }
+    for (unsigned i = 0; i < found->databases.count; i++) {
+        if (!list_has(&p->reported, found->databases.items[i])) {
+            printf(
+                "Warning: %s also uses the database %s, which is not "
+                "replicated. Repeat the command with that path, or with "
+                "-local PATH if other hosts do not need it.\n",
+                found->writers.items[i], found->databases.items[i]);
+        }
+    }
+    list_add_all(&p->reported, &found->directories);
+    list_add_all(&p->reported, &found->databases);
+}
+
+void plan_report_local(struct plan *p)
+{
+    struct local_state found =
+        local_state_find(&p->application, p->services, p->service_count);
+
+    report(p, &found);
+}
+
+/* Without its volumes, a plan knows only the paths of the command line. */
+void plan_preview_local(struct plan *p, const struct list *words)
+{
+    struct application *a = &p->application;
+
+    p->services = kept_alloc(p->units.count * sizeof *p->services);
+    for (const struct container *c = p->containers; c != NULL; c = c->next) {
+        p->services[p->service_count++] =
+            (struct service){.name = c->unit, .container = c};
+    }
+    for (unsigned i = 0; i < words->count && i < APPLICATION_PATHS_MAX; i++) {
+        /* Only the databases at or below the path are replicated. */
+        a->paths[a->n_paths++] = app_path_parse(words->items[i]).path;
+    }
+    if (p->call->files->count <= MIRROR_FLAGS_MAX && plan_local(p)) {
+        a->files = *p->call->files;
+        plan_report_local(p);
     }
 }

@@ -1,6 +1,5 @@
 #include "hosting/companion/controller.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
@@ -24,7 +23,6 @@
 /* A stop sends SIGCONT, so the pause is repeated this often. */
 #define PAUSE_US 5000u
 #define SECOND_US UINT64_C(1000000)
-#define DRAFT ".new"
 
 #define TO(phase) (1u << RUN_##phase)
 
@@ -39,7 +37,8 @@
  * If that is impossible or takes too long, the sweep follows at once.
  *
  * Every run ends with a sweep, because KillMode= can spare processes. The
- * controller also begins with one, because it knows nothing of the past. */
+ * controller also begins with one, because it knows nothing of the past, and
+ * makes one if a unit has started without the role, having lost its drop-in. */
 static const struct {
     unsigned may_become;
     bool may_start; /* The file COMPANION_ACTIVE exists. */
@@ -62,23 +61,6 @@ static const struct {
 
 /* ---- files --------------------------------------------------------------- */
 
-static bool write_file(int directory, const char *name, const char *text)
-{
-    int fd = openat(directory, DRAFT, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
-                    0644);
-    bool written = fd >= 0 && dprintf(fd, "%s", text) >= 0 &&
-                   renameat(directory, DRAFT, directory, name) == 0;
-
-    if (!written) {
-        fprintf(stderr, "marmot: cannot write the companion's file %s: %s\n",
-                name, strerror(errno));
-    }
-    if (fd >= 0) {
-        close(fd);
-    }
-    return written;
-}
-
 static void publish_state(struct controller *c)
 {
     char line[sizeof c->state_line];
@@ -88,7 +70,7 @@ static void publish_state(struct controller *c)
              (int)strcspn(c->request.text, "\n"), c->request.text);
     if (strcmp(line, c->state_line) != 0) {
         memcpy(c->state_line, line, sizeof line);
-        (void)write_file(c->runtime, COMPANION_STATE, line);
+        (void)application_write_state(c->runtime, COMPANION_STATE, line);
     }
 }
 
@@ -100,8 +82,8 @@ static bool permit_start(const struct controller *c)
     uuid_text(&instance->db, db);
     snprintf(line, sizeof line, SINGLETON_VARIABLE "=%" PRIu64 ":%s\n",
              instance->generation, db);
-    return write_file(c->runtime, COMPANION_ENVIRONMENT, line) &&
-           write_file(c->runtime, COMPANION_ACTIVE, "");
+    return application_write_state(c->runtime, COMPANION_ENVIRONMENT, line) &&
+           application_write_state(c->runtime, COMPANION_ACTIVE, "");
 }
 
 static void update_timer_stamps(const struct controller *c, uint64_t now_us)
@@ -352,7 +334,7 @@ static void follow_maintenance(struct controller *c, uint64_t now_us)
         return;
     }
     if (is_on) {
-        (void)write_file(c->state, COMPANION_STOPPED, "");
+        (void)application_write_state(c->state, COMPANION_STOPPED, "");
         (void)fsync(c->state);
         command(c, STEP_STOP, false);
     } else {
@@ -419,7 +401,13 @@ static void on_shown(struct controller *c, char *text, uint64_t now_us)
     if (c->phase == RUN_IDLE) {
         update_timer_stamps(c, now_us);
     }
-    if (!phases[c->phase].is_ending) {
+    if (c->phase == RUN_IDLE && !unit_watch_all_dead(&c->watch, true)) {
+        fprintf(stderr,
+                "marmot: application %s: stopping its units, which have "
+                "started although this host does not have the role\n",
+                c->application->name);
+        become(c, RUN_SWEEPING, now_us);
+    } else if (!phases[c->phase].is_ending) {
         ask_for_failures(c);
     } else if (!is_known || !unit_watch_all_dead(&c->watch, true)) {
         end_units(c);
@@ -463,6 +451,21 @@ static void watch_units(struct controller *c, uint64_t now_us)
     }
 }
 
+static void inspect(struct controller *c, uint64_t now_us)
+{
+    const struct inspection_facts facts = {
+        .watch = &c->watch,
+        .run = c->phase == RUN_RUNNING ? c->report.run : 0,
+        .is_idle = c->phase == RUN_IDLE,
+        .works = c->request.state == APPLICATION_RUNNING,
+        .drill_token = c->request.drill_token};
+
+    if (inspection_step(&c->inspection, &facts, now_us) &&
+        systemctl_is_idle(&c->systemctl)) {
+        ask_for_units(c, now_us);
+    }
+}
+
 static void update_report(struct controller *c, uint64_t now_us)
 {
     const struct application *a = c->application;
@@ -472,7 +475,8 @@ static void update_report(struct controller *c, uint64_t now_us)
     unit_watch_report(&c->watch, runs, &c->report);
     /* The supervisor sees this report when it has just asked for a start. */
     if (!runs && application_count_singletons(a) == a->n_units) {
-        *h = (struct units_health){.main = UNIT_STARTING,
+        *h = (struct units_health){.is_job = h->is_job,
+                                   .main = UNIT_STARTING,
                                    .all = UNIT_STARTING,
                                    .why = "the units are starting"};
     } else if (now_us - c->shown_us >= SILENCE_US) {
@@ -481,18 +485,14 @@ static void update_report(struct controller *c, uint64_t now_us)
                  "systemd has not answered the companion for 30 s. Try "
                  "systemctl status on that host");
     }
-    if (c->edits.edited != NULL) {
-        snprintf(h->edited, sizeof h->edited,
-                 "%s has been edited. Repeat marmot connect on that host, so "
-                 "that the change takes effect",
-                 c->edits.edited);
-    }
+    inspection_report(&c->inspection, &c->report);
     c->report.ended = c->phase == RUN_IDLE;
     c->report.stopped = c->maintenance && unit_watch_all_dead(&c->watch, false);
 }
 
 void controller_init(struct controller *c, const struct application *a,
-                     int runtime, int state, uint64_t now_us)
+                     inspector_fn *inspector, int runtime, int state,
+                     uint64_t now_us)
 {
     c->application = a;
     c->runtime = runtime;
@@ -504,11 +504,13 @@ void controller_init(struct controller *c, const struct application *a,
         .text = "waiting: the directory of its role does not exist"};
     systemctl_init(&c->systemctl);
     unit_watch_init(&c->watch, a);
+    inspection_init(&c->inspection, inspector, state);
     become(c, RUN_SWEEPING, now_us);
 }
 
 void controller_close(struct controller *c)
 {
+    inspection_close(&c->inspection);
     systemctl_close(&c->systemctl);
     word_set_clear(&c->related);
 }
@@ -522,8 +524,8 @@ uint64_t controller_step(struct controller *c, uint64_t now_us)
     }
     follow_goal(c, now_us);
     follow_maintenance(c, now_us);
+    inspect(c, now_us);
     watch_units(c, now_us);
-    edit_watch_step(&c->edits, c->application);
     update_report(c, now_us);
     publish_state(c);
     check_invariants(c, now_us);

@@ -6,7 +6,7 @@
 #ifndef HOSTING_COMPANION_CONTROLLER_H
 #define HOSTING_COMPANION_CONTROLLER_H
 
-#include "hosting/companion/edit_watch.h"
+#include "hosting/companion/inspection.h"
 #include "hosting/companion/systemctl.h"
 #include "hosting/companion/unit_watch.h"
 
@@ -25,7 +25,7 @@ struct controller {
     int runtime, state; /* These are RUNTIME and STATE of application.h. */
     struct systemctl systemctl;
     struct unit_watch watch;
-    struct edit_watch edits;
+    struct inspection inspection;
     enum run_phase phase;
     struct companion_request request; /* The caller stores the newest here. */
     struct companion_report report;   /* The caller sends this. */
@@ -46,7 +46,8 @@ struct controller {
 /* *c must be zeroed. Keeps `a`, and borrows the descriptors of the two
  * directories. */
 void controller_init(struct controller *c, const struct application *a,
-                     int runtime, int state, uint64_t now_us);
+                     inspector_fn *inspector, int runtime, int state,
+                     uint64_t now_us);
 void controller_close(struct controller *c);
 
 /* Acts on c->request, and updates c->report. Call it when the request changes,

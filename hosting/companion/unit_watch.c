@@ -102,6 +102,7 @@ static void count_crashes(struct watched_unit *u, const struct unit *p,
         }
         snprintf(u->invocation, sizeof u->invocation, "%s", p->invocation);
         u->starts++;
+        u->fault = UNIT_FAULT_NONE;
         u->end_counted = false;
     }
     if (awaits_restart(p) && !has_succeeded && !u->end_counted) {
@@ -157,6 +158,13 @@ static void judge(struct watched_unit *u, const struct unit *p, bool on_demand)
         set_health(u, UNIT_STOPPED, "is not running");
     } else if (failed) {
         set_health(u, down, "has failed");
+    } else if (is_up(p) && u->fault != UNIT_FAULT_NONE) {
+        set_health(u, down,
+                   u->fault == UNIT_FAULT_UNHEALTHY
+                       ? "fails its container's own health check"
+                       : "runs without Marmot, so it cannot write. Make sure "
+                         "that nothing replaces its LD_PRELOAD, and repeat "
+                         "marmot connect");
     } else if (on_demand) {
         set_health(u, UNIT_UP, "");
     } else if (u->crashes >= CRASHES_MIN) {
@@ -181,6 +189,8 @@ static void take_unit(struct watched_unit *u, const struct unit *p,
     u->missing = !is(p->load, "loaded");
     u->masked = is(p->load, "masked");
     u->has_run |= !is_inactive(p);
+    u->is_job = is(p->type, "oneshot") && !is(p->remain_after_exit, "yes");
+    u->fault = is_up(p) ? u->fault : UNIT_FAULT_NONE;
     u->pid = (uint32_t)number(p->pid);
     u->cleanup_pid =
         is(p->sub, "stop-post") ? (pid_t)number(p->control_pid) : 0;
@@ -320,9 +330,9 @@ bool unit_watch_any_killed(const struct unit_watch *w)
     return false;
 }
 
-/* Requests go to the units on all hosts if there are any. Returns the first
- * such service that runs permanently, or else any such unit, or NULL. */
-static const struct watched_unit *find_main(const struct unit_watch *w)
+/* Requests go to the units on all hosts if there are any. The result is the
+ * first such service that runs permanently, or else any such unit. */
+const struct watched_unit *unit_watch_main(const struct unit_watch *w)
 {
     const struct application *a = w->application;
     bool singleton = application_count_singletons(a) == a->n_units;
@@ -342,14 +352,28 @@ static const struct watched_unit *find_main(const struct unit_watch *w)
     return other;
 }
 
+static bool is_job(const struct unit_watch *w)
+{
+    for (unsigned i = 0; i < w->application->n_units; i++) {
+        const struct application_unit *unit = &w->application->units[i];
+
+        if (unit_is(unit->name, ".socket") ||
+            (unit_is(unit->name, ".service") && !unit->on_demand &&
+             !w->units[i].is_job)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void unit_watch_report(const struct unit_watch *w, bool runs,
                        struct companion_report *r)
 {
     const struct application *a = w->application;
-    const struct watched_unit *main_unit = find_main(w);
+    const struct watched_unit *main_unit = unit_watch_main(w);
     struct units_health *h = &r->health;
 
-    *h = (struct units_health){.all = UNIT_UP};
+    *h = (struct units_health){.all = UNIT_UP, .is_job = is_job(w)};
     r->obstacle[0] = '\0';
     for (unsigned i = 0; i < a->n_units; i++) {
         const struct application_unit *unit = &a->units[i];
@@ -367,10 +391,13 @@ void unit_watch_report(const struct unit_watch *w, bool runs,
         if (unit_is_essential(unit) && u->health > h->singletons) {
             h->singletons = u->health;
         }
+        h->is_broken |= u->health > UNIT_STARTING &&
+                        (u->fault == UNIT_FAULT_LACKS_MARMOT ||
+                         (u->fault != UNIT_FAULT_NONE && u == main_unit));
         if (u->health > h->all) {
             h->all = u->health;
             snprintf(h->why, sizeof h->why,
-                     "%.150s %s. See systemctl status %.150s on that host",
+                     "%.100s %s. See systemctl status %.100s on that host",
                      unit->name, u->phrase, unit->name);
         }
     }

@@ -8,12 +8,22 @@
 
 #define UNIT_WATCH_PROPERTIES                                              \
     "Id,LoadState,ActiveState,SubState,Result,Type,Job,MainPID,NRestarts," \
+    "RemainAfterExit,"                                                     \
     "InvocationID,ControlGroup,ControlPID,After,Persistent,AccuracyUSec,"  \
     "RandomizedDelayUSec,ExecMainStartTimestampMonotonic,"                 \
     "ExecMainExitTimestampMonotonic,ActiveExitTimestampMonotonic,"         \
     "InactiveEnterTimestampMonotonic"
 
+/* What an inspection has found in a running unit, which systemd cannot see. */
+enum unit_fault {
+    UNIT_FAULT_NONE,
+    UNIT_FAULT_UNHEALTHY,   /* Its container fails its own health check. */
+    UNIT_FAULT_LACKS_MARMOT /* It cannot write. */
+};
+
 struct watched_unit {
+    enum unit_fault fault; /* It lasts until the unit starts again. */
+    bool is_job;           /* It is a service that runs once, and then ends. */
     enum unit_health health;
     const char *phrase; /* This explains `health`, as in "has failed". */
     bool dead;    /* It runs nothing, and cannot while its condition fails. */
@@ -62,6 +72,9 @@ void unit_watch_read_failures(struct unit_watch *w, const char *text,
 
 /* Fills `order` with the indexes of all units, in the order of their starts. */
 void unit_watch_order(const struct unit_watch *w, unsigned *order);
+
+/* Returns the unit that takes the requests, or NULL. */
+const struct watched_unit *unit_watch_main(const struct unit_watch *w);
 
 /* Returns true if all singleton units, or all others, are dead. */
 bool unit_watch_all_dead(const struct unit_watch *w, bool singleton);

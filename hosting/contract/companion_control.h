@@ -29,6 +29,7 @@ struct companion_request {
     /* The singleton was last seen to work on another host at this second of
      * clock_boot_us(). It is 0 if the singleton does not work there now. */
     uint64_t elsewhere_s;
+    uint64_t drill_token; /* A new value other than 0 requests an inspection. */
     enum companion_goal goal;
     enum companion_maintenance maintenance;
     enum application_state state;
@@ -49,11 +50,14 @@ struct units_health {
     /* These are of the main service, which is the first one, of the worst
      * singleton unit that is no timer, path or job, and of the worst unit. */
     enum unit_health main, singletons, all;
+    /* A unit runs, but is known not to work, whatever the check says. */
+    bool is_broken;
+    bool is_job;          /* No unit runs permanently. */
     uint32_t main_pid;    /* It may be 0. */
     uint64_t main_starts; /* It changes when the main service starts again. */
     char why[SINGLETON_PROBLEM_BYTES]; /* It is "" if `all` is UNIT_UP. */
-    /* This is "" unless any unit needs marmot connect again. */
-    char edited[SINGLETON_PROBLEM_BYTES];
+    /* A fault that would show at the next start, with its remedy; or "". */
+    char warning[SINGLETON_PROBLEM_BYTES];
 };
 
 struct companion_report {
@@ -64,6 +68,9 @@ struct companion_report {
     struct units_health health;
     /* The singleton units could not start for this reason, or it is "". */
     char obstacle[SINGLETON_PROBLEM_BYTES];
+    struct application_observations observed;
+    /* The inspection for the drill has found these unreplicated files. */
+    char local_files[SINGLETON_PROBLEM_BYTES];
 };
 
 #endif

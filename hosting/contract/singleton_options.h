@@ -29,6 +29,9 @@ struct singleton_options {
         bool has_several;          /* More than one unit needs the role. */
         bool on_all_hosts;         /* Some units run without the role. */
         bool needs_no_role;        /* All of them do. */
+        bool has_containers;
+        const char *const *locals; /* The values of -local. */
+        unsigned n_locals;
     } companion;
 };
 

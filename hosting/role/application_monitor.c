@@ -16,7 +16,7 @@ void application_monitor_init(struct application_monitor *m,
     *m = (struct application_monitor){.options = options,
                                       .workload = w,
                                       .recovery.grace_us = grace_s * 1000000u};
-    check_init(&m->check, &options->check);
+    check_init(&m->check, &options->check, options->companion.has_containers);
 }
 
 void application_monitor_close(struct application_monitor *m)
@@ -88,13 +88,18 @@ void application_monitor_update(struct application_monitor *m,
             .partial = o->companion.has_several && units->singletons != UNIT_UP,
             .has_standby = c->seen.has_standby},
         now_us);
-    report->application =
-        (struct application_report){.state = found.state,
-                                    .placement = o->companion.placement,
-                                    .units = o->companion.units,
-                                    .takes_requests = found.takes_requests,
-                                    .needs_no_role = o->companion.needs_no_role,
-                                    .works = found.works};
+    report->application = (struct application_report){
+        .state = found.state,
+        .placement = o->companion.placement,
+        .units = o->companion.units,
+        .takes_requests = found.takes_requests,
+        .needs_no_role = o->companion.needs_no_role,
+        .is_job = units->is_job,
+        .is_server = o->check.text[0] != '\0' || o->forward.listen.port != 0,
+        .works = found.works};
+    report->observed = m->workload->observed;
+    report->observed.confirmed &=
+        found.state == APPLICATION_RUNNING && (found.works || !c->running);
     snprintf(report->application.name, sizeof report->application.name, "%s",
              name != NULL ? name : "");
     memcpy(report->problems[SINGLETON_PROBLEM_APPLICATION], found.problem,

@@ -33,7 +33,7 @@ static void describe(const struct assessment_facts *f, bool fails_check,
 {
     const size_t size = sizeof out->problem;
 
-    if (!fails_check || f->units->main != UNIT_UP) {
+    if (!fails_check || f->units->main != UNIT_UP || f->units->is_broken) {
         snprintf(out->problem, size, "%s", f->units->why);
     } else if (f->check->has_passed) {
         snprintf(out->problem, size,
@@ -65,7 +65,9 @@ static void assess_service(const struct assessment_facts *f,
     bool has_check = f->target[0] != '\0';
     bool fails_check = has_check && !f->check->passed;
 
-    out->state = has_check ? state_of_check(f) : state_of_main(f);
+    out->state = f->units->is_broken ? APPLICATION_FAILED
+                 : has_check         ? state_of_check(f)
+                                     : state_of_main(f);
     out->takes_requests =
         out->state == APPLICATION_RUNNING || out->state == APPLICATION_IMPAIRED;
     out->works = f->active && f->units->singletons == UNIT_UP &&
@@ -93,6 +95,6 @@ void assess(const struct assessment_facts *f, struct assessment *out)
         out->takes_requests = f->forwards;
     }
     if (out->problem[0] == '\0') {
-        snprintf(out->problem, sizeof out->problem, "%s", f->units->edited);
+        snprintf(out->problem, sizeof out->problem, "%s", f->units->warning);
     }
 }

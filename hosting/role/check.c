@@ -19,13 +19,18 @@
 /* Podman holds a port before it forwards it, and never answers a connection
  * from that time. The first one is therefore repeated after this long. */
 #define FIRST_CONNECTION_US 1000000u
+/* Docker's proxy accepts every connection to a published port, and closes it
+ * within this time if the container refuses. */
+#define PROXY_US 500000u
+#define STATUS_FINAL_MIN 200
 #define STATUS_FAILED_MIN 400
 #define STATUS_UNAVAILABLE 503
-#define DRAIN_BYTES 65536
+#define READ_BYTES 16384
 
-void check_init(struct check *c, const struct check_target *target)
+void check_init(struct check *c, const struct check_target *target,
+                bool has_proxy)
 {
-    *c = (struct check){.target = target, .fd = -1};
+    *c = (struct check){.target = target, .fd = -1, .has_proxy = has_proxy};
 }
 
 static void disconnect(struct check *c)
@@ -46,7 +51,7 @@ void check_repeat(struct check *c)
 void check_reset(struct check *c)
 {
     disconnect(c);
-    check_init(c, c->target);
+    check_init(c, c->target, c->has_proxy);
 }
 
 static void pass(struct check *c, uint64_t now_us)
@@ -60,8 +65,8 @@ static void fail(struct check *c, const char *why, uint64_t now_us)
     c->result.passed = c->result.unavailable = false;
     c->result.failures++;
     snprintf(c->result.why, sizeof c->result.why, "%s", why);
-    c->next_us = now_us + (c->phase == CHECK_CONNECTING ? AFTER_REFUSAL_US
-                                                        : AFTER_FAILURE_US);
+    c->next_us = now_us + (c->phase <= CHECK_HOLDING ? AFTER_REFUSAL_US
+                                                     : AFTER_FAILURE_US);
 }
 
 static void abandon(struct check *c, const char *why, uint64_t now_us)
@@ -131,6 +136,9 @@ static void step_connecting(struct check *c, uint64_t now_us)
     if (rv != 0) {
         abandon(c, is_loopback ? "nothing listens on that port" : strerror(-rv),
                 now_us);
+    } else if (len == 0 && c->has_proxy && t->tcp.port != 0) {
+        c->phase = CHECK_HOLDING;
+        c->began_us = now_us;
     } else if (len == 0) {
         pass(c, now_us);
         disconnect(c);
@@ -148,6 +156,9 @@ static void judge_answer(struct check *c, uint64_t now_us)
 
     if (strncmp(c->answer, "HTTP/1.", strlen("HTTP/1.")) != 0 || status <= 0) {
         fail(c, "the answer is not HTTP", now_us);
+    } else if (status < STATUS_FINAL_MIN) {
+        c->phase = CHECK_SKIPPING;
+        return;
     } else if (status >= STATUS_FAILED_MIN) {
         snprintf(why, sizeof why, "the answer has the status %ld", status);
         fail(c, why, now_us);
@@ -158,21 +169,46 @@ static void judge_answer(struct check *c, uint64_t now_us)
     c->phase = CHECK_DRAINING;
 }
 
+static void take_byte(struct check *c, char byte, uint64_t now_us)
+{
+    if (c->phase == CHECK_READING) {
+        c->answer[c->answer_len++] = byte;
+        if (c->answer_len == sizeof c->answer - 1) {
+            judge_answer(c, now_us);
+        }
+    } else if (byte == '\n') {
+        c->phase = c->answer_len == 0 ? CHECK_READING : CHECK_SKIPPING;
+        c->answer_len = 0;
+    } else {
+        c->answer_len += byte != '\r';
+    }
+}
+
 /* The rest of the answer is read too, or the program would log a reset. */
 static void step_reading(struct check *c, uint64_t now_us)
 {
-    size_t missing = sizeof c->answer - 1 - c->answer_len;
-    ssize_t len = missing > 0
-                      ? recv(c->fd, c->answer + c->answer_len, missing, 0)
-                      : recv(c->fd, NULL, DRAIN_BYTES, MSG_TRUNC);
+    char bytes[READ_BYTES];
+    ssize_t len = recv(c->fd, bytes, sizeof bytes, 0);
 
     if (len == 0 || (len < 0 && errno != EAGAIN)) {
         abandon(c, "the connection was closed without an answer", now_us);
-    } else if (len > 0 && missing > 0) {
-        c->answer_len += (size_t)len;
-        if ((size_t)len == missing) {
-            judge_answer(c, now_us);
-        }
+    }
+    for (ssize_t i = 0; i < len && c->phase != CHECK_DRAINING; i++) {
+        take_byte(c, bytes[i], now_us);
+    }
+}
+
+/* A server sends a greeting, or waits for its client. */
+static void step_holding(struct check *c, uint64_t now_us)
+{
+    char bytes[READ_BYTES];
+    ssize_t len = recv(c->fd, bytes, sizeof bytes, 0);
+
+    if (len == 0 || (len < 0 && errno != EAGAIN)) {
+        abandon(c, "nothing listens on that port in the container", now_us);
+    } else if (len > 0 || now_us - c->began_us >= PROXY_US) {
+        pass(c, now_us);
+        disconnect(c);
     }
 }
 
@@ -192,6 +228,8 @@ void check_step(struct check *c, uint64_t now_us)
     }
     if (c->phase == CHECK_CONNECTING) {
         step_connecting(c, now_us);
+    } else if (c->phase == CHECK_HOLDING) {
+        step_holding(c, now_us);
     } else {
         step_reading(c, now_us);
     }

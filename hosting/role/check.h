@@ -18,17 +18,25 @@ struct check {
     const struct check_target *target; /* It is borrowed. */
     struct check_result result;
     int fd; /* This is the connection of the present attempt, or -1. */
-    enum { CHECK_CONNECTING, CHECK_READING, CHECK_DRAINING } phase;
+    enum {
+        CHECK_CONNECTING,
+        CHECK_HOLDING,  /* A proxy may still close the connection. */
+        CHECK_READING,  /* The status of an answer is incomplete. */
+        CHECK_SKIPPING, /* That was an interim answer, whose headers follow. */
+        CHECK_DRAINING
+    } phase;
+    bool has_proxy;    /* A container engine may accept the connection. */
     bool tries_ipv6;   /* A program may listen on either loopback address. */
     bool tried_both;   /* The attempt has come to its second address. */
     bool was_refused;  /* The previous attempt got no connection. */
     uint64_t began_us; /* The last attempt began at this time. */
     uint64_t next_us;
     char answer[sizeof "HTTP/1.1 200"];
-    size_t answer_len;
+    size_t answer_len; /* While skipping, this is the length of the line. */
 };
 
-void check_init(struct check *c, const struct check_target *target);
+void check_init(struct check *c, const struct check_target *target,
+                bool has_proxy);
 
 /* Cancels the present attempt, and makes the next one due. */
 void check_repeat(struct check *c);

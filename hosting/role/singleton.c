@@ -60,6 +60,7 @@ struct supervisor {
     struct mirror_link mirror;
     struct application_monitor monitor;
     struct singleton_details details; /* Each request reports them. */
+    uint64_t drill_token;             /* The node's last answer had it. */
     const char *lacks; /* The workload could not start for this reason. */
     int signals;
     int messages; /* This is the queue of messages.h. */
@@ -241,21 +242,33 @@ static void report_role(struct supervisor *s)
     }
 }
 
+static bool is_declared_local(void *arg, const char *path)
+{
+    const struct singleton_options *o = ((struct supervisor *)arg)->options;
+
+    return local_files_covers(o->companion.locals, o->companion.n_locals, path);
+}
+
 /* `marmot switchover` prints this list. It is made after the successor has the
- * role, so that it does not lengthen the pause. */
+ * role, so that it does not lengthen the pause. A drill gets a fuller one. */
 static void list_local_files(struct supervisor *s)
 {
     const struct candidate *c = &s->candidate;
     char directory[PATH_MAX];
 
-    if (!s->stop.by_supervisor || c->running || candidate_holds(c) ||
-        c->seen.role.generation != c->generation + 1) {
+    if (s->drill_token != 0 && s->workload->local_files != NULL) {
+        snprintf(s->details.local_files, sizeof s->details.local_files, "%s",
+                 s->workload->local_files);
+    } else if (!s->stop.by_supervisor || c->running || candidate_holds(c) ||
+               c->seen.role.generation != c->generation + 1) {
         s->details.local_files[0] = '\0';
     } else if (!s->stop.files_listed) {
         s->stop.files_listed = true;
         snprintf(directory, sizeof directory, "%s", s->path);
-        local_files_list(dirname(directory), LIST_FILES_MS,
-                         s->details.local_files, sizeof s->details.local_files);
+        local_files_list(
+            dirname(directory),
+            &(struct local_files_search){LIST_FILES_MS, is_declared_local, s},
+            s->details.local_files, sizeof s->details.local_files);
     }
 }
 
@@ -284,6 +297,7 @@ static void receive(struct supervisor *s)
     s->routing.remote = details.forward;
     s->mirror.required = details.directories;
     s->monitor.answer = details.application;
+    s->drill_token = details.observed.drill_token;
     list_local_files(s);
     report_role(s);
 }
@@ -456,6 +470,7 @@ static void tell_workload(struct supervisor *s)
         .elsewhere_s = s->monitor.answer.works && !candidate_holds(c)
                            ? c->lease_seen_us / 1000000u
                            : 0,
+        .drill_token = s->drill_token,
         .active = is_active(s),
         .replaced = s->stop.by_supervisor,
         .maintenance = c->seen.node == 0 ? COMPANION_MAINTENANCE_UNKNOWN

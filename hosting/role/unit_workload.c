@@ -85,7 +85,10 @@ static void units_poll(struct workload *w)
     w->descriptors[1] = -1;
     w->stopped = r->stopped;
     w->health = r->health;
+    w->observed = r->observed;
+    w->local_files = r->local_files;
     if (r->run != u->request.run) {
+        w->observed.confirmed = false;
         w->health.singletons = UNIT_STARTING;
     } else if (w->started && !w->ended && r->ended) {
         w->exited = w->ended = true;
@@ -102,7 +105,8 @@ static bool has_changed(const struct companion_request *a,
 {
     return a->run != b->run || a->kill_at_us != b->kill_at_us ||
            a->unit_restarts != b->unit_restarts ||
-           a->elsewhere_s != b->elsewhere_s || a->goal != b->goal ||
+           a->elsewhere_s != b->elsewhere_s ||
+           a->drill_token != b->drill_token || a->goal != b->goal ||
            a->maintenance != b->maintenance || a->state != b->state ||
            strcmp(a->text, b->text) != 0;
 }
@@ -115,6 +119,7 @@ static void units_tell(struct workload *w, const struct workload_news *news)
     r->kill_at_us = news->kill_at_us;
     r->unit_restarts = news->unit_restarts;
     r->elsewhere_s = news->elsewhere_s;
+    r->drill_token = news->drill_token;
     r->maintenance = news->maintenance;
     r->state = news->state;
     snprintf(r->text, sizeof r->text, "%s", news->text);

@@ -28,7 +28,8 @@ struct workload_setup {
 /* What the supervisor tells its workload in each turn of its loop. */
 struct workload_news {
     uint64_t kill_at_us; /* The lease allows the run until this time. */
-    uint64_t unit_restarts, elsewhere_s; /* See struct companion_request. */
+    /* See struct companion_request. */
+    uint64_t unit_restarts, elsewhere_s, drill_token;
     bool active;   /* The run has started, and is not being stopped. */
     bool replaced; /* The supervisor stops the run, and stays. */
     enum companion_maintenance maintenance;
@@ -61,7 +62,10 @@ struct workload {
     bool ended;   /* No process of it is left. */
     int status;
     bool stopped; /* Units that run on all hosts are stopped for maintenance. */
-    struct units_health health; /* It is zero for a program. */
+    /* These are zero for a program. See struct companion_report. */
+    struct units_health health;
+    struct application_observations observed;
+    const char *local_files;
 };
 
 /* Runs the supervisor until it gets a signal, or the workload exits by itself.

@@ -245,13 +245,17 @@ static uint32_t basis_of(const char *lines, bool is_wrapped)
     return sum;
 }
 
+bool drop_in_is_wrapping(const char *text)
+{
+    return strstr(text, "\nExecStart=\n") != NULL;
+}
+
 bool drop_in_is_outdated(const char *text, const char *lines)
 {
     const char *basis = strstr(text, "\n" BASIS_KEY);
 
-    return basis != NULL &&
-           strtoul(basis + strlen("\n" BASIS_KEY), NULL, 16) !=
-               basis_of(lines, strstr(text, "\nExecStart=\n") != NULL);
+    return basis != NULL && strtoul(basis + strlen("\n" BASIS_KEY), NULL, 16) !=
+                                basis_of(lines, drop_in_is_wrapping(text));
 }
 
 char *drop_in_text(const struct drop_in *d)

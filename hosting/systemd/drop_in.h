@@ -45,6 +45,9 @@ struct drop_in {
  * `program`. */
 char *drop_in_text(const struct drop_in *d);
 
+/* Returns true if the drop-in `text` starts the commands with marmot run. */
+bool drop_in_is_wrapping(const char *text);
+
 /* Returns true if the drop-in `text` was made for other `lines`, and that
  * matters. */
 bool drop_in_is_outdated(const char *text, const char *lines);

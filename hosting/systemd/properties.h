@@ -62,6 +62,11 @@
     ROW(environment, "Environment")                        \
     ROW(environment_files, "EnvironmentFiles")             \
     ROW(unset_environment, "UnsetEnvironment")             \
+    ROW(root_directory, "RootDirectory")                   \
+    ROW(root_image, "RootImage")                           \
+    ROW(bind_paths, "BindPaths")                           \
+    ROW(read_only_bind_paths, "BindReadOnlyPaths")         \
+    ROW(search_path, "ExecSearchPath")                     \
     ROW(working_directory, "WorkingDirectory")             \
     ROW(runtime_directory, "RuntimeDirectory")             \
     ROW(state_directory, "StateDirectory")                 \

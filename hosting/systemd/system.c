@@ -27,6 +27,7 @@
 
 static bool dry_run;
 static unsigned changes;
+static char *last_failure;
 
 void system_begin_dry_run(void)
 {
@@ -82,8 +83,14 @@ bool system_fail(const char *format, ...)
     text = format_list(format, arguments);
     va_end(arguments);
     cli_fail("%s", text);
-    free(text);
+    free(last_failure);
+    last_failure = text;
     return false;
+}
+
+const char *system_last_failure(void)
+{
+    return last_failure != NULL ? last_failure : "";
 }
 
 bool system_is_plain(const char *text)

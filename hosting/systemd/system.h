@@ -40,6 +40,9 @@ unsigned system_count_changes(void);
 /* Prints an error, and returns false. */
 bool system_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
+/* Returns the message of the last system_fail() in this process, or "". */
+const char *system_last_failure(void);
+
 /* Returns the text, which the caller frees. */
 char *system_format(const char *format, ...)
     __attribute__((format(printf, 1, 2), returns_nonnull));

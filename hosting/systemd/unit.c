@@ -63,22 +63,35 @@ const char *unit_mounting(const char *path)
 
 #define PROPERTY_NAME(field, property) "," property
 
+const struct unit *unit_read_all(const struct list *names)
+{
+    static const char properties[] = UNIT_PROPERTIES(PROPERTY_NAME);
+    struct unit *all = kept_alloc(names->count * sizeof *all);
+    struct list argv = {0};
+    char *text;
+
+    list_append(&argv, WORDS("systemctl", "show", "-p", properties + 1, "--"));
+    list_append(&argv, names->items);
+    text = kept(system_ask(NULL, argv.items));
+    for (unsigned i = 0; i < names->count; i++) {
+        if (!properties_parse(&text, &all[i])) {
+            system_fail(
+                "cannot read the unit %1$s from systemd. Check that systemctl "
+                "show %1$s works, and try again",
+                names->items[i]);
+            return NULL;
+        }
+        all[i].name = names->items[i];
+    }
+    return all;
+}
+
 const struct unit *unit_read(const char *name)
 {
-    static const char names[] = UNIT_PROPERTIES(PROPERTY_NAME);
-    struct unit *u = kept_alloc(sizeof *u);
-    char *text = kept(system_ask(
-        NULL, WORDS("systemctl", "show", "-p", names + 1, "--", name)));
+    struct list names = {0};
 
-    if (!properties_parse(&text, u)) {
-        system_fail(
-            "cannot read the unit %1$s from systemd. Check that systemctl show "
-            "%1$s works, and try again",
-            name);
-        return NULL;
-    }
-    u->name = name;
-    return u;
+    list_add(&names, name);
+    return unit_read_all(&names);
 }
 
 const char *unit_manager_property(const char *name)
@@ -158,25 +171,6 @@ const char *unit_lines(const struct unit *service)
         lines = kept(drop_in_collect(lines, kept(text)));
     }
     return lines;
-}
-
-bool unit_find_outdated(const char *service, bool *out)
-{
-    const char *text =
-        kept(system_read_text(kept_format(UNIT_DROP_IN_FORMAT, service)));
-    const struct unit *u;
-    const char *lines;
-
-    if (text == NULL) {
-        *out = false;
-        return true;
-    }
-    u = unit_read(service);
-    lines = u != NULL ? unit_lines(u) : NULL;
-    if (lines != NULL) {
-        *out = u->fragment[0] != '\0' && drop_in_is_outdated(text, lines);
-    }
-    return lines != NULL;
 }
 
 bool unit_command(const char *words, const struct list *units)

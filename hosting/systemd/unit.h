@@ -33,6 +33,11 @@ const char *unit_mounting(const char *path);
 const struct unit *unit_read(const char *name)
     __attribute__((warn_unused_result));
 
+/* The same with one query for several units, of which there is at least one.
+ * Returns an array in their order. */
+const struct unit *unit_read_all(const struct list *names)
+    __attribute__((warn_unused_result));
+
 /* Returns a property of systemd itself, or NULL after a message. */
 const char *unit_manager_property(const char *name);
 
@@ -51,10 +56,6 @@ bool unit_select(const struct list *units, bool (*test)(const struct unit *u),
 /* Returns the assignments of a service's own files, as drop_in_collect() does,
  * or NULL after a message. */
 const char *unit_lines(const struct unit *service);
-
-/* Sets *out if the service has been edited in a way that its drop-in hides or
- * does not cover. Returns false after a message if it cannot tell. */
-bool unit_find_outdated(const char *service, bool *out);
 
 /* Runs systemctl for the units, if there are any. `words` are the command and
  * its options. Prints the reason for false. */

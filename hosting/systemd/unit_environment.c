@@ -92,21 +92,12 @@ static bool add_files(struct list *all, const char *line,
                pattern, user->name);
 }
 
-bool unit_environment(const struct unit *service, const struct account *user,
-                      struct list *all)
+bool unit_environment_own(const struct unit *service,
+                          const struct account *user, struct list *all)
 {
-    const char *defaults = unit_manager_property("Environment");
     struct list files = {0}, unset = unit_words(service->unset_environment);
     bool done = true;
 
-    if (defaults == NULL) {
-        return false;
-    }
-    variables_set(all, "PATH", SYSTEM_PATH);
-    variables_parse_words(all, defaults);
-    add_terminal(all);
-    add_account(all, user);
-    add_directories(all, service);
     variables_parse_words(all, service->environment);
     list_add_split(&files, service->environment_files, "\n");
     for (unsigned i = 0; done && i < files.count; i++) {
@@ -119,4 +110,20 @@ bool unit_environment(const struct unit *service, const struct account *user,
         variables_unset(all, unset.items[i]);
     }
     return done;
+}
+
+bool unit_environment(const struct unit *service, const struct account *user,
+                      struct list *all)
+{
+    const char *defaults = unit_manager_property("Environment");
+
+    if (defaults == NULL) {
+        return false;
+    }
+    variables_set(all, "PATH", SYSTEM_PATH);
+    variables_parse_words(all, defaults);
+    add_terminal(all);
+    add_account(all, user);
+    add_directories(all, service);
+    return unit_environment_own(service, user, all);
 }

@@ -14,4 +14,8 @@
 bool unit_environment(const struct unit *service, const struct account *user,
                       struct list *all);
 
+/* The same for only the variables that the unit's own settings give. */
+bool unit_environment_own(const struct unit *service,
+                          const struct account *user, struct list *all);
+
 #endif

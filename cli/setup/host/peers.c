@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/addresses.h"
-#include "hosting/systemd/system.h"
+#include "hosting/systemd/list.h"
 
 #define CONNECT_MS 3000
 
@@ -116,6 +116,45 @@ unsigned peers_find_own(const char *list, char out[ADDRESS_MAX])
         list += len;
     }
     return count;
+}
+
+static bool has_address(const char *host, const struct addrinfo *wanted)
+{
+    struct peer_name name;
+    struct addrinfo *found;
+    bool has = false;
+
+    if (resolve(kept_format("%s:" PEER_PORT, host), &name, &found) != 0) {
+        return false;
+    }
+    for (const struct addrinfo *a = found; a != NULL; a = a->ai_next) {
+        has = has || (a->ai_addrlen == wanted->ai_addrlen &&
+                      memcmp(a->ai_addr, wanted->ai_addr, a->ai_addrlen) == 0);
+    }
+    freeaddrinfo(found);
+    return has;
+}
+
+bool peers_is_other(const char *list, const char *ip)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
+                                   .ai_flags = AI_NUMERICHOST};
+    struct list hosts = {0};
+    struct addrinfo *wanted;
+    bool is_other = false;
+
+    if (getaddrinfo(ip, PEER_PORT, &hints, &wanted) != 0) {
+        return false;
+    }
+    list_add_split(&hosts, is_local(wanted) ? "" : list, ", ");
+    for (unsigned i = 0; !is_other && i < hosts.count; i++) {
+        char host[ADDRESS_MAX];
+
+        peers_without_port(hosts.items[i], host);
+        is_other = has_address(host, wanted);
+    }
+    freeaddrinfo(wanted);
+    return is_other;
 }
 
 void peers_bind_for(const char *host, char out[ADDRESS_MAX])

@@ -17,6 +17,10 @@ void peers_without_port(const char *host, char out[ADDRESS_MAX]);
  * machine. Returns the number of such hosts, and writes the first to `out`. */
 unsigned peers_find_own(const char *list, char out[ADDRESS_MAX]);
 
+/* Returns true if the IP address `ip` belongs to a host of `list`, and not to
+ * this machine. */
+bool peers_is_other(const char *list, const char *ip);
+
 /* Writes the wildcard address at which to listen in order to be `host`. */
 void peers_bind_for(const char *host, char out[ADDRESS_MAX]);
 

@@ -9,6 +9,7 @@
 
 #include "base/local_files.h"
 #include "cli/files.h"
+#include "cli/library.h"
 #include "hosting/mirror/files_db.h"
 #include "hosting/mirror/path.h"
 #include "hosting/mirror/tree.h"
@@ -119,20 +120,58 @@ static const char *find_database(const struct mirrored *m,
     return m->options.files_db;
 }
 
+static bool has_root(const struct mirror_options *o, const char *name)
+{
+    for (unsigned i = 0; i < o->count; i++) {
+        if (strcmp(o->roots[i].name, name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void mirrored_compare(struct mirrored *m, const struct application *former,
+                      bool is_holder)
+{
+    struct mirror_options *before = kept_alloc(sizeof *before);
+    bool differs = false;
+
+    (void)mirror_options_parse(before, former->role, &former->files,
+                               &(struct failure){0});
+    for (unsigned i = 0; i < m->options.count; i++) {
+        m->supplies[i] =
+            is_holder && !has_root(before, m->options.roots[i].name);
+        differs |= m->supplies[i];
+    }
+    for (unsigned i = 0; i < before->count; i++) {
+        if (!has_root(&m->options, before->roots[i].name)) {
+            list_add(&m->removed, before->roots[i].path);
+        }
+    }
+    m->changes_on_holder = is_holder && (differs || m->removed.count > 0);
+}
+
+/* While the application runs, its directory is right. If the holder has not
+ * mirrored a directory, the mirror's files of it are therefore out of date. */
 bool mirrored_check(struct mirrored *m, const struct hosting *h, bool its_rows)
 {
     const char *path = find_database(m, h);
 
+    m->database = path;
     for (unsigned i = 0; i < m->options.count; i++) {
         const struct mirror_root *root = &m->options.roots[i];
 
         m->imports[i] = !system_call_as(&h->user, has_directory,
                                         &(struct lookup){path, root->name});
-        if (m->imports[i] && !its_rows && !has_file(root, TREE_IMPORT)) {
+        m->is_stale[i] = m->supplies[i] && !m->imports[i];
+        m->imports[i] |= m->supplies[i];
+        if (m->imports[i] && !its_rows && !m->supplies[i] &&
+            !has_file(root, TREE_IMPORT)) {
             return system_fail(
-                "the cluster has no mirror of %1$s yet. On the host that has "
-                "these files, run marmot files import %1$s, connect that host, "
-                "and let the program start there",
+                "the cluster has no mirror of %1$s yet. Run this command first "
+                "on the host on which the application is active. If it runs "
+                "nowhere, run marmot files import %1$s on the host that has "
+                "the files, and then this command there",
                 root->path);
         }
         if (m->imports[i] && !system_exists(root->path)) {
@@ -214,4 +253,77 @@ bool mirrored_request(struct mirrored *m, const struct account *user,
         }
     }
     return true;
+}
+
+/* The directory is then as during an import that another host has abandoned. */
+static bool discard(void *arg)
+{
+    const struct lookup *l = arg;
+    struct sqlite3 *loader = NULL;
+    struct failure failure = {0};
+    struct files_db db = {0};
+    char why[PATH_MAX + 512];
+
+    if (!library_load_vfs(&loader, why, sizeof why)) {
+        return system_fail("%s", why);
+    }
+    if (sql_open(&db.sql, l->path, SQLITE_OPEN_READWRITE, "marmot", &failure)) {
+        sql_script(&db.sql, "PRAGMA busy_timeout = 30000");
+        files_db_begin(&db, l->name, true);
+        files_db_clear(&db);
+        db.head.complete = false;
+        db.head.writer = 0;
+        files_db_commit(&db);
+        sql_close(&db.sql);
+    }
+    return !failure.set || system_fail("%s", failure.why);
+}
+
+bool mirrored_discard_stale(const struct mirrored *m,
+                            const struct account *node)
+{
+    for (unsigned i = 0; i < m->options.count; i++) {
+        const struct mirror_root *root = &m->options.roots[i];
+
+        if (!m->is_stale[i]) {
+            continue;
+        }
+        system_report("Replacing", "replace",
+                      kept_format("the mirror's older copy of %s", root->path));
+        if (!system_is_dry_run() &&
+            !system_call_as(node, discard,
+                            &(struct lookup){m->database, root->name})) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool unmark(void *path)
+{
+    int fd = path_open_file(path, O_DIRECTORY | O_CLOEXEC, 0);
+
+    if (fd >= 0) {
+        local_files_unmark_mirrored(fd);
+        close(fd);
+    }
+    return true;
+}
+
+void mirrored_release(const struct mirrored *m, const struct account *user)
+{
+    for (unsigned i = 0; !system_is_dry_run() && i < m->removed.count; i++) {
+        (void)system_call_as(user, unmark, (void *)m->removed.items[i]);
+    }
+}
+
+void mirrored_report(const struct mirrored *m)
+{
+    for (unsigned i = 0; i < m->removed.count; i++) {
+        printf("%s is no longer mirrored. Each host keeps its own files.\n",
+               m->removed.items[i]);
+    }
+    if (m->changes_on_holder) {
+        puts("Repeat this command on each standby.");
+    }
 }

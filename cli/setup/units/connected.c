@@ -4,8 +4,10 @@
 #include <string.h>
 
 #include "cli/setup/host/node_service.h"
+#include "cli/setup/host/peers.h"
 #include "cli/setup/host/settings.h"
 #include "cli/setup/paths/app_path.h"
+#include "hosting/contract/check_target.h"
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/unit.h"
 
@@ -147,6 +149,22 @@ const struct connected *connected_find(const struct connected *first,
         }
     }
     return named;
+}
+
+bool connected_check_address(const struct application *a)
+{
+    struct check_target target;
+    char peers[PATH_MAX];
+
+    return a->check == NULL || !check_target_parse(a->check, &target) ||
+           target.tcp.ip[0] == '\0' ||
+           !host_node_setting(node_service_node(), "peers", peers) ||
+           !peers_is_other(peers, target.tcp.ip) ||
+           system_fail(
+               "-check %s would check another host, because %s is the address "
+               "of another member. Give marmot connect a check with localhost, "
+               "or with that host's own address",
+               a->check, target.tcp.ip);
 }
 
 struct list connected_all_units(const struct connected *c)

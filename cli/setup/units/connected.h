@@ -37,6 +37,9 @@ const char *connected_companion(const char *name);
 const char *connected_description(const char *name);
 const char *connected_node_drop_in(const char *name);
 
+/* Fails with a message if the application's -check would ask another member. */
+bool connected_check_address(const struct application *a);
+
 /* Returns the units, after the companion if there is one. */
 struct list connected_all_units(const struct connected *c);
 

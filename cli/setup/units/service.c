@@ -23,9 +23,11 @@ bool service_find_user(const struct unit *u, struct account *out)
 {
     const char *user = u->user, *group = u->group;
     struct list more = unit_words(u->more_groups);
-    bool found = system_find_account(user[0] != '\0' ? user : "root", out) ||
-                 system_fail("/etc/passwd has no user %s, as which %s runs",
-                             user, u->name);
+    bool found =
+        system_find_account(user[0] != '\0' ? user : "root", out) ||
+        system_fail(
+            "/etc/passwd has no user %s, as which %s runs. Create that user",
+            user, u->name);
 
     if (found && group[0] != '\0') {
         found = system_add_group(out, group);
@@ -39,9 +41,9 @@ bool service_find_user(const struct unit *u, struct account *out)
 
 /* ---- its programs -------------------------------------------------------- */
 
-/* Returns the programs that the commands of `key` start. A name with a
- * specifier is not found later, and so counts as an unknown program. */
-static struct list programs_of(const struct service *s, const char *key)
+/* A name with a specifier is not found later, and so counts as an unknown
+ * program. */
+struct list service_programs(const struct service *s, const char *key)
 {
     char *rest = kept(drop_in_values(s->lines, key));
     struct list programs = {0};
@@ -190,8 +192,8 @@ static bool forks(const struct service *s)
  * how it has ended. A start script is therefore not enough to wrap a daemon. */
 static bool needs_wrapping(const struct service *s, struct list programs)
 {
-    struct list helpers = programs_of(s, "ExecStartPre");
-    struct list later = programs_of(s, "ExecStartPost");
+    struct list helpers = service_programs(s, "ExecStartPre");
+    struct list later = service_programs(s, "ExecStartPost");
     enum loading loading = worst_of(s, programs);
     char daemon[PATH_MAX];
 
@@ -221,10 +223,12 @@ static bool check_restart(const struct service *s)
                s->name, policy);
 }
 
-static bool read_service(struct service *s, const char *name)
+bool service_read(struct service *s, const struct unit *u)
 {
-    *s = (struct service){.name = name, .unit = unit_read(name)};
-    s->lines = s->unit != NULL ? unit_lines(s->unit) : NULL;
+    if (u == NULL) {
+        return false;
+    }
+    *s = (struct service){.name = u->name, .unit = u, .lines = unit_lines(u)};
     if (s->lines == NULL) {
         return false;
     }
@@ -246,10 +250,10 @@ bool service_init(struct service *s, const char *name, const char *paths,
     struct list programs;
     uint64_t capabilities;
 
-    if (!read_service(s, name)) {
+    if (!service_read(s, unit_read(name))) {
         return false;
     }
-    programs = programs_of(s, "ExecStart");
+    programs = service_programs(s, "ExecStart");
     if (!install_library(library) || !check_kernel(s, programs, library)) {
         return false;
     }
@@ -277,7 +281,7 @@ bool service_init(struct service *s, const char *name, const char *paths,
 /* The engine runs as root, and must not load the library. */
 bool service_init_container(struct service *s, const struct container *c)
 {
-    bool done = read_service(s, c->unit);
+    bool done = service_read(s, unit_read(c->unit));
 
     s->is_wrapped = true;
     s->settings = "";

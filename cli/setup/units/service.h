@@ -22,6 +22,14 @@ struct service {
 /* Finds the user and the groups that systemd gives to a loaded service. */
 bool service_find_user(const struct unit *u, struct account *out);
 
+/* Fills the fields of *s up to `lines`, from a unit that may be NULL after a
+ * failure. */
+bool service_read(struct service *s, const struct unit *u);
+
+/* Returns the programs that the commands of `key`, such as "ExecStart", start.
+ */
+struct list service_programs(const struct service *s, const char *key);
+
 /* Fails if the loaded service cannot be connected to a node of `node`, or would
  * lose one of its settings. `paths` assigns MARMOT_PATHS. Changes nothing. */
 bool service_init(struct service *s, const char *name, const char *paths,

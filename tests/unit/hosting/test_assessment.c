@@ -64,6 +64,8 @@ static void only_the_main_service_decides_about_requests(void **state)
     expect(f, APPLICATION_FAILED, false, false);
     f.asks_url = true;
     expect(f, APPLICATION_IMPAIRED, true, false);
+    units.is_broken = true;
+    expect(f, APPLICATION_FAILED, false, false);
 }
 
 static void the_check_of_units_on_all_hosts_does_not_move_the_role(void **state)

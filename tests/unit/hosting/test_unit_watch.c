@@ -74,6 +74,31 @@ static void a_failed_job_is_reported_but_needs_no_recovery(void **state)
     assert_non_null(strstr(h.why, "job.service has failed"));
 }
 
+static void a_fault_of_an_inspection_lasts_until_the_next_start(void **state)
+{
+    struct units_health h;
+
+    (void)state;
+    unit_watch_init(&watch, &shop);
+    show(UP "InvocationID=1\n", IDLE, 0);
+    watch.units[1].fault = UNIT_FAULT_LACKS_MARMOT;
+    h = show(UP "InvocationID=1\n", IDLE, 1);
+    assert_true(h.is_broken && h.singletons == UNIT_DOWN);
+    assert_non_null(strstr(h.why, "web.service runs without Marmot"));
+    h = show(UP "InvocationID=2\n", IDLE, 2);
+    assert_true(!h.is_broken && h.all == UNIT_UP);
+}
+
+static void only_a_permanent_service_makes_more_than_a_job(void **state)
+{
+    (void)state;
+    unit_watch_init(&watch, &shop);
+    assert_false(show(UP "Type=simple\n", IDLE, 0).is_job);
+    assert_true(show(IDLE "Type=oneshot\n", IDLE, 1).is_job);
+    assert_false(
+        show(UP "Type=oneshot\nRemainAfterExit=yes\n", IDLE, 2).is_job);
+}
+
 /* Shows an invocation whose predecessor has ended between two queries. */
 static enum unit_health restart(const char *state, unsigned count,
                                 bool has_failed, unsigned second)
@@ -220,6 +245,8 @@ int main(void)
         cmocka_unit_test(a_failed_job_is_reported_but_needs_no_recovery),
         cmocka_unit_test(
             a_service_keeps_crashing_from_three_failures_to_a_stable_time),
+        cmocka_unit_test(a_fault_of_an_inspection_lasts_until_the_next_start),
+        cmocka_unit_test(only_a_permanent_service_makes_more_than_a_job),
         cmocka_unit_test(a_successful_exit_is_no_crash),
         cmocka_unit_test(a_start_that_always_times_out_is_no_slow_start),
         cmocka_unit_test(a_requested_stop_is_no_failure),

@@ -1,0 +1,96 @@
+/* Observes what systemd does not report: whether the application could start on
+ * this host, whether its running units have Marmot, and which version it has.
+ *
+ * An *inspection* may block, so a child process makes it. There is one every
+ * 30 s, and one after each reload of systemd, each start and each request of a
+ * drill. If it cannot tell, the earlier findings remain.
+ *
+ * The application is *confirmed* on this host when it has worked for 5 s
+ * without a crash, and an inspection within that time has found no fault in a
+ * running unit. The host's history (history.h) records that. */
+#ifndef HOSTING_COMPANION_INSPECTION_H
+#define HOSTING_COMPANION_INSPECTION_H
+
+#include <sys/types.h>
+#include <time.h>
+
+#include "hosting/companion/unit_watch.h"
+
+#define FINDINGS_MEMO_BYTES 16384
+
+struct inspection_order {
+    const struct application *application;
+    bool is_idle;  /* No singleton unit may run. */
+    bool is_drill; /* Fill `drill` and `local_files` too. */
+    /* The drill wants the log of the unit at this index, since that time. */
+    unsigned suspect;
+    uint64_t since_s;
+};
+
+/* Each text has a cause and a remedy, or is "". */
+struct findings {
+    char problem[SINGLETON_PROBLEM_BYTES];
+    bool is_obstacle; /* The problem would keep the singleton from working. */
+    uint32_t version; /* It is 0 if a part of the application is missing. */
+    uint8_t faults[APPLICATION_UNITS_MAX]; /* Each is an enum unit_fault. */
+    bool is_early; /* A process is still starting, so try again soon. */
+    char doubt[SINGLETON_PROBLEM_BYTES]; /* The fields above are not valid. */
+
+    struct drill_result drill; /* Its token is not set. */
+    char local_files[SINGLETON_PROBLEM_BYTES];
+    /* The inspector keeps expensive results here for its next run. */
+    char memo[FINDINGS_MEMO_BYTES];
+};
+
+/* Runs in the child. *out is zeroed except for its memo, and is shared with the
+ * child's own children. */
+typedef void inspector_fn(const struct inspection_order *order,
+                          struct findings *out);
+
+struct inspection_facts {
+    struct unit_watch *watch; /* It receives the faults of its units. */
+    uint64_t run;             /* The singleton units run as this run; or 0. */
+    bool is_idle;
+    bool works; /* The supervisor says so. */
+    uint64_t drill_token;
+};
+
+struct inspection {
+    inspector_fn *inspector;
+    int state;
+    struct findings findings; /* Of the last child that could tell. */
+    struct findings *draft;   /* The child writes here. */
+    unsigned doubts;          /* This many children in a row could not tell. */
+    struct application_observations observed;
+    char local_files[SINGLETON_PROBLEM_BYTES]; /* Of the last drill. */
+
+    pid_t child; /* It may be 0. */
+    /* What the running or last child has begun with. */
+    struct {
+        uint64_t us, drill_token;
+        struct timespec loaded; /* The last reload of systemd. */
+        uint64_t starts[APPLICATION_UNITS_MAX];
+    } began;
+    uint64_t next_us;
+    uint64_t drill_token; /* The present drill has it; or 0. */
+
+    uint64_t run, run_s; /* The present run, and when the last one began. */
+    unsigned suspect;    /* The last unit that was at fault in that run. */
+    unsigned crashes;    /* The units had this many at `steady_us`. */
+    uint64_t steady_us;  /* The application has worked since then; or 0. */
+    bool is_checked;     /* A child has found no fault since then. */
+};
+
+/* *i must be zeroed. Borrows `state`, the directory STATE of application.h. */
+void inspection_init(struct inspection *i, inspector_fn *inspector, int state);
+void inspection_close(struct inspection *i);
+
+/* Does not block. Call it every second, and after SIGCHLD. Returns true if the
+ * fault of a unit has changed. */
+bool inspection_step(struct inspection *i, const struct inspection_facts *f,
+                     uint64_t now_us);
+
+/* Completes a report after unit_watch_report(). */
+void inspection_report(const struct inspection *i, struct companion_report *r);
+
+#endif
