@@ -268,6 +268,17 @@ const struct command commands[] = {
      .run = switchover_command, .most = ANY,
      .traits = CLIENT | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
      .databases = DATABASE_FIRST},
+    {"drill", "APPLICATION", "test that every host can run an application",
+     "For a singleton, the command moves the role to each standby in turn, and "
+     "back. Each move interrupts the application. A host has -timeout to start "
+     "it. If a host fails or you interrupt the command, the role returns to a "
+     "host that has worked. A standby that has missed an update is used only "
+     "after a confirmation or with -yes. For an application on all hosts, the "
+     "command checks each host and makes a test commit there. The exit status "
+     "is 0 if the application works on every host.",
+     .run = drill_command, .least = 1, .most = 1,
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
+     .databases = DATABASE_FIRST},
     {"retire", "DB", "stop monitoring a singleton that is no longer needed",
      "Stop marmot run -singleton on all hosts first. The database is not "
      "changed.",

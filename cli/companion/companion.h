@@ -7,6 +7,7 @@
 int companion_command(const struct call *c);
 int stop_command(const struct call *c);
 int resume_command(const struct call *c);
+int drill_command(const struct call *c);
 
 /* Returns the name of the database that has the role of `name`, which is an
  * application or already such a database. Returns NULL after printing an error.

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/application_files.h"
 #include "base/clock.h"
@@ -89,6 +90,41 @@ static bool may_lack_volume(const json_t *status)
     return may;
 }
 
+static void print_age(int64_t seconds)
+{
+    if (seconds < 120) {
+        printf("%" PRId64 " s ago", seconds > 0 ? seconds : 0);
+    } else if (seconds < 7200) {
+        printf("%" PRId64 " min ago", seconds / 60);
+    } else if (seconds < 172800) {
+        printf("%" PRId64 " h ago", seconds / 3600);
+    } else {
+        printf("%" PRId64 " days ago", seconds / 86400);
+    }
+}
+
+/* A companion before version 1.2 has no history. */
+static void print_history(const json_t *application, const json_t *host)
+{
+    const json_t *worked = json_object_get(host, "last_worked");
+
+    if (worked == NULL || json_is_true(json_object_get(host, "serves"))) {
+        return;
+    }
+    printf("  %s: ", text_of(host, "label"));
+    if (json_is_null(worked)) {
+        printf("never ran here; marmot drill %s tries it\n",
+               text_of(application, "name"));
+        return;
+    }
+    fputs("last worked here ", stdout);
+    print_age(time(NULL) - json_integer_value(worked));
+    puts(json_equal(json_object_get(host, "version"),
+                    json_object_get(host, "last_worked_version"))
+             ? ""
+             : ", with another version");
+}
+
 void applications_print(const json_t *status)
 {
     const json_t *one, *host;
@@ -107,6 +143,11 @@ void applications_print(const json_t *status)
             separator = ", ";
         }
         putchar('\n');
+        print_history(one, one);
+        json_array_foreach(json_object_get(one, "others"), k, host)
+        {
+            print_history(one, host);
+        }
     }
     if (may_lack_volume(status)) {
         puts(
