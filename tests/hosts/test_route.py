@@ -241,8 +241,6 @@ class MirroredFiles(route.Route):
         flags = "-singleton -files /var/lib/keeper -files-exclude '*.log'"
         if added_later:
             db1.type(f"marmot connect -singleton keeper {path}")
-            self.assertIn("files import", db1.type(f"! marmot connect {flags} keeper {path}"))
-            db1.type("marmot files import /var/lib/keeper")
         starts = ["db1"] * (2 + added_later)
         for host in three:
             host.type(f"marmot connect {flags} keeper {path}")

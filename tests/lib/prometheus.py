@@ -21,9 +21,9 @@ def program(name):
 class Prometheus:
     """Scrapes the nodes of a cluster and evaluates the rules once a second."""
 
-    def __init__(self, cluster, job="marmot"):
+    def __init__(self, cluster, job="marmot", targets=None):
         self._server = types.SimpleNamespace(pane=marmot.free_port())
-        targets = [f"127.0.0.1:{node.pane}" for node in cluster.nodes]
+        targets = targets or [f"127.0.0.1:{node.pane}" for node in cluster.nodes]
         config = cluster.folder / "prometheus.yaml"
         config.write_text(json.dumps({
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
