@@ -175,6 +175,7 @@ static void make_moves(struct drill *d)
     }
     /* The logs are read last, so that they do not lengthen a pause. */
     if (has_failure || origin->outcome == DRILL_FAILED) {
+        d->token++;
         drill_inspect(d);
     }
     for (struct drill_host *h = d->hosts; h < d->hosts + d->count; h++) {

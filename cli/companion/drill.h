@@ -48,7 +48,7 @@ uint64_t drill_holder(const struct drill *d);
 /* Fills d->hosts from a first view. Prints the reason for false. */
 bool drill_begin(struct drill *d);
 
-/* Makes each companion inspect its host now, and waits for the results. */
+/* Waits until each companion has inspected its host for d->token. */
 void drill_inspect(struct drill *d);
 
 /* Moves the role to `h` unless it is there, waits until the application is

@@ -164,7 +164,6 @@ void drill_inspect(struct drill *d)
     uint64_t end_ms = clock_ms() + singleton_handover_ms(d->call);
     const struct drill_host *late;
 
-    d->token++;
     do {
         (void)refresh(d, true);
         late = find_uninspected(d);

@@ -232,48 +232,50 @@ static void check_requirements(struct inspector *i, unsigned index)
 
 /* ---- the running service ------------------------------------------------- */
 
-enum answer { ANSWER_YES, ANSWER_NO, ANSWER_UNKNOWN };
-
-/* systemd puts the name in parentheses until it executes the program. */
-static enum answer has_marmot(const char *pid)
+/* Returns false also if the process has gone, or has no memory any more. */
+static bool lacks_marmot(const char *pid)
 {
-    const char *name =
-        kept(system_read_text(kept_format("/proc/%s/comm", pid)));
     FILE *maps = fopen(kept_format("/proc/%s/maps", pid), "re");
-    enum answer answer = ANSWER_UNKNOWN;
+    bool is_read = false, has = false;
     char line[PATH_MAX + 128];
 
     if (maps == NULL) {
-        return ANSWER_UNKNOWN;
+        return false;
     }
-    while (name != NULL && name[0] != '(' && answer != ANSWER_YES &&
-           fgets(line, sizeof line, maps) != NULL) {
-        answer = strstr(line, "/" LIBRARY_PRELOAD) != NULL ||
-                         strstr(line, "/bin/marmot") != NULL
-                     ? ANSWER_YES
-                     : ANSWER_NO;
+    while (!has && fgets(line, sizeof line, maps) != NULL) {
+        is_read = true;
+        has = strstr(line, "/" LIBRARY_PRELOAD) != NULL ||
+              strstr(line, "/bin/marmot") != NULL;
     }
     fclose(maps);
-    return answer;
+    return is_read && !has;
+}
+
+/* systemd puts the name in parentheses until it executes the program. */
+static bool is_systemd(const char *pid)
+{
+    const char *name =
+        kept(system_read_text(kept_format("/proc/%s/comm", pid)));
+
+    return name != NULL && (name[0] == '(' || strncmp(name, "systemd", 7) == 0);
 }
 
 /* Under marmot run, a daemon may be a static program. */
 static void check_process(struct inspector *i, unsigned index, bool is_wrapped)
 {
     const struct unit *u = &i->units[index];
-    enum answer answer;
 
     if (atoi(u->pid) == 0 || strcmp(u->active, "active") != 0 ||
-        (is_wrapped && strcmp(u->type, "forking") == 0)) {
+        (is_wrapped && strcmp(u->type, "forking") == 0) ||
+        !lacks_marmot(u->pid)) {
         return;
     }
-    answer = has_marmot(u->pid);
-    if (answer == ANSWER_NO) {
-        usleep(LOADING_US);
-        answer = has_marmot(u->pid);
+    if (is_systemd(u->pid)) {
+        i->out->is_early = true;
+        return;
     }
-    i->out->is_early |= answer == ANSWER_UNKNOWN;
-    if (answer == ANSWER_NO) {
+    usleep(LOADING_US);
+    if (lacks_marmot(u->pid)) {
         i->out->faults[index] = UNIT_FAULT_LACKS_MARMOT;
     }
 }

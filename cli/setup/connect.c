@@ -85,7 +85,7 @@ static bool stop_application(struct connect *k)
     }
     return interruption_note(&k->interruption, &stopping) &&
            (!k->plan.mirrored.changes_on_holder ||
-            reservation_begin(k->plan.application.name)) &&
+            reservation_begin(k->plan.application.name, k->plan.role.name)) &&
            interruption_stop(&k->affected) &&
            tell_compose(&k->plan, false, "stop");
 }
@@ -239,7 +239,7 @@ static bool is_connected(struct connect *k)
 
     if (state == APPLICATION_UNKNOWN || state == APPLICATION_FAILED ||
         system_exists(k->interruption.path) || edits_change_units(&k->edits) ||
-        hosting_stops_node(&p->hosting) ||
+        hosting_stops_node(&p->hosting) || p->is_reserved ||
         !mirrored_is_complete(&p->mirrored)) {
         return false;
     }
@@ -445,7 +445,7 @@ static void report_conditions(void)
     char room[32];
 
     list_append(&names, WORDS("application-differs", "application-fault",
-                              "application-outdated"));
+                              "application-outdated", "files-failed"));
     for (size_t i = 0; i < json_array_size(all); i++) {
         const json_t *one = json_array_get(all, i);
 

@@ -461,15 +461,15 @@ static bool consult_node(const struct plan *p)
            (node_service_start() && node_service_wait_current());
 }
 
-/* A killed command may have stopped the singleton while it was active here. */
-static bool is_holder(const struct connected *former)
+static bool is_holder(struct plan *p)
 {
-    const char *name = former->description.name;
+    const char *name = p->formers->description.name;
 
-    return former->is_singleton &&
-           (system_exists(kept_format(
-                "/run/" COMPANION_PREFIX "%s/" COMPANION_ACTIVE, name)) ||
-            reservation_exists(name));
+    p->is_reserved = reservation_find(name, p->role.name);
+    return p->formers->is_singleton &&
+           (p->is_reserved ||
+            system_exists(kept_format(
+                "/run/" COMPANION_PREFIX "%s/" COMPANION_ACTIVE, name)));
 }
 
 static bool plan_hosting(struct plan *p)
@@ -488,7 +488,7 @@ static bool plan_hosting(struct plan *p)
     mirrored_spare_uploads(&p->mirrored, &p->hosting);
     if (p->formers != NULL && connected_has_companion(p->formers)) {
         mirrored_compare(&p->mirrored, &p->formers->description,
-                         is_holder(p->formers));
+                         is_holder(p));
     }
     return hosting_check_rows(&p->hosting, keep, &p->named) &&
            mirrored_check(&p->mirrored, &p->hosting,

@@ -292,7 +292,9 @@ void mirror_link_update(struct mirror_link *l, const struct candidate *c,
     details->directories = l->argv != NULL ? count_directories(l->argv) : 0;
     l->lacks_flag = !candidate_holds(c) && details->directories < l->required;
     if (l->argv == NULL) {
-        l->lacks_flag |= has_files_database(l->database);
+        /* marmot connect leaves that database when it removes -files. */
+        l->lacks_flag |= details->application.name[0] == '\0' &&
+                         has_files_database(l->database);
         set_problem(details, SINGLETON_PROBLEM_FILES_FAILED,
                     failure(l, now_us));
         return;

@@ -167,7 +167,11 @@ void applications_each_known(const struct node *n,
     for_each_role (r, n) {
         const struct application_report *a = role_application(n, r);
 
-        a = a != NULL ? a : role_any_companion(n, r);
+        /* Hosts that are connected differently can have two roles. */
+        if (a == NULL && (a = role_any_companion(n, r)) != NULL &&
+            reports(n, a->name)) {
+            continue;
+        }
         if (a != NULL) {
             each(arg, a->name[0] != '\0' ? a->name : r->name, role_is_up(n, r));
         }

@@ -6,7 +6,16 @@ import time
 from application_route import PATIENCE, fetch
 from hosts import eventually
 from hosts_case import say
-from notes_route import CONNECT, DATABASE, FILES, PLUGIN, PROGRAM, ROWS, SETTINGS, NotesRoute
+from notes_route import (
+    CONNECT,
+    DATABASE,
+    FILES,
+    PLUGIN,
+    PROGRAM,
+    ROWS,
+    SETTINGS,
+    NotesRoute,
+)
 
 STATUS_SECONDS_MAX = 60
 TIMEOUT = 15
@@ -298,6 +307,26 @@ class LocalState(Drills):
         change(FILES)
         self.assertFiles(three, ["row2"])
         self.assertDrill(first, "works works works")
+
+    def test_a_killed_change_of_files_is_completed_by_a_repetition(self):
+        first, second, _ = three = self.connect_three("-singleton")
+        self.assertTrue(self.add("row1", "/upload"))
+        connect = f"{CONNECT} -singleton {FILES}"
+
+        def kill_connect():
+            first.type(f"{connect} >said 2>&1 & until grep -q 'Stopping marmot-comp' said; do sleep 0.02; done")
+            first.type("kill -KILL $!; wait; rm said; :")
+
+        kill_connect()
+        first.type("systemctl start marmot-companion-notes")
+        second.type("marmot resume notes && marmot switchover notes db2 && marmot stop notes")
+        self.assertIn("on which the application is active", first.type(f"! {connect}"))
+        second.type("marmot resume notes && marmot switchover notes db1")
+        kill_connect()
+        for host in three:
+            host.type(connect)
+        self.assertIs(self.active(three, "notes"), first)
+        self.assertFiles(three, ["row1"])
 
     def test_files_are_added_removed_and_added_again(self):
         self.change_files(DATABASE)

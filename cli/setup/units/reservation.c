@@ -1,9 +1,11 @@
 #include "cli/setup/units/reservation.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "cli/internal.h"
 #include "cli/setup/host/install.h"
 #include "cli/setup/host/node_service.h"
 #include "hosting/companion/application.h"
@@ -19,9 +21,37 @@ static const char *path_of(const char *application)
     return kept_format("/run/marmot.reserved-%s", application);
 }
 
-bool reservation_exists(const char *application)
+/* Returns "" if the node does not answer. */
+static const char *generation_of(const char *role)
 {
-    return system_exists(path_of(application));
+    json_t *status = node_service_status();
+    const json_t *all = json_object_get(status, "singletons");
+    const char *generation = "";
+    char room[32];
+
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        const json_t *one = json_array_get(all, i);
+
+        if (strcmp(show_text(one, "name", room), role) == 0) {
+            generation = kept_format("%s", show_text(one, "generation", room));
+        }
+    }
+    json_decref(status);
+    return generation;
+}
+
+bool reservation_find(const char *application, const char *role)
+{
+    const char *reserved = kept(system_read_text(path_of(application)));
+    const char *current = reserved != NULL ? generation_of(role) : "";
+
+    if (current[0] == '\0') {
+        return false;
+    }
+    if (strcmp(current, reserved) != 0 && !system_is_dry_run()) {
+        (void)unlink(path_of(application));
+    }
+    return strcmp(current, reserved) == 0;
 }
 
 static bool run(const char *command, const char *application)
@@ -31,17 +61,24 @@ static bool run(const char *command, const char *application)
            NULL;
 }
 
-bool reservation_begin(const char *application)
+/* A killed command may have stopped the companion already. */
+static bool is_stopped(const char *application)
 {
-    if (reservation_exists(application)) {
-        return true;
-    }
+    char text[512];
+    enum application_state state =
+        application_read_state(application, text, sizeof text);
+
+    return state == APPLICATION_UNKNOWN || state == APPLICATION_STOPPED;
+}
+
+bool reservation_begin(const char *application, const char *role)
+{
     system_report("Stopping", "stop",
                   kept_format("%s on all hosts, so that it stays on this one",
                               application));
     return system_is_dry_run() ||
-           (system_write_quietly(path_of(application), "") &&
-            run("stop", application));
+           (system_write_quietly(path_of(application), generation_of(role)) &&
+            (is_stopped(application) || run("stop", application)));
 }
 
 /* The caller finds out itself whether the application then works. */
@@ -50,7 +87,7 @@ bool reservation_end(const char *application)
     uint64_t end_ms = clock_ms() + COMPANION_MS;
     char text[512];
 
-    if (!reservation_exists(application) || system_is_dry_run()) {
+    if (!system_exists(path_of(application)) || system_is_dry_run()) {
         return true;
     }
     while (application_read_state(application, text, sizeof text) <=
