@@ -221,6 +221,11 @@ static const struct condition_info table[CONDITIONS] = {
          "an application for all hosts runs on only one of them",
          "Run the same marmot connect on the other hosts",
          .severity = SEVERITY_DEGRADED},
+    [CONDITION_APPLICATION_START_FAILED] =
+        {"application-start-failed",
+         "an application did not work at its last start on a standby",
+         "Fix the cause in its log on that host, and run marmot drill",
+         .severity = SEVERITY_DEGRADED},
     [CONDITION_APPLICATION_OUTDATED] =
         {"application-outdated",
          "an application has changed on the active host, but not on a standby",

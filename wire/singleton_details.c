@@ -20,7 +20,7 @@ enum {
     IS_JOB = 16,
     IS_SERVER = 32
 };
-enum { HAS_IMAGES = 1, CONFIRMED = 2, DRILL_FAILED = 4 };
+enum { HAS_IMAGES = 1, CONFIRMED = 2, DRILL_FAILED = 4, HAS_FAILED = 8 };
 
 static void put_text(struct buf *out, const char *text)
 {
@@ -47,7 +47,8 @@ static void put_observations(struct buf *out,
 {
     uint8_t fields[OBSERVED_BYTES] = {
         (uint8_t)(o->has_images * HAS_IMAGES + o->confirmed * CONFIRMED +
-                  o->drill.failed * DRILL_FAILED)};
+                  o->drill.failed * DRILL_FAILED +
+                  o->history.has_failed * HAS_FAILED)};
 
     put_le64(fields + 1, o->drill_token);
     put_le64(fields + 9, o->drill.token);
@@ -136,6 +137,7 @@ static void take_observations(const uint8_t *at, const uint8_t *end,
     o->has_images = (at[0] & HAS_IMAGES) != 0;
     o->confirmed = (at[0] & CONFIRMED) != 0;
     o->drill.failed = (at[0] & DRILL_FAILED) != 0;
+    o->history.has_failed = (at[0] & HAS_FAILED) != 0;
     o->drill_token = get_le64(at + 1);
     o->drill.token = get_le64(at + 9);
     o->history.installed_s = get_le64(at + 17);

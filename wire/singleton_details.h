@@ -57,6 +57,7 @@ struct application_history {
     uint64_t installed_s; /* The installed version was first seen then. */
     uint64_t worked_s;    /* The application last worked here then; or 0. */
     uint32_t worked_version;
+    bool has_failed; /* The singleton did not work at its last start here. */
 };
 
 /* A host's answer to marmot drill, which identifies a request by a token. */

@@ -90,9 +90,7 @@ static void judge(struct drill *d, struct drill_host *h)
 
         drill_conclude(h, DRILL_FAILED, "%s",
                        problem[0] != '\0' ? problem : "it does not run there");
-        if (!is_standby && !drill_flag(d, h, "confirmed")) {
-            take_log(d, h);
-        }
+        h->wants_log = !is_standby && !drill_flag(d, h, "confirmed");
     } else if (!drill_flag(d, h, "needs_role") || h->node == drill_holder(d)) {
         h->outcome = DRILL_WORKS;
     } else if (drill_flag(d, h, "outdated") && !may_use_outdated(d, h)) {
@@ -153,7 +151,6 @@ static struct drill_host *recover(struct drill *d, struct drill_host *preferred)
 static void make_moves(struct drill *d)
 {
     struct drill_host *origin = find_holder(d), *at = origin;
-    bool has_failure = false;
 
     for (struct drill_host *h = d->hosts; h < d->hosts + d->count; h++) {
         if (h->is_planned && (at == NULL || drill_is_interrupted)) {
@@ -164,7 +161,6 @@ static void make_moves(struct drill *d)
             drill_say("%s: %s%s%s", h->label, outcomes[h->outcome],
                       h->why[0] != '\0' ? ": " : "", h->why);
             at = at != NULL ? at : recover(d, origin);
-            has_failure |= h->outcome == DRILL_FAILED;
         }
     }
     if (at != NULL && at != origin && !drill_is_interrupted) {
@@ -173,13 +169,20 @@ static void make_moves(struct drill *d)
     if (at == NULL) {
         cli_fail("%s works on no host now. See marmot status", name_of(d));
     }
-    /* The logs are read last, so that they do not lengthen a pause. */
-    if (has_failure || origin->outcome == DRILL_FAILED) {
-        d->token++;
-        drill_inspect(d);
-    }
+}
+
+/* This comes last, so that it does not lengthen a pause. */
+static void read_logs(struct drill *d)
+{
+    bool is_asked = false;
+
     for (struct drill_host *h = d->hosts; h < d->hosts + d->count; h++) {
-        if ((h->is_planned || h == origin) && h->outcome == DRILL_FAILED) {
+        if (h->wants_log && !is_asked) {
+            d->token++;
+            drill_inspect(d);
+            is_asked = true;
+        }
+        if (h->wants_log) {
             take_log(d, h);
         }
     }
@@ -246,8 +249,9 @@ static void print_table(const struct drill *d)
     table_print(&t, stdout);
 }
 
-static int report(const struct drill *d)
+static int report(struct drill *d)
 {
+    read_logs(d);
     if (d->call->json) {
         print_json(d);
         return !has_passed(d);
@@ -262,7 +266,8 @@ static int report(const struct drill *d)
         if (files[0] != '\0') {
             printf(
                 "Note: %s has files that other hosts do not get: %s. Repeat "
-                "marmot connect with -files DIR or -local PATH.\n",
+                "marmot connect with -singleton and -files DIR, or with -local "
+                "PATH.\n",
                 h->label, files);
         }
     }
@@ -336,9 +341,14 @@ static int run(struct drill *d)
         return report(d);
     }
     drill_say(
-        "The role moves %u times. Each move interrupts %s, as a switchover "
+        "The role moves %u times. Each move interrupts %s%s, as a switchover "
         "does.",
-        moves + 1, name_of(d));
+        moves + 1,
+        drill_flag(d, d->hosts, "serves") &&
+                drill_flag(d, d->hosts + 1, "serves")
+            ? "the -only-one units of "
+            : "",
+        name_of(d));
     return move_in_child(d);
 }
 

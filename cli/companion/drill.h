@@ -17,6 +17,7 @@ struct drill_host {
     char label[NODE_LABEL_BYTES];
     enum drill_outcome outcome;
     bool is_planned;  /* The role is to move there. */
+    bool wants_log;   /* The application has failed there. */
     int64_t pause_ms; /* The move to this host took this long; or -1. */
     char why[2 * SINGLETON_PROBLEM_BYTES];
     char log[DRILL_LOG_BYTES];

@@ -272,6 +272,7 @@ static bool await_application(const struct drill *d, struct move *m,
         drill_conclude(h, DRILL_FAILED, "it has not kept the role");
     }
     h->outcome = DRILL_FAILED;
+    h->wants_log = true;
     return false;
 }
 

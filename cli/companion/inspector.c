@@ -3,8 +3,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
+#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <xxhash.h>
@@ -58,6 +60,21 @@ void inspector_blame(struct inspector *i, unsigned index)
 void inspector_doubt(struct inspector *i)
 {
     snprintf(i->out->doubt, sizeof i->out->doubt, "%s", system_last_failure());
+}
+
+void inspector_capture_errors(void)
+{
+    int file = memfd_create("errors", MFD_CLOEXEC);
+
+    (void)dup2(file, STDERR_FILENO);
+    close(file);
+}
+
+const char *inspector_errors(void)
+{
+    const char *text = kept(system_read_text("/proc/self/fd/2"));
+
+    return text != NULL ? text : "";
 }
 
 uint32_t inspector_stamp(const char *pattern)
@@ -141,6 +158,30 @@ static uint32_t digest_program(struct inspector *i, const struct service *s,
         i->memo, path,
         json_pack("[I, I]", stamp, (json_int_t)(sum != NULL ? atoll(sum) : 0)));
     return sum != NULL ? (uint32_t)atoll(sum) : 0;
+}
+
+/* A deployment often switches a link, such as current -> releases/7. */
+static uint32_t digest_links(const struct service *s)
+{
+    struct list words = {0}, directories = {0};
+    uint32_t sum = 0;
+
+    list_add_split(&words, kept(drop_in_values(s->lines, "ExecStart")),
+                   " \t\n\"'=");
+    list_add(&directories, s->unit->working_directory);
+    for (unsigned k = 0; k < words.count; k++) {
+        list_add(&directories, dirname(kept_format("%s", words.items[k])));
+    }
+    for (unsigned k = 0; k < directories.count; k++) {
+        const char *given = directories.items[k];
+        char target[PATH_MAX];
+
+        if (given[0] == '/' && is_permanent(s, given) &&
+            realpath(given, target) != NULL && strcmp(given, target) != 0) {
+            sum += XXH32(target, strlen(target), 0);
+        }
+    }
+    return sum;
 }
 
 static bool check_programs(struct inspector *i, const struct service *s)
@@ -302,7 +343,8 @@ static void check_service(struct inspector *i, unsigned index,
                     s.name);
         note_problem(i, false);
     }
-    i->version += is_complete ? XXH32(s.lines, strlen(s.lines), 0) : 0;
+    i->version +=
+        is_complete ? XXH32(s.lines, strlen(s.lines), digest_links(&s)) : 0;
 }
 
 /* The controller reports a unit that systemd cannot load. */

@@ -31,6 +31,10 @@ void inspector_blame(struct inspector *i, unsigned index);
 /* Records the last failure as the reason why the inspection cannot tell. */
 void inspector_doubt(struct inspector *i);
 
+/* The second returns what was written to stderr since the first. */
+void inspector_capture_errors(void);
+const char *inspector_errors(void);
+
 /* Returns a number that changes whenever a file that matches `pattern` does, or
  * 0 if none matches. */
 uint32_t inspector_stamp(const char *pattern);

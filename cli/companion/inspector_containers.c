@@ -347,12 +347,17 @@ static json_t *describe_all(struct inspector *i)
             strcmp(i->units[k].load, "loaded") != 0) {
             continue;
         }
+        inspector_capture_errors();
         if (container_find(&i->units[k], &project, &c)) {
             entry = c->project != NULL
                         ? describe_service(project, c->service, k, true)
                         : describe_quadlet(c, k);
         }
         if (entry == NULL) {
+            const char *cause = inspector_errors();
+
+            system_fail("%s could not start: %.*s. Correct that on that host",
+                        i->units[k].name, (int)strcspn(cause, "\n"), cause);
             inspector_blame(i, k);
             return NULL;
         }

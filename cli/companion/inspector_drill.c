@@ -1,8 +1,6 @@
 /* The part of an inspection that only marmot drill needs. */
 #include <inttypes.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <unistd.h>
 
 #include "cli/companion/inspector.h"
 #include "cli/setup/paths/app_path.h"
@@ -107,15 +105,10 @@ static bool commit_everywhere(const struct application *a,
 static void test_commits(struct inspector *i, const struct service *services,
                          unsigned count)
 {
-    int output = memfd_create("output", MFD_CLOEXEC);
-    const char *text;
-
-    (void)dup2(output, STDERR_FILENO);
+    inspector_capture_errors();
     i->out->drill.failed = !commit_everywhere(i->application, services, count);
-    (void)lseek(output, 0, SEEK_SET);
-    text = kept(system_read_descriptor(output));
-    if (i->out->drill.failed && text != NULL) {
-        keep_end(text, i->out->drill.log);
+    if (i->out->drill.failed) {
+        keep_end(inspector_errors(), i->out->drill.log);
     }
 }
 

@@ -487,8 +487,7 @@ static bool plan_hosting(struct plan *p)
     }
     mirrored_spare_uploads(&p->mirrored, &p->hosting);
     if (p->formers != NULL && connected_has_companion(p->formers)) {
-        mirrored_compare(&p->mirrored, &p->formers->description,
-                         is_holder(p));
+        mirrored_compare(&p->mirrored, &p->formers->description, is_holder(p));
     }
     return hosting_check_rows(&p->hosting, keep, &p->named) &&
            mirrored_check(&p->mirrored, &p->hosting,

@@ -22,6 +22,7 @@ void history_load(struct application_history *h, int state)
         (void)!read(fd, text, sizeof text - 1);
         close(fd);
     }
+    h->has_failed = strtoull(at, &at, 10) != 0;
     h->worked_s = strtoull(at, &at, 10);
     h->worked_version = (uint32_t)strtoull(at, &at, 10);
     h->installed_s = strtoull(at, &at, 10);
@@ -33,9 +34,9 @@ void history_load(struct application_history *h, int state)
 void history_save(const struct application_history *h, int state)
 {
     char text[FILE_BYTES];
-    size_t len =
-        (size_t)snprintf(text, sizeof text, "%" PRIu64 " %" PRIu32 " %" PRIu64,
-                         h->worked_s, h->worked_version, h->installed_s);
+    size_t len = (size_t)snprintf(
+        text, sizeof text, "%d %" PRIu64 " %" PRIu32 " %" PRIu64, h->has_failed,
+        h->worked_s, h->worked_version, h->installed_s);
 
     for (size_t i = 0; i < APPLICATION_VERSIONS; i++) {
         len += (size_t)snprintf(text + len, sizeof text - len, " %" PRIu32 "%s",

@@ -27,6 +27,8 @@
 /* One failure to inspect is not reported. */
 #define DOUBTS_MIN 2u
 #define CONFIRM_US 5000000u
+/* A run that ends sooner without being confirmed shows nothing. */
+#define TRIAL_US 7000000u
 #define SAVE_S 600u
 
 void inspection_init(struct inspection *i, inspector_fn *inspector, int state)
@@ -185,6 +187,15 @@ static void watch_run(struct inspection *i, const struct inspection_facts *f,
     const struct watched_unit *main_unit = unit_watch_main(w);
     unsigned crashes = 0;
 
+    if (f->run != i->run && i->trial_us != 0 &&
+        now_us - i->trial_us >= TRIAL_US &&
+        (i->steady_us == 0 || i->crashes > 0)) {
+        i->observed.history.has_failed = true;
+        history_save(&i->observed.history, i->state);
+    }
+    if (f->run != i->run) {
+        i->trial_us = f->run != 0 ? now_us : 0;
+    }
     if (f->run != i->run && f->run != 0) {
         i->run_s = (uint64_t)time(NULL);
         i->suspect = main_unit != NULL ? (unsigned)(main_unit - w->units) : 0;
@@ -217,6 +228,8 @@ static void update_history(struct inspection *i, uint64_t now_us)
         i->is_checked && now_us - i->steady_us >= CONFIRM_US;
     if (i->observed.confirmed && !was_confirmed) {
         h->worked_version = h->versions[0];
+        h->has_failed &= i->run == 0;
+        i->trial_us = 0;
     }
     if (i->observed.confirmed != was_confirmed ||
         (was_confirmed && now_s - h->worked_s >= SAVE_S)) {

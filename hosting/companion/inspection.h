@@ -7,7 +7,8 @@
  *
  * The application is *confirmed* on this host when it has worked for 5 s
  * without a crash, and an inspection within that time has found no fault in a
- * running unit. The host's history (history.h) records that. */
+ * running unit. The host's history (history.h) records that, and also a run of
+ * the singleton that ends without it. */
 #ifndef HOSTING_COMPANION_INSPECTION_H
 #define HOSTING_COMPANION_INSPECTION_H
 
@@ -74,11 +75,13 @@ struct inspection {
     uint64_t next_us;
     uint64_t drill_token; /* The present drill has it; or 0. */
 
-    uint64_t run, run_s; /* The present run, and when the last one began. */
-    unsigned suspect;    /* The last unit that was at fault in that run. */
-    unsigned crashes;    /* The units had this many at `steady_us`. */
-    uint64_t steady_us;  /* The application has worked since then; or 0. */
-    bool is_checked;     /* A child has found no fault since then. */
+    uint64_t run;       /* The present run, or 0. */
+    uint64_t run_s;     /* The last one began then. */
+    uint64_t trial_us;  /* The same on this clock, or 0 once it is confirmed. */
+    unsigned suspect;   /* The last unit that was at fault in that run. */
+    unsigned crashes;   /* The units had this many at `steady_us`. */
+    uint64_t steady_us; /* The application has worked since then; or 0. */
+    bool is_checked;    /* A child has found no fault since then. */
 };
 
 /* *i must be zeroed. Borrows `state`, the directory STATE of application.h. */

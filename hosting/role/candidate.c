@@ -62,7 +62,8 @@ void candidate_observe(struct candidate *c,
     if (is->generation != was->generation || is->renewal != was->renewal) {
         c->lease_seen_us = now_us;
     }
-    if (is->phase != was->phase) {
+    if (is->phase != was->phase ||
+        maintenance_is_on(is) != maintenance_is_on(was)) {
         c->phase_seen_us = now_us;
     }
     if (other_db || is->version != was->version) {
@@ -126,8 +127,10 @@ static bool may_take(const struct candidate *c, uint64_t now_us)
 {
     const struct singleton *role = &c->seen.role;
     bool is_reserved = role->successor != 0 && role->successor != c->seen.node;
-    uint64_t delay_us =
-        c->lacks_program && c->seen.has_standby ? 2 * SUCCESSOR_US : 0;
+    uint64_t delay_us = !c->seen.has_standby ? 0
+                        : c->lacks_program   ? 2 * SUCCESSOR_US
+                        : c->has_failed_here ? SUCCESSOR_US / 2
+                                             : 0;
 
     if (role->phase != SINGLETON_VACANT) {
         return now_us - c->lease_seen_us >=

@@ -37,6 +37,7 @@ struct candidate {
     bool running;          /* A process of that generation may still exist. */
     bool started;          /* Its program no longer waits for the write lock. */
     bool lacks_program;    /* The program could not start or work here. */
+    bool has_failed_here;  /* It did not work at its last start here. */
     bool failing;          /* It runs here, but a restart did not help it. */
     bool lacks_files;      /* The directories of -files are not current. */
     bool lacks_space;      /* The disk of one of them takes no writes. */

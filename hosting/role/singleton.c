@@ -173,6 +173,7 @@ static void ask(struct supervisor *s, uint64_t now)
               "and has not worked on another host for 45 s since"
             : s->workload->obstacle(s->workload);
     c->lacks_program = s->lacks != NULL;
+    c->has_failed_here = s->details.observed.history.has_failed;
     c->lacks_files = mirror_link_lacks_files(&s->mirror, now);
     c->lacks_space = s->mirror.report.lacks_space;
     request.why = obstacle(s, now);

@@ -168,6 +168,12 @@ static void check_host(const struct node *n, const struct role *r, uint64_t id,
                        "application %s on %s: %s", name_of(n, r),
                        member_label(n, id, label), problem);
     }
+    if (host != NULL && host->details.observed.history.has_failed &&
+        host->serving == 0) {
+        conditions_add(found, CONDITION_APPLICATION_START_FAILED,
+                       "application %s did not work at its last start on %s",
+                       name_of(n, r), member_label(n, id, label));
+    }
     if (host != NULL && is_outdated(n, r, host)) {
         conditions_add(found, CONDITION_APPLICATION_OUTDATED,
                        "%s of application %s has changed on the active host, "

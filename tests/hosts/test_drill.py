@@ -99,16 +99,18 @@ class Drills(NotesRoute):
     def survey(self, three, damages):
         """Prints a table of how each damage was found."""
         table = []
-        for damage in damages:
+        for damage in sorted(damages, key=lambda damage: damage.needs_drill):
             with self.subTest(damage.name):
                 three[1].type(damage.command)
                 try:
                     table.append(f"{damage.name:36}{self.find(three, damage)}")
                 finally:
                     three[1].type(damage.repair)
-            self.assertHealthy(three)
+            if not damage.needs_drill:
+                self.assertHealthy(three)
         say("\n".join(["", *table]))
         self.assertDrill(three[0], "works works works", name=self.name)
+        self.assertHealthy(three)
 
     def find(self, three, damage):
         if not damage.needs_drill:
@@ -117,6 +119,7 @@ class Drills(NotesRoute):
         self.assertServesAgain("before the drill")
         rows = self.assertDrill(three[2], "works failed works", f"-timeout {TIMEOUT}", self.name)
         self.assertIn(damage.saying, f"{rows['db2']['why']} {rows['db2']['log']}")
+        self.assertCondition(three[0], "application-start-failed", "(db2)")
         return f"drill; longest pause {self.assertServesAgain(damage.name):.0f} s"
 
 
@@ -140,7 +143,9 @@ class Singleton(Drills):
         self.assertRegex(said, r"(?s)Each move interrupts notes.*Moving notes to .*db2\) +failed .*db3\) +works +\d")
         self.assertIn("No module named 'notes_plugin'", said)
         self.assertIs(self.active(three, "notes"), first)
-        third.type("systemctl restart marmot-companion-notes")
+        for host in second, third:
+            host.type("systemctl restart marmot-companion-notes")
+        self.assertCondition(first, "application-start-failed", "(db2)")
         eventually(lambda: "db3): last worked" in first.type("marmot status"))
         self.assertRegex(first.type("marmot status"), r"(?s)db2\): never ran here.*db3\): last worked here")
         self.assertRows(three, self.client, DATABASE, ROWS)
@@ -170,6 +175,18 @@ class Singleton(Drills):
         self.assertDrill(first, "works works works", "-yes")
         self.assertCondition(first, "application-outdated")
         self.deploy(second, 2)
+        self.assertHealthy(three)
+
+    def test_a_release_behind_a_link_is_part_of_the_version(self):
+        first, *standbys = three = self.start()
+        switch = "mkdir /opt/notes/{0} && rm -r /opt/notes/site && ln -s {0} /opt/notes/site && " + RELOAD
+        for host in three:
+            host.type(switch.format("release1"))
+        self.assertDrill(first, "works works works")
+        first.type(switch.format("release2"))
+        self.assertCondition(first, "application-outdated")
+        for host in standbys:
+            host.type(switch.format("release2"))
         self.assertHealthy(three)
 
     def test_a_fit_standby_goes_before_a_damaged_one(self):

@@ -83,7 +83,7 @@ class Compose(Engine, test_containers.Containers):
     def test_damages_updates_and_health_checks_are_reported(self):
         self.check_damages(
             [
-                edit("an invalid Compose file", PROJECT, "s/ports:/port:/", "cannot read the project", False),
+                edit("an invalid Compose file", PROJECT, "s/ports:/port:/", "dditional propert", False),
                 removal("a missing override file", "/srv/ntfy/compose.override.yaml", "Marmot's settings"),
                 edit("a wrong command", PROJECT, "s/restart: always/command: ntfy wrong/", "wrong"),
                 Damage("a stopped Docker", "systemctl stop docker", "systemctl start docker", "Docker does not"),

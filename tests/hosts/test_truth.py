@@ -123,6 +123,7 @@ class Truth(NotesRoute):
         self.assertCondition(three[0], "application-outage")
         for host in three:
             host.type(f"sed -i s/500/200/ {SETTINGS} && systemctl try-restart notes")
+        self.run_a_drill(three)  # The guide's update ends with it.
 
     def stop_the_service(self, three):
         active = self.active(three, "notes")

@@ -116,6 +116,19 @@ static void a_host_without_the_program_takes_the_role_last(void **state)
     assert_int_equal(run(&w, 16 * TICKS_PER_S), 2);
 }
 
+static void a_host_whose_last_start_has_failed_takes_the_role_late(void **state)
+{
+    struct world w;
+
+    (void)state;
+    world_init(&w);
+    w.hosts[0].c.has_failed_here = true;
+    w.hosts[0].c.phase_seen_us = w.now_us;
+    assert_int_equal(run(&w, TICKS_PER_S), 2);
+    w.hosts[1].cut_off = w.hosts[2].cut_off = true;
+    assert_int_equal(run(&w, 11 * TICKS_PER_S), 1);
+}
+
 static void a_short_outage_does_not_stop_the_program(void **state)
 {
     struct world w;
@@ -263,6 +276,8 @@ int main(void)
         cmocka_unit_test(a_switchover_needs_a_standby_on_its_target),
         cmocka_unit_test(an_unfit_host_keeps_the_role_until_another_is_fit),
         cmocka_unit_test(a_host_without_the_program_takes_the_role_last),
+        cmocka_unit_test(
+            a_host_whose_last_start_has_failed_takes_the_role_late),
         cmocka_unit_test(each_host_tries_a_start_that_stalls_once),
         cmocka_unit_test(two_programs_never_run_under_random_faults),
     };

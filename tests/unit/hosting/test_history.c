@@ -74,7 +74,7 @@ static void an_unknown_version_is_no_change(void **state)
 static void the_file_keeps_every_field_and_may_be_missing(void **state)
 {
     const struct application_history saved = {
-        {UINT32_MAX, 2, 3, 4}, UINT64_MAX, UINT64_MAX - 1, 7};
+        {UINT32_MAX, 2, 3, 4}, UINT64_MAX, UINT64_MAX - 1, 7, true};
     struct application_history h = saved;
     char path[] = "/tmp/history-XXXXXX";
     int directory = open(mkdtemp(path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -86,7 +86,8 @@ static void the_file_keeps_every_field_and_may_be_missing(void **state)
     history_load(&h, directory);
     assert_memory_equal(h.versions, saved.versions, sizeof h.versions);
     assert_true(h.installed_s == saved.installed_s &&
-                h.worked_s == saved.worked_s && h.worked_version == 7);
+                h.worked_s == saved.worked_s && h.worked_version == 7 &&
+                h.has_failed);
     assert_int_equal(unlinkat(directory, COMPANION_HISTORY, 0), 0);
     close(directory);
     assert_int_equal(rmdir(path), 0);

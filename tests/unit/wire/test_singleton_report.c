@@ -84,7 +84,7 @@ static void the_observations_follow_the_holder(void **state)
 {
     static const char tail[] =
         "\0"
-        "\6"
+        "\16"
         "\1\0\0\0\0\0\0\0"
         "\2\0\0\0\0\0\0\0"
         "\3\0\0\0\0\0\0\0"
@@ -92,11 +92,12 @@ static void the_observations_follow_the_holder(void **state)
         "\5\0\0\0"
         "\6\0\0\0\7\0\0\0\0\0\0\0\0\0\0\0"
         "log";
-    struct singleton_details d = {.observed = {.present = true,
-                                               .confirmed = true,
-                                               .drill_token = 1,
-                                               .drill = {2, true, "log"},
-                                               .history = {{6, 7}, 3, 4, 5}}};
+    struct singleton_details d = {
+        .observed = {.present = true,
+                     .confirmed = true,
+                     .drill_token = 1,
+                     .drill = {2, true, "log"},
+                     .history = {{6, 7}, 3, 4, 5, true}}};
     struct buf out;
 
     (void)state;
