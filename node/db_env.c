@@ -15,6 +15,7 @@
 #include "node/core/work.h"
 #include "node/directory/location.h"
 #include "node/sessions/drain.h"
+#include "node/sessions/files_barrier.h"
 #include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server.h"
@@ -228,6 +229,7 @@ int db_env_fill(struct node *n)
                              .cpu_us = program_cpu_us,
                              .is_deposed = singleton_is_deposed,
                              .stamp_write = singleton_stamp_write,
+                             .await_files = files_barrier_await,
                              .find_outcome = outcome_query,
                              .admits_writers = drain_admits_writers,
                              .path_is_outdated = env_path_is_outdated,

@@ -271,6 +271,11 @@ static const struct condition_info table[CONDITIONS] = {
                                "and delete the directory",
                                .severity = SEVERITY_WARNING,
                                .own_advice = true},
+    [CONDITION_FILES_NOT_AWAITED] =
+        {"files-not-awaited",
+         "commits on a host do not wait for mirrored files",
+         "Upgrade that host, and restart its companion or marmot run",
+         .severity = SEVERITY_WARNING},
     [CONDITION_NOT_REPLICATED] =
         {"not-replicated",
          "a file in -db-dir may be a database, but is not replicated",

@@ -92,6 +92,7 @@ struct pane_singleton {
     const char *state;
     uint64_t node;       /* The holder, or 0. */
     uint64_t generation; /* 0 if the database has never had a singleton. */
+    uint64_t commits_before_files;
     bool active_here, standby_here;
     bool
         hosts_known; /* All members report, so the next two fields are valid. */

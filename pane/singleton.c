@@ -79,6 +79,13 @@ static void put_generation(void *out, const struct pane_singleton *role)
         role->generation);
 }
 
+static void put_overtaken(void *out, const struct pane_singleton *role)
+{
+    put(out,
+        "marmot_singleton_commits_before_files_total{db=\"%s\"} %" PRIu64 "\n",
+        role->name, role->commits_before_files);
+}
+
 void singleton_metrics(const struct pane_source *s, struct buf *out)
 {
     head(out, "marmot_singleton_running", "gauge",
@@ -90,6 +97,9 @@ void singleton_metrics(const struct pane_source *s, struct buf *out)
     head(out, "marmot_singleton_generation", "gauge",
          "How often the role was taken.");
     s->singletons(s->of, put_generation, out);
+    head(out, "marmot_singleton_commits_before_files_total", "counter",
+         "Commits on this host that stopped waiting for mirrored files.");
+    s->singletons(s->of, put_overtaken, out);
 }
 
 enum MHD_Result singleton_answer_health(const struct pane_options *o,

@@ -329,6 +329,8 @@ struct database {
     struct handover handover;
     struct staged_restore *restore; /* This is the latest one, or NULL. */
     struct db_resumed resumed;
+    /* The last singleton that wrote here was started with this database. */
+    struct uuid instance_origin;
     uint64_t next_session;
 
     bool wake_queued;

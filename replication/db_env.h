@@ -15,6 +15,7 @@
 struct chain_buffer;
 struct database;
 struct outcome;
+struct proposal;
 struct session;
 struct visible;
 
@@ -117,6 +118,12 @@ struct db_env {
     enum stamp_result (*stamp_write)(void *data,
                                      const struct singleton_instance *writer,
                                      unsigned shard, struct epoch_stamp *stamp);
+    /* Decides whether a program's transaction may leave before the mirrored
+     * files that precede it. After STAMP_PENDING, `db` is woken when that may
+     * have changed, and *until_us has the end of the wait. It may be NULL. */
+    enum stamp_result (*await_files)(void *data, struct database *db,
+                                     const struct proposal *p,
+                                     uint64_t *until_us);
     /* Finds a transaction that the state machine no longer remembers: see
      * outcome_query(). NULL means that there is no other source. */
     bool (*find_outcome)(void *data, struct database *db, uint64_t txid,

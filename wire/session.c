@@ -22,6 +22,7 @@ enum {
     TEXT_HEAD_BYTES = 4,
     TICKET_BYTES = 8,
     METHOD_BYTES = 4,
+    MIRROR_BYTES = 20,
     LINK_BYTES = 64,
     CHAIN_BYTES = LINK_BYTES + 28,
     FIXED_MAX = SESSION_SUPERVISOR_BYTES
@@ -62,6 +63,8 @@ static const struct shape {
     [SESSION_SINGLETON_STATE] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_SUPERVISOR] = {true, SESSION_SUPERVISOR_BYTES, TEXT_MAX},
     [SESSION_SUPERVISOR_STATE] = {true, SESSION_SUPERVISOR_BYTES, TEXT_MAX},
+    [SESSION_MIRROR] = {true, MIRROR_BYTES, 0},
+    [SESSION_TICKET] = {true, TICKET_BYTES, 0},
     [SESSION_FILE] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_FILE_RESULT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_REPORT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
@@ -163,6 +166,13 @@ static void put_unlock(uint8_t *p, const struct session_unlock *u)
     put_le32(p + 20, u->state.cksum[1]);
 }
 
+static void put_mirror(uint8_t *p, const struct session_mirror *m)
+{
+    put_le64(p, m->stored[LANE_SMALL]);
+    put_le64(p + 8, m->stored[LANE_LARGE]);
+    put_le32(p + 16, m->wait_ms);
+}
+
 static void put_fixed(uint8_t *p, const struct session_message *m)
 {
     switch (m->kind) {
@@ -190,7 +200,11 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
         put_chain(p, &m->chain);
         break;
     case SESSION_TURN:
+    case SESSION_TICKET:
         put_le64(p, m->ticket);
+        break;
+    case SESSION_MIRROR:
+        put_mirror(p, &m->mirror);
         break;
     case SESSION_METHOD:
         put_le32(p, m->method);
@@ -421,6 +435,13 @@ static int get_chain(const uint8_t *p, size_t tail, struct session_chain *c)
     return get_link(p, &c->link);
 }
 
+static int get_mirror(const uint8_t *p, struct session_mirror *m)
+{
+    *m = (struct session_mirror){{get_le64(p), get_le64(p + 8)},
+                                 get_le32(p + 16)};
+    return m->wait_ms <= FILES_WAIT_MS_MAX ? 0 : ERR_CORRUPT;
+}
+
 /* `tail`: bytes behind the fixed part; m->kind is set. */
 static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
 {
@@ -440,8 +461,11 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
     case SESSION_CHAIN:
         return get_chain(p, tail, &m->chain);
     case SESSION_TURN:
+    case SESSION_TICKET:
         m->ticket = get_le64(p);
         return 0;
+    case SESSION_MIRROR:
+        return get_mirror(p, &m->mirror);
     case SESSION_METHOD:
         m->method = get_le32(p);
         return 0;

@@ -59,6 +59,11 @@
  *   SINGLETON                ->   SINGLETON_STATE | REFUSED  (earlier releases)
  *   GENERATION                    (no answer) this session is of that instance
  *
+ * The mirror of -files (node/sessions/files_barrier.h), without a HELLO:
+ *
+ *   MIRROR                        (no answer) it has stored these tickets
+ *                            <-   TICKET   store all that is closed by now
+ *
  * Checkpoints (vfs/client/guest_checkpoint.h), where the slot file says so:
  *
  *   CHECKPOINT               ->   TEXT | REFUSED           (may take long)
@@ -122,6 +127,7 @@ enum session_kind {
     SESSION_SINGLETON = 24,
     SESSION_GENERATION,
     SESSION_SUPERVISOR,
+    SESSION_MIRROR,
     SESSION_FILE = 30,
     SESSION_REPORT = 32,
     SESSION_METHOD,
@@ -139,6 +145,7 @@ enum session_kind {
     SESSION_TURN = 76,
     SESSION_SINGLETON_STATE = 84,
     SESSION_SUPERVISOR_STATE,
+    SESSION_TICKET,
     SESSION_FILE_RESULT = 90
 };
 
@@ -291,6 +298,18 @@ struct session_singleton {
     size_t why_len;
 };
 
+/* Small files overtake large ones, so each kind has its own progress. */
+enum files_lane { LANE_SMALL, LANE_LARGE, FILES_LANES };
+
+#define FILES_WAIT_MS 2000u
+#define FILES_WAIT_MS_MAX 5000u
+
+/* The first MIRROR of a connection has no tickets, and registers the mirror. */
+struct session_mirror {
+    uint64_t stored[FILES_LANES]; /* The newest ticket of each lane, or 0. */
+    uint32_t wait_ms;             /* This is the value of -files-wait. */
+};
+
 /* A file that is renamed into -db-dir is first imported under this name, which
  * continues with a random id. */
 #define FILE_INCOMING_PREFIX ".incoming-"
@@ -336,11 +355,12 @@ struct session_message {
         struct session_resume resume;
         struct session_link link; /* OUTCOME */
         struct session_chain chain;
-        uint64_t ticket; /* TURN */
+        uint64_t ticket; /* TURN and TICKET */
         uint32_t method; /* A later version may send other values. */
         struct session_text text;
         struct session_file file;
         struct session_singleton singleton;
+        struct session_mirror mirror;
     };
 };
 

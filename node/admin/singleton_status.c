@@ -22,7 +22,9 @@ static const char *state_of(const struct node *n, const struct role *r)
                                         [SINGLETON_REQUESTED] = "requested",
                                         [SINGLETON_LEAVING] = "leaving"};
 
-    if (!role_is_held(n, r) && maintenance_is_on(&r->state)) {
+    if (maintenance_is_on(&r->state) &&
+        (!role_is_held(n, r) || (r->state.phase == SINGLETON_HELD &&
+                                 !singleton_is_paused(&r->state)))) {
         return "stopped";
     }
     if (!role_is_held(n, r)) {
@@ -105,6 +107,7 @@ static void describe(const struct node *n, const struct role *r,
     out->node = r->state.phase == SINGLETON_VACANT ? 0 : r->state.node;
     out->hosts_known = features_enabled(n, FEATURE_SINGLETON_HOSTS);
     out->standbys = role_standbys(n, r);
+    out->commits_before_files = r->files.overtaken;
     out->problem = problem_of(n, r).text;
     out->standby_here = here != NULL && here->serving == 0;
     out->active_here = out->node == self &&
@@ -263,6 +266,12 @@ static void add_host_problems(const struct node *n, const struct role *r,
         conditions_add(found, CONDITION_FILES_FAILED,
                        "singleton %s on %s mirrors fewer directories than "
                        "another host. Give every host the same -files",
+                       r->name, label);
+    }
+    if (host->details.directories > 0 && !host->details.has_tickets) {
+        conditions_add(found, CONDITION_FILES_NOT_AWAITED,
+                       "commits of singleton %s do not wait for mirrored files "
+                       "on %s, which runs an earlier version",
                        r->name, label);
     }
     for (unsigned i = 0; i < SINGLETON_PROBLEM_APPLICATION; i++) {

@@ -22,6 +22,8 @@ struct role_host {
     struct singleton_report report;
 };
 
+#define FILES_HELD_MAX 32u
+
 struct role {
     struct list link; /* n->roles is sorted by name. */
     char name[DB_NAME_MAX + 1];
@@ -43,6 +45,23 @@ struct role {
         uint64_t done_us; /* All were applied by this time; or 0. */
         bool raised[SHARDS_MAX];
     } fence;
+    /* node/sessions/files_barrier.c owns this. Its times are those of now_us.
+     */
+    struct files_barrier {
+        uint64_t
+            generation;     /* This instance has a mirror that takes tickets. */
+        bool is_registered; /* Its mirror has sent `wait_us`. */
+        uint64_t wait_us;
+        uint64_t asked_us;  /* This is the last ticket. */
+        uint64_t outage_us; /* A majority was last missing then. */
+        struct files_progress {
+            uint64_t stored_us; /* The mirror has stored this ticket. */
+            uint64_t behind_us; /* No commit has waited since then; or 0. */
+        } lanes[FILES_LANES];
+        struct uuid held[FILES_HELD_MAX]; /* The next answer wakes these. */
+        unsigned n_held;
+        uint64_t overtaken; /* So many commits have stopped waiting. */
+    } files;
     /* node/sessions/singleton*.c own what concerns this host's supervisor. */
     struct role_local {
         uint64_t

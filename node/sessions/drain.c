@@ -3,6 +3,7 @@
 #include "base/log.h"
 #include "node/core/catalog.h"
 #include "node/node.h"
+#include "node/sessions/files_barrier.h"
 #include "node/sessions/singleton.h"
 #include "replication/commit/slot_kept.h"
 
@@ -20,7 +21,8 @@ static bool was_writing(const struct node *n, uint32_t pid)
     return false;
 }
 
-/* An open transaction may still need the lock of an attached database. */
+/* An open transaction may still need the lock of an attached database, or a
+ * commit of the mirror. */
 bool drain_admits_writers(void *data, const struct database *db)
 {
     const struct node *n = data;
@@ -30,7 +32,10 @@ bool drain_admits_writers(void *data, const struct database *db)
     }
     for (const struct list *l = db->waiters.next; l != &db->waiters;
          l = l->next) {
-        if (was_writing(n, LIST_ENTRY(l, struct session, wait)->pid)) {
+        const struct session *s = LIST_ENTRY(l, struct session, wait);
+
+        if (was_writing(n, s->pid) ||
+            (s->is_helper && files_barrier_holds(n))) {
             return true;
         }
     }

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "node/copy/changed.h"
 #include "node/copy/writeback.h"
+#include "node/sessions/files_barrier.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server_internal.h"
 #include "node/sessions/singleton.h"
@@ -271,6 +272,9 @@ static void on_singleton(struct session *s, const struct session_message *m)
         s->is_helper = m->singleton.ready;
     } else if (!c->supervises && conn_may(c) != MAY_WRITE) {
         refuse_user(s, "write");
+    } else if (m->kind == SESSION_MIRROR) {
+        c->supervises = true;
+        files_barrier_request(s, &m->mirror);
     } else if (!c->supervises && !db_env_may_write(s->db->env) &&
                !singleton_is_companion(m)) {
         session_refuse(s, REASON_READONLY,
@@ -361,7 +365,7 @@ static int session_request(struct session *s, const struct session_message *m)
 int request(struct session *s, const struct session_message *m)
 {
     if (m->kind == SESSION_SUPERVISOR || m->kind == SESSION_SINGLETON ||
-        m->kind == SESSION_GENERATION) {
+        m->kind == SESSION_GENERATION || m->kind == SESSION_MIRROR) {
         on_singleton(s, m);
         return 0;
     }

@@ -50,7 +50,7 @@ struct conn {
     uint8_t request;        /* The kind of the last message received. */
     bool awaits_checkpoint; /* It waits for this writeback_request(): */
     uint32_t checkpoint;
-    bool supervises;       /* It was admitted as a singleton's supervisor. */
+    bool supervises;       /* It was admitted as a supervisor or a mirror. */
     bool has_chain_memory; /* It was sent the database's chain buffer. */
 };
 

@@ -7,6 +7,7 @@
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/core/members.h"
+#include "node/sessions/files_barrier.h"
 #include "node/sessions/freshness.h"
 #include "node/sessions/singleton_fence.h"
 #include "node/sessions/singleton_fitness.h"
@@ -59,6 +60,7 @@ static bool note_supervisor(const struct node *n, struct role *r,
     l->reported_us = now;
     l->running_until_us = now + REQUEST_VALID_US;
     l->active_until_us = now + (uint64_t)asked->active_ms * 1000;
+    files_barrier_note_supervisor(r, details);
     return true;
 }
 
@@ -115,6 +117,7 @@ static void report_host(struct node *n, struct role *r,
         snprintf(report.unfit, sizeof report.unfit, "%.*s",
                  (int)reason->why_len, reason->why);
     }
+    files_barrier_explain(n, r, &report.details);
     role_report(n, r, &report);
 }
 
@@ -265,6 +268,7 @@ static void append_details(struct node *n, struct role *r,
         .forward = role_forward_target(n, r),
         .directories = required_directories(n, r),
         .short_lease = advises_short_lease(n, r),
+        .has_tickets = true,
         .application = advise_recovery(n, r),
         .observed.drill_token = application_any_drill(n, r)};
     char label[NODE_LABEL_BYTES];

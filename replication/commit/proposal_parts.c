@@ -305,6 +305,10 @@ static struct proposal *begin(struct session *s,
         proposal_refuse(s, REASON_FULL, "the node is out of memory");
         return NULL;
     }
+    p->awaits_files = !s->is_helper;
+    if (s->singleton.generation != 0) {
+        db->instance_origin = s->singleton.db;
+    }
     if (p->chained) {
         list_push(&db->chain.proposals, &p->link);
         db->chain.open = false;

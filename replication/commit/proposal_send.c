@@ -15,6 +15,8 @@
 #define AHEAD_US 1000000u
 #define LOOK_AGAIN_US 2000u
 #define STAMP_AGAIN_US 5000u
+/* Other writers learn of a wait for files once it has lasted this long. */
+#define HELD_US 20000u
 #define GATHER_TURNS 4u /* The total wait, in multiples of gather_us. */
 #define GATHER_COUNT 8u
 
@@ -227,6 +229,33 @@ static bool stamp(struct database *db, struct proposal *p)
     return false;
 }
 
+/* Returns false while the transaction waits for mirrored files. It is marked as
+ * bad if its writer loses the role meanwhile, because those files stay behind.
+ * The write lock stays taken, so the other writers are asked for patience. */
+static bool has_files(struct database *db, struct proposal *p)
+{
+    const struct db_env *env = db->env;
+    uint64_t until_us = 0;
+    enum stamp_result result;
+
+    if (!p->awaits_files || !p->complete || env->await_files == NULL) {
+        return true;
+    }
+    ASSERT(!p->sent);
+    result = env->await_files(env->data, db, p, &until_us);
+    if (result == STAMP_PENDING) {
+        env->wake_after(env->data, db, HELD_US);
+    } else if (result == STAMP_DEPOSED) {
+        p->bad = true;
+        p->bad_reason = REASON_READONLY;
+    }
+    if (now(db) >= p->since_us + HELD_US) {
+        slot_set_held(db->slot, result == STAMP_PENDING ? until_us : 0);
+    }
+    p->awaits_files = result != STAMP_VALID;
+    return !p->awaits_files;
+}
+
 /* A snapshot can hide that the shard has accepted the proposal. An outdated
  * stamp must not fail such a proposal; proposal_judge() finds its outcome. */
 static bool may_be_accepted(const struct database *db, const struct proposal *p)
@@ -255,7 +284,7 @@ struct proposal *proposal_send_due(struct database *db)
             p->n_staged = staged;
             p->staged_us = now(db);
         }
-        if (!stamp(db, p)) {
+        if (!stamp(db, p) || !has_files(db, p)) {
             return p->bad ? p : NULL;
         }
         if (leader != p->sent_leader || is_overdue(db, p)) {

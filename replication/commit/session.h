@@ -70,6 +70,7 @@ struct session {
     struct singleton_instance singleton;
     /* It belongs to the instance, but reopens its files by itself. */
     bool is_helper;
+    bool takes_tickets; /* It has sent SESSION_MIRROR. */
     struct {
         bool wanted;
         struct token token;
@@ -95,6 +96,7 @@ struct proposal {
     struct position base;
     struct singleton_instance writer; /* As in its session. */
     struct epoch_stamp stamp;         /* The last ENTRY_TXN was sent with it. */
+    bool awaits_files;                /* See db_env.await_files. */
     /* The parts and then the ENTRY_TXN, kept so that they can be resent. */
     struct payload **entries;
     uint32_t n_entries;

@@ -7,6 +7,7 @@
 #include "vfs/client/guest_wait.h"
 
 #define HANDOVER_CHECK_MS 1
+#define HELD_CHECK_MS 5
 #define PATIENCE_US (FIRST_LOCK_WAIT_MS * (uint64_t)1000)
 
 /* A writer has no place in the queue if the node is down
@@ -85,11 +86,31 @@ static bool await_reservation(struct guest_db *db)
     return !guest_client_another_holds(c) && guest_db_snapshot_is_current(db);
 }
 
+static bool is_behind_held_commit(const struct guest_client *c)
+{
+    return c->parked && c->slot != NULL &&
+           slot_is_held(c->slot, c->offsets.us) && !guest_client_has_news(c) &&
+           (c->stops_waiting == NULL ||
+            !c->stops_waiting(c->stops_waiting_arg));
+}
+
+/* On one host, the other writer's commit would not wait for files, so this time
+ * must not count against the busy timeout. */
+static void await_held_commit(const struct guest_client *c)
+{
+    struct pollfd news = {.fd = c->fd, .events = POLLIN};
+
+    while (is_behind_held_commit(c) && poll(&news, 1, HELD_CHECK_MS) <= 0) {
+        guest_wait_end();
+    }
+}
+
 bool outage_wait_sleep(struct guest_db *db, uint64_t *since_us)
 {
     const struct guest_client *c = &db->client;
     uint64_t now = clock_us();
 
+    await_held_commit(c);
     if (await_handover(db, *since_us + PATIENCE_US)) {
         return true;
     }

@@ -232,6 +232,14 @@ bool slot_is_delayed(const struct slot_page *page, uint64_t offset_us)
     return is_before(&page->delayed_until_us, offset_us);
 }
 
+bool slot_is_held(const struct slot_page *page, uint64_t offset_us)
+{
+    /* A node of an earlier release leaves a time from before a reboot here. */
+    return is_before(&page->held_until_us, offset_us) &&
+           !is_before(&page->held_until_us,
+                      offset_us + 2000 * (uint64_t)FILES_WAIT_MS_MAX);
+}
+
 bool slot_has_remote_writer(const struct slot_page *page, uint64_t since_us,
                             uint64_t offset_us)
 {
@@ -317,6 +325,11 @@ void slot_set_delayed(struct slot_page *page, uint64_t until_us)
     __atomic_store_n(&page->delayed_until_us, until_us, __ATOMIC_SEQ_CST);
 }
 
+void slot_set_held(struct slot_page *page, uint64_t until_us)
+{
+    __atomic_store_n(&page->held_until_us, until_us, __ATOMIC_SEQ_CST);
+}
+
 void slot_set_remote_write(struct slot_page *page, uint64_t now_us)
 {
     __atomic_store_n(&page->remote_write_us, now_us, __ATOMIC_SEQ_CST);
@@ -334,6 +347,7 @@ void slot_reset(struct slot_page *page, uint64_t start)
     slot_rest(page, 0);
     slot_be_new(page, 0);
     slot_set_delayed(page, 0);
+    slot_set_held(page, 0);
     slot_set_remote_write(page, 0);
     slot_set_remote_reserved(page, 0);
     slot_set_fresh(page, 0);

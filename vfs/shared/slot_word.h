@@ -109,6 +109,8 @@ struct slot_page {
     uint64_t reserve_start;
     /* Until then, a session on another node is known to have a reservation. */
     uint64_t remote_reserved_until_us;
+    /* A commit waits for mirrored files, at most until then. */
+    uint64_t held_until_us;
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
@@ -159,6 +161,8 @@ bool slot_rests(const struct slot_page *page, uint64_t offset_us);
 bool slot_is_new(const struct slot_page *page, uint64_t offset_us);
 /* Returns true if the cluster, and no other writer, delays the write lock. */
 bool slot_is_delayed(const struct slot_page *page, uint64_t offset_us);
+/* Returns true if the writer's commit waits for mirrored files. */
+bool slot_is_held(const struct slot_page *page, uint64_t offset_us);
 /* Returns true if a program on another node was writing after `since_us`. */
 bool slot_has_remote_writer(const struct slot_page *page, uint64_t since_us,
                             uint64_t offset_us);
@@ -192,6 +196,8 @@ void slot_rest(struct slot_page *page, uint64_t until_us);
 void slot_be_new(struct slot_page *page, uint64_t until_us);
 /* For slot_is_delayed. */
 void slot_set_delayed(struct slot_page *page, uint64_t until_us);
+/* For slot_is_held. */
+void slot_set_held(struct slot_page *page, uint64_t until_us);
 /* For slot_has_remote_writer. */
 void slot_set_remote_write(struct slot_page *page, uint64_t now_us);
 /* Forget also what an earlier start recorded; `start` is this one's. */
