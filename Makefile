@@ -60,8 +60,8 @@ include layers.mk
 # The C files in the directories $(1) and below them.
 sources = $(wildcard $(foreach d,$(1),$(d)/*.c $(d)/*/*.c $(d)/*/*/*.c))
 
-# The client library runs in applications and needs only libc. The node never
-# links it.
+# The client library runs in applications and needs only libc. The node's program
+# links only its socket code, for the mirror.
 VFS_CLIENT := $(call sources,vfs/client vfs/capture vfs/chain)
 GUEST      := base/buf.c base/err.c base/failpoint.c base/fd_passing.c \
               base/real_clock.c base/probe.c base/saved_file.c wire/ids.c \
@@ -75,7 +75,7 @@ SHIM       := $(call sources,shim) $(ROLE) \
 SINKS      := $(addprefix cdc/sinks/,feed.c streams.c url.c subject.c)
 SINKS_NATS := $(filter-out $(SINKS),$(call sources,cdc/sinks))
 NODE       := $(filter-out $(VFS_CLIENT) $(ROLE) $(SINKS_NATS) cdc/sinks/subject.c, \
-              $(call sources,node $(USES_node)))
+              $(call sources,node $(USES_node))) vfs/client/guest_socket.c
 
 # The objects of sources in $(2): obj, or ext for guests, which reach SQLite
 # through the program's own copy (sqlite3ext.h). A build with failpoints takes

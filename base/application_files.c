@@ -26,6 +26,13 @@ bool application_name_valid(const char *name)
            len <= APPLICATION_NAME_MAX;
 }
 
+bool database_may_hold_files(const char *name)
+{
+    const char *suffix = strrchr(name, '.');
+
+    return suffix != NULL && strcmp(suffix, MIRROR_DB_SUFFIX) == 0;
+}
+
 void application_directory(const char *config, char out[PATH_MAX])
 {
     const char *dot = strrchr(config, '.');

@@ -17,6 +17,8 @@
 /* The tokens of one marmot drill have the same quotient by this number. */
 #define DRILL_ROUNDS 256u
 
+#define MIRROR_DB_SUFFIX ".files"
+
 /* The state of an application on one host. The numbers are part of the
  * singleton details (FORMATS.md). */
 enum application_state {
@@ -35,6 +37,10 @@ const char *application_state_name(enum application_state state);
 
 /* A name has letters, digits, and after the first character also "-_.". */
 bool application_name_valid(const char *name);
+
+/* Returns true if the database with this name may hold mirrored files, and must
+ * therefore be copied after the others. That does no harm to any other one. */
+bool database_may_hold_files(const char *name);
 
 /* Writes the directory that has a description for each application of the node
  * with the configuration file `config`. For /etc/marmot/marmot.conf, it is

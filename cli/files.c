@@ -111,7 +111,7 @@ static void write_output(struct files_db *db, const struct file_entry *e,
                  ? dup(STDOUT_FILENO)
                  : open(pinned, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
                         (mode_t)(e->mode & 0777));
-    int rv = fd < 0 ? -errno : files_db_copy(db, e, fd);
+    int rv = fd < 0 ? -errno : files_db_copy(db, e, 0, fd);
 
     if (fd >= 0 && close(fd) != 0 && rv == 0) {
         rv = -errno;

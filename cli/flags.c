@@ -94,6 +94,12 @@ const struct command_flag command_flags[] = {
      .commands = "run",
      .mirror = MIRROR_FLAG_DB,
      .tolerated = true},
+    {{"files-wait", "DURATION", "2s", "how long a commit waits for its files",
+      "A commit takes effect once the mirrored files that were closed, renamed "
+      "or deleted before it are on a majority, or after this time. The maximum "
+      "is 5s, and 0 turns the wait off."},
+     .commands = "dev connect run",
+     .mirror = MIRROR_FLAG_WAIT},
     {{"forward", "[IP:]PORT:PORT", "", "serve a singleton on every host",
       "Every host listens on the first port, and forwards TCP connections to "
       "the active program, which listens on the second."},

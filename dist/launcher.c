@@ -20,7 +20,8 @@ static const char synopsis[] =
     "usage: marmot-run [-singleton PATH] [-forward PORT:PORT] [-timeout "
     "SECONDS]\n"
     "    [-check URL|PORT|PATH] [-grace DURATION] [-files DIR]\n"
-    "    [-files-exclude PATTERN] [-files-db PATH] -- PROGRAM [ARGUMENT]...";
+    "    [-files-exclude PATTERN] [-files-db PATH] [-files-wait DURATION]\n"
+    "    -- PROGRAM [ARGUMENT]...";
 
 static int usage(const char *why)
 {
@@ -102,6 +103,7 @@ static int launch(int argc, char **argv)
         {"files", required_argument, NULL, 'm'},
         {"files-exclude", required_argument, NULL, 'x'},
         {"files-db", required_argument, NULL, 'd'},
+        {"files-wait", required_argument, NULL, 'w'},
         {"timeout", required_argument, NULL, 't'},
         {"help", no_argument, NULL, 'h'},
         {NULL, 0, NULL, 0},
@@ -136,6 +138,7 @@ static int launch(int argc, char **argv)
             mirror_flags_add(&files,
                              flag == 'm'   ? MIRROR_FLAG_FILES
                              : flag == 'd' ? MIRROR_FLAG_DB
+                             : flag == 'w' ? MIRROR_FLAG_WAIT
                                            : MIRROR_FLAG_EXCLUDE,
                              optarg);
         } else if (!flags_duration(optarg, 1000, 1, STOP_TIMEOUT_S_MAX,

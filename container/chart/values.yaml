@@ -26,6 +26,8 @@ startSeconds: 120
 # Directories whose other files follow the singleton, and patterns to leave out.
 files: []
 filesExclude: []
+# How long a commit waits for those files, such as 500ms or 0s. The default is 2s.
+filesWait: ""
 
 # The application's variables, as NAME: value or NAME: {valueFrom: ...}, or as a container's list.
 env:

@@ -175,7 +175,7 @@ static bool take_files(struct application *a, const char *key,
                        const char *value)
 {
     static const char *const flags[] = {MIRROR_FLAG_FILES, MIRROR_FLAG_EXCLUDE,
-                                        MIRROR_FLAG_DB};
+                                        MIRROR_FLAG_DB, MIRROR_FLAG_WAIT};
 
     for (size_t i = 0; i < sizeof flags / sizeof *flags; i++) {
         if (strcmp(key, flags[i] + 1) == 0) {

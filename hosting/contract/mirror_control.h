@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/application_files.h"
 #include "wire/singleton.h"
 
 /* The supervisor executes its own program with this argv[0], and with the
@@ -16,7 +17,6 @@
 #define MIRROR_PROCESS_NAME "marmot-mirror"
 
 #define MIRROR_FLAG_FILES "-files"
-#define MIRROR_DB_SUFFIX ".files"
 #define MIRROR_APPLICATION_ID 0x4d524d46 /* "MRMF" */
 #define MIRROR_TEXT_BYTES 384
 
@@ -30,8 +30,9 @@ enum mirror_phase {
 struct mirror_request {
     enum mirror_phase phase;
     bool crashed; /* The program of `run` had no chance to finish its files. */
-    uint64_t run; /* The supervisor counts its starts of the program. */
-    int32_t program; /* This is the pid of its main process, or 0. */
+    bool has_tickets; /* The node knows SESSION_MIRROR. */
+    uint64_t run;     /* The supervisor counts its starts of the program. */
+    int32_t program;  /* This is the pid of its main process, or 0. */
     struct singleton_instance instance; /* It is constant during a run. */
     uint64_t generation;
     uint64_t lease_end_us; /* This is a time of clock_boot_us(). */

@@ -5,7 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+#include <xxhash.h>
 
+#include "base/invariant.h"
 #include "base/sidecar.h"
 #include "hosting/mirror/filter.h"
 #include "hosting/mirror/state.h"
@@ -37,6 +39,7 @@ static bool replace_parent(struct mirror *m, const char *path)
 /* NOLINTNEXTLINE(misc-no-recursion) */
 static bool inspect(struct mirror *m, const char *path, struct tree_file *f)
 {
+    ASSERT(!mirror_is_live(m));
     mirror_note_progress(m);
     if (mirror_skips_path(&m->options->rules, path)) {
         return false;
@@ -143,17 +146,13 @@ static void remove_path(void *arg, const char *path)
 static bool has_chunks(struct mirror *m, const struct file_entry *e)
 {
     int fd = tree_open_file(&m->tree, e->path);
-    uint8_t hash[MIRROR_HASH_BYTES];
     bool same = true;
 
     if (fd < 0) {
         return false;
     }
-    for (size_t at = 0; same && at < e->content_len; at += sizeof hash) {
-        ssize_t len = read(fd, m->chunk, sizeof m->chunk);
-
-        file_chunk_hash(m->chunk, len > 0 ? (size_t)len : 0, hash);
-        same = file_chunk_has_key(hash, e->content + at);
+    for (size_t i = 0; same && i < e->content_len / MIRROR_HASH_BYTES; i++) {
+        same = file_entry_matches(e, i, fd, m->chunk);
     }
     close(fd);
     return same;
@@ -209,7 +208,7 @@ static void write_file(struct mirror *m, const struct file_entry *e, bool same)
     }
     fd = tree_create_draft(t, e);
     if (fd >= 0) {
-        rv = files_db_copy(&m->db, e, fd);
+        rv = files_db_copy(&m->db, e, 0, fd);
         if (rv != 0) {
             tree_fail(t, "write", e->path, -rv);
         }
@@ -222,6 +221,50 @@ static void write_file(struct mirror *m, const struct file_entry *e, bool same)
     }
     tree_publish_draft(t, e->path);
     update_links(m, &f);
+}
+
+/* Returns a hash that ties a local file to the first whole chunks of `e`. */
+static uint64_t hash_prefix(const struct tree_file *f,
+                            const struct file_entry *e)
+{
+    size_t chunks = (size_t)(f->st.st_size / MIRROR_CHUNK_BYTES);
+
+    return chunks > 0 && S_ISREG(e->mode) && f->st.st_size <= e->size &&
+                   chunks * MIRROR_HASH_BYTES <= e->content_len
+               ? XXH64(e->content, chunks * MIRROR_HASH_BYTES,
+                       (uint64_t)f->signature)
+               : 0;
+}
+
+static uint64_t *prefix_slot(struct mirror *m, const char *path)
+{
+    return &m->prefixes[hash_text(path) % MIRROR_PREFIXES];
+}
+
+/* A large file that has only grown is extended in place. Returns false if it
+ * needs a new copy. */
+static bool extend_file(struct mirror *m, const struct tree_file *f,
+                        const struct file_entry *e)
+{
+    int64_t chunks = f->st.st_size / MIRROR_CHUNK_BYTES;
+    uint64_t prefix = f->error == 0 ? hash_prefix(f, e) : 0;
+    int fd, rv;
+
+    if (prefix == 0 || prefix != *prefix_slot(m, e->path) ||
+        f->st.st_size == e->size || f->st.st_nlink != 1 ||
+        !is_expendable(m, f) ||
+        !tree_check_space(&m->failure, m->tree.path, e->size - f->st.st_size) ||
+        (fd = tree_open_to_extend(&m->tree, f)) < 0) {
+        return false;
+    }
+    rv = lseek(fd, chunks * MIRROR_CHUNK_BYTES, SEEK_SET) < 0
+             ? -errno
+             : files_db_copy(&m->db, e, (size_t)chunks, fd);
+    if (rv != 0) {
+        tree_fail(&m->tree, "write", e->path, -rv);
+    }
+    tree_finish_draft(&m->tree, e, fd);
+    return true;
 }
 
 static enum index_flaw find_flaw(struct mirror *m, const struct file_entry *e,
@@ -274,11 +317,14 @@ static void apply(struct mirror *m, struct file_entry *e)
     } else if (S_ISDIR(e->mode)) {
         remove_path(m, e->path);
         tree_make_directory(&m->tree, e);
-    } else {
+    } else if (!extend_file(m, &f, e)) {
         write_file(m, e, same);
     }
     if (!tree_stat(&m->tree, e->path, &f)) {
         tree_fail(&m->tree, "examine", e->path, f.error);
+    }
+    if (hash_prefix(&f, e) != 0) {
+        *prefix_slot(m, e->path) = hash_prefix(&f, e);
     }
     index_row_describe(&row, &f);
     row.error = find_flaw(m, e, &f.st, match);

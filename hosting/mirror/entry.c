@@ -5,6 +5,7 @@
 #include <openssl/sha.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 #include <xxhash.h>
 
 void file_entry_init(struct file_entry *e, const char *path,
@@ -33,6 +34,33 @@ int64_t file_entry_digest(const struct file_entry *e)
                           XXH64(fields, sizeof fields, 0));
 }
 
+int64_t file_entry_offset(const struct file_entry *e, size_t number)
+{
+    int64_t n = (int64_t)number, whole = e->size / MIRROR_CHUNK_BYTES;
+    int64_t offset = n <= whole ? n * MIRROR_CHUNK_BYTES
+                                : whole * MIRROR_CHUNK_BYTES +
+                                      (n - whole) * MIRROR_PIECE_BYTES;
+
+    return number < e->content_len / MIRROR_HASH_BYTES && offset < e->size
+               ? offset
+               : e->size;
+}
+
+bool file_entry_matches(const struct file_entry *e, size_t number, int fd,
+                        uint8_t buffer[MIRROR_CHUNK_BYTES])
+{
+    int64_t offset = file_entry_offset(e, number);
+    int64_t len = file_entry_offset(e, number + 1) - offset;
+    uint8_t hash[MIRROR_HASH_BYTES];
+
+    if (len > MIRROR_CHUNK_BYTES ||
+        pread(fd, buffer, (size_t)len, offset) != len) {
+        return false;
+    }
+    file_chunk_hash(buffer, (size_t)len, hash);
+    return file_chunk_has_key(hash, e->content + number * MIRROR_HASH_BYTES);
+}
+
 /* Equal hashes share a chunk, and uploads are untrusted, so the hash must be
  * cryptographic. */
 void file_chunk_hash(const void *bytes, size_t len,
@@ -55,6 +83,20 @@ bool file_chunk_has_key(const uint8_t hash[MIRROR_HASH_BYTES],
 bool file_path_is_top(const char *path)
 {
     return strcmp(path, MIRROR_TOP) == 0;
+}
+
+size_t file_path_directory(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+
+    return slash != NULL ? (size_t)(slash + 1 - path) : 0;
+}
+
+bool file_paths_are_siblings(const char *a, const char *b)
+{
+    size_t len = file_path_directory(a);
+
+    return len == file_path_directory(b) && memcmp(a, b, len) == 0;
 }
 
 bool file_path_is_valid(const char *path)

@@ -13,6 +13,9 @@
 /* This also holds a path that exceeds the limit by one name. */
 #define MIRROR_PATH_BYTES (MIRROR_PATH_MAX + 258)
 #define MIRROR_CHUNK_BYTES (1 << 19)
+/* If a file was stored while it grew, its last chunk is in pieces of this size.
+ */
+#define MIRROR_PIECE_BYTES (1 << 14)
 #define MIRROR_HASH_BYTES 32
 
 /* This is the path of the mirrored directory itself. */
@@ -40,6 +43,14 @@ void file_entry_init(struct file_entry *e, const char *path,
 /* Returns a hash of the attributes and the content. */
 int64_t file_entry_digest(const struct file_entry *e);
 
+/* Returns where the chunk or piece with this number begins in a regular file,
+ * or the file's size if there is none. */
+int64_t file_entry_offset(const struct file_entry *e, size_t number);
+
+/* Returns true if the open file has the bytes of that chunk or piece. */
+bool file_entry_matches(const struct file_entry *e, size_t number, int fd,
+                        uint8_t buffer[MIRROR_CHUNK_BYTES]);
+
 void file_chunk_hash(const void *bytes, size_t len,
                      uint8_t hash[MIRROR_HASH_BYTES]);
 
@@ -50,6 +61,10 @@ bool file_chunk_has_key(const uint8_t hash[MIRROR_HASH_BYTES],
                         const uint8_t key[MIRROR_HASH_BYTES]);
 
 bool file_path_is_top(const char *path);
+
+/* Returns the length of the directory of `path`, with its last slash. */
+size_t file_path_directory(const char *path);
+bool file_paths_are_siblings(const char *a, const char *b);
 
 /* Returns true if `path` is relative, and has no empty name, "." or "..". */
 bool file_path_is_valid(const char *path);

@@ -292,11 +292,13 @@ void files_db_list(struct files_db *db, files_db_visit_cb *visit, void *arg)
     sql_end(&db->sql);
 }
 
-int files_db_copy(struct files_db *db, const struct file_entry *e, int fd)
+int files_db_copy(struct files_db *db, const struct file_entry *e, size_t first,
+                  int fd)
 {
-    int64_t size = 0;
+    int64_t size = (int64_t)first * MIRROR_CHUNK_BYTES;
 
-    for (size_t at = 0; at + HASH_LEN <= e->content_len; at += HASH_LEN) {
+    for (size_t at = first * HASH_LEN; at + HASH_LEN <= e->content_len;
+         at += HASH_LEN) {
         sqlite3_stmt *row =
             sql_run(&db->sql,
                     "SELECT bytes FROM chunks JOIN data ON id = chunks.data "
@@ -365,10 +367,10 @@ void files_db_add_chunk(struct files_db *db, struct file_entry *e,
 }
 
 static void count_uses(struct files_db *db, const struct file_entry *e,
-                       int64_t change)
+                       size_t from, int64_t change)
 {
     db->head.entries += e->mode != 0 && !file_path_is_top(e->path) ? change : 0;
-    for (size_t at = 0; S_ISREG(e->mode) && at + HASH_LEN <= e->content_len;
+    for (size_t at = from; S_ISREG(e->mode) && at + HASH_LEN <= e->content_len;
          at += HASH_LEN) {
         sql_run(&db->sql,
                 "UPDATE chunks SET uses = uses + ? "
@@ -380,8 +382,16 @@ static void count_uses(struct files_db *db, const struct file_entry *e,
 static void replace(struct files_db *db, const struct file_entry *old,
                     const struct file_entry *e)
 {
-    count_uses(db, e, 1);
-    count_uses(db, old, -1);
+    size_t same = 0;
+
+    while (S_ISREG(e->mode) && S_ISREG(old->mode) &&
+           same + HASH_LEN <= e->content_len &&
+           same + HASH_LEN <= old->content_len &&
+           memcmp(e->content + same, old->content + same, HASH_LEN) == 0) {
+        same += HASH_LEN;
+    }
+    count_uses(db, e, same, 1);
+    count_uses(db, old, same, -1);
     sql_run(&db->sql, "REPLACE INTO entries VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?)",
             "itiiiiiib", db->directory, stored_path(e->path),
             ++db->head.version, e->mode, e->uid, e->gid, e->mtime_ns, e->size,

@@ -71,9 +71,10 @@ typedef void files_db_visit_cb(void *arg, const char *name,
                                const struct file_entry *e);
 void files_db_list(struct files_db *db, files_db_visit_cb *visit, void *arg);
 
-/* Writes the content of a regular file. Returns 0, or -errno if the write
- * fails. */
-int files_db_copy(struct files_db *db, const struct file_entry *e, int fd);
+/* Writes the content of a regular file, from the chunk `first` on. Returns 0,
+ * or -errno if the write fails. */
+int files_db_copy(struct files_db *db, const struct file_entry *e, size_t first,
+                  int fd);
 
 /* Stores the next chunk of `e`, and appends its key to e->content. Until
  * files_db_put(), files_db_collect() would delete the chunk. */

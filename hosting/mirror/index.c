@@ -226,6 +226,18 @@ bool index_oldest(struct file_index *x, enum index_state state,
                     row);
 }
 
+bool index_find_oldest(struct file_index *x, enum index_state state,
+                       index_filter_cb *accepts, const void *arg,
+                       struct index_row *row)
+{
+    bool found = index_oldest(x, state, row);
+
+    while (found && !accepts(arg, row)) {
+        found = read_row(sql_next(&x->sql), row);
+    }
+    return found;
+}
+
 bool index_has_queued_below(struct file_index *x, const char *top)
 {
     return sql_run(

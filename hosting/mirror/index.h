@@ -41,8 +41,10 @@ struct index_row {
     enum index_state state;
     int64_t signature; /* See tree_file. */
     int64_t ctime;     /* This counts seconds. */
-    int64_t digest;    /* A stored file is the entry with this digest. */
-    int64_t since_ms;  /* A change has waited since then. */
+    /* A stored file is the entry with this digest. A queued one replaces that
+     * entry, or is new if this is 0. */
+    int64_t digest;
+    int64_t since_ms; /* A change has waited since then. */
     /* A refused file has an errno, and a stored one an enum index_flaw. */
     int64_t error;
     int64_t inode; /* It is 0 unless the file is regular. */
@@ -103,6 +105,12 @@ bool index_next_link(struct file_index *x, struct index_row *row);
  * after its files of the same age. */
 bool index_oldest(struct file_index *x, enum index_state state,
                   struct index_row *row);
+
+/* The same among the rows that `accepts`, which must not use the index. */
+typedef bool index_filter_cb(const void *arg, const struct index_row *row);
+bool index_find_oldest(struct file_index *x, enum index_state state,
+                       index_filter_cb *accepts, const void *arg,
+                       struct index_row *row);
 
 /* Returns true if a file below `top` is queued to be stored. */
 bool index_has_queued_below(struct file_index *x, const char *top);

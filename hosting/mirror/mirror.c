@@ -21,6 +21,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/invariant.h"
 #include "base/local_files.h"
 #include "base/out_of_memory.h"
 #include "hosting/mirror/filter.h"
@@ -34,6 +35,100 @@
 #define IMPORT_SETTLE_MS 600
 #define UNWATCHED_SCAN_MS 10000
 #define FLAWS_MS 3000
+
+/* ---- the stages ---------------------------------------------------------- */
+
+#define TO(stage) (1u << STAGE_##stage)
+#define IN(phase) (1u << MIRROR_##phase)
+#define IN_RUN (IN(STARTING) | IN(RUNNING) | IN(STOPPING))
+
+/*      the mirror is right                      |   the directory is right
+ *                                               |
+ *   COPYING <--> CURRENT                        |
+ *      |            | a run begins              |
+ *      +------------+--> CLAIMING --> PREPARING --> RUNNING --> STOPPING
+ *                                               |      |           |
+ *                                               |      +--> CRASHED <+
+ *
+ * The end of a run leads from each of its stages to COPYING. A mirror process
+ * that starts during a run passes through the same stages, but leaves the
+ * directory alone (mirror_is_live). A failure changes no stage, because the
+ * step is repeated. */
+static const struct {
+    unsigned may_become;
+    unsigned phases; /* After a step, the request has one of these. */
+} stages[MIRROR_STAGES] = {
+    [STAGE_COPYING] = {TO(CURRENT) | TO(CLAIMING), IN(STANDBY)},
+    [STAGE_CURRENT] = {TO(COPYING) | TO(CLAIMING), IN(STANDBY)},
+    [STAGE_CLAIMING] = {TO(PREPARING) | TO(COPYING), IN_RUN},
+    [STAGE_PREPARING] = {TO(RUNNING) | TO(COPYING), IN_RUN},
+    [STAGE_RUNNING] = {TO(STOPPING) | TO(CRASHED) | TO(COPYING),
+                       IN(STARTING) | IN(RUNNING)},
+    [STAGE_STOPPING] = {TO(CRASHED) | TO(COPYING), IN(STOPPING)},
+    [STAGE_CRASHED] = {TO(COPYING), IN_RUN}};
+
+/* The only place where the stage changes. */
+static void become(struct mirror *m, enum mirror_stage next)
+{
+    if (next == m->stage) {
+        return;
+    }
+    ASSERT(stages[m->stage].may_become & 1u << next);
+    /* Unless the program has exited in order, the next scan must see all files.
+     */
+    if (next == STAGE_COPYING && m->stage >= STAGE_RUNNING) {
+        m->watcher.needs_scan |= !m->index.position.exited;
+    }
+    if (next == STAGE_COPYING) {
+        upload_cancel(m);
+    }
+    m->stage = next;
+    tickets_rescan(m);
+}
+
+static bool has_exited(const struct mirror *m)
+{
+    return m->request.phase == MIRROR_STOPPING ||
+           m->request.phase == MIRROR_STANDBY;
+}
+
+static void follow_program(struct mirror *m)
+{
+    if (m->stage < STAGE_CLAIMING && m->request.phase != MIRROR_STANDBY) {
+        become(m, STAGE_CLAIMING);
+    } else if (m->stage >= STAGE_RUNNING && m->request.crashed) {
+        become(m, STAGE_CRASHED);
+    } else if (m->stage == STAGE_RUNNING && has_exited(m)) {
+        become(m, STAGE_STOPPING);
+    }
+}
+
+static bool records_changes(const struct mirror *m)
+{
+    return (m->stage == STAGE_RUNNING || m->stage == STAGE_STOPPING) &&
+           m->index.position.is_source;
+}
+
+static void check_invariants(const struct mirror *m)
+{
+    const struct tickets *t = &m->tickets;
+
+    ASSERT(stages[m->stage].phases & 1u << m->request.phase);
+    ASSERT(m->stage < STAGE_RUNNING ||
+           (m->stage == STAGE_CRASHED) == m->request.crashed);
+    ASSERT(m->large.fd < 0 || (m->stage >= STAGE_RUNNING && !m->failure.set));
+    ASSERT(!t->is_idle || (records_changes(m) && !m->failure.set));
+    ASSERT(t->lanes[LANE_SMALL].stored <= t->newest &&
+           t->lanes[LANE_LARGE].stored <= t->newest);
+}
+
+void mirror_doubt_directory(struct mirror *m)
+{
+    tickets_rescan(m);
+    if (m->stage == STAGE_CURRENT) {
+        become(m, STAGE_COPYING);
+    }
+}
 
 struct mirror *mirror_new(const struct mirror_options *options,
                           const struct mirror_root *root)
@@ -197,7 +292,7 @@ static bool follow(struct mirror *m)
         (p->copied < oldest && p->compared < oldest)) {
         p->diverged |= !continued && p->version != 0 && p->version >= oldest;
         p->patterns = patterns;
-        m->caught_up = false;
+        mirror_doubt_directory(m);
         download_restart(m);
     }
     move_to_head(m);
@@ -230,10 +325,9 @@ static bool scan(struct mirror *m, enum scan_policy policy, bool all)
 /* The steps return true if work is left. */
 static bool step_as_standby(struct mirror *m)
 {
-    upload_cancel(m);
     begin_reading(m);
     if (!m->db.head.complete) {
-        m->caught_up = end(m) && check_import(m);
+        become(m, end(m) && check_import(m) ? STAGE_CURRENT : STAGE_COPYING);
         m->current_ms = m->now_ms;
         return false;
     }
@@ -245,7 +339,7 @@ static bool step_as_standby(struct mirror *m)
     if (m->now_ms >= m->flaws_ms && !download_flawed(m)) {
         m->flaws_ms = m->now_ms + FLAWS_MS;
     }
-    m->caught_up = scan(m, SCAN_REVERT, false);
+    become(m, scan(m, SCAN_REVERT, false) ? STAGE_CURRENT : STAGE_COPYING);
     return false;
 }
 
@@ -256,7 +350,7 @@ static bool step_as_standby(struct mirror *m)
 static void check_role(struct mirror *m)
 {
     if (clock_boot_us() >= m->request.lease_end_us ||
-        (m->claimed_run == m->request.run && is_continued(m) &&
+        (m->stage > STAGE_CLAIMING && is_continued(m) &&
          m->db.head.generation > (int64_t)m->request.generation)) {
         failure_set(&m->failure,
                     "%s is not mirrored, because this host has lost the role",
@@ -266,8 +360,7 @@ static void check_role(struct mirror *m)
 
 static bool has_claim(const struct mirror *m)
 {
-    return m->claimed_run == m->request.run &&
-           m->db.head.writer == m->index.id &&
+    return m->stage > STAGE_CLAIMING && m->db.head.writer == m->index.id &&
            m->db.head.generation == (int64_t)m->request.generation &&
            (m->db.head.complete || m->index.position.is_source);
 }
@@ -302,7 +395,9 @@ static bool claim(struct mirror *m)
     if (!end(m)) {
         return false;
     }
-    m->claimed_run = m->request.run;
+    if (m->stage == STAGE_CLAIMING) {
+        become(m, STAGE_PREPARING);
+    }
     opening_mark(m);
     return true;
 }
@@ -326,9 +421,10 @@ static void become_source(struct mirror *m)
         p->exited = false;
         p->mounts = m->run_mounts;
     }
-    m->caught_up = index_end(&m->index);
-    if (m->caught_up) {
-        m->started_run = m->request.run;
+    tickets_rescan(m);
+    if (index_end(&m->index)) {
+        become(m, m->stage == STAGE_PREPARING ? STAGE_RUNNING : m->stage);
+        follow_program(m);
         /* Version 1.0.0 did not store it. */
         watcher_add_hint(&m->watcher, MIRROR_TOP, m->now_ms);
     }
@@ -369,7 +465,7 @@ static bool step_as_active(struct mirror *m)
     if (!follow(m)) {
         return end(m);
     }
-    if (m->started_run != m->request.run || !m->index.position.is_source) {
+    if (m->stage == STAGE_PREPARING || !m->index.position.is_source) {
         become_source(m);
     }
     if (m->db.head.complete) {
@@ -382,6 +478,10 @@ static bool step_as_active(struct mirror *m)
     if (end(m) && due) {
         store(m);
     }
+    if (records_changes(m) && is_at_head(m) && !m->watcher.needs_scan &&
+        !m->failure.set) {
+        tickets_note_progress(m);
+    }
     return due;
 }
 
@@ -389,13 +489,10 @@ static bool step_as_active(struct mirror *m)
 static bool record_changes(struct mirror *m)
 {
     struct index_position *p = &m->index.position;
-    enum mirror_phase phase = m->request.phase;
-    bool exited = phase == MIRROR_STOPPING || phase == MIRROR_STANDBY;
+    bool exited = m->stage == STAGE_STOPPING;
 
-    if (m->started_run == 0 || m->request.crashed || !p->is_source) {
-        return true;
-    }
-    if (phase == MIRROR_STANDBY && p->exited) {
+    if (!records_changes(m) ||
+        (m->request.phase == MIRROR_STANDBY && p->exited)) {
         return true;
     }
     /* inotify misses a write through a hard link that is outside the
@@ -408,21 +505,15 @@ static bool record_changes(struct mirror *m)
 
 /* ---- one step ------------------------------------------------------------ */
 
-/* Unless the program has exited in order, the next scan must see all files. */
-static void end_run(struct mirror *m)
-{
-    m->watcher.needs_scan |= m->started_run != 0 && !m->index.position.exited;
-    m->started_run = 0;
-}
-
 static bool try_step(struct mirror *m)
 {
     bool more;
 
     m->failure.set = false;
+    tickets_begin_step(m);
     more = opening_directory(m) && record_changes(m);
-    if (m->request.phase == MIRROR_STANDBY) {
-        end_run(m);
+    if (m->request.phase == MIRROR_STANDBY && m->stage >= STAGE_CLAIMING) {
+        become(m, STAGE_COPYING);
     }
     more = more && opening_database(m) &&
            (m->request.phase == MIRROR_STANDBY ? step_as_standby(m)
@@ -434,6 +525,8 @@ static bool try_step(struct mirror *m)
     /* A connection to a database that was repaired fails permanently. */
     sql_close(&m->db.sql);
     upload_cancel(m);
+    growth_owe_all(m);
+    tickets_rescan(m);
     m->failed_ms = m->failed_ms != 0 ? m->failed_ms : m->now_ms;
     m->retry_ms = m->now_ms + RETRY_MS;
     return false;
@@ -447,10 +540,10 @@ static bool is_ready(const struct mirror *m, bool more)
                    : !more;
     }
     if (m->request.phase == MIRROR_STANDBY) {
-        return !m->failure.set && m->caught_up &&
+        return !m->failure.set && m->stage == STAGE_CURRENT &&
                m->now_ms - m->current_ms < BEHIND_MS;
     }
-    return m->started_run == m->request.run;
+    return m->stage >= STAGE_RUNNING;
 }
 
 bool mirror_step(struct mirror *m, const struct mirror_request *request,
@@ -458,18 +551,45 @@ bool mirror_step(struct mirror *m, const struct mirror_request *request,
 {
     bool more;
 
-    if (request->phase != m->request.phase) {
+    if (request->phase != m->request.phase || request->run != m->request.run) {
         m->retry_ms = m->scan_ms = m->failed_ms = 0;
     }
     /* A connection belongs to the instance under which it was opened. */
     if (request->run != m->request.run) {
         sql_close(&m->db.sql);
-        end_run(m);
+        become(m, STAGE_COPYING);
     }
     m->request = *request;
     m->now_ms = now_ms;
+    follow_program(m);
     more = now_ms >= m->retry_ms && try_step(m);
+    check_invariants(m);
     report->ready &= is_ready(m, more);
     mirror_report_problems(m, report);
     return more;
+}
+
+void mirror_record_exit(struct mirror *m, const struct mirror_request *request,
+                        int64_t now_ms)
+{
+    if (m->stage != STAGE_RUNNING || request->run != m->request.run) {
+        return;
+    }
+    m->request = *request;
+    m->now_ms = now_ms;
+    m->failure.set = false;
+    follow_program(m);
+    (void)(m->stage == STAGE_STOPPING && opening_directory(m) &&
+           record_changes(m));
+}
+
+int mirror_events_descriptor(const struct mirror *m)
+{
+    return records_changes(m) && !m->failure.set ? m->watcher.fd : -1;
+}
+
+bool mirror_read_events(struct mirror *m, int64_t now_ms)
+{
+    return watcher_read(&m->watcher, now_ms) &&
+           watcher_has_selected(&m->watcher, now_ms, WATCHER_DUE);
 }

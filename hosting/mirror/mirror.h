@@ -1,12 +1,13 @@
 /* Keeps one directory of `marmot run -files` equal on all hosts.
  *
- * The mirror is an ordinary SQLite client. The active host stores whole files
+ * The mirror is an ordinary SQLite client. The active host stores the files
  * in a replicated database, and the standbys write them to their directories.
  */
 #ifndef HOSTING_MIRROR_MIRROR_H
 #define HOSTING_MIRROR_MIRROR_H
 
 #include "hosting/mirror/options.h"
+#include "wire/session.h"
 
 struct mirror;
 
@@ -20,5 +21,21 @@ void mirror_free(struct mirror *m);
  * ready. Returns true if the next step should follow at once. */
 bool mirror_step(struct mirror *m, const struct mirror_request *request,
                  int64_t now_ms, struct mirror_report *report);
+
+/* Takes the last request. If the program has exited, only queues its changes.
+ */
+void mirror_record_exit(struct mirror *m, const struct mirror_request *request,
+                        int64_t now_ms);
+
+/* Returns a descriptor that is readable if the running program has changed a
+ * file, or -1. mirror_read_events() returns true if a step should follow. */
+int mirror_events_descriptor(const struct mirror *m);
+bool mirror_read_events(struct mirror *m, int64_t now_ms);
+
+/* Takes a ticket of the node (node/sessions/files_barrier.h), or 0 to forget
+ * all. Returns false if it takes steps to store the ticket's files. */
+bool mirror_take_ticket(struct mirror *m, uint64_t ticket, int64_t now_ms);
+/* Returns the newest ticket whose files in this lane are stored, or 0. */
+uint64_t mirror_stored_ticket(const struct mirror *m, enum files_lane lane);
 
 #endif

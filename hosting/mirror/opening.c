@@ -24,7 +24,7 @@ static void forget_files(struct mirror *m)
 {
     upload_cancel(m);
     watcher_close(&m->watcher);
-    m->caught_up = false;
+    mirror_doubt_directory(m);
     m->current_ms = m->now_ms;
 }
 

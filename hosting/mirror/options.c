@@ -5,7 +5,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/flags.h"
 #include "hosting/mirror/entry.h"
+#include "wire/session.h"
 
 void mirror_flags_add(struct mirror_flags *f, const char *name,
                       const char *value)
@@ -102,6 +104,23 @@ static bool set_database(struct mirror_options *o, const char *path,
     return true;
 }
 
+/* As with other flags, a number without a unit counts seconds. */
+static bool set_wait(struct mirror_options *o, const char *value,
+                     struct failure *failure)
+{
+    uint64_t unit_ms = value[strspn(value, "0123456789")] == '\0' ? 1000 : 1;
+
+    if (!flags_duration(value, unit_ms, 0, FILES_WAIT_MS_MAX / unit_ms,
+                        &o->wait_ms)) {
+        return failure_set(failure,
+                           "-files-wait %.100s: give a duration of at most 5s, "
+                           "such as 500ms, or 0",
+                           value);
+    }
+    o->wait_ms *= unit_ms;
+    return true;
+}
+
 static bool take_flag(struct mirror_options *o, const char *name,
                       const char *value, struct failure *failure)
 {
@@ -110,6 +129,9 @@ static bool take_flag(struct mirror_options *o, const char *name,
     }
     if (strcmp(name, MIRROR_FLAG_DB) == 0) {
         return set_database(o, value, failure);
+    }
+    if (strcmp(name, MIRROR_FLAG_WAIT) == 0) {
+        return set_wait(o, value, failure);
     }
     return directory_rules_add(&o->rules, value) ||
            failure_set(failure,
@@ -147,7 +169,8 @@ bool mirror_options_parse(struct mirror_options *o, const char *database,
 {
     char beside[PATH_MAX];
 
-    *o = (struct mirror_options){.database = database, .vfs = "marmot"};
+    *o = (struct mirror_options){
+        .database = database, .vfs = "marmot", .wait_ms = FILES_WAIT_MS};
     if (f->count == 0) {
         return true;
     }

@@ -1,4 +1,4 @@
-/* The flags -files, -files-exclude and -files-db. */
+/* The flags -files, -files-exclude, -files-db and -files-wait. */
 #ifndef HOSTING_MIRROR_OPTIONS_H
 #define HOSTING_MIRROR_OPTIONS_H
 
@@ -12,6 +12,7 @@
 
 #define MIRROR_FLAG_EXCLUDE "-files-exclude"
 #define MIRROR_FLAG_DB "-files-db"
+#define MIRROR_FLAG_WAIT "-files-wait"
 
 /* The flags as a command has received them. A zeroed struct has none. */
 struct mirror_flags {
@@ -32,6 +33,7 @@ struct mirror_options {
     char files_db[PATH_MAX];
     char state_parent[PATH_MAX]; /* This is the directory of `files_db`. */
     const char *vfs;
+    uint64_t wait_ms;
     /* Unless it is NULL, a step calls this for each file that it visits. */
     void (*on_progress)(void *arg);
     void *arg;

@@ -90,9 +90,8 @@ static void report_open(struct mirror *m, struct mirror_report *report)
 {
     const struct hint *open = watcher_oldest_open(&m->watcher);
 
-    if (open != NULL &&
-        (m->now_ms - open->since_ms >= MIRROR_LAGGING_MS ||
-         (m->request.phase == MIRROR_STOPPING && !m->request.crashed))) {
+    if (open != NULL && (m->now_ms - open->since_ms >= MIRROR_LAGGING_MS ||
+                         m->stage == STAGE_STOPPING)) {
         report->incomplete = true;
         describe(report->skipped,
                  "%s/%.150s is not mirrored: it stays open for writing, and "

@@ -15,11 +15,13 @@
 #include "base/clock.h"
 #include "base/linux_calls.h"
 #include "hosting/mirror/mirror.h"
+#include "hosting/mirror/node_link.h"
 #include "vfs/client/guest_singleton.h"
 
-/* Events are read in steps, because a database in the directory would otherwise
- * wake the process for each of its writes. */
-#define STEP_MS 100
+#define STEP_MS 100u
+/* Events are read at most this often, because a database in the directory would
+ * otherwise wake the process for each of its writes. */
+#define EVENTS_MS 10u
 #define REPORT_MS 1000u
 #define LONG_STEP_MS 3000u
 /* This bounds the page caches of all directories together. */
@@ -29,6 +31,8 @@ struct process {
     struct mirror_options options;
     struct mirror *mirrors[MIRROR_DIRECTORIES_MAX];
     struct mirror_request request;
+    struct node_link node;
+    uint64_t events_ms; /* Events are next read then. */
     struct mirror_report sent;
     uint64_t sent_ms;
     uint64_t joined_run; /* New connections belong to this run's instance. */
@@ -115,6 +119,100 @@ static bool join_instance(struct process *p, mirror_load_cb *load)
     return p->joined_run == p->request.run;
 }
 
+/* ---- tickets ------------------------------------------------------------- */
+
+/* Returns false if a directory needs a step. */
+static bool give_ticket(struct process *p, uint64_t ticket)
+{
+    bool stored = true;
+
+    for (unsigned i = 0; i < p->options.count; i++) {
+        stored &=
+            mirror_take_ticket(p->mirrors[i], ticket, (int64_t)clock_ms());
+    }
+    return stored;
+}
+
+static void return_tickets(struct process *p)
+{
+    uint64_t stored[FILES_LANES] = {UINT64_MAX, UINT64_MAX};
+
+    for (unsigned i = 0; i < p->options.count; i++) {
+        for (enum files_lane lane = 0; lane < FILES_LANES; lane++) {
+            uint64_t ticket = mirror_stored_ticket(p->mirrors[i], lane);
+
+            stored[lane] = ticket < stored[lane] ? ticket : stored[lane];
+        }
+    }
+    node_link_answer(&p->node, stored);
+}
+
+/* A node of an earlier release would log the message as a fault. */
+static void connect_to_node(struct process *p)
+{
+    if (p->request.phase == MIRROR_STANDBY || !p->request.has_tickets) {
+        node_link_close(&p->node);
+    } else if (p->node.fd < 0) {
+        (void)give_ticket(p, 0);
+        node_link_open(&p->node, p->options.database,
+                       (uint32_t)p->options.wait_ms);
+    }
+}
+
+/* ---- the loop ------------------------------------------------------------ */
+
+/* Handles tickets and events for up to `wait_ms`. Returns true if one of them,
+ * or a request, calls for a step. */
+static bool await_work(struct process *p, uint64_t wait_ms)
+{
+    struct pollfd fds[2 + MIRROR_DIRECTORIES_MAX] = {
+        {.fd = STDIN_FILENO, .events = POLLIN},
+        {.fd = p->node.fd, .events = POLLIN}};
+    unsigned count = clock_ms() >= p->events_ms ? p->options.count : 0;
+    uint64_t ticket;
+    bool due;
+
+    for (unsigned i = 0; i < count; i++) {
+        fds[2 + i] = (struct pollfd){
+            .fd = mirror_events_descriptor(p->mirrors[i]), .events = POLLIN};
+    }
+    (void)poll(fds, 2 + count,
+               (int)(count == 0 && wait_ms > EVENTS_MS ? EVENTS_MS : wait_ms));
+    due = fds[0].revents != 0;
+    if (fds[1].revents != 0 && (ticket = node_link_receive(&p->node)) != 0) {
+        due |= !give_ticket(p, ticket);
+        return_tickets(p);
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (fds[2 + i].revents != 0) {
+            due |= mirror_read_events(p->mirrors[i], (int64_t)clock_ms());
+            p->events_ms = clock_ms() + EVENTS_MS;
+        }
+    }
+    return due;
+}
+
+static void serve(struct process *p, mirror_load_cb *load)
+{
+    /* Only the first request shows whether the program is running. */
+    for (int wait_ms = -1; receive(p, wait_ms) && join_instance(p, load);
+         wait_ms = 0) {
+        uint64_t due_ms, now_ms;
+
+        connect_to_node(p);
+        due_ms = step_all(p) ? 0 : clock_ms() + STEP_MS;
+        return_tickets(p);
+        do {
+            now_ms = clock_ms();
+        } while (!await_work(p, due_ms > now_ms ? due_ms - now_ms : 0) &&
+                 clock_ms() < due_ms);
+    }
+    /* The program's last files must at least be queued for its next start. */
+    for (unsigned i = 0; i < p->options.count; i++) {
+        mirror_record_exit(p->mirrors[i], &p->request, (int64_t)clock_ms());
+    }
+}
+
 bool mirror_is_process(int argc, char **argv)
 {
     return argc > 1 && strcmp(argv[0], MIRROR_PROCESS_NAME) == 0;
@@ -124,7 +222,7 @@ int mirror_process_run(int argc, char **argv, mirror_load_cb *load)
 {
     struct mirror_flags flags = {0};
     struct failure failure = {0};
-    struct process p = {0};
+    struct process p = {.node.fd = -1};
     sqlite3 *loader = NULL;
     sigset_t all;
 
@@ -150,10 +248,8 @@ int mirror_process_run(int argc, char **argv, mirror_load_cb *load)
     for (unsigned i = 0; i < p.options.count; i++) {
         p.mirrors[i] = mirror_new(&p.options, &p.options.roots[i]);
     }
-    /* Only the first request shows whether the program is running. */
-    for (int wait_ms = -1; receive(&p, wait_ms) && join_instance(&p, load);) {
-        wait_ms = step_all(&p) ? 0 : STEP_MS;
-    }
+    serve(&p, load);
+    node_link_close(&p.node);
     for (unsigned i = 0; i < p.options.count; i++) {
         mirror_free(p.mirrors[i]);
     }

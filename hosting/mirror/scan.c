@@ -21,12 +21,15 @@
  * large one must rest longer, so that it is not read all the time. */
 #define REST_MS 5000
 #define REST_BYTES_PER_MS 10000
+#define ROUNDS_MAX 4
 
 struct scan {
     struct mirror *m;
     enum scan_policy policy;
     bool all;
     int64_t linked; /* The other names of this signature have hints. */
+    /* See directory_bit(). A file there was deleted or replaced. */
+    uint64_t directories;
 };
 
 /* One path, as the tree and the index have it. */
@@ -51,6 +54,7 @@ static void record(struct mirror *m, const struct finding *f,
     bool waited = f->indexed && state != INDEX_DELETED &&
                   f->row.state != INDEX_STORED && f->row.state != INDEX_REFUSED;
     struct index_row row = {.state = state,
+                            .digest = f->indexed ? f->row.digest : 0,
                             .since_ms = waited ? f->row.since_ms : m->now_ms,
                             .error = error};
 
@@ -99,8 +103,16 @@ static bool is_settled(const struct scan *s, const struct finding *f)
     }
 }
 
-static void resolve(const struct scan *s, const struct finding *f)
+static uint64_t directory_bit(const char *path)
 {
+    return UINT64_C(1) << hash_bytes(path, file_path_directory(path)) % 64;
+}
+
+static void resolve(struct scan *s, const struct finding *f)
+{
+    if (f->indexed && f->row.digest != 0) {
+        s->directories |= directory_bit(f->file.path);
+    }
     if (s->policy == SCAN_REVERT) {
         download_path(s->m, f->file.path);
     } else if (f->file.error == ENOENT) {
@@ -197,12 +209,17 @@ bool scan_may_have_crashed(struct mirror *m)
         m->dying.pid = pid;
         m->dying.since_ms = m->now_ms;
     }
+    /* If a commit is waiting, some process of the program has survived. */
+    if (tickets_need_scan(m) &&
+        m->now_ms - m->dying.since_ms >= WATCHER_SETTLE_MS) {
+        m->dying.since_ms = m->now_ms - EXIT_NEWS_MS;
+    }
     return m->now_ms - m->dying.since_ms < EXIT_NEWS_MS;
 }
 
 /* Only the owner of a file can probe it. For other files, the events decide. */
 static bool is_unfinished(const struct scan *s, const struct finding *f,
-                          const struct hint *hint)
+                          struct hint *hint)
 {
     int fd, error;
 
@@ -220,7 +237,13 @@ static bool is_unfinished(const struct scan *s, const struct finding *f,
     }
     error = tree_probe_writers(fd);
     close(fd);
-    return error == EAGAIN || scan_may_have_crashed(s->m) ||
+    if (error != EAGAIN && scan_may_have_crashed(s->m)) {
+        if (hint != NULL) {
+            hint->named_ms = s->m->now_ms; /* It remains awaited. */
+        }
+        return true;
+    }
+    return error == EAGAIN ||
            (error != 0 && !s->all && hint != NULL && hint->writing);
 }
 
@@ -264,8 +287,9 @@ static void await_rest(struct scan *s, const struct finding *f,
         hint->changed_ms = now_ms;
         hint->since_ms = hint->resting ? now_ms : hint->since_ms;
         hint->resting = false;
-    } else if (now_ms - hint->changed_ms >=
-               REST_MS + f->file.st.st_size / REST_BYTES_PER_MS) {
+    } else if (!hint->growth.pending &&
+               now_ms - hint->changed_ms >=
+                   REST_MS + f->file.st.st_size / REST_BYTES_PER_MS) {
         hint->resting = true;
         resolve(s, f);
     }
@@ -325,7 +349,8 @@ static void examine_skipped(struct scan *s, struct finding *f)
 }
 
 /* Two quick writes can leave the same timestamps, so a small file that was
- * closed is always read again. */
+ * closed is always read again. So is a large one of which growth.c has compared
+ * only a part. */
 static bool is_unchanged(struct scan *s, struct finding *f,
                          const struct hint *hint)
 {
@@ -337,7 +362,8 @@ static bool is_unchanged(struct scan *s, struct finding *f,
         index_put(&s->m->index, &f->row);
     }
     return s->policy == SCAN_REVERT || hint == NULL || f->file.error != 0 ||
-           !((hint->closed && f->file.st.st_size <= MIRROR_CHUNK_BYTES) ||
+           !((hint->closed && (f->file.st.st_size <= MIRROR_CHUNK_BYTES ||
+                               hint->growth.unchecked > 0)) ||
              mirror_is_busy_database(&s->m->tree, &f->file));
 }
 
@@ -430,6 +456,7 @@ static void scan_all(struct scan *s)
         return;
     }
     watcher_begin_scan(&s->m->watcher);
+    s->directories = UINT64_MAX; /* The queues may be older than the hints. */
     if (fd >= 0) {
         scan_directory(s, fd, "");
         scan_path(s, MIRROR_TOP);
@@ -437,10 +464,48 @@ static void scan_all(struct scan *s)
     scan_missing(s, "");
 }
 
+/* Returns true if such a file has not been examined yet. */
+static bool owe_open_files(struct scan *s)
+{
+    struct watcher *w = &s->m->watcher;
+    bool has_new = false;
+
+    for_each_hint (h, w) {
+        if ((s->directories & directory_bit(h->path)) != 0 &&
+            (h->open || h->writing || !h->reported) &&
+            !watcher_is_hot(w, h->path)) {
+            h->owed = true;
+            has_new |= !h->open;
+        }
+    }
+    s->directories = 0;
+    return has_new;
+}
+
+/* A file can be renamed between its event and its examination, so the events
+ * are read again afterwards. */
+static void record_hints(struct scan *s)
+{
+    struct mirror *m = s->m;
+    enum watcher_selection selection =
+        s->all                                         ? WATCHER_ALL
+        : tickets_need_scan(m) || growth_is_pending(m) ? WATCHER_AWAITED
+                                                       : WATCHER_DUE;
+    bool again = true;
+
+    for (int i = 0; again && i < ROUNDS_MAX; i++) {
+        watcher_deliver(&m->watcher, m->now_ms, selection, on_hint, s);
+        again =
+            watcher_read(&m->watcher, m->now_ms) && selection != WATCHER_DUE;
+        again |= s->directories != 0 && owe_open_files(s);
+    }
+}
+
 void scan_changes(struct mirror *m, enum scan_policy policy, bool all)
 {
     struct scan s = {.m = m, .policy = policy, .all = all};
     struct watcher *w = &m->watcher;
+    bool sees_all;
 
     if (mirror_is_archive(&m->tree, MIRROR_TOP)) {
         failure_set(&m->failure,
@@ -450,8 +515,20 @@ void scan_changes(struct mirror *m, enum scan_policy policy, bool all)
         return;
     }
     watcher_read(w, m->now_ms);
+    sees_all = w->needs_scan;
     if (w->needs_scan) {
         scan_all(&s);
     }
-    watcher_deliver(w, m->now_ms, all, on_hint, &s);
+    if (policy == SCAN_REVERT) {
+        watcher_deliver(w, m->now_ms, all ? WATCHER_ALL : WATCHER_DUE, on_hint,
+                        &s);
+        return;
+    }
+    /* The suspicion must not end between the examination and this check. */
+    sees_all = tickets_need_scan(m) && (sees_all || w->error == 0) &&
+               !scan_may_have_crashed(m);
+    record_hints(&s);
+    if (sees_all && !w->needs_scan && !scan_may_have_crashed(m)) {
+        tickets_note_scan(m);
+    }
 }

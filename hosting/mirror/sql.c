@@ -98,7 +98,17 @@ sqlite3_stmt *sql_run(struct sql *s, const char *text, const char *types, ...)
         }
     }
     va_end(args);
-    rc = rc == SQLITE_OK ? sqlite3_step(s->current) : rc;
+    if (rc != SQLITE_OK) {
+        fail(s);
+        return NULL;
+    }
+    return sql_next(s);
+}
+
+sqlite3_stmt *sql_next(struct sql *s)
+{
+    int rc = sqlite3_step(s->current);
+
     if (rc != SQLITE_ROW && rc != SQLITE_DONE) {
         fail(s);
     }

@@ -36,6 +36,9 @@ void sql_close(struct sql *s);
  */
 sqlite3_stmt *sql_run(struct sql *s, const char *text, const char *types, ...);
 
+/* Returns the row after the one that was returned last, or NULL. */
+sqlite3_stmt *sql_next(struct sql *s);
+
 /* Runs statements that have no parameters, without caching them. */
 void sql_script(struct sql *s, const char *text);
 

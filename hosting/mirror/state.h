@@ -9,6 +9,7 @@
 
 #include "hosting/mirror/files_db.h"
 #include "hosting/mirror/index.h"
+#include "hosting/mirror/mirror.h"
 #include "hosting/mirror/mounts.h"
 #include "hosting/mirror/options.h"
 #include "hosting/mirror/owners.h"
@@ -19,6 +20,30 @@
 /* A file that has waited this long for the mirror is reported. */
 #define MIRROR_LAGGING_S 30
 #define MIRROR_LAGGING_MS (MIRROR_LAGGING_S * INT64_C(1000))
+
+#define MIRROR_PREFIXES 256u
+
+/* mirror.c has the diagram. */
+enum mirror_stage {
+    STAGE_COPYING,   /* The directory may differ from the mirror. */
+    STAGE_CURRENT,   /* It has been equal to the mirror, and follows it. */
+    STAGE_CLAIMING,  /* This host has the role, but is not the writer yet. */
+    STAGE_PREPARING, /* It is the writer, and applies the earlier commits. */
+    STAGE_RUNNING,   /* The program may use the directory. */
+    STAGE_STOPPING,  /* It has exited in order. */
+    STAGE_CRASHED,   /* Any file that is not queued yet may be unfinished. */
+    MIRROR_STAGES
+};
+
+struct tickets {
+    uint64_t newest;
+    struct ticket_lane {
+        uint64_t stored, queued;
+        int64_t
+            scan_ms; /* The changes of `queued` were queued by then; or 0. */
+    } lanes[FILES_LANES];
+    bool is_idle; /* The last step has left no awaited change in the queues. */
+};
 
 struct upload {
     int fd; /* It is -1 unless a file is being read. */
@@ -36,7 +61,10 @@ struct mirror {
     struct file_index index;
     struct owners owners;
     struct files_db db;
-    struct upload large; /* upload.c stores it over several transactions. */
+    struct upload large;    /* upload.c stores it over several transactions. */
+    struct tickets tickets; /* tickets.c owns them. */
+    /* download.c remembers the beginnings of the large files that it wrote. */
+    uint64_t prefixes[MIRROR_PREFIXES];
     struct {
         int32_t pid;
         int64_t since_ms;
@@ -58,10 +86,8 @@ struct mirror {
     /* mirror.c owns the remaining fields. */
     struct mirror_request request;
     int64_t now_ms;
-    uint64_t claimed_run;  /* This host has become the writer for this run. */
-    uint64_t started_run;  /* This run may use the directory; or 0. */
+    enum mirror_stage stage;
     bool import_requested; /* TREE_IMPORT existed before the last claim. */
-    bool caught_up;        /* The directory has been equal to the mirror. */
     int64_t import_ms;     /* The first content was queued then; or 0. */
     int64_t current_ms;    /* The directory last had all changes then. */
     int64_t flaws_ms;      /* Missing attributes are next set again then. */
@@ -81,8 +107,13 @@ static inline void mirror_note_progress(const struct mirror *m)
  * moment at which the program may start until its last changes are queued. */
 static inline bool mirror_is_live(const struct mirror *m)
 {
-    return m->request.phase >= MIRROR_RUNNING || m->started_run != 0;
+    return m->request.phase >= MIRROR_RUNNING || m->stage >= STAGE_RUNNING;
 }
+
+/* ---- mirror.c ---- */
+
+/* Call this when the directory must be compared with the mirror again. */
+void mirror_doubt_directory(struct mirror *m);
 
 /* ---- opening.c ---- */
 
@@ -153,6 +184,51 @@ void upload_cancel(struct mirror *m);
 
 /* Returns since when the oldest file has been queued, or INT64_MAX. */
 int64_t upload_oldest_ms(struct mirror *m);
+
+/* Returns true if a commit waits for this queued change. It does not for a hot
+ * file (watcher.h), or for one that is still open. */
+bool upload_is_awaited(const void *mirror, const struct index_row *row);
+
+/* Returns since when the oldest awaited change has been queued, or INT64_MAX.
+ * The large lane includes the small one. */
+int64_t upload_awaited_ms(struct mirror *m, enum files_lane lane);
+
+/* Sets all of `e` but the bytes of e->content. */
+void upload_make_entry(struct mirror *m, const struct tree_file *f,
+                       struct file_entry *e);
+/* Stores an entry whose chunks are stored. Returns false if its directory has
+ * vanished. */
+bool upload_finish(struct mirror *m, struct index_row *row,
+                   const struct file_entry *e);
+
+/* ---- growth.c ---- */
+
+/* Looks for open files that have grown. Returns true if growth_store() has
+ * work. That returns true if it has ended the wait of other changes. */
+bool growth_check(struct mirror *m);
+bool growth_store(struct mirror *m);
+
+/* Returns true if an open file has bytes that the mirror lacks. */
+bool growth_is_pending(const struct mirror *m);
+
+/* Returns true if this queued change must wait for an open file. */
+bool growth_precedes(const struct mirror *m, const struct index_row *row);
+
+/* Call this after a failure, which may have undone growth_store(). */
+void growth_owe_all(struct mirror *m);
+
+/* ---- tickets.c ---- */
+
+void tickets_begin_step(struct mirror *m);
+
+/* Returns true if a ticket waits for a scan, which tickets_note_scan() reports.
+ * After tickets_rescan(), the tickets in progress need another. */
+bool tickets_need_scan(const struct mirror *m);
+void tickets_note_scan(struct mirror *m);
+void tickets_rescan(struct mirror *m);
+
+/* Call this outside the transactions, once the queues are up to date. */
+void tickets_note_progress(struct mirror *m);
 
 /* ---- git_order.c ---- */
 

@@ -236,6 +236,24 @@ bool tree_stat(const struct tree *t, const char *path, struct tree_file *f)
     return f->error == 0;
 }
 
+int tree_open_to_extend(const struct tree *t, const struct tree_file *f)
+{
+    const char *name;
+    int parent = tree_open_parent(t, f->path, &name);
+    int fd = parent < 0
+                 ? -1
+                 : openat(parent, name,
+                          O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    struct stat st;
+
+    close_if_open(parent);
+    if (fd >= 0 && fstat(fd, &st) == 0 && signature_of(&st) == f->signature) {
+        return fd;
+    }
+    close_if_open(fd);
+    return -EAGAIN;
+}
+
 void tree_list(struct tree *t, int fd, const char *path, tree_visit_cb *visit,
                void *arg)
 {

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "hosting/mirror/filter.h"
@@ -68,6 +69,9 @@ static void give_up(struct mirror *m, struct upload *u, int error)
         u->row.state = INDEX_CHANGING;
         u->row.error = 0;
         watcher_add_hint(&m->watcher, u->row.path, m->now_ms);
+        if (upload_is_awaited(m, &u->row)) {
+            tickets_rescan(m); /* The file may have another name now. */
+        }
     } else {
         u->row.state = INDEX_REFUSED;
         u->row.error = error;
@@ -98,12 +102,12 @@ static bool is_unchanged(struct mirror *m, const struct upload *u)
  * queued, so any closed version will do. */
 static bool accepts_newer(struct mirror *m, const struct tree_file *f)
 {
-    return !m->request.crashed && S_ISREG(f->st.st_mode) &&
+    return m->stage != STAGE_CRASHED && S_ISREG(f->st.st_mode) &&
            f->st.st_size <= MIRROR_CHUNK_BYTES &&
            !mirror_is_busy_database(&m->tree, f);
 }
 
-static void make_entry(struct mirror *m, const struct tree_file *f,
+void upload_make_entry(struct mirror *m, const struct tree_file *f,
                        struct file_entry *e)
 {
     file_entry_init(e, f->path, &f->st);
@@ -137,7 +141,7 @@ static int begin_file(struct mirror *m, struct upload *u)
         files_db_mode(&m->db, f.path) == 0) {
         return EDQUOT;
     }
-    make_entry(m, &f, &u->entry);
+    upload_make_entry(m, &f, &u->entry);
     if (S_ISLNK(f.st.st_mode)) {
         return tree_read_link(&m->tree, &u->entry) ? 0 : EAGAIN;
     }
@@ -198,12 +202,26 @@ static bool store_parents(struct mirror *m, const char *path)
         if (!tree_stat(&m->tree, row.path, &f) || !S_ISDIR(f.st.st_mode)) {
             return false;
         }
-        make_entry(m, &f, &e);
+        upload_make_entry(m, &f, &e);
         files_db_put(&m->db, &e);
         row.signature = f.signature;
         row.digest = file_entry_digest(&e);
         index_put(&m->index, &row);
     }
+    return true;
+}
+
+bool upload_finish(struct mirror *m, struct index_row *row,
+                   const struct file_entry *e)
+{
+    if (!store_parents(m, row->path)) {
+        return false;
+    }
+    store_entry(m, e);
+    row->state = INDEX_STORED;
+    row->error = FLAW_NONE;
+    row->digest = file_entry_digest(e);
+    index_put(&m->index, row);
     return true;
 }
 
@@ -221,36 +239,99 @@ static void advance(struct mirror *m, struct upload *u)
         }
         error = store_chunk(m, u);
     }
-    if (error != 0 || !store_parents(m, u->row.path)) {
+    if (error != 0 || !upload_finish(m, &u->row, &u->entry)) {
         give_up(m, u, error != 0 ? error : EAGAIN);
         return;
     }
-    store_entry(m, &u->entry);
-    u->row.state = INDEX_STORED;
-    u->row.error = FLAW_NONE;
-    u->row.digest = file_entry_digest(&u->entry);
-    index_put(&m->index, &u->row);
     close_upload(u);
+}
+
+/* ---- the order of the queues --------------------------------------------- */
+
+bool upload_is_awaited(const void *mirror, const struct index_row *row)
+{
+    const struct mirror *m = mirror;
+    const struct hint *hint = watcher_find(&m->watcher, row->path);
+
+    return row->state == INDEX_DELETED ||
+           !(watcher_is_hot(&m->watcher, row->path) ||
+             (hint != NULL && hint->resting && !hint->closed));
+}
+
+static bool may_leave(const void *mirror, const struct index_row *row)
+{
+    return !growth_precedes(mirror, row);
+}
+
+static bool is_awaited_now(const void *mirror, const struct index_row *row)
+{
+    return upload_is_awaited(mirror, row) && may_leave(mirror, row);
+}
+
+static bool is_any(const void *mirror, const struct index_row *row)
+{
+    (void)mirror;
+    (void)row;
+    return true;
+}
+
+static int64_t oldest_ms(struct mirror *m, enum index_state state,
+                         index_filter_cb *accepts)
+{
+    struct index_row row;
+
+    return index_find_oldest(&m->index, state, accepts, m, &row) ? row.since_ms
+                                                                 : INT64_MAX;
+}
+
+static int64_t oldest_file_ms(struct mirror *m, index_filter_cb *accepts)
+{
+    int64_t small_ms = oldest_ms(m, INDEX_SMALL, accepts);
+    int64_t large_ms = oldest_ms(m, INDEX_LARGE, accepts);
+
+    return MIN(small_ms, large_ms);
 }
 
 int64_t upload_oldest_ms(struct mirror *m)
 {
-    struct index_row row;
-    int64_t oldest_ms =
-        index_oldest(&m->index, INDEX_SMALL, &row) ? row.since_ms : INT64_MAX;
-
-    return index_oldest(&m->index, INDEX_LARGE, &row) &&
-                   row.since_ms < oldest_ms
-               ? row.since_ms
-               : oldest_ms;
+    return oldest_file_ms(m, is_any);
 }
 
+/* A ticket's scan has queued both halves of each earlier rename. Its deletions
+ * therefore wait only for its files. */
 static bool next_deletion(struct mirror *m, struct index_row *row)
 {
-    return !m->request.crashed && index_oldest(&m->index, INDEX_DELETED, row) &&
-           (m->request.phase == MIRROR_STOPPING ||
+    if (m->stage == STAGE_CRASHED ||
+        !index_find_oldest(&m->index, INDEX_DELETED, may_leave, m, row)) {
+        return false;
+    }
+    for (int i = 0; i < FILES_LANES; i++) {
+        int64_t scan_ms = m->tickets.lanes[i].scan_ms;
+
+        if (row->since_ms <= scan_ms &&
+            oldest_file_ms(m, upload_is_awaited) > scan_ms) {
+            return true;
+        }
+    }
+    return (m->stage == STAGE_STOPPING ||
             row->since_ms + DELETE_MS <= m->now_ms) &&
            row->since_ms + RENAME_MS < upload_oldest_ms(m);
+}
+
+/* A change that waits for a large or growing file belongs to the large lane. */
+int64_t upload_awaited_ms(struct mirror *m, enum files_lane lane)
+{
+    struct index_row row;
+    int64_t files_ms, deletions_ms;
+
+    if (lane == LANE_SMALL) {
+        files_ms = oldest_ms(m, INDEX_SMALL, is_awaited_now);
+        deletions_ms = next_deletion(m, &row) ? row.since_ms : INT64_MAX;
+    } else {
+        files_ms = oldest_file_ms(m, upload_is_awaited);
+        deletions_ms = oldest_ms(m, INDEX_DELETED, is_any);
+    }
+    return MIN(files_ms, deletions_ms);
 }
 
 /* A path that exists again is left to the scan. */
@@ -279,30 +360,41 @@ bool upload_is_due(struct mirror *m)
 {
     struct index_row row;
 
-    return m->large.fd >= 0 || upload_oldest_ms(m) != INT64_MAX ||
+    return growth_check(m) || m->large.fd >= 0 ||
+           oldest_file_ms(m, may_leave) != INT64_MAX ||
            next_deletion(m, &row) || next_waiting(m, &row);
+}
+
+static void store_small_files(struct mirror *m, struct upload *u)
+{
+    int64_t bytes = 0;
+
+    for (int i = 0;
+         i < BATCH_FILES && bytes < BATCH_BYTES &&
+         index_find_oldest(&m->index, INDEX_SMALL, may_leave, m, &u->row);
+         i++) {
+        advance(m, u);
+        bytes += u->entry.size;
+    }
 }
 
 void upload_changes(struct mirror *m)
 {
     struct upload u = {.fd = -1};
-    int64_t bytes = 0;
 
     /* A program that has exited needs its files more than the reserve. */
     if (m->request.phase != MIRROR_STOPPING &&
-        upload_oldest_ms(m) != INT64_MAX) {
+        (upload_oldest_ms(m) != INT64_MAX || growth_is_pending(m))) {
         tree_check_space(&m->failure, m->options->files_db, 0);
     }
-    for (int i = 0; i < BATCH_FILES && bytes < BATCH_BYTES &&
-                    index_oldest(&m->index, INDEX_SMALL, &u.row);
-         i++) {
-        advance(m, &u);
-        bytes += u.entry.size;
-    }
+    store_small_files(m, &u);
     if (m->large.fd >= 0 ||
         index_oldest(&m->index, INDEX_LARGE, &m->large.row) ||
         next_waiting(m, &m->large.row)) {
         advance(m, &m->large);
+    }
+    if (growth_store(m)) {
+        store_small_files(m, &u);
     }
     for (int i = 0; i < BATCH_FILES && next_deletion(m, &u.row); i++) {
         store_deletion(m, &u);

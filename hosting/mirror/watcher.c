@@ -20,6 +20,12 @@
 #define BUSY_MS 600
 #define BUSY_RETRY_MS 50
 #define OPEN_RETRY_MS 1000
+/* The kernel reports a close a moment before the file counts as closed, and
+ * reports none for a file that got its name from linkat(2). */
+#define JUST_NAMED_MS 2000
+/* A file is hot after this many closes without a longer pause. */
+#define HOT_CLOSES 4u
+#define HOT_PAUSE_MS 60000
 #define HINTS_MAX 32768u
 #define READS_MAX 256
 /* Each returned watch queues an event, and a full queue would cause a scan. */
@@ -195,6 +201,32 @@ struct hint *watcher_find(const struct watcher *w, const char *path)
     return NULL;
 }
 
+bool watcher_is_hot(const struct watcher *w, const char *path)
+{
+    uint32_t hash = hash_text(path);
+    const struct heat *heat = &w->heat[hash % WATCHER_HEAT_SLOTS];
+
+    return heat->hash == hash && heat->closes >= HOT_CLOSES;
+}
+
+/* A stream of new files does not displace a hot one. */
+static void note_heat(struct watcher *w, const char *path, uint32_t mask,
+                      int64_t now_ms)
+{
+    uint32_t hash = hash_text(path);
+    struct heat *heat = &w->heat[hash % WATCHER_HEAT_SLOTS];
+    bool has_cooled = now_ms > heat->closed_ms + HOT_PAUSE_MS;
+
+    if (heat->hash != hash && heat->closes >= HOT_CLOSES && !has_cooled) {
+        return;
+    }
+    if (heat->hash != hash || has_cooled || (mask & NAME_EVENTS) != 0) {
+        *heat = (struct heat){.hash = hash};
+    }
+    heat->closes += (mask & IN_CLOSE_WRITE) != 0 && heat->closes < HOT_CLOSES;
+    heat->closed_ms = now_ms;
+}
+
 static void note(struct watcher *w, const char *path, uint32_t mask,
                  int64_t now_ms)
 {
@@ -212,7 +244,12 @@ static void note(struct watcher *w, const char *path, uint32_t mask,
         hash_table_put(&w->hints_by_path, &h->by_path, hash_text(path));
         list_push(&w->hints, &h->link);
     }
+    if ((mask & (NAME_EVENTS | IN_CLOSE_WRITE)) != 0) {
+        note_heat(w, path, mask, now_ms);
+        h->named_ms = now_ms;
+    }
     h->reported |= mask != 0;
+    h->created |= (mask & (IN_CREATE | IN_MOVED_TO)) != 0;
     h->deep |= (mask & IN_ISDIR) != 0 && (mask & NAME_EVENTS) != 0;
     h->writing |= (mask & IN_MODIFY) != 0;
     if ((mask & (IN_CLOSE_WRITE | IN_DELETE | IN_MOVE)) != 0) {
@@ -223,6 +260,9 @@ static void note(struct watcher *w, const char *path, uint32_t mask,
         h->closed = true;
     }
     h->due_ms = now_ms + WATCHER_SETTLE_MS;
+    if (h->created && (h->closed || h->deep)) {
+        h->latest_ms = now_ms;
+    }
 }
 
 void watcher_add_hint(struct watcher *w, const char *path, int64_t now_ms)
@@ -251,9 +291,10 @@ static void on_event(struct watcher *w, const struct inotify_event *e,
     }
 }
 
-void watcher_read(struct watcher *w, int64_t now_ms)
+bool watcher_read(struct watcher *w, int64_t now_ms)
 {
     _Alignas(struct inotify_event) char bytes[65536];
+    uint32_t masks = 0;
     ssize_t len;
 
     for (int i = 0; i < READS_MAX && w->fd >= 0 &&
@@ -263,12 +304,39 @@ void watcher_read(struct watcher *w, int64_t now_ms)
             const struct inotify_event *e = (const void *)at;
 
             on_event(w, e, now_ms);
+            masks |= e->mask;
             at += sizeof *e + e->len;
         }
     }
+    return (masks & (NAME_EVENTS | IN_CLOSE_WRITE)) != 0;
 }
 
-void watcher_deliver(struct watcher *w, int64_t now_ms, bool all,
+static bool is_selected(const struct watcher *w, const struct hint *h,
+                        int64_t now_ms, enum watcher_selection selection)
+{
+    bool may_be_closed =
+        h->closed ||
+        (!h->writing && (!h->open || now_ms < h->named_ms + JUST_NAMED_MS));
+
+    return selection == WATCHER_ALL || now_ms >= h->due_ms ||
+           now_ms >= h->latest_ms || (h->owed && !h->open) ||
+           (selection == WATCHER_AWAITED && may_be_closed &&
+            !watcher_is_hot(w, h->path));
+}
+
+bool watcher_has_selected(const struct watcher *w, int64_t now_ms,
+                          enum watcher_selection selection)
+{
+    for_each_hint (h, w) {
+        if (is_selected(w, h, now_ms, selection)) {
+            return true;
+        }
+    }
+    return w->needs_scan;
+}
+
+void watcher_deliver(struct watcher *w, int64_t now_ms,
+                     enum watcher_selection selection,
                      watcher_examine_cb *examine, void *arg)
 {
     for (struct list *l = w->hints.next, *next; l != &w->hints; l = next) {
@@ -276,7 +344,7 @@ void watcher_deliver(struct watcher *w, int64_t now_ms, bool all,
         bool finished;
 
         next = l->next;
-        if (!all && now_ms < h->due_ms && now_ms < h->latest_ms) {
+        if (!is_selected(w, h, now_ms, selection)) {
             continue;
         }
         finished = examine(arg, h);

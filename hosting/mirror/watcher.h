@@ -1,8 +1,12 @@
 /* Collects the paths that inotify reports, until they have settled.
  *
  * A path is only a hint to examine the file, so outdated paths are harmless.
- * The delay hides temporary files. It also gives a wrapper script time to exit
- * after its program has crashed, and the kernel has closed unfinished files. */
+ * A new file is due as soon as it is closed or renamed. A file that is
+ * rewritten in place settles first, which gives a wrapper script time to exit
+ * after its program has crashed, and the kernel has closed unfinished files.
+ *
+ * A file is *hot* if it is rewritten in place again and again, as a log is.
+ * A hint is *awaited* if it may stand for a closed file that is not hot. */
 #ifndef HOSTING_MIRROR_WATCHER_H
 #define HOSTING_MIRROR_WATCHER_H
 
@@ -11,12 +15,15 @@
 #include "vfs/shared/directory_rules.h"
 
 #define WATCHER_SETTLE_MS 200
+#define WATCHER_HEAT_SLOTS 1024u
 
 struct hint {
     struct hash_link by_path;
     struct list link;
     int64_t since_ms, due_ms;
     int64_t latest_ms; /* Further events do not delay it beyond this. */
+    int64_t named_ms;  /* The file was last created, closed or renamed then. */
+    bool created;      /* The path is new, so it need not settle. */
     bool reported;     /* inotify has reported this path. */
     bool deep;         /* A directory has appeared or vanished at the path. */
     bool writing;      /* The file has not been closed since its last write. */
@@ -27,6 +34,17 @@ struct hint {
      * `changed_ms`, and is `resting` once that version is queued or stored. */
     int64_t signature, changed_ms;
     bool resting;
+    /* A deletion or a replacement in the file's directory waits until the
+     * mirror has the bytes that were appended before it. */
+    bool owed;
+    struct growth {       /* growth.c owns these fields. */
+        int64_t due_ms;   /* The next check is due then. */
+        bool pending;     /* The file continues its entry with new bytes. */
+        bool partial;     /* The mirror has never had the whole file. */
+        bool withdrawn;   /* It has deleted that part again. */
+        size_t cursor;    /* This piece is compared next. */
+        size_t unchecked; /* So many are left since the file last grew. */
+    } growth;
     char path[];
 };
 
@@ -39,6 +57,23 @@ struct watcher {
     bool needs_scan;
     /* A directory cannot be watched, for this errno. */
     int error;
+    struct heat { /* A collision only makes a file count as cold. */
+        uint32_t hash, closes;
+        int64_t closed_ms;
+    } heat[WATCHER_HEAT_SLOTS];
+};
+
+/* NOLINTBEGIN(bugprone-macro-parentheses) */
+#define for_each_hint(h, w)                                               \
+    for (struct hint *h = LIST_ENTRY((w)->hints.next, struct hint, link); \
+         &h->link != &(w)->hints;                                         \
+         h = LIST_ENTRY(h->link.next, struct hint, link))
+/* NOLINTEND(bugprone-macro-parentheses) */
+
+enum watcher_selection {
+    WATCHER_DUE,
+    WATCHER_AWAITED, /* This includes the due hints. */
+    WATCHER_ALL
 };
 
 void watcher_init(struct watcher *w, const struct directory_rules *rules);
@@ -51,16 +86,22 @@ void watcher_begin_scan(struct watcher *w);
 /* Watches the open directory `fd`, or records its new path. */
 void watcher_add_directory(struct watcher *w, int fd, const char *path);
 
-/* Reads the events that have arrived, without waiting. */
-void watcher_read(struct watcher *w, int64_t now_ms);
+/* Reads the events that have arrived, without waiting. Returns true if a file
+ * was created, closed, renamed or deleted. */
+bool watcher_read(struct watcher *w, int64_t now_ms);
 
 void watcher_add_hint(struct watcher *w, const char *path, int64_t now_ms);
 struct hint *watcher_find(const struct watcher *w, const char *path);
 
-/* Calls `examine` for the hints that are due, or for `all`. A hint remains if
+bool watcher_is_hot(const struct watcher *w, const char *path);
+bool watcher_has_selected(const struct watcher *w, int64_t now_ms,
+                          enum watcher_selection selection);
+
+/* Calls `examine` for the selected hints. A hint remains if
  * `examine` returns false, because the file is open for writing. */
 typedef bool watcher_examine_cb(void *arg, struct hint *hint);
-void watcher_deliver(struct watcher *w, int64_t now_ms, bool all,
+void watcher_deliver(struct watcher *w, int64_t now_ms,
+                     enum watcher_selection selection,
                      watcher_examine_cb *examine, void *arg);
 
 /* Returns the open file that has waited longest and is not resting, or NULL. */

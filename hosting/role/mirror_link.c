@@ -23,6 +23,8 @@
 #define APPLICATION_ID_OFFSET 68
 #define RESTART_MS 1000
 #define EXIT_MS 2000
+/* Without a majority, a commit of the mirror can take 10 s to fail. */
+#define INCOMPLETE_EXIT_MS 15000
 #define EXIT_STEP_MS 10
 #define RESEND_US 500000u
 /* The mirror reports every second, or every 3 s during a long step. */
@@ -123,16 +125,21 @@ int mirror_link_open(struct mirror_link *l, const char *database,
 }
 
 /* A mirror that is killed between a file and its index would save that file
- * needlessly at its next start, so it gets a moment to finish its step. */
+ * needlessly at its next start, so it gets a moment to finish its step. It gets
+ * longer if it may not have queued the program's last files yet. */
 void mirror_link_close(struct mirror_link *l)
 {
+    int limit_ms =
+        l->incomplete && !l->request.crashed ? INCOMPLETE_EXIT_MS : EXIT_MS;
     pid_t pid;
 
     if (l->argv == NULL) {
         return;
     }
+    (void)send(l->fd, &l->request, sizeof l->request,
+               MSG_DONTWAIT | MSG_NOSIGNAL);
     shutdown(l->fd, SHUT_RDWR);
-    for (int ms = 0; l->pid != 0 && ms < EXIT_MS; ms += EXIT_STEP_MS) {
+    for (int ms = 0; l->pid != 0 && ms < limit_ms; ms += EXIT_STEP_MS) {
         (void)poll(NULL, 0, EXIT_STEP_MS);
     }
     pid = l->pid;
@@ -286,10 +293,21 @@ static const char *failure(const struct mirror_link *l, uint64_t now_us)
                  "of marmot run";
 }
 
+/* A node that has no tickets cannot report that itself. */
+static const char *lagging(const struct mirror_link *l)
+{
+    return l->has_tickets || l->request.phase != MIRROR_RUNNING ||
+                   l->report.lagging[0] != '\0'
+               ? l->report.lagging
+               : "commits do not wait for mirrored files, because the node has "
+                 "an earlier version. Upgrade the node";
+}
+
 void mirror_link_update(struct mirror_link *l, const struct candidate *c,
                         uint64_t now_us, struct singleton_details *details)
 {
     details->directories = l->argv != NULL ? count_directories(l->argv) : 0;
+    details->has_tickets = true;
     l->lacks_flag = !candidate_holds(c) && details->directories < l->required;
     if (l->argv == NULL) {
         /* marmot connect leaves that database when it removes -files. */
@@ -309,11 +327,12 @@ void mirror_link_update(struct mirror_link *l, const struct candidate *c,
         (void)eventfd_write(l->gate, 1);
     }
     l->request.program = *l->program;
+    l->request.has_tickets = l->has_tickets;
     l->request.generation = c->generation;
     l->request.lease_end_us = c->lease_end_us;
     send_request(l, now_us);
     set_problem(details, SINGLETON_PROBLEM_FILES_SKIPPED, l->report.skipped);
-    set_problem(details, SINGLETON_PROBLEM_FILES_LAGGING, l->report.lagging);
+    set_problem(details, SINGLETON_PROBLEM_FILES_LAGGING, lagging(l));
     set_problem(details, SINGLETON_PROBLEM_FILES_SAVED, l->report.saved);
     set_problem(details, SINGLETON_PROBLEM_FILES_FAILED, failure(l, now_us));
 }

@@ -119,6 +119,7 @@ ask, so marmot-run checks a singleton instead; see marmot.singletonFlags. */}}
 {{- end }}
 {{- range .Values.files }}{{ $flags = append $flags (print "-files=" (clean .)) }}{{ end }}
 {{- range .Values.filesExclude }}{{ $flags = append $flags (print "-files-exclude=" .) }}{{ end }}
+{{- if and .Values.files .Values.filesWait }}{{ $flags = append $flags (print "-files-wait=" .Values.filesWait) }}{{ end }}
 {{- toJson $flags }}
 {{- end }}
 

@@ -1,0 +1,27 @@
+/* The mirror's connection to its node, for the tickets of
+ * node/sessions/files_barrier.h. No function waits for the node. */
+#ifndef HOSTING_MIRROR_NODE_LINK_H
+#define HOSTING_MIRROR_NODE_LINK_H
+
+#include "wire/session.h"
+
+struct node_link {
+    int fd; /* It is -1 while the link is closed. */
+    struct session_mirror sent;
+    uint8_t in[SESSION_HEADER_BYTES + sizeof(uint64_t)]; /* This is a TICKET. */
+    size_t received;
+};
+
+/* Registers the mirror of the role's `database`. After a failure of this or any
+ * other function, the link is closed. */
+void node_link_open(struct node_link *l, const char *database,
+                    uint32_t wait_ms);
+void node_link_close(struct node_link *l);
+
+/* Returns the next ticket, or 0. */
+uint64_t node_link_receive(struct node_link *l);
+
+/* Sends the stored tickets, unless the node has them already. */
+void node_link_answer(struct node_link *l, const uint64_t stored[FILES_LANES]);
+
+#endif

@@ -1,0 +1,99 @@
+/* Returns the node's tickets (node/sessions/files_barrier.h) for one directory.
+ *
+ * Each lane has at most one ticket in progress:
+ *
+ *   none --a scan after its arrival--> queued --its changes are stored--> none
+ *     ^                                  |
+ *     +--------a file has changed--------+
+ *
+ * That scan queues every closed file, so the ticket covers the changes that
+ * were queued by then. */
+#include "base/invariant.h"
+#include "hosting/mirror/state.h"
+
+void tickets_begin_step(struct mirror *m)
+{
+    m->tickets.is_idle = false;
+}
+
+bool tickets_need_scan(const struct mirror *m)
+{
+    const struct tickets *t = &m->tickets;
+
+    for (int i = 0; i < FILES_LANES; i++) {
+        if (t->lanes[i].stored != t->newest && t->lanes[i].scan_ms == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void tickets_note_scan(struct mirror *m)
+{
+    struct tickets *t = &m->tickets;
+
+    for (int i = 0; i < FILES_LANES; i++) {
+        if (t->lanes[i].stored != t->newest && t->lanes[i].scan_ms == 0) {
+            t->lanes[i].queued = t->newest;
+            t->lanes[i].scan_ms = m->now_ms;
+        }
+    }
+}
+
+void tickets_rescan(struct mirror *m)
+{
+    m->tickets.is_idle = false;
+    for (int i = 0; i < FILES_LANES; i++) {
+        m->tickets.lanes[i].scan_ms = 0;
+    }
+}
+
+void tickets_note_progress(struct mirror *m)
+{
+    struct tickets *t = &m->tickets;
+    int64_t awaited_ms[FILES_LANES];
+
+    ASSERT(m->stage == STAGE_RUNNING || m->stage == STAGE_STOPPING);
+    awaited_ms[LANE_LARGE] = upload_awaited_ms(m, LANE_LARGE);
+    awaited_ms[LANE_SMALL] = awaited_ms[LANE_LARGE] == INT64_MAX
+                                 ? INT64_MAX
+                                 : upload_awaited_ms(m, LANE_SMALL);
+    if (!sql_end(&m->index.sql)) {
+        return;
+    }
+    t->is_idle = awaited_ms[LANE_LARGE] == INT64_MAX;
+    for (int i = 0; i < FILES_LANES; i++) {
+        if (t->lanes[i].scan_ms != 0 && t->lanes[i].scan_ms < awaited_ms[i]) {
+            t->lanes[i].stored = t->lanes[i].queued;
+            t->lanes[i].scan_ms = 0;
+        }
+    }
+}
+
+/* Most commits follow no file, and must not cost a step. */
+static bool has_nothing_to_store(struct mirror *m, int64_t now_ms)
+{
+    watcher_read(&m->watcher, now_ms);
+    return m->tickets.is_idle && m->watcher.error == 0 &&
+           !watcher_has_selected(&m->watcher, now_ms, WATCHER_AWAITED) &&
+           tree_is_at_path(&m->tree);
+}
+
+bool mirror_take_ticket(struct mirror *m, uint64_t ticket, int64_t now_ms)
+{
+    struct tickets *t = &m->tickets;
+
+    t->newest = ticket;
+    if (ticket != 0 && !has_nothing_to_store(m, now_ms)) {
+        return false;
+    }
+    for (int i = 0; i < FILES_LANES; i++) {
+        t->lanes[i] = (struct ticket_lane){.stored = ticket};
+    }
+    return true;
+}
+
+uint64_t mirror_stored_ticket(const struct mirror *m, enum files_lane lane)
+{
+    return m->tickets.lanes[lane].stored;
+}
