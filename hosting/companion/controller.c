@@ -276,8 +276,7 @@ static void check_invariants(const struct controller *c, uint64_t now_us)
     ASSERT(!phases[c->phase].needs_lease ||
            c->systemctl.pending[STEP_KILL].count == 0);
     ASSERT(c->phase != RUN_KILLING || c->stop_queued);
-    ASSERT(!is_cleaning_up(c) ||
-           (c->report.crashed && now_us < c->sweep_at_us));
+    ASSERT(!is_cleaning_up(c) || now_us < c->sweep_at_us);
 }
 
 /* A container can run outside its unit, and then ends only when the unit dies.
@@ -287,7 +286,7 @@ static void begin_kill(struct controller *c, bool has_lease, uint64_t now_us)
     const struct application *a = c->application;
     bool can_pause = cgroup_is_supported() && a->n_container_files == 0;
 
-    c->report.crashed = true;
+    c->report.crashed = !has_lease;
     c->sweep_at_us =
         now_us +
         (has_lease ? CLEANUP_US : application_stop_timeout_s(a) * SECOND_US);
@@ -414,7 +413,7 @@ static void on_shown(struct controller *c, char *text, uint64_t now_us)
     } else if (c->phase == RUN_SWEEPING) {
         become(c, RUN_IDLE, now_us);
     } else {
-        c->report.crashed |= unit_watch_any_killed(&c->watch);
+        c->report.crashed &= unit_watch_any_killed(&c->watch);
         become(c, RUN_SWEEPING, now_us);
     }
 }

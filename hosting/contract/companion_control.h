@@ -63,7 +63,7 @@ struct units_health {
 struct companion_report {
     uint64_t run; /* The controller has begun this run. */
     bool ended;   /* All of its processes are dead. */
-    bool crashed; /* Some of them had no chance to exit in order. */
+    bool crashed; /* Some of them were killed, because the lease ended. */
     bool stopped; /* The other units have stopped for maintenance. */
     struct units_health health;
     /* The singleton units could not start for this reason, or it is "". */
