@@ -29,6 +29,7 @@
 #include "cli/library.h"
 #include "hosting/companion/controller.h"
 #include "hosting/companion/identity.h"
+#include "hosting/contract/tool_control.h"
 
 #define REQUESTS_MAX 256
 #define NOTIFY_US 250000u
@@ -114,6 +115,9 @@ static int run_supervisor(const struct application *a, int controller,
         (void)singleton_grace_parse(a->grace, &options.grace_s);
     }
     options.companion.placement = placement_of(a, &options.check);
+    options.companion.tools =
+        a->files.count > 0 ? tool_socket_open(getenv("RUNTIME_DIRECTORY"), true)
+                           : -1;
     if (library_load_runner(&runner) != 0 || !identity_assume(a)) {
         return EXIT_FAILURE;
     }

@@ -14,6 +14,7 @@
 #include "cli/setup/host/node_service.h"
 #include "cli/setup/paths/hosting.h"
 #include "cli/setup/setup.h"
+#include "cli/setup/tool.h"
 #include "cli/setup/units/connected.h"
 #include "cli/setup/units/container.h"
 #include "cli/setup/units/service.h"
@@ -21,6 +22,7 @@
 #include "hosting/systemd/unit.h"
 #include "hosting/systemd/unit_environment.h"
 #include "hosting/systemd/variables.h"
+#include "vfs/client/guest_singleton.h"
 
 /* A timer or a socket stands for its service. Returns NULL after a message. */
 static const struct unit *service_of(const struct connected *c,
@@ -130,8 +132,8 @@ static bool run(int count, char *const words[], const struct list *environment)
     return system_fail("cannot run %s: %s", argv[0], strerror(errno));
 }
 
-static bool run_as_service(const struct unit *service, int count,
-                           char *const words[])
+static bool run_as_service(const struct unit *service, const char *instance,
+                           int count, char *const words[])
 {
     struct list environment = {0};
     struct account user;
@@ -150,6 +152,9 @@ static bool run_as_service(const struct unit *service, int count,
     if (variables_get(&environment, CONNECTED_PATHS_VARIABLE) == NULL &&
         variables_get(&environment, "MARMOT_REQUIRE") == NULL) {
         variables_set(&environment, "MARMOT_REQUIRE", "1");
+    }
+    if (instance != NULL) {
+        variables_set(&environment, SINGLETON_VARIABLE, instance);
     }
     variables_set(&environment, SHOW_LOCAL_VARIABLE, "1");
     umask((mode_t)strtoul(service->umask, NULL, 8));
@@ -175,6 +180,7 @@ bool setup_exec(const struct call *call)
     struct compose *project = NULL;
     struct container *container;
     struct account user;
+    const char *instance;
     int count = 0;
 
     while (call->program != NULL && call->program[count] != NULL) {
@@ -191,15 +197,18 @@ bool setup_exec(const struct call *call)
             "connect first",
             call->argv[0]);
     }
-    warn_on_standby(&c->description);
     service = service_of(c, call->argv[0]);
     if (service == NULL || !check_loaded(service) ||
-        !container_find(service, &project, &container)) {
+        !container_find(service, &project, &container) ||
+        !tool_begin(&c->description, &instance)) {
         return false;
+    }
+    if (instance == NULL) {
+        warn_on_standby(&c->description);
     }
     if (container != NULL) {
         return node_service_user(&user) &&
                container_exec(container, user.uid, call->program);
     }
-    return run_as_service(service, count, call->program);
+    return run_as_service(service, instance, count, call->program);
 }

@@ -25,6 +25,7 @@ struct singleton_options {
     struct {
         const char *application;
         int controller;
+        int tools; /* This is the listener of tool_control.h, or -1. */
         uint32_t placement, units; /* See struct application_report. */
         bool has_several;          /* More than one unit needs the role. */
         bool on_all_hosts;         /* Some units run without the role. */

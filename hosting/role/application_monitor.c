@@ -59,7 +59,7 @@ void application_monitor_update(struct application_monitor *m,
     struct assessment_facts facts = {
         .on_all_hosts = o->companion.on_all_hosts,
         .active = active,
-        .running = c->running,
+        .running = c->running && !c->runs_tools,
         .standby = is_standby(c),
         .forwards = o->forward.listen.port != 0 && !c->exiting,
         .maintenance = maintenance_is_on(&c->seen.role),

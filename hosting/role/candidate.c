@@ -14,6 +14,8 @@
 #define STALLED_US 60000000u
 /* A switchover waits this long for its standby, in each of its two steps. */
 #define SUCCESSOR_US 3000000u
+/* After an outage, the last holder's host gets this long to return. */
+#define RETURN_US 30000000u
 
 bool candidate_holds(const struct candidate *c)
 {
@@ -40,6 +42,25 @@ static bool is_start_overdue(const struct candidate *c, uint64_t now_us)
 static uint64_t lease_end_us(const struct singleton *role)
 {
     return singleton_renewed_us(role) + singleton_lease_us(role);
+}
+
+/* A holder that has released the role has stored its files. */
+static void note_outage(struct candidate *c,
+                        const struct session_singleton *seen, uint64_t now_us)
+{
+    if (c->answered_us == 0 || now_us - c->answered_us >= SINGLETON_LEASE_US) {
+        bool may_have_files = c->has_files &&
+                              seen->role.phase != SINGLETON_VACANT &&
+                              !singleton_is_paused(&seen->role);
+
+        c->yields_until_us = may_have_files ? now_us + RETURN_US : 0;
+    } else if (seen->role.generation != c->seen.role.generation) {
+        c->yields_until_us = 0;
+    }
+    if (seen->served) {
+        c->yields_until_us = 0;
+    }
+    c->answered_us = now_us;
 }
 
 void candidate_observe(struct candidate *c,
@@ -69,6 +90,7 @@ void candidate_observe(struct candidate *c,
     if (other_db || is->version != was->version) {
         c->proposed_us = c->shortened_us = 0;
     }
+    note_outage(c, seen, now_us);
     c->seen = *seen;
     c->lease_end_us = holds_started_generation(c) ? lease_end_us(is) : 0;
     if (is_start_overdue(c, now_us)) {
@@ -81,7 +103,7 @@ void candidate_observe(struct candidate *c,
 static bool renew(const struct candidate *c, uint64_t now_us,
                   struct singleton *next)
 {
-    bool is_short = c->wants_short && c->running;
+    bool is_short = c->wants_short && c->running && !c->runs_tools;
 
     if (is_short == singleton_is_short(next) && c->shortened_us == 0 &&
         now_us - singleton_renewed_us(next) <
@@ -96,15 +118,18 @@ static bool renew(const struct candidate *c, uint64_t now_us,
 static bool decide_as_holder(const struct candidate *c, uint64_t now_us,
                              struct singleton *next)
 {
+    bool maintenance = maintenance_is_on(next);
+
     if (!c->running && (c->exiting || next->generation <= c->generation ||
-                        c->seen.unfit || next->phase == SINGLETON_LEAVING)) {
-        if (next->phase != SINGLETON_LEAVING) {
+                        c->seen.unfit || next->phase == SINGLETON_LEAVING ||
+                        (maintenance && !c->wants_tools))) {
+        if (next->phase != SINGLETON_LEAVING && !maintenance) {
             next->successor = c->seen.ready && !c->exiting ? next->node : 0;
         }
         next->phase = SINGLETON_VACANT;
         return true;
     }
-    if (next->phase == SINGLETON_HELD && c->seen.has_standby &&
+    if (next->phase == SINGLETON_HELD && c->seen.has_standby && !maintenance &&
         (c->seen.unfit || c->lacks_space || c->failing ||
          (c->lacks_files && c->started) || is_start_overdue(c, now_us))) {
         next->phase = SINGLETON_REQUESTED;
@@ -126,12 +151,18 @@ static bool decide_as_holder(const struct candidate *c, uint64_t now_us,
 static bool may_take(const struct candidate *c, uint64_t now_us)
 {
     const struct singleton *role = &c->seen.role;
-    bool is_reserved = role->successor != 0 && role->successor != c->seen.node;
+    bool is_reserved = role->successor != 0 &&
+                       role->successor != c->seen.node &&
+                       !maintenance_is_on(role);
     uint64_t delay_us = !c->seen.has_standby ? 0
                         : c->lacks_program   ? 2 * SUCCESSOR_US
                         : c->has_failed_here ? SUCCESSOR_US / 2
                                              : 0;
 
+    if (now_us < c->yields_until_us && role->node != c->seen.node &&
+        role->successor != c->seen.node && !maintenance_is_on(role)) {
+        return false;
+    }
     if (role->phase != SINGLETON_VACANT) {
         return now_us - c->lease_seen_us >=
                singleton_lease_us(role) + SINGLETON_DRIFT_US + delay_us;
@@ -145,7 +176,8 @@ static bool decide_as_standby(const struct candidate *c, uint64_t now_us,
 {
     uint64_t node = c->seen.node;
 
-    if (c->running || c->exiting || !c->seen.ready || maintenance_is_on(next)) {
+    if (c->running || c->exiting || !c->seen.ready ||
+        (maintenance_is_on(next) && !c->wants_tools)) {
         return false;
     }
     /* A successor may still be copying the last files of its predecessor. */
@@ -154,12 +186,14 @@ static bool decide_as_standby(const struct candidate *c, uint64_t now_us,
         return false;
     }
     if (may_take(c, now_us)) {
-        *next = (struct singleton){.version = next->version,
-                                   .generation = next->generation + 1,
-                                   .node = node,
-                                   .instance = c->instance,
-                                   .renewal = now_us,
-                                   .phase = SINGLETON_HELD};
+        *next = (struct singleton){
+            .version = next->version,
+            .generation = next->generation + 1,
+            .node = node,
+            .instance = c->instance,
+            .renewal = now_us,
+            .successor = maintenance_is_on(next) ? next->successor : 0,
+            .phase = SINGLETON_HELD};
         return true;
     }
     if (next->phase != SINGLETON_REQUESTED || next->node == node ||
@@ -207,6 +241,7 @@ bool candidate_start(struct candidate *c, uint64_t now_us)
     c->generation = role->generation;
     c->lease_end_us = lease_end_us(role);
     c->running = true;
+    c->runs_tools = maintenance_is_on(role);
     c->started = false;
     return true;
 }

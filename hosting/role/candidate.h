@@ -15,6 +15,12 @@
  * the role by compare-and-swap, which fails if there is a newer one. So the
  * holder's lease ends first, and hosts never compare their clocks.
  *
+ * During maintenance, a host takes the role only for `marmot exec` (tools.h).
+ *
+ * A holder that has lost its majority may have files that it could not store.
+ * If a standby has just started or has been cut off, it therefore leaves the
+ * role to the last holder's host for a while.
+ *
  * Each renewal states whether its lease is short or long, as the node advises.
  * A renewal can be committed without the holder learning it, so the holder
  * counts a short lease as soon as it has proposed one. */
@@ -43,7 +49,13 @@ struct candidate {
     bool lacks_space;      /* The disk of one of them takes no writes. */
     uint64_t taken_us;     /* When the present generation was first seen. */
     uint64_t stalled_until_us; /* A start on this host has taken too long. */
-    bool exiting;              /* The supervisor wants the role no longer. */
+    uint64_t answered_us;      /* The node last answered then. */
+    uint64_t
+        yields_until_us; /* The last holder's host comes first until then. */
+    bool has_files;      /* The supervisor has -files. */
+    bool wants_tools;    /* A tool waits for the role, or has it. */
+    bool runs_tools;     /* The tools take the place of the program. */
+    bool exiting;        /* The supervisor wants the role no longer. */
 };
 
 /* Records an answer of the node. */

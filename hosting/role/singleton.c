@@ -27,6 +27,7 @@
 #include "hosting/role/mirror_link.h"
 #include "hosting/role/role_link.h"
 #include "hosting/role/routing.h"
+#include "hosting/role/tools.h"
 #include "hosting/role/workload.h"
 #include "shim/no_sqlite.h"
 #include "shim/run/run.h"
@@ -58,6 +59,7 @@ struct supervisor {
     struct host_check host;
     struct routing routing;
     struct mirror_link mirror;
+    struct tools tools;
     struct application_monitor monitor;
     struct singleton_details details; /* Each request reports them. */
     uint64_t drill_token;             /* The node's last answer had it. */
@@ -297,6 +299,7 @@ static void receive(struct supervisor *s)
     c->wants_short = details.short_lease;
     s->routing.remote = details.forward;
     s->mirror.required = details.directories;
+    s->mirror.has_tickets = details.has_tickets;
     s->monitor.answer = details.application;
     s->drill_token = details.observed.drill_token;
     list_local_files(s);
@@ -312,10 +315,13 @@ static void start(struct supervisor *s)
 
     s->instance = (struct singleton_instance){s->candidate.seen.db,
                                               s->candidate.generation};
+    mirror_link_begin_run(&s->mirror, &s->candidate);
+    if (s->candidate.runs_tools) {
+        return;
+    }
     w->started = w->exited = w->expired = w->ended = false;
     s->started_us = clock_boot_us();
     memset(&s->stop, 0, sizeof s->stop);
-    mirror_link_begin_run(&s->mirror, &s->candidate);
     rv = w->start(w, &s->instance);
     if (rv != 0) {
         report(s, "cannot start the program: %s", err_str(rv));
@@ -533,7 +539,8 @@ static void supervise_role(struct supervisor *s)
             start(s);
         }
         s->workload->poll(s->workload);
-        if (c->running) {
+        tools_update(&s->tools, c, &s->mirror, now);
+        if (c->running && !c->runs_tools) {
             watch_program(s, now);
         }
         if (is_done(s, now)) {
@@ -565,6 +572,8 @@ static int prepare(struct supervisor *s, sigset_t *program_signals)
         return -errno;
     }
     *instance |= 1;
+    s->candidate.has_files = s->options->mirror_argv != NULL;
+    s->tools.listener = name != NULL ? s->options->companion.tools : -1;
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, program_signals);
     signal(SIGCHLD, SIG_DFL); /* if it were ignored, exits would be missed */

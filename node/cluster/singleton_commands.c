@@ -68,7 +68,7 @@ int singleton_evacuate(struct node *n, uint64_t id, char *why, size_t size)
             role_standbys(n, r) == 0) {
             continue;
         }
-        if (r->state.phase == SINGLETON_HELD) {
+        if (r->state.phase == SINGLETON_HELD && !maintenance_is_on(&r->state)) {
             role_propose_phase(n, r, SINGLETON_REQUESTED, 0);
         }
         snprintf(why, size,
