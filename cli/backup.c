@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/application_files.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/new_file.h"
@@ -425,26 +426,23 @@ static int await_catch_up(const struct call *c)
     return rv;
 }
 
-/* One failure does not keep the other databases from being backed up. */
-static int back_up_all(const struct call *c, const char *directory)
+/* Returns the number of failures. One does not keep the other databases from
+ * being backed up. */
+static unsigned back_up_each(const struct call *c, const json_t *status,
+                             const char *directory, bool files)
 {
-    int behind = await_catch_up(c), rv;
-    json_t *status = http_get(c, "/status", false), *d;
     char file[PATH_MAX], room[32];
     unsigned failed = 0;
+    const json_t *d;
     size_t i;
 
-    if (status == NULL) {
-        return 1;
-    }
-    rv = named_file_make_directory(directory);
-    if (rv != 0) {
-        json_decref(status);
-        return cli_fail("cannot create %s: %s", directory, err_str(rv));
-    }
     json_array_foreach(json_object_get(status, "databases"), i, d)
     {
         const char *name = show_text(d, "name", room);
+
+        if (database_may_hold_files(name) != files) {
+            continue;
+        }
         if (status_has_no_pages(d)) {
             fprintf(stderr, "%s: empty, so there is nothing to back up\n",
                     name);
@@ -454,11 +452,33 @@ static int back_up_all(const struct call *c, const char *directory)
         failed += !database_name_valid(name) || back_up(c, name, file) != 0 ||
                   note_path(status, d, directory) != 0;
     }
+    return failed;
+}
+
+/* Mirrored files come last, so that the backup has the files of all its rows.
+ */
+static int back_up_all(const struct call *c, const char *directory)
+{
+    int behind = await_catch_up(c), rv;
+    json_t *status = http_get(c, "/status", false);
+    size_t count = json_array_size(json_object_get(status, "databases"));
+    unsigned failed;
+
+    if (status == NULL) {
+        return 1;
+    }
+    rv = named_file_make_directory(directory);
+    if (rv != 0) {
+        json_decref(status);
+        return cli_fail("cannot create %s: %s", directory, err_str(rv));
+    }
+    failed = back_up_each(c, status, directory, false);
+    failed += back_up_each(c, status, directory, true);
     warn_of_unhosted(status);
     json_decref(status);
     if (behind != 0) {
         /* An operator who has lost the majority needs what this node has. */
-        bool usable = behind != ERR_BUSY && i > 0;
+        bool usable = behind != ERR_BUSY && count > 0;
         cli_fail(
             "%s%s may lack databases, because the node is unhealthy or has not "
             "caught up. Repeat the command later, or ask another node with "
@@ -468,9 +488,9 @@ static int back_up_all(const struct call *c, const char *directory)
             return 1;
         }
     }
-    return failed == 0
-               ? 0
-               : cli_fail("%u of %zu databases were not backed up", failed, i);
+    return failed == 0 ? 0
+                       : cli_fail("%u of %zu databases were not backed up",
+                                  failed, count);
 }
 
 int backup_command(const struct call *c)

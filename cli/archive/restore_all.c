@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "archive/timestamp.h"
+#include "base/application_files.h"
 #include "base/err.h"
 #include "cli/archive/internal.h"
 #include "cli/check_file.h"
@@ -20,6 +21,7 @@ struct restore_all {
     struct index index;
     json_t *done; /* Its keys are the restored names, or released histories. */
     unsigned failed;
+    int64_t newest_ms; /* The newest restored state has this time. */
 };
 
 static int write_below(const struct call *c, struct source *s, const char *file)
@@ -161,6 +163,10 @@ static int restore_as(const struct restore_all *r, struct source *s,
 static void finish_one(struct restore_all *r, struct source *s, int rv)
 {
     r->failed += rv != 0;
+    if (rv == 0 && !database_may_hold_files(s->name) &&
+        s->result.time_ms > r->newest_ms) {
+        r->newest_ms = s->result.time_ms;
+    }
     scratch_remove(s->temporary);
     ltx_chain_close(&s->from.chain);
 }
@@ -296,12 +302,50 @@ static const struct index_row *find_replaced(const struct index *x,
     return NULL;
 }
 
+/* Mirrored files are archived after their rows, so the requested time can lie
+ * between the two. If the next state of the files has a commit from before the
+ * restored rows, that state becomes the target. */
+static int follow_rows(const struct restore_all *r, struct selection *from,
+                       const struct index_row *row)
+{
+    struct ltx_chain *c = &from->chain;
+    struct ltx_file *found, *other, *next = c->files;
+
+    if (c->count == 0) {
+        return 0;
+    }
+    if (ltx_chain_find_time(c, from->target.time_ms, &found, &other) != 0) {
+        return cli_fail("%s: %s", row->name, from->storage->why);
+    }
+    while (found != NULL && next < c->files + c->count &&
+           next->last <= found->last) {
+        next++;
+    }
+    if (next == c->files + c->count) {
+        return 0;
+    }
+    if (ltx_chain_read_time(c, next) != 0) {
+        return cli_fail("%s: %s", row->name, from->storage->why);
+    }
+    if (next->bad || (found == NULL && next->first != 1) ||
+        next->due_ms - ltx_chain_tolerance_ms(r->index.header.every_ms) >
+            r->newest_ms) {
+        return 0;
+    }
+    from->target.time_ms = next->time_ms;
+    return archive_find_files(from, &r->index, row);
+}
+
 static int restore_row(struct restore_all *r, struct source *s,
                        const struct index_row *row)
 {
     const struct index_row *replaced = find_replaced(&r->index, row);
     int rv = archive_find_files(&s->from, &r->index, row);
 
+    if (rv == 0 && s->from.target.kind == REBUILD_TIME && r->newest_ms != 0 &&
+        database_may_hold_files(row->name)) {
+        rv = follow_rows(r, &s->from, row);
+    }
     if (rv == 0 && !s->from.had_begun && replaced != NULL) {
         rv = archive_find_files(&s->from, &r->index, replaced);
     }
@@ -309,21 +353,22 @@ static int restore_row(struct restore_all *r, struct source *s,
         return rv;
     }
     json_object_set_new(r->done, row->name, json_true());
-    s->name = row->name;
     return restore_as(r, s, row->file);
 }
 
 /* If the periods of a name overlap, the later row wins. */
-static void restore_rows(struct restore_all *r)
+static void restore_each(struct restore_all *r, bool files)
 {
     const struct selection *from = &r->common->from;
-    const json_t *databases = json_object_get(r->status, "databases");
-    char when[TIMESTAMP_BYTES], room[32];
 
     for (size_t i = r->index.count; i-- > 0;) {
         const struct index_row *row = &r->index.rows[i];
         struct source s = *r->common;
 
+        if (database_may_hold_files(row->name) != files) {
+            continue;
+        }
+        s.name = row->name;
         archive_warn_of_doubt(from, row);
         if (archive_row_covers(from, row) &&
             json_object_get(r->done, row->name) == NULL) {
@@ -336,6 +381,16 @@ static void restore_rows(struct restore_all *r)
                 row->name);
         }
     }
+}
+
+static void restore_rows(struct restore_all *r)
+{
+    const struct selection *from = &r->common->from;
+    const json_t *databases = json_object_get(r->status, "databases");
+    char when[TIMESTAMP_BYTES], room[32];
+
+    restore_each(r, false);
+    restore_each(r, true);
     for (size_t i = 0; r->failed == 0 && i < json_array_size(databases); i++) {
         const char *name =
             show_text(json_array_get(databases, i), "name", room);

@@ -33,6 +33,7 @@
  *    the lowest id, archives the database (peers.c).
  * 3. In each round, that node takes a snapshot, and uploads the pages stamped
  *    after the previous file (upload_queue.c, upload.c, schedule.c).
+ *    Databases of mirrored files come last (files_order.c).
  * 4. It drafts a record (draft.c), and appends it with a conditional write
  *    (indexer.c). Only then is the file part of the archive. If a peer was
  *    first, the node reads the peer's record and drafts its own again.

@@ -161,6 +161,7 @@ bool backlog_is_mine(const struct archiver *a, const struct tracked *t)
 {
     return t->offer != OFFER_NONE &&
            (backlog_is_urgent(t) ||
+            (t->offer == OFFER_GOOD && files_order_needs(t)) ||
             peers_archiver_of(a, t) == a->node->env.node_id);
 }
 

@@ -66,7 +66,8 @@ static void add_file(struct draft *d, struct index_row *row)
 
     if (t != NULL && t->stored != NULL &&
         row->timeline == d->index->header.timeline &&
-        schedule_is_further(&t->stored->row, row)) {
+        schedule_is_further(&t->stored->row, row) &&
+        !files_order_holds(d->archiver, t)) {
         row->progress = t->stored->row.progress;
         row->missing_ms = 0;
         index_touch(d->index, row);

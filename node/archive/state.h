@@ -5,6 +5,7 @@
 
 #include "node/archive/archiver.h"
 #include "node/archive/auto_restore.h"
+#include "node/archive/files_order.h"
 #include "node/archive/indexer.h"
 #include "node/archive/past_names.h"
 #include "node/archive/peers.h"
@@ -71,6 +72,7 @@ struct archiver {
     uint64_t shrunk_us;       /* When the backlog reached that length. */
     bool stopped;             /* No new task begins. */
 
+    struct files_order files_order;
     struct past_names past_names;
     struct indexer indexer;
     struct upkeep upkeep;

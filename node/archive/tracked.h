@@ -68,10 +68,11 @@ struct tracked {
     uint64_t reviewed_point; /* The row's point at the last review. */
 
     /* These fields request and describe the next upload. */
-    uint64_t due_us;     /* The earliest time for it. */
-    uint64_t overdue_us; /* When to remind the peer that is responsible. */
-    uint64_t urgent;     /* This node archives the txids below it at once. */
-    bool wants_full;     /* The next file must be a full one. */
+    uint64_t due_us;      /* The earliest time for it. */
+    uint64_t overdue_us;  /* When to remind the peer that is responsible. */
+    uint64_t urgent;      /* This node archives the txids below it at once. */
+    uint64_t files_below; /* Other uploads wait for these (files_order.h). */
+    bool wants_full;      /* The next file must be a full one. */
     bool checks_pages; /* A full file has failed its checksum: find the page. */
     bool is_deferred;  /* The file is large, and waits for another one. */
     bool is_confirmed; /* This node has seen that the newest file exists. */

@@ -399,6 +399,7 @@ static bool on_granted(struct copy_request *request)
     ASSERT(u->file.level != LEVEL_FULL || u->file.pages == at->pages);
     u->large = large;
     u->result.read_us = archiver_now_us(u->archiver);
+    files_order_note_snapshot(u->archiver, t);
     write_header(u, page_size);
     choose_pages(u);
     task_start(&u->task, run_spool, on_spooled);

@@ -1,9 +1,10 @@
 /* Gives the free uploads to the databases that are due: first the urgent ones,
- * and then those that have waited longest. */
+ * then those that have waited longest, and last those of mirrored files. */
 #include "node/archive/upload_queue.h"
 
 #include <sys/param.h>
 
+#include "base/application_files.h"
 #include "node/archive/backlog.h"
 #include "node/archive/state.h"
 
@@ -32,16 +33,28 @@ static uint64_t remind_peer(struct archiver *a, struct tracked *t, uint64_t now)
     return t->overdue_us;
 }
 
+enum rank { RANK_URGENT, RANK_ORDINARY, RANK_FILES };
+
+static enum rank rank_of(const struct tracked *t)
+{
+    return backlog_is_urgent(t) || files_order_needs(t) ? RANK_URGENT
+           : database_may_hold_files(t->name)           ? RANK_FILES
+                                                        : RANK_ORDINARY;
+}
+
 /* Returns false if a database has to wait for a free upload. */
-static bool serve(struct archiver *a, bool urgent)
+static bool serve(struct archiver *a, enum rank rank)
 {
     uint64_t now = archiver_now_us(a), next_us = UINT64_MAX;
 
     for_each_behind (t, a) {
-        if (t->upload != NULL || t->stored != NULL ||
-            backlog_is_urgent(t) != urgent ||
+        if (t->upload != NULL || t->stored != NULL || rank_of(t) != rank ||
             (t->is_deferred && upload_has_large(a))) {
             continue;
+        }
+        if (files_order_needs(t) && t->failed_us == 0 &&
+            backlog_is_mine(a, t)) {
+            t->due_us = 0;
         }
         if (t->due_us > now || a->paused_until_us > now) {
             next_us = MIN(next_us, MAX(t->due_us, a->paused_until_us));
@@ -72,7 +85,9 @@ static bool round_has_ended(const struct archiver *a)
 
 void upload_queue_dispatch(struct archiver *a)
 {
-    if (!serve(a, true) || !serve(a, false)) {
+    files_order_step(a);
+    if (!serve(a, RANK_URGENT) || !serve(a, RANK_ORDINARY) ||
+        (files_order_is_last(a) && !serve(a, RANK_FILES))) {
         a->saturated_us = archiver_now_us(a);
     }
     if (a->has_unrecorded_files && round_has_ended(a)) {
