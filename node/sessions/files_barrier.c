@@ -49,11 +49,11 @@ static void ask(struct node *n, struct role *r)
     struct session_message m = {.kind = SESSION_TICKET};
     struct session *mirror;
 
-    if (b->asked_us > b->lanes[LANE_SMALL].stored_us ||
+    if (b->asked_us > b->lanes[LANE_SMALL].stored_us || now(n) <= b->asked_us ||
         (mirror = find_mirror(n, r)) == NULL) {
         return;
     }
-    m.ticket = b->asked_us = MAX(now(n), b->asked_us + 1);
+    m.ticket = b->asked_us = now(n);
     n->env.session_send(n, mirror, &m);
 }
 
@@ -84,7 +84,8 @@ static void wake_held(const struct node *n, struct files_barrier *b)
 void files_barrier_request(struct session *s, const struct session_mirror *m)
 {
     struct node *n = s->db->env->data;
-    struct role *r = role_get(n, s->db->name);
+    struct role *r =
+        role_get(n, s->db->m != NULL ? s->db->m->name : s->db->name);
     struct files_barrier *b = &r->files;
     bool asks = false;
 
@@ -196,6 +197,11 @@ enum stamp_result files_barrier_await(void *data, struct database *db,
         return STAMP_VALID;
     }
     b = &r->files;
+    /* Unless it was in line behind a held transaction, the cluster has delayed
+     * this one, and the mirror has not had its time yet. */
+    if (now(n) >= MAX(p->since_us, b->held_us) + ROUND_TRIP_US) {
+        b->outage_us = now(n);
+    }
     *until_us = MAX(p->since_us, b->outage_us) + wait_us(b);
     for (struct files_progress *l = b->lanes; l < b->lanes + FILES_LANES; l++) {
         if (l->stored_us <= p->since_us) {
@@ -212,9 +218,12 @@ enum stamp_result files_barrier_await(void *data, struct database *db,
     }
     b->overtaken += lacks && !waits;
     if (waits) {
+        b->held_us = now(n);
         hold(b, &db->m->uuid);
     }
-    if (lacks && b->asked_us <= p->since_us) {
+    if (waits && now(n) <= p->since_us) {
+        db_wake_after(db, 1); /* A ticket must be later than the transaction. */
+    } else if (lacks && b->asked_us <= p->since_us) {
         ask(n, r);
     }
     return waits ? STAMP_PENDING : STAMP_VALID;

@@ -334,6 +334,146 @@ static void a_stopping_node_leaves_a_long_lease(void **state)
     finish(s, A);
 }
 
+/* ---- commits that wait for mirrored files -------------------------------- */
+
+static struct sim *run_with_mirror(enum sim_mutant mutant)
+{
+    struct sim *s = cluster(3, 1);
+
+    s->plan.mirror = true;
+    start_on_c(s);
+    s->plan.mutant = mutant;
+    return s;
+}
+
+static struct sim_mirror *mirror_on_c(struct sim *s)
+{
+    return &s->nodes[C].supervisor->mirror;
+}
+
+static uint64_t overtaken(struct sim *s)
+{
+    struct sim_node *c = &s->nodes[C];
+
+    return role_find(&c->node, node_db(c, ROLE)->name)->files.overtaken;
+}
+
+/* Returns when the node holds a commit of the program. */
+static void begin_held_commit(struct sim *s)
+{
+    const struct database *db = node_db(&s->nodes[C], data);
+
+    for (unsigned i = 0; i < 500 && db->proposal == NULL; i++) {
+        if (guest_is_idle(program_on(s, C))) {
+            guest_ask(program_on(s, C));
+        }
+        pass(s, 10 * MS);
+    }
+    assert_true(db->proposal != NULL && !db->proposal->sent);
+}
+
+/* Returns how long the next commit of the program takes. */
+static uint64_t time_commit(struct sim *s)
+{
+    uint64_t began_us = s->now_us, commits = s->report.instance_commits;
+
+    guest_ask(program_on(s, C));
+    while (s->report.instance_commits == commits) {
+        assert_true(s->now_us < began_us + 10 * SECOND);
+        pass(s, 10 * MS);
+    }
+    began_us = s->now_us - began_us;
+    pass(s, 100 * MS);
+    return began_us;
+}
+
+static void a_commit_waits_for_its_files(void **state)
+{
+    struct sim *s = run_with_mirror(MUTANT_NONE);
+
+    (void)state;
+    mirror_on_c(s)->delay_us[LANE_SMALL] = 400 * MS;
+    assert_in_range(time_commit(s), 400 * MS, 800 * MS);
+    assert_int_equal(overtaken(s), 0);
+    s->plan.mutant = MUTANT_NO_FILES_WAIT;
+    guest_ask(program_on(s, C));
+    (void)sim_pass(s, SECOND);
+    assert_non_null(strstr(s->report.why, "before its files"));
+    sim_free(s);
+}
+
+static void a_slow_lane_is_not_awaited_until_it_has_caught_up(void **state)
+{
+    struct sim *s = run_with_mirror(MUTANT_NONE);
+    uint64_t *delay_us = mirror_on_c(s)->delay_us;
+
+    (void)state;
+    delay_us[LANE_SMALL] = 200 * MS;
+    delay_us[LANE_LARGE] = 5 * SECOND;
+    assert_in_range(time_commit(s), 2 * SECOND, 2400 * MS);
+    assert_in_range(time_commit(s), 200 * MS, 600 * MS);
+    assert_int_equal(overtaken(s), 2);
+    delay_us[LANE_LARGE] = 700 * MS;
+    pass(s, 7 * SECOND);
+    assert_in_range(time_commit(s), 700 * MS, 1100 * MS);
+    assert_int_equal(overtaken(s), 2);
+    sim_free(s);
+}
+
+static void a_dead_mirror_delays_one_commit(void **state)
+{
+    struct sim *s = run_with_mirror(MUTANT_NONE);
+
+    (void)state;
+    mirror_on_c(s)->dead_until_us = s->now_us + 4 * SECOND;
+    mirror_on_c(s)->delay_us[LANE_SMALL] = 400 * MS;
+    pass(s, 200 * MS);
+    assert_in_range(time_commit(s), 2 * SECOND, 2400 * MS);
+    assert_in_range(time_commit(s), 0, 300 * MS);
+    pass(s, 3 * SECOND);
+    assert_in_range(time_commit(s), 400 * MS, 800 * MS);
+    assert_int_equal(overtaken(s), 2);
+    sim_free(s);
+}
+
+/* The partition outlasts -files-wait, but the mirror has had no chance. */
+static void a_held_commit_outlasts_the_lease_of_its_write_lock(void **state)
+{
+    struct sim *s = run_with_mirror(MUTANT_NONE);
+    uint64_t commits = s->report.instance_commits;
+
+    (void)state;
+    mirror_on_c(s)->delay_us[LANE_SMALL] = 3500 * MS;
+    begin_held_commit(s);
+    cut_off_c(s, true);
+    pass(s, 2800 * MS);
+    cut_off_c(s, false);
+    pass(s, 600 * MS);
+    assert_int_equal(s->report.instance_commits, commits);
+    pass(s, 3 * SECOND);
+    assert_int_equal(s->report.instance_commits, commits + 1);
+    assert_int_equal(overtaken(s), 0);
+    sim_free(s);
+}
+
+static void a_held_commit_does_not_survive_a_takeover(void **state)
+{
+    struct sim *s = run_with_mirror(MUTANT_NONE);
+    uint64_t commits = s->report.instance_commits;
+
+    (void)state;
+    mirror_on_c(s)->delay_us[LANE_SMALL] = 60 * SECOND;
+    begin_held_commit(s);
+    cut_off_c(s, true);
+    await_successor(s);
+    cut_off_c(s, false);
+    pass(s, 15 * SECOND);
+    assert_null(node_db(&s->nodes[C], data)->proposal);
+    assert_int_equal(s->report.instance_commits, commits);
+    commit(s, program_on(s, candidate_on(s, A)->running ? A : B));
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -347,6 +487,11 @@ int main(void)
         cmocka_unit_test(the_takeover_of_another_singleton_fails_no_commit),
         cmocka_unit_test(a_drop_in_flight_does_not_follow_the_successor),
         cmocka_unit_test(a_stopping_node_leaves_a_long_lease),
+        cmocka_unit_test(a_commit_waits_for_its_files),
+        cmocka_unit_test(a_slow_lane_is_not_awaited_until_it_has_caught_up),
+        cmocka_unit_test(a_dead_mirror_delays_one_commit),
+        cmocka_unit_test(a_held_commit_outlasts_the_lease_of_its_write_lock),
+        cmocka_unit_test(a_held_commit_does_not_survive_a_takeover),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -631,6 +631,7 @@ void check_free(struct check *c)
     free(c->singleton.succeeded.slots);
     free(c->singleton.writers.slots);
     free(c->singleton.origins.slots);
+    free(c->singleton.uploads.slots);
     check_files_free(c);
     model_free(c);
     free(c);

@@ -117,6 +117,7 @@ struct check {
         struct map succeeded;    /* A successor of these has started. */
         struct map writers;      /* This instance has proposed a token. */
         struct map origins;      /* The number of each instance's database. */
+        struct map uploads;      /* A token follows these files (mirror.c). */
     } singleton;
     struct model_db **dbs; /* as they were enrolled */
     unsigned n_dbs;

@@ -144,6 +144,7 @@ void check_instance_accepted(struct sim *s, struct model_db *m, uint64_t token)
     if (key == 0) {
         return;
     }
+    check_files_precede(s, m, token);
     s->report.instance_commits++;
     m->instance.key = key;
     m->instance.txid = m->position.txid;

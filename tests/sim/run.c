@@ -61,6 +61,7 @@ struct sim_plan sim_plan_of(uint64_t seed)
 
     p.checkpoints = seed % 19 >= 13;
     p.singleton = seed % 23 % 3 == 2;
+    p.mirror = p.singleton && seed % 29 % 2 == 1;
     p.names = seed % 3 != 1;
     p.faults_us = 20 * SECOND + seed * 7919 % 20 * SECOND;
     if (seed % 4 != 1) {

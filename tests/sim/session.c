@@ -61,6 +61,10 @@ void server_send(void *data, struct session *session,
     struct sim_node *n = sim_node_of(data);
     struct letter *l;
 
+    if (m->kind == SESSION_TICKET) {
+        sim_mirror_take_ticket(c->supervisor, m->ticket);
+        return;
+    }
     if (c->supervisor != NULL && !n->mute) {
         supervisor_told(c->supervisor, m);
     }

@@ -7,7 +7,7 @@
  * --bursts makes the sessions write in bursts, and so in long chains;
  * --many does that with 12 writers on each node;
  * --checkpoints adds programs' checkpoints, unwritten pages and role changes;
- * --singleton adds a singleton;
+ * --singleton adds a singleton, and --mirror one with mirrored files;
  * --mutant=N and --off=N make the mistakes of enum sim_mutant and take out the
  * rules of tests/unit/consensus/rules_off.h.
  *
@@ -75,6 +75,7 @@ static void print_report(uint64_t seed, const struct sim_report *r)
     }
     printf(" singleton=%" PRIu64 "+%" PRIu64 "+%" PRIu64, r->instances,
            r->instance_commits, r->stale);
+    printf(" uploads=%" PRIu64, r->uploads);
     printf(" imports=%" PRIu64 " backups=%" PRIu64 "%s%s\n", r->imports,
            r->backups, r->violated ? ": " : "", r->violated ? r->why : "");
 }
@@ -85,7 +86,8 @@ static void add_options(struct sim_plan *plan, const struct sim_plan *extra)
     plan->mutant = extra->mutant;
     plan->off = extra->off;
     plan->checkpoints = plan->checkpoints || extra->checkpoints;
-    plan->singleton = plan->singleton || extra->singleton;
+    plan->singleton = plan->singleton || extra->singleton || extra->mirror;
+    plan->mirror = plan->mirror || extra->mirror;
     plan->far_names = extra->far_names;
     plan->pauses = plan->pauses || extra->pauses;
     plan->bursts = plan->bursts || extra->bursts;
@@ -120,6 +122,7 @@ int main(int argc, char **argv)
         extra.churn |= strcmp(argv[i], "--churn") == 0;
         extra.checkpoints |= strcmp(argv[i], "--checkpoints") == 0;
         extra.singleton |= strcmp(argv[i], "--singleton") == 0;
+        extra.mirror |= strcmp(argv[i], "--mirror") == 0;
         extra.pauses = extra.pauses || strcmp(argv[i], "--pauses") == 0;
         extra.bursts = extra.bursts || strcmp(argv[i], "--bursts") == 0;
         if (strcmp(argv[i], "--many") == 0) {

@@ -107,6 +107,7 @@ enum sim_mutant {
     MUTANT_NO_RAISE,        /* A successor starts without raising the epochs. */
     MUTANT_STAMP_UNREAD,    /* A node stamps without reading the role again. */
     MUTANT_NO_FORMER_NAMES, /* See mutants_names.c. */
+    MUTANT_NO_FILES_WAIT,   /* See mirror.c. */
 };
 
 struct sim_plan {
@@ -129,6 +130,7 @@ struct sim_plan {
      * is set, nodes are also demoted and promoted. */
     bool checkpoints;
     bool singleton; /* Some sessions belong to a singleton (singleton.h). */
+    bool mirror;    /* That singleton has mirrored files. */
     /* A crowded run has this many more writers on each node than its four. */
     unsigned extra_writers;
     enum sim_mutant mutant;
@@ -181,6 +183,7 @@ struct sim_report {
     uint64_t local_locks, truncations, unwritten, role_changes;
     /* The starts of the singleton, its commits, and the rejected stamps. */
     uint64_t instances, instance_commits, stale;
+    uint64_t uploads; /* So many of its proposals had a mirror. */
     bool violated;
     char why[512];
 };

@@ -14,6 +14,7 @@
 #define CUT_MAX_US (8 * SECOND)
 #define SILENCE_MAX_US (8 * SECOND)
 #define END_US (40 * SECOND)
+#define RETURN_US (30 * SECOND) /* As in hosting/role/candidate.c. */
 
 struct guest *singleton_guest(const struct sim_node *n, unsigned place)
 {
@@ -181,7 +182,10 @@ static uint64_t ask(struct supervisor *v, struct database *db, uint64_t now)
         request->active_ms = (uint32_t)((until - now) / MS);
     }
     buf_init(&text, TEXT_MAX);
-    (void)singleton_details_encode(&(struct singleton_details){0}, &text);
+    (void)singleton_details_encode(
+        &(struct singleton_details){.directories = v->node->sim->plan.mirror,
+                                    .has_tickets = true},
+        &text);
     request->why = (const char *)text.data;
     request->why_len = text.len;
     singleton_request(&conn.session, &m);
@@ -232,6 +236,11 @@ void singleton_proposed(const struct guest *g)
     struct sim *s = g->node->sim;
 
     check_instance_proposed(g);
+    /* Without epochs, a node that has restarted may not know the instance. */
+    if (s->plan.mirror && g->instance_key != 0 && g->content != 0 &&
+        s->now_us >= s->hidden.until_us) {
+        sim_mirror_note_proposal(g);
+    }
     if (g->instance_key == 0 || !s->faulty) {
         return;
     }
@@ -277,6 +286,9 @@ static uint64_t step(struct supervisor *v)
         !db_env_may_write(db->env)) {
         return ASK_US;
     }
+    if (n->sim->plan.mirror) {
+        sim_mirror_step(v, db);
+    }
     return ask(v, db, now);
 }
 
@@ -304,6 +316,7 @@ void supervisor_start(struct sim_node *n, unsigned place)
 
     v->node = n;
     v->place = place;
+    v->candidate.has_files = s->plan.mirror;
     v->clock_rate = (unsigned)draw_between(s, 1, CLOCK_RATE_MAX);
     v->clock_us = draw_between(s, SECOND, 1000 * SECOND);
     v->read_us = s->now_us;
@@ -332,7 +345,8 @@ static void ask_programs(struct sim *s)
 
 void singleton_end(struct sim *s)
 {
-    uint64_t commits = s->report.instance_commits, until = s->now_us + END_US;
+    uint64_t commits = s->report.instance_commits,
+             until = s->now_us + END_US + (s->plan.mirror ? RETURN_US : 0);
 
     while (s->report.instance_commits == commits && sim_pass(s, 200 * MS)) {
         ask_programs(s);

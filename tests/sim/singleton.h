@@ -11,7 +11,21 @@
 #define TESTS_SIM_SINGLETON_H
 
 #include "hosting/role/candidate.h"
+#include "tests/sim/guest.h"
 #include "tests/sim/sim.h"
+
+/* See mirror.c. */
+struct sim_mirror {
+    struct conn conn;
+    unsigned connection; /* This counts the connections. */
+    struct session_mirror state;
+    uint64_t closed[FILES_LANES], stored[FILES_LANES]; /* These count files. */
+    uint64_t
+        delay_us[FILES_LANES]; /* Unless it is 0, each ticket takes that. */
+    uint64_t connected_us, dead_until_us;
+    bool is_late[FILES_LANES]; /* No ticket has been quick since a delay. */
+    uint64_t delays;
+};
 
 struct supervisor {
     struct sim_node *node;
@@ -25,6 +39,7 @@ struct supervisor {
         exit_at_us; /* The program has got SIGTERM, and exits then; or 0. */
     struct uuid taken_in; /* It last proposed to hold this database's role. */
     bool is_unfenced;     /* Its node let it start in a mixed cluster. */
+    struct sim_mirror mirror; /* It runs if plan.mirror is set. */
 };
 
 /* Hides these features of `node` for `us`. FEATURE_EPOCHS alone stands for
@@ -51,6 +66,17 @@ void singleton_raise_epoch(struct sim_node *n, unsigned shard);
 /* A session has proposed g->token. A commit of the program sometimes meets a
  * new epoch or a partition. */
 void singleton_proposed(const struct guest *g);
+
+/* ---- mirror.c ---- */
+
+struct model_db;
+
+/* Connects to `db` while the program runs. */
+void sim_mirror_step(struct supervisor *v, struct database *db);
+void sim_mirror_take_ticket(struct supervisor *v, uint64_t ticket);
+void sim_mirror_note_proposal(const struct guest *g);
+void check_files_precede(struct sim *s, const struct model_db *db,
+                         uint64_t token);
 
 /* ---- check_singleton.c ---- */
 
