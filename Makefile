@@ -242,6 +242,7 @@ help:
 	@echo "recipes    Django, Rails, Gitea and other applications on three nodes"
 	@echo "singleton  MINUTES=10 of faults under marmot run -singleton, and takeover times"
 	@echo "mirrored-files  SEEDS=200 runs of faults under -files; bench-files: its cost"
+	@echo "uploads    real applications with uploads through FAULTS=10 lost hosts"
 	@echo "cluster    build/tests/sim/sim: whole clusters in one process"
 	@echo "sim-coverage  the lines of the file life cycle that SEEDS=300 simulated runs cover"
 	@echo "sim-mutants  check that the simulation detects deliberate bugs"

@@ -155,7 +155,8 @@ bool growth_check(struct mirror *m)
             continue;
         }
         if ((h->owed && !g->pending) ||
-            m->now_ms >= MAX(g->due_ms, h->since_ms + CHECK_MS)) {
+            m->now_ms >=
+                (g->due_ms != 0 ? g->due_ms : h->since_ms + CHECK_MS)) {
             g->due_ms = m->now_ms + CHECK_MS;
             g->pending = !g->withdrawn && has_grown(m, h);
             h->owed &= g->pending;

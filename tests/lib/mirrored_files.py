@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import pathlib
 import random
 import shutil
 import subprocess
@@ -33,6 +34,28 @@ TOOLS = (
     'rsync -ac --delete "$0.copy/" "$0"',
     GIT,
 )
+
+
+# Stores a file of argv[3] bytes, commits its row, and then notes its name in argv[4].
+UPLOADER = """
+import os, sqlite3, sys, time
+database, directory, size, notes = sys.argv[1:]
+while True:
+    try:
+        db = sqlite3.connect(database, timeout=10, isolation_level=None)
+        db.execute("CREATE TABLE IF NOT EXISTS uploads(name)")
+        while True:
+            name = str(time.time_ns())
+            with open(f"{directory}/{name}", "wb") as file:
+                file.write(os.urandom(int(size)))
+            db.execute("INSERT INTO uploads VALUES(?)", [name])
+            with open(notes, "a") as file:
+                print(name, file=file)
+            time.sleep(0.03)
+    except sqlite3.Error:
+        db.close()
+        time.sleep(0.05)
+"""
 
 
 def attributes(path):
@@ -99,6 +122,12 @@ class Application:
     def close(self):
         for supervisor in self.supervisors.values():
             supervisor.kill()
+
+    def mirror(self, node=None):
+        """Returns the pid of a host's mirror process."""
+        pids = self.supervisors[node or self.active].pids()
+        names = {pathlib.Path(f"/proc/{pid}/comm").read_text(): pid for pid in pids}
+        return names["marmot-mirror\n"]
 
     def newer_start(self):
         starts = [tuple(map(int, p.name.split("."))) for p in self.starts.glob("*.*")]
@@ -193,6 +222,9 @@ class Model:
         """Each path must be as in the plain directory at some time after `since`."""
         trees = [tree(self.plain), *(t for t, end in self.history if end >= since)]
         for path in set(found).union(*trees) - {"temporary"}:
+            # A new file is mirrored while it is open.
+            if found.get(path, (0, 0))[1] == b"half" and any(path not in t for t in trees):
+                continue
             ages = [
                 since - e for t, e in self.history if t.get(path) == found.get(path)
             ]

@@ -36,7 +36,7 @@ static struct host hosts[3];
 static struct host *const a = hosts, *const b = hosts + 1, *const c = hosts + 2;
 static char folder[FOLDER_MAX];
 static int64_t now_ms;
-static uint64_t generation;
+static uint64_t generation, ticket;
 
 static inline void sh(const char *command)
 {
@@ -109,6 +109,42 @@ static inline void change(const char *command)
 {
     sh(command);
     pass(2000);
+}
+
+static inline bool has_stored(const struct host *h, enum files_lane lane)
+{
+    return mirror_stored_ticket(h->mirror, lane) == ticket;
+}
+
+/* As a commit of the program: steps the host until that lane has returned a new
+ * ticket. Returns the number of steps. */
+static inline int commit(struct host *h, enum files_lane lane)
+{
+    int steps = 0;
+
+    (void)mirror_take_ticket(h->mirror, ++ticket, now_ms);
+    for (; !has_stored(h, lane); steps++) {
+        now_ms += step(h) ? 1 : STEP_MS;
+        if (steps == 1000) {
+            fail_msg("%s returns no ticket: %s", h->path, h->report.failed);
+        }
+    }
+    return steps;
+}
+
+static inline int64_t count(const char *text)
+{
+    sqlite3_stmt *s;
+    int64_t value;
+    sqlite3 *db;
+
+    sqlite3_open("app.db.files", &db);
+    sqlite3_prepare_v2(db, text, -1, &s, NULL);
+    assert_int_equal(sqlite3_step(s), SQLITE_ROW);
+    value = sqlite3_column_int64(s, 0);
+    sqlite3_finalize(s);
+    sqlite3_close(db);
+    return value;
 }
 
 static inline void enter(struct host *h, enum mirror_phase phase)

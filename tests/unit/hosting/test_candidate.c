@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "hosting/role/candidate.h"
+#include "wire/maintenance.h"
 
 #define HOSTS 3
 #define TICK_US 50000u
@@ -265,6 +266,79 @@ static void two_programs_never_run_under_random_faults(void **state)
     assert_int_not_equal(run(&w, 12 * TICKS_PER_S), 0);
 }
 
+static void restart_host(struct world *w, unsigned i)
+{
+    w->hosts[i] =
+        (struct host){.c = {.instance = 201 + 2 * i, .has_files = true}};
+}
+
+/* Host 3 had the role, and is not fit until it has booted. */
+static void restart_all(struct world *w)
+{
+    world_init(w);
+    w->role = (struct singleton){.version = 9,
+                                 .generation = 3,
+                                 .node = 3,
+                                 .instance = 1,
+                                 .phase = SINGLETON_HELD};
+    for (unsigned i = 0; i < HOSTS; i++) {
+        restart_host(w, i);
+    }
+    w->hosts[2].unfit = true;
+}
+
+static void the_last_holder_comes_first_after_an_outage(void **state)
+{
+    struct world w;
+
+    (void)state;
+    restart_all(&w);
+    assert_int_equal(run(&w, 20 * TICKS_PER_S), 0);
+    restart_host(&w, 2);
+    assert_int_equal(run(&w, 9 * TICKS_PER_S), 3);
+
+    restart_all(&w);
+    assert_int_equal(run(&w, 31 * TICKS_PER_S), 1);
+}
+
+static void begin_maintenance(struct world *w)
+{
+    world_init(w);
+    w->role = (struct singleton){.version = 9,
+                                 .generation = 3,
+                                 .node = 3,
+                                 .successor = SINGLETON_FOR_MAINTENANCE};
+    assert_int_equal(run(w, 10 * TICKS_PER_S), 0);
+}
+
+static void the_last_holder_comes_first_after_maintenance(void **state)
+{
+    struct world w;
+
+    (void)state;
+    begin_maintenance(&w);
+    w.role = (struct singleton){
+        .version = 10, .generation = 4, .node = 3, .successor = 3};
+    assert_int_equal(run(&w, TICKS_PER_S), 3);
+}
+
+static void a_tool_holds_the_role_without_ending_maintenance(void **state)
+{
+    struct world w;
+    struct candidate *c = &w.hosts[1].c;
+
+    (void)state;
+    begin_maintenance(&w);
+    c->wants_tools = true;
+    assert_int_equal(run(&w, TICKS_PER_S), 2);
+    assert_true(c->runs_tools);
+    w.hosts[0].c.wants_tools = w.hosts[1].unfit = true;
+    assert_int_equal(run(&w, 20 * TICKS_PER_S), 2);
+    c->running = c->wants_tools = false;
+    assert_int_equal(run(&w, TICKS_PER_S), 1);
+    assert_true(maintenance_is_on(&w.role));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -279,6 +353,9 @@ int main(void)
         cmocka_unit_test(
             a_host_whose_last_start_has_failed_takes_the_role_late),
         cmocka_unit_test(each_host_tries_a_start_that_stalls_once),
+        cmocka_unit_test(the_last_holder_comes_first_after_an_outage),
+        cmocka_unit_test(the_last_holder_comes_first_after_maintenance),
+        cmocka_unit_test(a_tool_holds_the_role_without_ending_maintenance),
         cmocka_unit_test(two_programs_never_run_under_random_faults),
     };
 

@@ -3,21 +3,6 @@
 
 #include <sys/wait.h>
 
-static int64_t count(const char *text)
-{
-    sqlite3_stmt *s;
-    int64_t value;
-    sqlite3 *db;
-
-    sqlite3_open("app.db.files", &db);
-    sqlite3_prepare_v2(db, text, -1, &s, NULL);
-    assert_int_equal(sqlite3_step(s), SQLITE_ROW);
-    value = sqlite3_column_int64(s, 0);
-    sqlite3_finalize(s);
-    sqlite3_close(db);
-    return value;
-}
-
 static int begin_to_write(const char *path)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);

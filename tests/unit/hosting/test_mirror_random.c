@@ -5,12 +5,15 @@
  * Every operation is applied to the active host's directory and to "plain". A
  * snapshot of "plain" follows each one, with all content and attributes. After
  * a switchover, the next host must have the last snapshot. After a crash, each
- * of its paths must be as in some snapshot of the last two seconds. */
+ * of its paths must be as in some snapshot of the last two seconds that is not
+ * older than the program's last commit. No commit waits for a hot file, and a
+ * new file that was open at the crash may be unfinished. */
 #include "tests/unit/hosting/hosts.h"
 
 #include <ftw.h>
 #include <xxhash.h>
 
+#include "hosting/mirror/state.h"
 #include "tests/seeds.h"
 
 #define ROUNDS 6
@@ -54,6 +57,10 @@ struct snapshot {
 
 static struct snapshot history[SNAPSHOTS_MAX], found, *filling;
 static unsigned snapshots, seed;
+/* The last commit followed this snapshot, and did not wait for these paths. */
+static unsigned committed;
+static bool was_hot[PATHS];
+static const char *unfinished; /* The crash has interrupted this file. */
 static char bytes[3 * MIRROR_CHUNK_BYTES];
 
 static unsigned pick(unsigned count)
@@ -212,14 +219,27 @@ static void run_tool(const struct host *active, const char *const tool[2])
     }
 }
 
-static void work(const struct host *active)
+static void commit_row(struct host *active)
 {
-    snapshots = 0;
+    commit(active, LANE_LARGE);
+    committed = snapshots - 1;
+    for (size_t i = 0; i < PATHS; i++) {
+        was_hot[i] = watcher_is_hot(&active->mirror->watcher, paths[i]);
+    }
+}
+
+static void work(struct host *active)
+{
+    snapshots = committed = 0;
+    unfinished = NULL;
     record_plain();
     sh("chmod -Rf u+w *.copy *.new; rm -rf *.tar *.copy *.new");
     for (int i = 0; i < OPERATIONS; i++) {
         unsigned number = (unsigned)random();
 
+        if (pick(4) == 0) {
+            commit_row(active);
+        }
         pass(pick(3) == 0 ? pick(700) : 0);
         if (i == OPERATIONS / 3 || (i > OPERATIONS / 3 && pick(12) == 0)) {
             run_tool(active,
@@ -233,7 +253,10 @@ static void work(const struct host *active)
          */
         pass(number % KINDS == HARD_LINK ? 700 : 0);
     }
-    pass(pick(2) * pick(3000));
+    if (pick(2) == 0) {
+        commit_row(active);
+    }
+    pass(pick(3) == 0 ? pick(3000) : 0);
 }
 
 static uint64_t look_up(const struct snapshot *s, const char *path)
@@ -258,17 +281,40 @@ static int64_t top_since_ms(int64_t since_ms)
     return since_ms;
 }
 
+/* Returns the oldest snapshot that the last commit permits. */
+static unsigned first_snapshot(const char *path)
+{
+    for (size_t i = 0; i < PATHS; i++) {
+        if (was_hot[i] && strcmp(path, paths[i]) == 0) {
+            return 0;
+        }
+    }
+    return strcmp(path, ".") == 0 ? 0 : committed;
+}
+
+/* Such a file counts as absent, so it must not have replaced another. */
+static bool is_unfinished(const struct host *h, const char *path)
+{
+    char command[160];
+
+    snprintf(command, sizeof command,
+             "printf 'half written' | cmp -s - %s/%s 2>&-", h->path, path);
+    return unfinished != NULL && strcmp(path, unfinished) == 0 &&
+           system(command) == 0;
+}
+
 static void check_paths(const struct host *h, const struct snapshot *names,
                         int64_t since_ms)
 {
     for (unsigned i = 0; i < names->count; i++) {
         const char *path = names->files[i].path;
-        uint64_t description = look_up(&found, path);
+        uint64_t description =
+            is_unfinished(h, path) ? 0 : look_up(&found, path);
         int64_t from_ms =
             strcmp(path, ".") == 0 ? top_since_ms(since_ms) : since_ms;
         bool allowed = false;
 
-        for (unsigned k = 0; k < snapshots; k++) {
+        for (unsigned k = first_snapshot(path); k < snapshots; k++) {
             allowed |= history[k].until_ms >= from_ms &&
                        look_up(&history[k], path) == description;
         }
@@ -301,10 +347,11 @@ static void crash(struct host *h, bool with_host)
     char path[16];
     int fd;
 
-    snprintf(path, sizeof path, "%s/%s", h->path, paths[pick(PATHS)]);
+    unfinished = paths[pick(PATHS)];
+    snprintf(path, sizeof path, "%s/%s", h->path, unfinished);
     fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW, 0644);
     (void)!write(fd, "half written", 12);
-    pass(pick(1000));
+    pass(pick(2) * pick(1000));
     close(fd);
     if (with_host) {
         boot(h);

@@ -1,0 +1,191 @@
+"""A singleton's commit waits for its mirrored files, and backups keep that order."""
+
+import datetime
+import os
+import re
+import signal
+import subprocess
+import time
+
+import marmot
+from methods import METHODS, session_with
+from mirrored_files import UPLOADER, FilesCase, start_node
+
+import pane
+
+RELEASE = "5b649a85"
+START = 'mkdir "$1/${MARMOT_SINGLETON%:*}.$2"'
+NAMES = "SELECT name FROM uploads"
+
+
+def overtaken(node):
+    text = pane.ask(node, "/metrics").body.decode()
+    return int(re.search(r"^marmot_singleton_commits_before_files_total\S* (\d+)", text, re.MULTILINE)[1])
+
+
+class UploadsCase(FilesCase):
+    def uploading(self, cluster):
+        script, self.notes = cluster.folder / "uploader.py", cluster.folder / "notes"
+        script.write_text(UPLOADER)
+        self.notes.touch()
+        uploader = f'{marmot.PYTHON} -S {script} "${{0%/*}}/db/app.db" "$0" 20000 {self.notes}'
+        app = self.running(cluster, program=f"{START} && exec {uploader}")
+        self.assertUploads()
+        return app
+
+    def acknowledged(self):
+        return set(self.notes.read_text().split())
+
+    def assertUploads(self, count=10):
+        goal = len(self.acknowledged()) + count
+        self.assertBecomes(lambda: len(self.acknowledged()) >= goal, True)
+
+    def assertLosesNothing(self, app):
+        self.assertUploads()
+        acknowledged = self.acknowledged()
+        rows = {name for (name,) in marmot.read_plain(app.database(app.active), NAMES)}
+        self.assertEqual(acknowledged - rows, set())
+        self.assertEqual(rows - set(os.listdir(app.directory())), set())
+
+    def lose_active_host(self, app):
+        victim = app.active
+        app.wait_for_standbys()
+        victim.kill()
+        app.supervisors[victim].kill()
+        app.wait_for_start()
+        self.assertLosesNothing(app)
+        return victim
+
+
+class Failures(UploadsCase):
+    def test_a_lost_host_leaves_no_row_without_its_file(self):
+        app = self.uploading(self.hosts())
+        self.lose_active_host(app)
+
+    @marmot.expensive
+    def test_a_cluster_of_version_1_1_0_upgrades_under_uploads(self):
+        subprocess.run([marmot.ROOT / "scripts/build-release", RELEASE], check=True)
+        cluster = self.cluster(3, databases=(), start=False)
+        for node in cluster.nodes:
+            node.program = marmot.ROOT / f"build/release-{RELEASE}/marmot"
+        for node in [start_node(node) for node in cluster.nodes]:
+            node.wait_ready()
+        app = self.uploading(cluster)
+        for node in cluster.nodes:
+            node.stop()
+            node.program = marmot.MARMOT
+            start_node(node).wait_ready()
+            self.assertLosesNothing(app)
+            self.assertVerdict(node, "healthy", "files-not-awaited")
+            process = app.supervisors[node].process
+            process.terminate()
+            process.wait(marmot.DEADLINE)
+            if app.active is node:
+                app.wait_for_start()
+            app.start(node).wait_for_standbys()
+            self.assertLosesNothing(app)
+        self.assertBecomes(lambda: "files-not-awaited" in str(pane.ask(node, "/health").json()), False)
+        self.lose_active_host(app)
+
+
+class Waits(FilesCase):
+    def one_host(self, *flags):
+        cluster = self.hosts(1)
+        app = self.application(cluster)
+        app.flags = list(flags)
+        app.start().wait_for_start()
+        self.database = str(app.database(app.active))
+        marmot.cli(self.database, "CREATE TABLE t(a)", timeout_ms=20000).check_returncode()
+        return app
+
+    def timed_commit(self, session):
+        began = time.monotonic()
+        session.sql("INSERT INTO t VALUES(1)")
+        return time.monotonic() - began
+
+    def test_a_commit_stops_waiting_and_is_counted(self):
+        app = self.one_host()
+        session = session_with(self, "shared", self.database)
+        before = overtaken(app.active)
+        os.kill(app.mirror(), signal.SIGSTOP)
+        self.assertGreaterEqual(self.timed_commit(session), 2)
+        self.assertLess(self.timed_commit(session), 2)
+        self.assertEqual(overtaken(app.active), before + 2)
+
+    def test_the_wait_can_be_turned_off(self):
+        app = self.one_host("-files-wait", "0")
+        session = session_with(self, "shared", self.database)
+        os.kill(app.mirror(), signal.SIGSTOP)
+        self.assertLess(self.timed_commit(session), 2)
+        self.assertEqual(overtaken(app.active), 0)
+
+    def test_the_wait_does_not_use_up_the_busy_timeout_of_another_writer(self):
+        app = self.one_host("-files-wait", "5s")
+        first = session_with(self, "supervised", self.database)
+        for method in METHODS:
+            second = session_with(self, method, self.database, busy_ms=500)
+            second.sql("SELECT * FROM t")
+            first.sql("BEGIN IMMEDIATE")
+            first.sql("CREATE TABLE u(a)")  # No writer can build on a new schema.
+            first.sql("DROP TABLE u")
+            os.kill(app.mirror(), signal.SIGSTOP)
+            first.send("sql", sql="COMMIT", parameters=())
+            second.send("sql", sql="INSERT INTO t VALUES(1)", parameters=())
+            time.sleep(1.5)  # This is how long the mirror takes.
+            os.kill(app.mirror(), signal.SIGCONT)
+            first.receive()
+            second.receive()
+        self.assertEqual(first.sql("SELECT count(*) FROM t"), [[len(METHODS)]])
+
+    @marmot.expensive
+    def test_status_names_the_cause_if_commits_keep_going_first(self):
+        app = self.one_host()
+        fail = "CREATE TRIGGER t BEFORE INSERT ON data BEGIN SELECT raise(FAIL, 'x'); END"
+        marmot.cli(f"{self.database}.files", fail, timeout_ms=20000).check_returncode()
+        (app.directory() / "x").write_text("1")
+        self.timed_commit(session_with(self, "shared", self.database))
+
+        def said():
+            return "commits have not waited for their files" in str(pane.ask(app.active, "/health").json())
+
+        self.assertTrue(marmot.eventually(said, 2 * marmot.DEADLINE))
+        marmot.cli(f"{self.database}.files", "DROP TRIGGER t", timeout_ms=20000).check_returncode()
+        self.assertBecomes(said, False)
+
+
+class Copies(UploadsCase):
+    def assertHasFilesOfRows(self, directory):
+        rows = {f"app/{name}" for (name,) in marmot.read_plain(directory / "app.db", NAMES)}
+        files = {line.split()[-1] for line in self.command("files", "list", directory / "app.db.files").splitlines()}
+        self.assertTrue(rows)
+        self.assertEqual(rows - files, set(), directory.name)
+
+    def test_a_backup_takes_the_files_after_all_other_databases(self):
+        cluster = self.hosts(1)
+        self.uploading(cluster)
+        marmot.cli(cluster[1].folder / "db/z.db", "CREATE TABLE t(a)", timeout_ms=20000).check_returncode()
+        said = self.command("backup", "-all", cluster.folder / "backup", node=cluster[1])
+        self.assertEqual(re.findall(r"^(\S+): .* verified", said, re.MULTILINE), ["app.db", "z.db", "app.db.files"])
+        self.assertHasFilesOfRows(cluster.folder / "backup")
+
+    def test_every_state_of_the_archive_has_the_files_of_its_rows(self):
+        archive = self.cluster(0, start=False).folder / "archive"
+        cluster = self.hosts(flags=["-archive", archive, "-archive-every", "300ms", "-archive-rate", "50"])
+        app = self.uploading(cluster)
+        self.command("verify", "-archive", node=cluster[1])
+        times = []
+        for number in range(15):
+            self.assertUploads(2)
+            times.append(datetime.datetime.now().isoformat(" "))
+            self.command("restore", "-all", "-o", cluster.folder / f"newest{number}", archive)
+            self.assertHasFilesOfRows(cluster.folder / f"newest{number}")
+        app.close()
+        self.command("verify", "-archive", node=cluster[1])
+        # A state has the time of its last commit, so these separate rows from files.
+        for number, at in enumerate(times):
+            out = cluster.folder / f"at{number}"
+            said = self.command("restore", "-all", "-o", out, archive, "-at", at)
+            self.assertHasFilesOfRows(out)
+            rows_at = re.search(r"app.db: .* as of (\S+ \S+)", said)[1]
+            self.command("restore", "-all", "-o", f"{out}-exact", archive, "-at", rows_at)
+            self.assertHasFilesOfRows(cluster.folder / f"at{number}-exact")
