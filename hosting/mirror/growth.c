@@ -251,6 +251,7 @@ static int64_t store_file(struct mirror *m, struct hint *h)
         h->signature = f.signature;
         h->changed_ms = m->now_ms;
         h->resting = true;
+        h->published = false;
     }
     return e.size - before;
 }

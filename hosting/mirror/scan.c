@@ -276,17 +276,25 @@ static void examine_directory(struct scan *s, const struct finding *f,
 }
 
 /* Programs never close some files, such as a search index. A version that has
- * rested is what one host would have after a crash, so it is queued. */
+ * rested is what one host would have after a crash, so it is queued. So is a
+ * file that was renamed into place while it was open, as Django does with a
+ * large upload. In a new directory, no event shows such a rename. */
 static void await_rest(struct scan *s, const struct finding *f,
                        struct hint *hint)
 {
     int64_t now_ms = s->m->now_ms;
 
-    if (hint->signature != f->file.signature) {
+    if ((hint->moved || (!hint->reported && !hint->open && !f->indexed)) &&
+        !scan_may_have_crashed(s->m)) {
+        hint->signature = f->file.signature;
+        hint->changed_ms = now_ms;
+        hint->resting = hint->published = true;
+        resolve(s, f);
+    } else if (hint->signature != f->file.signature) {
         hint->signature = f->file.signature;
         hint->changed_ms = now_ms;
         hint->since_ms = hint->resting ? now_ms : hint->since_ms;
-        hint->resting = false;
+        hint->resting = hint->published = false;
     } else if (!hint->growth.pending &&
                now_ms - hint->changed_ms >=
                    REST_MS + f->file.st.st_size / REST_BYTES_PER_MS) {

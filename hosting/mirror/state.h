@@ -186,7 +186,7 @@ void upload_cancel(struct mirror *m);
 int64_t upload_oldest_ms(struct mirror *m);
 
 /* Returns true if a commit waits for this queued change. It does not for a hot
- * file (watcher.h), or for one that is still open. */
+ * file (watcher.h), or for an open one that has only rested. */
 bool upload_is_awaited(const void *mirror, const struct index_row *row);
 
 /* Returns since when the oldest awaited change has been queued, or INT64_MAX.

@@ -255,7 +255,8 @@ bool upload_is_awaited(const void *mirror, const struct index_row *row)
 
     return row->state == INDEX_DELETED ||
            !(watcher_is_hot(&m->watcher, row->path) ||
-             (hint != NULL && hint->resting && !hint->closed));
+             (hint != NULL && hint->resting && !hint->published &&
+              !hint->closed));
 }
 
 static bool may_leave(const void *mirror, const struct index_row *row)

@@ -252,6 +252,8 @@ static void note(struct watcher *w, const char *path, uint32_t mask,
     h->created |= (mask & (IN_CREATE | IN_MOVED_TO)) != 0;
     h->deep |= (mask & IN_ISDIR) != 0 && (mask & NAME_EVENTS) != 0;
     h->writing |= (mask & IN_MODIFY) != 0;
+    h->moved =
+        (mask & IN_MOVED_TO) != 0 || (h->moved && (mask & IN_MODIFY) == 0);
     if ((mask & (IN_CLOSE_WRITE | IN_DELETE | IN_MOVE)) != 0) {
         if (!h->closed && !h->busy) {
             h->latest_ms = now_ms + BUSY_MS;
@@ -355,7 +357,7 @@ void watcher_deliver(struct watcher *w, int64_t now_ms,
             free(h);
         } else {
             h->busy = h->closed;
-            h->closed = false;
+            h->closed = h->moved = false;
             h->due_ms = now_ms + (h->busy ? BUSY_RETRY_MS : OPEN_RETRY_MS);
             h->latest_ms = h->due_ms;
             h->open = true;

@@ -24,6 +24,7 @@ struct hint {
     int64_t latest_ms; /* Further events do not delay it beyond this. */
     int64_t named_ms;  /* The file was last created, closed or renamed then. */
     bool created;      /* The path is new, so it need not settle. */
+    bool moved;        /* The file has got this name, and no write since. */
     bool reported;     /* inotify has reported this path. */
     bool deep;         /* A directory has appeared or vanished at the path. */
     bool writing;      /* The file has not been closed since its last write. */
@@ -34,6 +35,7 @@ struct hint {
      * `changed_ms`, and is `resting` once that version is queued or stored. */
     int64_t signature, changed_ms;
     bool resting;
+    bool published; /* That version was renamed into place, so it is awaited. */
     /* A deletion or a replacement in the file's directory waits until the
      * mirror has the bytes that were appended before it. */
     bool owed;

@@ -42,14 +42,16 @@ static struct session *find_mirror(const struct node *n, const struct role *r)
     return NULL;
 }
 
-/* Sends a ticket, unless the last one is still on its way. */
+/* Sends a ticket, unless the last one is on its way and not overdue. */
 static void ask(struct node *n, struct role *r)
 {
     struct files_barrier *b = &r->files;
     struct session_message m = {.kind = SESSION_TICKET};
     struct session *mirror;
 
-    if (b->asked_us > b->lanes[LANE_SMALL].stored_us || now(n) <= b->asked_us ||
+    if (now(n) <= b->asked_us + (b->asked_us > b->lanes[LANE_SMALL].stored_us
+                                     ? wait_us(b)
+                                     : 0) ||
         (mirror = find_mirror(n, r)) == NULL) {
         return;
     }

@@ -36,6 +36,26 @@ static void a_ticket_without_a_changed_file_needs_no_step(void **state)
     assert_int_equal(commit(a, LANE_LARGE), 1);
 }
 
+/* Django moves a large upload into place, commits, and closes it afterwards. */
+static void a_ticket_covers_a_file_that_is_renamed_while_it_is_open(
+    void **state)
+{
+    int fds[2];
+
+    (void)state;
+    start(a);
+    pass(1000);
+    sh("seq 400000 | tee x y >expected");
+    fds[0] = open("x", O_WRONLY | O_CLOEXEC);
+    fds[1] = open("y", O_WRONLY | O_CLOEXEC);
+    sh("mv x a && mkdir a/d && mv y a/d");
+    commit(a, LANE_LARGE);
+    lose_a();
+    sh("cmp expected b/x && cmp expected b/d/y");
+    close(fds[0]);
+    close(fds[1]);
+}
+
 static void a_replaced_directory_is_noticed(void **state)
 {
     (void)state;
@@ -196,6 +216,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_ticket_covers_files_renames_and_deletions),
         TEST(a_ticket_without_a_changed_file_needs_no_step),
+        TEST(a_ticket_covers_a_file_that_is_renamed_while_it_is_open),
         TEST(a_replaced_directory_is_noticed),
         TEST(the_small_lane_does_not_wait_for_a_large_file),
         TEST(a_file_that_is_renamed_after_the_scan_is_still_awaited),
