@@ -304,6 +304,11 @@ enum files_lane { LANE_SMALL, LANE_LARGE, FILES_LANES };
 #define FILES_WAIT_MS 2000u
 #define FILES_WAIT_MS_MAX 5000u
 
+/* The node answers the first MIRROR with ticket 0 and an epoll descriptor. The
+ * mirror adds its sources of events, and a descriptor with this mark, which is
+ * readable while it has handled all events and has no file to store. */
+#define FILES_IDLE_MARK 1u
+
 /* The first MIRROR of a connection has no tickets, and registers the mirror. */
 struct session_mirror {
     uint64_t stored[FILES_LANES]; /* The newest ticket of each lane, or 0. */

@@ -32,6 +32,10 @@ void mirror_record_exit(struct mirror *m, const struct mirror_request *request,
 int mirror_events_descriptor(const struct mirror *m);
 bool mirror_read_events(struct mirror *m, int64_t now_ms);
 
+/* Returns true if only an unread event could stand for a file that a commit
+ * must wait for. */
+bool mirror_is_idle(const struct mirror *m, int64_t now_ms);
+
 /* Takes a ticket of the node (node/sessions/files_barrier.h), or 0 to forget
  * all. Returns false if it takes steps to store the ticket's files. */
 bool mirror_take_ticket(struct mirror *m, uint64_t ticket, int64_t now_ms);

@@ -4,19 +4,26 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/fd_passing.h"
 #include "base/limits.h"
 #include "base/sidecar.h"
 #include "vfs/client/guest_socket.h"
 
 void node_link_close(struct node_link *l)
 {
-    if (l->fd >= 0) {
-        close(l->fd);
+    const int fds[] = {l->mark, l->watch, l->fd};
+
+    for (size_t i = 0; i < sizeof fds / sizeof *fds; i++) {
+        if (fds[i] >= 0) {
+            close(fds[i]);
+        }
     }
-    *l = (struct node_link){.fd = -1};
+    *l = (struct node_link)NODE_LINK_CLOSED;
 }
 
 static void send_state(struct node_link *l)
@@ -41,6 +48,7 @@ void node_link_open(struct node_link *l, const char *database, uint32_t wait_ms)
                  realpath(database, resolved) != NULL ? resolved : database,
                  SIDECAR_SOCKET);
     if (guest_socket_connect(marker, &l->fd) == 0) {
+        l->mark = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
         l->sent.wait_ms = wait_ms;
         send_state(l);
     }
@@ -48,8 +56,9 @@ void node_link_open(struct node_link *l, const char *database, uint32_t wait_ms)
 
 uint64_t node_link_receive(struct node_link *l)
 {
-    ssize_t len = recv(l->fd, l->in + l->received, sizeof l->in - l->received,
-                       MSG_DONTWAIT);
+    ssize_t len =
+        fd_receive(l->fd, l->in + l->received, sizeof l->in - l->received,
+                   MSG_DONTWAIT, l->watch < 0 ? &l->watch : NULL);
     struct session_message m;
     size_t used;
 
@@ -64,6 +73,32 @@ uint64_t node_link_receive(struct node_link *l)
         return 0;
     }
     return m.ticket;
+}
+
+static bool add_to_watch(const struct node_link *l, int fd, uint64_t mark)
+{
+    struct epoll_event event = {.events = EPOLLIN, .data.u64 = mark};
+
+    return epoll_ctl(l->watch, EPOLL_CTL_ADD, fd, &event) == 0 ||
+           errno == EEXIST;
+}
+
+bool node_link_begin_idle(const struct node_link *l,
+                          const struct pollfd *events, unsigned count)
+{
+    bool watched = l->watch >= 0 && add_to_watch(l, l->mark, FILES_IDLE_MARK);
+
+    for (unsigned i = 0; watched && i < count; i++) {
+        watched = add_to_watch(l, events[i].fd, 0);
+    }
+    return watched && eventfd_write(l->mark, 1) == 0;
+}
+
+void node_link_end_idle(const struct node_link *l)
+{
+    eventfd_t value;
+
+    (void)eventfd_read(l->mark, &value);
 }
 
 void node_link_answer(struct node_link *l, const uint64_t stored[FILES_LANES])

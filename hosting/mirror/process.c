@@ -170,14 +170,19 @@ static bool await_work(struct process *p, uint64_t wait_ms)
         {.fd = p->node.fd, .events = POLLIN}};
     unsigned count = clock_ms() >= p->events_ms ? p->options.count : 0;
     uint64_t ticket;
-    bool due;
+    bool due, idle = true;
 
-    for (unsigned i = 0; i < count; i++) {
+    for (unsigned i = 0; i < p->options.count; i++) {
+        idle &= mirror_is_idle(p->mirrors[i], (int64_t)clock_ms());
         fds[2 + i] = (struct pollfd){
             .fd = mirror_events_descriptor(p->mirrors[i]), .events = POLLIN};
     }
+    idle = idle && node_link_begin_idle(&p->node, fds + 2, p->options.count);
     (void)poll(fds, 2 + count,
                (int)(count == 0 && wait_ms > EVENTS_MS ? EVENTS_MS : wait_ms));
+    if (idle) {
+        node_link_end_idle(&p->node);
+    }
     due = fds[0].revents != 0;
     if (fds[1].revents != 0 && (ticket = node_link_receive(&p->node)) != 0) {
         due |= !give_ticket(p, ticket);
@@ -222,7 +227,7 @@ int mirror_process_run(int argc, char **argv, mirror_load_cb *load)
 {
     struct mirror_flags flags = {0};
     struct failure failure = {0};
-    struct process p = {.node.fd = -1};
+    struct process p = {.node = NODE_LINK_CLOSED};
     sqlite3 *loader = NULL;
     sigset_t all;
 

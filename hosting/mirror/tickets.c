@@ -70,13 +70,18 @@ void tickets_note_progress(struct mirror *m)
     }
 }
 
-/* Most commits follow no file, and must not cost a step. */
+bool mirror_is_idle(const struct mirror *m, int64_t now_ms)
+{
+    return m->tickets.is_idle && m->watcher.error == 0 && m->tree.fd >= 0 &&
+           !watcher_has_selected(&m->watcher, now_ms, WATCHER_AWAITED);
+}
+
+/* A database in the directory causes events at each commit, which must not cost
+ * a step. */
 static bool has_nothing_to_store(struct mirror *m, int64_t now_ms)
 {
     watcher_read(&m->watcher, now_ms);
-    return m->tickets.is_idle && m->watcher.error == 0 &&
-           !watcher_has_selected(&m->watcher, now_ms, WATCHER_AWAITED) &&
-           tree_is_at_path(&m->tree);
+    return mirror_is_idle(m, now_ms) && tree_is_at_path(&m->tree);
 }
 
 bool mirror_take_ticket(struct mirror *m, uint64_t ticket, int64_t now_ms)

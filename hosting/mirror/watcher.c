@@ -32,7 +32,9 @@
 #define RETURNED_MAX 4096u
 
 #define NAME_EVENTS (IN_CREATE | IN_DELETE | IN_MOVE)
-#define EVENTS (NAME_EVENTS | IN_MODIFY | IN_CLOSE_WRITE | IN_ATTRIB)
+#define EVENTS                                                             \
+    (NAME_EVENTS | IN_MODIFY | IN_CLOSE_WRITE | IN_ATTRIB | IN_MOVE_SELF | \
+     IN_DELETE_SELF)
 
 struct watch {
     struct hash_link by_id; /* The hash is the watch descriptor. */

@@ -5,6 +5,7 @@
 
 #include "base/invariant.h"
 #include "node/core/catalog.h"
+#include "node/sessions/mirror_watch.h"
 #include "node/sessions/read_index.h"
 #include "replication/lease/lease.h"
 
@@ -192,10 +193,11 @@ enum stamp_result files_barrier_await(void *data, struct database *db,
 {
     struct node *n = data;
     struct role *r = find_role(n, db, &p->writer);
+    struct session *mirror = r != NULL ? find_mirror(n, r) : NULL;
     bool lacks = false, waits = false;
     struct files_barrier *b;
 
-    if (r == NULL) {
+    if (r == NULL || (mirror != NULL && mirror_watch_is_idle(mirror))) {
         return STAMP_VALID;
     }
     b = &r->files;

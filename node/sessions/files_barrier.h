@@ -4,7 +4,8 @@
  * of -files, which returns it once it has stored every file that was closed,
  * renamed or deleted before the ticket arrived. A transaction leaves the node
  * when a ticket from after its arrival has returned. Only one ticket is on its
- * way, so the transactions of a group commit share it.
+ * way, so the transactions of a group commit share it. An idle mirror needs
+ * none (mirror_watch.h).
  *
  * Small and large files are separate *lanes*, and each returns the ticket:
  *

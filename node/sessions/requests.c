@@ -9,6 +9,7 @@
 #include "node/copy/changed.h"
 #include "node/copy/writeback.h"
 #include "node/sessions/files_barrier.h"
+#include "node/sessions/mirror_watch.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server_internal.h"
 #include "node/sessions/singleton.h"
@@ -274,6 +275,9 @@ static void on_singleton(struct session *s, const struct session_message *m)
         refuse_user(s, "write");
     } else if (m->kind == SESSION_MIRROR) {
         c->supervises = true;
+        if (!s->takes_tickets) {
+            mirror_watch_offer(s);
+        }
         files_barrier_request(s, &m->mirror);
     } else if (!c->supervises && !db_env_may_write(s->db->env) &&
                !singleton_is_companion(m)) {

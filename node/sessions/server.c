@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/err.h"
@@ -42,6 +43,9 @@ static void on_conn_closed(uv_handle_t *h)
     struct conn *c = h->data;
 
     program_close(&c->session);
+    if (c->mirror_watch >= 0) {
+        close(c->mirror_watch);
+    }
     buf_close(&c->in);
     free(c);
 }
@@ -352,7 +356,7 @@ static struct conn *conn_new(struct server *server)
 
     if (c != NULL) {
         c->server = server;
-        c->statistics = -1;
+        c->statistics = c->mirror_watch = -1;
         c->session.db = db;
         c->session.id = (uint32_t)++db->next_session;
         c->pipe.data = c;

@@ -2,6 +2,7 @@
 
 import datetime
 import os
+import pathlib
 import re
 import signal
 import subprocess
@@ -98,6 +99,12 @@ class Waits(FilesCase):
         marmot.cli(self.database, "CREATE TABLE t(a)", timeout_ms=20000).check_returncode()
         return app
 
+    def freeze_before_upload(self, app):
+        stat = pathlib.Path(f"/proc/{app.mirror()}/stat")
+        os.kill(app.mirror(), signal.SIGSTOP)
+        self.assertBecomes(lambda: stat.read_text().split()[2], "T")
+        (app.directory() / str(time.time_ns())).touch()
+
     def timed_commit(self, session):
         began = time.monotonic()
         session.sql("INSERT INTO t VALUES(1)")
@@ -107,15 +114,29 @@ class Waits(FilesCase):
         app = self.one_host()
         session = session_with(self, "shared", self.database)
         before = overtaken(app.active)
-        os.kill(app.mirror(), signal.SIGSTOP)
+        self.freeze_before_upload(app)
         self.assertGreaterEqual(self.timed_commit(session), 2)
         self.assertLess(self.timed_commit(session), 2)
         self.assertEqual(overtaken(app.active), before + 2)
 
+    def test_a_commit_without_a_changed_file_needs_no_answer_of_the_mirror(self):
+        app = self.one_host()
+        session = session_with(self, "shared", self.database)
+
+        def passes():
+            """The mirror can be stopped in the middle of a step."""
+            before = overtaken(app.active)
+            os.kill(app.mirror(), signal.SIGSTOP)
+            self.timed_commit(session)
+            os.kill(app.mirror(), signal.SIGCONT)
+            return overtaken(app.active) == before and self.timed_commit(session) < 2
+
+        self.assertBecomes(passes, True)
+
     def test_the_wait_can_be_turned_off(self):
         app = self.one_host("-files-wait", "0")
         session = session_with(self, "shared", self.database)
-        os.kill(app.mirror(), signal.SIGSTOP)
+        self.freeze_before_upload(app)
         self.assertLess(self.timed_commit(session), 2)
         self.assertEqual(overtaken(app.active), 0)
 
@@ -128,7 +149,7 @@ class Waits(FilesCase):
             first.sql("BEGIN IMMEDIATE")
             first.sql("CREATE TABLE u(a)")  # No writer can build on a new schema.
             first.sql("DROP TABLE u")
-            os.kill(app.mirror(), signal.SIGSTOP)
+            self.freeze_before_upload(app)
             first.send("sql", sql="COMMIT", parameters=())
             second.send("sql", sql="INSERT INTO t VALUES(1)", parameters=())
             time.sleep(1.5)  # This is how long the mirror takes.

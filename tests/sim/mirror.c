@@ -132,6 +132,18 @@ void sim_mirror_take_ticket(struct supervisor *v, uint64_t ticket)
     }
 }
 
+WRAP(bool, mirror_watch_is_idle, (struct session * s));
+
+bool sim_mirror_watch_is_idle(struct session *s)
+{
+    const struct sim_mirror *m =
+        &LIST_ENTRY(s, struct conn, session)->supervisor->mirror;
+
+    return m->closed[LANE_SMALL] == m->stored[LANE_SMALL] &&
+           m->closed[LANE_LARGE] == m->stored[LANE_LARGE] &&
+           chance(sim_now, 1, 2);
+}
+
 /* ---- the check ----------------------------------------------------------- */
 
 static uint64_t field(uint64_t record, unsigned number)

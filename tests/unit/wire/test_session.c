@@ -142,6 +142,20 @@ static void a_turn_comes_back_with_its_ticket(void **state)
     assert_int_equal(get_le64(out->data + SESSION_HEADER_BYTES), m.ticket);
 }
 
+static void a_mirror_returns_tickets_and_has_a_bounded_wait(void **state)
+{
+    struct session_message m = {
+        .kind = SESSION_MIRROR,
+        .mirror = {{0x1122334455667788, 7}, FILES_WAIT_MS_MAX}};
+    struct buf *out = *state;
+    struct session_mirror back = pass(out, &m).mirror;
+
+    assert_memory_equal(back.stored, m.mirror.stored, sizeof back.stored);
+    assert_int_equal(back.wait_ms, FILES_WAIT_MS_MAX);
+    put_le32(out->data + SESSION_HEADER_BYTES + 16, FILES_WAIT_MS_MAX + 1);
+    assert_int_equal(decode(out->data, out->len), ERR_CORRUPT);
+}
+
 static void an_outcome_is_asked_within_one_chain_only(void **state)
 {
     struct session_message m = {
@@ -500,6 +514,7 @@ int main(void)
         TEST(a_resume_comes_back),
         TEST(a_chain_comes_back_with_its_pages),
         TEST(a_turn_comes_back_with_its_ticket),
+        TEST(a_mirror_returns_tickets_and_has_a_bounded_wait),
         TEST(an_outcome_is_asked_within_one_chain_only),
         TEST(messages_without_content_come_back),
         TEST(positions_come_back),

@@ -1,0 +1,16 @@
+/* Tells without a round trip that a mirror has nothing to store, which is so
+ * for most commits. FILES_IDLE_MARK in wire/session.h describes the means. */
+#ifndef NODE_SESSIONS_MIRROR_WATCH_H
+#define NODE_SESSIONS_MIRROR_WATCH_H
+
+#include <stdbool.h>
+
+struct session;
+
+/* After a failure, the mirror never counts as idle. */
+void mirror_watch_offer(struct session *s);
+
+/* Returns true if the mirror has stored every file that is closed by now. */
+bool mirror_watch_is_idle(struct session *s);
+
+#endif
