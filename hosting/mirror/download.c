@@ -76,7 +76,7 @@ static void update_links(struct mirror *m, const struct tree_file *gone)
     struct index_row row = {.inode = (int64_t)gone->st.st_ino};
     struct tree_file f;
 
-    while (S_ISREG(gone->st.st_mode) && gone->st.st_nlink > 1 &&
+    while (!S_ISDIR(gone->st.st_mode) && gone->st.st_nlink > 1 &&
            index_next_link(&m->index, &row)) {
         if (row.signature == gone->signature &&
             tree_stat(&m->tree, row.path, &f) &&

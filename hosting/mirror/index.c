@@ -151,7 +151,7 @@ void index_row_describe(struct index_row *row, const struct tree_file *f)
     }
     row->signature = f->signature;
     row->ctime = f->st.st_ctime;
-    row->inode = S_ISREG(f->st.st_mode) ? (int64_t)f->st.st_ino : 0;
+    row->inode = S_ISDIR(f->st.st_mode) ? 0 : (int64_t)f->st.st_ino;
 }
 
 static bool read_row(sqlite3_stmt *found, struct index_row *row)

@@ -47,7 +47,7 @@ struct index_row {
     int64_t since_ms; /* A change has waited since then. */
     /* A refused file has an errno, and a stored one an enum index_flaw. */
     int64_t error;
-    int64_t inode; /* It is 0 unless the file is regular. */
+    int64_t inode; /* It is 0 for a directory. */
 };
 
 struct index_position {

@@ -161,7 +161,7 @@ static void hint_links(struct scan *s, const struct finding *f)
     if (f->indexed && f->row.inode != (int64_t)st->st_ino) {
         hint_other_names(s, f->row.inode, f->file.path);
     }
-    if (S_ISREG(st->st_mode) && st->st_nlink > 1 &&
+    if (!S_ISDIR(st->st_mode) && st->st_nlink > 1 &&
         f->file.signature != s->linked) {
         s->linked = f->file.signature;
         hint_other_names(s, (int64_t)st->st_ino, f->file.path);

@@ -56,6 +56,17 @@ static void a_ticket_covers_a_file_that_is_renamed_while_it_is_open(
     close(fds[1]);
 }
 
+static void a_ticket_covers_the_other_names_of_a_symbolic_link(void **state)
+{
+    (void)state;
+    start(a);
+    change("ln -s nowhere a/x && ln -P a/x a/y");
+    run_sql("app.db.files", "UPDATE entries SET gid = 7 WHERE path = 'x'");
+    sh("chgrp -h $(id -g) a/y");
+    commit(a, LANE_LARGE);
+    assert_int_equal(count("SELECT count(*) FROM entries WHERE gid = 7"), 0);
+}
+
 static void a_replaced_directory_is_noticed(void **state)
 {
     (void)state;
@@ -217,6 +228,7 @@ int main(void)
         TEST(a_ticket_covers_files_renames_and_deletions),
         TEST(a_ticket_without_a_changed_file_needs_no_step),
         TEST(a_ticket_covers_a_file_that_is_renamed_while_it_is_open),
+        TEST(a_ticket_covers_the_other_names_of_a_symbolic_link),
         TEST(a_replaced_directory_is_noticed),
         TEST(the_small_lane_does_not_wait_for_a_large_file),
         TEST(a_file_that_is_renamed_after_the_scan_is_still_awaited),
