@@ -112,8 +112,10 @@ static void warn_on_standby(const struct application *a)
         application_read_state(a->name, text, sizeof text) !=
             APPLICATION_RUNNING) {
         system_fail(
-            "warning: %s does not run on this host, so changes to its mirrored "
-            "files will be undone. Changes to its databases are replicated",
+            "warning: %1$s does not run on this host, so changes to its "
+            "mirrored "
+            "files will be undone. Changes to its databases are replicated. To "
+            "change files, use the active host, or first run: marmot stop %1$s",
             a->name);
     }
 }

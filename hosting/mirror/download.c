@@ -62,12 +62,16 @@ static bool is_stored(struct mirror *m, const struct tree_file *f,
            row->signature == f->signature;
 }
 
+/* A reboot leaves a stored file's content in doubt (index.c), but at worst it
+ * is a corrupt copy of what the mirror has had. */
 static bool is_expendable(struct mirror *m, const struct tree_file *f)
 {
     struct index_row row;
 
     return mirror_refusal(f) == ENXIO ||
-           (!m->index.position.diverged && is_stored(m, f, &row));
+           (!m->index.position.diverged &&
+            index_get(&m->index, f->path, &row) && row.state == INDEX_STORED &&
+            (row.signature | 1) == f->signature);
 }
 
 /* A file that loses one of its names gets a new signature under the others. */

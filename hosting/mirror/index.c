@@ -57,7 +57,8 @@ static const char *unresolving_vfs(void)
 }
 
 /* Neither programs nor the mirror sync their files. After a reboot, the newest
- * files must therefore be compared with the mirror again. */
+ * files must therefore be compared with the mirror again. Their signatures lose
+ * the lowest bit, which every file's has. */
 static void notice_reboot(struct sql *s)
 {
     int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
@@ -69,10 +70,11 @@ static void notice_reboot(struct sql *s)
     }
     if (sql_run(s, "SELECT 1 FROM position WHERE boot = ?1 AND ?1 <> ''", "t",
                 boot) == NULL) {
-        sql_run(s,
-                "UPDATE files SET signature = ? WHERE state = 0 AND "
-                "ctime >= (SELECT max(ctime) FROM files) - ?",
-                "ii", (int64_t)SIGNATURE_UNKNOWN, (int64_t)WRITEBACK_S);
+        sql_run(
+            s,
+            "UPDATE files SET signature = signature & ~1 WHERE state = 0 AND "
+            "ctime >= (SELECT max(ctime) FROM files) - ?",
+            "i", (int64_t)WRITEBACK_S);
         sql_run(s, "UPDATE position SET boot = ?", "t", boot);
     }
 }

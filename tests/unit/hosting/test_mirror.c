@@ -491,6 +491,19 @@ static void a_file_that_a_power_cut_has_emptied_is_restored(void **state)
     sh("grep -q 1 a/x");
 }
 
+static void a_reboot_saves_only_the_files_that_have_changed(void **state)
+{
+    (void)state;
+    start(a);
+    change("echo 1 | tee a/deleted a/replaced >a/edited");
+    halt(b);
+    run_sql("b" STATE "/.marmot-index", "UPDATE position SET boot = 'x'");
+    change("rm a/deleted a/edited && echo 2 | tee a/replaced >b/edited");
+    boot(b);
+    pass(2000);
+    sh(SAME "a b && test \"$(ls b" SAVED "/*)\" = edited");
+}
+
 static void a_corrupt_index_is_rebuilt(void **state)
 {
     (void)state;
@@ -636,6 +649,7 @@ int main(void)
         TEST(edits_after_a_stop_are_saved_and_undone),
         TEST(a_deletion_survives_a_stop_without_the_database),
         TEST(a_file_that_a_power_cut_has_emptied_is_restored),
+        TEST(a_reboot_saves_only_the_files_that_have_changed),
         TEST(a_corrupt_index_is_rebuilt),
         TEST(a_program_can_restore_its_own_backup),
         TEST(a_running_program_keeps_its_files_without_the_index),
