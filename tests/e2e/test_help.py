@@ -58,7 +58,8 @@ class Help(Case):
         rows = {flag["name"] for flag in json.loads(printed("help", "-json"))["command_flags"]}
         code = names.sources("cli") + names.sources("node")
         asked = set(re.findall(r'(?:call_has|call_value|take_port)\([\w>&.-]+,\s*"([^"]*)"', code))
-        indirect = {"local", "help", "files", "files-exclude", "files-db", "test-commit"}
+        indirect = {"local", "help", "test-commit"}
+        indirect |= {"files", "files-exclude", "files-db", "files-wait"}
         self.assertEqual(asked | indirect, rows)
 
     def test_an_ignored_flag_gets_a_warning_and_a_foreign_flag_an_error(self):
