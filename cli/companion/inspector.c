@@ -153,11 +153,16 @@ static uint32_t digest_program(struct inspector *i, const struct service *s,
     if (json_integer_value(json_array_get(known, 0)) == stamp) {
         return (uint32_t)json_integer_value(json_array_get(known, 1));
     }
-    sum = kept(system_ask(&s->user, WORDS("cksum", "--", path)));
-    json_object_set_new(
-        i->memo, path,
-        json_pack("[I, I]", stamp, (json_int_t)(sum != NULL ? atoll(sum) : 0)));
-    return sum != NULL ? (uint32_t)atoll(sum) : 0;
+    sum = kept(system_ask(
+        &s->user,
+        WORDS("sh", "-c", "test ! -r \"$0\" || cksum <\"$0\"", path)));
+    if (sum == NULL) {
+        i->is_incomplete = true;
+        return 0;
+    }
+    json_object_set_new(i->memo, path,
+                        json_pack("[I, I]", stamp, (json_int_t)atoll(sum)));
+    return (uint32_t)atoll(sum);
 }
 
 /* A deployment often switches a link, such as current -> releases/7. */

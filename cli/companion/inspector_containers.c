@@ -237,9 +237,9 @@ static struct list podman(const json_t *entry, const char *const words[])
 static json_t *describe_quadlet(const struct container *c, unsigned index)
 {
     char **variables = environ;
-    struct list argv = {0};
+    struct list argv = {0}, no_flags = {.items = (const char *[]){NULL}};
     json_t *engine = json_array();
-    bool is_read = quadlet_one_off(c, true, &(struct list){0}, &argv);
+    bool is_read = quadlet_one_off(c, true, &no_flags, &argv);
 
     environ = variables;
     if (!is_read || list_has(&argv, "--rootfs")) {

@@ -68,9 +68,11 @@ class NotesRoute(ApplicationRoute):
         return {c["name"]: " ".join(c["messages"]) for c in found if c["severity"] != "notice"}
 
     def assertCondition(self, host, name, pattern=""):
-        eventually(lambda: pattern in self.conditions(host).get(name, "\0"), PATIENCE, 0.5)
-        self.assertIn(pattern, self.conditions(host).get(name, "\0"), self.conditions(host))
-        self.assertIn(name, self.conditions(host))
+        def is_reported():
+            text = self.conditions(host).get(name)
+            return text is not None and pattern in text
+
+        self.assertTrue(eventually(is_reported, PATIENCE, 0.5), self.conditions(host))
 
     def drill(self, host, flags="", name="notes"):
         """Returns the result for each host by its name. The exit status must agree."""

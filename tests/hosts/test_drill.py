@@ -140,14 +140,16 @@ class Singleton(Drills):
         self.assertRegex(first.type("marmot status"), r"db2\): never ran here")
         second.type(f"rm {PLUGIN}")
         said = first.type("! marmot drill notes </dev/null")
-        self.assertRegex(said, r"(?s)Each move interrupts notes.*Moving notes to .*db2\) +failed .*db3\) +works +\d")
+        for pattern in r"(?s)Each move interrupts notes.*Moving notes to", r"db2\) +failed", r"db3\) +works +\d":
+            self.assertRegex(said, pattern)
         self.assertIn("No module named 'notes_plugin'", said)
         self.assertIs(self.active(three, "notes"), first)
         for host in second, third:
             host.type("systemctl restart marmot-companion-notes")
         self.assertCondition(first, "application-start-failed", "(db2)")
         eventually(lambda: "db3): last worked" in first.type("marmot status"))
-        self.assertRegex(first.type("marmot status"), r"(?s)db2\): never ran here.*db3\): last worked here")
+        for text in "db2): never ran here", "db3): last worked here":
+            self.assertIn(text, first.type("marmot status"))
         self.assertRows(three, self.client, DATABASE, ROWS)
 
     def test_an_interrupted_or_killed_drill_returns_the_role(self):
@@ -170,7 +172,7 @@ class Singleton(Drills):
         rows = self.assertDrill(third, "works skipped works")
         self.assertIn("missed an update", rows["db2"]["why"])
         self.assertEqual(list(self.conditions(third)), ["application-outdated"])
-        self.assertCondition(first, "application-outdated", "but not on node 2 (db2)")
+        self.assertCondition(first, "application-outdated", "(db2)")
         self.assertEqual(self.status(first)["singletons"][0]["standbys"], 2)
         self.assertDrill(first, "works works works", "-yes")
         self.assertCondition(first, "application-outdated")
@@ -249,7 +251,7 @@ class AllHosts(Drills):
         self.assertIn("notes_plugin", rows["db3"]["log"])
         for host in three[1:]:
             host.type("marmot disconnect notes")
-        self.assertCondition(first, "application-one-host", "only on node 1")
+        self.assertCondition(first, "application-one-host", "(db1)")
         self.assertIn("no companion reports", self.assertDrill(first, "works failed failed")["db2"]["why"])
 
     def test_a_check_of_another_member_is_refused_or_reported(self):

@@ -10,7 +10,7 @@ from test_containers import IMAGE, NEXT_IMAGE
 from test_drill import Damage, Drills, edit, removal
 
 PROJECT = "/srv/ntfy/compose.yaml"
-HEALTH = "test ! -e /tmp/ill"
+HEALTH = "test ! -s /ill"
 USED_PORT = Damage(
     "a used port",
     "systemd-run -q -u other python3 -m http.server 8000 -d /mnt",
@@ -26,6 +26,9 @@ class Engine(Drills):
     name = "ntfy"
     install_application = test_containers.Containers.install_application
 
+    def in_container(self, host, command):
+        host.type(f"{self.engine} exec $({self.engine} ps -q) sh -c '{command}'")
+
     def start_ntfy(self):
         self.balance(("http", 8080, 8000, 6011))
         three = self.boot_three(self.files)
@@ -36,7 +39,7 @@ class Engine(Drills):
         self.connect = step.commands[0]
         if self.engine == "podman":
             self.connect = self.connect.replace("-compose /srv/ntfy ", "")
-        three[0].type(f"{self.engine} exec $({self.engine} ps -q) touch /var/lib/ntfy/key")
+        self.in_container(three[0], "echo secret >/var/lib/ntfy/key")
         self.assertIn("/var/lib/ntfy has files that other hosts do not get: key.", three[0].type(f"{self.connect} -dry-run"))
         for host in three:
             host.type(f"{self.connect} -local /var/lib/ntfy/key")
@@ -62,10 +65,10 @@ class Engine(Drills):
             host.type(NEXT_IMAGE.format(self.engine, IMAGE))
         self.assertHealthy(three)
 
-        first.type(f"{self.engine} exec $({self.engine} ps -q) touch /tmp/ill")
+        self.in_container(first, "echo yes >/ill")
         self.assertReported(second, "its container's own health check")
         self.assertIsNone(fetch(first.address, 6011, "/health"))
-        first.type(f"{self.engine} exec $({self.engine} ps -q) rm /tmp/ill")
+        self.in_container(first, ": >/ill")
         self.assertHealthy(three)
         self.client.stop()
         notes = fetch(BALANCER, 8080, "/notes/json?poll=1").decode()
