@@ -19,7 +19,9 @@
 #include "base/linux_calls.h"
 #include "shim/run/caller.h"
 #include "shim/run/program.h"
+#include "shim/run/s6_overlay.h"
 #include "shim/run/service.h"
+#include "shim/run/tracer.h"
 #include "shim/run/unfiltered.h"
 #include "vfs/client/guest_settings.h"
 
@@ -32,6 +34,7 @@ struct inherited {
     struct service service;
     struct signals forwarding;
     _Atomic pid_t *pid; /* See run_program(). */
+    bool has_s6_overlay;
 };
 
 static int complain(const char *what, const char *why)
@@ -49,7 +52,7 @@ static void close_between(int after, int before)
     }
 }
 
-void keep_descriptors(int *const keep[], int count, int errors)
+void keep_descriptors(int *const keep[], int count, int first)
 {
     int last = STDERR_FILENO;
 
@@ -64,7 +67,7 @@ void keep_descriptors(int *const keep[], int count, int errors)
         }
         *keep[i] = last;
     }
-    close_between(-1, errors < 0 ? STDERR_FILENO + 1 : errors);
+    close_between(-1, first < 0 ? STDERR_FILENO + 1 : first);
     last = STDERR_FILENO;
     for (int i = 0; i < count; i++) {
         if (*keep[i] >= 0) {
@@ -168,6 +171,15 @@ static void notify_front(int news, int what, int value)
     (void)!write(news, &n, sizeof n);
 }
 
+/* The program waits for the front, which has not heard of it before. */
+static void announce(int news, pid_t program, const struct inherited *inherited)
+{
+    if (inherited->has_s6_overlay && program > 0) {
+        tracer_follow_start(program);
+    }
+    notify_front(news, NEWS_BEGUN, program);
+}
+
 /* A container or the host may forbid reading the child's memory. */
 static bool can_read(pid_t program)
 {
@@ -202,7 +214,7 @@ static _Noreturn void begin(char *const argv[], int news,
         become(argv, sockets[1], parent, regions, inherited);
     }
     close(sockets[1]);
-    notify_front(news, NEWS_BEGUN, program);
+    announce(news, program, inherited);
     listener = program < 0 ? -1 : take(sockets[0]);
     if (listener >= 0 && !can_read(program)) {
         (void)complain(argv[0], why_not(EPERM));
@@ -241,7 +253,7 @@ static _Noreturn void begin_unfiltered(char *const argv[], int news,
         notify_front(news, NEWS_ENDED, CANNOT_RUN << 8);
         _exit(0);
     }
-    notify_front(news, NEWS_BEGUN, program);
+    announce(news, program, inherited);
     supervise(messages, regions, program, news, served);
 }
 
@@ -300,6 +312,7 @@ static int follow(int news, struct signals *signals,
     struct pollfd p[] = {{.fd = news, .events = POLLIN},
                          {.fd = signals->source, .events = POLLIN},
                          {.fd = service->relay, .events = POLLIN}};
+    bool is_init = getpid() == 1;
     int timeout_ms = -1;
     struct news n;
 
@@ -312,6 +325,8 @@ static int follow(int news, struct signals *signals,
             service_forward(service, signals->program);
             timeout_ms = signals_forward(signals);
             p[1].fd = timeout_ms < 0 ? signals->source : -1;
+        }
+        while (is_init && waitpid(-1, NULL, WNOHANG) > 0) {
         }
         if (p[0].revents == 0) {
             continue;
@@ -361,6 +376,7 @@ int run_program(char *const argv[], pid_t owner, struct signal_link *link,
         return complain(argv[0], strerror(errno));
     }
     served->owner = owner;
+    inherited.has_s6_overlay = s6_overlay_prepare();
     supervisor = fork();
     if (supervisor == 0) {
         close(news[0]);
@@ -375,11 +391,11 @@ int run_program(char *const argv[], pid_t owner, struct signal_link *link,
     keep_descriptors(
         (int *const[]){&news[0], &signals->source, &signals->started,
                        &inherited.service.relay},
-        4, -1);
+        4, getpid() == 1 ? STDIN_FILENO : -1);
     rv = follow(news[0], signals, served, &inherited.service);
     signals_close(signals);
     service_close(&inherited.service);
-    return exit_like(rv);
+    return exit_like(inherited.has_s6_overlay ? s6_overlay_status(rv) : rv);
 }
 
 int marmot_preload_run(char *const argv[])

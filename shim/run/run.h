@@ -11,7 +11,11 @@
  * The program may leave children running, and the supervisor then keeps serving
  * them. No process outlives the supervisor, because its unfinished transaction
  * would hold the write lock, or be written to a file that the node has taken
- * over. */
+ * over.
+ *
+ * As process 1 of a container, the front also does the work of an init program.
+ * It reaps the orphans of tools and health checks, and keeps its standard
+ * descriptors, because jobs log to /proc/1/fd/1. */
 #ifndef SHIM_RUN_H
 #define SHIM_RUN_H
 
@@ -56,9 +60,10 @@ int run_program(char *const argv[], pid_t owner, struct signal_link *link,
  * a signal, the process dies of the same signal instead. */
 int exit_like(int status);
 
-/* Closes all descriptors except `errors` (2 or -1) and the `count` in `keep`,
- * which get new numbers; -1 in `keep` is skipped. If the program closes its
- * output, no other process must hold it open. */
-void keep_descriptors(int *const keep[], int count, int errors);
+/* Closes all descriptors except the `count` in `keep`, which get new numbers;
+ * -1 in `keep` is skipped. The standard descriptors from `first` on stay open,
+ * or none if that is -1. If the program closes its output, no other process
+ * must hold it open. */
+void keep_descriptors(int *const keep[], int count, int first);
 
 #endif

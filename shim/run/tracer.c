@@ -15,6 +15,7 @@
 #include "shim/run/interrupted_call.h"
 #include "shim/run/notices.h"
 #include "shim/run/program.h"
+#include "shim/run/s6_overlay.h"
 #include "shim/run/served.h"
 #include "shim/run/workers.h"
 #include "vfs/client/guest_log.h"
@@ -22,6 +23,7 @@
 
 #define OPTIONS (PTRACE_O_TRACECLONE | PTRACE_O_TRACEFORK | PTRACE_O_TRACEEXEC)
 #define EVENT_STOP 128 /* Older C libraries lack PTRACE_EVENT_STOP. */
+#define CALL_STOP (SIGTRAP | 0x80)
 #define RESTARTS_MAX 1024u
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
@@ -33,6 +35,10 @@ static pid_t requested; /* The thread that awaits the tracer, or 0. */
  */
 static struct interrupted_call restarts[RESTARTS_MAX];
 static unsigned next_restart;
+
+/* The process that may still become s6-overlay's scanner, or 0. */
+static pid_t starting;
+static bool stops_calls; /* Each system call of that process stops. */
 
 /* ---- attaching ----------------------------------------------------------- */
 
@@ -151,6 +157,21 @@ void tracer_request(pid_t tid)
     }
 }
 
+void tracer_follow_start(pid_t program)
+{
+    if (may_call_ptrace() &&
+        ptrace(PTRACE_SEIZE, program, 0L,
+               (long)(OPTIONS | PTRACE_O_TRACESYSGOOD)) == 0) {
+        starting = program;
+    } else {
+        fputs(
+            "marmot: warning: s6-overlay cannot start, because the ptrace "
+            "system call is forbidden. Allow it in the container's seccomp "
+            "profile, and set kernel.yama.ptrace_scope to 0 or 1\n",
+            stderr);
+    }
+}
+
 void tracer_attach_requested(void)
 {
     pthread_mutex_lock(&mutex);
@@ -188,15 +209,25 @@ static void finish_restart(pid_t tid)
 bool tracer_handle_trap(pid_t tid, int status)
 {
     int event = status >> 8, number = status & 0xff;
+    bool is_signal = event == 0 && status != CALL_STOP;
 
     finish_restart(tid);
     if (event == EVENT_STOP && number != SIGTRAP) {
         return ptrace(PTRACE_LISTEN, tid, 0L, 0L) == 0;
     }
-    if (event == 0) {
+    if (is_signal) {
         begin_restart(tid);
+    } else if (status == CALL_STOP) {
+        s6_overlay_answer_call(tid);
+    } else if (event == PTRACE_EVENT_EXEC && tid == starting) {
+        stops_calls = s6_overlay_checks_pid(tid);
+        starting = s6_overlay_is_starting(tid) ? tid : 0;
     }
-    (void)ptrace(event == PTRACE_EVENT_EXEC ? PTRACE_DETACH : PTRACE_CONT, tid,
-                 0L, event == 0 ? (long)number : 0L);
+    if (event == PTRACE_EVENT_EXEC && tid != starting) {
+        (void)ptrace(PTRACE_DETACH, tid, 0L, 0L);
+    } else {
+        (void)ptrace(tid == starting && stops_calls ? PTRACE_SYSCALL : PTRACE_CONT,
+                     tid, 0L, is_signal ? (long)number : 0L);
+    }
     return false;
 }

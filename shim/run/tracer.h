@@ -21,6 +21,10 @@
  * the process is traced, or a warning has been printed. */
 void tracer_request(pid_t tid);
 
+/* Traces the child `program` through the start of s6-overlay (s6_overlay.h).
+ * The main thread calls this before the child executes anything. */
+void tracer_follow_start(pid_t program);
+
 /* The main thread calls this after served_news(). */
 void tracer_attach_requested(void);
 
