@@ -245,6 +245,9 @@ const struct command commands[] = {
      "systemd runs this command in a unit that marmot connect creates. FILE is "
      "the description of the application.",
      .run = companion_command, .least = 1, .most = 1},
+    {"compose-unit", "SETTING...", "run the containers of a Compose project",
+     "systemd runs this command in a unit that marmot connect creates.",
+     .run = setup_compose_unit, .least = 1, .most = ANY},
     {"stop", "APPLICATION", "stop an application on all hosts for maintenance",
      "The application stays stopped, also after a reboot, until you run marmot "
      "resume. The nodes keep running, and other programs can write. For marmot "

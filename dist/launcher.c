@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/flags.h"
 #include "cli/library.h"
@@ -158,8 +159,21 @@ static int launch(int argc, char **argv)
     return start(options, &files, argv + optind);
 }
 
+/* marmot connect mounts this program in place of Docker's init program, and the
+ * whole release at its usual path. Only there does it find its libraries. */
+static void move_to_release(char **argv)
+{
+    static char installed[] = "/opt/marmot/bin/marmot-run";
+
+    if (strcmp(argv[0], "/sbin/docker-init") == 0) {
+        argv[0] = installed;
+        execv(installed, argv);
+    }
+}
+
 int main(int argc, char **argv)
 {
+    move_to_release(argv);
     return mirror_is_process(argc, argv)
                ? mirror_process_run(argc, argv, library_load_vfs)
                : launch(argc, argv);

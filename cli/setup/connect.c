@@ -64,18 +64,6 @@ static void list_units(struct connect *k)
 
 /* ---- the steps ----------------------------------------------------------- */
 
-/* Runs docker compose with `words` for each Compose service. */
-static bool tell_compose(const struct plan *p, bool is_connected,
-                         const char *words)
-{
-    bool done = true;
-
-    for (const struct container *c = p->containers; done && c; c = c->next) {
-        done = c->project == NULL || compose_command(c, is_connected, words);
-    }
-    return done;
-}
-
 static bool stop_application(struct connect *k)
 {
     struct list stopping = k->affected;
@@ -86,16 +74,14 @@ static bool stop_application(struct connect *k)
     return interruption_note(&k->interruption, &stopping) &&
            (!k->plan.mirrored.changes_on_holder ||
             reservation_begin(k->plan.application.name, k->plan.role.name)) &&
-           interruption_stop(&k->affected) &&
-           tell_compose(&k->plan, false, "stop");
+           interruption_stop(&k->affected) && project_stop(&k->plan.project);
 }
 
-/* On a standby, Docker would start the old container after a reboot. */
 static bool write_files(const struct connect *k)
 {
     return edits_apply(&k->edits) &&
            permissions_update(&k->plan.hosting.user) &&
-           tell_compose(&k->plan, true, "up --no-start --no-deps");
+           project_create(&k->plan.project);
 }
 
 static bool prove(const struct plan *p)
@@ -194,7 +180,9 @@ static void print_journals(const struct plan *p)
     for (unsigned i = 0; i < p->service_count; i++) {
         node_service_print_journal(p->services[i].name);
     }
-    (void)tell_compose(p, true, "logs --tail=12");
+    if (p->compose != NULL) {
+        (void)compose_command(p->compose, true, "logs --tail=12");
+    }
 }
 
 static bool start_application(struct connect *k)
@@ -293,18 +281,6 @@ static void retire_new_role(const struct connect *k)
     }
 }
 
-static bool restart_containers(const struct plan *p)
-{
-    bool done = true;
-
-    for (const struct container *c = p->containers; c != NULL; c = c->next) {
-        if (c->runs_alone && !compose_command(c, false, "up -d --no-deps")) {
-            done = false;
-        }
-    }
-    return done;
-}
-
 /* Units that depend on a singleton can start only when its companion has the
  * role again. The application may have been failing before this command. */
 static void restart_companion(struct connect *k)
@@ -334,7 +310,7 @@ static bool undo(struct connect *k)
     (void)mirrored_request(&p->mirrored, &p->user, false);
     undone = undone && hosting_undo(&p->hosting) && edits_revert(&k->edits) &&
              permissions_update(&p->hosting.user);
-    undone = node_service_start() && undone && restart_containers(p);
+    undone = node_service_start() && undone && project_restore(&p->project);
     if (undone) {
         restart_companion(k);
     }

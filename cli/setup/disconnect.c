@@ -83,8 +83,8 @@ static void report_units(const struct connected *c)
                 unit);
         } else if (compose_is_unit(unit)) {
             printf(
-                "%s is removed, and its container is stopped. docker compose "
-                "up recreates it without Marmot.\n",
+                "%s is removed, and its containers are stopped. docker "
+                "compose up recreates them without Marmot.\n",
                 unit);
         } else {
             list_add(&others, unit);

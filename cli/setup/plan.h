@@ -10,6 +10,7 @@
 
 #include "cli/setup/paths/mirrored.h"
 #include "cli/setup/units/connected.h"
+#include "cli/setup/units/project.h"
 #include "cli/setup/units/service.h"
 #include "cli/setup/units/volumes.h"
 
@@ -27,6 +28,7 @@ struct plan {
     struct service *services;
     unsigned service_count;
     struct compose *compose; /* Its services are among the units; or NULL. */
+    struct project project;  /* It is zeroed without `compose`. */
     struct container *containers;
     struct volumes volumes;
     bool has_programs; /* A service runs outside a container. */
@@ -76,7 +78,7 @@ bool plan_find_containers(struct plan *p);
 bool plan_containers(struct plan *p, struct list *words);
 /* Composes their files, after plan_paths(). */
 bool plan_container_files(struct plan *p);
-void plan_preview_containers(const struct plan *p);
+void plan_preview_containers(struct plan *p);
 
 /* plan_local.c: Returns the assignment of MARMOT_PATHS for a container, or for
  * the host if `c` is NULL. Call it between plan_paths() and plan_role(). */

@@ -6,7 +6,7 @@
 
 #include "cli/internal.h"
 #include "cli/setup/plan.h"
-#include "cli/setup/units/compose.h"
+#include "cli/setup/units/privileges.h"
 #include "cli/setup/units/quadlet.h"
 #include "cli/setup/units/volumes.h"
 #include "hosting/systemd/drop_in.h"
@@ -57,7 +57,8 @@ static bool translate(const struct plan *p, struct volumes *v,
            system_fail(
                "%s is not on a volume of the container. Give the path that "
                "the application uses in the container, and put its directory "
-               "on a named volume or a bind mount",
+               "on a named volume or a bind mount. If another service has it, "
+               "name that service too",
                given.path);
 }
 
@@ -156,12 +157,16 @@ static bool add_project(struct plan *p, const struct list *formers)
 {
     const struct compose *project = p->compose;
     const char *env = kept_format("%s/.env", project->directory);
+    struct list paths = {0}, texts = {0};
     struct stat st;
 
-    if (!add_own_file(p, formers,
-                      kept_format("%s/%s", project->directory, project->own),
-                      compose_own_text(p->containers))) {
-        return false;
+    list_add(&paths, compose_path(project, project->own));
+    list_add(&texts, project_override(&p->project));
+    project_add_units(&p->project, &paths, &texts);
+    for (unsigned i = 0; i < paths.count; i++) {
+        if (!add_own_file(p, formers, paths.items[i], texts.items[i])) {
+            return false;
+        }
     }
     if (project->env == NULL) {
         return true;
@@ -181,12 +186,8 @@ static bool add_files(struct plan *p, const struct volumes *v)
     bool done = p->compose == NULL || add_project(p, &formers);
 
     for (const struct container *c = p->containers; done && c; c = c->next) {
-        done =
-            c->project != NULL
-                ? add_own_file(p, &formers,
-                               kept_format(UNIT_DIRECTORY "/%s", c->unit),
-                               compose_unit_text(c))
-                : add_own_file(p, &formers, quadlet_path(c), quadlet_text(c));
+        done = c->project != NULL ||
+               add_own_file(p, &formers, quadlet_path(c), quadlet_text(c));
     }
     for (unsigned i = 0; done && i < v->paths.count; i++) {
         done = add_own_file(p, &formers, v->paths.items[i], v->texts.items[i]);
@@ -203,57 +204,68 @@ static bool add_files(struct plan *p, const struct volumes *v)
     return done;
 }
 
-/* Nothing would start such a service on the host that takes over. */
-static bool check_dependents(const struct plan *p, const struct container *c)
+/* Finds the connected volumes, and the services that can write them. A word
+ * that names a unit is in no volume. */
+static void find_volumes(struct plan *p)
 {
-    json_t *services = json_object_get(c->project->config, "services");
+    const struct call *c = p->call;
+    struct list formers = former_files(p);
 
-    for (void *at = json_object_iter(services); at != NULL;
-         at = json_object_iter_next(services, at)) {
-        const char *name = json_object_iter_key(at);
-        json_t *needs =
-            json_object_get(json_object_iter_value(at), "depends_on");
-
-        if (json_object_get(needs, c->service) != NULL &&
-            !list_has(&p->units, compose_unit(c->project, name))) {
-            return system_fail(
-                "%1$s depends on %2$s, so it would not start after a takeover. "
-                "Name %1$s after %2$s in this command, or remove its "
-                "depends_on",
-                name, c->service);
+    p->volumes = (struct volumes){.application = p->application.name,
+                                  .node = &p->hosting.user,
+                                  .containers = p->containers};
+    for (int i = 0; i < c->argc; i++) {
+        if (strchr(c->argv[i], '/') != NULL) {
+            volumes_note(&p->volumes, app_path_parse(c->argv[i]).path);
         }
     }
-    return true;
+    for (unsigned i = 0; i < c->files->count && i < MIRROR_FLAGS_MAX; i++) {
+        if (strcmp(c->files->list[i].name, MIRROR_FLAG_FILES) == 0) {
+            volumes_note(&p->volumes,
+                         app_path_parse(c->files->list[i].value).path);
+        }
+    }
+    for (unsigned i = 0; i < formers.count; i++) {
+        volumes_note_unit(&p->volumes, formers.items[i]);
+    }
+    if (p->compose != NULL) {
+        p->project = (struct project){.compose = p->compose,
+                                      .named = p->containers,
+                                      .sources = p->volumes.sources};
+        project_find_writers(&p->project);
+    }
 }
 
-static bool is_singleton(const struct application *a, const char *unit)
+static void report_containers(const struct plan *p)
 {
-    for (unsigned i = 0; i < a->n_units; i++) {
-        if (strcmp(a->units[i].name, unit) == 0) {
-            return a->units[i].singleton;
-        }
+    if (p->compose != NULL) {
+        project_print(&p->project);
     }
-    return false;
+    for (const struct container *c = p->containers; c != NULL; c = c->next) {
+        privileges_report(c);
+    }
+    for (const struct container *c = p->project.writers; c; c = c->next) {
+        privileges_report(c);
+    }
 }
 
 bool plan_containers(struct plan *p, struct list *words)
 {
-    p->volumes = (struct volumes){.application = p->application.name,
-                                  .node = &p->hosting.user,
-                                  .containers = p->containers};
-
     if (p->compose != NULL && !check_project_owner(p)) {
         return false;
     }
     for (struct container *c = p->containers; c != NULL; c = c->next) {
-        bool moves =
-            c->project != NULL && is_singleton(&p->application, c->unit);
-
-        if ((moves && !check_dependents(p, c)) || !container_inspect(c)) {
+        if (!container_inspect(c)) {
             return false;
         }
     }
-    return p->containers == NULL || translate_all(p, &p->volumes, words);
+    find_volumes(p);
+    if ((p->containers != NULL && !translate_all(p, &p->volumes, words)) ||
+        (p->compose != NULL && !project_plan(&p->project, &p->application))) {
+        return false;
+    }
+    report_containers(p);
+    return true;
 }
 
 bool plan_container_files(struct plan *p)
@@ -261,11 +273,19 @@ bool plan_container_files(struct plan *p)
     for (struct container *c = p->containers; c != NULL; c = c->next) {
         list_add(&c->variables, plan_paths_variable(p, c));
     }
+    for (struct container *c = p->project.writers; c != NULL; c = c->next) {
+        list_add(&c->variables, plan_paths_variable(p, c));
+    }
     return add_files(p, &p->volumes);
 }
 
-void plan_preview_containers(const struct plan *p)
+void plan_preview_containers(struct plan *p)
 {
+    for (struct container *c = p->containers; c != NULL; c = c->next) {
+        c->mounts = c->project ? project_mounts(c->project, c->service) : NULL;
+    }
+    find_volumes(p);
+    report_containers(p);
     for (const struct container *c = p->containers; c != NULL; c = c->next) {
         printf("Would run a second container of %s to find its volumes\n",
                c->project != NULL ? c->service : c->unit);

@@ -12,6 +12,7 @@
 #include "cli/commands.h"
 #include "cli/setup/host/node_service.h"
 #include "cli/setup/selection.h"
+#include "cli/setup/units/compose_group.h"
 #include "cli/setup/units/proof.h"
 #include "hosting/systemd/system.h"
 
@@ -40,6 +41,11 @@ static bool selects_itself(const struct call *c)
 {
     return c->command->setup == setup_init || c->command->setup == setup_join ||
            (c->command->setup == setup_upgrade && !call_has(c, "name"));
+}
+
+int setup_compose_unit(const struct call *c)
+{
+    return compose_group_main(c->argc, c->argv);
 }
 
 int setup_run(const struct call *c)

@@ -30,6 +30,9 @@
  */
 int setup_run(const struct call *c);
 
+/* marmot compose-unit (units/compose_group.h). */
+int setup_compose_unit(const struct call *c);
+
 /* The steps. Each returns false after a message. */
 bool setup_init(const struct call *c);
 bool setup_join(const struct call *c);

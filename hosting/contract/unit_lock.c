@@ -3,10 +3,28 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <unistd.h>
+
+/* A container that has not ended yet may still have the former file. */
+int unit_lock_hold(const char *path, const char *line)
+{
+    int fd;
+
+    (void)unlink(path);
+    fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    if (fd >= 0 && (dprintf(fd, "%s\n", line != NULL ? line : "") < 0 ||
+                    flock(fd, LOCK_EX) != 0)) {
+        int rv = -errno;
+
+        close(fd);
+        return rv;
+    }
+    return fd < 0 ? -errno : fd;
+}
 
 /* No process of a container can kill process 1, but marmot-run exits when its
  * supervisor is dead. The kernel then kills the processes of other users. */

@@ -10,9 +10,13 @@
 /* It has the path of the file. A container without a value is not tied. */
 #define UNIT_LOCK_VARIABLE "MARMOT_UNIT_LOCK"
 
-/* Does that if this is process 1 of a tied container, and sets `variable` to
- * the line unless that is empty. Returns 0, -ESRCH if the unit is not running,
- * or another -errno. */
+/* The unit's side: replaces the file at `path`, and locks it. `line` may be
+ * NULL. Returns the descriptor that holds the lock, or -errno. */
+int unit_lock_hold(const char *path, const char *line);
+
+/* The container's side: does that if this is process 1 of a tied container, and
+ * sets `variable` to the line unless that is empty. Returns 0, -ESRCH if the
+ * unit is not running, or another -errno. */
 int unit_lock_follow(const char *variable);
 
 #endif

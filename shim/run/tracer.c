@@ -226,8 +226,9 @@ bool tracer_handle_trap(pid_t tid, int status)
     if (event == PTRACE_EVENT_EXEC && tid != starting) {
         (void)ptrace(PTRACE_DETACH, tid, 0L, 0L);
     } else {
-        (void)ptrace(tid == starting && stops_calls ? PTRACE_SYSCALL : PTRACE_CONT,
-                     tid, 0L, is_signal ? (long)number : 0L);
+        (void)ptrace(
+            tid == starting && stops_calls ? PTRACE_SYSCALL : PTRACE_CONT, tid,
+            0L, is_signal ? (long)number : 0L);
     }
     return false;
 }

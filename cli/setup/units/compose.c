@@ -3,19 +3,19 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "hosting/contract/unit_lock.h"
 #include "hosting/systemd/drop_in.h"
-#include "hosting/systemd/unit.h"
-#include "hosting/systemd/variables.h"
-#include "vfs/client/guest_singleton.h"
 
 #define OVERRIDE_FILE "compose.override.yaml"
 #define LISTED_FILE "compose.marmot.yaml"
 #define ENV_MARK \
     DROP_IN_MARK "'s next line, and marmot disconnect removes it.\n"
-#define RUNTIME "marmot.compose"
-#define LABEL "com.docker.compose."
+/* Compose replaces the variables in this project with those of a .env. */
+#define QUESTION                          \
+    "services: {q: {image: q, command: [" \
+    "\"${COMPOSE_FILE:-}\", \"${COMPOSE_PATH_SEPARATOR:-:}\"]}}\n"
 
 /* ---- the project's files ------------------------------------------------- */
 
@@ -52,11 +52,89 @@ static bool add_first(struct compose *p, const char *const names[])
     return false;
 }
 
+/* ---- asking Docker ------------------------------------------------------- */
+
+static const char *file_flags(const struct compose *p, bool is_connected)
+{
+    return kept_format("%s%s%s-f %s%s%s", p->name ? "-p " : "",
+                       p->name ? p->name : "", p->name ? " " : "",
+                       list_join(&p->files, " -f "), is_connected ? " -f " : "",
+                       is_connected ? p->own : "");
+}
+
+struct list compose_docker(const struct compose *p, const char *words)
+{
+    struct list argv = p->engine;
+    char *rest = kept_format("%s", words);
+
+    for (const char *word; (word = strsep(&rest, " ")) != NULL;) {
+        list_append(&argv, WORDS(word[0] != '\0' ? word : NULL));
+    }
+    return argv;
+}
+
+static char *ask(const struct compose *p, const char *words)
+{
+    return system_ask(NULL, compose_docker(p, words).items);
+}
+
+/* Compose doubles each $ in its answer. */
+static json_t *ask_config(const struct compose *p, const char *flags)
+{
+    char *text = ask(p, kept_format("compose %s config --format=json", flags));
+
+    for (char *at = text; at != NULL && (at = strstr(at, "$$")) != NULL; at++) {
+        memmove(at, at + 1, strlen(at));
+    }
+    return kept_json(text);
+}
+
+static bool write_draft(const char *path, const char *text)
+{
+    FILE *out = fopen(path, "wxe");
+    bool done = out != NULL && fputs(text, out) >= 0;
+
+    return (out != NULL && fclose(out) == 0 && done) ||
+           system_fail("cannot write %s: %s", path, strerror(errno));
+}
+
+/* Returns COMPOSE_FILE and its separator for a .env with `text`, or NULL. Only
+ * Compose 2.27 and later could print them directly. */
+static const json_t *ask_listed_files(const struct compose *p, const char *text)
+{
+    char directory[] = "/run/marmot-compose-XXXXXX";
+    const char *env, *file;
+    struct compose draft = {0};
+
+    if (mkdtemp(directory) == NULL) {
+        system_fail("cannot create %s: %s", directory, strerror(errno));
+        return NULL;
+    }
+    env = kept_format("%s/.env", directory);
+    file = kept_format("%s/compose.yaml", directory);
+    if (write_draft(env, text) && write_draft(file, QUESTION)) {
+        draft.config =
+            ask_config(p, kept_format("-p q --env-file %s -f %s", env, file));
+    }
+    (void)unlink(env);
+    (void)unlink(file);
+    (void)rmdir(directory);
+    return compose_setting(&draft, "q", "command");
+}
+
+static bool refuse_project(const struct compose *p)
+{
+    return system_fail(
+        "docker compose cannot read the project in %s. Fix the cause above, "
+        "and use Compose 2.20 or later",
+        p->directory);
+}
+
 static bool find_files(struct compose *p)
 {
     const char *env = kept(system_read_text(compose_path(p, ".env")));
-    struct list variables = {0};
-    const char *listed_files;
+    const char *listed, *separator;
+    const json_t *answer;
     bool is_listed = true;
 
     if (env == NULL && errno != ENOENT) {
@@ -64,10 +142,14 @@ static bool find_files(struct compose *p)
                            strerror(errno));
     }
     env = compose_env_without_own(env != NULL ? env : "");
-    variables_parse_file(&variables, env);
-    listed_files = variables_get(&variables, "COMPOSE_FILE");
-    if (listed_files != NULL) {
-        list_add_split(&p->files, listed_files, ":");
+    answer = ask_listed_files(p, env);
+    listed = json_string_value(json_array_get(answer, 0));
+    separator = json_string_value(json_array_get(answer, 1));
+    if (listed == NULL || separator == NULL) {
+        return refuse_project(p);
+    }
+    if (listed[0] != '\0') {
+        list_add_split(&p->files, listed, separator);
     } else if (add_first(
                    p, WORDS("compose.yaml", "compose.yml", "docker-compose.yml",
                             "docker-compose.yaml"))) {
@@ -75,52 +157,27 @@ static bool find_files(struct compose *p)
                                        "docker-compose.override.yml",
                                        "docker-compose.override.yaml"));
     }
-    if (p->files.count == 0 || !system_is_plain(list_join(&p->files, ":"))) {
+    if (!system_is_plain(list_join(&p->files, ":"))) {
         return system_fail(
             "%s has no compose.yaml or docker-compose.yml. If its files have "
-            "other names, list them in its .env without spaces or variables, "
-            "as in COMPOSE_FILE=a.yaml:b.yaml",
+            "other names, list them in its .env without spaces, as in "
+            "COMPOSE_FILE=a.yaml:b.yaml",
             p->directory);
     }
     p->own = is_listed ? LISTED_FILE : OVERRIDE_FILE;
     if (is_listed) {
         bool has_end = env[0] == '\0' || env[strlen(env) - 1] == '\n';
 
-        p->env =
-            kept_format("%s%s" ENV_MARK "COMPOSE_FILE=%s:" LISTED_FILE "\n",
-                        env, has_end ? "" : "\n", list_join(&p->files, ":"));
+        p->env = kept_format(
+            "%s%s" ENV_MARK "COMPOSE_FILE=%s%s" LISTED_FILE "\n", env,
+            has_end ? "" : "\n", list_join(&p->files, separator), separator);
     }
     return true;
 }
 
-/* ---- asking Docker ------------------------------------------------------- */
-
-static const char *file_flags(const struct compose *p, bool is_connected)
+static bool check_engine(struct compose *p)
 {
-    return kept_format("-f %s%s%s", list_join(&p->files, " -f "),
-                       is_connected ? " -f " : "", is_connected ? p->own : "");
-}
-
-/* Returns the command for docker with `words`, which spaces separate. */
-static struct list docker(const struct compose *p, const char *words)
-{
-    struct list argv = p->engine;
-    char *rest = kept_format("%s", words);
-
-    for (const char *word; (word = strsep(&rest, " ")) != NULL;) {
-        list_append(&argv, WORDS(word));
-    }
-    return argv;
-}
-
-static json_t *ask(const struct compose *p, const char *words)
-{
-    return kept_json(system_ask(NULL, docker(p, words).items));
-}
-
-static bool check_engine(const struct compose *p)
-{
-    const json_t *info = ask(p, "info --format={{.|json}}");
+    const json_t *info = kept_json(ask(p, "info --format={{.|json}}"));
     const json_t *options = json_object_get(info, "SecurityOptions");
     bool fits = container_text(info, "ServerVersion")[0] != '\0' &&
                 getenv("DOCKER_HOST") == NULL;
@@ -130,6 +187,7 @@ static bool check_engine(const struct compose *p)
 
         fits = option == NULL || strcmp(option, "name=rootless") != 0;
     }
+    p->store = container_text(info, "DockerRootDir");
     return fits ||
            system_fail(
                "-compose needs a Docker daemon that runs as root on this host. "
@@ -139,54 +197,129 @@ static bool check_engine(const struct compose *p)
 }
 
 /* A plain docker compose must find the same files as this module. */
-static bool read_config(struct compose *p)
+static bool check_files(const struct compose *p)
 {
-    p->config = ask(p, kept_format("compose %s config --format=json",
-                                   file_flags(p, false)));
-    if (container_text(p->config, "name")[0] == '\0') {
-        return system_fail(
-            "docker compose cannot read the project in %s. Fix the cause "
-            "above, and use Compose 2.20 or later",
-            p->directory);
-    }
     return drop_in_has_mark(compose_path(p, OVERRIDE_FILE)) ||
            drop_in_has_mark(compose_path(p, LISTED_FILE)) ||
            drop_in_has_mark(compose_path(p, ".env")) ||
-           json_equal(p->config, ask(p, "compose config --format=json")) ||
+           json_equal(p->config, ask_config(p, "")) ||
            system_fail(
                "docker compose reads other files in %s than %s. List them in "
                "its .env, as in COMPOSE_FILE=a.yaml:b.yaml",
                p->directory, list_join(&p->files, " and "));
 }
 
+void compose_init(struct compose *p, const char *directory)
+{
+    *p = (struct compose){.directory = directory};
+    list_append(&p->engine, WORDS("env", "-i", "-C", directory, "HOME=/root",
+                                  kept_format("PATH=%s", SYSTEM_PATH),
+                                  kept_format("PWD=%s", directory), "docker"));
+}
+
+bool compose_read_config(struct compose *p)
+{
+    json_t *services;
+
+    p->config = ask_config(p, file_flags(p, false));
+    if (container_text(p->config, "name")[0] == '\0') {
+        return refuse_project(p);
+    }
+    p->name = container_text(p->config, "name");
+    p->services = (struct list){0};
+    services = json_object_get(p->config, "services");
+    for (void *at = json_object_iter(services); at != NULL;
+         at = json_object_iter_next(services, at)) {
+        list_add(&p->services, json_object_iter_key(at));
+    }
+    return true;
+}
+
 bool compose_open(const char *directory, struct compose **out)
 {
+    const char *path = kept(realpath(kept_format("%s/.", directory), NULL));
     struct compose *p = kept_alloc(sizeof *p);
 
-    p->directory = kept(realpath(kept_format("%s/.", directory), NULL));
-    if (p->directory == NULL || !drop_in_is_verbatim(p->directory)) {
+    if (path == NULL || !drop_in_is_verbatim(path)) {
         return system_fail(
             "-compose %s: give the directory that has the Compose file. Its "
             "path must have no %% or backslash",
             directory);
     }
-    list_append(&p->engine,
-                WORDS("env", "-i", "-C", p->directory, "HOME=/root",
-                      kept_format("PATH=%s", SYSTEM_PATH),
-                      kept_format("PWD=%s", p->directory), "docker"));
+    compose_init(p, path);
     *out = p;
-    return find_files(p) && check_engine(p) && read_config(p);
+    return check_engine(p) && find_files(p) && compose_read_config(p) &&
+           check_files(p);
+}
+
+bool compose_command(const struct compose *p, bool is_connected,
+                     const char *words)
+{
+    const char *all =
+        kept_format("compose %s %s", file_flags(p, is_connected), words);
+
+    return system_run(NULL, compose_docker(p, all).items);
+}
+
+/* ---- containers ---------------------------------------------------------- */
+
+/* docker inspect also fails if a container has just been removed. */
+json_t *compose_containers(const struct compose *p)
+{
+    const char *text =
+        kept(ask(p, kept_format("ps -aq --filter=label=" COMPOSE_LABEL
+                                "oneoff=False --filter=label=" COMPOSE_LABEL
+                                "project=%s",
+                                p->name)));
+    struct list argv = compose_docker(p, "container inspect");
+
+    if (text == NULL || text[0] == '\0') {
+        return text != NULL ? kept_json(strdup("[]")) : NULL;
+    }
+    list_add_split(&argv, text, "\n");
+    return kept_json(system_ask(NULL, argv.items));
+}
+
+const char *compose_label(const json_t *container, const char *name)
+{
+    return container_text(
+        json_object_get(json_object_get(container, "Config"), "Labels"),
+        kept_format(COMPOSE_LABEL "%s", name));
+}
+
+const char *compose_state(const json_t *container, const char *key)
+{
+    return container_text(json_object_get(container, "State"), key);
 }
 
 /* ---- services ------------------------------------------------------------ */
 
+json_t *compose_setting(const struct compose *p, const char *service,
+                        const char *key)
+{
+    return json_object_get(
+        json_object_get(json_object_get(p->config, "services"), service), key);
+}
+
+bool compose_is_job(const struct compose *p, const char *service)
+{
+    for (unsigned i = 0; i < p->services.count; i++) {
+        const json_t *need = json_object_get(
+            compose_setting(p, p->services.items[i], "depends_on"), service);
+
+        if (strcmp(container_text(need, "condition"),
+                   "service_completed_successfully") == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const char *compose_unit(const struct compose *p, const char *service)
 {
-    const char *name = container_text(p->config, "name");
-
-    return strcmp(name, service) == 0
-               ? kept_format(COMPOSE_UNIT_PREFIX "%s.service", name)
-               : kept_format(COMPOSE_UNIT_PREFIX "%s-%s.service", name,
+    return strcmp(p->name, service) == 0
+               ? kept_format(COMPOSE_UNIT_PREFIX "%s.service", service)
+               : kept_format(COMPOSE_UNIT_PREFIX "%s-%s.service", p->name,
                              service);
 }
 
@@ -197,8 +330,7 @@ bool compose_is_unit(const char *unit)
 
 bool compose_find(struct container *c, struct compose **project)
 {
-    struct list names = {0};
-    json_t *services;
+    const struct list *names;
 
     if (*project == NULL &&
         !compose_open(c->properties->working_directory, project)) {
@@ -206,36 +338,31 @@ bool compose_find(struct container *c, struct compose **project)
     }
     c->project = *project;
     c->engine = c->project->engine;
-    services = json_object_get(c->project->config, "services");
-    for (void *at = json_object_iter(services); at != NULL;
-         at = json_object_iter_next(services, at)) {
-        const char *name = json_object_iter_key(at);
-
-        list_add(&names, name);
-        if (strcmp(compose_unit(c->project, name), c->unit) == 0) {
-            c->service = name;
-            c->has_entrypoint = json_is_array(
-                json_object_get(json_object_iter_value(at), "entrypoint"));
+    names = &c->project->services;
+    for (unsigned i = 0; i < names->count; i++) {
+        if (strcmp(compose_unit(c->project, names->items[i]), c->unit) == 0) {
+            c->service = names->items[i];
         }
     }
     return c->service != NULL ||
            system_fail(
                "the project in %s has no such service. Name one of: %s. If "
                "the service has a profile, set COMPOSE_PROFILES in .env",
-               c->project->directory, list_join(&names, ", "));
+               c->project->directory, list_join(names, ", "));
 }
 
 /* Returns the values of the template `format` for the service's containers. */
 static struct list ask_existing(const struct container *c, const char *format)
 {
-    struct list argv = docker(
-        c->project, kept_format("ps -a --filter=label=" LABEL "oneoff=False "
-                                "--filter=label=" LABEL "service=%s",
-                                c->service));
+    struct list argv = compose_docker(
+        c->project,
+        kept_format("ps -a --filter=label=" COMPOSE_LABEL "oneoff=False "
+                    "--filter=label=" COMPOSE_LABEL "service=%s",
+                    c->service));
     struct list values = {0};
     const char *text;
 
-    list_append(&argv, WORDS(kept_format("--filter=label=" LABEL
+    list_append(&argv, WORDS(kept_format("--filter=label=" COMPOSE_LABEL
                                          "project.working_dir=%s",
                                          c->project->directory),
                              "--format", format));
@@ -251,27 +378,24 @@ const char *compose_container_id(const struct container *c)
     return ids.count > 0 ? ids.items[0] : NULL;
 }
 
-bool compose_check_existing(struct container *c)
+bool compose_check_existing(const struct container *c)
 {
     const struct compose *p = c->project;
-    struct list states = ask_existing(c, "{{.State}}"), known = {0};
-    struct list used =
-        ask_existing(c, "{{.Label \"" LABEL
-                        "project\"}},"
-                        "{{.Label \"" LABEL
-                        "project.config_files\"}},"
-                        "{{.Label \"" LABEL "project.environment_file\"}}");
+    struct list known = {0};
+    struct list used = ask_existing(c, "{{.Label \"" COMPOSE_LABEL
+                                       "project\"}},"
+                                       "{{.Label \"" COMPOSE_LABEL
+                                       "project.config_files\"}},"
+                                       "{{.Label \"" COMPOSE_LABEL
+                                       "project.environment_file\"}}");
 
-    list_append(
-        &known,
-        WORDS(container_text(p->config, "name"), compose_path(p, ".env"),
-              compose_path(p, OVERRIDE_FILE), compose_path(p, LISTED_FILE)));
+    list_append(&known, WORDS(p->name, compose_path(p, ".env"),
+                              compose_path(p, OVERRIDE_FILE),
+                              compose_path(p, LISTED_FILE)));
     for (unsigned i = 0; i < p->files.count; i++) {
         list_add(&known, compose_path(p, p->files.items[i]));
     }
     used = list_without(&used, &known);
-    c->runs_alone =
-        list_has(&states, "running") && !unit_is_active(c->properties);
     return used.count == 0 ||
            system_fail(
                "the container of %s was created with %s, which a plain docker "
@@ -283,7 +407,7 @@ bool compose_check_existing(struct container *c)
 struct list compose_one_off(const struct container *c, bool is_connected,
                             const struct list *flags)
 {
-    struct list argv = docker(
+    struct list argv = compose_docker(
         c->project,
         kept_format("compose %s run --no-deps --env=" UNIT_LOCK_VARIABLE "=",
                     file_flags(c->project, is_connected)));
@@ -291,96 +415,4 @@ struct list compose_one_off(const struct container *c, bool is_connected,
     list_append(&argv, flags->items);
     list_append(&argv, WORDS(c->service));
     return argv;
-}
-
-bool compose_command(const struct container *c, bool is_connected,
-                     const char *words)
-{
-    const char *all =
-        kept_format("compose %s %s %s", file_flags(c->project, is_connected),
-                    words, c->service);
-
-    return system_run(NULL, docker(c->project, all).items);
-}
-
-/* ---- what Marmot writes -------------------------------------------------- */
-
-static const char *runtime_of(const struct container *c)
-{
-    return kept_format(RUNTIME "/%s",
-                       unit_stem(c->unit) + strlen(COMPOSE_UNIT_PREFIX));
-}
-
-/* The main process also exits if the user recreates the container. ExecStop=
- * must then leave the new one alone. */
-const char *compose_unit_text(const struct container *c)
-{
-    return kept_format(
-        "[Unit]\nDescription=Docker Compose service %1$s\n"
-        "Wants=docker.service\nAfter=docker.service\n"
-        "StartLimitIntervalSec=0\n\n"
-        "[Service]\nUser=root\nWorkingDirectory=%2$s\n"
-        "RuntimeDirectory=%3$s\nRuntimeDirectoryPreserve=yes\n"
-        "# The container runs only while this command holds the lock.\n"
-        "ExecStart=/bin/sh -ec 'rm -f /run/%3$s/lock; exec 9>/run/%3$s/lock; "
-        "echo \"$$" SINGLETON_VARIABLE
-        "\" >&9; flock 9; "
-        "unset " SINGLETON_VARIABLE
-        "; docker compose %4$s up -d %1$s; "
-        "exec docker compose %4$s wait %1$s'\n"
-        "ExecStop=/bin/sh -c '[ -z \"$$MAINPID\" ] || "
-        "exec docker compose %4$s stop %1$s'\n"
-        "SuccessExitStatus=130 143\nTimeoutStopSec=%5$u\n"
-        "Restart=always\nRestartSec=2\n\n"
-        "[Install]\nWantedBy=multi-user.target\n",
-        c->service, c->project->directory, runtime_of(c),
-        file_flags(c->project, true), c->stop_timeout_s + 30);
-}
-
-/* Compose would take a single $ for a variable. */
-static void print_item(FILE *out, const char *text)
-{
-    fputs("      - \"", out);
-    for (; *text != '\0'; text++) {
-        fprintf(out, *text == '$' ? "$%c" : "%c", *text);
-    }
-    fputs("\"\n", out);
-}
-
-static void print_service(FILE *out, const struct container *c)
-{
-    fprintf(out,
-            "  \"%s\":\n    init: true\n    restart: \"no\"\n    volumes:\n",
-            c->service);
-    print_item(out, CONTAINER_INIT ":/sbin/docker-init:ro");
-    print_item(out, kept_format("/run/%1$s:/run/%1$s:ro", runtime_of(c)));
-    for (unsigned i = 0; i < c->volumes.count; i++) {
-        print_item(out, c->volumes.items[i]);
-    }
-    fputs("    environment:\n", out);
-    print_item(out,
-               kept_format(UNIT_LOCK_VARIABLE "=/run/%s/lock", runtime_of(c)));
-    for (unsigned i = 0; i < c->variables.count; i++) {
-        print_item(out, c->variables.items[i]);
-    }
-}
-
-const char *compose_own_text(const struct container *first)
-{
-    char *text;
-    size_t size;
-    FILE *out = drop_in_open(&text, &size);
-
-    fputs(
-        "# Do not edit it. If you add an override file of your own, name it\n"
-        "# docker-compose.override.yaml, and repeat marmot connect.\n"
-        "services:\n",
-        out);
-    for (const struct container *c = first; c != NULL; c = c->next) {
-        if (c->project != NULL) {
-            print_service(out, c);
-        }
-    }
-    fclose(out);
-    return kept(text);
 }

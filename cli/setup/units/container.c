@@ -18,7 +18,6 @@
 
 #define INSPECTED_LABEL "marmot.connect=test"
 #define RELEASE_VOLUME INSTALL_PREFIX ":" INSTALL_PREFIX ":ro"
-#define STOP_TIMEOUT_S 10u
 #define WAYS                                                                \
     "Marmot can add itself only to a service of Docker Compose, which you " \
     "name with -compose DIRECTORY, and to a .container file of Quadlet"
@@ -181,7 +180,7 @@ static void remove_inspected(const struct container *c)
     }
 }
 
-static const char *find_variable(const json_t *config, const char *name)
+const char *container_variable(const json_t *config, const char *name)
 {
     const json_t *all = json_object_get(config, "Env");
     size_t len = strlen(name);
@@ -196,23 +195,28 @@ static const char *find_variable(const json_t *config, const char *name)
     return NULL;
 }
 
-/* With LD_PRELOAD, the tools that docker exec starts get the library too. */
-static bool choose_settings(struct container *c, const json_t *config)
+const char *container_preload(const char *own)
 {
-    const char *own = find_variable(config, "LD_PRELOAD");
-    const json_t *timeout = json_object_get(config, "StopTimeout");
-    bool has_own = own != NULL && own[0] != '\0' && system_is_plain(own);
+    bool has_own = own != NULL && own[0] != '\0';
     char library[PATH_MAX];
 
-    if (!install_library(library)) {
-        return false;
-    }
-    list_add(&c->variables,
-             kept_format("LD_PRELOAD=%s%s%s", library, has_own ? ":" : "",
-                         has_own ? own : ""));
+    return install_library(library)
+               ? kept_format("LD_PRELOAD=%s%s%s", library, has_own ? ":" : "",
+                             has_own ? own : "")
+               : NULL;
+}
+
+void container_add_settings(struct container *c, const json_t *config)
+{
+    const json_t *timeout = json_object_get(config, "StopTimeout");
+    const json_t *declared =
+        config == NULL ? compose_setting(c->project, c->service, "environment")
+                       : NULL;
+
     for (const struct program_variable *v = program_environment;
          v->name != NULL; v++) {
-        if (find_variable(config, v->name) == NULL) {
+        if (container_variable(config, v->name) == NULL &&
+            json_object_get(declared, v->name) == NULL) {
             list_add(&c->variables, kept_format("%s=%s", v->name, v->value));
         }
     }
@@ -221,8 +225,21 @@ static bool choose_settings(struct container *c, const json_t *config)
              kept_format("%1$s:%1$s:ro", node_service_node()->sockets));
     c->stop_timeout_s = json_integer_value(timeout) > 0
                             ? (unsigned)json_integer_value(timeout)
-                            : STOP_TIMEOUT_S;
-    return true;
+                            : CONTAINER_STOP_TIMEOUT_S;
+}
+
+/* A Compose service gets LD_PRELOAD at each start (compose_group.h). */
+static bool choose_settings(struct container *c, const json_t *config)
+{
+    const char *own = container_variable(config, "LD_PRELOAD");
+    const char *preload =
+        container_preload(own != NULL && system_is_plain(own) ? own : NULL);
+
+    if (preload != NULL && c->project == NULL) {
+        list_add(&c->variables, preload);
+    }
+    container_add_settings(c, config);
+    return preload != NULL;
 }
 
 static json_t *run_and_inspect(const struct container *c)
@@ -244,26 +261,15 @@ static json_t *run_and_inspect(const struct container *c)
 
 /* marmot-run must be process 1. Only an ancestor may supervise the programs'
  * system calls, and no other process could end the container with the lease. */
-static bool check_init(const struct container *c, const char *name,
-                       const json_t *found)
+static bool check_init(const char *name, const json_t *found)
 {
     const char *pids =
         container_text(json_object_get(found, "HostConfig"), "PidMode");
-    const char *s6 =
-        kept_format("%s:/package/admin/s6-overlay", inspected_name());
 
-    if (pids[0] != '\0' && strcmp(pids, "private") != 0) {
-        return system_fail(
-            "%s shares its process namespace, so the engine would not start "
-            "Marmot as its init program. Remove that setting",
-            name);
-    }
-    return c->has_entrypoint || !try_engine(c, WORDS("cp", s6, "-")) ||
+    return pids[0] == '\0' || strcmp(pids, "private") == 0 ||
            system_fail(
-               "the image of %s uses s6-overlay, which starts only as process "
-               "1, and Marmot needs that place. Set the service's entrypoint "
-               "to the application's own program, and its user to the owner of "
-               "the database. Or use an image without s6-overlay",
+               "%s shares its process namespace, so the engine would not start "
+               "Marmot as its init program. Remove that setting",
                name);
 }
 
@@ -279,7 +285,7 @@ static bool inspect(struct container *c)
             name);
     }
     c->mounts = json_object_get(found, "Mounts");
-    return check_init(c, name, found) &&
+    return check_init(name, found) &&
            choose_settings(c, json_object_get(found, "Config"));
 }
 

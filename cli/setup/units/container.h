@@ -18,18 +18,18 @@
 #include "hosting/systemd/unit.h"
 
 #define CONTAINER_INIT INSTALL_PREFIX "/bin/marmot-run"
+/* An engine kills a container this long after SIGTERM, by default. */
+#define CONTAINER_STOP_TIMEOUT_S 10u
 
 struct compose;
 
 struct container {
-    const char *unit;
+    const char *unit; /* It is NULL for a service that was not named. */
     const struct unit *properties; /* They were read before any change. */
     struct list engine;            /* These words run docker or podman. */
-    bool has_entrypoint;           /* The service replaces that of its image. */
 
     const struct compose *project; /* It is NULL for Quadlet. */
     const char *service;           /* This is its name in the project. */
-    bool runs_alone;               /* It was running without its unit. */
 
     /* container_inspect() fills the remaining fields. */
     json_t *mounts;        /* These are in the form of docker inspect. */
@@ -53,6 +53,18 @@ const char *container_advice(void);
  * The engine then fetches the image and creates the volumes, if it lacks them.
  */
 bool container_inspect(struct container *c);
+
+/* Fills c->volumes and c->variables. `config` is the "Config" of docker
+ * inspect, or NULL for a Compose service that was not inspected. */
+void container_add_settings(struct container *c, const json_t *config);
+
+/* Returns the value of a variable in such a `config`, or NULL. */
+const char *container_variable(const json_t *config, const char *name);
+
+/* Returns the assignment of LD_PRELOAD for a container that has the value `own`
+ * without Marmot, which may be NULL. Returns NULL after a message. With it, the
+ * tools that docker exec starts get the library too. */
+const char *container_preload(const char *own);
 
 /* Runs `argv` in a one-off container of the connected service. Prints no reason
  * of its own. */

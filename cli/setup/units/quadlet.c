@@ -90,7 +90,6 @@ bool quadlet_find(struct container *c)
             "see systemctl cat %1$s",
             c->unit);
     }
-    c->has_entrypoint = strstr(list_join(&words, " "), " --entrypoint") != NULL;
     if (!service_find_user(c->properties, &user)) {
         return false;
     }

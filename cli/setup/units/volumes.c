@@ -110,11 +110,13 @@ static bool check_mount(const struct container *c, const json_t *mount,
 
 /* ---- mounting ------------------------------------------------------------ */
 
-/* An entrypoint has not yet given a new volume to the application's user. */
+/* An entrypoint has not yet given a new volume to the application's user. The
+ * engine creates empty files and directories for the mounts inside a volume. */
 static bool adopt_if_empty(const char *point, const struct account *node)
 {
-    const char *entry = kept(system_ask(
-        NULL, WORDS("find", point, "-mindepth", "1", "-print", "-quit")));
+    const char *entry =
+        kept(system_ask(NULL, WORDS("find", point, "!", "-type", "d", "!",
+                                    "-empty", "-print", "-quit")));
     struct stat st;
 
     return entry == NULL || entry[0] != '\0' || stat(point, &st) != 0 ||
@@ -222,27 +224,50 @@ static bool attach(struct volumes *v, const char *source, const char *point)
     return adopt_if_empty(point, v->node);
 }
 
-static bool translate(struct volumes *v, const struct container *c,
-                      const json_t *mount, const char *rest, const char **out)
+static const char *name_of(const json_t *mount)
 {
-    const char *target = container_text(mount, "Destination");
-    char *name = kept_format("%s", target + 1);
-    char *inside = kept_format("%s%s", target, rest);
-    const char *point;
+    char *name = kept_format("%s", container_text(mount, "Destination") + 1);
 
     for (char *at = name; (at = strpbrk(at, "/%\\ ")) != NULL;) {
         *at = '-';
     }
-    point = kept_format(VOLUMES_DIRECTORY "/%s/%s", v->application, name);
-    *out = kept_format("%s%s", point, rest);
-    if (inside[strlen(inside) - 1] == '/') {
-        inside[strlen(inside) - 1] = '\0';
-    }
-    return check_mount(c, mount, inside) &&
-           attach(v, container_text(mount, "Source"), point);
+    return name;
 }
 
-bool volumes_translate(struct volumes *v, const char *path, const char **out)
+static bool is_name_taken(const struct volumes *v, const struct container *c,
+                          const json_t *mount)
+{
+    for (const struct container *e = v->containers; e != c; e = e->next) {
+        for (size_t i = 0; i < json_array_size(e->mounts); i++) {
+            const json_t *other = json_array_get(e->mounts, i);
+            const char *source = container_text(other, "Source");
+
+            if (strcmp(name_of(other), name_of(mount)) == 0 &&
+                strcmp(source, container_text(mount, "Source")) != 0 &&
+                list_has(&v->sources, source)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static const char *service_of(const struct container *c)
+{
+    return c->project != NULL ? c->service : unit_stem(c->unit);
+}
+
+/* A path in the volume `mount` of `container`. */
+struct place {
+    const struct container *container;
+    const json_t *mount;
+    const char *rest;
+};
+
+/* The view of a container comes before that of this host, and an earlier
+ * container before a later one. */
+static bool locate(const struct container *first, const char *path,
+                   struct place *out)
 {
     const char *resolved = kept(path_resolve(path));
     bool has_slash = path[0] != '\0' && path[strlen(path) - 1] == '/';
@@ -252,18 +277,92 @@ bool volumes_translate(struct volumes *v, const char *path, const char **out)
                  {"Source", kept_format("%s%s", resolved ? resolved : "",
                                         has_slash ? "/" : "")}};
 
-    *out = app_path_is_below(path, VOLUMES_DIRECTORY) ? path : NULL;
-    for (size_t i = 0; *out == NULL && i < sizeof views / sizeof *views; i++) {
-        for (const struct container *c = v->containers; c; c = c->next) {
+    for (size_t i = 0; i < sizeof views / sizeof *views; i++) {
+        for (const struct container *c = first; c != NULL; c = c->next) {
             const json_t *mount = find_mount(c, views[i].key, views[i].path);
             size_t len = strlen(container_text(mount, views[i].key));
 
             if (mount != NULL) {
-                return translate(v, c, mount, views[i].path + len, out);
+                *out = (struct place){c, mount, views[i].path + len};
+                return true;
             }
         }
     }
+    return false;
+}
+
+static const char *host_path(const struct place *at)
+{
+    return kept_format("%s%s", container_text(at->mount, "Source"), at->rest);
+}
+
+/* A host without the file could not tell which volume is meant. */
+static bool check_unambiguous(const struct place *at, const char *path)
+{
+    struct place later = *at;
+
+    while (!system_exists(host_path(at)) &&
+           locate(later.container->next, path, &later)) {
+        if (system_exists(host_path(&later))) {
+            return system_fail(
+                "%s and %s have different volumes for %s, and only that of "
+                "the second has it. Write %s instead",
+                service_of(at->container), service_of(later.container), path,
+                host_path(&later));
+        }
+    }
     return true;
+}
+
+static bool translate(struct volumes *v, const struct place *at,
+                      const char **out)
+{
+    const struct container *c = at->container;
+    char *inside =
+        kept_format("%s%s", container_text(at->mount, "Destination"), at->rest);
+    const char *point = kept_format(
+        VOLUMES_DIRECTORY "/%s/%s%s", v->application,
+        is_name_taken(v, c, at->mount) ? kept_format("%s.", service_of(c)) : "",
+        name_of(at->mount));
+
+    *out = kept_format("%s%s", point, at->rest);
+    if (inside[strlen(inside) - 1] == '/') {
+        inside[strlen(inside) - 1] = '\0';
+    }
+    return check_mount(c, at->mount, inside) &&
+           attach(v, container_text(at->mount, "Source"), point);
+}
+
+void volumes_note(struct volumes *v, const char *path)
+{
+    struct place at;
+
+    if (!app_path_is_below(path, VOLUMES_DIRECTORY) &&
+        locate(v->containers, path, &at)) {
+        list_add(&v->sources, container_text(at.mount, "Source"));
+    }
+}
+
+void volumes_note_unit(struct volumes *v, const char *file)
+{
+    const char *text =
+        unit_is(file, ".mount") ? kept(system_read_text(file)) : NULL;
+    const char *line = text != NULL ? strstr(text, "\nWhat=") : NULL;
+
+    if (line != NULL) {
+        line = strchr(line, '=') + 1;
+        list_add(&v->sources,
+                 kept_format("%.*s", (int)strcspn(line, "\n"), line));
+    }
+}
+
+bool volumes_translate(struct volumes *v, const char *path, const char **out)
+{
+    struct place at;
+
+    *out = app_path_is_below(path, VOLUMES_DIRECTORY) ? path : NULL;
+    return *out != NULL || !locate(v->containers, path, &at) ||
+           (check_unambiguous(&at, path) && translate(v, &at, out));
 }
 
 const char *volumes_path_inside(const struct container *c, const char *path)

@@ -4,7 +4,8 @@
  * A volume is usually below a directory that only root may enter, and its path
  * can differ between hosts. A bind mount therefore shows each volume that an
  * application needs at a *mount point* in VOLUMES_DIRECTORY. That is named
- * after the application and the volume's path in the container. */
+ * after the application and the volume's path in the container. If an earlier
+ * service has another connected volume there, the name has the service too. */
 #ifndef CLI_SETUP_UNITS_VOLUMES_H
 #define CLI_SETUP_UNITS_VOLUMES_H
 
@@ -17,8 +18,15 @@ struct volumes {
     const char *application;
     const struct account *node;
     const struct container *containers; /* They have been inspected. */
-    struct list paths, texts;           /* These mount units keep the mounts. */
+    struct list sources;      /* These directories are the connected volumes. */
+    struct list paths, texts; /* These mount units keep the mounts. */
 };
+
+/* Adds the volume that has `path` to v->sources, if there is one. */
+void volumes_note(struct volumes *v, const char *path);
+
+/* The same for the volume of the mount unit in `file`, if it is one. */
+void volumes_note_unit(struct volumes *v, const char *file);
 
 /* Finds `path` in the volumes, as a container or this host sees it, and mounts
  * that volume. Sets *out to the path at the mount point, or to NULL if no
