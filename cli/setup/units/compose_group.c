@@ -323,7 +323,26 @@ static bool is_repeated_failure(const struct runner *r, const char *service)
     return is_recent;
 }
 
-static enum result restart(const struct runner *r, const json_t *c)
+/* Returns true if Docker will not restart a service that has just ended, as
+ * after docker compose stop. */
+static bool has_lost_service(const struct runner *r, const json_t *all)
+{
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        const json_t *c = json_array_get(all, i);
+        const char *service = compose_label(c, "service");
+
+        if (has_ended(c) && age_s(compose_state(c, "FinishedAt")) < STABLE_S &&
+            compose_group_has(&r->group, service) &&
+            !list_has(&r->group.servers, service) &&
+            !compose_is_job(&r->project, service)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum result restart(const struct runner *r, const json_t *all,
+                           const json_t *c)
 {
     const char *service = compose_label(c, "service");
     time_t ended_s = age_s(compose_state(c, "FinishedAt"));
@@ -334,6 +353,10 @@ static enum result restart(const struct runner *r, const json_t *c)
     if (has_failed(c) && is_repeated_failure(r, service) &&
         age_s(compose_state(c, "StartedAt")) - ended_s < STABLE_S) {
         system_fail("%s keeps crashing", service);
+        return FAILED;
+    }
+    if (has_lost_service(r, all)) {
+        printf("%s and other services have ended, so all restart.\n", service);
         return FAILED;
     }
     printf("%s has exited with status %d, and starts again.\n", service,
@@ -362,7 +385,7 @@ static enum result look_at(const struct runner *r, const json_t *all,
         }
     }
     if (exists && !is_replaced) {
-        return ended != NULL ? restart(r, ended) : SETTLED;
+        return ended != NULL ? restart(r, all, ended) : SETTLED;
     }
     if (may_be_updating(r, all)) {
         return UNSETTLED;

@@ -466,16 +466,23 @@ static void print_service(FILE *out, const struct project *p,
 {
     const struct compose_group *g = &p->groups[group_index(p, service)];
     const struct container *c = container_of(p, service);
+    const char *policy =
+        json_string_value(compose_setting(p->compose, service, "restart"));
     const char *locks = kept_format("/run/" COMPOSE_RUNTIME "/%s", g->name);
 
     fprintf(out, "  \"%s\":\n    extends: {file: %s, service: \"%s\"}\n",
             service, compose_group_state_file(g),
             c != NULL ? service : COMPOSE_OTHER_ENTRY);
+    if (list_has(&g->servers, service)) {
+        fputs("    restart: \"no\"\n", out);
+    } else if (policy != NULL && strcmp(policy, "always") == 0) {
+        /* Otherwise Docker would start it on a standby after each boot. */
+        fputs("    restart: unless-stopped\n", out);
+    }
     if (c == NULL) {
         return;
     }
-    fprintf(out, "    init: true\n%s",
-            list_has(&g->servers, service) ? "    restart: \"no\"\n" : "");
+    fputs("    init: true\n", out);
     print_items(out, "volumes",
                 WORDS(CONTAINER_INIT ":/sbin/docker-init:ro",
                       kept_format("%1$s:%1$s:ro", locks)),
