@@ -102,6 +102,9 @@ def answer(request):
         execute(path, "CREATE TABLE scratch(a)")
     else:
         write(path, request)
+    if "log" in options:
+        with open("/proc/1/fd/1", "w") as log:
+            print("logged", request, file=log)
     write(f"{NOTES}/{unit}.answered", request)
     record(*environment(), "answer")
 

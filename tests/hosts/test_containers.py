@@ -9,6 +9,7 @@ import time
 from typing import ClassVar
 
 import hosts
+import images
 import manual
 import route
 from application_route import BALANCER, PATIENCE, ApplicationRoute, fetch
@@ -19,13 +20,6 @@ from pocketbase import MAIL, PASSWORD
 INPUTS = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache"), "marmot/test")
 IMAGE = "localhost/ntfy"
 DATA = "/var/lib/ntfy"
-# The hosts have no cgroup controllers, and cannot raise a limit of the machine.
-ENGINES = r"""
-apt-get install -q --no-install-recommends docker.io docker-cli docker-compose podman crun
-systemctl disable docker.service docker.socket containerd.service
-printf '[containers]\npids_limit=0\ndefault_ulimits=["nofile=4096:4096","nproc=4096:4096"]\n' \
-    >/etc/containers/containers.conf
-"""
 COMPOSE = f"""\
 services:
   ntfy:
@@ -53,13 +47,10 @@ WantedBy=multi-user.target
 NEXT_IMAGE = """
 {0} create --name next {1} && {0} commit -c 'ENTRYPOINT ["/bin/sh", "/entrypoint"]' \
     -c 'CMD ["ntfy", "serve", "--behind-proxy"]' next {1} && {0} rm next"""
-S6_IMAGE = """
-{0} run --name s6 {1} ls && mkdir -p package/admin && ln -s s6-overlay-3 package/admin/s6-overlay &&
-mkdir package/admin/s6-overlay-3 && {0} cp package s6:/ && {0} commit s6 {1}"""
 
 
 class Containers(ApplicationRoute):
-    layer = route.Layer("containers", ENGINES)
+    layer = route.Layer("containers", images.ENGINES)
     engine = "docker"
 
     @classmethod
@@ -106,7 +97,7 @@ class Containers(ApplicationRoute):
                 self.assertEqual(host.path(path).read_text("utf-8"), text)
 
     def assertLeavesNothing(self, host):
-        units = "/etc/systemd/system/{marmot-comp*,*.mount,*.d/zz-marmot.conf}"
+        units = "/etc/systemd/system/{marmot-c*,*.d/marmot-c*,*.mount,*.d/zz-marmot.conf}"
         others = "/etc/containers/systemd/*.d /var/lib/marmot.volumes"
         self.assertEqual(host.type(f"ls -d {units} {others} 2>/dev/null; :"), "")
 
@@ -238,9 +229,6 @@ class Singleton:
             self.assertLeavesNothing(host)
             self.assertIs(self.serving(three), host)
             self.assertTrue(fetch(host.address, 8000, "/notes", "a note"))
-        host.type(S6_IMAGE.format(self.engine, IMAGE))
-        self.assertIn("uses s6-overlay", host.type(f"! {command} {DATA}/"))
-        self.assertLeavesNothing(host)
 
 
 class ComposeSingleton(Singleton, Containers):
@@ -347,7 +335,7 @@ class ComposeOnAllHosts(Containers):
         self.assertHealthy(three)
         first.type("marmot stop beat-worker")
         second.type("docker compose up -d")
-        self.assertTrue(eventually(lambda: "marmot exec" in second.type("docker compose logs")))
+        self.assertIn("marmot exec", second.type("! docker compose run -T --rm worker </dev/null"))
         self.assertEqual(second.type("pgrep -x worker; :"), "")
 
         second.type("marmot disconnect beat-worker")

@@ -4,6 +4,8 @@ Both sides run every shape of shapes.py through the same steps (shape_site.py). 
 each step, they must have the same starts, signals, hooks, environments, rows and
 files, except for INTENDED. The plain host stops and starts its units in place of a
 switchover, and kills them in place of a lost lease.
+
+Containers does the same with a Compose project (container_shapes.py).
 """
 
 import collections
@@ -13,9 +15,12 @@ import re
 import shutil
 import time
 
+import container_site
 import hosts
+import images
 import route
 import shape_site
+from container_shapes import CONTAINERS
 from hosts_case import say
 from shapes import COMMON, SHAPES
 
@@ -28,16 +33,21 @@ INTENDED = [
     ("`NOTIFY_SOCKET`", "script", r"(?<=^variable NOTIFY_SOCKET=).*"),
     ("`NoNewPrivileges=yes`", "script", r"^NoNewPrivs:.*"),
 ]
+WITH_MARMOT = "(?!caddy|redis)"
+INTENDED_IN_CONTAINERS = [
+    *((words, WITH_MARMOT, part) for words, units, part in INTENDED if not units),
+    ("`NoNewPrivileges=yes`", WITH_MARMOT, r"^NoNewPrivs:.*"),
+]
 STEPS = ["start", "reload", "restart", "crash", "stop_units", "pause", "maintenance"]
 VERSION_1_1 = "5b649a85"
 ROLE_STEPS = ["switchover", "lost_lease"]
 
 
-def comparable(facts):
+def comparable(facts, intended):
     kept = collections.Counter()
     for unit, fact in facts.elements():
         rest = fact
-        for _, units, part in INTENDED:
+        for _, units, part in intended:
             rest = re.sub(part, "", rest) if re.match(units, unit) else rest
         kept[unit, rest] += rest != ""
     return kept
@@ -51,32 +61,33 @@ def surplus(side, facts):
         yield f"{unit}: only {side}: {'answer' if 'answer' in own else '; '.join(own)}"
 
 
-def take(site, step):
-    getattr(site, step)()
-    site.ask(step)
-    return comparable(site.news())
-
-
 class Comparison(route.Route):
+    sites, intended = shape_site, INTENDED
+
     def setUp(self):
         # A host dies with the thread that has booted it, so the threads end last.
         self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor())
         super().setUp()
 
     def install_application(self, host):
-        shape_site.install(host, self.shapes)
+        self.sites.install(host, self.shapes)
 
-    def compare(self, shapes, flags, steps, kind=shape_site.Connected):
+    def take(self, site, step):
+        getattr(site, step)()
+        site.ask(step)
+        return comparable(site.news(), self.intended)
+
+    def compare(self, shapes, flags, steps, kind=None):
         self.shapes = shapes
         cluster = self.quick_cluster(2 if "switchover" in steps else 1)
-        connected = kind(cluster, shapes, flags)
-        plain = shape_site.Plain([self.boot(4)], shapes)
+        connected = (kind or self.sites.Connected)(cluster, shapes, flags)
+        plain = self.sites.Plain([self.boot(4)], shapes)
         sites, count = {"plain": plain, "connected": connected}, 0
         list(self.pool.map(operator.methodcaller("prepare"), sites.values()))
         connected.news()
         for step in steps:
             began = time.monotonic()
-            expected, found = self.pool.map(take, sites.values(), [step] * 2)
+            expected, found = self.pool.map(self.take, sites.values(), [step] * 2)
             lines = [*surplus("plain", expected - found), *surplus("connected", found - expected)]
             lines += [f"plain: {u}: {fact}" for u, fact in expected if fact.startswith("error")]
             for name, site in sites.items():
@@ -105,6 +116,14 @@ class Differential(Comparison):
         section = page.split("\n## Differences from a plain host\n")[1].split("\n## ")[0]
         for words, _, _ in INTENDED:
             self.assertIn(words, section)
+
+
+class Containers(Comparison):
+    layer, sites, intended = images.LAYER, container_site, INTENDED_IN_CONTAINERS
+
+    def test_the_shapes_of_container_as_a_singleton(self):
+        steps = "start", "reload", "restart", "crash", "update", "maintenance"
+        self.compare(CONTAINERS, "-singleton", [*steps, *ROLE_STEPS, "reboot"])
 
 
 class Upgraded(shape_site.Connected):
