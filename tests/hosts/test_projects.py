@@ -307,6 +307,20 @@ class Lifecycle(Projects):
             self.assertRuns(standby, "shop", "cache")
             active.type("marmot switchover shop")
 
+    def test_a_takeover_follows_the_edited_project(self):
+        first, second = self.deploy_services(2, shop=server(), old=sidecar(), cron=sidecar("./data:/d"))
+        for host in first, second:
+            host.type(CONNECT)
+        for host in first, second:
+            text = json.dumps({"services": {"shop": server(), "new": sidecar()}})
+            host.write("/srv/shop/compose.yaml", text)
+        first.type("marmot switchover shop")
+        self.assertRuns(first)
+        self.assertRuns(second, "shop", "new")
+        first.type(CONNECT)
+        self.compose(first, "up -d")
+        self.assertRuns(first)
+
     def test_a_failed_connect_restores_every_service(self):
         (host,) = self.deploy_services(1, shop=server(), cache=sidecar(), unused=sidecar())
         self.compose(host, "stop unused")

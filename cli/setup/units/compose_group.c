@@ -53,6 +53,7 @@ static const char *runtime_file(const struct compose_group *g,
 /* MODE GROUP PROJECT OWN-FILE, and then these lists with commas, or "-". */
 enum {
     WORD_FILES = 4,
+    WORD_KNOWN,
     WORD_MARMOT,
     WORD_SERVERS,
     WORD_ONLY,
@@ -76,11 +77,11 @@ static struct list list_of(const char *word)
 const char *compose_group_command(const struct compose_group *g,
                                   const struct compose *p, const char *mode)
 {
-    return kept_format("%s compose-unit -- %s %s %s %s %s %s %s %s %s",
+    return kept_format("%s compose-unit -- %s %s %s %s %s %s %s %s %s %s",
                        install_program(), mode, g->name, p->name, p->own,
-                       word_of(&p->files), word_of(&g->with_marmot),
-                       word_of(&g->servers), word_of(&g->only),
-                       word_of(&g->except));
+                       word_of(&p->files), word_of(&g->known),
+                       word_of(&g->with_marmot), word_of(&g->servers),
+                       word_of(&g->only), word_of(&g->except));
 }
 
 /* ---- the state file ------------------------------------------------------ */
@@ -126,26 +127,37 @@ static const char *own_preload(const struct compose *p, const char *service)
                               "LD_PRELOAD");
 }
 
-/* Returns NULL after an error. */
+/* The override file still has a service that the user has removed, and Compose
+ * would refuse it without an image. Returns NULL after an error. */
+static const char *running_entry(const struct compose_group *g,
+                                 const struct compose *p, const char *service)
+{
+    const char *preload;
+
+    if (!list_has(&p->services, service)) {
+        return "{image: removed, profiles: [marmot-removed]}";
+    }
+    if (!list_has(&g->with_marmot, service)) {
+        return "{}";
+    }
+    preload = container_preload(own_preload(p, service));
+    return preload != NULL ? kept_format("{environment: [%s]}",
+                                         compose_group_quote(preload))
+                           : NULL;
+}
+
 static const char *state_text(const struct compose_group *g,
                               const struct compose *p, bool runs)
 {
-    const char *idle = "{scale: 0, deploy: {replicas: 0}}";
-    const char *text = kept_format("services:\n  " COMPOSE_OTHER_ENTRY ": %s\n",
-                                   runs ? "{}" : idle);
+    const char *text = "services:\n";
 
-    for (unsigned i = 0; i < g->with_marmot.count; i++) {
-        const char *service = g->with_marmot.items[i], *entry = idle;
+    for (unsigned i = 0; text != NULL && i < g->known.count; i++) {
+        const char *service = g->known.items[i];
+        const char *entry = runs ? running_entry(g, p, service)
+                                 : "{scale: 0, deploy: {replicas: 0}}";
 
-        if (runs) {
-            entry = container_preload(own_preload(p, service));
-            if (entry == NULL) {
-                return NULL;
-            }
-            entry =
-                kept_format("{environment: [%s]}", compose_group_quote(entry));
-        }
-        text = kept_format("%s  \"%s\": %s\n", text, service, entry);
+        text = entry ? kept_format("%s  \"%s\": %s\n", text, service, entry)
+                     : NULL;
     }
     return text;
 }
@@ -411,8 +423,7 @@ static enum result look(struct runner *r)
     }
     if (result == SETTLED && has_config && state_differs(r, true)) {
         puts(
-            "The LD_PRELOAD of a service has changed, so the project "
-            "restarts.");
+            "A service was removed or has another LD_PRELOAD, so all restart.");
         return FAILED;
     }
     return result;
@@ -573,9 +584,12 @@ int compose_group_main(int argc, char *const argv[])
     r->project.name = argv[2];
     r->project.own = argv[3];
     r->project.files = list_of(argv[WORD_FILES]);
-    r->group = (struct compose_group){
-        argv[1], list_of(argv[WORD_MARMOT]), list_of(argv[WORD_SERVERS]),
-        list_of(argv[WORD_ONLY]), list_of(argv[WORD_EXCEPT])};
+    r->group = (struct compose_group){argv[1],
+                                      list_of(argv[WORD_KNOWN]),
+                                      list_of(argv[WORD_MARMOT]),
+                                      list_of(argv[WORD_SERVERS]),
+                                      list_of(argv[WORD_ONLY]),
+                                      list_of(argv[WORD_EXCEPT])};
     path = runtime_file(&r->group, ".mutex");
     mutex = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     has_waited = mutex < 0 || flock(mutex, LOCK_EX | LOCK_NB) != 0;

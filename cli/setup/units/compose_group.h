@@ -25,11 +25,10 @@
 /* This directory of /run has the lock of each group in a subdirectory. */
 #define COMPOSE_RUNTIME "marmot.compose"
 #define COMPOSE_CLEANER_PREFIX "marmot-cleanup-"
-/* The state file has this entry for all services without Marmot. */
-#define COMPOSE_OTHER_ENTRY "marmot.other"
 
 struct compose_group {
-    const char *name; /* It follows the prefix in the names of both units. */
+    const char *name;  /* It follows the prefix in the names of both units. */
+    struct list known; /* Marmot's override file has these services. */
     struct list with_marmot, servers;
     /* The group has the services of `only`, or else all but `except`. */
     struct list only, except;

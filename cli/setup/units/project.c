@@ -353,6 +353,7 @@ bool project_plan(struct project *p, const struct application *a)
         const char *service = p->compose->services.items[i];
         struct compose_group *g = &p->groups[group_index(p, service)];
 
+        list_add(&g->known, service);
         if (container_of(p, service) != NULL) {
             list_add(&g->with_marmot, service);
         }
@@ -471,8 +472,7 @@ static void print_service(FILE *out, const struct project *p,
     const char *locks = kept_format("/run/" COMPOSE_RUNTIME "/%s", g->name);
 
     fprintf(out, "  \"%s\":\n    extends: {file: %s, service: \"%s\"}\n",
-            service, compose_group_state_file(g),
-            c != NULL ? service : COMPOSE_OTHER_ENTRY);
+            service, compose_group_state_file(g), service);
     if (list_has(&g->servers, service)) {
         fputs("    restart: \"no\"\n", out);
     } else if (policy != NULL && strcmp(policy, "always") == 0) {
