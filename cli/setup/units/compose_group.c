@@ -475,7 +475,7 @@ static enum result take(struct runner *r, enum result (*step)(struct runner *))
 }
 
 /* Returns a pipe with a line for each container that starts or ends, or -1. */
-static int open_events(const struct runner *r)
+static int open_events(const struct runner *r, pid_t *writer)
 {
     struct list argv = compose_docker(
         &r->project,
@@ -489,7 +489,8 @@ static int open_events(const struct runner *r)
     if (pipe2(ends, O_CLOEXEC) != 0) {
         return -1;
     }
-    if (fork_with_signals() == 0) {
+    *writer = fork_with_signals();
+    if (*writer == 0) {
         (void)dup2(ends[1], STDOUT_FILENO);
         execvp(argv.items[0], (char *const *)argv.items);
         _exit(EXIT_FAILURE);
@@ -500,8 +501,9 @@ static int open_events(const struct runner *r)
 
 static enum result watch(struct runner *r)
 {
+    pid_t writer = -1;
     struct pollfd p[] = {{.fd = r->signals, .events = POLLIN},
-                         {.fd = open_events(r), .events = POLLIN}};
+                         {.fd = open_events(r, &writer), .events = POLLIN}};
     enum result result = p[1].fd < 0 ? FAILED : UNSETTLED;
     char lines[4096];
 
@@ -516,6 +518,9 @@ static enum result watch(struct runner *r)
         } else {
             result = take(r, look);
         }
+    }
+    if (writer > 0) {
+        kill(writer, SIGKILL);
     }
     return result;
 }
