@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "shim/run/notices.h"
 #include "shim/run/program.h"
 
 #define PACKAGE "/package/admin/s6-overlay"
@@ -24,20 +25,10 @@
 
 bool s6_overlay_prepare(void)
 {
-    struct stat run;
-
     if (getpid() != 1 || access(PACKAGE, F_OK) != 0) {
         return false;
     }
     (void)unlink(RESULTS "haltcode");
-    if (geteuid() != 0 && stat("/run", &run) == 0 && run.st_uid != geteuid()) {
-        fprintf(stderr,
-                "marmot: warning: s6-overlay needs a set-user-id program to "
-                "give /run to user %1$u, and that has no privileges under "
-                "Marmot. Start the container as root, or give it the tmpfs "
-                "/run:exec,mode=755,uid=%1$u\n",
-                (unsigned)geteuid());
-    }
     return true;
 }
 
@@ -67,10 +58,29 @@ bool s6_overlay_is_starting(pid_t program)
     return !is_named(program, "s6-svscan");
 }
 
+static void check_run_directory(void)
+{
+    char text[256];
+    struct stat run;
+
+    if (geteuid() != 0 && stat("/run", &run) == 0 && run.st_uid != geteuid()) {
+        snprintf(text, sizeof text,
+                 "warning: s6-overlay needs a set-user-id program to give /run "
+                 "to user %1$u, and that has no privileges under Marmot. Start "
+                 "the container as root, or give it the tmpfs "
+                 "/run:exec,mode=755,uid=%1$u",
+                 (unsigned)geteuid());
+        notices_print(text);
+    }
+}
+
 bool s6_overlay_checks_pid(pid_t program)
 {
-    return is_named(program, "s6-overlay-suexec") ||
-           is_named(program, "s6-linux-init");
+    if (is_named(program, "s6-overlay-suexec")) {
+        check_run_directory();
+        return true;
+    }
+    return is_named(program, "s6-linux-init");
 }
 
 #if defined(__x86_64__) || defined(__aarch64__)

@@ -174,6 +174,7 @@ class WholeProject(Projects):
         self.assertEqual(self.notes(first).count("migrate"), 5)
         self.check_update(three, first)
         self.assertProgress({"shop": client}, "a new image")
+        self.assertNotIn("warning", first.type(f"marmot exec shop -- {SHOP} tool </dev/null"))
         self.check_cron(first)
         self.upload()
 
@@ -426,10 +427,11 @@ class Privileges(Projects):
         shop = server(image="localhost/s6", init=False, user=user)
         host.write("/srv/shop/compose.yaml", json.dumps({"services": {"shop": shop}}))
         remedy = f"/run:exec,mode=755,uid={user}"
-        self.assertIn(remedy, host.type(f"! {CONNECT} -check 8000 -timeout 10"))
+        self.assertIn(remedy, host.type(f"! {CONNECT} -timeout 20"))
         shop |= {"tmpfs": remedy, "command": f"{SHOP} serve"}
         host.write("/srv/shop/compose.yaml", json.dumps({"services": {"shop": shop}}))
-        self.assertNotIn("warning", host.type(f"{CONNECT} -check http://localhost:8000/"))
+        host.type(f"{CONNECT} -check http://localhost:8000/")
+        self.assertNotIn("warning", self.compose(host, "logs"))
         self.assertTrue(fetch(host.address, 8000, "/notes", "new"))
 
 

@@ -18,6 +18,10 @@
 #include "vfs/client/guest_singleton.h"
 
 #define RESTART_DELAY_S 2
+/* The start has failed if a server fails this soon. marmot connect waits as
+ * long.
+ */
+#define EARLY_S 3
 /* A server keeps crashing if it fails within STABLE_S of its start, and another
  * failure is less than REPEAT_S old. The companion then counts the failures of
  * the unit. */
@@ -34,6 +38,7 @@ struct runner {
     struct compose project;
     struct compose_group group;
     int signals; /* This signalfd has SIGTERM and SIGCHLD. */
+    time_t started_at;
 };
 
 bool compose_group_has(const struct compose_group *g, const char *service)
@@ -359,6 +364,9 @@ static enum result restart(const struct runner *r, const json_t *all,
     const char *service = compose_label(c, "service");
     time_t ended_s = age_s(compose_state(c, "FinishedAt"));
 
+    if (has_failed(c) && time(NULL) - ended_s - r->started_at < EARLY_S) {
+        return FAILED;
+    }
     if (ended_s >= 0 && ended_s < RESTART_DELAY_S) {
         return UNSETTLED;
     }
@@ -550,8 +558,10 @@ static bool run(struct runner *r)
     r->signals = signalfd(-1, &handled, SFD_CLOEXEC);
     result = take(r, start);
     if (result == SETTLED) {
+        r->started_at = time(NULL);
         (void)service_manager_notify(manager, "READY=1");
         result = watch(r);
+        (void)service_manager_notify(manager, "STOPPING=1");
     }
     if (result != TERMINATED) {
         print_failures(r);
