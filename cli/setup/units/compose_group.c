@@ -18,9 +18,7 @@
 #include "vfs/client/guest_singleton.h"
 
 #define RESTART_DELAY_S 2
-/* The start has failed if a server fails this soon. marmot connect waits as
- * long.
- */
+/* A server that fails this soon fails the start, so marmot connect sees it. */
 #define EARLY_S 3
 /* A server keeps crashing if it fails within STABLE_S of its start, and another
  * failure is less than REPEAT_S old. The companion then counts the failures of
@@ -114,12 +112,17 @@ const char *compose_group_quote(const char *text)
     return to != NULL ? to : "\"\"";
 }
 
+/* Docker has not described an image, which may be yet to be pulled.
+ * Each step has its own process, so nothing resets this. */
+static bool lacks_image;
+
 /* Returns the LD_PRELOAD that the service has without Marmot, or NULL. */
 static const char *own_preload(const struct compose *p, const char *service)
 {
     const char *own = json_string_value(json_object_get(
         compose_setting(p, service, "environment"), "LD_PRELOAD"));
     const char *image = json_string_value(compose_setting(p, service, "image"));
+    const json_t *config;
     struct list argv;
 
     if (own != NULL) {
@@ -128,8 +131,9 @@ static const char *own_preload(const struct compose *p, const char *service)
     argv = compose_docker(
         p, kept_format("image inspect --format={{.Config|json}} %s",
                        image ? image : kept_format("%s-%s", p->name, service)));
-    return container_variable(kept_json(system_ask(NULL, argv.items)),
-                              "LD_PRELOAD");
+    config = kept_json(system_ask(NULL, argv.items));
+    lacks_image = lacks_image || config == NULL;
+    return container_variable(config, "LD_PRELOAD");
 }
 
 /* The override file still has a service that the user has removed, and Compose
@@ -183,7 +187,8 @@ static bool state_differs(const struct runner *r, bool runs)
     const char *now =
         kept(system_read_text(compose_group_state_file(&r->group)));
 
-    return text != NULL && now != NULL && strcmp(text, now) != 0;
+    return text != NULL && now != NULL && !lacks_image &&
+           strcmp(text, now) != 0;
 }
 
 /* ---- starting and stopping ----------------------------------------------- */

@@ -85,11 +85,14 @@ static int run_container(int lock)
 static void a_container_runs_only_while_its_unit_holds_the_lock(void **state)
 {
     char path[] = "/tmp/marmot-unit-lock-XXXXXX";
-    int lock = mkstemp(path), locked, released;
+    int former = mkstemp(path), lock, locked, released;
 
     (void)state;
-    assert_int_equal(write(lock, "7:a\n", 4), 4);
-    assert_int_equal(flock(lock, LOCK_EX), 0);
+    /* A container that has not ended yet must not block the unit. */
+    assert_int_equal(flock(former, LOCK_SH), 0);
+    lock = unit_lock_hold(path, "7:a");
+    assert_true(lock >= 0);
+    close(former);
     setenv(UNIT_LOCK_VARIABLE, path, 1);
     locked = run_container(lock);
     released = run_container(-1);
