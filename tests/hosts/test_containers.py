@@ -242,6 +242,8 @@ class ComposeSingleton(Singleton, Containers):
         three = first, second, _ = self.boot_three(self.files)
         first.type(self.start)
         self.assertTrue(fetch(self.serving(three).address, 8000, "/notes", "old"))
+        self.uploads = {}
+        self.upload(first.address, 8000)
         self.create_cluster(three, "-user 101")
         (step,) = manual.steps("APPLICATIONS.md#connect-a-container")
         for host in three:
@@ -249,6 +251,7 @@ class ComposeSingleton(Singleton, Containers):
         self.delete_volumes(second, "/srv/ntfy")
         second.shut_down()
         second.boot()
+        self.assertTrue(eventually(lambda: second.type("find /var/lib/marmot.volumes -size 30000c"), PATIENCE))
         said = self.repair(second, f"! {step.commands[0]}")  # The mirror has made it non-empty.
         self.assertIn("give the volume to that user", said)
         second.type(f"chown 101 /var/lib/docker/volumes/ntfy_data/_data && {step.commands[0]}")

@@ -119,8 +119,12 @@ static bool adopt_if_empty(const char *point, const struct account *node)
                                     "-empty", "-print", "-quit")));
     struct stat st;
 
-    return entry == NULL || entry[0] != '\0' || stat(point, &st) != 0 ||
-           st.st_uid != 0 || chown(point, node->uid, (gid_t)-1) == 0 ||
+    if (entry == NULL || entry[0] != '\0' || stat(point, &st) != 0 ||
+        st.st_uid != 0 || node->uid == 0) {
+        return true;
+    }
+    system_report("Changed the owner of", "change the owner of", point);
+    return chown(point, node->uid, (gid_t)-1) == 0 ||
            system_fail("cannot give %s to %s: %s", point, node->name,
                        strerror(errno));
 }
