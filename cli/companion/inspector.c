@@ -57,6 +57,11 @@ void inspector_blame(struct inspector *i, unsigned index)
     note_problem(i, unit_is_essential(&i->application->units[index]));
 }
 
+void inspector_warn(struct inspector *i)
+{
+    note_problem(i, false);
+}
+
 void inspector_doubt(struct inspector *i)
 {
     snprintf(i->out->doubt, sizeof i->out->doubt, "%s", system_last_failure());

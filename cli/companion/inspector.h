@@ -28,6 +28,8 @@ inspector_fn inspector_run;
 
 /* Records the last failure as a problem of the unit at `index`. */
 void inspector_blame(struct inspector *i, unsigned index);
+/* Records the last failure as a problem that leaves the host fit. */
+void inspector_warn(struct inspector *i);
 /* Records the last failure as the reason why the inspection cannot tell. */
 void inspector_doubt(struct inspector *i);
 

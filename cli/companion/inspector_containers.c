@@ -6,6 +6,7 @@
  *   image    the name of its image
  *   project  the directory of its Compose project, and `service` its name there
  *   named    whether `unit` is its own
+ *   added    instead of the others: a service that marmot connect has not seen
  *   podman   the words that run Podman for Quadlet, `id` its image's id, and
  *            `checked` whether it has a health check */
 #include <curl/curl.h>
@@ -200,7 +201,8 @@ static json_t *describe_service(const struct compose *p, const char *service,
                      "named", is_named);
 }
 
-/* Marmot's file lists the other services that run with the application. */
+/* Marmot's file lists the other services that run with the application. Before
+ * version 1.2.0 it had only the named ones, and no service extended another. */
 static void describe_others(const struct inspector *i, const struct compose *p,
                             unsigned index, json_t *all)
 {
@@ -215,6 +217,9 @@ static void describe_others(const struct inspector *i, const struct compose *p,
             !application_find_unit(i->application, compose_unit(p, service))) {
             json_array_append_new(all,
                                   describe_service(p, service, index, false));
+        } else if (own != NULL && strstr(own, "\n    extends:") != NULL &&
+                   strstr(own, kept_format("\n  \"%s\":", service)) == NULL) {
+            json_array_append_new(all, json_pack("{s:s}", "added", service));
         }
     }
 }
@@ -420,6 +425,12 @@ void inspector_check_containers(struct inspector *i)
             check_podman(i, entry);
         } else if (json_object_get(entry, "project") != NULL) {
             check_docker(i, entry, running);
+        } else if (json_object_get(entry, "added") != NULL) {
+            system_fail(
+                "the project has the new service %s, which lacks Marmot and "
+                "can start on a standby. Repeat marmot connect on that host",
+                container_text(entry, "added"));
+            inspector_warn(i);
         }
     }
 }

@@ -81,7 +81,8 @@ static bool write_files(const struct connect *k)
 {
     return edits_apply(&k->edits) &&
            permissions_update(&k->plan.hosting.user) &&
-           project_create(&k->plan.project);
+           project_create(&k->plan.project) &&
+           volumes_adopt_empty(&k->plan.volumes);
 }
 
 static bool prove(const struct plan *p)

@@ -16,13 +16,13 @@ PROGRAMS = {
     "docker": """case "$*" in
     info*) cat /mnt/answers/info;;
     "compose config"*) cat /mnt/answers/plain || cat /mnt/answers/config;;
+    *" --env-file "*) echo '{"services": {"q": {"command": ["", ":"]}}}';;
     *" config "*) cat /mnt/answers/config;;
     ps*label=marmot.connect=test) echo 0a1b;;
     rm*) echo "$*" >>/mnt/removed;;
     ps*Label*) cat /mnt/answers/labels;;
     "container inspect"*) cat /mnt/answers/container;;
     "volume inspect"*) cat /mnt/answers/volume;;
-    cp*) test -e /mnt/answers/s6 || exit;;
     esac""",
 }
 COMPOSE = "-compose /srv/app web"
@@ -133,18 +133,37 @@ class Containers(MachineCase):
         self.assertRefused(f"{COMPOSE} /data/", "is not on a volume")
         self.assertEqual(self.type("sort -u /mnt/removed").strip(), "rm -f -v 0a1b")
 
-    def test_a_service_that_depends_on_a_singleton_must_be_named(self):
-        services = {"web": {}, "proxy": {"depends_on": {"web": {}}}}
-        self.answer(config={"name": "app", "services": services}, container=[{"Mounts": []}])
-        self.assertRefused(f"-singleton {COMPOSE} /data/", "proxy depends on web")
-        self.assertRefused(f"-singleton {COMPOSE} proxy /data/", "is not on a volume")
-        self.assertRefused(f"{COMPOSE} /data/", "is not on a volume")
+    def test_a_service_that_depends_on_one_for_only_one_host_must_be_named(self):
+        bind = {"Type": "bind", "Source": "/srv/app/data", "Destination": "/data", "RW": True}
+        services = {"web": {}, "cron": {}, "mailer": {"depends_on": {"cron": {}}}}
+        self.answer(config={"name": "app", "services": services}, container=[{"Mounts": [bind]}])
+        self.assertRefused(f"-only-one cron {COMPOSE} /data/", "Add -only-one mailer")
 
-    def test_an_image_with_s6_overlay_needs_another_entrypoint(self):
-        self.answer(container=[{"Mounts": []}], s6="")
-        self.assertRefused(f"{COMPOSE} /data/", "uses s6-overlay")
-        self.answer(config={"name": "app", "services": {"web": {"entrypoint": ["web"]}}})
-        self.assertRefused(f"{COMPOSE} /data/", "is not on a volume")
+    def test_a_dry_run_says_what_happens_to_each_service(self):
+        def mounting(source, **more):
+            return {"volumes": [{"type": "bind", "source": source, "target": "/data", **more}]}
+
+        needs = {"depends_on": {"migrate": {"condition": "service_completed_successfully"}}}
+        services = {
+            "web": mounting("/srv/app/data") | needs,
+            "migrate": mounting("/srv/app/data"),
+            "cron": {"volumes_from": ["web"]},
+            "backup": mounting("/srv/app"),
+            "reader": mounting("/srv/app/data", read_only=True),
+            "cache": mounting("/srv/app/database"),
+        }
+        self.answer(config={"name": "app", "services": services})
+        said = self.type(f"marmot connect -dry-run {COMPOSE} /data/a.db")
+        for line in (
+            "web runs with Marmot, which restarts it",
+            "migrate runs with Marmot, once for each start",
+            "cron runs with Marmot, because",
+            "backup runs with Marmot, because",
+            "reader runs unchanged.",
+            "cache runs unchanged.",
+            "/data of cache.",
+        ):
+            self.assertIn(line, said)
 
     def test_a_volume_of_another_user_is_refused_with_its_number(self):
         bind = {"Type": "bind", "Source": "/srv/app/data", "Destination": "/data", "RW": True}

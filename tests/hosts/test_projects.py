@@ -16,7 +16,6 @@ from hosts_case import say
 
 SHOP = "/usr/bin/python3 -SI /shop.py"
 LIBRARIES = "/usr/lib/x86_64-linux-gnu"
-VERSION_1_1 = "5b649a85"
 FILES = {
     "shop.py": (hosts.ROOT / "tests/hosts/project_shop.py").read_text("utf-8"),
     "etc/nginx.conf": """daemon off; pid /tmp/pid; events {}
@@ -242,6 +241,12 @@ class Lifecycle(Projects):
         for command in "stop", "down":
             self.compose(host, command)
             self.assertRuns(host, "shop", "cache")
+        self.await_role(host)
+        invocation = "systemctl show -p InvocationID marmot-compose-shop"
+        before = host.type(invocation)
+        self.compose(host, "down && sleep 4 && docker compose up -d")
+        self.assertServes(host)
+        self.assertEqual(host.type(invocation), before)
 
     def test_no_service_stays_on_a_host_without_the_role(self):
         first, second = self.deploy_services(2, shop=server(), tunnel=sidecar())
@@ -315,6 +320,8 @@ class Lifecycle(Projects):
         for host in first, second:
             text = json.dumps({"services": {"shop": server(), "new": sidecar()}})
             host.write("/srv/shop/compose.yaml", text)
+        status = "marmot status | grep 'has the new service new'; :"
+        self.assertTrue(eventually(lambda: second.type(status), PATIENCE, 1))
         first.type("marmot switchover shop")
         self.assertRuns(first)
         self.assertRuns(second, "shop", "new")
@@ -357,6 +364,12 @@ class Files(Projects):
         self.assertServes(second)
         self.assertEqual(self.notes(second), ["old"])
         self.assertNotIn("saved", second.type("marmot status; :"))
+
+    def test_a_standby_gets_a_named_volume_that_the_image_gives_to_root(self):
+        text = json.dumps({"services": {"shop": server("data:/data")}, "volumes": {"data": {}}})
+        for host in self.deploy(self.quick_cluster(2), text):
+            host.type(CONNECT)
+        self.assertEqual(host.type("stat -c %U /var/lib/docker/volumes/shop_data/_data"), "shop\n")
 
     def test_ld_preload_follows_the_image(self):
         (host,) = self.deploy_services(1, shop=server())
@@ -435,19 +448,21 @@ class Privileges(Projects):
         self.assertTrue(fetch(host.address, 8000, "/notes", "new"))
 
 
-class FormerProject(Projects):
+class ProjectOf110(Projects):
+    release = "5b649a85"
+
     @classmethod
     def prepare(cls):
         super().prepare()
-        route.released_tarball(VERSION_1_1)
+        route.released_tarball(cls.release)
 
     def install_application(self, host):
         super().install_application(host)
         host.path("/root/next").mkdir()
         shutil.move(host.path(f"/root/{route.tarball().name}"), host.path("/root/next"))
-        shutil.copy(route.released_tarball(VERSION_1_1), host.path("/root"))
+        shutil.copy(route.released_tarball(self.release), host.path("/root"))
 
-    def test_the_files_and_the_command_of_1_1_0_keep_working(self):
+    def test_the_files_and_the_command_of_the_release_keep_working(self):
         proxy = sidecar(depends_on=["shop"])
         first, second = both = self.deploy_services(2, shop=server(), proxy=proxy, cache=sidecar())
         connect = CONNECT.replace("shop /", "shop proxy /")
@@ -467,3 +482,7 @@ class FormerProject(Projects):
         self.assertEqual(self.notes(active), ["old", "new", "new"])
         active.type("systemctl stop marmot-compose-shop-proxy")
         self.assertRuns(active)
+
+
+class ProjectOf111(ProjectOf110):
+    release = "26fe18b1"

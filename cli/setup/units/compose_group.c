@@ -27,6 +27,8 @@
 #define REPEAT_S 60
 /* A container that someone has created may wait this long for no reason. */
 #define CREATED_S 30
+/* After docker compose down or stop, the user has this long to run up. */
+#define QUIET_S 10
 #define LOOK_AGAIN_MS 1000
 
 /* The result of a step, which is also the exit status of its process. */
@@ -36,7 +38,7 @@ struct runner {
     struct compose project;
     struct compose_group group;
     int signals; /* This signalfd has SIGTERM and SIGCHLD. */
-    time_t started_at;
+    time_t started_at, event_at;
 };
 
 bool compose_group_has(const struct compose_group *g, const char *service)
@@ -310,6 +312,11 @@ static time_t age_s(const char *text)
                : 0;
 }
 
+static bool is_quiet(const struct runner *r)
+{
+    return time(NULL) - r->event_at >= QUIET_S;
+}
+
 /* Returns true if a docker compose up of the user may still start a container:
  * a job runs, a health check is pending, or a container has just changed. */
 static bool may_be_updating(const struct runner *r, const json_t *all)
@@ -320,15 +327,13 @@ static bool may_be_updating(const struct runner *r, const json_t *all)
             json_object_get(json_object_get(c, "State"), "Health");
 
         if (age_s(container_text(c, "Created")) < CREATED_S ||
-            (has_ended(c)
-                 ? age_s(compose_state(c, "FinishedAt")) < RESTART_DELAY_S
-                 : compose_is_job(&r->project, compose_label(c, "service")) ||
-                       strcmp(container_text(health, "Status"), "starting") ==
-                           0)) {
+            (!has_ended(c) &&
+             (compose_is_job(&r->project, compose_label(c, "service")) ||
+              strcmp(container_text(health, "Status"), "starting") == 0))) {
             return true;
         }
     }
-    return false;
+    return !is_quiet(r);
 }
 
 /* Notes a failure, and returns true if the service's previous one was recent.
@@ -345,15 +350,17 @@ static bool is_repeated_failure(const struct runner *r, const char *service)
     return is_recent;
 }
 
-/* Returns true if Docker will not restart a service that has just ended, as
- * after docker compose stop. */
-static bool has_lost_service(const struct runner *r, const json_t *all)
+/* Returns true if Docker will not restart a service that has ended with a
+ * server `ended_s` ago, as after docker compose stop. */
+static bool has_lost_service(const struct runner *r, const json_t *all,
+                             time_t ended_s)
 {
     for (size_t i = 0; i < json_array_size(all); i++) {
         const json_t *c = json_array_get(all, i);
         const char *service = compose_label(c, "service");
 
-        if (has_ended(c) && age_s(compose_state(c, "FinishedAt")) < STABLE_S &&
+        if (has_ended(c) &&
+            age_s(compose_state(c, "FinishedAt")) < ended_s + STABLE_S &&
             compose_group_has(&r->group, service) &&
             !list_has(&r->group.servers, service) &&
             !compose_is_job(&r->project, service)) {
@@ -375,13 +382,16 @@ static enum result restart(const struct runner *r, const json_t *all,
     if (ended_s >= 0 && ended_s < RESTART_DELAY_S) {
         return UNSETTLED;
     }
+    if (has_lost_service(r, all, ended_s)) {
+        if (!is_quiet(r)) {
+            return UNSETTLED;
+        }
+        printf("%s and other services have ended, so all restart.\n", service);
+        return FAILED;
+    }
     if (has_failed(c) && is_repeated_failure(r, service) &&
         age_s(compose_state(c, "StartedAt")) - ended_s < STABLE_S) {
         system_fail("%s keeps crashing", service);
-        return FAILED;
-    }
-    if (has_lost_service(r, all)) {
-        printf("%s and other services have ended, so all restart.\n", service);
         return FAILED;
     }
     printf("%s has exited with status %d, and starts again.\n", service,
@@ -529,6 +539,7 @@ static enum result watch(struct runner *r)
             system_fail("the connection to Docker has ended");
             result = FAILED;
         } else {
+            r->event_at = ready > 0 ? time(NULL) : r->event_at;
             result = take(r, look);
         }
     }

@@ -41,12 +41,11 @@ static void add_mount(json_t *mounts, const char *source, const char *target,
                           "RW", is_writable));
 }
 
-/* An anonymous volume has the source "". Compose has refused a cycle. */
-static void add_mounts(json_t *mounts, const struct compose *p,
-                       const char *service, bool may_write)
+/* An anonymous volume has the source "". */
+static void add_own_mounts(json_t *mounts, const struct compose *p,
+                           const char *service, bool may_write)
 {
     const json_t *own = compose_setting(p, service, "volumes");
-    const json_t *lent = compose_setting(p, service, "volumes_from");
 
     for (size_t i = 0; i < json_array_size(own); i++) {
         const json_t *v = json_array_get(own, i);
@@ -65,21 +64,29 @@ static void add_mounts(json_t *mounts, const struct compose *p,
                 may_write && !json_is_true(json_object_get(v, "read_only")));
         }
     }
-    for (size_t i = 0; i < json_array_size(lent); i++) {
-        char *mode =
-            kept_format("%s", json_string_value(json_array_get(lent, i)));
-        const char *lender = strsep(&mode, ":");
-
-        add_mounts(mounts, p, lender,
-                   may_write && (mode == NULL || strcmp(mode, "ro") != 0));
-    }
 }
 
+/* The list grows by the entries of volumes_from, which are SERVICE[:MODE]. */
 json_t *project_mounts(const struct compose *compose, const char *service)
 {
     json_t *mounts = kept_json(strdup("[]"));
+    struct list owners = {0};
 
-    add_mounts(mounts, compose, service, true);
+    list_add(&owners, service);
+    for (unsigned i = 0; i < owners.count; i++) {
+        char *mode = kept_format("%s", owners.items[i]);
+        const char *owner = strsep(&mode, ":");
+        bool may_write = mode == NULL || strstr(mode, "ro") == NULL;
+        const json_t *lent = compose_setting(compose, owner, "volumes_from");
+
+        add_own_mounts(mounts, compose, owner, may_write);
+        for (size_t k = 0; k < json_array_size(lent); k++) {
+            list_add(
+                &owners,
+                kept_format("%s%s", json_string_value(json_array_get(lent, k)),
+                            may_write ? "" : ":ro"));
+        }
+    }
     return mounts;
 }
 

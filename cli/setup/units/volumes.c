@@ -225,7 +225,18 @@ static bool attach(struct volumes *v, const char *source, const char *point)
     if (!list_has(&v->paths, unit)) {
         add_units(v, source, point);
     }
+    list_add(&v->points, point);
     return adopt_if_empty(point, v->node);
+}
+
+bool volumes_adopt_empty(const struct volumes *v)
+{
+    bool done = true;
+
+    for (unsigned i = 0; done && i < v->points.count; i++) {
+        done = adopt_if_empty(v->points.items[i], v->node);
+    }
+    return done;
 }
 
 static const char *name_of(const json_t *mount)

@@ -19,6 +19,7 @@ struct volumes {
     const struct account *node;
     const struct container *containers; /* They have been inspected. */
     struct list sources;      /* These directories are the connected volumes. */
+    struct list points;       /* volumes_translate() has used these. */
     struct list paths, texts; /* These mount units keep the mounts. */
 };
 
@@ -32,6 +33,10 @@ void volumes_note_unit(struct volumes *v, const char *file);
  * that volume. Sets *out to the path at the mount point, or to NULL if no
  * volume has the path. */
 bool volumes_translate(struct volumes *v, const char *path, const char **out);
+
+/* Gives the empty volumes to the node's user again. Docker gives such a volume
+ * the owner of the image's directory whenever it creates a container. */
+bool volumes_adopt_empty(const struct volumes *v);
 
 /* Returns the path at which `c` can write the translated `path`, or NULL. */
 const char *volumes_path_inside(const struct container *c, const char *path);
