@@ -68,7 +68,7 @@ def install(host, files=None):
             (top / name).chmod(0o755)
     if S6_OVERLAY:
         do("cp", "-a", f"{S6_OVERLAY}/.", host.path("/root/images/s6"))
-    script = """cd /root/images/plain; mkdir -p data etc run sbin usr var; mkdir -m 1777 tmp
+    script = """cd /root/images/plain; mkdir -p data etc root run sbin usr var; mkdir -m 1777 tmp
         cp /etc/passwd /etc/group etc; ln -s /run var/run; ln -s usr/bin usr/lib usr/lib64 .
         echo 'group: files' >etc/nsswitch.conf; cp -a . ../s6"""
     do("chroot", host.root, "sh", "-ec", script)
