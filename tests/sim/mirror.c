@@ -160,6 +160,9 @@ void sim_mirror_note_proposal(const struct guest *g)
     if (!s->faulty || chance(s, 1, 2)) {
         m->closed[!s->faulty || chance(s, 3, 4) ? LANE_SMALL : LANE_LARGE]++;
     }
+    if (m->delay_us[LANE_LARGE] != 0) {
+        m->closed[LANE_LARGE]++; /* An idle lane would not be awaited. */
+    }
     note_absence(g->node->supervisor);
     s->report.uploads++;
     *map_at(&s->check->singleton.uploads,
