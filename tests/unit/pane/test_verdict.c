@@ -57,7 +57,7 @@ static void a_lag_does_not_hide_a_full_disk(void **state)
     (void)state;
     conditions_add(&found, CONDITION_LAGGING, "a.db lags");
     conditions_add(&found, CONDITION_DISK_FULL, "/srv is full");
-    health = health_document(&found, PANE_DISK_FULL);
+    health = health_document(NULL, &found, PANE_DISK_FULL);
     assert_int_equal(
         json_unpack(health, "{s:s, s:[{s:s}, {s:s}!]}", "why", &why,
                     "conditions", "name", &first, "name", &second),
@@ -84,7 +84,7 @@ static void occurrences_share_a_line_and_their_messages_are_bounded(
     assert_string_equal(text,
                         "t0.db has a link (and 499 more). Remove the link, and "
                         "copy the file instead");
-    health = health_document(&found, PANE_OK);
+    health = health_document(NULL, &found, PANE_STARTING);
     assert_int_equal(json_array_size(json_object_get(health, "warnings")),
                      CONDITION_MESSAGES_MAX + 1);
     json_decref(health);
