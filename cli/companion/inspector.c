@@ -245,39 +245,64 @@ static bool check_environment(const struct service *s)
 }
 
 /* A mount that is merely inactive starts with the unit. */
-static void check_requirements(struct inspector *i, unsigned index)
+static void add_requirements(const struct inspector *i, unsigned index,
+                             struct list *names)
 {
-    const struct unit *u = &i->units[index], *all;
+    const struct unit *u = &i->units[index];
     struct list words = unit_words(
         kept_format("%s %s %s", u->required, u->requisite, u->binds_to));
-    struct list names = {0};
 
     for (unsigned k = 0; k < words.count; k++) {
         if ((unit_is(words.items[k], ".mount") ||
              unit_is(words.items[k], ".service")) &&
             strcmp(words.items[k], "-.mount") != 0 &&
+            !unit_is_template(i->application->units[index].name) &&
             application_find_unit(i->application, words.items[k]) == NULL) {
-            list_add(&names, words.items[k]);
+            list_add(names, words.items[k]);
         }
+    }
+}
+
+static void blame_dependents(struct inspector *i, const char *required,
+                             const char *fault)
+{
+    for (unsigned k = 0; k < i->application->n_units; k++) {
+        struct list names = {0};
+
+        add_requirements(i, k, &names);
+        if (list_has(&names, required)) {
+            system_fail(
+                "%1$s requires %2$s, which %3$s. See systemctl status %2$s",
+                i->units[k].name, required, fault);
+            inspector_blame(i, k);
+        }
+    }
+}
+
+/* One call of systemctl reads the requirements of all units. */
+static void check_requirements(struct inspector *i)
+{
+    struct list names = {0};
+    const struct unit *all;
+
+    for (unsigned k = 0; k < i->application->n_units; k++) {
+        add_requirements(i, k, &names);
     }
     if (names.count == 0) {
         return;
     }
     all = unit_read_all(&names);
-    for (unsigned k = 0; all != NULL && k < names.count; k++) {
-        bool has_failed = strcmp(all[k].active, "failed") == 0 &&
-                          unit_is(all[k].name, ".mount");
-
-        if (has_failed || strcmp(all[k].load, "loaded") != 0) {
-            system_fail(
-                "%1$s requires %2$s, which %3$s. See systemctl status %2$s",
-                u->name, all[k].name,
-                has_failed ? "has failed" : "cannot be loaded");
-            inspector_blame(i, index);
-        }
-    }
     if (all == NULL) {
         inspector_doubt(i);
+        return;
+    }
+    for (unsigned k = 0; k < names.count; k++) {
+        if (strcmp(all[k].load, "loaded") != 0) {
+            blame_dependents(i, names.items[k], "cannot be loaded");
+        } else if (strcmp(all[k].active, "failed") == 0 &&
+                   unit_is(all[k].name, ".mount")) {
+            blame_dependents(i, names.items[k], "has failed");
+        }
     }
 }
 
@@ -374,7 +399,6 @@ static void check_unit(struct inspector *i, unsigned index)
             u->name);
         inspector_blame(i, index);
     }
-    check_requirements(i, index);
     if (unit_is(u->name, ".service") && !inspector_is_container(u)) {
         check_service(i, index, drop_in != NULL ? drop_in : "");
     }
@@ -438,6 +462,7 @@ void inspector_run(const struct inspection_order *order, struct findings *out)
         return;
     }
     check_own_files(&i);
+    check_requirements(&i);
     for (unsigned k = 0; k < a->n_units; k++) {
         if (!unit_is_template(a->units[k].name)) {
             check_unit(&i, k);

@@ -10,6 +10,7 @@
  *   podman   the words that run Podman for Quadlet, `id` its image's id, and
  *            `checked` whether it has a health check */
 #include <curl/curl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -27,6 +28,8 @@
 #define ANSWER_BYTES_MAX (16u << 20)
 #define LABEL "com.docker.compose."
 #define PODMAN_IMAGES "/var/lib/containers/storage/*-images/images.json"
+#define PODMAN_HEALTH \
+    "/run/containers/storage/overlay-containers/%s/healthcheck.log"
 #define LOAD_STAMP "/run/systemd/systemd-units-load"
 /* A project can include files from other directories. */
 #define MEMO_S 900
@@ -297,6 +300,30 @@ static bool lacks_release(const struct unit *u)
            system_exists(kept_format("%s/.", root));
 }
 
+/* Returns false if Podman's own record shows that the container is not
+ * unhealthy. The option -c of conmon has the container's id. */
+static bool may_be_unhealthy(const struct unit *u)
+{
+    FILE *words = fopen(kept_format("/proc/%s/cmdline", u->pid), "re");
+    const char *record = NULL;
+    bool is_id = false;
+    char *word = NULL;
+    size_t size = 0;
+
+    if (words == NULL) {
+        return true;
+    }
+    while (record == NULL && getdelim(&word, &size, '\0', words) > 0) {
+        if (is_id) {
+            record = kept(system_read_text(kept_format(PODMAN_HEALTH, word)));
+        }
+        is_id = strcmp(word, "-c") == 0;
+    }
+    free(word);
+    fclose(words);
+    return record == NULL || strstr(record, "unhealthy") != NULL;
+}
+
 static void check_podman(struct inspector *i, json_t *entry)
 {
     unsigned index = unit_of(entry);
@@ -321,7 +348,8 @@ static void check_podman(struct inspector *i, json_t *entry)
     }
     if (lacks_release(u)) {
         i->out->faults[index] = UNIT_FAULT_LACKS_MARMOT;
-    } else if (json_is_true(json_object_get(entry, "checked"))) {
+    } else if (json_is_true(json_object_get(entry, "checked")) &&
+               may_be_unhealthy(u)) {
         unhealthy = kept(system_ask(
             NULL,
             podman(entry,
