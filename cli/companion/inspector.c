@@ -244,7 +244,6 @@ static bool check_environment(const struct service *s)
                s->name);
 }
 
-/* A mount that is merely inactive starts with the unit. */
 static void add_requirements(const struct inspector *i, unsigned index,
                              struct list *names)
 {
@@ -279,7 +278,8 @@ static void blame_dependents(struct inspector *i, const char *required,
     }
 }
 
-/* One call of systemctl reads the requirements of all units. */
+/* One call of systemctl reads the requirements of all units. A mount that is
+ * merely inactive starts with the unit. */
 static void check_requirements(struct inspector *i)
 {
     struct list names = {0};
