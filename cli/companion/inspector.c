@@ -279,16 +279,20 @@ static void blame_dependents(struct inspector *i, const char *required,
 }
 
 /* One call of systemctl reads the requirements of all units. A mount that is
- * merely inactive starts with the unit. */
+ * merely inactive starts with the unit. A service that could be loaded stays
+ * loaded until systemd reloads its units. */
 static void check_requirements(struct inspector *i)
 {
+    json_int_t stamp = inspector_stamp(LOAD_STAMP);
     struct list names = {0};
     const struct unit *all;
 
     for (unsigned k = 0; k < i->application->n_units; k++) {
         add_requirements(i, k, &names);
     }
-    if (names.count == 0) {
+    if (names.count == 0 ||
+        (stamp != 0 &&
+         stamp == json_integer_value(json_object_get(i->memo, "required")))) {
         return;
     }
     all = unit_read_all(&names);
@@ -299,11 +303,15 @@ static void check_requirements(struct inspector *i)
     for (unsigned k = 0; k < names.count; k++) {
         if (strcmp(all[k].load, "loaded") != 0) {
             blame_dependents(i, names.items[k], "cannot be loaded");
-        } else if (strcmp(all[k].active, "failed") == 0 &&
-                   unit_is(all[k].name, ".mount")) {
-            blame_dependents(i, names.items[k], "has failed");
+            stamp = 0;
+        } else if (unit_is(all[k].name, ".mount")) {
+            if (strcmp(all[k].active, "failed") == 0) {
+                blame_dependents(i, names.items[k], "has failed");
+            }
+            stamp = 0;
         }
     }
+    json_object_set_new(i->memo, "required", json_integer(stamp));
 }
 
 /* ---- the running service ------------------------------------------------- */

@@ -30,7 +30,6 @@
 #define PODMAN_IMAGES "/var/lib/containers/storage/*-images/images.json"
 #define PODMAN_HEALTH \
     "/run/containers/storage/overlay-containers/%s/healthcheck.log"
-#define LOAD_STAMP "/run/systemd/systemd-units-load"
 /* A project can include files from other directories. */
 #define MEMO_S 900
 

@@ -12,10 +12,7 @@
 #include "base/out_of_memory.h"
 #include "hosting/companion/history.h"
 
-/* systemd touches this file whenever it has loaded the units. */
-#define LOAD_STAMP "/run/systemd/systemd-units-load"
-
-#define INTERVAL_US 40000000u
+#define INTERVAL_US 30000000u
 /* These intervals show soon that someone has fixed the host, or that a unit has
  * recovered before its restart is due. */
 #define AFTER_PROBLEM_US 10000000u

@@ -17,6 +17,9 @@
 
 #include "hosting/companion/unit_watch.h"
 
+/* systemd touches this file whenever it has loaded the units. */
+#define LOAD_STAMP "/run/systemd/systemd-units-load"
+
 #define FINDINGS_MEMO_BYTES 16384
 
 struct inspection_order {
