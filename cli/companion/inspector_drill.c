@@ -64,7 +64,7 @@ static const char *last_lines(const struct inspector *i,
     const char *since = kept_format("--since=@%" PRIu64, i->order->since_s);
     const char *lines = kept(system_ask(
         NULL,
-        WORDS("journalctl", "--quiet", "--output=cat", "--lines=" LOG_LINES,
+        WORDS("journalctl", "--quiet", "--output=cat", "--lines", LOG_LINES,
               since, kept_format("_SYSTEMD_UNIT=%s", s->unit->id))));
     const json_t *container = s->container != NULL && s->container->project
                                   ? local_state_container(s->container)
@@ -77,7 +77,7 @@ static const char *last_lines(const struct inspector *i,
         list_append(&argv, WORDS("sh", "-c", "\"$@\" 2>&1", "-"));
         list_append(&argv, s->container->engine.items);
         list_append(&argv,
-                    WORDS("logs", "--tail=" LOG_LINES,
+                    WORDS("logs", "--tail", LOG_LINES,
                           kept_format("--since=%" PRIu64, i->order->since_s),
                           container_text(container, "Id")));
         own = kept(system_ask(NULL, argv.items));

@@ -85,6 +85,16 @@ static struct pane_application_host describe_host(const struct node *n,
     return host;
 }
 
+static void describe_others(const struct node *n, const struct role *r,
+                            struct pane_application *a)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        if (n->members[i].id != n->env.node_id) {
+            a->others[a->n_others++] = describe_host(n, r, n->members[i].id);
+        }
+    }
+}
+
 /* A service that version 1.0.0 has connected has no companion, but it has a
  * database outside -unconnected-dir. */
 static bool awaits_connect(struct node *n)
@@ -111,12 +121,7 @@ void application_list(struct node *n,
             a.rank = rank_of(report);
             a.here = describe_host(n, r, n->env.node_id);
             a.here.state = report->state;
-            for (unsigned i = 0; i < n->n_members; i++) {
-                if (n->members[i].id != n->env.node_id) {
-                    a.others[a.n_others++] =
-                        describe_host(n, r, n->members[i].id);
-                }
-            }
+            describe_others(n, r, &a);
             each(arg, &a);
         } else if ((report = role_any_companion(n, r)) != NULL) {
             each(arg,
