@@ -432,10 +432,11 @@ void application_print_drop_in(const struct application *a,
     }
 }
 
-bool application_write_state(int directory, const char *name, const char *text)
+bool application_write_state(int directory, const char *name, const char *text,
+                             mode_t mode)
 {
     int fd = openat(directory, DRAFT, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
-                    0644);
+                    mode);
     bool written = fd >= 0 && dprintf(fd, "%s", text) >= 0 &&
                    renameat(directory, DRAFT, directory, name) == 0;
 

@@ -15,6 +15,7 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <sys/types.h>
 
 #include "base/application_files.h"
 #include "hosting/mirror/options.h"
@@ -100,7 +101,8 @@ void application_print_drop_in(const struct application *a,
 
 /* Replaces one of the companion's files in RUNTIME or STATE, which `directory`
  * has open. Prints the reason for false. */
-bool application_write_state(int directory, const char *name, const char *text);
+bool application_write_state(int directory, const char *name, const char *text,
+                             mode_t mode);
 
 /* Returns what the companion of the application `name` last reported. `text`
  * receives a sentence about that state. */

@@ -70,7 +70,7 @@ static void publish_state(struct controller *c)
              (int)strcspn(c->request.text, "\n"), c->request.text);
     if (strcmp(line, c->state_line) != 0) {
         memcpy(c->state_line, line, sizeof line);
-        (void)application_write_state(c->runtime, COMPANION_STATE, line);
+        (void)application_write_state(c->runtime, COMPANION_STATE, line, 0644);
     }
 }
 
@@ -82,8 +82,9 @@ static bool permit_start(const struct controller *c)
     uuid_text(&instance->db, db);
     snprintf(line, sizeof line, SINGLETON_VARIABLE "=%" PRIu64 ":%s\n",
              instance->generation, db);
-    return application_write_state(c->runtime, COMPANION_ENVIRONMENT, line) &&
-           application_write_state(c->runtime, COMPANION_ACTIVE, "");
+    return application_write_state(c->runtime, COMPANION_ENVIRONMENT, line,
+                                   0644) &&
+           application_write_state(c->runtime, COMPANION_ACTIVE, "", 0644);
 }
 
 static void update_timer_stamps(const struct controller *c, uint64_t now_us)
@@ -333,7 +334,7 @@ static void follow_maintenance(struct controller *c, uint64_t now_us)
         return;
     }
     if (is_on) {
-        (void)application_write_state(c->state, COMPANION_STOPPED, "");
+        (void)application_write_state(c->state, COMPANION_STOPPED, "", 0644);
         (void)fsync(c->state);
         command(c, STEP_STOP, false);
     } else {

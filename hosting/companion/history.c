@@ -43,7 +43,7 @@ void history_save(const struct application_history *h, int state)
                                 h->versions[i],
                                 i + 1 == APPLICATION_VERSIONS ? "\n" : "");
     }
-    (void)application_write_state(state, COMPANION_HISTORY, text);
+    (void)application_write_state(state, COMPANION_HISTORY, text, 0600);
 }
 
 bool history_note_version(struct application_history *h, uint32_t version,
