@@ -321,9 +321,9 @@ class Singleton(Case):
             self.assertEqual(tuple(map(int, found)), values)
 
         supervisors = [self.supervise(cluster[1], "sleep", 600)]
-        shows("degraded: singleton main has no standby", 1, 0, 1)
+        shows("degraded: singleton main has no standby", 1, 0, 1, 0)
         supervisors.append(self.supervise(cluster[2], "sleep", 600))
-        shows("healthy: 3 nodes, 1 database", 1, 1, 1)
+        shows("healthy: 3 nodes, 1 database", 1, 1, 1, 0)
         self.assertIn(
             b"Stop it first", pane.ask(cluster[2], "/detach/main", "POST").body
         )
@@ -333,7 +333,7 @@ class Singleton(Case):
             supervisor.process.wait(marmot.DEADLINE)
         cluster[3].stop()
         cluster[3].start()
-        shows("degraded: singleton main runs nowhere", 0, 0, 1)
+        shows("degraded: singleton main runs nowhere", 0, 0, 1, 0)
         self.succeeds(cluster[3], "retire", "main")
         shows("healthy: 3 nodes, 1 database")
 
