@@ -10,8 +10,8 @@
 /* Returns "leader", "lagging" and so on. */
 const char *health_word(enum pane_health status);
 
-/* `status` is the result of s->conditions(), which has filled `found`. `s` may
- * be NULL if that status fails /health. */
+/* In both functions, `status` is the result of s->conditions(), which has
+ * filled `found`. `s` may be NULL if that status fails /health. */
 
 /* Returns a new value, or NULL when out of memory. */
 json_t *health_document(const struct pane_source *s,
