@@ -3,11 +3,18 @@
 from typing import ClassVar
 
 import manual
-import test_containers
 from application_route import BALANCER, PATIENCE, fetch
+from drill_route import Damage, Drills, edit, removal
 from hosts import eventually
-from test_containers import IMAGE, NEXT_IMAGE
-from test_drill import Damage, Drills, edit, removal
+from ntfy_route import (
+    COMPOSE,
+    COMPOSE_START,
+    IMAGE,
+    NEXT_IMAGE,
+    QUADLET_FILES,
+    QUADLET_START,
+    Containers,
+)
 
 PROJECT = "/srv/ntfy/compose.yaml"
 HEALTH = "test ! -s /ill"
@@ -24,7 +31,7 @@ class Engine(Drills):
     """The tests that both engines share."""
 
     name = "ntfy"
-    install_application = test_containers.Containers.install_application
+    install_application = Containers.install_application
 
     def in_container(self, host, command):
         host.type(f"{self.engine} exec $({self.engine} ps -q) sh -c '{command}'")
@@ -75,13 +82,13 @@ class Engine(Drills):
         self.assertEqual([name for name, _ in self.client.acknowledged if name not in notes], [])
 
 
-class Compose(Engine, test_containers.Containers):
+class Compose(Engine, Containers):
     files: ClassVar = {
-        PROJECT: test_containers.COMPOSE.replace(
+        PROJECT: COMPOSE.replace(
             "    restart:", f"    healthcheck: {{test: '{HEALTH}', interval: 1s}}\n    restart:"
         )
     }
-    start = test_containers.ComposeSingleton.start
+    start = COMPOSE_START
 
     def test_damages_updates_and_health_checks_are_reported(self):
         self.check_damages(
@@ -99,13 +106,13 @@ class Compose(Engine, test_containers.Containers):
         self.assertTrue(eventually(lambda: not second.type("docker ps -q"), 60, 1))
 
 
-class Quadlet(Engine, test_containers.Containers):
+class Quadlet(Engine, Containers):
     engine = "podman"
     files: ClassVar = {
         path: text.replace("PublishPort", f"HealthCmd={HEALTH}\nHealthInterval=1s\nPublishPort")
-        for path, text in test_containers.QuadletSingleton.files.items()
+        for path, text in QUADLET_FILES.items()
     }
-    start = test_containers.QuadletSingleton.start
+    start = QUADLET_START
 
     def test_damages_updates_and_health_checks_are_reported(self):
         drop_in = "/etc/containers/systemd/ntfy.container.d/zz-marmot.conf"

@@ -12,11 +12,11 @@ import time
 
 import manual
 import route
-import test_containers
 from application_route import PATIENCE, ApplicationRoute, fetch
 from gallery_route import GalleryRoute
 from hosts import do, eventually
 from hosts_case import say
+from ntfy_route import COMPOSE, Containers
 from pocketbase import MAIL, PASSWORD, RECORDS, build_pocketbase
 
 FAULTS = int(os.environ.get("MARMOT_FAULTS", "2"))
@@ -159,10 +159,10 @@ class PocketBase(Uploads, ApplicationRoute):
         return self.names(host, "/srv/pb/data.db", "SELECT file FROM notes", "/srv/pb/storage")
 
 
-class Ntfy(Uploads, test_containers.Containers):
+class Ntfy(Uploads, Containers):
     def connect(self):
         limits = "    environment: [NTFY_VISITOR_ATTACHMENT_TOTAL_SIZE_LIMIT=5G, NTFY_VISITOR_ATTACHMENT_DAILY_BANDWIDTH_LIMIT=1G]\n"
-        compose = test_containers.COMPOSE.replace("    restart:", f"{limits}    restart:")
+        compose = COMPOSE.replace("    restart:", f"{limits}    restart:")
         three = self.boot_three({"/srv/ntfy/compose.yaml": compose})
         three[0].type("(cd /srv/ntfy && docker compose up -d)")
         self.assertTrue(eventually(lambda: fetch(three[0].address, 8000, "/v1/health"), PATIENCE))
