@@ -300,6 +300,10 @@ enum stamp_result singleton_stamp_write(void *data,
         return STAMP_VALID;
     }
     if (!features_enabled(n, FEATURE_EPOCHS) && n->group[0].caught_up) {
+        /* Only the supervisor's report tells whether files must precede. */
+        if (standing_of(n, writer, 0) == STANDING_UNKNOWN) {
+            return STAMP_PENDING;
+        }
         *stamp = (struct epoch_stamp){STAMP_PROVISIONAL, shard};
         return STAMP_VALID;
     }

@@ -474,6 +474,31 @@ static void a_held_commit_does_not_survive_a_takeover(void **state)
     sim_free(s);
 }
 
+/* While a member has release 1.0.0, no epoch makes the commit wait. */
+static void a_restarted_node_of_a_mixed_cluster_waits_for_files(void **state)
+{
+    struct sim *s = cluster_without(FEATURE_EPOCHS);
+    struct sim_node *c = &s->nodes[C];
+    uint64_t commits;
+
+    (void)state;
+    s->plan.mirror = true;
+    start_on_c(s);
+    commits = s->report.instance_commits;
+    node_kill(c, false);
+    c->supervisor->paused_until_us = s->now_us + 1500 * MS;
+    node_start(c);
+    while (s->report.instance_commits == commits) {
+        assert_true(s->now_us < c->supervisor->paused_until_us + 5 * SECOND);
+        if (guest_is_idle(program_on(s, C))) {
+            guest_ask(program_on(s, C));
+        }
+        pass(s, 10 * MS);
+    }
+    assert_true(s->now_us >= c->supervisor->paused_until_us);
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -492,6 +517,7 @@ int main(void)
         cmocka_unit_test(a_dead_mirror_delays_one_commit),
         cmocka_unit_test(a_held_commit_outlasts_the_lease_of_its_write_lock),
         cmocka_unit_test(a_held_commit_does_not_survive_a_takeover),
+        cmocka_unit_test(a_restarted_node_of_a_mixed_cluster_waits_for_files),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

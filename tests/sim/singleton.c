@@ -236,9 +236,7 @@ void singleton_proposed(const struct guest *g)
     struct sim *s = g->node->sim;
 
     check_instance_proposed(g);
-    /* Without epochs, a node that has restarted may not know the instance. */
-    if (s->plan.mirror && g->instance_key != 0 && g->content != 0 &&
-        s->now_us >= s->hidden.until_us) {
+    if (s->plan.mirror && g->instance_key != 0 && g->content != 0) {
         sim_mirror_note_proposal(g);
     }
     if (g->instance_key == 0 || !s->faulty) {
@@ -303,7 +301,7 @@ static void on_step(struct sim *s, void *data)
     if (s->faulty) {
         disturb(v);
     }
-    if (!s->faulty || s->now_us >= v->paused_until_us) {
+    if (!(s->faulty || s->plan.steady) || s->now_us >= v->paused_until_us) {
         next_us = step(v);
     }
     *(struct supervisor **)sim_after(s, next_us, on_step, sizeof v) = v;
