@@ -39,6 +39,7 @@
 #include "node/new_groups.h"
 #include "node/sessions/freshness.h"
 #include "node/sessions/server.h"
+#include "node/sessions/singleton.h"
 #include "node/stop.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"
@@ -194,6 +195,7 @@ void node_turn(struct node *n)
     }
     new_groups_begin(n);
     step_awake(n, &n->awake);
+    singleton_step(n);
     for (unsigned i = 0; i < n->options->shards; i++) {
         read_index_step(&n->group[i]);
         leases_step(&n->group[i]);

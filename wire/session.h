@@ -146,6 +146,7 @@ enum session_kind {
     SESSION_SINGLETON_STATE = 84,
     SESSION_SUPERVISOR_STATE,
     SESSION_TICKET,
+    SESSION_ROLE_CHANGED, /* A supervisor should repeat its request now. */
     SESSION_FILE_RESULT = 90
 };
 

@@ -10,7 +10,7 @@ enum {
     OBSERVED_BYTES = 37 + 4 * APPLICATION_VERSIONS,
     STARTING = 1,
     SHORT_LEASE = 2,
-    HAS_TICKETS = 4,
+    KNOWS_EVENTS = 4,
     DIRECTORY = 8
 };
 enum {
@@ -69,7 +69,7 @@ int singleton_details_encode(const struct singleton_details *d, struct buf *out)
 
     head[1] =
         (uint8_t)(d->starting * STARTING + d->short_lease * SHORT_LEASE +
-                  d->has_tickets * HAS_TICKETS + d->directories * DIRECTORY);
+                  d->knows_events * KNOWS_EVENTS + d->directories * DIRECTORY);
     put_le16(head + 2, d->forward.port);
     put_le64(head + 4, d->failed);
     (void)buf_append(out, head, sizeof head);
@@ -166,7 +166,7 @@ bool singleton_details_decode(const void *text, size_t len,
     }
     d.starting = (at[1] & STARTING) != 0;
     d.short_lease = (at[1] & SHORT_LEASE) != 0;
-    d.has_tickets = (at[1] & HAS_TICKETS) != 0;
+    d.knows_events = (at[1] & KNOWS_EVENTS) != 0;
     d.directories = at[1] / DIRECTORY;
     d.forward.port = get_le16(at + 2);
     d.failed = get_le64(at + 4);

@@ -88,7 +88,8 @@ struct singleton_details {
     bool starting; /* The program has not accepted a connection yet. */
     /* In the answer: the holder should renew with a short lease. */
     bool short_lease;
-    bool has_tickets; /* The sender knows SESSION_MIRROR and SESSION_TICKET. */
+    /* The sender knows SESSION_ROLE_CHANGED, and the tickets of a mirror. */
+    bool knows_events;
     /* The supervisor has this many -files, at most 31. In the answer, it needs
      * this many to take the role. */
     uint8_t directories;

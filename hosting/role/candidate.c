@@ -3,7 +3,7 @@
 #include "wire/maintenance.h"
 
 #define RENEW_US 1000000u
-#define SHORT_RENEW_US 250000u
+#define SHORT_RENEW_US 300000u
 #define PROPOSE_AGAIN_US 300000u
 /* The program gets its signals this long before the lease ends. */
 #define TERMINATE_BEFORE_US 2000000u
@@ -100,14 +100,19 @@ void candidate_observe(struct candidate *c,
     }
 }
 
+static uint64_t renew_at_us(const struct singleton *role)
+{
+    return singleton_renewed_us(role) +
+           (singleton_is_short(role) ? SHORT_RENEW_US : RENEW_US);
+}
+
 static bool renew(const struct candidate *c, uint64_t now_us,
                   struct singleton *next)
 {
     bool is_short = c->wants_short && c->running && !c->runs_tools;
 
     if (is_short == singleton_is_short(next) && c->shortened_us == 0 &&
-        now_us - singleton_renewed_us(next) <
-            (is_short ? SHORT_RENEW_US : RENEW_US)) {
+        now_us < renew_at_us(next)) {
         return false;
     }
     next->renewal = now_us | (is_short ? SINGLETON_SHORT : 0);
@@ -207,17 +212,43 @@ static bool decide_as_standby(const struct candidate *c, uint64_t now_us,
     return true;
 }
 
-bool candidate_propose(struct candidate *c, uint64_t now_us,
-                       struct singleton *next)
+static bool decide(const struct candidate *c, uint64_t now_us,
+                   struct singleton *next)
 {
-    struct singleton role = c->seen.role;
-
     if (c->proposed_us != 0 && now_us - c->proposed_us < PROPOSE_AGAIN_US) {
         return false;
     }
-    role.version++;
-    if (!(candidate_holds(c) ? decide_as_holder(c, now_us, &role)
-                             : decide_as_standby(c, now_us, &role))) {
+    *next = c->seen.role;
+    next->version++;
+    return candidate_holds(c) ? decide_as_holder(c, now_us, next)
+                              : decide_as_standby(c, now_us, next);
+}
+
+bool candidate_has_proposal(const struct candidate *c, uint64_t now_us)
+{
+    struct singleton role;
+
+    return decide(c, now_us, &role);
+}
+
+uint64_t candidate_rests_until_us(const struct candidate *c)
+{
+    if (c->seen.role.phase != SINGLETON_HELD || !c->seen.served || c->exiting ||
+        c->proposed_us != 0) {
+        return 0;
+    }
+    if (!candidate_holds(c)) {
+        return c->running ? 0 : c->lease_seen_us + 2 * RENEW_US;
+    }
+    return c->running && c->started ? renew_at_us(&c->seen.role) : 0;
+}
+
+bool candidate_propose(struct candidate *c, uint64_t now_us,
+                       struct singleton *next)
+{
+    struct singleton role;
+
+    if (!decide(c, now_us, &role)) {
         return false;
     }
     c->proposed_us = now_us;

@@ -65,6 +65,12 @@ void candidate_observe(struct candidate *c,
 /* Returns true, and fills *next, if a change of the role is to be proposed. */
 bool candidate_propose(struct candidate *c, uint64_t now_us,
                        struct singleton *next);
+/* Returns what candidate_propose() would return. */
+bool candidate_has_proposal(const struct candidate *c, uint64_t now_us);
+
+/* While the program runs on some host and its lease is renewed, returns the
+ * time until which only a new answer needs attention. Otherwise returns 0. */
+uint64_t candidate_rests_until_us(const struct candidate *c);
 
 /* Returns true if the last answer names this supervisor as the holder. */
 bool candidate_holds(const struct candidate *c);

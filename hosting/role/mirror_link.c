@@ -307,7 +307,6 @@ void mirror_link_update(struct mirror_link *l, const struct candidate *c,
                         uint64_t now_us, struct singleton_details *details)
 {
     details->directories = l->argv != NULL ? count_directories(l->argv) : 0;
-    details->has_tickets = true;
     l->lacks_flag = !candidate_holds(c) && details->directories < l->required;
     if (l->argv == NULL) {
         /* marmot connect leaves that database when it removes -files. */

@@ -29,7 +29,7 @@ static void disconnect(struct role_link *l)
         close(l->fd);
     }
     l->fd = -1;
-    l->asked = false;
+    l->asked = l->has_news = false;
     buf_reset(&l->in);
 }
 
@@ -109,36 +109,44 @@ int role_link_ask(struct role_link *l, const struct session_singleton *request,
     return rv == 0 ? 0 : broken(l);
 }
 
+/* Returns as role_link_receive(), or ERR_CLOSED for an unexpected message. */
+static int take_answer(struct role_link *l, const struct session_message *m,
+                       struct session_singleton *answer,
+                       struct singleton_details *details)
+{
+    l->asked = false;
+    if (m->kind == SESSION_REFUSED) {
+        snprintf(l->why, sizeof l->why, "%.*s", (int)m->refused.len,
+                 m->refused.text);
+        return m->refused.reason == REASON_READONLY ? ERR_READONLY : ERR_BUSY;
+    }
+    if (m->kind != SESSION_SUPERVISOR_STATE) {
+        return ERR_CLOSED;
+    }
+    *answer = m->singleton;
+    snprintf(l->why, sizeof l->why, "%.*s", (int)answer->why_len, answer->why);
+    (void)singleton_details_decode(answer->why, answer->why_len, details);
+    answer->why = l->why;
+    answer->why_len = strlen(l->why);
+    return 0;
+}
+
 int role_link_receive(struct role_link *l, struct session_singleton *answer,
                       struct singleton_details *details)
 {
-    int rv = guest_socket_receive(l->fd, &l->in, 0, NULL);
+    int rv = guest_socket_receive(l->fd, &l->in, 0, NULL), result = ERR_SHORT;
     struct session_message m;
     size_t used;
 
-    if (rv == 0) {
-        rv = session_decode(l->in.data, l->in.len, &m, &used);
+    while (rv == 0 && result != ERR_CLOSED &&
+           (rv = session_decode(l->in.data, l->in.len, &m, &used)) == 0) {
+        l->has_news = m.kind == SESSION_ROLE_CHANGED;
+        if (!l->has_news) {
+            result = take_answer(l, &m, answer, details);
+        }
+        buf_consume(&l->in, used);
     }
-    if (rv == -ETIMEDOUT || rv == ERR_SHORT) {
-        return ERR_SHORT;
-    }
-    if (rv == 0 && m.kind == SESSION_SUPERVISOR_STATE) {
-        *answer = m.singleton;
-        snprintf(l->why, sizeof l->why, "%.*s", (int)answer->why_len,
-                 answer->why);
-        (void)singleton_details_decode(answer->why, answer->why_len, details);
-        answer->why = l->why;
-        answer->why_len = strlen(l->why);
-    } else if (rv == 0 && m.kind == SESSION_REFUSED) {
-        snprintf(l->why, sizeof l->why, "%.*s", (int)m.refused.len,
-                 m.refused.text);
-        rv = m.refused.reason == REASON_READONLY ? ERR_READONLY : ERR_BUSY;
-    } else {
-        return broken(l);
-    }
-    buf_consume(&l->in, used);
-    l->asked = false;
-    return rv;
+    return rv == -ETIMEDOUT || rv == ERR_SHORT ? result : broken(l);
 }
 
 static int wait_for_lock(struct guest_client *c, const struct stat *st)

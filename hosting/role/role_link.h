@@ -12,6 +12,7 @@ struct role_link {
     const char *path; /* The resolved path of the database; borrowed. */
     int fd;           /* -1 while not connected. */
     bool asked;       /* An answer is outstanding. */
+    bool has_news;    /* The last answer is outdated. */
     struct buf in;
     char why[PATH_MAX + 512]; /* The reason for the last failure. */
 };

@@ -1,7 +1,8 @@
 /* The supervisor of `marmot run -singleton` and of a companion: it runs a
  * workload (workload.h) only while this host has the role.
  *
- * The supervisor polls its node for the role, and lets candidate.h decide.
+ * The supervisor asks its node for the role, and lets candidate.h decide. It
+ * asks when it or the node has news, and otherwise a few times a second.
  * Nothing here waits for the node near the end of the lease, so the signals
  * come on time even if it hangs. */
 #include <errno.h>
@@ -12,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <sys/signalfd.h>
 #include <sys/wait.h>
@@ -36,8 +38,7 @@
 #include "wire/maintenance.h"
 
 #define ASK_US 100000u
-/* After a proposal and before a start, the answer is expected soon. */
-#define ASK_SOON_US 20000u
+#define ASK_AT_REST_US 400000u
 /* Processes that outlive the program's own exit get SIGKILL after this time. */
 #define LEFTOVERS_US 1000000u
 /* An exiting supervisor tries this long to release the role. */
@@ -65,8 +66,9 @@ struct supervisor {
     uint64_t drill_token;             /* The node's last answer had it. */
     const char *lacks; /* The workload could not start for this reason. */
     int signals;
-    int messages; /* This is the queue of messages.h. */
-    uint64_t ask_at_us;
+    int messages;           /* This is the queue of messages.h. */
+    uint64_t asked_us;      /* The last request was made then. */
+    bool node_sends_events; /* The node's last answer said so. */
     bool sent_active; /* The last request was sent while the program served. */
     enum application_state sent_state;
     struct {
@@ -111,6 +113,7 @@ static void on_failure(struct supervisor *s, int rv)
 {
     struct candidate *c = &s->candidate;
 
+    s->node_sends_events = false;
     if (rv == ERR_READONLY && c->seen.node == 0) {
         report(s, "%s", s->link.why);
         exit_with(s, EXIT_FAILURE << 8);
@@ -165,7 +168,6 @@ static void ask(struct supervisor *s, uint64_t now)
         .error =
             (uint16_t)host_check_database(&s->host, s->path, s->workload->pid)};
     uint64_t until = candidate_terminate_at_us(c);
-    bool soon;
     int rv;
 
     s->lacks =
@@ -176,7 +178,6 @@ static void ask(struct supervisor *s, uint64_t now)
             : s->workload->obstacle(s->workload);
     c->lacks_program = s->lacks != NULL;
     c->has_failed_here = s->details.observed.history.has_failed;
-    c->lacks_files = mirror_link_lacks_files(&s->mirror, now);
     c->lacks_space = s->mirror.report.lacks_space;
     request.why = obstacle(s, now);
     request.why_len = strlen(request.why);
@@ -186,23 +187,41 @@ static void ask(struct supervisor *s, uint64_t now)
         request.active_ms = (uint32_t)((until - now) / 1000);
     }
     s->sent_state = s->details.application.state;
-    soon = (!s->options->companion.needs_no_role &&
-            candidate_propose(c, now, &request.role)) ||
-           (candidate_holds(c) && !c->running);
-    s->ask_at_us = now + (soon ? ASK_SOON_US : ASK_US);
+    if (!s->options->companion.needs_no_role) {
+        (void)candidate_propose(c, now, &request.role);
+    }
+    s->asked_us = now;
     rv = role_link_ask(&s->link, &request, &s->details);
     if (rv != 0) {
         on_failure(s, rv);
     }
 }
 
+/* All other deadlines of the loop are met by this one, so it is short unless
+ * the program simply runs, here or on another host. */
+static uint64_t ask_at_us(const struct supervisor *s)
+{
+    enum application_state state = s->details.application.state;
+    bool rests = s->node_sends_events && s->tools.count == 0 &&
+                 !s->details.starting &&
+                 (is_active(s) || !s->candidate.running) &&
+                 (state == APPLICATION_UNKNOWN ||
+                  state == APPLICATION_RUNNING || state == APPLICATION_STANDBY);
+    uint64_t until_us = rests ? candidate_rests_until_us(&s->candidate) : 0;
+
+    return MAX(s->asked_us + ASK_US,
+               MIN(s->asked_us + ASK_AT_REST_US, until_us));
+}
+
 /* The node answers health checks from the last request, so the start and the
  * stop of the program are sent at once. */
 static bool is_request_due(struct supervisor *s, uint64_t now)
 {
-    return !s->link.asked &&
-           (now >= s->ask_at_us || is_active(s) != s->sent_active ||
-            s->details.application.state != s->sent_state);
+    return !s->link.asked && (now >= ask_at_us(s) || s->link.has_news ||
+                              is_active(s) != s->sent_active ||
+                              s->details.application.state != s->sent_state ||
+                              (!s->options->companion.needs_no_role &&
+                               candidate_has_proposal(&s->candidate, now)));
 }
 
 static const char *first_problem(const struct singleton_details *d)
@@ -299,7 +318,7 @@ static void receive(struct supervisor *s)
     c->wants_short = details.short_lease;
     s->routing.remote = details.forward;
     s->mirror.required = details.directories;
-    s->mirror.has_tickets = details.has_tickets;
+    s->mirror.has_tickets = s->node_sends_events = details.knows_events;
     s->monitor.answer = details.application;
     s->drill_token = details.observed.drill_token;
     list_local_files(s);
@@ -430,7 +449,7 @@ static void watch_program(struct supervisor *s, uint64_t now)
     }
     if (w->ended) {
         s->candidate.running = false;
-        s->ask_at_us = 0;
+        s->asked_us = 0;
         return;
     }
     if (s->stop.kill_at_us == 0 && (reason = reason_to_stop(s, now)) != NULL) {
@@ -513,10 +532,10 @@ static void wait_for_events(struct supervisor *s, uint64_t now)
                          {.fd = fds[0], .events = POLLIN},
                          {.fd = fds[1], .events = POLLIN},
                          {.fd = s->mirror.fd, .events = POLLIN},
+                         tools_descriptor(&s->tools),
                          check_descriptor(&s->monitor.check)};
-    uint64_t wait_us = s->link.asked        ? ASK_US / 2
-                       : s->ask_at_us > now ? s->ask_at_us - now
-                                            : 0;
+    uint64_t wait_us =
+        s->link.asked ? ASK_US / 2 : MAX(ask_at_us(s), now) - now;
     struct signalfd_siginfo info;
 
     (void)poll(p, sizeof p / sizeof *p, (int)((wait_us + 999) / 1000));
@@ -548,6 +567,7 @@ static void supervise_role(struct supervisor *s)
         }
         if (!s->options->companion.needs_no_role) {
             mirror_link_update(&s->mirror, c, now, &s->details);
+            c->lacks_files = mirror_link_lacks_files(&s->mirror, now);
         }
         routing_update(&s->routing, c, is_active(s), &s->details);
         application_monitor_update(&s->monitor, c, is_active(s), now,
@@ -572,6 +592,7 @@ static int prepare(struct supervisor *s, sigset_t *program_signals)
         return -errno;
     }
     *instance |= 1;
+    s->details.knows_events = true;
     s->candidate.has_files = s->options->mirror_argv != NULL;
     s->tools.listener = name != NULL ? s->options->companion.tools : -1;
     sigfillset(&all);

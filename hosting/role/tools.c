@@ -90,3 +90,9 @@ void tools_update(struct tools *t, struct candidate *c,
     }
     c->wants_tools = t->count > 0;
 }
+
+struct pollfd tools_descriptor(const struct tools *t)
+{
+    return (struct pollfd){.fd = t->count < TOOLS_MAX ? t->listener : -1,
+                           .events = POLLIN};
+}

@@ -4,6 +4,8 @@
 #ifndef HOSTING_ROLE_TOOLS_H
 #define HOSTING_ROLE_TOOLS_H
 
+#include <poll.h>
+
 #include "hosting/role/mirror_link.h"
 
 #define TOOLS_MAX 32u /* Further tools wait. */
@@ -21,5 +23,8 @@ struct tools {
  * set, it also ends that run when the tools and the mirror have finished. */
 void tools_update(struct tools *t, struct candidate *c,
                   struct mirror_link *mirror, uint64_t now_us);
+
+/* Call tools_update() when this descriptor is ready. */
+struct pollfd tools_descriptor(const struct tools *t);
 
 #endif

@@ -78,6 +78,7 @@ static void observe(struct role *r, const struct group_state *g,
     if (!singleton_is_used(is) || is->generation < r->state.generation) {
         r->crashes = (struct crash_loop){.failures = 0};
     }
+    r->has_news |= is->version != r->state.version;
     r->state = *is;
 }
 

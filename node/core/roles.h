@@ -34,6 +34,7 @@ struct role {
     uint64_t renewed_us;
     /* This node first saw the current phase and generation at this time. */
     uint64_t changed_us;
+    bool has_news; /* The supervisors of this host have yet to be woken. */
     struct role_host hosts[NODES_MAX];
     struct crash_loop crashes;
     /* node/sessions/singleton_fence.c raises the epochs for this holder. */
@@ -75,6 +76,7 @@ struct role {
         uint64_t active_until_us;   /* The program may get traffic. */
         uint64_t unfit_since_us;    /* This is 0 while the host is fit. */
         uint64_t enroll_until_us;   /* The role waits for a database. */
+        uint64_t proof_until_us;    /* Its supervisor waits to be current. */
         uint64_t log_full_until_us; /* The Raft log was full a moment ago. */
         /* Unlike `hosts`, this is kept up to date without a majority too. */
         struct application_report application;

@@ -113,7 +113,7 @@ void files_barrier_note_supervisor(struct role *r,
                                    const struct singleton_details *details)
 {
     struct files_barrier *b = &r->files;
-    bool takes_tickets = details->has_tickets && details->directories > 0;
+    bool takes_tickets = details->knows_events && details->directories > 0;
 
     if (b->generation != r->local.generation) {
         b->lanes[LANE_SMALL].behind_us = b->lanes[LANE_LARGE].behind_us = 0;

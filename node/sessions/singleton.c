@@ -123,18 +123,19 @@ static void report_host(struct node *n, struct role *r,
 
 /* A proof takes a round trip in every shard, so it is made only for a start or
  * a switchover. */
+static bool needs_proof(const struct node *n, const struct role *r)
+{
+    return r->state.phase == SINGLETON_REQUESTED ||
+           (r->state.phase == SINGLETON_HELD &&
+            r->state.node == n->env.node_id);
+}
+
 static bool is_current(struct node *n, struct role *r,
-                       const struct session_singleton *asked,
                        char why[SINGLETON_WHY_BYTES])
 {
     bool holds = r->state.node == n->env.node_id;
     uint64_t since_us = r->changed_us;
 
-    if (asked->generation != 0 ||
-        !(r->state.phase == SINGLETON_REQUESTED ||
-          (r->state.phase == SINGLETON_HELD && holds))) {
-        return false;
-    }
     if (holds && !singleton_fence_raise(n, r, why, SINGLETON_WHY_BYTES)) {
         return false;
     }
@@ -156,8 +157,12 @@ static void assess_host(struct database *db, struct role *r,
     bool renaming = note_renaming(n, &r->local);
 
     answer->ready = fitness == FITNESS_FIT;
-    answer->current =
-        answer->ready && speaks_for_host && is_current(n, r, asked, why);
+    if (answer->ready && speaks_for_host && asked->generation == 0 &&
+        needs_proof(n, r)) {
+        answer->current = is_current(n, r, why);
+        r->local.proof_until_us =
+            answer->current ? 0 : lease_clock_us(&n->env) + REQUEST_VALID_US;
+    }
     answer->why = why;
     answer->why_len = strlen(why);
     if (speaks_for_host) {
@@ -268,7 +273,7 @@ static void append_details(struct node *n, struct role *r,
         .forward = role_forward_target(n, r),
         .directories = required_directories(n, r),
         .short_lease = advises_short_lease(n, r),
-        .has_tickets = true,
+        .knows_events = true,
         .application = advise_recovery(n, r),
         .observed.drill_token = application_any_drill(n, r)};
     char label[NODE_LABEL_BYTES];
@@ -299,6 +304,7 @@ void singleton_request(struct session *s, const struct session_message *m)
                                                 m->singleton.why_len, &details);
     struct buf text;
 
+    s->watches_role = details.knows_events;
     if (r != NULL && n->groups != NULL &&
         groups_disk_full(n->groups, NULL, 0)) {
         r->local.log_full_until_us = lease_clock_us(db->env) + LOG_FULL_US;
@@ -332,6 +338,44 @@ void singleton_request(struct session *s, const struct session_message *m)
     }
     db->env->session_send(n, s, &answer);
     buf_close(&text);
+}
+
+static void wake_supervisors(struct node *n, const struct role *r)
+{
+    const struct session_message m = {.kind = SESSION_ROLE_CHANGED};
+    const struct database *db = catalog_find(n, r->name);
+
+    if (db == NULL) {
+        return;
+    }
+    for (struct list *l = db->sessions.next; l != &db->sessions; l = l->next) {
+        struct session *s = LIST_ENTRY(l, struct session, link);
+
+        if (s->watches_role) {
+            s->watches_role = false; /* until its next request */
+            n->env.session_send(n, s, &m);
+        }
+    }
+}
+
+void singleton_step(struct node *n)
+{
+    char why[SINGLETON_WHY_BYTES];
+
+    for_each_role (r, n) {
+        if (r->local.proof_until_us != 0 &&
+            (lease_clock_us(&n->env) >= r->local.proof_until_us ||
+             !needs_proof(n, r) ||
+             roles_unavailable(n, r->shard, why, sizeof why) ||
+             is_current(n, r, why))) {
+            r->local.proof_until_us = 0;
+            r->has_news = true;
+        }
+        if (r->has_news) {
+            r->has_news = false;
+            wake_supervisors(n, r);
+        }
+    }
 }
 
 bool singleton_is_companion(const struct session_message *m)

@@ -3,7 +3,10 @@
  * The node shows the role and the host's fitness to the local supervisors,
  * and proposes the changes that they ask for. singleton_fence.h refuses the
  * writes of former instances. The node has no timer, and the role is not lost
- * when it restarts. */
+ * when it restarts.
+ *
+ * A supervisor repeats its request a few times a second. The node wakes it
+ * sooner when the role changes, or when the host has become current. */
 #ifndef NODE_SESSIONS_SINGLETON_H
 #define NODE_SESSIONS_SINGLETON_H
 
@@ -12,6 +15,9 @@
 /* Answers SESSION_SUPERVISOR or SESSION_SINGLETON. The caller has checked the
  * user's permissions. */
 void singleton_request(struct session *s, const struct session_message *m);
+
+/* Wakes the supervisors that have news. Call it in each turn of the loop. */
+void singleton_step(struct node *n);
 
 /* Returns true if a companion has sent that message. It also watches units on
  * the host of a read-only replica, which never takes the role. */

@@ -339,6 +339,30 @@ static void a_tool_holds_the_role_without_ending_maintenance(void **state)
     assert_true(maintenance_is_on(&w.role));
 }
 
+/* A supervisor that rests does not watch the time for its signals. */
+static void a_rest_ends_long_before_the_lease(void **state)
+{
+    struct world w;
+
+    (void)state;
+    world_init(&w);
+    w.hosts[0].c.wants_short = true;
+    assert_int_equal(run(&w, 2 * TICKS_PER_S), 1);
+    w.hosts[0].cut_off = true;
+    for (unsigned tick = 0; w.hosts[0].c.running; tick++) {
+        uint64_t end_us = candidate_terminate_at_us(&w.hosts[0].c);
+
+        for (struct host *h = w.hosts; h < w.hosts + HOSTS; h++) {
+            h->c.seen.served = true;
+            assert_true(candidate_rests_until_us(&h->c) + 1000000u <
+                        end_us + h->offset_us);
+        }
+        assert_true(tick > 0 || candidate_rests_until_us(&w.hosts[1].c) >
+                                    w.now_us + w.hosts[1].offset_us);
+        run(&w, 1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -356,6 +380,7 @@ int main(void)
         cmocka_unit_test(the_last_holder_comes_first_after_an_outage),
         cmocka_unit_test(the_last_holder_comes_first_after_maintenance),
         cmocka_unit_test(a_tool_holds_the_role_without_ending_maintenance),
+        cmocka_unit_test(a_rest_ends_long_before_the_lease),
         cmocka_unit_test(two_programs_never_run_under_random_faults),
     };
 
