@@ -244,7 +244,8 @@ static void control(struct companion *k)
         struct pollfd p[] = {
             {.fd = k->signals, .events = POLLIN},
             {.fd = k->supervisor != 0 ? k->socket : -1, .events = POLLIN},
-            {.fd = c->systemctl.output, .events = POLLIN}};
+            {.fd = c->systemctl.output, .events = POLLIN},
+            {.fd = c->events.fd, .events = POLLIN}};
 
         if (k->supervisor == 0 &&
             (c->phase == RUN_IDLE ||

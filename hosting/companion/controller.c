@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/invariant.h"
@@ -12,11 +13,13 @@
 #include "hosting/systemd/unit.h"
 #include "vfs/client/guest_singleton.h"
 
-/* systemd is asked often while units start or stop, and rarely on a standby. */
+/* systemd is asked after each event. It is also asked often while units start
+ * or stop, and rarely on a standby or if events cover units that are up. */
 #define SHOW_SOON_US 50000u
 #define SHOW_ENDING_US 250000u
 #define SHOW_US 2000000u
 #define SHOW_IDLE_US 10000000u
+#define SHOW_AT_REST_US 20000000u
 #define SILENCE_US 30000000u
 /* After a kill, ExecStopPost= gets this long if a successor is waiting. */
 #define CLEANUP_US 5000000u
@@ -115,7 +118,7 @@ static void note_change(struct controller *c, uint64_t now_us)
 {
     systemctl_cancel(&c->systemctl, STEP_SHOW);
     systemctl_cancel(&c->systemctl, STEP_FAILURES);
-    c->changed_us = c->show_at_us = now_us;
+    c->changed_us = c->show_at_us = c->news_at_us = now_us;
 }
 
 /* A stop fails for a missing unit. It also stops the units that depend on a
@@ -348,17 +351,33 @@ static void follow_maintenance(struct controller *c, uint64_t now_us)
 
 /* ---- watching ------------------------------------------------------------ */
 
-static uint64_t show_interval_us(const struct controller *c, uint64_t now_us)
+/* The time between two queries grows with the time since the last command. */
+static uint64_t backoff_us(const struct controller *c, uint64_t now_us)
+{
+    return MIN((now_us - c->changed_us) / 4,
+               phases[c->phase].is_ending ? SHOW_ENDING_US : SHOW_US);
+}
+
+static uint64_t show_interval_us(const struct controller *c, bool is_known,
+                                 uint64_t now_us)
 {
     const struct application *a = c->application;
     bool has_others = application_count_singletons(a) < a->n_units;
-    uint64_t us = SHOW_SOON_US + (now_us - c->changed_us) / 4;
-    uint64_t us_max = phases[c->phase].is_ending ? SHOW_ENDING_US : SHOW_US;
+    bool rests = is_known && c->events.is_accepted && !c->maintenance &&
+                 unit_watch_all_up(&c->watch, c->phase == RUN_RUNNING);
 
-    if (c->phase == RUN_IDLE && !has_others) {
+    if (c->phase == RUN_IDLE && (rests || !has_others)) {
         return SHOW_IDLE_US;
     }
-    return us < us_max ? us : us_max;
+    if (c->phase == RUN_RUNNING && rests) {
+        return SHOW_AT_REST_US;
+    }
+    return MAX(SHOW_SOON_US, backoff_us(c, now_us));
+}
+
+static uint64_t show_due_us(const struct controller *c)
+{
+    return c->has_news ? MIN(c->news_at_us, c->show_at_us) : c->show_at_us;
 }
 
 static void ask_for_units(struct controller *c, uint64_t now_us)
@@ -372,7 +391,12 @@ static void ask_for_units(struct controller *c, uint64_t now_us)
             }
         }
     }
+    if (c->has_news) {
+        c->news_at_us = now_us + backoff_us(c, now_us);
+    }
+    c->has_news = false;
     c->show_at_us = now_us;
+    unit_events_connect(&c->events, c->runtime);
 }
 
 static void ask_for_failures(struct controller *c)
@@ -392,9 +416,11 @@ static void on_shown(struct controller *c, char *text, uint64_t now_us)
 
     if (is_known) {
         c->unseen_us = c->show_at_us;
-        c->shown_us = now_us;
     }
-    c->show_at_us = now_us + show_interval_us(c, now_us);
+    c->show_at_us = now_us + show_interval_us(c, is_known, now_us);
+    if (is_known) {
+        c->awaited_us = c->show_at_us;
+    }
     if (c->maintenance && !unit_watch_all_dead(&c->watch, false)) {
         command(c, STEP_STOP, false);
     }
@@ -434,7 +460,8 @@ static void watch_units(struct controller *c, uint64_t now_us)
 {
     struct systemctl *s = &c->systemctl;
 
-    if (systemctl_is_idle(s) && now_us >= c->show_at_us) {
+    c->has_news |= unit_events_read(&c->events);
+    if (systemctl_is_idle(s) && now_us >= show_due_us(c)) {
         ask_for_units(c, now_us);
     }
     for (char *text; (text = systemctl_continue(s)) != NULL;) {
@@ -479,7 +506,7 @@ static void update_report(struct controller *c, uint64_t now_us)
                                    .main = UNIT_STARTING,
                                    .all = UNIT_STARTING,
                                    .why = "the units are starting"};
-    } else if (now_us - c->shown_us >= SILENCE_US) {
+    } else if (now_us >= c->awaited_us + SILENCE_US) {
         h->all = h->all > UNIT_DOUBTFUL ? h->all : UNIT_DOUBTFUL;
         snprintf(h->why, sizeof h->why,
                  "systemd has not answered the companion for 30 s. Try "
@@ -498,7 +525,8 @@ void controller_init(struct controller *c, const struct application *a,
     c->runtime = runtime;
     c->state = state;
     c->maintenance = faccessat(state, COMPANION_STOPPED, F_OK, 0) == 0;
-    c->shown_us = c->elsewhere_us = now_us;
+    c->awaited_us = c->elsewhere_us = now_us;
+    c->events.fd = -1;
     c->request = (struct companion_request){
         .state = APPLICATION_WAITING,
         .text = "waiting: the directory of its role does not exist"};
@@ -512,6 +540,7 @@ void controller_close(struct controller *c)
 {
     inspection_close(&c->inspection);
     systemctl_close(&c->systemctl);
+    unit_events_close(&c->events);
     word_set_clear(&c->related);
 }
 
@@ -535,7 +564,7 @@ uint64_t controller_step(struct controller *c, uint64_t now_us)
     if (c->phase == RUN_PAUSING) {
         return now_us + PAUSE_US;
     }
-    due_us = systemctl_is_idle(&c->systemctl) ? c->show_at_us
+    due_us = systemctl_is_idle(&c->systemctl) ? show_due_us(c)
                                               : now_us + SHOW_ENDING_US;
     return controller_has_deadline(c) && c->request.kill_at_us < due_us
                ? c->request.kill_at_us

@@ -8,6 +8,7 @@
 
 #include "hosting/companion/inspection.h"
 #include "hosting/companion/systemctl.h"
+#include "hosting/companion/unit_events.h"
 #include "hosting/companion/unit_watch.h"
 
 enum run_phase {
@@ -24,6 +25,7 @@ struct controller {
     const struct application *application;
     int runtime, state; /* These are RUNTIME and STATE of application.h. */
     struct systemctl systemctl;
+    struct unit_events events;
     struct unit_watch watch;
     struct inspection inspection;
     enum run_phase phase;
@@ -38,7 +40,9 @@ struct controller {
     uint64_t unseen_us;
     uint64_t elsewhere_us; /* Another host has run the units since then. */
     uint64_t show_at_us;   /* The time of the next or the running STEP_SHOW. */
-    uint64_t shown_us;     /* systemd last answered at this time. */
+    uint64_t awaited_us;   /* systemd's next answer is due from then on. */
+    bool has_news;         /* An event has followed the last STEP_SHOW. */
+    uint64_t news_at_us;   /* An event causes no STEP_SHOW before then. */
     uint64_t changed_us;   /* Units were last started or stopped then. */
     char state_line[SINGLETON_PROBLEM_BYTES + 16]; /* See COMPANION_STATE. */
 };
@@ -51,7 +55,8 @@ void controller_init(struct controller *c, const struct application *a,
 void controller_close(struct controller *c);
 
 /* Acts on c->request, and updates c->report. Call it when the request changes,
- * when c->systemctl.output is readable, and at the time that it returns. */
+ * when c->systemctl.output or c->events.fd is readable, and at the time that it
+ * returns. */
 uint64_t controller_step(struct controller *c, uint64_t now_us);
 
 /* Returns true if the units must be killed at c->request.kill_at_us. */

@@ -320,6 +320,17 @@ bool unit_watch_all_dead(const struct unit_watch *w, bool singleton)
     return true;
 }
 
+bool unit_watch_all_up(const struct unit_watch *w, bool runs)
+{
+    for (unsigned i = 0; i < w->application->n_units; i++) {
+        if ((runs || !w->application->units[i].singleton) &&
+            w->units[i].health != UNIT_UP) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool unit_watch_any_killed(const struct unit_watch *w)
 {
     for (unsigned i = 0; i < w->application->n_units; i++) {

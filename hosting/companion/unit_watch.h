@@ -79,6 +79,10 @@ const struct watched_unit *unit_watch_main(const struct unit_watch *w);
 /* Returns true if all singleton units, or all others, are dead. */
 bool unit_watch_all_dead(const struct unit_watch *w, bool singleton);
 
+/* Returns true if all units are up. The singleton units count only if `runs`.
+ */
+bool unit_watch_all_up(const struct unit_watch *w, bool runs);
+
 /* Returns true if a singleton unit had no chance to exit in order. */
 bool unit_watch_any_killed(const struct unit_watch *w);
 
