@@ -40,6 +40,8 @@
 #define TICK_MS 22u
 #define HEARTBEAT_MS 100u
 #define ELECTION_MS 1000u
+/* An idle shard sends only one of this many heartbeats. */
+#define IDLE_HEARTBEATS 3u
 /* A peer to which nothing was sent for so long gets a ping, so that silence
  * means something. */
 #define PING_MS 100u
@@ -195,8 +197,9 @@ struct groups {
     struct group **groups; /* options.shards of them */
     unsigned open_groups;
     struct intake intake;
-    uint64_t appended_us; /* The last append of any shard that it leads. */
-    uint64_t turns;       /* The number of turns of the loop so far. */
+    uint64_t appended_us;  /* The last append of any shard that it leads. */
+    uint64_t idle_tick_ms; /* The idle shards last ticked then. */
+    uint64_t turns;        /* The number of turns of the loop so far. */
     uv_timer_t timer, push;
     uv_prepare_t prepare;
     uv_check_t check;
@@ -232,7 +235,7 @@ struct group *group_new(struct groups *all, unsigned number);
 void group_free(struct group *g);
 void group_start(struct group *g);
 void group_close(struct group *g);
-void group_tick(struct group *g);
+void group_tick(struct group *g, bool includes_idle);
 /* Append this turn's proposals, tell followers of a new commit index. */
 void group_flush(struct group *g);
 void group_recv(struct group *g, struct raft_message *m);

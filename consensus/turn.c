@@ -87,6 +87,20 @@ static void look_at_secrets(struct groups *g)
     }
 }
 
+static void tick_shards(struct groups *g)
+{
+    uint64_t now = groups_now(g);
+    bool includes_idle = now - g->idle_tick_ms >=
+                         IDLE_HEARTBEATS * (uint64_t)g->options.heartbeat_ms;
+
+    if (includes_idle) {
+        g->idle_tick_ms = now;
+    }
+    for (unsigned i = 0; i < g->options.shards; i++) {
+        group_tick(g->groups[i], includes_idle);
+    }
+}
+
 static void on_timer(uv_timer_t *handle)
 {
     struct groups *g = handle->data;
@@ -98,9 +112,7 @@ static void on_timer(uv_timer_t *handle)
         boot(g);
         return;
     }
-    for (unsigned i = 0; i < g->options.shards; i++) {
-        group_tick(g->groups[i]);
-    }
+    tick_shards(g);
     unanimous_tick(g);
     links_tick(g);
     for (unsigned i = 0; i < g->n_members; i++) {

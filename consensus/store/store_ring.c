@@ -46,6 +46,8 @@ static int open_file(struct ring *r, const char *folder, int flags)
         return -errno;
     }
     r->open = true;
+    /* Read-ahead would give the file large folios, as large writes would. */
+    (void)posix_fadvise(r->fd, 0, 0, POSIX_FADV_RANDOM);
     return (flags & O_CREAT) != 0 ? folder_sync_of(path) : 0;
 }
 

@@ -123,12 +123,37 @@ static void followers_that_are_waited_for_need_no_commit_message(void **state)
     sim_free(c.sim);
 }
 
+static uint64_t raft_packets;
+
+static bool count_raft_packet(struct sim *s, unsigned from, unsigned to,
+                              const struct packet *p)
+{
+    (void)s, (void)from, (void)to;
+    raft_packets += p->kind == PACKET_RAFT;
+    return true;
+}
+
+/* Each heartbeat goes to two followers, which answer it. */
+static void idle_shards_send_three_heartbeats_a_second(void **state)
+{
+    struct scene c = start();
+
+    (void)state;
+    pass(c.sim, 10 * SECOND);
+    c.sim->net.gate = count_raft_packet;
+    pass(c.sim, 10 * SECOND);
+    assert_in_range(raft_packets / 4 / SIM_SHARDS, 28, 36);
+    assert_int_equal(timing_leader(c.sim, timing_shard()), c.leader);
+    sim_free(c.sim);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_spare_follower_syncs_less_and_gets_everything),
         cmocka_unit_test(the_spare_follower_takes_over_from_a_stalled_one),
         cmocka_unit_test(occasional_writes_do_not_wait_for_a_heartbeat),
+        cmocka_unit_test(idle_shards_send_three_heartbeats_a_second),
         cmocka_unit_test(followers_that_are_waited_for_need_no_commit_message),
     };
 

@@ -180,7 +180,7 @@ static void an_upgrade_fails_no_commit_of_the_instance(void **state)
     cut_off_c(s, true);
     pass(s, 300 * MS);
     cut_off_c(s, false);
-    pass(s, 2 * SECOND);
+    pass(s, 4 * SECOND); /* A simulated link can need 3 s to reconnect. */
     commit(s, g);
     assert_true(features_enabled(&s->nodes[C].node, FEATURE_EPOCHS));
     assert_int_equal(guest_commits(g), commits + 2);
