@@ -10,6 +10,8 @@
 #include "node/core/catalog.h"
 #include "node/core/work.h"
 
+#define WRITE_MS 10000u
+
 struct examination {
     uv_work_t work;
     struct node *node;
@@ -109,9 +111,13 @@ void disks_tick(struct node *n)
     }
     e->node = n;
     e->work.data = e;
-    /* Only singletons justify a write each second, and they cause one anyway.
-     */
-    e->tries_writes = !list_empty(&n->roles);
+    /* Only singletons justify a write. A commit finds an error by itself. */
+    e->tries_writes =
+        !list_empty(&n->roles) &&
+        (n->disks.found.error != 0 || uv_now(n->loop) >= n->disks.write_at_ms);
+    if (e->tries_writes) {
+        n->disks.write_at_ms = uv_now(n->loop) + WRITE_MS;
+    }
     add_directory(&e->list, o->raft_path, strlen(o->raft_path));
     add_directory(&e->list, o->db_dir, strlen(o->db_dir));
     for_each_active (db, n) {

@@ -13,6 +13,7 @@ struct node;
 /* Part of struct node. A zeroed one is valid. */
 struct disks {
     bool examining;
+    uint64_t write_at_ms; /* A disk that works is next written then. */
     struct disk_list {
         unsigned count;
         struct pane_disk each[PANE_DISKS_MAX];
