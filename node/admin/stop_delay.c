@@ -3,11 +3,43 @@
 #include <inttypes.h>
 
 #include "base/log.h"
-#include "node/node.h"
+#include "node/core/roles.h"
 
 static void on_delay_over(uv_timer_t *timer)
 {
     stop_begin(timer->data);
+}
+
+static bool is_served_elsewhere(const struct node *n, const struct role *r)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        uint64_t id = n->members[i].id;
+        const struct singleton_report *other = role_report_of(n, r, id);
+
+        if (id != n->env.node_id && other != NULL &&
+            other->details.application.takes_requests) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns true if a load balancer has no other host for this one's requests. */
+static bool is_only_server(const struct node *n)
+{
+    bool serves = false;
+
+    for_each_role (r, n) {
+        const struct application_report *here = role_application(n, r);
+
+        if (here != NULL && here->takes_requests) {
+            if (is_served_elsewhere(n, r)) {
+                return false;
+            }
+            serves = true;
+        }
+    }
+    return serves;
 }
 
 void stop_delay_begin(struct node *n)
@@ -15,7 +47,7 @@ void stop_delay_begin(struct node *n)
     struct stop_delay *d = &n->watch.stop_delay;
     uint64_t delay_ms = n->options->stop_delay_ms;
 
-    if (delay_ms == 0 || d->begun || n->stopping) {
+    if (delay_ms == 0 || d->begun || n->stopping || is_only_server(n)) {
         stop_begin(n);
         return;
     }

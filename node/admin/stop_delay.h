@@ -13,7 +13,8 @@ struct stop_delay {
     bool begun;
 };
 
-/* Begins the orderly stop after the delay. A second call begins it at once. */
+/* Begins the orderly stop after the delay. It begins at once at a second call,
+ * or if no other host serves the applications of this one. */
 void stop_delay_begin(struct node *n);
 void stop_delay_close(struct node *n);
 

@@ -106,6 +106,12 @@ static bool is_unhealthy(struct database *db, bool tolerates_waits, char *why)
     return true;
 }
 
+/* After a crash, a scan can take minutes, in which a standby could commit. */
+static bool cannot_serve(struct database *db, char *why)
+{
+    return is_unhealthy(db, db->copy.state != DB_OPENING, why);
+}
+
 static bool is_used_by_program(const struct database *db, const struct role *r)
 {
     for (struct list *l = db->sessions.next; l != &db->sessions; l = l->next) {
@@ -156,7 +162,8 @@ static bool lacks_other_database(struct node *n, const struct role *r,
         if (db->m == NULL || (serving && !is_used_by_program(db, r))) {
             continue;
         }
-        if (is_unhealthy(db, serving || db->copy.state != DB_FETCHING, why) ||
+        if ((serving ? cannot_serve(db, why)
+                     : is_unhealthy(db, db->copy.state != DB_FETCHING, why)) ||
             is_blocked(db, true, why)) {
             return true;
         }
@@ -177,7 +184,8 @@ enum fitness singleton_fitness(struct database *db, const struct role *r,
     return is_leaving(n, serving, why) ||
                    lacks_disk(db, r, asked->error, why) ||
                    is_blocked(db, serving, why) ||
-                   is_unhealthy(db, serving, why) ||
+                   (serving ? cannot_serve(db, why)
+                            : is_unhealthy(db, false, why)) ||
                    lacks_other_database(n, r, serving, why)
                ? FITNESS_UNFIT
                : FITNESS_FIT;

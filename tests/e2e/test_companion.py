@@ -94,6 +94,26 @@ class Role(Companions):
         self.assertCondition(cluster[1], "application-unwatched", "companion-shop")
         self.assertEqual(health(cluster[1]), (503, "degraded"))
 
+    def test_only_a_host_that_others_can_replace_delays_its_stop(self):
+        cluster = self.nodes(flags=["-stop-delay", "1m"])
+        self.singleton(cluster)
+        self.assertBecomes(lambda: health(cluster[1])[0], 200)
+        self.assertEqual(cluster[1].stop(), 0)
+        self.assertNotIn("stop_delayed", cluster[1].log())
+
+        cluster = self.nodes(2, flags=["-stop-delay", "1m"])
+        for node in cluster.nodes:
+            self.application(node, singletons=()).start().systemctl("start", *BOTH)
+
+        def others_serve():
+            applications = pane.status(cluster[1])["applications"]
+            return [other["serves"] for a in applications for other in a["others"]]
+
+        self.assertBecomes(others_serve, [True])
+        self.assertBecomes(lambda: health(cluster[1])[0], 200)
+        cluster[1].process.terminate()
+        cluster[1].wait_log("stop_delayed")
+
     @marmot.expensive
     def test_a_switchover_and_a_restore_stop_the_units_first(self):
         cluster = self.nodes()

@@ -182,6 +182,23 @@ class Singleton(Case):
         self.assertIn("lost the singleton role", old.value("PRAGMA marmot_status"))
         self.writes(cluster.session(1, busy_ms=20000), "CREATE TABLE others(a)")
 
+    @marmot.expensive
+    def test_the_role_leaves_a_node_that_scans_its_database(self):
+        cluster = self.cluster(3, start=False)
+        marmot.make_database(cluster[1].path(), "CREATE TABLE t AS SELECT zeroblob(20000000)")
+        cluster.start()
+        first = self.supervise(cluster[1])
+        self.assertSees(cluster[2], [(1, 1)], GENERATIONS)
+        self.supervise(cluster[2])
+        self.assertRole(cluster[1], standbys=1)
+        cluster[1].kill()
+        slow = ["strace", "-Dfqo", "/dev/null", "--seccomp-bpf", "-P", cluster[1].path()]
+        slow += ["-e", "trace=pread64", "-e", "inject=pread64:delay_enter=500000:when=20+"]
+        cluster[1].start_command([*slow, *cluster[1].command()])
+        self.assertSees(cluster[2], [(1, 1), (2, 2)], GENERATIONS)
+        self.assertRegex(first.log(), "this host is not fit: .* is being opened and read")
+        cluster[1].kill()
+
     def test_the_role_leaves_a_full_disk_only_for_a_fit_host(self):
         cluster, disks = self.cluster(2, start=False), {}
         for node in cluster.nodes:
