@@ -407,6 +407,20 @@ static bool has_no_symlink(const char *path)
     return fd >= 0 || errno == ENOENT;
 }
 
+/* The program's settings refuse only a file that it can read, and that exists
+ * or is listed. The list has resolved paths. */
+static bool settings_may_refuse(const struct open_request *r)
+{
+    struct stat st;
+
+    if (!guest_settings_may_refuse() || (r->flags & O_WRONLY) != 0) {
+        return false;
+    }
+    return strstr(r->name, "/.") != NULL || strstr(r->name, "//") != NULL ||
+           guest_local_is_listed(r->name) || lstat(r->name, &st) == 0 ||
+           errno != ENOENT;
+}
+
 /* Returns true only if classify() would let the call pass for every user. Most
  * files are decided here, without the cost of reading the caller's identity. */
 static bool is_unrelated(const struct open_request *r)
@@ -415,7 +429,7 @@ static bool is_unrelated(const struct open_request *r)
     struct stat st;
 
     return !ends_in(r->name, "-wal") && !ends_in(r->name, "-shm") &&
-           !ends_in(r->name, "-journal") && !guest_settings_may_refuse() &&
+           !ends_in(r->name, "-journal") && !settings_may_refuse(r) &&
            caller_has_our_root(r->tid) &&
            lstat(directory_socket(r->name, name), &st) != 0 &&
            errno == ENOENT && has_no_symlink(r->name) &&
