@@ -38,7 +38,7 @@ bench-begin: all $(BUILD)/bench/django
 	    tests/bench/applications/begin.py $(BEGIN)
 
 # The earlier build gets the usual optimization, unlike those of scripts/build-release.
-BEFORE ?= fea86da5
+BEFORE ?= 5b649a85
 $(BUILD)/bench/before-$(BEFORE)/build/marmot:
 	mkdir -p $(@D)
 	git archive $(BEFORE) | tar -x -C $(@D)/..

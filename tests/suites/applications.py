@@ -18,8 +18,8 @@ MAIL, PASSWORD = "a@example.org", "a-long-password"
 # ---- PocketBase ----------------------------------------------------------
 
 
-def build_pocketbase():
-    return go_program("pocketbase", "pocketbase", POCKETBASE, CGO_ENABLED=0)
+def build_pocketbase(name="pocketbase"):
+    return go_program(name, name, POCKETBASE, CGO_ENABLED=0)
 
 
 class PocketBase:

@@ -19,36 +19,56 @@ MAIL, PASSWORD = "a@example.org", "a-long-password"
 RECORDS = "/notes/records"
 
 
-def build():
-    code = "import applications; print(applications.build_pocketbase())"
+def build(name):
+    code = f"import applications; print(applications.build_pocketbase({name!r}))"
     suites = marmot.ROOT / "tests/suites"
     return subprocess.check_output([sys.executable, "-c", code], cwd=suites, text=True).strip()
 
 
-def start_nodes(stack, round_trip_ms):
-    """Returns the managed directory of the node that leads."""
+def start_nodes(stack, program, round_trip_ms):
+    """Returns the managed directories, beginning with that of the node that leads."""
     marmot.FAST_FOLDER = None
     cluster = use_guide_settings(marmot.Cluster(3, databases=(), flags=["-shards", "1"]))
     stack.callback(cluster.close)
     for node in cluster.nodes:
+        node.program = program
         node.advertise = f"127.0.0.1:{delayed_port(stack, node.port, round_trip_ms)}"
     for node in cluster.nodes:
         (node.folder / "data").mkdir()
-        node.start("-db-dir", node.folder / "data")
+        node.start("-db-dir", node.folder / "data", "-socket-dir", directory(stack))
     for node in cluster.nodes:
         node.wait_ready(START_SECONDS)
     pane.placed_leaders(cluster[1])
-    return cluster[pane.leaders(cluster[1])[0]].folder / "data"
+    leader = cluster[pane.leaders(cluster[1])[0]]
+    return [node.folder / "data" for node in sorted(cluster.nodes, key=lambda node: node is not leader)]
+
+
+def on_plain_file(stack, synced_round_trip_ms=None):
+    """With a round trip, each commit is synced and waits that long. Otherwise PocketBase is unchanged."""
+    if synced_round_trip_ms is None:
+        return PocketBase(stack, [build("pocketbase")], directory(stack))
+    command = ["env", f"ROUND_TRIP={synced_round_trip_ms}ms", build("pocketbase_synced")]
+    return PocketBase(stack, command, directory(stack))
+
+
+def as_singleton(stack, program, round_trip_ms):
+    """Runs PocketBase with the flags of its recipe and two standbys, under this `marmot`."""
+    active, *standbys = start_nodes(stack, program, round_trip_ms)
+    run = ["env", "MARMOT_REQUIRE=1", program, "run"]
+
+    def singleton(data):
+        return [*run, "-singleton", data / "data.db", "-files", data, "-files-exclude", "backups", "--"]
+
+    server = PocketBase(stack, [*singleton(active), build("pocketbase")], active)
+    for data in standbys:
+        background(stack, [*singleton(data), "false"], stderr=subprocess.DEVNULL)
+    return server
 
 
 class PocketBase:
-    """It uses one plain file if `round_trip_ms` is None."""
-
-    def __init__(self, stack, program, round_trip_ms=None):
-        plain = round_trip_ms is None
-        data = directory(stack) if plain else start_nodes(stack, round_trip_ms)
-        command = [*([] if plain else [marmot.MARMOT, "run", "--"]), program, "--dir", data]
+    def __init__(self, stack, command, data):
         self.port, self.token = marmot.free_port(), ""
+        command = [*command, "--dir", data]
         made = marmot.run([*command, "superuser", "upsert", MAIL, PASSWORD], timeout=START_SECONDS)
         if made.returncode != 0:
             raise RuntimeError(f"PocketBase: {made.stdout}")

@@ -15,7 +15,7 @@ import sys
 
 import marmot
 import pocketbase
-from run import heading, measure, rate, row
+from run import heading, measure, row
 from secret_files import use_guide_settings
 
 WORKLOADS = {
@@ -23,11 +23,12 @@ WORKLOADS = {
     "W2-16": "16 writers on one database",
     "W3": "16 writers on 16 databases",
     "W4": "1,000 rows at once",
+    "PocketBase": "PocketBase",
 }
 ARMS = {
     "marmot3": "the guide's settings",
     "marmot3_bare": "neither setting",
-    "marmot3_before_bare": "neither setting, earlier build",
+    "marmot3_before": "the guide's settings, earlier build",
     "postgres": "PostgreSQL, one standby synced",
     "postgres_apply": "PostgreSQL with the same promises",
 }
@@ -38,18 +39,21 @@ SERIAL_ARMS = {
     "sqlite": "SQLite",
     "sqlite_again": "SQLite again, as a control",
 }
-NAMES = ARMS | SERIAL_ARMS
+NAMES = ARMS | SERIAL_ARMS | {"sqlite_normal": "SQLite with NORMAL", "floor": "the floor"}
+WRITERS_IN_C = [workload for workload in WORKLOADS if workload != "PocketBase"]
 # Each has a workload, an arm, the arm that it is divided by, and the least ratio.
 TARGETS = [
     ("W1", "marmot3", "marmot3_bare", 0.7),
     ("W2-16", "marmot3", "marmot3_bare", 0.8),
     ("W3", "marmot3", "marmot3_bare", 0.8),
     ("W1", "marmot3_singleton", "marmot3_auto", 0.95),
-    *((workload, "marmot3", "postgres_apply", 1.0) for workload in WORKLOADS),
-    *((workload, "marmot3_bare", "marmot3_before_bare", 0.95) for workload in WORKLOADS),
+    *((workload, "marmot3", "postgres_apply", 1.0) for workload in WRITERS_IN_C),
+    ("PocketBase", "marmot3", "floor", 0.67),
+    *((workload, "marmot3", "marmot3_before", 0.95) for workload in WORKLOADS),
 ]
 RESTART_SHARE_MAX = 0.02
 CLIENTS = 12
+ROUND_TRIP_MS = 0.6
 
 
 def run_bench(workloads, arms, options):
@@ -69,7 +73,7 @@ def run_bench(workloads, arms, options):
 
 
 def by_round(lines, workload, arm, metric="rate"):
-    return {x["round"]: x[metric] for x in lines if (x["workload"], x["arm"]) == (workload, arm)}
+    return {x["round"]: x.get(metric) for x in lines if (x["workload"], x["arm"]) == (workload, arm)}
 
 
 def ratios(lines, workload, arm, base):
@@ -124,14 +128,25 @@ def print_targets(lines, options):
     return all(verdicts)
 
 
-def print_application(options):
-    program = pocketbase.build()
+def run_pocketbase(options):
+    """Returns lines like those of run_bench()."""
     with contextlib.ExitStack() as stack:
-        systems = [pocketbase.PocketBase(stack, program, ms) for ms in (None, 0.5, 2)]
+        systems = {
+            "sqlite_normal": pocketbase.on_plain_file(stack),
+            "sqlite": pocketbase.on_plain_file(stack, 0),
+            "floor": pocketbase.on_plain_file(stack, ROUND_TRIP_MS),
+            "marmot3": pocketbase.as_singleton(stack, marmot.MARMOT, ROUND_TRIP_MS),
+            "marmot3_before": pocketbase.as_singleton(stack, options.before.resolve() / "marmot", ROUND_TRIP_MS),
+        }
         timing = argparse.Namespace(rounds=options.rounds, seconds=options.seconds or 3)
-        plain, near, far = measure(systems, CLIENTS, timing)
-    heading("requests per second", "one plain file", "round trip of 0.5 ms", "round trip of 2 ms")
-    row(f"PocketBase, {CLIENTS} clients create records", rate(plain), rate(near, plain), rate(far, plain))
+        results = dict(zip(systems, measure(list(systems.values()), CLIENTS, timing)))
+    if failed := [arm for arm, rounds in results.items() if any(result.failed for result in rounds)]:
+        raise RuntimeError(f"requests to PocketBase have failed: {failed}")
+    return [
+        {"type": "round", "workload": "PocketBase", "arm": arm, "round": number, "rate": result.rate}
+        for arm, rounds in results.items()
+        for number, result in enumerate(rounds)
+    ]
 
 
 def main():
@@ -141,13 +156,12 @@ def main():
     parser.add_argument("--seconds", type=float, help="of each round; for a smoke test")
     parser.add_argument("--megabytes", type=int, default=5000, help="for the restart")
     options = parser.parse_args()
-    lines = run_bench(["W1"], NAMES, options)
-    lines += run_bench([w for w in WORKLOADS if w != "W1"], ARMS, options)
+    lines = run_bench(["W1"], ARMS | SERIAL_ARMS, options)
+    lines += run_bench([w for w in WRITERS_IN_C if w != "W1"], ARMS, options)
+    lines += run_pocketbase(options)
     (marmot.BUILD / "bench/targets.jsonl").write_text("".join(f"{json.dumps(x)}\n" for x in lines))
     print_rates(lines)
-    met = print_targets(lines, options)
-    print_application(options)
-    return not met
+    return not print_targets(lines, options)
 
 
 if __name__ == "__main__":
