@@ -78,12 +78,16 @@ static void add_count(struct table *t, const json_t *copies)
 }
 
 void copies_add_cells(struct table *t, const json_t *database,
-                      const json_t *peers)
+                      const json_t *peers, bool detailed)
 {
     const json_t *copies = json_object_get(database, "copies");
     char room[32];
 
     add_count(t, copies);
-    table_add(t, show_text(database, "may_lose", room));
-    add_nodes(t, copies, peers);
+    table_add(t, detailed ? show_text(database, "may_lose", room) : "");
+    if (detailed) {
+        add_nodes(t, copies, peers);
+    } else {
+        table_add(t, "");
+    }
 }

@@ -149,14 +149,16 @@ int show_list(const struct call *c);
 /* ---- copies.c ---- */
 
 struct table;
-/* Adds the cells COPIES, FAILURES-TOLERATED and ON-NODES. */
+/* Adds the cells COPIES, FAILURES-TOLERATED and ON-NODES. The last two are
+ * empty unless `detailed` is set. */
 void copies_add_cells(struct table *t, const json_t *database,
-                      const json_t *peers);
+                      const json_t *peers, bool detailed);
 
 /* ---- overview.c ---- */
 
 void overview_verdict(const json_t *document);
-void overview_print(const json_t *document);
+/* `all` adds the totals, the commits and the disks. */
+void overview_print(const json_t *document, bool all);
 /* The last ones, as a table. */
 void overview_events(const json_t *document);
 
@@ -211,8 +213,6 @@ int retire_command(const struct call *c);
 int switchover_command(const struct call *c);
 /* Finds the path of the database of -singleton. Returns 0 or an exit status. */
 int singleton_path(const struct call *c, char *out, size_t size);
-/* Prints a line for each database that has a singleton. */
-void singletons_print(const json_t *status);
 /* Returns true if `node` has a role. Warns if that role has no standby. */
 bool singleton_runs_on(const struct call *c, uint64_t node);
 /* Returns how long a host may take to give up a role. */

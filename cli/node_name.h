@@ -5,6 +5,7 @@
 
 #include "base/addresses.h"
 #include "cli/internal.h"
+#include "pane/member_names.h"
 
 struct named_node {
     uint64_t id;
@@ -23,15 +24,5 @@ int node_find(const struct call *c, const char *text, struct named_node *out);
  * and returns `out`. */
 const char *node_label(const struct call *c, uint64_t id,
                        char out[NODE_LABEL_BYTES]);
-
-/* The same for the `peers` of a status document, which may be NULL. */
-const char *node_label_in(const json_t *peers, uint64_t id,
-                          char out[NODE_LABEL_BYTES]);
-
-/* Writes the shortest host name that tells the member from the others, for a
- * cell of a table, and returns `out`. Members that share a host get their ids,
- * and the id 0 gets "-". */
-const char *node_cell(const json_t *peers, uint64_t id,
-                      char out[NODE_LABEL_BYTES]);
 
 #endif

@@ -48,16 +48,19 @@ static void print_safety(const json_t *overview, const json_t *peers)
 
 static void print_totals(const json_t *totals)
 {
+    uint64_t internal = show_number(totals, "internal");
     char size[32];
 
-    if (totals != NULL) {
-        printf("databases: %" PRIu64 " (%s); %" PRIu64 " unhealthy, %" PRIu64
-               " degraded\n",
-               show_number(totals, "total"),
-               progress_bytes(show_number(totals, "bytes"), size),
-               show_number(totals, "unhealthy"),
-               show_number(totals, "degraded"));
+    if (totals == NULL) {
+        return;
     }
+    printf("databases: %" PRIu64, show_number(totals, "total") - internal);
+    if (internal > 0) {
+        printf(", and %" PRIu64 " internal", internal);
+    }
+    printf(" (%s); %" PRIu64 " unhealthy, %" PRIu64 " degraded\n",
+           progress_bytes(show_number(totals, "bytes"), size),
+           show_number(totals, "unhealthy"), show_number(totals, "degraded"));
 }
 
 /* ---- activity ------------------------------------------------------------ */
@@ -211,7 +214,7 @@ void overview_verdict(const json_t *document)
     }
 }
 
-void overview_print(const json_t *document)
+void overview_print(const json_t *document, bool all)
 {
     const json_t *overview = json_object_get(document, "overview");
     const json_t *peers = json_object_get(document, "peers");
@@ -220,9 +223,11 @@ void overview_print(const json_t *document)
         return;
     }
     print_safety(overview, peers);
-    print_totals(json_object_get(overview, "databases"));
-    print_activity(json_object_get(overview, "activity"));
-    print_disks(json_object_get(overview, "disks"));
+    if (all) {
+        print_totals(json_object_get(overview, "databases"));
+        print_activity(json_object_get(overview, "activity"));
+        print_disks(json_object_get(overview, "disks"));
+    }
     print_versions(peers);
 }
 

@@ -109,51 +109,6 @@ int singleton_path(const struct call *c, char *out, size_t size)
                                 c->pane);
 }
 
-static void print_role(const json_t *named, const json_t *role,
-                       const json_t *status)
-{
-    const char *here = json_string_value(json_object_get(role, "here"));
-    const char *problem = json_string_value(json_object_get(role, "problem"));
-    uint64_t standbys = show_number(role, "standbys");
-    char name[32], node[NODE_LABEL_BYTES], state[32];
-
-    printf("singleton %s: %s", show_text(named, "name", name),
-           show_text(role, "state", state));
-    if (show_number(role, "node") != 0) {
-        printf(" on %s", node_label_in(json_object_get(status, "peers"),
-                                       show_number(role, "node"), node));
-    }
-    printf(", generation %" PRIu64, show_number(role, "generation"));
-    if (here != NULL) {
-        printf("; this host is %s", here);
-    }
-    if (problem != NULL) {
-        printf("; the program %s", problem);
-    } else if (standbys > 0) {
-        printf("; %" PRIu64 " standby%s", standbys, standbys == 1 ? "" : "s");
-    }
-    putchar('\n');
-}
-
-void singletons_print(const json_t *status)
-{
-    const json_t *roles = json_object_get(status, "singletons"), *one;
-    size_t i;
-
-    json_array_foreach(roles, i, one)
-    {
-        print_role(one, one, status);
-    }
-    /* An older node shows a role only as a part of its database. */
-    json_array_foreach(json_object_get(status, "databases"), i, one)
-    {
-        if (roles == NULL &&
-            json_is_object(json_object_get(one, "singleton"))) {
-            print_role(one, json_object_get(one, "singleton"), status);
-        }
-    }
-}
-
 bool singleton_runs_on(const struct call *c, uint64_t node)
 {
     json_t *status = http_get(c, "/status?limit=0", false), *role;

@@ -6,11 +6,11 @@
 #include "base/limits.h"
 #include "cli/archive/archive.h"
 #include "cli/changes/changes.h"
-#include "cli/companion/companion.h"
 #include "cli/internal.h"
 #include "cli/node_name.h"
 #include "cli/plain_programs.h"
 #include "cli/status_health.h"
+#include "cli/status_hosts.h"
 #include "cli/table.h"
 
 #define DATABASES_SHOWN 20u
@@ -47,27 +47,37 @@ static void print_time(double seconds)
     }
 }
 
-static void print_node(const json_t *document, bool all)
+static void print_node(const json_t *document)
 {
     const json_t *node = json_object_get(document, "node");
-    const json_t *health = json_object_get(document, "health");
     char room[32], label[NODE_LABEL_BYTES];
 
-    overview_verdict(document);
     printf("%s, %s, ",
            node_label_in(json_object_get(document, "peers"),
                          show_number(node, "id"), label),
-           json_string_value(json_object_get(node, "role")));
+           show_text(node, "role", room));
     printf("version %s, up ", show_text(node, "version", room));
     print_time(json_number_value(json_object_get(node, "uptime_seconds")));
     printf(", cluster %s\n", show_text(node, "cluster", room));
+}
+
+/* Scripts look for problems in this first paragraph. */
+static void print_summary(const json_t *document, bool all)
+{
+    const json_t *health = json_object_get(document, "health");
+
+    overview_verdict(document);
+    if (all) {
+        print_node(document);
+    }
+    overview_print(document, all);
+    status_print_singletons(document, all);
+    archive_print(document);
     status_print_health(
         health,
-        json_object_get(json_object_get(document, "overview"), "verdict"));
-    overview_print(document);
-    applications_print(document);
-    singletons_print(document);
+        json_object_get(json_object_get(document, "overview"), "verdict"), all);
     status_print_conditions(health, all);
+    status_print_volume_advice(document);
 }
 
 /* A removed node no longer knows the state of the cluster. Returns false, and
@@ -81,73 +91,12 @@ static bool print_removed(const json_t *document, bool all)
         return false;
     }
     overview_verdict(document);
-    status_print_health(health, NULL);
+    status_print_health(health, NULL, all);
     status_print_conditions(health, all);
     puts(
         "For the state of the cluster, ask a member with -pane HOST. marmot "
         "list shows the files on this host.");
     return true;
-}
-
-/* Beyond this host anybody could listen, or say that he is that node. */
-static bool is_plain(const json_t *peer)
-{
-    const char *how = json_string_value(json_object_get(peer, "secured"));
-    const char *at = json_string_value(json_object_get(peer, "address"));
-
-    return how != NULL && strcmp(how, "no") == 0 && at != NULL &&
-           strncmp(at, "127.", 4) != 0 && strncmp(at, "localhost:", 10) != 0 &&
-           strncmp(at, "[::1]", 5) != 0;
-}
-
-static void add_lag(struct table *t, const json_t *peer)
-{
-    double seconds = json_number_value(json_object_get(peer, "lag_seconds"));
-    char text[64], room[32];
-    const char *txns = show_text(peer, "lag", room);
-
-    snprintf(text, sizeof text, "%s (%.0f s)", txns, seconds);
-    table_add(t, seconds >= 1 ? text : txns);
-}
-
-static void print_peers(const json_t *peers)
-{
-    struct table t;
-    json_t *p;
-    size_t i;
-    char room[32], heard[64];
-
-    table_init(&t, "NODE ADDRESS ROLE LINK LAG VERSION HEARD");
-    json_array_foreach(peers, i, p)
-    {
-        const json_t *silent = json_object_get(p, "silent_seconds");
-        const json_t *refused = json_object_get(p, "refused");
-        add(&t, p, "id");
-        add(&t, p, "address");
-        table_add(&t, json_is_true(json_object_get(p, "witness"))
-                          ? "witness"
-                          : show_text(p, "role", room));
-        table_add(&t, json_is_true(json_object_get(p, "self")) ? "this node"
-                      : json_is_true(json_object_get(p, "connected"))
-                          ? json_is_true(json_object_get(p, "leaving"))
-                                ? "leaving"
-                            : is_plain(p) ? "connected, not encrypted"
-                                          : "connected"
-                          : "down");
-        add_lag(&t, p);
-        add(&t, p, "version");
-        if (json_is_string(refused)) {
-            table_add(&t, json_string_value(refused));
-        } else if (json_is_number(silent)) {
-            snprintf(heard, sizeof heard, "%s s ago",
-                     show_text(p, "silent_seconds", room));
-            table_add(&t, heard);
-        } else {
-            table_add(&t,
-                      json_is_true(json_object_get(p, "self")) ? "-" : "never");
-        }
-    }
-    table_print(&t, stdout);
 }
 
 /* Nobody has to look at it. */
@@ -198,6 +147,7 @@ static void print_groups(const json_t *groups, const json_t *databases,
         table_add(
             &t, json_is_true(json_object_get(g, "by_hand")) ? "manually" : "");
     }
+    putchar('\n');
     table_print(&t, stdout);
     if (idle > 0) {
         printf("%u shard%s without a database, with%s a quorum\n", idle,
@@ -205,17 +155,25 @@ static void print_groups(const json_t *groups, const json_t *databases,
     }
 }
 
+static bool is_usable(const json_t *copy)
+{
+    char room[32];
+    const char *word = show_text(copy, "state", room);
+
+    return strcmp(word, "ready") == 0 || strcmp(word, "empty") == 0;
+}
+
 /* What is wrong with it, or who is writing. */
-static const char *trouble(const json_t *database)
+static const char *trouble(const json_t *database, bool with_writer)
 {
     const json_t *health = json_object_get(database, "health");
     const json_t *writing = json_object_get(database, "writing");
     const char *why = json_string_value(json_object_get(health, "why"));
 
-    if (why == NULL) {
+    if (why == NULL && with_writer) {
         why = json_string_value(json_object_get(writing, "locked_why"));
     }
-    return why == NULL ? "-" : why;
+    return why == NULL ? "" : why;
 }
 
 static bool has_quorum(const json_t *database, const json_t *groups)
@@ -251,47 +209,73 @@ static const char *state(const json_t *database, const json_t *groups,
 }
 
 /* A node reports position 0 until it has located the file in the log. */
-static void add_position(struct table *t, const json_t *copy)
+static const char *position(const json_t *copy, char room[32])
 {
-    char room[32];
     const char *word = show_text(copy, "state", room);
     bool locating =
         strcmp(word, "opening") == 0 || strcmp(word, "catching-up") == 0;
-    const char *position = show_text(copy, "position", room);
+    const char *text = show_text(copy, "position", room);
 
-    table_add(
-        t, locating && strncmp(position, "0:", 2) == 0 ? "unknown" : position);
+    return locating && strncmp(text, "0:", 2) == 0 ? "unknown" : text;
 }
 
-static void print_databases(const json_t *databases, const json_t *groups,
-                            const json_t *peers)
+static bool is_internal(const json_t *database)
 {
+    return json_is_true(json_object_get(database, "internal"));
+}
+
+static void add_database(struct table *t, const json_t *document,
+                         const json_t *d, bool detailed)
+{
+    const json_t *copy = json_object_get(d, "copy");
+    char name[DB_NAME_MAX + 16], room[32];
+
+    snprintf(name, sizeof name, "%s%s", show_text(d, "name", room),
+             is_internal(d) ? " (internal)" : "");
+    table_add(t, name);
+    table_add(t, detailed ? show_text(d, "shard", room) : "");
+    table_add(t, state(d, json_object_get(document, "groups"), room));
+    table_add(t, !detailed ? ""
+                 : json_is_null(json_object_get(d, "lag"))
+                     ? "unknown"
+                     : show_text(d, "lag", room));
+    add_bytes(t, show_number(copy, "page_size") * show_number(copy, "pages"));
+    copies_add_cells(t, d, json_object_get(document, "peers"), detailed);
+    table_add(t, detailed ? position(copy, room) : "");
+    table_add(t, trouble(d, detailed || !is_usable(copy)));
+}
+
+/* The brief table has one of Marmot's own databases only if it is unhealthy. */
+static void print_databases(const json_t *document, bool detailed)
+{
+    const json_t *totals =
+        json_object_get(json_object_get(document, "overview"), "databases");
+    uint64_t shown = 0,
+             count = show_number(totals, "matching") -
+                     (detailed ? 0 : show_number(totals, "internal"));
     struct table t;
-    char room[32];
     json_t *d;
     size_t i;
 
     table_init(&t,
                "DATABASE SHARD STATE LAG SIZE COPIES FAILURES-TOLERATED "
                "ON-NODES POSITION WHY");
-    json_array_foreach(databases, i, d)
+    json_array_foreach(json_object_get(document, "databases"), i, d)
     {
-        const json_t *copy = json_object_get(d, "copy");
-        add(&t, d, "name");
-        add(&t, d, "shard");
-        table_add(&t, state(d, groups, room));
-        if (json_is_null(json_object_get(d, "lag"))) {
-            table_add(&t, "unknown");
-        } else {
-            add(&t, d, "lag");
+        bool counts = detailed || !is_internal(d);
+
+        shown += counts;
+        if (counts || trouble(d, false)[0] != '\0') {
+            add_database(&t, document, d, detailed);
         }
-        add_bytes(&t,
-                  show_number(copy, "page_size") * show_number(copy, "pages"));
-        copies_add_cells(&t, d, peers);
-        add_position(&t, copy);
-        table_add(&t, trouble(d));
     }
-    table_print(&t, stdout);
+    table_print_filled(&t, stdout);
+    if (count > shown) {
+        printf("%" PRIu64 " of %" PRIu64
+               " databases shown, problems first. Search with `marmot status "
+               "TEXT`, or add -all.\n",
+               shown, count);
+    }
 }
 
 static bool is_same_program(const json_t *a, const json_t *b)
@@ -338,40 +322,26 @@ static void add_program(struct table *t, const json_t *database, size_t first)
     table_add(t, pids);
 }
 
-static void print_programs(const json_t *databases)
+/* The brief table has only the programs that cannot write. */
+static void print_programs(const json_t *databases, bool detailed)
 {
     struct table t;
-    json_t *d;
-    size_t i;
+    json_t *d, *program;
+    char room[32];
+    size_t i, k;
 
     table_init(&t, "PROGRAM DATABASE METHOD PIDS");
     json_array_foreach(databases, i, d)
     {
-        for (size_t k = 0; k < json_array_size(json_object_get(d, "programs"));
-             k++) {
-            add_program(&t, d, k);
+        json_array_foreach(json_object_get(d, "programs"), k, program)
+        {
+            if (detailed ||
+                strcmp(show_text(program, "method", room), "none") == 0) {
+                add_program(&t, d, k);
+            }
         }
     }
-    if (t.n > t.columns) {
-        putchar('\n');
-        table_print(&t, stdout);
-    } else {
-        table_free(&t);
-    }
-}
-
-static void print_omitted(const json_t *document)
-{
-    const json_t *totals =
-        json_object_get(json_object_get(document, "overview"), "databases");
-    size_t shown = json_array_size(json_object_get(document, "databases"));
-
-    if (show_number(totals, "matching") > shown) {
-        printf("%zu of %" PRIu64
-               " databases shown, problems first. Search with `marmot status "
-               "TEXT`, or add -all.\n",
-               shown, show_number(totals, "matching"));
-    }
+    table_print_filled(&t, stdout);
 }
 
 static bool has_usage_error(const struct call *c, const char *command)
@@ -406,23 +376,24 @@ json_t *status_fetch(const struct call *c)
 
 void status_print(const struct call *c, const json_t *document)
 {
-    if (!waiting_print(document) && !print_removed(document, c->all)) {
-        print_node(document, c->all);
-        putchar('\n');
-        print_databases(json_object_get(document, "databases"),
-                        json_object_get(document, "groups"),
-                        json_object_get(document, "peers"));
-        print_omitted(document);
-        print_programs(json_object_get(document, "databases"));
-        putchar('\n');
-        print_peers(json_object_get(document, "peers"));
+    const json_t *databases = json_object_get(document, "databases");
+    bool detailed = c->all || c->argc == 1;
+
+    if (waiting_print(document) || print_removed(document, c->all)) {
+        return;
+    }
+    print_summary(document, c->all);
+    status_print_hosts(document, c->all);
+    print_databases(document, detailed);
+    if (c->argc == 1 && json_array_size(databases) == 0) {
+        printf("\nNo database on this host has %s in its name.\n", c->argv[0]);
+    }
+    print_programs(databases, detailed);
+    sinks_print(document);
+    if (c->all) {
         overview_events(document);
-        putchar('\n');
-        print_groups(json_object_get(document, "groups"),
-                     json_object_get(document, "databases"),
+        print_groups(json_object_get(document, "groups"), databases,
                      json_object_get(document, "peers"));
-        sinks_print(document);
-        archive_print(document);
     }
 }
 
@@ -477,12 +448,10 @@ static void print_why(const json_t *database)
 {
     const json_t *writing = json_object_get(database, "writing");
     const char *why = json_string_value(json_object_get(writing, "locked_why"));
-    char name[32], state[32];
-    const char *is =
-        show_text(json_object_get(database, "copy"), "state", state);
+    char name[32];
 
-    if (why != NULL && why[0] != '\0' && strcmp(is, "ready") != 0 &&
-        strcmp(is, "empty") != 0) {
+    if (why != NULL && why[0] != '\0' &&
+        !is_usable(json_object_get(database, "copy"))) {
         printf("%s: %s\n", show_text(database, "name", name), why);
     }
 }

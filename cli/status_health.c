@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "cli/internal.h"
+#include "hosting/mirror/owners.h"
+#include "pane/health_words.h"
 
 /* An older node reports only these lists. */
 static void print_warnings(const json_t *health)
@@ -43,10 +45,9 @@ static bool explains_worst(const json_t *health)
             has(worst_of(health), "name", "majority-down"));
 }
 
-/* The line has the answer of /health. The verdict reports a lost majority at
- * once, but /health only after 5 s, so the line follows the verdict meanwhile.
- */
-void status_print_health(const json_t *health, const json_t *verdict)
+/* The verdict reports a lost majority at once, but /health only after 5 s, so
+ * the line follows the verdict meanwhile. */
+void status_print_health(const json_t *health, const json_t *verdict, bool all)
 {
     const char *refusal = json_string_value(json_object_get(health, "refusal"));
     const char *why = json_string_value(json_object_get(health, "why"));
@@ -54,21 +55,20 @@ void status_print_health(const json_t *health, const json_t *verdict)
     const char *status =
         refusal != NULL ? refusal : show_text(health, "status", room);
 
-    if (has(worst_of(health), "name", "majority-down") ||
-        (why == NULL && worst_of(health) == NULL &&
-         has(verdict, "state", "unhealthy"))) {
+    if (explains_worst(health)) {
+        why = show_text(worst_of(health), "text", other);
+    } else if (why == NULL && worst_of(health) == NULL &&
+               has(verdict, "state", "unhealthy")) {
         puts("health: no quorum; /health reports it after 5 s");
         return;
     }
-    if (explains_worst(health)) {
-        why = show_text(worst_of(health), "text", other);
-    }
-    if (strcmp(status, "leader") == 0 || strcmp(status, "replica") == 0) {
-        status = "ok";
-    }
-    /* The reason for no-quorum begins with that status. */
-    if (why == NULL || strcmp(status, "no-quorum") == 0) {
-        printf("health: %s\n", why == NULL ? status : why);
+    if (why == NULL) {
+        if (refusal != NULL && (all || strcmp(refusal, HEALTH_STANDBY) != 0)) {
+            printf("health: %s, so load balancers skip this host\n", refusal);
+        }
+    } else if (strcmp(status, "no-quorum") == 0 ||
+               has(worst_of(health), "name", "majority-down")) {
+        printf("health: %s\n", why); /* It begins with the status. */
     } else {
         printf("health: %s: %s\n", status, why);
     }
@@ -113,5 +113,36 @@ void status_print_conditions(const json_t *health, bool all)
     }
     if (grouped && !all) {
         puts("Similar messages share a line. Add -all to list them.");
+    }
+}
+
+static bool names_volume(const json_t *object, const char *key)
+{
+    char room[32];
+
+    return strstr(show_text(object, key, room), OWNERS_VOLUMES) != NULL;
+}
+
+/* If the node could not attach the database, only a condition has its path. */
+void status_print_volume_advice(const json_t *document)
+{
+    const json_t *health = json_object_get(document, "health"), *one;
+    bool applies = false;
+    size_t i;
+
+    json_array_foreach(json_object_get(document, "databases"), i, one)
+    {
+        applies |= names_volume(one, "path") &&
+                   has(json_object_get(one, "health"), "status", "locked");
+    }
+    json_array_foreach(json_object_get(health, "conditions"), i, one)
+    {
+        applies |=
+            names_volume(one, "text") && has(one, "severity", "unhealthy");
+    }
+    if (applies) {
+        puts(
+            "If a container's volume was deleted on this host, repeat marmot "
+            "connect here.");
     }
 }

@@ -5,9 +5,14 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-void status_print_health(const json_t *health, const json_t *verdict);
+/* Prints why /health fails, and nothing if it passes. That is normal for a
+ * standby, so it gets the line only with `all`. */
+void status_print_health(const json_t *health, const json_t *verdict, bool all);
 
 /* Prints a line for each condition, or with `all` for each of its messages. */
 void status_print_conditions(const json_t *health, bool all);
+
+/* Prints a remedy if a database in a container's volume cannot be written. */
+void status_print_volume_advice(const json_t *document);
 
 #endif

@@ -1,5 +1,6 @@
 #include "cli/table.h"
 
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -68,6 +69,42 @@ void table_print(struct table *t, FILE *out)
         } else {
             fprintf(out, "%-*s  ", (int)t->widths[column], t->cells[i]);
         }
+    }
+    table_free(t);
+}
+
+static bool is_filled(const struct table *t, size_t column)
+{
+    for (size_t i = t->columns + column; i < t->n; i += t->columns) {
+        if (t->cells[i][0] != '\0') {
+            return true;
+        }
+    }
+    return false;
+}
+
+void table_print_filled(struct table *t, FILE *out)
+{
+    size_t blanks = 0; /* They are printed only if a cell follows them. */
+
+    for (size_t i = 0; t->n > t->columns && i < t->n; i++) {
+        size_t column = i % t->columns, len = strlen(t->cells[i]);
+
+        if (column == 0) {
+            fputc('\n', out);
+            blanks = 0;
+        }
+        if (!is_filled(t, column)) {
+            continue;
+        }
+        if (len > 0) {
+            fprintf(out, "%*s%s", (int)blanks, "", t->cells[i]);
+            blanks = 0;
+        }
+        blanks += t->widths[column] - len + 2;
+    }
+    if (t->n > t->columns) {
+        fputc('\n', out);
     }
     table_free(t);
 }

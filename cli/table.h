@@ -21,5 +21,8 @@ void table_add(struct table *t, const char *cell);
 void table_free(struct table *t);
 /* Print and free. */
 void table_print(struct table *t, FILE *out);
+/* The same after a blank line, but without the columns whose cells are all
+ * empty. A table without rows prints nothing. */
+void table_print_filled(struct table *t, FILE *out);
 
 #endif

@@ -65,21 +65,27 @@ static json_t *describe_host(const struct pane_application_host *host)
     return one;
 }
 
+static json_t *describe_others(const struct pane_application *a)
+{
+    json_t *others = json_array();
+
+    for (unsigned i = 0; i < a->n_others; i++) {
+        json_array_append_new(others, describe_host(&a->others[i]));
+    }
+    return others;
+}
+
 static void list_application(void *all, const struct pane_application *a)
 {
-    json_t *one, *others;
+    json_t *one;
 
     if (a->is_elsewhere) {
         return;
     }
-    others = json_array();
-    for (unsigned i = 0; i < a->n_others; i++) {
-        json_array_append_new(others, describe_host(&a->others[i]));
-    }
     one = json_pack("{s:s, s:s?, s:b}", "name", a->name, "database",
                     a->database, "takes_requests", a->takes_requests);
     json_object_update_new(one, describe_host(&a->here));
-    json_object_set_new(one, "others", others);
+    json_object_set_new(one, "others", describe_others(a));
     json_array_append_new(all, one);
 }
 
@@ -94,8 +100,10 @@ json_t *applications_json(const struct pane_source *s)
 static void list_elsewhere(void *all, const struct pane_application *a)
 {
     if (a->is_elsewhere) {
-        json_array_append_new(all, json_pack("{s:s, s:I}", "name", a->name,
-                                             "units", (json_int_t)a->units));
+        json_array_append_new(
+            all, json_pack("{s:s, s:I, s:s, s:o}", "name", a->name, "units",
+                           (json_int_t)a->units, "database", a->database,
+                           "others", describe_others(a)));
     }
 }
 
@@ -141,7 +149,8 @@ static void list_drilled(void *arg, const struct pane_application *a)
 {
     const struct drill_listing *l = arg;
 
-    if (a->database != NULL && strcmp(a->database, l->database) == 0) {
+    if (!a->is_elsewhere && a->database != NULL &&
+        strcmp(a->database, l->database) == 0) {
         add_drilled_host(l, &a->here);
         for (unsigned i = 0; i < a->n_others; i++) {
             add_drilled_host(l, &a->others[i]);

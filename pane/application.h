@@ -46,8 +46,7 @@ struct pane_application {
     const char *database;
     bool takes_requests;
     enum application_rank rank;
-    /* Only other hosts have it. Then only `name` and the next fields up to
-     * `units` are valid. */
+    /* Only other hosts have it. Then `here` is not valid. */
     bool is_elsewhere;
     bool awaits_connect; /* Nothing has been connected on this host. */
     uint32_t units;      /* This is the digest of the names of its units. */

@@ -12,6 +12,7 @@
 #include "pane/archive.h"
 #include "pane/conditions.h"
 #include "pane/health.h"
+#include "pane/host_rows.h"
 #include "pane/singleton.h"
 
 /* The parts of the status document, while the node reports them. */
@@ -284,7 +285,7 @@ static void list_database(void *arg, const struct pane_database *d)
         rows,
         json_pack(
             "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-            "s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o}",
+            "s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:b}",
             "name", answer_string(d->name), "health",
             health_of(d->health, d->health_why), "path", answer_string(d->path),
             "shard", integer(d->group), "uuid", string_or_null(d->uuid),
@@ -299,7 +300,7 @@ static void list_database(void *arg, const struct pane_database *d)
             "single_copy", d->single_copy, "changes", changes_of(d), "restore",
             restore_of(d), "singleton", singleton_json(&d->singleton),
             "archive", archive_database_document(&d->archived), "programs",
-            programs_of(status, d->name)));
+            programs_of(status, d->name), "internal", d->internal));
 }
 
 static void add_database(void *arg, const struct pane_database *d)
@@ -352,7 +353,7 @@ static json_t *verdict_of(const struct status *status)
     char text[TEXT_MAX];
     enum grade verdict = conditions_verdict(&status->found, text, sizeof text);
     size_t nodes = json_array_size(status->peers);
-    unsigned databases = status->summary.total;
+    unsigned databases = status->summary.total - status->summary.internal;
 
     if (verdict == GRADE_HEALTHY) {
         snprintf(text, sizeof text, "%zu node%s, %u database%s", nodes,
@@ -366,7 +367,8 @@ static json_t *totals_of(const struct status *status)
 {
     const struct summary *s = &status->summary;
 
-    return json_pack("{s:o, s:o, s:o, s:o, s:o}", "total", integer(s->total),
+    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "total",
+                     integer(s->total), "internal", integer(s->internal),
                      "unhealthy", integer(s->by_grade[GRADE_UNHEALTHY]),
                      "degraded", integer(s->by_grade[GRADE_DEGRADED]),
                      "matching", integer(status->databases.matching), "bytes",
@@ -468,6 +470,9 @@ json_t *document_status(const struct pane_source *s,
     json_object_set_new(document, "applications_elsewhere",
                         applications_elsewhere_json(s));
     json_object_set_new(document, "former_names", former_names_json(s));
+    if (selection->with_rows) {
+        json_object_set_new(document, "rows", host_rows(document, time(NULL)));
+    }
     conditions_close(&status.found);
     return document;
 }

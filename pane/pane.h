@@ -103,6 +103,8 @@ struct pane_singleton {
         *local_files; /* The holder has these unreplicated files, or NULL. */
     unsigned standbys;
     const char *problem; /* This is a phrase such as "runs nowhere", or NULL. */
+    unsigned n_candidates;
+    uint64_t candidates[NODES_MAX]; /* Supervisors on these nodes want it. */
     unsigned n_unfit;
     struct pane_unfit {
         uint64_t node;
@@ -155,6 +157,7 @@ struct pane_archive_now {
 
 struct pane_database {
     const char *name, *path, *state;
+    bool internal; /* It holds only a role or mirrored files. */
     unsigned group;
     enum pane_health health; /* PANE_OK, PANE_LAGGING or PANE_LOCKED */
     const char *health_why;

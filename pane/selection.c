@@ -28,13 +28,15 @@ const char *selection_parse(struct MHD_Connection *c, struct selection *out)
     snprintf(out->name, sizeof out->name, "%s", name);
     snprintf(out->match, sizeof out->match, "%s", match);
     out->limit = (uint32_t)n;
+    out->with_rows = strcmp(query(c, "rows"), "1") == 0;
     return NULL;
 }
 
 bool selection_equal(const struct selection *a, const struct selection *b)
 {
     return a->limit == b->limit && a->user == b->user &&
-           strcmp(a->name, b->name) == 0 && strcmp(a->match, b->match) == 0;
+           a->with_rows == b->with_rows && strcmp(a->name, b->name) == 0 &&
+           strcmp(a->match, b->match) == 0;
 }
 
 void listing_init(struct listing *l, const struct selection *selection)

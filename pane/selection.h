@@ -15,7 +15,8 @@ struct selection {
     char name[DB_NAME_MAX + 1];  /* If set, no other database is looked at. */
     char match[DB_NAME_MAX + 1]; /* Names contain this text, in either case. */
     uint32_t limit;              /* Problems come first unless SELECTION_ALL. */
-    uint32_t user; /* Only the programs of this user are listed. */
+    uint32_t user;  /* Only the programs of this user are listed. */
+    bool with_rows; /* The dashboard asks for pane/host_rows.h with ?rows=1. */
 };
 
 /* Reads the query, which does not set `user`. Returns NULL, or what is wrong

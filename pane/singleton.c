@@ -21,10 +21,21 @@ static json_t *unfit_hosts(const struct pane_singleton *role)
     return hosts;
 }
 
+static json_t *candidates(const struct pane_singleton *role)
+{
+    json_t *nodes = json_array();
+
+    for (unsigned i = 0; i < role->n_candidates; i++) {
+        json_array_append_new(nodes,
+                              json_integer((json_int_t)role->candidates[i]));
+    }
+    return nodes;
+}
+
 static json_t *describe(const struct pane_singleton *role)
 {
     return json_pack(
-        "{s:s, s:s, s:o, s:I, s:s?, s:o, s:o, s:s?, s:o, s:b}", "name",
+        "{s:s, s:s, s:o, s:I, s:s?, s:o, s:o, s:s?, s:o, s:b, s:o}", "name",
         role->name, "state", role->state, "node",
         role->node == 0 ? json_null() : json_integer((json_int_t)role->node),
         "generation", (json_int_t)role->generation, "here",
@@ -36,7 +47,7 @@ static json_t *describe(const struct pane_singleton *role)
         "standbys",
         role->hosts_known ? json_integer(role->standbys) : json_null(),
         "problem", role->problem, "unfit", unfit_hosts(role), "starting",
-        role->starting);
+        role->starting, "candidates", candidates(role));
 }
 
 json_t *singleton_json(const struct pane_singleton *role)

@@ -71,6 +71,7 @@ void summary_add_lags(struct summary *s, const struct pane_database *d)
 void summary_add_database(struct summary *s, const struct pane_database *d)
 {
     s->total++;
+    s->internal += d->internal;
     s->by_grade[database_grade(d)]++;
     s->by_shard[d->group]++;
     s->bytes += (uint64_t)d->pages * d->page_size;

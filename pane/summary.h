@@ -24,6 +24,7 @@ struct member_lag {
 /* All zeros is an empty summary. */
 struct summary {
     unsigned total, by_grade[GRADES];
+    unsigned internal; /* So many of `total` are Marmot's own. */
     unsigned by_shard[SHARDS_MAX];
     uint64_t bytes;
     uint64_t lag_ms;    /* This is the worst lag of a local copy. */

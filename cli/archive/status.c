@@ -6,28 +6,30 @@
 #include "archive/released/adoption.h"
 #include "base/err.h"
 #include "cli/archive/internal.h"
-#include "cli/table.h"
 
 void archive_print(const json_t *document)
 {
     const json_t *archive = json_object_get(document, "archive");
-    bool is_unknown = json_is_true(json_object_get(archive, "backlog_unknown"));
-    char room[32], behind[32];
-    struct table t;
+    const char *why = json_string_value(json_object_get(archive, "why"));
+    uint64_t waiting = show_number(archive, "waiting");
+    uint64_t restoring = show_number(archive, "restoring");
+    char room[32];
 
     if (!json_is_object(archive)) {
         return;
     }
-    snprintf(behind, sizeof behind, "%.0f s",
-             json_number_value(json_object_get(archive, "behind_seconds")));
-    table_init(&t, "ARCHIVE BEHIND WAITING RESTORING WHY");
-    table_add(&t, show_text(archive, "url", room));
-    table_add(&t, is_unknown ? "unknown" : behind);
-    table_add(&t, is_unknown ? "unknown" : show_text(archive, "waiting", room));
-    table_add(&t, show_text(archive, "restoring", room));
-    table_add(&t, show_text(archive, "why", room));
-    putchar('\n');
-    table_print(&t, stdout);
+    printf("archive: %s: ", show_text(archive, "url", room));
+    if (json_is_true(json_object_get(archive, "backlog_unknown"))) {
+        printf("backlog unknown");
+    } else {
+        printf("%.0f s behind, %" PRIu64 " database%s waiting",
+               json_number_value(json_object_get(archive, "behind_seconds")),
+               waiting, waiting == 1 ? "" : "s");
+    }
+    if (restoring > 0) {
+        printf(", %" PRIu64 " restoring", restoring);
+    }
+    printf("%s%s\n", why != NULL ? "; " : "", why != NULL ? why : "");
 }
 
 /* ---- marmot verify -archive ---------------------------------------------- */

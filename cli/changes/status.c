@@ -44,7 +44,6 @@ static void add_sink(struct table *t, const json_t *sink, const json_t *peers)
 
 void sinks_print(const json_t *document)
 {
-    bool any = false;
     struct table t;
     json_t *one;
     size_t i;
@@ -54,17 +53,11 @@ void sinks_print(const json_t *document)
     {
         if (json_is_object(json_object_get(one, "changes"))) {
             add_files(&t, one);
-            any = true;
         }
     }
     json_array_foreach(json_object_get(document, "sinks"), i, one)
     {
         add_sink(&t, one, json_object_get(document, "peers"));
     }
-    if (any) {
-        putchar('\n');
-        table_print(&t, stdout);
-    } else {
-        table_free(&t);
-    }
+    table_print_filled(&t, stdout);
 }

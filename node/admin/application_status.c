@@ -124,12 +124,13 @@ void application_list(struct node *n,
             describe_others(n, r, &a);
             each(arg, &a);
         } else if ((report = role_any_companion(n, r)) != NULL) {
-            each(arg,
-                 &(struct pane_application){.name = report->name,
-                                            .rank = rank_of(report),
-                                            .is_elsewhere = true,
-                                            .awaits_connect = awaits_connect(n),
-                                            .units = report->units});
+            a.name = report->name;
+            a.rank = rank_of(report);
+            a.is_elsewhere = true;
+            a.awaits_connect = awaits_connect(n);
+            a.units = report->units;
+            describe_others(n, r, &a);
+            each(arg, &a);
         }
     }
     applications_each_silent(n, list_silent, &(struct listing){each, arg});

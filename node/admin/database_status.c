@@ -1,5 +1,6 @@
 #include "node/admin/database_status.h"
 
+#include "base/application_files.h"
 #include "node/admin/singleton_status.h"
 #include "node/admin/verify.h"
 #include "node/archive/archiver.h"
@@ -122,6 +123,15 @@ static void fill_restore(const struct staged_restore *r,
     }
 }
 
+bool status_is_internal(const struct node *n, const struct database *db)
+{
+    const char *suffix = strrchr(db->name, '.');
+
+    return !list_empty(&n->roles) && suffix != NULL &&
+           (strcmp(suffix, MIRROR_DB_SUFFIX) == 0 ||
+            strcmp(suffix, ".role") == 0);
+}
+
 static void see_database(struct node *n, struct database *db,
                          struct pane_database *out)
 {
@@ -130,6 +140,7 @@ static void see_database(struct node *n, struct database *db,
     *out = (struct pane_database){
         .name = db->name,
         .path = db->path,
+        .internal = status_is_internal(n, db),
         .state = db->m != NULL && db->m->frozen ? "moving" : database_state(db),
         .group = db->group,
         .applied_txid = db->copy.at.position.txid,

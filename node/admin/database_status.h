@@ -9,4 +9,8 @@ void status_describe(struct node *n, struct database *db,
                      void (*each)(void *arg, const struct pane_database *db),
                      void *arg);
 
+/* Returns true if Marmot has created the database for a role or for mirrored
+ * files. Only its name shows that, so a cluster without roles has none. */
+bool status_is_internal(const struct node *n, const struct database *db);
+
 #endif

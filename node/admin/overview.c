@@ -105,11 +105,22 @@ static void record_changes(struct node *n, struct summary *s)
     }
 }
 
+static unsigned count_internal(const struct node *n)
+{
+    unsigned count = 0;
+
+    for_each_database (db, n) {
+        count += status_is_internal(n, db);
+    }
+    return count;
+}
+
 static void read_totals(const struct node *n, struct summary *s)
 {
     const struct totals *t = &n->catalog.totals;
 
     s->total = catalog_count(n);
+    s->internal = list_empty(&n->roles) ? 0 : count_internal(n);
     memcpy(s->by_grade, t->grades, sizeof s->by_grade);
     memcpy(s->by_shard, t->shards, sizeof s->by_shard);
     s->bytes = t->bytes;

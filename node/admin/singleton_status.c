@@ -117,6 +117,9 @@ static void describe(const struct node *n, const struct role *r,
         uint64_t id = n->members[i].id;
         const struct singleton_report *host = role_report_of(n, r, id);
 
+        if (host != NULL && !host->details.application.needs_no_role) {
+            out->candidates[out->n_candidates++] = id;
+        }
         if (host != NULL && host->unfit[0] != '\0') {
             out->unfit[out->n_unfit++] = (struct pane_unfit){id, host->unfit};
         }

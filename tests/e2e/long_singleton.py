@@ -372,8 +372,8 @@ class Changes(Case):
         page = browser.Browser()
         self.addCleanup(page.close)
         page.open(f"http://127.0.0.1:{node.pane}/")
-        table = "document.getElementById('singletons')?.innerText"
-        self.assertTrue(page.wait(rf"/main\s+active\s+1\s+1\s+active/.test({table})"))
+        table = "document.getElementById('hosts')?.innerText"
+        self.assertTrue(page.wait(rf"/this node.*main\s+running\s+now/.test({table})"))
 
     @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
     def test_released_nodes_and_supervisors_share_the_role(self):

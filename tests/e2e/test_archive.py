@@ -77,7 +77,7 @@ class Archive(ArchiveCase):
         (history,) = self.command_json("history", self.url)
         self.assertEqual(history["ranges"][0]["to"]["txid"], state(cluster[2])[1])
         self.assertRegex(self.command("history", self.url, "main"), r"main .* current")
-        self.assertRegex(self.command("status", node=cluster[1]), r"ARCHIVE +BEHIND")
+        self.assertRegex(self.command("status", node=cluster[1]), r"(?m)^archive: .*: \d+ s behind")
 
     def test_another_node_continues_and_a_stop_archives_the_rest(self):
         cluster = self.started(flags=["-archive-every", "1h", "-archive-rate", "200"])
@@ -101,14 +101,14 @@ class Archive(ArchiveCase):
             node.kill()
         cluster[1].start().wait_log("started node=")
         said = self.command("status", node=cluster[1])
-        self.assertRegex(said, r"archive +unknown +unknown .*has a majority")
+        self.assertRegex(said, r"archive: backlog unknown; .*has a majority")
         metrics = pane.ask(cluster[1], "/metrics").body.decode()
         self.assertIn("\nmarmot_archive_behind_seconds NaN\n", metrics)
         self.assertIn("\nmarmot_archive_waiting_databases NaN\n", metrics)
         cluster[2].start().wait_ready()
         self.assertBecomes(lambda: pane.ask(cluster[1], "/health").status, 200)
         said = self.command("status", node=cluster[1])
-        self.assertRegex(said, r"archive +\d+ s +\d ")
+        self.assertRegex(said, r"archive: \d+ s behind, \d databases? waiting")
 
     def test_a_warning_ends_although_another_node_does_the_uploads(self):
         cluster = self.started()

@@ -86,7 +86,7 @@ class Role(Companions):
         self.assertEqual(pane.ask(cluster[2], "/health").json()["status"], "standby")
         self.assertRegex(
             self.succeeds(cluster[2], "status"),
-            r"application shop: standby here; running on ",
+            r" 1 +voter +connected .* shop +running +now\n.* this node .* shop +standby ",
         )
 
         first.process.terminate()
@@ -327,8 +327,8 @@ class Health(Companions):
         page = browser.Browser()
         self.addCleanup(page.close)
         page.open(f"http://127.0.0.1:{node.pane}/")
-        table = "document.getElementById('applications')?.innerText"
-        self.assertTrue(page.wait(rf"/shop\s+running\s+.*: standby/.test({table})"))
+        table = "document.getElementById('hosts')?.innerText"
+        self.assertTrue(page.wait(rf"/this node.*shop\s+running\s[^]*connected.*shop\s+standby/.test({table})"))
 
     def test_hosts_that_disagree_on_the_singleton_units_are_reported(self):
         cluster = self.nodes(3, databases=("main", "other"))

@@ -184,7 +184,8 @@ class Tools(ServiceUserCase):
         node = self.hosts[1]
         path = self.source("c.db", 2).rename(node.dbs / "c.db")
         node.wait_log("not_healthy db=c.db")
-        self.assertIn("health: ok", pane.command("status", node=node).stdout)
+        self.assertNotRegex(pane.command("status", node=node).stdout, "(?m)^(unhealthy|health):")
+        self.assertEqual(pane.ask(node, "/health").status, 200)
         marmot.cli(path, "INSERT INTO t VALUES(1)", preload=False).check_returncode()
         self.assertBecomes(
             lambda: "health: locked" in pane.command("status", node=node).stdout, True

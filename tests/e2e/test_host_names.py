@@ -29,11 +29,12 @@ class HostNames(Case):
         self.assertRegex(self.printed("shuffle"), r"(?m)^127\.0\.0\.3 +\d+$")
         self.assertRegex(self.printed("verify"), r"(?m)^main +127\.0\.0\.3 ")
         self.hosts[3].stop()
-        self.assertBecomes(lambda: "127.0.0.3 (down)" in self.printed("status"), True)
+        self.assertBecomes(lambda: "127.0.0.3 (down)" in self.printed("status", "-all"), True)
         self.assertBecomes(lambda: pane.status(self.hosts[2])["overview"]["majority"], True)
-        status = self.printed("status")
+        status = self.printed("status", "-all")
         self.assertRegex(status, r"(?m)^node 2 \(127\.0\.0\.2:\d+\), voter")
         self.assertRegex(status, rf"(?m)^main .* {HOST}, {HOST}, {HOST} \(down\)")
+        self.assertRegex(status, r"(?m)^127\.0\.0\.3 +3 +voter +down")
         self.assertRegex(status, rf"SHARD +LEADER .*\n\d+ +{HOST} ")
         self.assertRegex(status, r"node=3 \(127\.0\.0\.3\)")
         copies = json.loads(self.printed("status", "-json"))["databases"][0]["copies"]
@@ -46,7 +47,7 @@ class HostNames(Case):
         page.open(f"http://127.0.0.1:{self.hosts[2].pane}/")
         who = "document.getElementById('who')?.textContent"
         self.assertTrue(page.wait(f"{who} === 'node 2 (127.0.0.2)'"), page.events)
-        for table in "databases", "groups":
+        for table in "hosts", "databases", "groups":
             self.assertIn("127.0.0.3", page.value(f"document.getElementById('{table}').textContent"))
 
 

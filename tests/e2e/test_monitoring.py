@@ -75,7 +75,7 @@ class Monitoring(Case):
         self.assertTrue(eventually(lambda: ask(node, "/health").status == 200))
         said = command("status", node=node).stdout
         self.assertIn("20 of 25 databases shown", said)
-        self.assertNotIn("t24 ", said.split("POSITION")[1])
+        self.assertNotIn("t24 ", said.split("COPIES")[1])
         self.assertIn("t24 ", command("status", "-all", node=node).stdout)
         listed = command("list", "T2", node=node).stdout
         self.assertEqual(re.findall(r"(?m)^t\d\d", listed), names[20:])

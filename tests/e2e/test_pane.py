@@ -343,11 +343,12 @@ class Telling(SharedCase):
 
     def test_status_and_list_are_tables(self):
         """For people; -json gives the documents."""
-        done = command("status", node=self.shared[1])
+        done = command("status", "-all", node=self.shared[1])
         self.assertEqual(done.returncode, 0, done.stdout)
-        self.assertRegex(done.stdout, r"(?m)^health: ok$")
+        self.assertRegex(done.stdout, "^healthy: ")
+        self.assertNotIn("health:", done.stdout)
         self.assertRegex(done.stdout, r"(?m)^main +\d+ +ready +0 ")
-        self.assertRegex(done.stdout, r"(?m)^2 +127.0.0.1:\d+ +voter +connected")
+        self.assertRegex(done.stdout, r"(?m)^127.0.0.1:\d+ +2 +voter +connected")
         self.assertRegex(done.stdout,
                          r"(?m)^\d+ shards? without a database, with a quorum$")
         done = command("list", node=self.shared[1])
@@ -506,7 +507,7 @@ class Copies(Case):
             self.writes(session, ROWS)
         self.assertSeen(node, "ready none none", 0, "solo")
         self.assertSeen(node, "ready ready ready", 1)
-        said = command("status", node=node).stdout
+        said = command("status", "-all", node=node).stdout
         self.assertRegex(said, r"(?m)^solo .* 1 of 3 +0 +1 ")
         self.assertRegex(said, r"(?m)^main .* 3 of 3 +1 +1, 2, 3 ")
         self.assertRegex(said, r"(?m)^warning: database solo has one copy only,"
@@ -543,7 +544,7 @@ class Copies(Case):
         self.assertEqual(status(cluster[1])["databases"][0]["copies"][2]["lag"],
                          int(position.split(":")[0]))
         self.assertSeen(cluster[2], "ready ready away", 0)
-        said = command("status", node=cluster[2]).stdout
+        said = command("status", "main", node=cluster[2]).stdout
         self.assertRegex(said, r"(?m)^main .* 2 of 3 +0 +1, 2, 3 \(down\) ")
         self.assertRegex(said, r"(?m)^warning: node 3 \(127.* If one more voter")
         cluster[3].start().wait_ready()

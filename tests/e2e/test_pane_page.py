@@ -74,8 +74,8 @@ class Page(Case):
                      in pane.leaders(cluster[1]).items() if leader == dead)
         cluster[dead].kill()
         self.assertTrue(page.wait(
-            "document.getElementById('peers').innerText"
-            ".includes('not connected')"))
+            "document.getElementById('hosts').innerText"
+            ".includes('down for')"))
         self.assertTrue(page.wait(
             f"![undefined, '{dead}'].includes(document.querySelector("
             f"'[data-key^=\"move-{group}-\"].leads')?.textContent)"))

@@ -118,7 +118,7 @@ class Https(Case):
         """With -ca; without, the certificate is not believed."""
         node = self.node()
         url = f"https://127.0.0.1:{node.pane}"
-        done = marmot.run([marmot.MARMOT, "status", "-pane", url, "-ca", self.crt])
+        done = marmot.run([marmot.MARMOT, "status", "-all", "-pane", url, "-ca", self.crt])
         self.assertEqual(done.returncode, 0, done.stdout)
         self.assertIn("node 1", done.stdout)
         done = marmot.run(

@@ -30,7 +30,7 @@ class Programs(Case):
         self.node = self.hosts[1]
 
     def test_each_method_is_named(self):
-        self.assertNotIn("PROGRAM", pane.command("status", node=self.node).stdout)
+        self.assertNotIn("PROGRAM", pane.command("status", "-all", node=self.node).stdout)
         sessions = [
             session_with(self, method, self.node.path())
             for method in ("shared", "shared", "compiled-in", "supervised")
@@ -44,7 +44,8 @@ class Programs(Case):
             [(p["name"], p["method"]) for p in listed],
             [("python3", method) for method in ("vfs", "vfs", "libc", "run")],
         )
-        printed = pane.command("status", node=self.node).stdout
+        self.assertNotIn("PROGRAM", pane.command("status", node=self.node).stdout)
+        printed = pane.command("status", "-all", node=self.node).stdout
         self.assertRegex(printed, rf"(?m)^python3 +main +vfs +{first} {second}$")
         self.assertRegex(printed, rf"(?m)^python3 +main +libc +{third}$")
 
@@ -68,7 +69,7 @@ class Programs(Case):
         application, worker = self.hosts.session(1), self.hosts.session(1, preload=False)
         self.writes(application, INSERT)
         worker.sql(READ)
-        printed = pane.command("status", node=self.node).stdout
+        printed = pane.command("status", "main", node=self.node).stdout
         self.assertRegex(printed, rf"(?m)^python3 +main +vfs +{application.process.pid}$")
         self.assertRegex(printed, rf"(?m)^python3 +main +none \(cannot write\) +{worker.process.pid}$")
 

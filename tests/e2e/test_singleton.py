@@ -113,10 +113,10 @@ class Singleton(Case):
         self.assertRole(cluster[2], code=503, node=1, here="standby")
         self.assertSees(cluster[3], [(1, 1)], GENERATIONS)
         self.assertIn(
-            f"singleton main: active on node 1 ({cluster[1].address()}), generation 1; "
-            "this host is standby",
-            pane.command("status", node=cluster[2]).stdout,
+            f"singleton main: active on node 1 ({cluster[1].address()}), generation 1 in main",
+            pane.command("status", "-all", node=cluster[2]).stdout,
         )
+        self.assertRegex(pane.command("status", node=cluster[2]).stdout, "this node .* main +standby")
 
         os.kill(first.program(), signal.SIGUSR1)
         self.assertEqual(first.process.wait(marmot.DEADLINE), -signal.SIGUSR1)

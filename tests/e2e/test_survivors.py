@@ -23,7 +23,7 @@ class Survivors(Case):
             node.start()
             self.assertTrue(marmot.eventually(
                 lambda node=node: "catching-up" in command("status", node=node).stdout))
-            self.assertRegex(command("status", node=node).stdout,
+            self.assertRegex(command("status", "-all", node=node).stdout,
                              rf"\nmain .* 8.0 KiB +at least 1 .*{node.id} \(unconfirmed\).* unknown ")
             done = command("backup", "main", backup, node=node)
             self.assertEqual(done.returncode, 0, done.stdout)

@@ -66,7 +66,12 @@ class Singleton(Drills):
 
     def test_a_drill_finds_a_missing_module_and_is_remembered(self):
         first, second, third = three = self.start()
-        self.assertRegex(first.type("marmot status"), r"db2\): never ran here")
+        eventually(lambda: first.type("marmot status").startswith("healthy"), PATIENCE)
+        status = first.type("marmot status")
+        self.assertRegex(status, r"^healthy: 3 nodes, 1 database\n")
+        self.assertRegex(status, r"(?m)^db2 .* notes +standby +never ")
+        self.assertLessEqual(len(status.splitlines()), 12, status)
+        self.assertLessEqual(max(map(len, status.splitlines())), 100, status)
         second.type(f"rm {PLUGIN}")
         said = first.type("! marmot drill notes </dev/null")
         for pattern in r"(?s)Each move interrupts notes.*Moving notes to", r"db2\) +failed", r"db3\) +works +\d":
@@ -76,9 +81,9 @@ class Singleton(Drills):
         for host in second, third:
             host.type("systemctl restart marmot-companion-notes")
         self.assertCondition(first, "application-start-failed", "(db2)")
-        eventually(lambda: "db3): last worked" in first.type("marmot status"))
-        for text in "db2): never ran here", "db3): last worked here":
-            self.assertIn(text, first.type("marmot status"))
+        eventually(lambda: " ago" in first.type("marmot status"))
+        for row in r"db2 .* never", r"db3 .* \d+ (s|min) ago$":
+            self.assertRegex(first.type("marmot status"), f"(?m)^{row}")
         self.assertRows(three, self.client, DATABASE, ROWS)
 
     def test_an_interrupted_or_killed_drill_returns_the_role(self):
@@ -156,7 +161,7 @@ class Singleton(Drills):
             second.write(f"/etc/systemd/system/{name}.service", f"[Service]\nUser=shop\n{lines}\n")
             second.type(f"marmot connect {name}.service {DATABASE}")
             self.assertIsNone(fetch(second.address, 6011, "/health"))
-            self.assertIn("\nhealth: standby\n", second.type("marmot status"))
+            self.assertIn("\nhealth: standby, ", second.type("marmot status -all"))
             self.assertIn(b"\nmarmot_serving 0\n", fetch(second.address, 6011, "/metrics"))
 
 

@@ -1,0 +1,314 @@
+#include "pane/host_rows.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "pane/member_names.h"
+
+#define SPAN_BYTES 32
+
+static const char *text_of(const json_t *object, const char *key)
+{
+    const char *text = json_string_value(json_object_get(object, key));
+
+    return text != NULL ? text : "";
+}
+
+static bool has(const json_t *object, const char *key, const char *value)
+{
+    return strcmp(text_of(object, key), value) == 0;
+}
+
+static bool is_set(const json_t *object, const char *key)
+{
+    return json_is_true(json_object_get(object, key));
+}
+
+/* Returns the element whose `key` is `value`. Without a key, it compares the
+ * elements themselves. */
+static const json_t *find(const json_t *array, const char *key,
+                          const json_t *value)
+{
+    const json_t *one;
+    size_t i;
+
+    json_array_foreach(array, i, one)
+    {
+        if (json_equal(key != NULL ? json_object_get(one, key) : one, value)) {
+            return one;
+        }
+    }
+    return NULL;
+}
+
+static json_t *cell(const char *text, const char *tone)
+{
+    return json_pack("[s, s]", text, tone);
+}
+
+static const char *span(double seconds, char out[SPAN_BYTES])
+{
+    long long s = seconds > 0 ? (long long)seconds : 0;
+
+    if (s < 120) {
+        snprintf(out, SPAN_BYTES, "%lld s", s);
+    } else if (s < 7200) {
+        snprintf(out, SPAN_BYTES, "%lld min", s / 60);
+    } else if (s < 172800) {
+        snprintf(out, SPAN_BYTES, "%lld h", s / 3600);
+    } else {
+        snprintf(out, SPAN_BYTES, "%lld days", s / 86400);
+    }
+    return out;
+}
+
+/* ---- the node ------------------------------------------------------------ */
+
+/* Returns true if the connection leaves this host without encryption. */
+static bool is_plain(const json_t *peer)
+{
+    const char *at = text_of(peer, "address");
+
+    return has(peer, "secured", "no") && strncmp(at, "127.", 4) != 0 &&
+           strncmp(at, "localhost:", 10) != 0 && strncmp(at, "[::1]", 5) != 0;
+}
+
+static json_t *link_cell(const json_t *peer)
+{
+    const json_t *silent = json_object_get(peer, "silent_seconds");
+    char time[SPAN_BYTES];
+
+    if (is_set(peer, "self")) {
+        return cell("this node", "good");
+    }
+    if (is_set(peer, "connected")) {
+        return is_set(peer, "leaving") ? cell("leaving", "warn")
+               : is_plain(peer) ? cell("connected, not encrypted", "warn")
+                                : cell("connected", "good");
+    }
+    if (!has(peer, "refused", "")) {
+        return cell("refuses this node", "bad");
+    }
+    return json_is_number(silent)
+               ? json_pack("[s+, s]", "down for ",
+                           span(json_number_value(silent), time), "bad")
+               : cell("down", "bad");
+}
+
+/* A lag of less than a second is normal under load. */
+static json_t *lag_cell(const json_t *peer)
+{
+    const json_t *lag = json_object_get(peer, "lag");
+    json_int_t commits = json_integer_value(lag);
+    double seconds = json_number_value(json_object_get(peer, "lag_seconds"));
+    char time[SPAN_BYTES];
+
+    if (!json_is_integer(lag)) {
+        return cell(is_set(peer, "witness") ? "-" : "unknown", "soft");
+    }
+    if (seconds >= 1) {
+        return cell(span(seconds, time), "warn");
+    }
+    if (commits == 0 || is_set(peer, "connected")) {
+        return cell("none", "soft");
+    }
+    return json_pack("[o, s]",
+                     json_sprintf("%" JSON_INTEGER_FORMAT " commit%s", commits,
+                                  commits == 1 ? "" : "s"),
+                     "warn");
+}
+
+/* ---- its applications ---------------------------------------------------- */
+
+/* An application on one host. Either `report` or `role` may be NULL. */
+struct instance {
+    const json_t *peer;
+    const json_t *report; /* It is the host's entry in the application. */
+    const json_t *role;   /* It is an element of `singletons`. */
+};
+
+static bool is_holder(const struct instance *at)
+{
+    return json_equal(json_object_get(at->role, "node"),
+                      json_object_get(at->peer, "id"));
+}
+
+/* A plain marmot run -singleton reports only through its role. */
+static const char *state_in_role(const struct instance *at)
+{
+    const json_t *id = json_object_get(at->peer, "id");
+
+    if (find(json_object_get(at->role, "candidates"), NULL, id) == NULL &&
+        !(is_holder(at) && is_set(at->role, "running")) &&
+        !(is_set(at->peer, "self") && has(at->role, "here", "standby"))) {
+        return "unknown";
+    }
+    if (has(at->role, "state", "stopped") || has(at->role, "state", "paused")) {
+        return text_of(at->role, "state");
+    }
+    if (!is_holder(at)) {
+        return "standby";
+    }
+    return is_set(at->role, "starting")  ? "starting"
+           : is_set(at->role, "running") ? "running"
+                                         : "waiting";
+}
+
+static const char *state_of(const struct instance *at)
+{
+    const char *state =
+        at->report == NULL || has(at->report, "state", "unknown")
+            ? state_in_role(at)
+            : text_of(at->report, "state");
+    bool is_unfit = find(json_object_get(at->role, "unfit"), "node",
+                         json_object_get(at->peer, "id")) != NULL;
+
+    return is_unfit && (strcmp(state, "standby") == 0 ||
+                        strcmp(state, "waiting") == 0)
+               ? "not fit"
+               : state;
+}
+
+static json_t *state_cell(const struct instance *at, const char *state)
+{
+    if (is_set(at->report, "outdated")) {
+        return json_pack("[s+, s]", state, ", outdated", "warn");
+    }
+    if (strcmp(state, "running") == 0 || strcmp(state, "standby") == 0) {
+        return cell(state, "good");
+    }
+    return cell(state, strcmp(state, "failed") == 0 ? "bad" : "warn");
+}
+
+/* Only companions since version 1.2 keep a history. */
+static json_t *last_worked(const struct instance *at, const char *state,
+                           time_t now)
+{
+    const json_t *worked = json_object_get(at->report, "last_worked");
+    char time[SPAN_BYTES];
+
+    if (strcmp(state, "running") == 0) {
+        return json_string("now");
+    }
+    if (worked == NULL) {
+        return json_string("unknown");
+    }
+    if (json_is_null(worked)) {
+        return json_string(strcmp(state, "standby") == 0
+                               ? "never (try marmot drill)"
+                               : "never");
+    }
+    return json_sprintf(
+        "%s ago%s", span((double)now - json_number_value(worked), time),
+        json_equal(json_object_get(at->report, "version"),
+                   json_object_get(at->report, "last_worked_version"))
+            ? ""
+            : ", another version");
+}
+
+/* A witness or a replica is not expected to have the application. */
+static void add_instance(json_t *list, const char *name,
+                         const struct instance *at, time_t now)
+{
+    const char *state = state_of(at);
+    bool takes_over = strcmp(state, "standby") == 0 &&
+                      has(at->role, "state", "active") &&
+                      is_set(at->peer, "connected");
+
+    if (strcmp(state, "unknown") == 0 &&
+        (is_set(at->peer, "witness") || has(at->peer, "role", "replica"))) {
+        return;
+    }
+    json_array_append_new(
+        list, json_pack("{s:s, s:o, s:o, s:s?}", "name", name, "state",
+                        state_cell(at, state), "last_worked",
+                        last_worked(at, state, now), "takes_over",
+                        takes_over ? text_of(at->role, "name") : NULL));
+}
+
+static const char *const lists[] = {"applications", "applications_elsewhere"};
+
+static const json_t *application_of(const json_t *status, const char *database)
+{
+    const json_t *one;
+    size_t i;
+
+    for (size_t k = 0; k < sizeof lists / sizeof *lists; k++) {
+        json_array_foreach(json_object_get(status, lists[k]), i, one)
+        {
+            if (has(one, "database", database)) {
+                return one;
+            }
+        }
+    }
+    return NULL;
+}
+
+const char *host_rows_role_name(const json_t *status, const char *database)
+{
+    const json_t *application = application_of(status, database);
+
+    return application != NULL ? text_of(application, "name") : database;
+}
+
+static json_t *applications_on(const json_t *status, const json_t *peer,
+                               time_t now)
+{
+    const json_t *roles = json_object_get(status, "singletons"), *one;
+    json_t *list = json_array();
+    size_t i;
+
+    for (size_t k = 0; k < sizeof lists / sizeof *lists; k++) {
+        json_array_foreach(json_object_get(status, lists[k]), i, one)
+        {
+            struct instance at = {
+                .peer = peer,
+                .report = k == 0 && is_set(peer, "self")
+                              ? one
+                              : find(json_object_get(one, "others"), "node",
+                                     json_object_get(peer, "id")),
+                .role = find(roles, "name", json_object_get(one, "database"))};
+
+            /* An older node reports only the name of a remote application. */
+            if (json_object_get(one, "others") != NULL) {
+                add_instance(list, text_of(one, "name"), &at, now);
+            }
+        }
+    }
+    json_array_foreach(roles, i, one)
+    {
+        if (application_of(status, text_of(one, "name")) == NULL) {
+            add_instance(list, text_of(one, "name"),
+                         &(struct instance){.peer = peer, .role = one}, now);
+        }
+    }
+    return list;
+}
+
+json_t *host_rows(const json_t *status, time_t now)
+{
+    const json_t *peers = json_object_get(status, "peers"), *peer;
+    json_t *rows = json_array();
+    char name[NODE_LABEL_BYTES];
+    size_t i;
+
+    json_array_foreach(peers, i, peer)
+    {
+        json_int_t id = json_integer_value(json_object_get(peer, "id"));
+
+        node_cell(peers, (uint64_t)id, name);
+        json_array_append_new(
+            rows,
+            json_pack(
+                "{s:I, s:s, s:s, s:s, s:o, s:o, s:o}", "node", id, "name", name,
+                "host",
+                name[strspn(name, "0123456789")] != '\0'
+                    ? name
+                    : text_of(peer, "address"),
+                "role",
+                is_set(peer, "witness") ? "witness" : text_of(peer, "role"),
+                "link", link_cell(peer), "lag", lag_cell(peer), "applications",
+                applications_on(status, peer, now)));
+    }
+    return rows;
+}
