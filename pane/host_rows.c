@@ -95,8 +95,18 @@ static json_t *link_cell(const json_t *peer)
                : cell("down", "bad");
 }
 
+/* A witness has no copies, and neither has a cluster without databases. */
+static bool has_copies(const json_t *status, const json_t *peer)
+{
+    const json_t *count =
+        json_object_get(json_object_get(status, "node"), "cluster_databases");
+
+    return !is_set(peer, "witness") &&
+           (count == NULL || json_integer_value(count) > 0);
+}
+
 /* A lag of less than a second is normal under load. */
-static json_t *lag_cell(const json_t *peer)
+static json_t *lag_cell(const json_t *status, const json_t *peer)
 {
     const json_t *lag = json_object_get(peer, "lag");
     json_int_t commits = json_integer_value(lag);
@@ -104,7 +114,7 @@ static json_t *lag_cell(const json_t *peer)
     char time[SPAN_BYTES];
 
     if (!json_is_integer(lag)) {
-        return cell(is_set(peer, "witness") ? "-" : "unknown", "soft");
+        return cell(has_copies(status, peer) ? "unknown" : "-", "soft");
     }
     if (seconds >= 1) {
         return cell(span(seconds, time), "warn");
@@ -307,8 +317,8 @@ json_t *host_rows(const json_t *status, time_t now)
                     : text_of(peer, "address"),
                 "role",
                 is_set(peer, "witness") ? "witness" : text_of(peer, "role"),
-                "link", link_cell(peer), "lag", lag_cell(peer), "applications",
-                applications_on(status, peer, now)));
+                "link", link_cell(peer), "lag", lag_cell(status, peer),
+                "applications", applications_on(status, peer, now)));
     }
     return rows;
 }
