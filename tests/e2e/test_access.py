@@ -21,6 +21,7 @@ CHANGE = (
     "/detach/main",
     "/drop/main",
     "/rename/main?to=other",
+    "/switchover/main?to=2",
 )
 
 
