@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "cli/internal.h"
 #include "cli/node_name.h"
+#include "cli/question.h"
 
 #define POLL_MS 200
 #define PROGRESS_MS 5000u
@@ -79,6 +80,35 @@ static uint64_t of_shard_0(json_t *status, const char *key)
                        key);
 }
 
+static bool is_running(const json_t *status, uint64_t id)
+{
+    const json_t *peer;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "peers"), i, peer)
+    {
+        if (show_number(peer, "id") == id) {
+            return json_is_true(json_object_get(peer, "connected")) ||
+                   json_is_true(json_object_get(peer, "self"));
+        }
+    }
+    return false;
+}
+
+/* The answer does not replace -yes, which also accepts lost transactions. */
+static bool is_confirmed(const struct change *change, const json_t *status)
+{
+    if (call_has(&change->call, "yes") || !question_has_terminal() ||
+        !is_running(status, change->node.id) ||
+        question_ask("%s is running. To return after a removal, it must be "
+                     "reset. Remove it from the cluster?",
+                     change->node.label)) {
+        return true;
+    }
+    cli_fail("%s was not removed", change->node.label);
+    return false;
+}
+
 static bool request_removal(struct change *change, json_t *status)
 {
     json_t *answer = http_post(&change->call, change->path);
@@ -142,7 +172,8 @@ int members_remove(const struct call *c)
         return status;
     }
     before = http_get(&change.call, "/status?limit=0", false);
-    step = before != NULL && request_removal(&change, before)
+    step = before != NULL && is_confirmed(&change, before) &&
+                   request_removal(&change, before)
                ? wait_for(&change, poll_removal)
                : STEP_FAILED;
     json_decref(before);

@@ -14,6 +14,10 @@ int drill_command(const struct call *c);
  * The caller frees the text. */
 char *application_find_role(const struct call *c, const char *name);
 
+/* Checks the name in the command's first argument, and finds its role as above.
+ * Returns 0, or the exit status after printing an error. */
+int application_take_argument(const struct call *c, char **role);
+
 /* Prints a line for each application in the document of /status. */
 void applications_print(const json_t *status);
 

@@ -22,8 +22,8 @@
 
 #include "base/out_of_memory.h"
 #include "cli/companion/companion.h"
+#include "cli/question.h"
 #include "cli/table.h"
-#include "wire/ids.h"
 
 static const char *const outcomes[] = {[DRILL_SKIPPED] = "skipped",
                                        [DRILL_WORKS] = "works",
@@ -53,18 +53,11 @@ static void take_log(const struct drill *d, struct drill_host *h)
 
 static bool may_use_outdated(const struct drill *d, const struct drill_host *h)
 {
-    char line[16] = "";
-
-    if (call_has(d->call, "yes") || !isatty(STDIN_FILENO) ||
-        !isatty(STDERR_FILENO)) {
-        return call_has(d->call, "yes");
-    }
-    fprintf(stderr,
-            "%s has missed an update of %s, so an older version would use the "
-            "databases. Try that host anyway? [y/N] ",
-            h->label, name_of(d));
-    return fgets(line, sizeof line, stdin) != NULL &&
-           (line[0] == 'y' || line[0] == 'Y');
+    return call_has(d->call, "yes") ||
+           (question_has_terminal() &&
+            question_ask("%s has missed an update of %s, so an older version "
+                         "would use the databases. Try that host anyway?",
+                         h->label, name_of(d)));
 }
 
 /* Concludes what the inspection shows, and plans a move if that must decide. */
@@ -357,16 +350,10 @@ int drill_command(const struct call *c)
     struct drill *d;
     uint32_t id = 0;
     char *role;
-    int status;
+    int status = application_take_argument(c, &role);
 
-    if (!db_name_valid(c->argv[0]) || strlen(c->argv[0]) > DB_NAME_MAX) {
-        cli_fail("%s is not the name of an application. See marmot status",
-                 c->argv[0]);
-        return 2;
-    }
-    role = application_find_role(c, c->argv[0]);
-    if (role == NULL) {
-        return 1;
+    if (status != 0) {
+        return status;
     }
     (void)!getrandom(&id, sizeof id, 0);
     d = must_alloc(sizeof *d);

@@ -66,6 +66,17 @@ char *application_find_role(const struct call *c, const char *name)
     return copy;
 }
 
+int application_take_argument(const struct call *c, char **role)
+{
+    if (!db_name_valid(c->argv[0]) || strlen(c->argv[0]) > DB_NAME_MAX) {
+        cli_fail("%s is not the name of an application. See marmot status",
+                 c->argv[0]);
+        return 2;
+    }
+    *role = application_find_role(c, c->argv[0]);
+    return *role == NULL;
+}
+
 /* Returns true if a database in a container's volume cannot be written. If the
  * node could not even attach it, only a condition names its path. */
 static bool may_lack_volume(const json_t *status)
@@ -268,21 +279,17 @@ static int change_maintenance(const struct call *c, bool stop)
     char path[DB_NAME_MAX + 32], *role;
     struct call quiet = *c;
     json_t *answer;
-    int status = 1;
+    int status = application_take_argument(c, &role);
 
-    if (!db_name_valid(c->argv[0]) || strlen(c->argv[0]) > DB_NAME_MAX) {
-        cli_fail("%s is not the name of an application. See marmot status",
-                 c->argv[0]);
-        return 2;
-    }
-    role = application_find_role(c, c->argv[0]);
-    if (role == NULL) {
-        return 1;
+    if (status != 0) {
+        return status;
     }
     snprintf(path, sizeof path, "/%s/%s", stop ? "stop" : "start", role);
     answer = http_post(c, path);
     quiet.quiet = true;
-    if (answer != NULL) {
+    if (answer == NULL) {
+        status = 1;
+    } else {
         status = singleton_post_until_done(&quiet, path, CHANGE_MS)
                      ? report(c, role, stop)
                      : cli_fail(
