@@ -29,10 +29,10 @@ int cli_main(int argc, char **argv, const struct cli_node *node);
  * calls call_close() in any case. */
 int cli_parse(struct call *c, int argc, char **argv);
 
-/* What `marmot -help` prints. */
+/* Prints the main commands, for `marmot help` and `marmot -help`. */
 void cli_help(const struct flag *node_flags);
 
-/* Prints an example and the commands. Returns the status of a usage error. */
+/* Prints the same. Returns the status of a usage error. */
 int cli_usage(void);
 
 #endif

@@ -36,20 +36,23 @@ const struct command commands[] = {
      "its database, that file's directory and its port. The command reads sql, "
      "kill, stop, start, status, log and quit from the terminal or a pipe. The "
      "exit status is 1 if a command from a pipe has failed.",
+     .example = "shop.db -- python3 app.py --db '{db}' --port '{port}'",
      .run = dev_run, .most = ANY, .traits = COMMAND_STARTS_PROGRAM},
     {"init", "HOST...", "install and start the first node of a cluster",
      "Run it as root on one of the hosts, from the tarball or the package. It "
      "writes the recommended settings, and prints a token for marmot join. "
+     "The hosts get their node ids in the order of the arguments. "
      "With -name, it adds a separate node for one more application.",
-     SETUP(setup_init), .least = 1, .most = NODES_MAX},
+     .example = "-user shop db1 db2 db3", SETUP(setup_init), .least = 1,
+     .most = NODES_MAX},
     {"join", "[FILE]", "install and start another node of a cluster",
      "Run it as root. It reads the token from FILE, the terminal or a pipe, "
      "and waits until it has reached the other hosts that are running.",
-     SETUP(setup_join), .most = 1},
+     .example = "token.txt", SETUP(setup_join), .most = 1},
     {"token", "", "print the token for marmot join",
      "The token has the node's name and ports, the settings that all hosts "
      "share, and the cluster's secret.",
-     SETUP(setup_token), .traits = COMMAND_REPORTS},
+     .example = "> token.txt", SETUP(setup_token), .traits = COMMAND_REPORTS},
     {"connect", "UNIT... [NAME=]PATH...",
      "replicate the databases of an application's systemd units",
      "Run it as root on every host. UNIT is a service, timer, socket or path "
@@ -58,57 +61,62 @@ const struct command commands[] = {
      "command stops the units, imports the databases or takes the cluster's, "
      "makes a test commit as each service, and starts the application. Repeat "
      "it with other arguments to change the application.",
+     .example = "-check http://localhost:8000/ shop.service /srv/shop/shop.db",
      SETUP(setup_connect), .least = 2, .most = ANY},
     {"disconnect", "APPLICATION", "undo marmot connect on this host",
      "Name the application or one of its units. All of its units stay stopped, "
      "and its databases become ordinary SQLite files. The node keeps its own "
      "copies.",
-     SETUP(setup_disconnect), .least = 1, .most = 1},
+     .example = "shop", SETUP(setup_disconnect), .least = 1, .most = 1},
     {"exec", "APPLICATION -- PROGRAM [ARGUMENT]...",
      "run an administration tool as a connected application",
      "Run it as root on any host. The program gets the user, groups, "
      "environment and working directory of the application's first service, or "
      "of the service that you name. Marmot names each database that the "
      "program writes and that is not replicated.",
-     SETUP(setup_exec), .least = 1, .most = 1,
-     .traits = COMMAND_STARTS_PROGRAM},
+     .example = "shop -- python3 manage.py migrate", SETUP(setup_exec),
+     .least = 1, .most = 1, .traits = COMMAND_STARTS_PROGRAM},
     {"upgrade", "", "install this tarball, and restart the nodes",
      "Run it as root from the new tarball, on one host at a time. It also "
      "restarts the companions, except that of an active singleton. If the "
      "restart of a node would cost the majority because another host is down, "
      "it needs -yes.",
-     SETUP(setup_upgrade)},
+     .example = "", SETUP(setup_upgrade)},
     {"uninstall", "", "remove Marmot from this host, and keep its databases",
      "The connected services stay stopped, and all databases become ordinary "
      "SQLite files. On a host with several nodes, it removes the node of "
      "-name, and the program goes with the last node.",
-     SETUP(setup_uninstall)},
-    {"status", "[TEXT]", "show the state of the cluster and its databases",
-     "The first line is the verdict: healthy, degraded or unhealthy. The "
-     "tables list up to 20 databases, those with a problem first, or all of "
-     "them with -all. TEXT selects the databases whose names contain it. "
-     "Another table lists the programs that use them on this host. On a host "
-     "with several nodes, it shows each of them, and with -json the key nodes "
-     "maps their names to their documents.",
-     .run = show_status, .most = ANY, .traits = CLIENT | COMMAND_REPORTS,
-     .databases = DATABASE_FIRST},
-    {"info", "", "show this node's id, role and addresses", "",
+     .example = "", SETUP(setup_uninstall)},
+    {"status", "[TEXT]", "show the verdict, the hosts and any problems",
+     "The first line is the verdict: healthy, degraded or unhealthy. Each "
+     "problem follows with its remedy. Then come a row for each host, with the "
+     "state of its applications, and up to 20 databases, those with a problem "
+     "first. TEXT shows the copies, positions and programs of the databases "
+     "whose names contain it. -all shows those for every database, including "
+     "Marmot's own, and adds versions, events and shards. On a host with "
+     "several nodes, it shows each of them, and with -json the key nodes maps "
+     "their names to their documents.",
+     .example = "", .run = show_status, .most = ANY,
+     .traits = CLIENT | COMMAND_REPORTS, .databases = DATABASE_FIRST},
+    {"info", "", "show this node's id, role and addresses", "", .example = "",
      .run = show_info, .traits = CLIENT | COMMAND_REPORTS},
     {"list", "[TEXT]", "list the databases on this node",
-     "TEXT selects the databases whose names contain it.", .run = show_list,
-     .most = ANY, .traits = CLIENT | COMMAND_REPORTS,
+     "TEXT selects the databases whose names contain it.", .example = "tenant",
+     .run = show_list, .most = ANY, .traits = CLIENT | COMMAND_REPORTS,
      .databases = DATABASE_FIRST},
     {"move", "SHARD NODE", "make a node the leader of a shard",
      "NODE is a node id or a host name. It leads until it stops or is cut "
      "off, or until the next shuffle.",
-     .run = lead_move, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
+     .example = "3 db2", .run = lead_move, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS},
     {"shuffle", "",
      "spread the leaders of the shards evenly over the connected voters",
-     "This also cancels earlier moves.", .run = lead_shuffle,
+     "This also cancels earlier moves.", .example = "", .run = lead_shuffle,
      .traits = CLIENT | COMMAND_WAITS},
     {"remove", "NODE", "remove a node from the cluster",
      "NODE is a node id or a host name, and the node may be down. Run the "
      "command on another node. "
+     "On a terminal, it asks before it removes a running node. "
      "It waits for the removal, which continues if you interrupt it. The last "
      "voter cannot be removed, and the remaining voters must have a reachable "
      "majority, so remove dead nodes first. "
@@ -116,49 +124,56 @@ const struct command commands[] = {
      "needs -yes. "
      "To join again, the node needs an empty -raft-path, and -join unless it "
      "uses -peers.",
-     .run = members_remove, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
+     .example = "db3", .run = members_remove, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS},
     {"promote", "NODE", "make a replica a voter",
      "NODE is a node id or a host name. The node must be running. The command "
      "waits until it has caught up and votes in every shard. Its programs can "
      "then write without reconnecting.",
-     .run = members_promote, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
+     .example = "db4", .run = members_promote, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS},
     {"demote", "NODE", "make a voter a replica",
      "NODE is a node id or a host name. The node keeps its databases and stops "
      "voting. The last voter cannot be demoted, and the remaining voters must "
      "have a reachable majority.",
-     .run = members_demote, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
+     .example = "db3", .run = members_demote, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS},
     {"scaler", "URL TOKEN CA", "follow the replica count of a StatefulSet",
      "The Helm chart runs it beside each node. URL is the StatefulSet's scale "
      "in the Kubernetes API, and TOKEN and CA are the files of the service "
      "account. The command makes its node a voter, and removes the stopped "
      "nodes of surplus pods. After SIGTERM, it demotes a surplus node, and "
      "waits up to -timeout while the majority depends on its node.",
-     .run = scaler_command, .least = 3, .most = 3, .traits = CLIENT},
+     .example = "https://kubernetes.default.svc/SCALE token ca.crt",
+     .run = scaler_command, .least = 3, .most = 3,
+     .traits = CLIENT | COMMAND_INTERNAL},
     {"attach", "NAME=PATH", "replicate one more database on this node",
      "Attach the same name on the other nodes as well.",
-     .run = databases_attach, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
+     .example = "blog=/srv/blog/blog.db", .run = databases_attach, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS},
     {"detach", "NAME", "stop replicating a database on this node",
      "Its file remains as a plain SQLite database. The command waits up to 10 "
      "s if the cluster has not decided the file's import. A database of "
      "-db-dir cannot be detached.",
-     .run = databases_detach, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
-     .databases = DATABASE_FIRST},
+     .example = "blog", .run = databases_detach, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS, .databases = DATABASE_FIRST},
     {"drop", "NAME", "remove a database from all nodes",
      "Each node renames its file to PATH.dropped-TIME. The command asks for "
      "confirmation unless you pass -yes.",
-     .run = databases_drop, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
-     .databases = DATABASE_FIRST},
+     .example = "blog", .run = databases_drop, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS, .databases = DATABASE_FIRST},
     {"rename", "OLD NEW", "rename a database on all nodes",
      "Programs can keep using it, and wait for about half a second. The files "
      "keep their paths. A flag with the old name still works, with a warning.",
-     .run = rename_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
-     .databases = DATABASE_FIRST},
+     .example = "shop store", .run = rename_command, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS, .databases = DATABASE_FIRST},
     {"shards", "[N]",
      "show the number of shards, or add shards until there are N",
      "The maximum is 1024. Databases move one by one while programs use them. "
      "The command waits for the end, and the cluster continues if you "
      "interrupt it.",
-     .run = shards_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
+     .example = "32", .run = shards_command, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS},
     {"import", "FILE [NAME] | -all DIR",
      "copy an existing database into the cluster",
      "Run it on the host of any node. NAME defaults to the name of FILE. With "
@@ -166,12 +181,14 @@ const struct command commands[] = {
      "directory's group. It refuses to replace a database that has tables. "
      "FILE is not changed. It may be anything that marmot restore accepts. "
      "With -all, the command imports a directory from marmot backup -all.",
-     .run = import_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS},
+     .example = "/var/backups/blog.db blog", .run = import_command, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS},
     {"backup", "DB FILE | -all DIR",
      "write a consistent copy of a live database",
      "The copy is verified. FILE must not exist; - is the standard output. "
      "With -all, every database of the node is written to DIR/NAME.",
-     .run = backup_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .example = "/srv/shop/shop.db /var/backups/shop.db", .run = backup_command,
+     .most = ANY, .traits = CLIENT | COMMAND_WAITS,
      .databases = DATABASE_FIRST_OF_TWO},
     {"restore", "DB FILE|URL", "replace a database's content, on all nodes",
      "Run it on the host of any node. Readers see the old content or the new, "
@@ -184,16 +201,18 @@ const struct command commands[] = {
      "the point. "
      "marmot restore -o FILE URL/DB writes a file and needs no node. marmot "
      "restore -all URL restores every database of an archive.",
+     .example = "/srv/shop/shop.db s3://backups/prod -at '10 minutes ago'",
      .run = restore_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
      .databases = DATABASE_FIRST_OF_TWO},
     {"history", "URL [DB]", "list what an archive can restore",
      "Shows the oldest and the newest state of each database. Between them, "
      "the archive has one state for each -archive-every interval. It needs no "
      "node.",
-     .run = history_command, .most = ANY, .traits = CLIENT | COMMAND_REPORTS,
-     .databases = DATABASE_IN_ARCHIVE},
+     .example = "s3://backups/prod", .run = history_command, .most = ANY,
+     .traits = CLIENT | COMMAND_REPORTS, .databases = DATABASE_IN_ARCHIVE},
     {"changes", "DB", "print the change events of a database",
-     "The node must run with -changes.", .run = follow_command, .most = ANY,
+     "The node must run with -changes.", .example = "shop -follow",
+     .run = follow_command, .most = ANY,
      .traits = CLIENT | COMMAND_WAITS | COMMAND_REPORTS,
      .databases = DATABASE_FIRST},
     {"post", "URL", "send lines from the standard input to a web server",
@@ -201,14 +220,15 @@ const struct command commands[] = {
      "answers with 2xx. The command then prints the txid of the last complete "
      "transaction. If MARMOT_HOOK_KEY is set, the header X-Marmot-Signature "
      "has the HMAC-SHA256 of the body.",
-     .run = post_command, .least = 1, .most = 1, .traits = COMMAND_TOLERANT},
+     .example = "http://localhost:8000/hook", .run = post_command, .least = 1,
+     .most = 1, .traits = COMMAND_TOLERANT},
     {"verify", "[DB]...",
      "check every node's copy against the checksums in the log",
      "The command lists corrupt pages, which the nodes then repair. The exit "
      "status is 0 if all copies are intact. With -archive, it checks that the "
      "archive restores to the live checksum.",
-     .run = verify_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
-     .databases = DATABASE_ALL},
+     .example = "/srv/shop/shop.db", .run = verify_command, .most = ANY,
+     .traits = CLIENT | COMMAND_WAITS, .databases = DATABASE_ALL},
     {"doctor", "COMMAND [ARGUMENT]...",
      "check whether a program's writes will be replicated",
      "Finds the file that COMMAND finally executes, and checks how its SQLite "
@@ -220,8 +240,8 @@ const struct command commands[] = {
      "its databases, or those among the arguments. "
      "The exit status is 0 if writes will be replicated, and 1 if they will "
      "not or if that is unknown. Put flags before COMMAND.",
-     .run = doctor_command, .least = 1, .most = ANY,
-     .traits = CLIENT | COMMAND_IN_ORDER},
+     .example = "python3 app.py", .run = doctor_command, .least = 1,
+     .most = ANY, .traits = CLIENT | COMMAND_IN_ORDER},
     {"run", "-- PROGRAM [ARGUMENT]...",
      "run a program so that its writes are replicated",
      "The command sets LD_PRELOAD. For programs that cannot load the library, "
@@ -231,44 +251,45 @@ const struct command commands[] = {
      "unless root runs the command. With -singleton, run the same command on "
      "every host: one host starts the program, and the others wait as "
      "standbys.",
-     .run = run_command, .least = 1, .most = ANY,
-     .traits = CLIENT | COMMAND_IN_ORDER},
+     .example = "-- sqlite3 /srv/shop/shop.db", .run = run_command, .least = 1,
+     .most = ANY, .traits = CLIENT | COMMAND_IN_ORDER},
     {"files", "import DIR | list FILE | get FILE NAME/PATH",
      "import, list or extract mirrored files",
      "With import, this host supplies the first content of marmot run -files "
      "DIR. FILE is the path of the database DB.files, or of a backup of it. "
      "With get, one file goes to the standard output, or to the new file that "
      "-o names. The command needs no node.",
-     .run = files_command, .most = ANY,
-     .traits = COMMAND_TOLERANT | COMMAND_REPORTS},
+     .example = "list /var/backups/shop.db.files", .run = files_command,
+     .most = ANY, .traits = COMMAND_TOLERANT | COMMAND_REPORTS},
     {"companion", "FILE", "hold an application's role, and watch its units",
      "systemd runs this command in a unit that marmot connect creates. FILE is "
      "the description of the application.",
-     .run = companion_command, .least = 1, .most = 1},
+     .example = "/etc/marmot/marmot.applications/shop",
+     .run = companion_command, .least = 1, .most = 1,
+     .traits = COMMAND_INTERNAL},
     {"compose-unit", "SETTING...", "run the containers of a Compose project",
      "systemd runs this command in a unit that marmot connect creates.",
-     .run = setup_compose_unit, .least = 1, .most = ANY},
+     .example = "-- SETTING...", .run = setup_compose_unit, .least = 1,
+     .most = ANY, .traits = COMMAND_INTERNAL},
     {"stop", "APPLICATION", "stop an application on all hosts for maintenance",
      "The application stays stopped, also after a reboot, until you run marmot "
      "resume. The nodes keep running, and other programs can write. For marmot "
      "run -singleton, name the database.",
-     .run = stop_command, .least = 1, .most = 1,
+     .example = "shop", .run = stop_command, .least = 1, .most = 1,
      .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
      .databases = DATABASE_FIRST},
     {"resume", "APPLICATION", "start an application again after marmot stop",
      "The command waits until the application runs. A singleton prefers the "
      "host on which it ran last.",
-     .run = resume_command, .least = 1, .most = 1,
+     .example = "shop", .run = resume_command, .least = 1, .most = 1,
      .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
      .databases = DATABASE_FIRST},
     {"switchover", "DB [NODE]", "move a singleton program to another host",
      "DB is an application, or the database of marmot run -singleton. The "
      "command stops the active instance, and waits until "
-     "the standby on NODE, or any standby, has run the program for 5 s. If no "
-     "standby "
-     "accepts "
-     "the role, the program keeps running.",
-     .run = switchover_command, .most = ANY,
+     "the standby on the host NODE, or any standby, has run the program for 5 "
+     "s. If no standby accepts the role, the program keeps running.",
+     .example = "shop db2", .run = switchover_command, .most = ANY,
      .traits = CLIENT | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
      .databases = DATABASE_FIRST},
     {"drill", "APPLICATION", "test that every host can run an application",
@@ -279,13 +300,13 @@ const struct command commands[] = {
      "after a confirmation or with -yes. For an application on all hosts, the "
      "command checks each host and makes a test commit there. The exit status "
      "is 0 if the application works on every host.",
-     .run = drill_command, .least = 1, .most = 1,
+     .example = "shop", .run = drill_command, .least = 1, .most = 1,
      .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
      .databases = DATABASE_FIRST},
     {"retire", "DB", "stop monitoring a singleton that is no longer needed",
      "Stop marmot run -singleton on all hosts first. The database is not "
      "changed.",
-     .run = retire_command, .most = ANY,
+     .example = "shop", .run = retire_command, .most = ANY,
      .traits = CLIENT | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
      .databases = DATABASE_FIRST},
     {"recover", "", "continue after the permanent loss of the majority",
@@ -309,13 +330,17 @@ const struct command commands[] = {
      "transaction and logs order_done, even after a crash. Each node saves its "
      "old content as PATH.before-marmot-TIME. Above 1 GiB, the database is "
      "dropped and created again instead, so programs must reopen it.",
-     .run = recover_command},
+     .example = "", .run = recover_command},
     {"secret", "", "print a new secret for -secret-file",
-     "All nodes need the same secret.", .run = secret_command},
-    {"help", "[COMMAND|FLAG]", "list all commands and flags, or describe one",
-     "With -json, the output is for programs.", .run = help_command,
-     .most = ANY, .traits = COMMAND_TOLERANT | COMMAND_REPORTS},
-    {"version", "", "print the version of this program", "",
+     "All nodes need the same secret.", .example = "> /etc/marmot/secret",
+     .run = secret_command},
+    {"help", "[COMMAND|FLAG|node]",
+     "list the main commands, or describe a command or a flag",
+     "The argument node lists the flags of a node. With -json, the output is "
+     "for programs.",
+     .example = "connect", .run = help_command, .most = ANY,
+     .traits = COMMAND_TOLERANT | COMMAND_REPORTS},
+    {"version", "", "print the version of this program", "", .example = "",
      .run = version_command, .traits = COMMAND_TOLERANT | COMMAND_REPORTS},
     {.name = NULL},
 };

@@ -21,6 +21,7 @@ enum command_trait {
     COMMAND_IN_ORDER = 1 << 4, /* The first argument ends the flags. */
     COMMAND_STARTS_PROGRAM = 1 << 5, /* The words after -- are call.program. */
     COMMAND_TAKES_APPLICATION = 1 << 6, /* The first argument may name one. */
+    COMMAND_INTERNAL = 1 << 7, /* Only Marmot's own units and charts run it. */
 };
 
 /* Which arguments name a database, so that its path can replace them. */
@@ -37,6 +38,7 @@ struct command {
     const char *arguments; /* "SHARD NODE", or "" */
     const char *brief;     /* half a line, for the list */
     const char *more;      /* what to know before it is used, or "" */
+    const char *example;   /* the words after the name, as typed in a shell */
     int (*run)(const struct call *c);    /* It returns the exit status. */
     bool (*setup)(const struct call *c); /* the step for setup_run() */
     int least, most;                     /* the number of arguments */
@@ -75,6 +77,9 @@ extern const struct command_flag command_flags[];
 
 /* NULL: there is none. */
 const struct command *command_find(const char *name);
+
+/* Returns true if `words`, which are separated by spaces, include `word`. */
+bool command_is_among(const char *words, const char *word);
 
 bool command_uses(const struct command *c, const struct command_flag *f);
 

@@ -60,9 +60,11 @@ const struct command_flag command_flags[] = {
      .commands = "changes",
      .list = true,
      .tolerated = true},
-    {{"all", "", "", "include every database", ""},
+    {{"all", "", "", "include every database; for status, also every detail",
+      ""},
      .commands = "status import backup restore",
      .tolerated = true},
+    {{"all", "", "", "list every command and flag", ""}, .commands = "help"},
     {{"run", "", "", "run the program and report what it did",
       "The program runs as under marmot run, and its writes are real."},
      .commands = "doctor",
@@ -158,6 +160,11 @@ const struct command_flag command_flags[] = {
      .commands = "init"},
     {{"advertise", "HOST", "", "the address that other nodes connect to", ""},
      .commands = "init join"},
+    {{"role", "voter|replica|witness",
+      "voter if the cluster lacks one, else replica", "the role of this host",
+      "A replica has all databases, and does not vote. A witness votes, and "
+      "has no database."},
+     .commands = "join"},
     {{"keep", "cluster|local", "",
       "the rows to keep if this host's differ from the cluster's",
       "The other rows are saved."},
@@ -208,7 +215,7 @@ _Static_assert(sizeof command_flags / sizeof *command_flags <=
                    COMMAND_FLAGS_MAX + 1,
                "flags_next() takes 64 flags");
 
-static bool has_word(const char *words, const char *word)
+bool command_is_among(const char *words, const char *word)
 {
     while (*words != '\0') {
         size_t len = strcspn(words, " ");
@@ -223,8 +230,9 @@ static bool has_word(const char *words, const char *word)
 
 bool command_uses(const struct command *c, const struct command_flag *f)
 {
-    return f->commands == NULL || has_word(f->commands, c->name) ||
-           ((c->traits & COMMAND_ASKS_NODE) != 0 && has_word(f->commands, "*"));
+    return f->commands == NULL || command_is_among(f->commands, c->name) ||
+           ((c->traits & COMMAND_ASKS_NODE) != 0 &&
+            command_is_among(f->commands, "*"));
 }
 
 const struct command_flag *command_flag_find(const struct command *c,

@@ -11,6 +11,20 @@
 
 #define WIDTH 79u
 #define COLUMN 30u
+#define NAMES_BYTES 512
+
+/* The overview describes these commands, and only names the others. */
+static const struct task {
+    const char *title, *commands;
+} tasks[] = {
+    {"Set up", "dev init join connect"},
+    {"Check", "status verify drill"},
+    {"Run applications", "exec run switchover"},
+    {"Back up", "backup restore"},
+    {"Maintain hosts", "token remove upgrade"},
+};
+static const struct task *const tasks_end =
+    tasks + sizeof tasks / sizeof *tasks;
 
 /* One word after the other, with line breaks that leave `indent` free. */
 static void print_wrapped(const char *text, size_t indent, size_t at)
@@ -85,7 +99,8 @@ bool help_print_flag(const struct flag *node_flags, const char *word)
     bool found = false;
 
     if (command_find(word) != NULL || strcmp(name, "json") == 0 ||
-        strcmp(name, "help") == 0) {
+        strcmp(name, "help") == 0 ||
+        (name != word && strcmp(name, "all") == 0)) {
         return false;
     }
     for (const struct flag *f = node_flags; f->name != NULL; f++) {
@@ -106,51 +121,103 @@ bool help_print_flag(const struct flag *node_flags, const char *word)
     return found;
 }
 
-static void print_commands(void)
+static void print_task(const struct task *task)
 {
-    puts(
-        "usage: marmot COMMAND [FLAG]...\n"
-        "       marmot -node-id N [FLAG]...\n\n"
-        "Replicates SQLite databases between hosts. The second form runs a "
-        "node:\n\n"
-        "  marmot -node-id 1 -db-path app.db -raft-path raft -exec \"sqlite3 "
-        "app.db\"\n\n"
-        "Commands (`marmot help COMMAND` describes one):\n");
-    for (const struct command *c = commands; c->name != NULL; c++) {
-        print_entry("", c->name, c->arguments, c->brief);
+    char names[NAMES_BYTES], *rest = names;
+
+    snprintf(names, sizeof names, "%s", task->commands);
+    printf("%s:\n", task->title);
+    for (const char *name; (name = strsep(&rest, " ")) != NULL;) {
+        printf("  %-12s%s\n", name, command_find(name)->brief);
     }
-    puts("\nGive a database by its name, or by a path that contains a slash.");
 }
 
-int cli_usage(void)
+static void print_other_commands(void)
 {
-    print_commands();
-    puts("`marmot help` also lists the flags.");
-    return 2;
+    char names[NAMES_BYTES] = "";
+
+    for (const struct command *c = commands; c->name != NULL; c++) {
+        bool skips = (c->traits & COMMAND_INTERNAL) != 0;
+        size_t len = strlen(names);
+
+        for (const struct task *t = tasks; t < tasks_end; t++) {
+            skips = skips || command_is_among(t->commands, c->name);
+        }
+        if (!skips) {
+            snprintf(names + len, sizeof names - len, "%s%s",
+                     len > 0 ? ", " : "", c->name);
+        }
+    }
+    fputs("Other commands:\n  ", stdout);
+    print_wrapped(names, 2, 2);
 }
 
 void cli_help(const struct flag *node_flags)
 {
-    print_commands();
+    (void)node_flags;
     puts(
+        "usage: marmot COMMAND [FLAG]... [ARGUMENT]...\n"
+        "Marmot replicates SQLite databases between hosts.\n");
+    for (const struct task *t = tasks; t < tasks_end; t++) {
+        print_task(t);
+    }
+    print_other_commands();
+    puts(
+        "\nmarmot help COMMAND   show an example and the flags of a command\n"
+        "marmot help node      show how to run a node, and its flags\n"
+        "marmot help -all      list every command and flag");
+}
+
+int cli_usage(void)
+{
+    cli_help(NULL);
+    return 2;
+}
+
+static void print_node(const struct flag *node_flags)
+{
+    puts(
+        "example: marmot -node-id 1 -db-path app.db -raft-path raft -exec "
+        "\"sqlite3 app.db\"\n"
+        "usage:   marmot FLAG...\n\n"
+        "Without a command, marmot runs a node. It also reads its flags from "
+        "variables:\n"
+        "MARMOT_DB_DIR sets -db-dir. `marmot help FLAG` describes a flag in "
+        "full.\n\n"
+        "Flags of a node:\n");
+    for (const struct flag *f = node_flags; f->name != NULL; f++) {
+        print_flag(f, NULL, false);
+    }
+}
+
+static void print_all(const struct flag *node_flags)
+{
+    char text[256];
+
+    puts("Commands:\n");
+    for (const struct command *c = commands; c->name != NULL; c++) {
+        snprintf(text, sizeof text, "%s%s",
+                 (c->traits & COMMAND_INTERNAL) != 0 ? "[internal] " : "",
+                 c->brief);
+        print_entry("", c->name, c->arguments, text);
+    }
+    puts(
+        "\nGive a database by its name, or by a path that contains a slash.\n"
         "\nFlags of the commands, with one or two dashes, and a value after "
         "`=` or a space:\n");
     for (const struct command_flag *f = command_flags; f->text.name != NULL;
          f++) {
         print_flag(&f->text, users_of(f), false);
     }
-    puts("\nFlags of a node:\n");
-    for (const struct flag *f = node_flags; f->name != NULL; f++) {
-        print_flag(f, NULL, false);
-    }
-    puts(
-        "\nA node also reads its flags from variables: MARMOT_DB_DIR sets "
-        "-db-dir.");
+    putchar('\n');
+    print_node(node_flags);
 }
 
 void help_print_command(const struct command *c)
 {
-    printf("usage: marmot %s [FLAG]...%s%s\n\n", c->name,
+    printf("example: marmot %s%s%s\n", c->name, *c->example != '\0' ? " " : "",
+           c->example);
+    printf("usage:   marmot %s [FLAG]...%s%s\n\n", c->name,
            *c->arguments != '\0' ? " " : "", c->arguments);
     print_wrapped(c->brief, 0, 0);
     if (*c->more != '\0') {
@@ -210,10 +277,11 @@ static json_t *commands_json(void)
 
     for (const struct command *c = commands; c->name != NULL; c++) {
         json_array_append_new(
-            all,
-            json_pack("{s:s, s:s, s:s, s:s, s:b}", "name", c->name, "arguments",
-                      c->arguments, "brief", c->brief, "more", c->more,
-                      "asks_node", (c->traits & COMMAND_ASKS_NODE) != 0));
+            all, json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:b}", "name",
+                           c->name, "arguments", c->arguments, "brief",
+                           c->brief, "more", c->more, "example", c->example,
+                           "asks_node", (c->traits & COMMAND_ASKS_NODE) != 0,
+                           "internal", (c->traits & COMMAND_INTERNAL) != 0));
     }
     return all;
 }
@@ -232,8 +300,16 @@ int help_command(const struct call *c)
         json_decref(all);
         return 0;
     }
+    if (c->argc == 0 && c->all) {
+        print_all(c->node->flags);
+        return 0;
+    }
     if (c->argc == 0) {
-        cli_help(c->node->flags);
+        cli_help(NULL);
+        return 0;
+    }
+    if (c->argc == 1 && strcmp(c->argv[0], "node") == 0) {
+        print_node(c->node->flags);
         return 0;
     }
     about = c->argc == 1 ? command_find(c->argv[0]) : NULL;

@@ -17,6 +17,7 @@
 #include "cli/setup/host/token.h"
 #include "cli/setup/new_node.h"
 #include "cli/setup/setup.h"
+#include "hosting/systemd/list.h"
 #include "hosting/systemd/system.h"
 
 /* ---- token --------------------------------------------------------------- */
@@ -25,7 +26,12 @@ bool setup_token(const struct call *c)
 {
     char *settings = node_service_settings(), *token = NULL;
     struct token_content t = {0};
-    bool done = settings != NULL && new_node_read_token(settings, &t);
+    bool done =
+        settings != NULL &&
+        (!settings_are_of_witness(settings) ||
+         system_fail("this host is a witness, and lacks the settings for "
+                     "databases. Run marmot token on another host")) &&
+        new_node_read_token(settings, &t);
 
     if (done) {
         const struct host_node *n = node_service_node();
@@ -297,29 +303,65 @@ static void keep_shared(const struct call *c, struct token_content *t)
     t->settings = shared;
 }
 
+static bool has_role(const struct call *c, const char *role)
+{
+    return call_has(c, "role") && strcmp(call_value(c, "role"), role) == 0;
+}
+
+static bool check_role(const struct call *c)
+{
+    return !call_has(c, "role") || has_role(c, "voter") ||
+           has_role(c, "replica") || has_role(c, "witness") ||
+           system_fail("-role %s: must be voter, replica or witness",
+                       call_value(c, "role"));
+}
+
+/* A witness needs neither the application's user nor the archive. */
+static void reduce_to_witness(struct token_content *t)
+{
+    t->settings = settings_for_witness(kept(t->settings));
+    free(t->user);
+    t->user = system_format("%s", node_service_node()->stem);
+    free(t->archive_keys);
+    t->archive_keys = NULL;
+}
+
+static bool finish_join(const struct call *c, const struct token_content *t)
+{
+    /* A replica takes no part in creating a cluster. */
+    bool needs_cluster = has_role(c, "replica");
+    enum node_wait result =
+        node_service_wait(needs_cluster ? 0 : missing_max(t));
+
+    if (result == NODE_WAIT_FOR_HOSTS) {
+        puts(
+            "This host is ready. The cluster starts when all hosts have "
+            "joined.");
+    } else if (result == NODE_WAIT_CURRENT) {
+        node_service_print_summary();
+    } else if (needs_cluster) {
+        system_fail(
+            "a replica can only join a cluster that exists. If the cluster "
+            "is waiting for this host, repeat marmot join without -role");
+    }
+    return result != NODE_WAIT_FAILED;
+}
+
 bool setup_join(const struct call *c)
 {
     struct token_content t = {0};
-    bool done = read_token(c, &t) && select_node(t.name);
+    bool done = check_role(c) && read_token(c, &t) && select_node(t.name);
 
     if (done) {
         keep_shared(c, &t);
+        if (has_role(c, "witness")) {
+            reduce_to_witness(&t);
+        }
         done = new_node_set_up(c, &t, false);
     }
     if (done) {
         print_advice();
-    }
-    if (done && node_service_has_systemd()) {
-        enum node_wait result = node_service_wait(missing_max(&t));
-
-        if (result == NODE_WAIT_FOR_HOSTS) {
-            puts(
-                "This host is ready. The cluster starts when all hosts have "
-                "joined.");
-        } else if (result == NODE_WAIT_CURRENT) {
-            node_service_print_summary();
-        }
-        done = result != NODE_WAIT_FAILED;
+        done = !node_service_has_systemd() || finish_join(c, &t);
     }
     token_content_close(&t);
     return done;

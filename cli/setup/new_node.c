@@ -107,6 +107,22 @@ static bool check_same_cluster(const char *settings,
     return same;
 }
 
+/* A node takes its role only when it joins. */
+static bool check_same_role(const char *settings, const char *role)
+{
+    const char *own = kept(settings_get(settings, "role", ""));
+
+    if (role == NULL ? !settings_are_of_witness(settings)
+                     : strcmp(role, own != NULL ? own : "voter") == 0) {
+        return true;
+    }
+    return system_fail(
+        "this host has already joined with %s%s. To change between voter and "
+        "replica, run marmot promote or marmot demote. To change to or from a "
+        "witness, replace the host",
+        own != NULL ? "-role " : "no -role", own != NULL ? own : "");
+}
+
 /* The node would import them, although the cluster may have dropped them. */
 static bool has_databases(void)
 {
@@ -129,15 +145,16 @@ static bool has_log(void)
 
 /* Sets *keeps if the present configuration stays. A node that has no cluster
  * yet may get another one. */
-static bool check_present(const struct token_content *t, bool creates,
-                          bool *keeps)
+static bool check_present(const struct call *c, const struct token_content *t,
+                          bool creates, bool *keeps)
 {
     char *settings = system_read_text(node_service_node()->config);
     bool ours = settings != NULL && settings_are_ours(settings), fits = true;
 
     *keeps = ours && has_log();
     if (*keeps) {
-        fits = check_same_cluster(settings, t, creates);
+        fits = check_same_role(settings, call_value(c, "role")) &&
+               check_same_cluster(settings, t, creates);
     } else if (settings != NULL && !ours && !is_package_template(settings)) {
         fits = system_fail(
             "%s exists, and marmot init or join did not write it. "
@@ -232,8 +249,10 @@ static char *compose(const struct call *c, const struct token_content *t,
     peers_bind_for(
         advertise != NULL ? advertise : with_port("0.0.0.0", peers, any), bind);
     free(peers);
-    return valid ? settings_compose(node_service_node(), t->settings, bind,
-                                    advertise, t->archive_keys != NULL)
+    return valid ? settings_compose(node_service_node(), t->settings,
+                                    &(struct own_settings){
+                                        bind, advertise, call_value(c, "role"),
+                                        t->archive_keys != NULL})
                  : NULL;
 }
 
@@ -366,7 +385,7 @@ bool new_node_set_up(const struct call *c, const struct token_content *t,
     bool keeps = false;
 
     return install_find_release(&release) && restore_user(t) &&
-           check_present(t, creates, &keeps) &&
+           check_present(c, t, creates, &keeps) &&
            (keeps ? repair(&release, &user)
                   : create(c, t, creates, &release, &user)) &&
            start(&user);

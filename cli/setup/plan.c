@@ -7,6 +7,7 @@
 #include "cli/commands.h"
 #include "cli/internal.h"
 #include "cli/setup/host/node_service.h"
+#include "cli/setup/host/settings.h"
 #include "cli/setup/units/compose.h"
 #include "cli/setup/units/members.h"
 #include "cli/setup/units/proof.h"
@@ -269,6 +270,11 @@ bool plan_units(struct plan *p, const struct call *c)
     struct list only_one;
 
     *p = (struct plan){.call = c, .settings = kept(node_service_settings())};
+    if (p->settings != NULL && settings_are_of_witness(p->settings)) {
+        return system_fail(
+            "this host is a witness, and has no databases. Connect the "
+            "application on the other hosts only");
+    }
     if (p->settings == NULL || !check_systemd()) {
         return false;
     }

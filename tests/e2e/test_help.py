@@ -30,20 +30,50 @@ class Help(Case):
 
     def test_every_command_is_there_and_explained(self):
         known = json.loads(printed("help", "-json"))
-        page = printed("help")
-        self.assertEqual(page, printed("-help"))
+        page = printed("help", "-all")
         for command in known["commands"]:
             name = command["name"]
             self.assertIn(f"\n  {name}", page)
-            self.assertIn(f"usage: marmot {name}", printed("help", name))
-            done = marmot.run([marmot.MARMOT, name, "-help"])
-            self.assertIn(f"usage: marmot {name}", done.stdout)
+            # tests/unit/node/test_command_lines.c parses the examples.
+            example = f"example: marmot {name} {command['example']}".strip()
+            self.assertRegex(printed("help", name), rf"^{re.escape(example)}\nusage: +marmot {name}")
+            self.assertEqual(printed(name, "-help"), printed("help", name))
+        for flag in known["flags"] + known["command_flags"]:
+            self.assertRegex(page, rf"\n  -{flag['name']}\s")
+
+    def test_the_overview_fits_a_screen_and_omits_only_internal_commands(self):
+        page, bare = printed("help"), marmot.run([marmot.MARMOT])
+        self.assertEqual((bare.returncode, bare.stdout), (2, page))
+        self.assertEqual([printed(flag) for flag in ("-help", "--help", "-h")], [page] * 3)
+        self.assertLessEqual(len(page.splitlines()), 50)
+        self.assertLess(max(map(len, page.splitlines())), 80)
+        tasks, others, _ = re.split(r"Other commands:|\n\n(?=marmot help)", page)
+        listed = re.findall(r"(?m)^  (\S+)", tasks) + others.replace(",", " ").split()
+        known = [command["name"] for command in json.loads(printed("help", "-json"))["commands"]]
+        self.assertCountEqual([*listed, "scaler", "companion", "compose-unit"], known)
+        self.assertIn("\n  drill ", tasks)
+
+    def test_help_node_lists_the_flags_of_a_node(self):
+        flags = [flag["name"] for flag in json.loads(printed("help", "-json"))["flags"]]
+        self.assertEqual(re.findall(r"(?m)^  -(\S+)", printed("help", "node")), flags)
+
+    def test_make_help_names_only_targets_in_groups(self):
+        make = "make", "--no-print-directory", "-C", marmot.ROOT
+        groups = marmot.run([*make, "help"]).stdout.strip().split("\n\n")
+        rules = marmot.run([*make, "-npq", "help"]).stdout
+        targets = set(re.findall(r"(?m)^([\w.-]+):", rules))
+        self.assertGreater(len(groups), 1)
+        for group in groups:
+            self.assertRegex(group, r"^\w.*:(\n  .*)+$")
+            named = " ".join(re.findall(r"(?m)^  (\S+(?: \S+)*)", group)).split()
+            self.assertEqual(set(named) - targets, set())
 
     def test_help_describes_every_flag(self):
         known = json.loads(printed("help", "-json"))
         for flag in known["flags"] + known["command_flags"]:
             if flag["name"] not in ("json", "help"):
-                text = " ".join(printed("help", "-" + flag["name"]).split())
+                word = "all" if flag["name"] == "all" else "-" + flag["name"]
+                text = " ".join(printed("help", word).split())
                 self.assertIn(f": -{flag['name']} ", text)
                 self.assertIn(" ".join(flag["more"].split()), text)
         self.assertEqual(printed("help", "peers"), printed("help", "--peers"))
@@ -72,11 +102,9 @@ class Help(Case):
         self.assertIn("see marmot help drop", done.stdout)
         self.assertIn("main", printed("list", *pane))
 
-    def test_the_example_of_the_bare_command_works(self):
-        done, node = marmot.run([marmot.MARMOT]), self.cluster(1, start=False)[1]
-        self.assertEqual(done.returncode, 2)
-        self.assertTrue(printed("help").startswith(done.stdout.rsplit("\n", 2)[0]))
-        example = done.stdout.split("\n  marmot ")[1].splitlines()[0]
+    def test_the_example_of_a_node_works(self):
+        node = self.cluster(1, start=False)[1]
+        example = re.match(r"example: marmot (.*)", printed("help", "node"))[1]
         script = f"""cd {node.folder} && echo 'CREATE TABLE t(a); PRAGMA marmot_status' |
             {marmot.MARMOT} {example} -bind {node.address()} -bind-pane none"""
         done = marmot.run(["sh", "-c", script])
@@ -121,4 +149,7 @@ class Help(Case):
         self.assertEqual(self.complete("connect", "-k"), ["-keep"])
         self.assertEqual(self.complete("status", "-k"), [])
         self.assertEqual(self.complete("help", "ver"), ["verify", "version"])
+        self.assertEqual(self.complete("help", "no"), ["node"])
+        self.assertEqual(self.complete("help", "-kee"), ["-keep"])
+        self.assertEqual(self.complete("co"), ["connect"])
         self.assertEqual(self.complete("backup", "f"), [])

@@ -6,6 +6,7 @@ import marmot
 from machine import RELEASE, MachineCase
 
 INIT = "/mnt/release/bin/marmot init -user shop"
+RELEASED_TOKENS = marmot.ROOT / "tests/e2e/released_tokens.txt"
 # A static program with the marks of SQLite, and a systemctl that describes its unit.
 STATIC_SERVICE = r"""
 echo 'char *a = "SQLite format 3", *b = "sqlite_sequence(name,seq)"; int main() {}' |
@@ -77,6 +78,32 @@ class WithoutSystemd(MachineCase):
         self.type("diff -r before /etc/marmot && grep -x 'bind 0.0.0.0:8620' before/marmot.conf")
         modes = self.type("cd /etc/marmot && stat -c '%a %U' secret archive-keys")
         self.assertEqual(modes, "400 shop\n" * 2)
+
+    def test_join_sets_up_a_witness_without_the_application_or_the_archive(self):
+        self.type(f"mkdir /srv/archive && {INIT} -archive /srv/archive localhost")
+        self.type("echo 'db-exclude *.tmp' >>/etc/marmot/marmot.conf && marmot token > token")
+        self.type("marmot uninstall && rmdir /srv/archive && userdel shop")
+        join = "release/bin/marmot join token"
+        self.assertIn("must be voter, replica or witness", self.type(f"! {join} -role spare"))
+        self.type("! ls /etc/marmot")
+        node = self.reader.start(re.search(r"setpriv .*", self.type(f"{join} -role witness"))[0])
+        node.wait_for(r"\bready node=")
+        self.assertIn('"witness": true', self.type("marmot status -json"))
+        self.assertNotIn("Wrote", self.type(f"{join} -role witness"))
+        for flags in "", "-role voter":
+            self.assertIn("already joined with -role witness", self.type(f"! {join} {flags}"))
+        for command in "token", "connect shop /srv/shop.db":
+            self.assertIn("this host is a witness", self.type(f"! marmot {command}"))
+        node.terminate()
+        self.assertTrue(marmot.eventually(lambda: " stopped " in node.said()))
+        self.type("marmot uninstall && ! ls -d /etc/marmot")
+
+    def test_join_takes_the_tokens_of_released_versions(self):
+        for token in RELEASED_TOKENS.read_text().splitlines()[1:]:
+            self.type(f"echo {token} | release/bin/marmot join -role replica")
+            lines = self.type("cat /etc/marmot*/marmot.conf").splitlines()
+            self.assertLessEqual({"expect 3", "db-subdirs", "role replica"}, set(lines))
+            self.type("marmot uninstall && rm -r /var/lib/marmot*")
 
     def test_an_upgrade_removes_the_pages_that_have_moved(self):
         self.type("mkdir -p release/{docs/old,share/man}")

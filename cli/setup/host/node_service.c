@@ -230,6 +230,20 @@ static bool is_unconnected(const json_t *health)
     return strcmp(show_text(health, "status", room), "not-connected") == 0;
 }
 
+static bool is_witness(const json_t *status)
+{
+    const json_t *peer;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "peers"), i, peer)
+    {
+        if (json_is_true(json_object_get(peer, "self"))) {
+            return json_is_true(json_object_get(peer, "witness"));
+        }
+    }
+    return false;
+}
+
 static bool is_current(const json_t *status)
 {
     size_t all = json_array_size(json_object_get(status, "databases"));
@@ -238,8 +252,8 @@ static bool is_current(const json_t *status)
 
     if (status == NULL || json_object_get(status, "waiting") != NULL ||
         count_copies(status, "ready") + count_copies(status, "empty") < all ||
-        show_number(json_object_get(status, "node"), "cluster_databases") >
-            all) {
+        (!is_witness(status) && show_number(json_object_get(status, "node"),
+                                            "cluster_databases") > all)) {
         return false;
     }
     health = ask("/health?age=0", true);
@@ -386,7 +400,9 @@ void node_service_print_summary(void)
     }
     if (status != NULL) {
         printf("This host is a %s. ",
-               show_text(json_object_get(status, "node"), "role", room));
+               is_witness(status)
+                   ? "witness"
+                   : show_text(json_object_get(status, "node"), "role", room));
         printf(
             "The cluster has %zu voter%s, and %" PRIu64 " host%s may fail.\n",
             voters, voters == 1 ? "" : "s", may_lose, may_lose == 1 ? "" : "s");

@@ -109,8 +109,7 @@ char *settings_recommended(char *const hosts[], int count, const char *archive,
 }
 
 char *settings_compose(const struct host_node *n, const char *shared,
-                       const char *bind, const char *advertise,
-                       bool has_archive_keys)
+                       const struct own_settings *own)
 {
     char *text = system_format(
         MARK
@@ -120,18 +119,59 @@ char *settings_compose(const struct host_node *n, const char *shared,
         "# These settings belong to this host.\n",
         (int)strcspn(n->unit, "."), n->unit, shared);
 
-    text = append(text, "bind", bind);
-    if (advertise != NULL) {
-        text = append(text, "advertise", advertise);
+    text = append(text, "bind", own->bind);
+    if (own->advertise != NULL) {
+        text = append(text, "advertise", own->advertise);
+    }
+    if (own->role != NULL) {
+        text = append(text, "role", own->role);
     }
     text = append(text, "secret-file", n->secret);
-    if (has_archive_keys) {
+    if (own->has_archive_keys) {
         text = append(text, "archive-keys", n->archive_keys);
+    }
+    if (settings_are_of_witness(text)) {
+        return append(text, "raft-path", n->raft);
     }
     text = append(text, "write-through", ""); /* It may become a replica. */
     text = append(text, "raft-path", n->raft);
     text = append(text, "unconnected-dir", n->databases);
     return append(text, "db-dir", n->databases);
+}
+
+bool settings_are_of_witness(const char *text)
+{
+    char *role = settings_get(text, "role", "witness");
+    bool found = role != NULL;
+
+    free(role);
+    return found;
+}
+
+static bool is_for_databases(const char *name)
+{
+    static const char *const prefixes[] = {"db-", "archive", "changes",
+                                           "publish"};
+
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++) {
+        if (strncmp(name, prefixes[i], strlen(prefixes[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+char *settings_for_witness(const char *shared)
+{
+    struct line l = {.end = shared};
+    char *text = must_alloc(1);
+
+    while (next_line(&l)) {
+        if (!is_for_databases(l.name)) {
+            text = append(text, l.name, l.value);
+        }
+    }
+    return text;
 }
 
 bool settings_are_ours(const char *text)

@@ -12,10 +12,21 @@ struct host_node;
 char *settings_recommended(char *const hosts[], int count, const char *archive,
                            unsigned port);
 
-/* Returns a whole configuration. `advertise` may be NULL. */
+/* The settings that differ between hosts. */
+struct own_settings {
+    const char *bind;
+    const char *advertise, *role; /* They may be NULL. */
+    bool has_archive_keys;
+};
+
+/* Returns a whole configuration. */
 char *settings_compose(const struct host_node *n, const char *shared,
-                       const char *bind, const char *advertise,
-                       bool has_archive_keys);
+                       const struct own_settings *own);
+
+bool settings_are_of_witness(const char *text);
+
+/* Returns `shared` without the settings that need databases. */
+char *settings_for_witness(const char *shared);
 
 /* Returns true if settings_compose() has written `text`, edited or not. */
 bool settings_are_ours(const char *text);

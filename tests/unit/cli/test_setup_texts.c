@@ -76,9 +76,9 @@ static bool is_host_flag(const char *name)
 
 static void a_token_passes_on_only_the_shared_settings(void **state)
 {
-    char *own =
-        settings_compose(node_service_node(), "peers a, b\ndb-subdirs\n",
-                         "0.0.0.0:1", "a", true);
+    char *own = settings_compose(
+        node_service_node(), "peers a, b\ndb-subdirs\n",
+        &(struct own_settings){"0.0.0.0:1", "a", "replica", true});
     char *edited = system_format(
         "%sdb-path x=/x\n-saved-keep=7d # a note\r\n#role replica\nnode-id 4",
         own);

@@ -5,9 +5,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <wordexp.h>
 
 #include <cmocka.h>
@@ -26,15 +28,81 @@
 #define WORDS_MAX 64
 
 /* With -help the parser checks every value, but does not look at this host. */
-static void describe_node(FILE *out, int argc, char **argv)
+static bool parse_node(FILE *out, int argc, char **argv, struct options *o)
 {
-    struct options options = {0};
     char why[1024];
 
     argv[argc++] = (char *)"-help";
-    fputs(options_parse(&options, argc, argv, why, sizeof why) == 0 ? "node"
-                                                                    : why,
-          out);
+    if (options_parse(o, argc, argv, why, sizeof why) != 0) {
+        fputs(why, out);
+        return false;
+    }
+    return true;
+}
+
+static void describe_text(FILE *out, const char *name, const char *text)
+{
+    if (text[0] != '\0') {
+        fprintf(out, " -%s=<%s>", name, text);
+    }
+}
+
+/* Prints the field that a row of the table names, unless it has its default. */
+static void describe_field(FILE *out, const struct node_flag *f,
+                           const struct options *o, const struct options *plain)
+{
+    const char *field = (const char *)o + f->offset;
+    uint64_t number = 0;
+
+    if (memcmp(field, (const char *)plain + f->offset, f->size) == 0) {
+        return;
+    }
+    if (f->size > sizeof number) {
+        fprintf(out, " -%s=<%s>", f->text.name, field);
+    } else {
+        memcpy(&number, field, f->size);
+        fprintf(out, " -%s=%" PRIu64, f->text.name, number);
+    }
+}
+
+/* These flags have functions of their own instead of a field in the table. */
+static void describe_others(FILE *out, const struct options *o)
+{
+    for (unsigned i = 0; i < o->n_dbs; i++) {
+        fprintf(out, " -db-path=<%s=%s>", o->dbs[i].name, o->dbs[i].path);
+    }
+    for (unsigned i = 0; i < o->n_members; i++) {
+        fprintf(out, " -bootstrap=<%" PRIu64 "@%s%s>", o->members[i].id,
+                o->members[i].address, o->members[i].replica ? "/replica" : "");
+    }
+    for (unsigned i = 0; i < o->publish.n; i++) {
+        describe_text(out, "publish", o->publish.list[i]);
+    }
+    describe_text(out, "join", o->join);
+    describe_text(out, "peers", o->peers);
+    describe_text(out, "exec", o->exec);
+    describe_text(out, "config", o->config);
+    describe_text(out, "role",
+                  o->witness   ? "witness"
+                  : o->replica ? "replica"
+                               : "");
+    describe_text(out, "archive-lease",
+                  o->archive.requires_lease ? "required" : "");
+}
+
+static void describe_node(FILE *out, int argc, char **argv)
+{
+    static struct options options, plain;
+
+    assert_true(parse_node(out, 1, (char *[3]){argv[0]}, &plain));
+    if (parse_node(out, argc, argv, &options)) {
+        fputs("node", out);
+        for (const struct node_flag *f = node_flags; f->text.name != NULL;
+             f++) {
+            describe_field(out, f, &options, &plain);
+        }
+        describe_others(out, &options);
+    }
     options_close(&options);
 }
 
@@ -58,10 +126,10 @@ static void describe_command(FILE *out, int argc, char **argv)
     call_close(&c);
 }
 
-static void assert_means(const char *line, const char *expected)
+static void describe(const char *line, char meaning[LINE_BYTES])
 {
-    char *argv[WORDS_MAX + 3] = {(char *)"marmot"}, meaning[LINE_BYTES] = "";
-    FILE *out = fmemopen(meaning, sizeof meaning, "w");
+    char *argv[WORDS_MAX + 3] = {(char *)"marmot"};
+    FILE *out = fmemopen(meaning, LINE_BYTES, "w");
     wordexp_t words;
     int argc;
 
@@ -78,6 +146,13 @@ static void assert_means(const char *line, const char *expected)
     }
     fclose(out);
     wordfree(&words);
+}
+
+static void assert_means(const char *line, const char *expected)
+{
+    char meaning[LINE_BYTES] = "";
+
+    describe(line, meaning);
     if (strcmp(meaning, expected) != 0) {
         fail_msg("marmot %s\nmeans    %s\nexpected %s", line, meaning,
                  expected);
@@ -103,12 +178,31 @@ static void the_lines_of_released_manuals_keep_their_meaning(void **state)
 
     (void)state;
     assert_non_null(file);
+    assert_int_equal(chdir("/"), 0); /* -archive makes its path absolute. */
     for (; read_line(file, line); count++) {
         assert_true(read_line(file, expected));
         assert_means(line, expected + strspn(expected, " "));
     }
     fclose(file);
-    assert_true(count > 150);
+    assert_true(count >= 200);
+}
+
+static void every_example_parses(void **state)
+{
+    (void)state;
+    for (const struct command *c = commands; c->name != NULL; c++) {
+        char line[LINE_BYTES], meaning[LINE_BYTES] = "";
+        size_t len = strlen(c->name);
+
+        /* The shell takes a redirection. */
+        snprintf(line, sizeof line, "%s %.*s", c->name,
+                 (int)strcspn(c->example, ">"), c->example);
+        describe(line, meaning);
+        if (strncmp(meaning, c->name, len) != 0 ||
+            strstr(meaning, "(ignored)") != NULL) {
+            fail_msg("marmot %s\nmeans %s", line, meaning);
+        }
+    }
 }
 
 static void a_name_has_the_meaning_that_its_command_gives_it(void **state)
@@ -118,7 +212,7 @@ static void a_name_has_the_meaning_that_its_command_gives_it(void **state)
     assert_means("dev -singleton db", "dev -singleton=<> <db>");
     assert_means("verify -archive db", "verify -archive=<> <db>");
     assert_means("init -archive /a db", "init -archive=</a> <db>");
-    assert_means("-archive /a -node-id 1", "node");
+    assert_means("-archive /a -node-id 1", "node -node-id=1 -archive=</a>");
     assert_means("doctor p -json", "doctor <p> <-json>");
     assert_means("changes db -tables a, b", "changes -tables=<a,b> <db>");
 }
@@ -157,7 +251,7 @@ static void a_token_omits_the_settings_of_one_host(void **state)
     char *own = settings_compose(
         node_service_node(),
         "peers a\nlead never\nrole replica\nnode-id 4\nsaved-keep 7d\n",
-        "0.0.0.0:1", "a", true);
+        &(struct own_settings){"0.0.0.0:1", "a", NULL, true});
     char *shared = settings_shared(own, false, node_flag_is_of_host);
 
     (void)state;
@@ -170,6 +264,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_lines_of_released_manuals_keep_their_meaning),
+        cmocka_unit_test(every_example_parses),
         cmocka_unit_test(a_name_has_the_meaning_that_its_command_gives_it),
         cmocka_unit_test(only_released_flags_are_ignored),
         cmocka_unit_test(every_row_names_commands_that_exist),
