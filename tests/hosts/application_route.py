@@ -15,9 +15,9 @@ BALANCER = "10.77.0.5"
 PATIENCE = 120
 
 
-def fetch(address, port, path, body=None, method=None, headers=None):
+def fetch(address, port, path, body=None, method=None, headers=None, *, timeout=5):
     """Returns the body of a successful answer, or None."""
-    connection = http.client.HTTPConnection(address, port, timeout=5)
+    connection = http.client.HTTPConnection(address, port, timeout=timeout)
     try:
         connection.request(method or ("GET" if body is None else "POST"), path, body, headers or {})
         answer = connection.getresponse()
