@@ -81,6 +81,16 @@ class Typed(MachineCase):
         report = self.type('build/marmot doctor -run sqlite3 app.db "PRAGMA user_version=1"')
         self.assertRegex(report, "works .* a shared SQLite and LD_PRELOAD, with group commit")
 
+    def test_the_readme_writes_in_two_ways_and_reads_a_replica(self):
+        *steps, read = manual.steps("README.md#use-your-own-program")
+        for step in steps:
+            step.run_with(self.reader.execute)
+        self.reader.wait_for_nodes()
+        self.assertComes("/tmp/replica.db", "SELECT count(*) FROM t", ["2"])
+        read.run_with(self.type)
+        refused = self.type(f"! {SQLITE} /tmp/replica.db 'DELETE FROM t'")
+        self.assertIn("attempt to write a readonly database", refused)
+
     def test_three_simulated_hosts(self):
         self.follow("TRY-IT.md#crash-a-host")
 
@@ -326,10 +336,7 @@ class Complete(unittest.TestCase):
     )
     # The commands on these pages take minutes or hours.
     LONG = ("TESTING.md", "PERFORMANCE.md")
-    NOT_RUN = frozenset({
-        ("text", "CONCEPTS.md#concepts"),  # a diagram
-        ("python", "LIBRARY.md#marmot_results"),  # code to avoid
-    })
+    NOT_RUN = frozenset({("python", "LIBRARY.md#marmot_results")})  # code to avoid
 
     def user_pages(self):
         pages = (page for page in manual.PAGES if page.name not in self.DEVELOPERS)
@@ -374,6 +381,25 @@ class Complete(unittest.TestCase):
             [step.commands[-1] for step in manual.steps("GETTING-STARTED.md#three-hosts")],
         )
 
+    def test_the_readme_names_the_latest_release(self):
+        changelog = (marmot.ROOT / "CHANGELOG.md").read_text("utf-8")
+        latest = re.search(r"\n## (\S+)\n\n(?!This version is not released)", changelog)
+        self.assertIn(f"[Release {latest[1]}]", self.user_pages()["README.md"])
+
+    def test_the_readme_maps_every_module(self):
+        layers = (marmot.ROOT / "layers.mk").read_text("utf-8")
+        modules = re.search(r"^MODULES := (.*)", layers, re.MULTILINE)[1].split()
+        mapped = re.findall(r"`(\w+)/`", self.user_pages()["README.md"])
+        self.assertLessEqual(set(modules), set(mapped))
+        self.assertEqual([name for name in mapped if not (marmot.ROOT / name).is_dir()], [])
+
+    def test_the_guide_has_fewer_than_9500_words(self):
+        pages = self.user_pages()
+        guide = re.findall(r"\n\| \[[^]]+\]\(docs/([\w-]+\.md)\)", pages["README.md"])
+        words = {name: len(pages[name].split()) for name in guide}
+        self.assertEqual(len(words), 7, words)
+        self.assertLess(sum(words.values()), 9500, words)
+
     def test_no_command_stands_outside_the_blocks(self):
         for name, text in self.user_pages().items():
             prose = manual.PARTS.sub("", text)
@@ -415,3 +441,18 @@ class Complete(unittest.TestCase):
         targets = {target.replace("build/tsan/", "build/") for target in targets}
         done = marmot.run(["make", "-n", "-C", marmot.ROOT, *targets])
         self.assertEqual(done.returncode, 0, done.stdout[-500:])
+
+
+class Architecture(unittest.TestCase):
+    def test_the_drawing_of_the_modules_follows_layers_mk(self):
+        layers = (marmot.ROOT / "layers.mk").read_text("utf-8")
+        lines = re.findall(r"^USES_(\w+) *:=(.*)", layers, re.MULTILINE)
+        uses = {module: used.split() for module, used in lines}
+        direct = [
+            (module, used)
+            for module, all_used in uses.items()
+            for used in all_used
+            if not any(used in uses[other] for other in all_used)
+        ]
+        (drawing,) = manual.blocks("mermaid")["ARCHITECTURE.md#modules"]
+        self.assertCountEqual(re.findall(r"(\w+)(?:\[.*\])? --> (\w+)", drawing), direct)
