@@ -20,8 +20,8 @@ class Guide(ShopRoute):
         self.run_alone(three[0], "old")
         for host in three:
             self.connect(host)
-        (listing,) = manual.steps("GETTING-STARTED.md#check-the-result")
-        listing.on(*three)
+        (status,) = manual.steps("GETTING-STARTED.md#check-the-result")
+        status.on(three[0])
         (drill,) = manual.steps("GETTING-STARTED.md#test-every-host")
         drill.on(three[1])
         write, read = manual.steps("APPLICATIONS.md#run-scripts-and-shells")
