@@ -354,8 +354,6 @@ class Complete(unittest.TestCase):
         used = {("sh", p) for p in re.findall(rf"(?:follow|steps)\({place}", source)}
         used.add(("sh", "README.md#install-run-test"))  # test_quick_start.Demo
         used.update(re.findall(rf'blocks\("(\w+)"\)\[{place}', source))
-        for section in re.findall(r'command_of\("(\w+)"', source):
-            used.add(("console", f"RECIPES.md#{section}"))
         used.add(("python", "CHANGE-EVENTS.md#example-programs"))  # test_recipes
         for section, language in re.findall(r'recipe\(\s*"([\w-]+)", "(\w+)"', source):
             used.add((language, f"RECIPES.md#{section}"))
