@@ -30,7 +30,7 @@ int cli_main(int argc, char **argv, const struct cli_node *node);
 int cli_parse(struct call *c, int argc, char **argv);
 
 /* Prints the main commands, for `marmot help` and `marmot -help`. */
-void cli_help(const struct flag *node_flags);
+void cli_help(void);
 
 /* Prints the same. Returns the status of a usage error. */
 int cli_usage(void);

@@ -152,9 +152,8 @@ static void print_other_commands(void)
     print_wrapped(names, 2, 2);
 }
 
-void cli_help(const struct flag *node_flags)
+void cli_help(void)
 {
-    (void)node_flags;
     puts(
         "usage: marmot COMMAND [FLAG]... [ARGUMENT]...\n"
         "Marmot replicates SQLite databases between hosts.\n");
@@ -170,7 +169,7 @@ void cli_help(const struct flag *node_flags)
 
 int cli_usage(void)
 {
-    cli_help(NULL);
+    cli_help();
     return 2;
 }
 
@@ -305,7 +304,7 @@ int help_command(const struct call *c)
         return 0;
     }
     if (c->argc == 0) {
-        cli_help(NULL);
+        cli_help();
         return 0;
     }
     if (c->argc == 1 && strcmp(c->argv[0], "node") == 0) {

@@ -179,7 +179,7 @@ int main(int argc, char **argv)
         return 2;
     }
     if (options.help) {
-        cli_help(node_flag_texts());
+        cli_help();
         options_close(&options);
         return 0;
     }

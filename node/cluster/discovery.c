@@ -42,8 +42,8 @@ static const char *address_of(const struct asker *a, const struct uuid *store)
     return m->self.address;
 }
 
-/* The node ids follow from the store ids, so all nodes compute the same
- * ones. */
+/* The node ids follow the order of the store ids, so all nodes compute the same
+ * ones, whatever their versions and their -peers are. */
 static void promise(struct asker *a)
 {
     const struct store_set *set = &a->meeting.self.seen;
@@ -192,6 +192,18 @@ void discovery_report(struct asker *a)
 
 /* ---- starting ------------------------------------------------------------ */
 
+/* The id begins with the host's position in -peers, so that promise() numbers
+ * the hosts in that order. Hosts that the list does not name come last. */
+static int make_store_id(const struct options *o, struct uuid *out)
+{
+    int rv = uuid_random(out);
+
+    if (rv == 0) {
+        out->b[0] = (uint8_t)peer_addresses_position(o->peers, o->advertise);
+    }
+    return rv;
+}
+
 /* Loads or creates the id of the Raft directory. The id is durable before any
  * other node receives it. */
 static int ensure_store_id(struct asker *a)
@@ -217,7 +229,7 @@ static int ensure_store_id(struct asker *a)
     /* An earlier -join may have chosen the id. */
     a->promise.store = a->result->store;
     a->promise.joining = a->result->joining;
-    if (!a->result->joining && uuid_random(&a->promise.store) != 0) {
+    if (!a->result->joining && make_store_id(o, &a->promise.store) != 0) {
         snprintf(a->why, a->why_size, "the kernel provides no random numbers");
         return ERR_IO;
     }

@@ -61,6 +61,21 @@ bool peer_addresses_has(const char *list, const char *address)
     return false;
 }
 
+unsigned peer_addresses_position(const char *list, const char *address)
+{
+    char copy[PEER_LIST_BYTES], with_port[ADDRESS_MAX], *rest = copy, *one;
+
+    snprintf(copy, sizeof copy, "%s", list);
+    for (unsigned i = 0; i < NODES_MAX && (one = strsep(&rest, ",")) != NULL;
+         i++) {
+        if (address_with_port(one, PEER_PORT, with_port) &&
+            address_matches(address, with_port)) {
+            return i;
+        }
+    }
+    return NODES_MAX;
+}
+
 /* ---- looking up ---------------------------------------------------------- */
 
 _Static_assert(NODES_MAX <= 64, "a set of addresses is one word");

@@ -36,6 +36,10 @@ bool peer_addresses_valid(const char *list, char *wrong, size_t size);
 /* Returns true if the list spells out `address`, apart from a default port. */
 bool peer_addresses_has(const char *list, const char *address);
 
+/* Returns the index of the first element that names `address`, with or without
+ * its domain, or NODES_MAX. It resolves no name. */
+unsigned peer_addresses_position(const char *list, const char *address);
+
 /* Resolves all names. It blocks, so call it from a worker thread. `dns` is the
  * server for SRV queries, or NULL for the system's resolver. */
 void peer_addresses_find(const char *list, const struct sockaddr_in *dns,

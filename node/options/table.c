@@ -347,7 +347,7 @@ const struct node_flag node_flags[] = {
       "marmot.conf(5)."},
      .one_time = true},
     {{"verbose", "", "", "also log debug messages", ""}, SWITCH(verbose)},
-    {{"help", "", "", "list all flags and commands", ""},
+    {{"help", "", "", "list the main commands", ""},
      GIVEN(help),
      .one_time = true},
     {.text = {.name = NULL}},

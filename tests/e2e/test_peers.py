@@ -51,7 +51,7 @@ class Peers(MemberCase):
         for node in cluster.nodes:
             self.launch(node)
         numbers = {node: self.number(node) for node in cluster.nodes}
-        self.assertEqual(sorted(numbers.values()), [1, 2, 3])
+        self.assertEqual(list(numbers.values()), [1, 2, 3])
         for node in cluster.nodes:
             node.wait_log(r"\bready db=main\b")
             self.writes(
@@ -64,6 +64,44 @@ class Peers(MemberCase):
         for node in cluster.nodes:
             self.assertEqual(self.number(node), numbers[node])
             self.assertSees(node, [(1,), (2,), (3,)], "SELECT n FROM rows ORDER BY n")
+
+    def test_the_ids_follow_the_list_and_an_unlisted_host_comes_last(self):
+        cluster = self.hosts(5, expect=5)
+        order = [cluster[n] for n in (4, 2, 5, 3, 1)]
+        cluster.peers = ",".join(node.address() for node in order)
+        self.launch(cluster[4], "-advertise", f"localhost:{cluster[4].port}")
+        for node in order[1:]:
+            self.launch(node)
+        self.assertEqual([self.number(node) for node in order], [5, 1, 2, 3, 4])
+
+    def test_hosts_with_different_lists_agree_on_the_ids(self):
+        cluster = self.hosts(3)
+        addresses = [node.address() for node in cluster.nodes]
+        for first, node in enumerate(cluster.nodes):
+            cluster.peers = ",".join(addresses[first:] + addresses[:first])
+            self.launch(node)
+        self.assertEqual(sorted(map(self.number, cluster.nodes)), [1, 2, 3])
+        self.assertOneCluster(cluster.nodes)
+
+    def test_no_id_is_used_again_after_a_removal_or_a_recovery(self):
+        cluster = self.hosts(3)
+        first, second, third = cluster.nodes
+        for node in cluster.nodes:
+            self.launch(node)
+        self.assertEqual([self.number(node) for node in cluster.nodes], [1, 2, 3])
+        third.stop()
+        self.assertEqual(pane.command("remove", third.address(), node=first).returncode, 0)
+        third.wipe()
+        self.launch(third)
+        self.assertEqual(self.number(third), 4)
+        self.assertMembers(first, dict.fromkeys((1, 2, 4), "voter"))
+        cluster.stop()
+        done = marmot.run([marmot.MARMOT, "recover", "-yes", "-raft-path", first.raft])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        second.wipe()
+        for node, number in (first, 1), (second, 5):
+            self.launch(node)
+            self.assertEqual(self.number(node), number)
 
     def assertOneCluster(self, nodes):
         """All know the same cluster, by their files."""

@@ -180,6 +180,10 @@ static void a_list_has_only_the_addresses_that_it_spells_out(void **state)
     assert_true(peer_addresses_has(list, "10.0.0.1:8610"));
     assert_false(peer_addresses_has(list, "db1.example:8610"));
     assert_false(peer_addresses_has(list, "db2.example:8610"));
+    assert_int_equal(peer_addresses_position(list, "db1.example:8610"), 0);
+    assert_int_equal(peer_addresses_position(list, "db2:7"), 1);
+    assert_int_equal(peer_addresses_position(list, "db2:8610"), NODES_MAX);
+    assert_int_equal(peer_addresses_position(list, "db10:8610"), NODES_MAX);
 }
 
 static void results_overlap_in_an_address_with_its_port(void **state)
