@@ -18,7 +18,4 @@ char *application_find_role(const struct call *c, const char *name);
  * Returns 0, or the exit status after printing an error. */
 int application_take_argument(const struct call *c, char **role);
 
-/* Prints a line for each application in the document of /status. */
-void applications_print(const json_t *status);
-
 #endif

@@ -1,10 +1,8 @@
 /* marmot stop and resume, and the applications in other commands. */
-#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/application_files.h"
 #include "base/clock.h"
@@ -13,7 +11,8 @@
 #include "cli/companion/companion.h"
 #include "cli/node_name.h"
 #include "cli/scratch.h"
-#include "hosting/mirror/owners.h"
+#include "cli/status_health.h"
+#include "cli/status_hosts.h"
 #include "wire/ids.h"
 
 #define POLL_MS 200
@@ -75,96 +74,6 @@ int application_take_argument(const struct call *c, char **role)
     }
     *role = application_find_role(c, c->argv[0]);
     return *role == NULL;
-}
-
-/* Returns true if a database in a container's volume cannot be written. If the
- * node could not even attach it, only a condition names its path. */
-static bool may_lack_volume(const json_t *status)
-{
-    const json_t *one;
-    bool may = false;
-    size_t i;
-
-    json_array_foreach(json_object_get(status, "databases"), i, one)
-    {
-        may = may || (strstr(text_of(one, "path"), OWNERS_VOLUMES) != NULL &&
-                      strcmp(text_of(json_object_get(one, "health"), "status"),
-                             "locked") == 0);
-    }
-    json_array_foreach(
-        json_object_get(json_object_get(status, "health"), "conditions"), i,
-        one)
-    {
-        may = may || (strstr(text_of(one, "text"), OWNERS_VOLUMES) != NULL &&
-                      strcmp(text_of(one, "severity"), "unhealthy") == 0);
-    }
-    return may;
-}
-
-static void print_age(int64_t seconds)
-{
-    if (seconds < 120) {
-        printf("%" PRId64 " s ago", seconds > 0 ? seconds : 0);
-    } else if (seconds < 7200) {
-        printf("%" PRId64 " min ago", seconds / 60);
-    } else if (seconds < 172800) {
-        printf("%" PRId64 " h ago", seconds / 3600);
-    } else {
-        printf("%" PRId64 " days ago", seconds / 86400);
-    }
-}
-
-/* A companion before version 1.2 has no history. */
-static void print_history(const json_t *application, const json_t *host)
-{
-    const json_t *worked = json_object_get(host, "last_worked");
-
-    if (worked == NULL || json_is_true(json_object_get(host, "serves"))) {
-        return;
-    }
-    printf("  %s: ", text_of(host, "label"));
-    if (json_is_null(worked)) {
-        printf("never ran here; marmot drill %s tries it\n",
-               text_of(application, "name"));
-        return;
-    }
-    fputs("last worked here ", stdout);
-    print_age(time(NULL) - json_integer_value(worked));
-    puts(json_equal(json_object_get(host, "version"),
-                    json_object_get(host, "last_worked_version"))
-             ? ""
-             : ", with another version");
-}
-
-void applications_print(const json_t *status)
-{
-    const json_t *one, *host;
-    size_t i, k;
-
-    json_array_foreach(json_object_get(status, "applications"), i, one)
-    {
-        const char *separator = "; ";
-
-        printf("application %s: %s here", text_of(one, "name"),
-               text_of(one, "state"));
-        json_array_foreach(json_object_get(one, "others"), k, host)
-        {
-            printf("%s%s on %s", separator, text_of(host, "state"),
-                   text_of(host, "label"));
-            separator = ", ";
-        }
-        putchar('\n');
-        print_history(one, one);
-        json_array_foreach(json_object_get(one, "others"), k, host)
-        {
-            print_history(one, host);
-        }
-    }
-    if (may_lack_volume(status)) {
-        puts(
-            "If a container's volume was deleted on this host, repeat marmot "
-            "connect here.");
-    }
 }
 
 /* ---- waiting ------------------------------------------------------------- */
@@ -252,7 +161,8 @@ static int report(const struct call *c, const char *role, bool stop)
     warn_of_silent_hosts(find_in(status, "applications", "database", role),
                          name);
     if (!complete && !c->json) {
-        applications_print(status);
+        status_print_hosts(status, false);
+        status_print_volume_advice(status);
         fflush(stdout);
     }
     json_decref(status);
