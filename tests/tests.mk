@@ -162,11 +162,13 @@ pauses: all failpoint-build $(BUILD)/libpauses.so
 $(BUILD)/libpauses.so: $(call obj,tests/e2e/pauses.c)
 	$(CC) $(LDFLAGS) -shared -o $@ $^ -ldl
 
-# The recipes of the manual with real applications (`scripts/install-deps
-# recipes`). RECIPES selects some, and COUNT sets the size. The applications are
-# installed in MARMOT_SUITES_DIR (build/suites).
+# The recipes of the manual with real applications on three booted hosts. RECIPES
+# selects some, and COUNT sets the size. The applications are installed in
+# /var/cache/marmot and MARMOT_SUITES_DIR (build/suites).
 recipes: all
-	/usr/bin/python3 tests/suites/recipes.py $(RECIPES) $(COUNT)
+	scripts/install-deps recipes
+	MARMOT_RECIPE_COUNT=$(or $(COUNT),100) /usr/bin/python3 tests/hosts/run.py -route \
+	    $(or $(addprefix test_recipe_,$(subst -,_,$(RECIPES))),test_recipe_)
 
 # A singleton under kills, pauses and partitions for MINUTES (10).
 singleton: all

@@ -26,11 +26,10 @@ class PocketBase(Booted):
 
     def install_service(self, host):
         (unit,) = manual.blocks("ini")["SINGLETON.md#start-the-program-on-every-host"]
-        (command,) = manual.blocks("console")["RECIPES.md#pocketbase"]
-        # This test has separate users and no uploads. make recipes covers -files.
-        command = re.sub(r"-files\S* \S+|\\\n", "", command)
-        command = command.replace(" -- ", " -check 8000 -- ", 1)
-        start = f"ExecStart={command.strip()} --http 0.0.0.0:8000"
+        start = (
+            f"ExecStart=marmot run -singleton {DATABASES}/data.db -check 8000"
+            f" -- pocketbase serve --dir {DATABASES} --http 0.0.0.0:8000"
+        )
         host.write(
             "/etc/systemd/system/app.service", re.sub("ExecStart=.*", start, unit)
         )

@@ -8,7 +8,10 @@ class CounterApplication < Rails::Application
   config.eager_load = false
   config.logger = Logger.new($stderr, level: :warn)
   config.log_level = :warn
-  routes.append { resource :counter, only: %i[show create] }
+  routes.append do
+    resource :counter, only: %i[show create]
+    get "up" => "rails/health#show"
+  end
 end
 
 CounterApplication.initialize!
