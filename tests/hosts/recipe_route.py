@@ -146,10 +146,10 @@ class Recipe(ApplicationRoute):
         self.await_answer(self.first)
 
     def connect(self, steps):
-        (step,) = steps
+        """Returns what the command has printed on all hosts."""
+        (step,), printed = steps, ""
         for host in self.three:
             host.type(f"systemctl -q enable {self.service}")
-            printed = step.on(host)
-            with self.subTest("the command covers all files"):
-                self.assertNotIn("other hosts do not get", printed)
+            printed += step.on(host)
         self.assertHealthy(self.three)
+        return printed

@@ -79,7 +79,7 @@ class Singleton(Recipe):
         self.start_on_first_host()
         self.log_in(self.first)
         uploads = [self.upload_random(self.first)]
-        self.connect(steps)
+        printed = self.connect(steps)
         self.assertIs(self.active_host(self.three), self.first)
         state = self.state(self.first)
         uploads += [self.upload_random(self.first) for _ in range(COUNT // 4)]
@@ -89,6 +89,7 @@ class Singleton(Recipe):
         for upload, content in [*uploads, self.upload_random(second)]:
             self.assertTrue(self.download(second, upload) == content, f"{upload} differs")
         say(f"a login and {len(uploads)} uploads, all there after a failover to {second.name}")
+        self.assertNotIn("other hosts do not get", printed)
 
 
 class PocketBase(Singleton):
