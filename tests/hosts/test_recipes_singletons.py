@@ -1,7 +1,7 @@
 """The recipes of RECIPES.md in which one host runs the application.
 
 Each logs in, uploads files before and after `marmot connect`, cuts the power of the
-active host right after the last upload, and downloads the files from the next host."""
+active host after the last upload, and downloads the files from the next host."""
 
 import base64
 import contextlib
@@ -9,6 +9,7 @@ import json
 import re
 import secrets
 import shutil
+import time
 import urllib.parse
 
 import manual
@@ -59,6 +60,8 @@ class Singleton(Recipe):
     upload(host, name, content) returns the argument for download().
     state(host) returns what must survive besides the uploads."""
 
+    mirror_seconds = 0  # An upload that a commit follows needs no time.
+
     def resume(self, host):
         """Runs after each start. By default, the session must still be valid."""
 
@@ -83,6 +86,7 @@ class Singleton(Recipe):
         self.assertIs(self.active_host(self.three), self.first)
         state = self.state(self.first)
         uploads += [self.upload_random(self.first) for _ in range(COUNT // 4)]
+        time.sleep(self.mirror_seconds)
         self.lose(self.first)
         second = self.active_host(self.three[1:])
         self.assertEqual(self.state(second), state)
@@ -178,6 +182,7 @@ class PgAdmin(Singleton):
     layer = programs.from_pypi("pgadmin", "pgadmin4==9.18 gunicorn")
     service, home = "pgadmin", "/var/lib/pgadmin"
     port, health = 5050, "/misc/ping"
+    mirror_seconds = 2  # No commit follows its uploads.
 
     def configure(self, host):
         (package,) = host.path("/opt/pgadmin").glob("lib/*/site-packages/pgadmin4")
@@ -327,7 +332,7 @@ class N8n(Singleton):
         return self.browser.json(host, f"/rest/{path}", **fields)["data"]
 
     def log_in(self, host):
-        password = PASSWORD.title()
+        password = f"{PASSWORD.title()}-1"
         self.rest(
             host,
             "owner/setup",
