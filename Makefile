@@ -291,6 +291,7 @@ help:
 	@echo "  bench-compare          against PostgreSQL and dqlite, and between distant nodes: 10 minutes"
 	@echo "  bench-files            the cost of -files"
 	@echo "  bench-targets          the cost of the settings of marmot init, beside its targets: about 15 minutes"
+	@echo "  bench-rest             a singleton's pauses and idle cost, against 1.1.0: 12 minutes; needs root"
 	@echo "  bench-tenants          the cost of 500 and 5000 databases (TENANTS=\"500 5000\")"
 	@echo "  bench-full             the full run: half an hour on a quiet machine"
 	@echo

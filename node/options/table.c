@@ -326,7 +326,8 @@ const struct node_flag node_flags[] = {
       "how long /health reports 503 before the node stops",
       "The node works normally meanwhile. Set it to more than your load "
       "balancer needs to notice, so that a restart sends no request to a host "
-      "with old data. A second signal ends the delay. The maximum is 1m."},
+      "with old data. A second signal ends the delay, and the only host that "
+      "serves an application skips it. The maximum is 1m."},
      DURATION(stop_delay_ms, 1, SECOND, 0, 60 * SECOND)},
     {{"exec", "COMMAND", "",
       "run this application once the databases are ready, and exit with its "

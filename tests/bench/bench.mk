@@ -51,4 +51,7 @@ bench-targets: all $(addprefix $(BUILD)/bench/,marmot-bench relay before-$(BEFOR
 	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 \
 	    tests/bench/applications/targets.py $(BUILD)/bench/before-$(BEFORE)/build $(TARGETS)
 
-.PHONY: bench-applications bench-supervisor bench-begin bench-targets
+bench-rest:
+	$(MAKE) hosts HOSTS='-route test_pauses.Pauses.test_pauses'
+
+.PHONY: bench-applications bench-supervisor bench-begin bench-targets bench-rest

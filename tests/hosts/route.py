@@ -68,7 +68,7 @@ def released_tarball(commit=RELEASED):
         with tempfile.TemporaryDirectory() as source:
             do("git", "clone", "-q", "--no-checkout", hosts.ROOT, source)
             do("git", "-C", source, "checkout", "-q", commit)
-            do("make", "-C", source, f"-j{os.cpu_count()}", "tarball", "DIST_OPT=-O1")
+            do("make", "-C", source, f"-j{os.cpu_count()}", "tarball")
             shutil.copytree(f"{source}/build/dist", cache, dirs_exist_ok=True)
     (path,) = cache.glob("*.tar.gz")
     return path
