@@ -342,6 +342,13 @@ static void note_crashes(struct node *n, struct role *r, uint64_t id,
                     lease_clock_us(&n->env));
 }
 
+void roles_greet(struct node *n)
+{
+    for_each_role (r, n) {
+        r->has_news = r->local.has_new_peer = true;
+    }
+}
+
 void role_report(struct node *n, struct role *r,
                  const struct singleton_report *report)
 {
@@ -349,7 +356,7 @@ void role_report(struct node *n, struct role *r,
     uint64_t until_us = lease_clock_us(&n->env) + REPORT_VALID_US;
     struct buf out;
 
-    if (until_us - own->until_us < REPORT_AGAIN_US &&
+    if (until_us - own->until_us < REPORT_AGAIN_US && !r->local.has_new_peer &&
         own->report.serving == report->serving &&
         own->report.details.application.state ==
             report->details.application.state &&
@@ -357,6 +364,7 @@ void role_report(struct node *n, struct role *r,
         (own->report.unfit[0] == '\0') == (report->unfit[0] == '\0')) {
         return;
     }
+    r->local.has_new_peer = false;
     *own = (struct role_host){n->env.node_id, until_us, *report};
     note_crashes(n, r, own->node, report);
     buf_init(&out, PACKET_BYTES_MAX);

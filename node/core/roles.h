@@ -72,6 +72,8 @@ struct role {
         uint64_t generation; /* The last program belongs to this generation. */
         struct uuid db; /* This database had the role at its last report. */
         uint64_t reported_us;
+        bool
+            has_new_peer; /* The next report is sent even if it is unchanged. */
         uint64_t running_until_us;  /* Its supervisor speaks for the host. */
         uint64_t active_until_us;   /* The program may get traffic. */
         uint64_t unfit_since_us;    /* This is 0 while the host is fit. */
@@ -148,6 +150,9 @@ bool role_is_held(const struct node *n, const struct role *r);
 /* Records the report of this host, and sends it to the other members. */
 void role_report(struct node *n, struct role *r,
                  const struct singleton_report *report);
+/* Call this when a peer connects. Without this host's reports, the peer would
+ * say that a singleton runs nowhere. */
+void roles_greet(struct node *n);
 /* Handles EXTENSION_SINGLETON. */
 void roles_heard(struct node *n, uint64_t peer, const void *body, size_t len);
 

@@ -334,6 +334,33 @@ static void a_stopping_node_leaves_a_long_lease(void **state)
     finish(s, A);
 }
 
+/* A supervisor reports twice a second, and the simulated one asks every 0.1 s.
+ */
+static void a_node_that_connects_soon_hears_of_the_instance(void **state)
+{
+    struct sim *s = run_on_c(MUTANT_NONE);
+    const struct role *seen = role_find(&s->nodes[B].node, sim_places[ROLE]);
+
+    (void)state;
+    for (unsigned round = 0; round < 6; round++) {
+        net_block(s, B, C, true);
+        net_block(s, C, B, true);
+        net_break(s, B, C);
+        pass(s, 2100 * MS + 70 * MS * round);
+        assert_false(role_is_served(&s->nodes[B].node, seen));
+        net_block(s, B, C, false);
+        net_block(s, C, B, false);
+        while (!groups_is_connected(s->nodes[C].node.groups, B + 1) ||
+               !groups_is_connected(s->nodes[B].node.groups, C + 1)) {
+            pass(s, MS);
+        }
+        pass(s, 130 * MS);
+        assert_non_null(role_report_of(&s->nodes[B].node, seen, C + 1));
+        pass(s, 5 * SECOND);
+    }
+    sim_free(s);
+}
+
 /* ---- commits that wait for mirrored files -------------------------------- */
 
 static struct sim *run_with_mirror(enum sim_mutant mutant)
@@ -512,6 +539,7 @@ int main(void)
         cmocka_unit_test(the_takeover_of_another_singleton_fails_no_commit),
         cmocka_unit_test(a_drop_in_flight_does_not_follow_the_successor),
         cmocka_unit_test(a_stopping_node_leaves_a_long_lease),
+        cmocka_unit_test(a_node_that_connects_soon_hears_of_the_instance),
         cmocka_unit_test(a_commit_waits_for_its_files),
         cmocka_unit_test(a_slow_lane_is_not_awaited_until_it_has_caught_up),
         cmocka_unit_test(a_dead_mirror_delays_one_commit),
