@@ -325,7 +325,7 @@ static int switch_over(const struct call *c)
     from = role.node;
     if (role.maintenance) {
         return cli_fail(
-            "%s is stopped for maintenance. Run marmot resume first",
+            "%1$s is stopped for maintenance. Run marmot resume %1$s first",
             c->argv[0]);
     }
     if (from == 0) {

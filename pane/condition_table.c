@@ -224,12 +224,14 @@ static const struct condition_info table[CONDITIONS] = {
     [CONDITION_APPLICATION_START_FAILED] =
         {"application-start-failed",
          "an application did not work at its last start on a standby",
-         "Fix the cause in its log on that host, and run marmot drill",
+         "Fix the cause in its log on that host, and run marmot drill "
+         "APPLICATION",
          .severity = SEVERITY_DEGRADED},
     [CONDITION_APPLICATION_OUTDATED] =
         {"application-outdated",
          "an application has changed on the active host, but not on a standby",
-         "Update that standby in the same way, and run marmot drill",
+         "Update that standby in the same way, and run marmot drill "
+         "APPLICATION",
          .severity = SEVERITY_DEGRADED},
     [CONDITION_FILES_FAILED] = {"files-failed",
                                 "a host cannot store or write mirrored files",

@@ -191,8 +191,8 @@ static json_t *state_cell(const struct instance *at, const char *state)
 }
 
 /* Only companions since version 1.2 keep a history. */
-static json_t *last_worked(const struct instance *at, const char *state,
-                           time_t now)
+static json_t *last_worked(const struct instance *at, const char *name,
+                           const char *state, time_t now)
 {
     const json_t *worked = json_object_get(at->report, "last_worked");
     char time[SPAN_BYTES];
@@ -204,9 +204,9 @@ static json_t *last_worked(const struct instance *at, const char *state,
         return json_string("unknown");
     }
     if (json_is_null(worked)) {
-        return json_string(strcmp(state, "standby") == 0
-                               ? "never (try marmot drill)"
-                               : "never");
+        return strcmp(state, "standby") == 0
+                   ? json_sprintf("never (try marmot drill %s)", name)
+                   : json_string("never");
     }
     return json_sprintf(
         "%s ago%s", span((double)now - json_number_value(worked), time),
@@ -232,7 +232,7 @@ static void add_instance(json_t *list, const char *name,
     json_array_append_new(
         list, json_pack("{s:s, s:o, s:o, s:s?}", "name", name, "state",
                         state_cell(at, state), "last_worked",
-                        last_worked(at, state, now), "takes_over",
+                        last_worked(at, name, state, now), "takes_over",
                         takes_over ? text_of(at->role, "name") : NULL));
 }
 

@@ -121,8 +121,10 @@ enum MHD_Result singleton_answer_health(const struct pane_options *o,
     struct pane_singleton role;
 
     if (s->singleton(s->of, name, &role) != 0) {
-        return answer_error(c, MHD_HTTP_NOT_FOUND,
-                            "this node has no such database. See marmot list");
+        return answer_error(
+            c, MHD_HTTP_NOT_FOUND,
+            "this node has no such database or application. See "
+            "marmot status");
     }
     return answer_json(
         c, role.active_here ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,

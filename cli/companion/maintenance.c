@@ -42,11 +42,20 @@ static const json_t *find_in(const json_t *status, const char *list,
     return NULL;
 }
 
+static const json_t *find_application(const json_t *status, const char *name)
+{
+    const json_t *own = find_in(status, "applications", "name", name);
+
+    return own != NULL
+               ? own
+               : find_in(status, "applications_elsewhere", "name", name);
+}
+
 /* A singleton's own name comes first, because released commands use it. */
 char *application_find_role(const struct call *c, const char *name)
 {
     json_t *status = http_get(c, "/status?limit=0", false);
-    const json_t *application = find_in(status, "applications", "name", name);
+    const json_t *application = find_application(status, name);
     const char *role = application != NULL && find_in(status, "singletons",
                                                       "name", name) == NULL
                            ? text_of(application, "database")

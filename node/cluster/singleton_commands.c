@@ -26,9 +26,10 @@ static int switch_over(struct node *n, const struct role *r,
     const struct singleton *role = &r->state;
 
     if (maintenance_is_on(role)) {
-        snprintf(why, size,
-                 "%s is stopped for maintenance. Run marmot resume first",
-                 r->name);
+        snprintf(
+            why, size,
+            "%1$s is stopped for maintenance. Run marmot resume %1$s first",
+            r->name);
         return ERR_MISMATCH;
     }
     if (singleton_is_paused(role)) {
@@ -96,10 +97,11 @@ static int retire(struct node *n, const struct role *r, bool *done, char *why,
         return ERR_MISMATCH;
     }
     if (maintenance_is_on(&r->state) && role_any_companion(n, r) != NULL) {
-        snprintf(why, size,
-                 "%s is stopped for maintenance, and this would start it. Run "
-                 "marmot resume, or first disconnect it on all hosts",
-                 role_any_companion(n, r)->name);
+        snprintf(
+            why, size,
+            "%1$s is stopped for maintenance, and this would start it. Run "
+            "marmot resume %1$s, or first disconnect it on all hosts",
+            role_any_companion(n, r)->name);
         return ERR_MISMATCH;
     }
     *done = !singleton_is_used(&r->state) && !maintenance_is_on(&r->state);

@@ -406,6 +406,15 @@ class Health(Companions):
         self.assertBecomes(lambda: len(pane.status(cluster[2])["applications_elsewhere"]), 1)
         self.assertEqual(health(cluster[2])[0], 200)
 
+    def test_a_host_without_the_application_knows_its_name(self):
+        cluster = self.nodes()
+        hosts = [self.application(node).start() for node in cluster.nodes[:2]]
+        self.assertBecomes(lambda: {host.state() for host in hosts}, {"running", "standby"})
+        self.assertBecomes(lambda: role(cluster[3]).get("standbys"), 1)
+        standby = next(host for host in hosts if host.state() == "standby")
+        self.succeeds(cluster[3], "switchover", "shop")
+        self.assertBecomes(standby.state, "running")
+
     def test_another_check_or_another_name_for_the_same_units_is_reported(self):
         cluster = self.nodes(3, databases=("main", "other"))
         first, second, third = (self.application(n, singletons=()) for n in cluster.nodes)
