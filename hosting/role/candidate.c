@@ -4,6 +4,9 @@
 
 #define RENEW_US 1000000u
 #define SHORT_RENEW_US 300000u
+/* A standby watches the lease closely if it has seen no renewal for this long.
+ */
+#define OVERDUE_US 2000000u
 #define PROPOSE_AGAIN_US 300000u
 /* The program gets its signals this long before the lease ends. */
 #define TERMINATE_BEFORE_US 2000000u
@@ -238,7 +241,7 @@ uint64_t candidate_rests_until_us(const struct candidate *c)
         return 0;
     }
     if (!candidate_holds(c)) {
-        return c->running ? 0 : c->lease_seen_us + 2 * RENEW_US;
+        return c->running ? 0 : c->lease_seen_us + OVERDUE_US;
     }
     return c->running && c->started ? renew_at_us(&c->seen.role) : 0;
 }
