@@ -176,12 +176,20 @@ static bool is_or_was_enrolled(const struct node *n, const struct uuid *db)
     return false;
 }
 
-static bool may_hold(const struct node *n, uint64_t generation)
+static bool has_read_all_shards(const struct node *n)
 {
     for (unsigned i = 0; i < n->options->shards; i++) {
         if (!n->group[i].caught_up) {
-            return true;
+            return false;
         }
+    }
+    return true;
+}
+
+static bool may_hold(const struct node *n, uint64_t generation)
+{
+    if (!has_read_all_shards(n)) {
+        return true;
     }
     for_each_role (r, n) {
         if (!has_ended(n, &r->state, generation)) {
@@ -300,8 +308,10 @@ enum stamp_result singleton_stamp_write(void *data,
         return STAMP_VALID;
     }
     if (!features_enabled(n, FEATURE_EPOCHS) && n->group[0].caught_up) {
-        /* Only the supervisor's report tells whether files must precede. */
-        if (standing_of(n, writer, 0) == STANDING_UNKNOWN) {
+        /* Only the supervisor's report tells whether files must precede, and
+         * a shard that is not read yet can have the writer's role. */
+        if (!has_read_all_shards(n) ||
+            standing_of(n, writer, 0) == STANDING_UNKNOWN) {
             return STAMP_PENDING;
         }
         *stamp = (struct epoch_stamp){STAMP_PROVISIONAL, shard};

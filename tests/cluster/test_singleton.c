@@ -526,6 +526,45 @@ static void a_restarted_node_of_a_mixed_cluster_waits_for_files(void **state)
     sim_free(s);
 }
 
+static bool hide_shard_1_from_c(struct sim *s, unsigned from, unsigned to,
+                                const struct packet *p)
+{
+    (void)s;
+    return (from != C && to != C) || p->group != 1;
+}
+
+/* The program writes in shard 0, and its role is in the other one. */
+static void a_role_in_an_unread_shard_holds_a_commit_too(void **state)
+{
+    struct sim *s = cluster_without(FEATURE_EPOCHS);
+    struct sim_node *c = &s->nodes[C];
+    unsigned role = 1;
+    uint64_t commits;
+
+    (void)state;
+    s->plan.mirror = s->plan.steady = true;
+    while (node_db(c, role)->group != 1) {
+        role++;
+    }
+    data = 0;
+    supervisor_start(c, role);
+    pass(s, 2 * SECOND);
+    commit(s, program_on(s, C));
+    commits = s->report.instance_commits;
+    node_kill(c, true);
+    s->net.gate = hide_shard_1_from_c;
+    node_start(c);
+    for (unsigned i = 0; i < 250; i++) {
+        if (guest_is_idle(program_on(s, C))) {
+            guest_ask(program_on(s, C));
+        }
+        pass(s, 10 * MS);
+    }
+    assert_non_null(node_db(c, data)->proposal);
+    assert_int_equal(s->report.instance_commits, commits);
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -546,6 +585,7 @@ int main(void)
         cmocka_unit_test(a_held_commit_outlasts_the_lease_of_its_write_lock),
         cmocka_unit_test(a_held_commit_does_not_survive_a_takeover),
         cmocka_unit_test(a_restarted_node_of_a_mixed_cluster_waits_for_files),
+        cmocka_unit_test(a_role_in_an_unread_shard_holds_a_commit_too),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
