@@ -10,6 +10,15 @@
 struct unread {
     struct list link;
     struct piece entry;
+    bool is_part;
+    struct uuid db;
+    struct position base, next; /* `next` is unused in a part. */
+};
+
+/* The positions of one database between two of its states. */
+struct history {
+    uint64_t base_txid, count;
+    uint64_t *hashes; /* The first is that of `base_txid` + 1. */
 };
 
 void log_tail_add(struct list *unread, struct piece entry)
@@ -18,15 +27,16 @@ void log_tail_add(struct list *unread, struct piece entry)
     struct entry e;
 
     if (entry_decode(entry.bytes, entry.len, &e) != 0 ||
-        (e.kind != ENTRY_PART && e.kind != ENTRY_TXN &&
-         e.kind != ENTRY_EPOCH)) {
+        (e.kind != ENTRY_PART && e.kind != ENTRY_TXN)) {
         return;
     }
-    u = malloc(sizeof *u);
-    if (u == NULL) {
-        out_of_memory(sizeof *u);
-    }
+    u = must_alloc(sizeof *u);
     u->entry = piece_keep(entry);
+    u->is_part = e.kind == ENTRY_PART;
+    u->db = e.txn.db;
+    u->base = e.txn.base;
+    u->next = position_next(&e.txn.base, &e.txn.token, e.txn.db_pages,
+                            e.txn.checksum);
     list_init(&u->link);
     list_push(unread, &u->link);
 }
@@ -51,9 +61,50 @@ static void on_accepted(void *data, struct machine_db *m,
     }
 }
 
-/* Replays the entries in a temporary state machine that starts at `from` with
- * `pages` pages. Returns true if they reach the database's position in the
- * shard. Unless `to` is NULL, the accepted transactions are queued for it. */
+/* Follows the transactions backward from the database's position in the shard.
+ * Returns true if they reach `from`. The caller frees `h->hashes` in any case.
+ *
+ * The log also has transactions that the shard rejected, for example during a
+ * move or after a fence. Only the hashes can identify them, because the state
+ * that decided about them is gone. */
+static bool find_history(const struct list *unread, const struct database *db,
+                         struct position from, struct history *h)
+{
+    struct position at = db->m->position;
+    uint64_t entries = 0;
+
+    for (const struct list *l = unread->next; l != unread; l = l->next) {
+        entries++;
+    }
+    *h = (struct history){.base_txid = from.txid};
+    if (at.txid < from.txid || at.txid - from.txid > entries) {
+        return false;
+    }
+    h->count = at.txid - from.txid;
+    h->hashes = must_alloc((h->count + 1) * sizeof *h->hashes);
+    for (const struct list *l = unread->prev;
+         l != unread && at.txid > from.txid; l = l->prev) {
+        const struct unread *u = LIST_ENTRY(l, struct unread, link);
+
+        if (!u->is_part && uuid_equal(&u->db, &db->m->uuid) &&
+            position_equal(&u->next, &at)) {
+            h->hashes[at.txid - from.txid - 1] = at.hash;
+            at = u->base;
+        }
+    }
+    return position_equal(&at, &from);
+}
+
+static bool is_in_history(const struct history *h, const struct position *p)
+{
+    return p->txid > h->base_txid && p->txid - h->base_txid <= h->count &&
+           h->hashes[p->txid - h->base_txid - 1] == p->hash;
+}
+
+/* Replays the committed entries in a temporary state machine that starts at
+ * `from` with `pages` pages, and joins each transaction with its parts. Returns
+ * true if they reach the database's position in the shard. Unless `to` is NULL,
+ * the transactions are queued for it. */
 static bool lead_on(const struct list *unread, const struct database *db,
                     struct position from, uint32_t pages, struct database *to)
 {
@@ -61,8 +112,13 @@ static bool lead_on(const struct list *unread, const struct database *db,
     const struct position *goal = &db->m->position;
     struct machine log;
     struct machine_db *m;
+    struct history history;
     bool there;
 
+    if (!find_history(unread, db, from, &history)) {
+        free(history.hashes);
+        return false;
+    }
     events.accepted = on_accepted;
     machine_init(&log, &events);
     m = machine_new_db(&log, &db->m->uuid);
@@ -72,10 +128,15 @@ static bool lead_on(const struct list *unread, const struct database *db,
     there = position_equal(&m->position, goal);
     for (const struct list *l = unread->next; !there && l != unread;
          l = l->next) {
-        (void)machine_apply(&log, LIST_ENTRY(l, struct unread, link)->entry);
+        const struct unread *u = LIST_ENTRY(l, struct unread, link);
+
+        if (u->is_part || is_in_history(&history, &u->next)) {
+            (void)machine_apply(&log, u->entry);
+        }
         there = position_equal(&m->position, goal);
     }
     machine_close(&log);
+    free(history.hashes);
     return there;
 }
 

@@ -136,6 +136,36 @@ static void what_came_too_late_is_passed_over(void **state)
     assert_int_equal(follow(o, o->at), 2);
 }
 
+/* A database rejects transactions while it is frozen for a move, and the other
+ * shard can then refuse the move. */
+static void a_transaction_rejected_during_a_move_is_skipped(void **state)
+{
+    struct own_log *o = *state;
+    struct position base;
+
+    write_one(o, 1, 0);
+    base = o->at;
+    write_one(o, 2, 0);
+    o->at = base;
+    write_one(o, 3, 0);
+    write_one(o, 4, 0);
+    assert_int_equal(follow(o, o->at), 3);
+}
+
+static void repeated_transactions_do_not_lose_their_parts(void **state)
+{
+    struct own_log *o = *state;
+    struct position base = o->at;
+
+    write_one(o, 1, 0);
+    add(o, ENTRY_PART, (struct entry_txn){.base = o->at, .token = token_of(2)});
+    write_one(o, 2, 1);
+    o->at = base;
+    write_one(o, 1, 0);
+    write_one(o, 2, 1);
+    assert_int_equal(follow(o, o->at), 2);
+}
+
 static void a_large_one_comes_with_its_parts(void **state)
 {
     struct own_log *o = *state;
@@ -169,6 +199,8 @@ int main(void)
         T(what_leads_to_the_snapshot_is_applied),
         T(what_leads_elsewhere_is_not),
         T(what_came_too_late_is_passed_over),
+        T(a_transaction_rejected_during_a_move_is_skipped),
+        T(repeated_transactions_do_not_lose_their_parts),
         T(a_large_one_comes_with_its_parts),
         T(what_waits_to_be_applied_goes_on),
     };
