@@ -238,7 +238,8 @@ static const char *judge(struct run *run, const struct index *x,
     }
     if (t != NULL && t->from_ms <= ms - lag_ms &&
         !had_name(m, &state->db, name, ms - lag_ms, ms)) {
-        if (t->must_be_recorded || is_recorded(x, t)) {
+        if (!exempt(run->sim, EXEMPT_UNRECORDED_NAME,
+                    !t->must_be_recorded && !is_recorded(x, t))) {
             return "the wrong database";
         }
         run->counts->unrecorded++;

@@ -455,10 +455,12 @@ static bool matches_model(const struct run *r, struct sim_node *n,
     uint64_t value;
 
     if (!e->exists) {
-        return e->tainted || access(path, F_OK) != 0;
+        return access(path, F_OK) != 0 ||
+               exempt(r->sim, EXEMPT_TAMPERED, e->tainted);
     }
-    /* A file that was there before the database is the operator's decision. */
-    if (n == r->victim && db != NULL && db->copy.blocked == BLOCKED_DIFFERS) {
+    if (exempt(r->sim, EXEMPT_OTHER_FILE,
+               n == r->victim && db != NULL &&
+                   db->copy.blocked == BLOCKED_DIFFERS)) {
         return true;
     }
     return db != NULL && db->m != NULL && uuid_equal(&db->m->uuid, &e->db) &&

@@ -61,9 +61,9 @@ void check_written(struct sim_node *n, unsigned group, uint64_t index,
     uint64_t hash = XXH3_64bits(content, sizeof content), *known;
     bool is_new;
 
-    /* A lone voter leads before its term is stored. Nobody hears of that until
-     * then, and after a power cut it leads the same term anew. */
-    if (n->leads[group] == e->term && e->term > n->disk.groups[group].term) {
+    if (exempt(n->sim, EXEMPT_UNSTORED_TERM,
+               n->leads[group] == e->term &&
+                   e->term > n->disk.groups[group].term)) {
         return;
     }
     known = map_at(&c->written, XXH3_64bits(name, sizeof name), &is_new);
@@ -225,28 +225,31 @@ static void check_file_kept(struct sim_node *n, unsigned group, uint64_t index,
     struct file *f = &n->files[m->place];
     uint64_t txid = d->position.txid;
     bool kept = is_since(m, file_synced(f), txid);
-
     /* What has left the group is where it went, in the files of a majority. A
      * file that is being detached does not follow its database to this group.
      */
-    f->excused = received || !m->in[group].here || m->in[group].frozen ||
+    bool moved = !m->in[group].here || m->in[group].frozen ||
                  index < m->in[group].arrived ||
-                 (db != NULL && copy_is_leaving(db) && db->group != group) ||
-                 (f->excused && db == NULL); /* See files_note_unlink(). */
-    if (f->excused != received || db == NULL || db->m == NULL ||
+                 (db != NULL && copy_is_leaving(db) && db->group != group);
+
+    f->excused = received     ? EXEMPT_REPLACED_LOG
+                 : moved      ? EXEMPT_MOVED_DATABASE
+                 : db == NULL ? f->excused /* See files_note_unlink(). */
+                              : EXEMPT_NONE;
+    if (received || moved || db == NULL || db->m == NULL ||
         !uuid_equal(&n->kept[group][m->place], &d->db) ||
         !uuid_equal(&db->m->uuid, &d->db)) {
         return; /* it does not keep it, or not yet */
     }
-    if (!received && db->forgetting.note &&
-        count_synced(n->sim, m, txid) >= 2) {
-        f->excused = !db->copy.located;
+    if (db->forgetting.note && count_synced(n->sim, m, txid) >= 2) {
+        f->excused = db->copy.located ? EXEMPT_NONE : EXEMPT_LEFT_BEHIND;
         return;
     }
     /* The log never had the imported content that a node is still fetching. */
-    if (!kept && !received && !f->tampered &&
+    if (!kept &&
         (txid > 0 ||
-         (m->states[0].pages > 0 && db->copy.state != DB_FETCHING))) {
+         (m->states[0].pages > 0 && db->copy.state != DB_FETCHING)) &&
+        !exempt(n->sim, EXEMPT_TAMPERED, f->tampered)) {
         violation(n->sim,
                   "node %u db %u: its log forgets up to %" PRIu64
                   " what its file may lose",
@@ -261,12 +264,14 @@ static void excuse_unread_files(struct sim_node *n)
     for (unsigned i = 0; i < SIM_DBS; i++) {
         const struct database *db = node_db(n, i);
 
-        n->files[i].excused |= db != NULL && !db->copy.located;
+        if (db != NULL && !db->copy.located) {
+            n->files[i].excused = EXEMPT_REPLACED_LOG;
+        }
     }
 }
 
-/* A shard does not keep its log for a file that cannot be opened, once that
- * file's database has moved to another shard. */
+/* A shard does not keep its log for a file that cannot be opened or written,
+ * once that file's database has moved to another shard. */
 static void excuse_moved_files(struct sim_node *n, unsigned group)
 {
     const struct check *c = n->sim->check;
@@ -279,9 +284,12 @@ static void excuse_moved_files(struct sim_node *n, unsigned group)
             continue;
         }
         db = node_db(n, m->place);
-        n->files[m->place].excused |= db != NULL && db->group != group &&
-                                      db->copy.state == DB_OPENING &&
-                                      db->copy.blocked != BLOCKED_NONE;
+        if (db != NULL && db->group != group &&
+            (db->copy.blocked == BLOCKED_DISK_FULL ||
+             (db->copy.state == DB_OPENING &&
+              db->copy.blocked != BLOCKED_NONE))) {
+            n->files[m->place].excused = EXEMPT_MOVED_WHILE_BLOCKED;
+        }
     }
 }
 
@@ -324,34 +332,35 @@ void check_snapshot(struct sim_node *n, unsigned group,
     }
 }
 
-/* Nobody damaged the file, and nobody's log but the node's own has gone beyond
- * it: then a start must find out what it holds. In a wild network a packet of
- * an older connection may tell a node that it has read all when it has not. */
+/* A node that starts must find the state of its file in its log. */
 void check_aside(struct sim_node *n, unsigned db)
 {
+    struct sim *s = n->sim;
     struct file *f = &n->files[db];
     uint64_t sum = file_now(f)->sum;
 
-    trace(n->sim, n->number + 1, "aside", db, f->excused, 0);
-    n->sim->report.asides++;
-    if (f->excused || f->excused_sum == sum) {
+    trace(s, n->number + 1, "aside", db, f->excused != EXEMPT_NONE, 0);
+    s->report.asides++;
+    if (f->excused_sum == sum || exempt(s, f->excused, true)) {
         f->excused_sum = sum; /* A restart can interrupt the fetch. */
-    } else if (!f->tampered && !f->left_unsynced && n->sim->net.orderly &&
-               n->sim->plan.mutant != MUTANT_NO_NOTE) {
+    } else if (s->plan.mutant != MUTANT_NO_NOTE &&
+               !exempt(s, EXEMPT_TAMPERED, f->tampered) &&
+               !exempt(s, EXEMPT_FAILED_SYNC, f->left_unsynced) &&
+               !exempt(s, EXEMPT_REORDERED, !s->net.orderly)) {
         violation(n->sim,
                   "node %u db %u: its file holds what its log does not know",
                   n->number + 1, db);
     }
 }
 
-/* Only what was dropped goes, whatever the name of its database had been. In a
- * wild network as in check_aside: what was not read yet seems to be dropped. */
+/* Only the file of a dropped database is saved as dropped, whatever the name of
+ * that database had been. */
 void check_put_aside(struct sim_node *n, unsigned db,
                      const struct file_state *content)
 {
     const struct check *c = n->sim->check;
     const struct file *f = &n->files[db];
-    bool dropped = f->tampered, kept = false;
+    bool dropped = false, kept = false;
 
     trace(n->sim, n->number + 1, "put_aside", db, content->sum, 0);
     for (unsigned i = 0; i < c->n_dbs; i++) {
@@ -363,7 +372,10 @@ void check_put_aside(struct sim_node *n, unsigned db,
     }
     n->sim->report.put_aside++;
     n->files[db].aside = *content;
-    if (!dropped && content->pages > 0) {
+    if (!dropped && content->pages > 0 &&
+        !exempt(n->sim, EXEMPT_TAMPERED, f->tampered) &&
+        !exempt(n->sim, EXEMPT_ATTACHED_AFTER_DROP,
+                !kept && f->attached_when_full == content->sum)) {
         violation(n->sim, "node %u db %u: a file is put aside that %s dropped",
                   n->number + 1, db,
                   kept ? "is that of a database not" : "was never");
@@ -419,7 +431,7 @@ static bool sees(const struct guest *g, const struct model_state *state)
     const struct file_state *seen = program_sees(&g->program);
 
     return (seen->pages == state->pages && seen->sum == state->sum) ||
-           !guest_is_intact(g);
+           exempt(g->node->sim, EXEMPT_TAMPERED, !guest_is_intact(g));
 }
 
 void check_granted(const struct guest *g, uint64_t least)
@@ -438,7 +450,8 @@ void check_granted(const struct guest *g, uint64_t least)
                   "node %u db %u: a turn at %" PRIu64
                   ", but the file does not hold that state",
                   n->number + 1, db, p->txid);
-    } else if (p->txid < least && !n->sim->forges) {
+    } else if (p->txid < least &&
+               !exempt(n->sim, EXEMPT_FORGED_LEASE, n->sim->forges)) {
         violation(n->sim,
                   "node %u db %u: a stale turn at %" PRIu64 ", when %" PRIu64
                   " was acknowledged before",
@@ -492,11 +505,18 @@ void check_chained(const struct guest *g, const struct position *p)
         model_state(content_of(s, g->content), p->txid);
 
     if (state == NULL ||
-        (guest_is_intact(g) &&
-         (state->sum != file_sum(&g->next) || state->pages != g->next.pages))) {
+        ((state->sum != file_sum(&g->next) || state->pages != g->next.pages) &&
+         !exempt(s, EXEMPT_TAMPERED, !guest_is_intact(g)))) {
         violation(s, "node %u: a chained session has seen what never was",
                   g->node->number + 1);
     }
+}
+
+bool check_is_dropped(const struct guest *g)
+{
+    const struct model_db *m = content_of(g->node->sim, g->content);
+
+    return m != NULL && m->dropped;
 }
 
 bool check_imported_since(const struct guest *g, uint64_t txid)
@@ -546,8 +566,9 @@ static void check_db(struct sim_node *n, unsigned i)
                   "node %u db %u: its file is at a position that "
                   "never was",
                   n->number + 1, i);
-    } else if (!f->tampered && (file_now(f)->sum != state->sum ||
-                                file_now(f)->pages != state->pages)) {
+    } else if ((file_now(f)->sum != state->sum ||
+                file_now(f)->pages != state->pages) &&
+               !exempt(n->sim, EXEMPT_TAMPERED, f->tampered)) {
         violation(n->sim,
                   "node %u db %u: its file at %" PRIu64
                   " differs from the "

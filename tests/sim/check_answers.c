@@ -89,7 +89,8 @@ void answers_locked(struct guest *g, uint64_t txid)
 
     g->answers.overtaken = false;
     g->answers.txid = 0;
-    if (m == NULL || s->forges || is_empty_at(m, txid)) {
+    if (m == NULL || exempt(s, EXEMPT_FORGED_LEASE, s->forges) ||
+        exempt(s, EXEMPT_FIRST_COMMIT, is_empty_at(m, txid))) {
         return;
     }
     if (g->least_of == g->content && misses(m, txid, g->answers.committed)) {
@@ -160,19 +161,21 @@ static bool may_be_beyond_history(const struct guest *g,
            g->node->sim->report.entries > OUTCOME_BLOCKS_MAX;
 }
 
-/* In a network that reorders packets, a node can believe too early that it has
- * read the whole log. A node with an empty store knows no database. */
 void answers_unknown(struct guest *g)
 {
     struct sim *s = g->node->sim;
     const struct model_db *m = model_of(s, g->content);
 
-    if (m != NULL && !m->dropped && g->answers.txid != 0 &&
-        !is_empty_at(m, g->answers.txid - 1) &&
-        !resumes_first_commit_of_reused_name(g, m) &&
-        !may_be_beyond_history(g, m) && s->net.orderly &&
-        s->report.duplicated == 0 && s->report.wipes == 0 &&
-        s->now_us < g->answers.proposed_us + s->times.deadline_us) {
+    if (m != NULL && g->answers.txid != 0 &&
+        s->now_us < g->answers.proposed_us + s->times.deadline_us &&
+        !exempt(s, EXEMPT_DROPPED_OUTCOME, m->dropped) &&
+        !exempt(s, EXEMPT_FIRST_COMMIT,
+                is_empty_at(m, g->answers.txid - 1) ||
+                    resumes_first_commit_of_reused_name(g, m)) &&
+        !exempt(s, EXEMPT_FORGOTTEN_OUTCOME,
+                may_be_beyond_history(g, m) || s->report.wipes > 0) &&
+        !exempt(s, EXEMPT_REORDERED,
+                !s->net.orderly || s->report.duplicated > 0)) {
         violation(s, "node %u db %u: outcome unknown before the deadline",
                   g->node->number + 1, g->db);
     }

@@ -13,7 +13,7 @@ static void note_synced(struct sim_node *n, struct model_db *m)
 {
     const struct file_state *oldest = file_synced(&n->files[m->place]);
 
-    if (n->files[m->place].tampered) {
+    if (exempt(n->sim, EXEMPT_TAMPERED, n->files[m->place].tampered)) {
         m->synced[n->number] = m->position.txid;
     }
     for (uint64_t txid = m->position.txid; txid > m->synced[n->number];

@@ -18,11 +18,11 @@ static const char *what_is_unhealthy(struct database *db)
 static const char *what_is_left(struct sim_node *n, unsigned i)
 {
     return node_db(n, i)->m != NULL ? "another one than the cluster has"
-           : file_now(&n->files[i])->pages > 0 && !n->node.env.replica
-               ? "a file that the cluster does not know"
-           : file_now(&n->files[i])->pages > 0
+           : file_now(&n->files[i])->pages == 0
+               ? what_is_unhealthy(node_db(n, i))
+           : exempt(n->sim, EXEMPT_OTHER_FILE, n->node.env.replica)
                ? NULL
-               : what_is_unhealthy(node_db(n, i));
+               : "a file that the cluster does not know";
 }
 
 /* A database that nobody has written to yet is where it should be. */

@@ -189,7 +189,8 @@ void check_crashed(struct file *f)
     const struct file_state *alone =
         file_view(file_inode(f, FILE_PART_DB), NULL, NULL);
 
-    if (f->tampered && file_inode(f, FILE_PART_WAL) != NULL) {
+    if (exempt(f->node->sim, EXEMPT_TAMPERED,
+               f->tampered && file_inode(f, FILE_PART_WAL) != NULL)) {
         release(f->node->sim->check, f, alone);
     }
 }
@@ -243,12 +244,17 @@ void check_saved_whole(struct file *f)
     struct sim_node *n = f->node;
     uint64_t since_us = n->sim->now_us - COPY_US;
     uint64_t sum = file_now(f)->sum;
+    const struct copy *copy = &node_db(n, f->place)->copy;
 
-    if (node_db(n, f->place)->copy.scanned && !f->tampered &&
-        !f->left_unsynced && f->writers == 0 && f->sync_failed_us < since_us &&
-        n->data_full_until_us < since_us && f->forbidden_until_us < since_us &&
-        (file_view(file_inode(f, FILE_PART_DB), NULL, NULL)->sum != sum ||
-         lacks_pending_commit(&node_db(n, f->place)->copy))) {
+    if ((file_view(file_inode(f, FILE_PART_DB), NULL, NULL)->sum != sum ||
+         lacks_pending_commit(copy)) &&
+        !exempt(n->sim, EXEMPT_TAMPERED, f->tampered) &&
+        !exempt(n->sim, EXEMPT_FAILED_SYNC,
+                f->left_unsynced || f->sync_failed_us >= since_us) &&
+        !exempt(n->sim, EXEMPT_SAVED_WITH_WAL,
+                !copy->scanned || f->writers > 0 ||
+                    n->data_full_until_us >= since_us ||
+                    f->forbidden_until_us >= since_us)) {
         violation(
             n->sim,
             "node %u db %u: a dropped file is saved without its last commits",
@@ -259,8 +265,10 @@ void check_saved_whole(struct file *f)
 /* No other node may have the content, so it must survive a power cut. */
 void check_enrolling(struct file *f)
 {
-    if (!f->tampered && !f->left_unsynced && f->writers == 0 &&
-        file_now(f)->pages > 0 && file_synced(f)->sum != file_now(f)->sum) {
+    if (f->writers == 0 && file_now(f)->pages > 0 &&
+        file_synced(f)->sum != file_now(f)->sum &&
+        !exempt(f->node->sim, EXEMPT_TAMPERED, f->tampered) &&
+        !exempt(f->node->sim, EXEMPT_FAILED_SYNC, f->left_unsynced)) {
         violation(f->node->sim,
                   "node %u db %u: it enrolls a file that is not synced",
                   f->node->number + 1, f->place);

@@ -21,12 +21,11 @@ static bool file_shows(struct file *f, const struct model_db *m, uint64_t txid)
     return txid <= m->position.txid;
 }
 
-/* The operator may have changed the file without the node's knowledge. A node
- * that has just restarted answers for its file only once it is ready. */
+/* A node that has just restarted answers for its file only once it is ready. */
 static bool is_intact(struct file *f, const struct model_db *m,
                       const struct database *db)
 {
-    return db->copy.state == DB_READY && !f->tampered && file_shows(f, m, 0) &&
+    return db->copy.state == DB_READY && file_shows(f, m, 0) &&
            file_now(f)->pages > 0;
 }
 
@@ -45,7 +44,8 @@ static void check_report(struct sim_node *n, const struct visible *r)
     if (r->value > m->visible[n->number]) {
         m->visible[n->number] = r->value;
     }
-    if (!n->mute && is_intact(f, m, db) && !file_shows(f, m, r->value)) {
+    if (!n->mute && is_intact(f, m, db) && !file_shows(f, m, r->value) &&
+        !exempt(n->sim, EXEMPT_TAMPERED, f->tampered)) {
         violation(n->sim,
                   "node %u db %u: it reports transaction %" PRIu64
                   " as visible, but its file lacks it",

@@ -2,12 +2,16 @@
  * its predecessors, and its host has all that they have committed.
  *
  * The predecessor of an instance is the holder that its supervisor replaced.
- * A start in a cluster with a node of release 1.0.0 promises neither. */
+ * In a cluster with a node of release 1.0.0, this holds only for the database
+ * that has the role. */
 #include <inttypes.h>
 #include <xxhash.h>
 
 #include "tests/sim/check.h"
 #include "tests/sim/singleton.h"
+
+/* What the start of a successor has promised about an instance's commits. */
+enum fence { FENCE_NONE, FENCE_ROLE, FENCE_ALL };
 
 static void put(struct map *m, uint64_t key, uint64_t value)
 {
@@ -73,7 +77,7 @@ void check_may_start(const struct supervisor *v, const struct singleton *role)
     uint64_t before =
         map_get(&s->check->singleton.predecessors, instance_key(role));
 
-    for (unsigned i = 0; before != 0 && !v->is_unfenced && i < SIM_DBS; i++) {
+    for (unsigned i = 0; before != 0 && i < SIM_DBS; i++) {
         const struct database *db = node_db(v->node, i);
         const struct model_db *m =
             db == NULL || db->m == NULL || copy_is_leaving(db)
@@ -82,7 +86,9 @@ void check_may_start(const struct supervisor *v, const struct singleton *role)
 
         if (m != NULL && !m->dropped && m->instance.key == before &&
             db->copy.at.position.txid < m->instance.txid &&
-            !may_be_forgotten(s->check, before)) {
+            !exempt(s, EXEMPT_MIXED_CLUSTER, v->is_unfenced && i != v->place) &&
+            !exempt(s, EXEMPT_FORGOTTEN_DROP,
+                    may_be_forgotten(s->check, before))) {
             violation(s,
                       "node %u db %u: an instance may start without commit "
                       "%" PRIu64 " of its predecessor",
@@ -97,14 +103,15 @@ static void check_one_role(const struct supervisor *v)
     struct sim *s = v->node->sim;
     const struct model_db *own = model_find(s->check, &v->instance.db);
 
-    for (unsigned i = 0; own != NULL && !own->dropped && i < s->n_nodes; i++) {
+    for (unsigned i = 0; own != NULL && i < s->n_nodes; i++) {
         const struct supervisor *other = s->nodes[i].supervisor;
         const struct model_db *m =
             other != NULL && other->candidate.running
                 ? model_find(s->check, &other->instance.db)
                 : NULL;
 
-        if (m != NULL && m != own && !m->dropped) {
+        if (m != NULL && m != own &&
+            !exempt(s, EXEMPT_DROPPED_ROLE, own->dropped || m->dropped)) {
             violation(s, "two instances run, on nodes %u and %u", i + 1,
                       v->node->number + 1);
         }
@@ -115,14 +122,14 @@ void check_started(const struct supervisor *v)
 {
     struct check *c = v->node->sim->check;
     uint64_t key = instance_key(&v->candidate.seen.role);
+    enum fence fence = v->is_unfenced ? FENCE_ROLE : FENCE_ALL;
 
     check_one_role(v);
     c->singleton.place = v->place;
     put(&c->singleton.origins, key, number_of(c, &v->instance.db));
-    while (!v->is_unfenced &&
-           (key = map_get(&c->singleton.predecessors, key)) != 0 &&
-           map_get(&c->singleton.succeeded, key) == 0) {
-        put(&c->singleton.succeeded, key, 1);
+    while ((key = map_get(&c->singleton.predecessors, key)) != 0 &&
+           map_get(&c->singleton.succeeded, key) < fence) {
+        put(&c->singleton.succeeded, key, fence);
     }
 }
 
@@ -140,6 +147,7 @@ void check_instance_accepted(struct sim *s, struct model_db *m, uint64_t token)
 {
     const struct check *c = s->check;
     uint64_t key = map_get(&c->singleton.writers, token);
+    uint64_t fence;
 
     if (key == 0) {
         return;
@@ -148,8 +156,11 @@ void check_instance_accepted(struct sim *s, struct model_db *m, uint64_t token)
     s->report.instance_commits++;
     m->instance.key = key;
     m->instance.txid = m->position.txid;
-    if (map_get(&c->singleton.succeeded, key) != 0 &&
-        !may_be_forgotten(c, key)) {
+    fence = map_get(&c->singleton.succeeded, key);
+    if (fence != FENCE_NONE &&
+        !exempt(s, EXEMPT_MIXED_CLUSTER,
+                fence == FENCE_ROLE && m->place != c->singleton.place) &&
+        !exempt(s, EXEMPT_FORGOTTEN_DROP, may_be_forgotten(c, key))) {
         violation(s,
                   "%s: transaction %" PRIu64
                   " is a late commit of a former instance, in %s database",

@@ -398,7 +398,7 @@ void files_note_unlink(struct sim_node *n, const char *name)
          k++) {
         const struct database *db = node_db(n, k);
         if (db != NULL && db->copy.removal == REMOVAL_DETACH) {
-            n->files[k].excused = true;
+            n->files[k].excused = EXEMPT_UNRECORDED_DETACH;
         }
     }
 }
@@ -423,7 +423,8 @@ void files_note_rename(struct sim_node *n, struct inode *i, const char *to)
                             i == file_inode(f, FILE_PART_DB)
                                 ? file_now(f)
                                 : file_view(i, NULL, NULL));
-            f->excused = f->left_unsynced = false;
+            f->excused = EXEMPT_NONE;
+            f->left_unsynced = false;
         }
     }
 }
@@ -442,7 +443,8 @@ void file_remove(struct file *f)
         (void)fs_unlink(&at);
     }
     fs_as_program = false;
-    f->excused = f->left_unsynced = false;
+    f->excused = EXEMPT_NONE;
+    f->left_unsynced = false;
 }
 
 void file_put_unsynced(struct file *f, const struct file_state *content)

@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "tests/sim/exemptions.h"
 #include "tests/sim/fs.h"
 
 #define SIM_DBS 3 /* The last one shares a shard with the first. */
@@ -47,8 +48,9 @@ struct file {
     bool deleted;            /* One of them has deleted the database file. */
     bool left_unsynced;      /* The last sync failed. */
     uint64_t sync_failed_us; /* A sync of any file of the host failed then. */
-    bool excused;            /* The node's log may not know its state. */
+    enum exemption excused;  /* Why the log may not know the file's state. */
     uint64_t excused_sum;    /* A fetch has begun to replace this content. */
+    uint64_t attached_when_full; /* This content was attached on a full disk. */
 };
 
 /* A program opens its database at one of these, whatever the cluster calls it.

@@ -356,11 +356,14 @@ static void propose(struct guest *g)
 
 static void show(struct guest *g)
 {
+    struct sim *s = g->node->sim;
     struct file *f = &g->node->files[g->db];
+    uint64_t sum = program_sees(&g->program)->sum;
 
-    if (program_sees(&g->program)->sum != g->seen && guest_is_intact(g)) {
-        violation(g->node->sim,
-                  "node %u db %u: the file changed while a session had it",
+    if (sum != g->seen && !exempt(s, EXEMPT_TAMPERED, !guest_is_intact(g)) &&
+        !exempt(s, EXEMPT_APPLIED_AFTER_DROP,
+                check_is_dropped(g) && sum == file_sum(&g->next))) {
+        violation(s, "node %u db %u: the file changed while a session had it",
                   g->node->number + 1, g->db);
     }
     program_commit(&g->program, &g->next, g->changed, g->n_changed,

@@ -50,7 +50,8 @@ bool guest_chain_take(struct guest *g)
     g->link = g->offer.link;
     g->chained = true;
     trace(s, g->node->number + 1, "chained", g->number, g->link.txid, 0);
-    if (g->least_of == g->content && g->link.txid < g->least && !s->forges) {
+    if (g->least_of == g->content && g->link.txid < g->least &&
+        !exempt(s, EXEMPT_FORGED_LEASE, s->forges)) {
         violation(s, "node %u db %u: a stale turn in a chain",
                   g->node->number + 1, g->db);
     }
@@ -111,8 +112,9 @@ void guest_chain_told(struct guest *g, const struct letter *l)
     if (l->kind == SESSION_COMMITTED) {
         check_committed(g->node, g->content, &g->link.token, &l->position);
         check_chained(g, &l->position);
-        if (l->counter < pages_counter(&g->next) && guest_is_intact(g) &&
-            !check_imported_since(g, l->position.txid)) {
+        if (l->counter < pages_counter(&g->next) &&
+            !check_imported_since(g, l->position.txid) &&
+            !exempt(s, EXEMPT_TAMPERED, !guest_is_intact(g))) {
             violation(s, "node %u db %u: COMMITTED before the file has it",
                       g->node->number + 1, g->db);
         }

@@ -186,9 +186,9 @@ void check_files_precede(struct sim *s, const struct model_db *db,
         return;
     }
     note_absence(v);
-    if (v->mirror.delays == field(record, 2) &&
-        (v->mirror.stored[LANE_SMALL] < field(record, 0) ||
-         v->mirror.stored[LANE_LARGE] < field(record, 1))) {
+    if ((v->mirror.stored[LANE_SMALL] < field(record, 0) ||
+         v->mirror.stored[LANE_LARGE] < field(record, 1)) &&
+        !exempt(s, EXEMPT_LATE_MIRROR, v->mirror.delays != field(record, 2))) {
         violation(s, "%s: transaction %" PRIu64 " is accepted before its files",
                   sim_places[db->place], db->position.txid);
     }

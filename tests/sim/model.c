@@ -157,7 +157,9 @@ static void enroll(struct sim *s, unsigned group, const struct entry_enroll *e)
         (c->catalog[group].active || model_is_taken(c, group, e->name))) {
         return; /* This is a repeated entry. */
     }
-    if (m != NULL && (c->catalog[group].active || s->report.duplicated == 0)) {
+    if (m != NULL &&
+        !exempt(s, EXEMPT_REORDERED,
+                !c->catalog[group].active && s->report.duplicated > 0)) {
         violation(s, "the id of a database is enrolled twice");
     }
     /* Only an entry without a base can enroll a dropped id again. */

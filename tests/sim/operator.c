@@ -479,6 +479,9 @@ static void attach(struct sim *s, struct sim_node *n, unsigned place)
         file_is_brought(&n->files[place]);
     }
     check_brought(s, file_now(&n->files[place]));
+    if (s->now_us < n->data_full_until_us) {
+        n->files[place].attached_when_full = file_now(&n->files[place])->sum;
+    }
     path_of(n, place, path, sizeof path);
     if (commands_attach(&n->node, name == NULL ? sim_places[place] : name, path,
                         why, sizeof why) == 0) {

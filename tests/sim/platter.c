@@ -265,7 +265,7 @@ void platter_maybe_corrupt(struct sim_node *n)
         d->id.repair_term = limit + 1 + draw(n->sim, 3);
     }
     for (unsigned i = 0; i < SIM_DBS; i++) {
-        n->files[i].excused = true; /* The file may be ahead of the log. */
+        n->files[i].excused = EXEMPT_CORRUPT_LOG;
     }
     trace(n->sim, n->number + 1, "corrupt", d->id.repair_term, 0, 0);
 }

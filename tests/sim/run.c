@@ -205,7 +205,9 @@ static void make_way(struct sim *s)
         for (unsigned i = 0; n->alive && i < SIM_DBS; i++) {
             const struct database *db = node_db(n, i);
             if (db != NULL && db->copy.state == DB_PLACING && db->m != NULL &&
-                db->m->page_size == 0 && file_now(&n->files[i])->pages > 0) {
+                db->m->page_size == 0 &&
+                exempt(s, EXEMPT_OTHER_FILE,
+                       file_now(&n->files[i])->pages > 0)) {
                 node_kill(n, false);
                 file_remove(&n->files[i]);
                 node_start(n);

@@ -8,6 +8,8 @@
  * --many does that with 12 writers on each node;
  * --checkpoints adds programs' checkpoints, unwritten pages and role changes;
  * --singleton adds a singleton, and --mirror one with mirrored files;
+ * --exemptions lists the checks' exemptions, and how many runs used each;
+ * --deny=NAME makes the checks fail where they would use that exemption;
  * --mutant=N and --off=N make the mistakes of enum sim_mutant and take out the
  * rules of tests/unit/consensus/rules_off.h.
  *
@@ -85,6 +87,7 @@ static void add_options(struct sim_plan *plan, const struct sim_plan *extra)
     plan->print = extra->print;
     plan->mutant = extra->mutant;
     plan->off = extra->off;
+    plan->denied = extra->denied;
     plan->checkpoints = plan->checkpoints || extra->checkpoints;
     plan->singleton = plan->singleton || extra->singleton || extra->mirror;
     plan->mirror = plan->mirror || extra->mirror;
@@ -100,11 +103,45 @@ static void add_options(struct sim_plan *plan, const struct sim_plan *extra)
     }
 }
 
+static void print_exemptions(const uint64_t runs[EXEMPTIONS])
+{
+    for (enum exemption e = EXEMPT_NONE + 1; e < EXEMPTIONS; e++) {
+        printf("%-20s %c %6" PRIu64 "  %s\n", exemptions[e].name,
+               exemptions[e].class, runs[e], exemptions[e].reason);
+    }
+}
+
+static void read_option(const char *word, struct sim_plan *extra)
+{
+    extra->print |= strcmp(word, "--trace") == 0;
+    extra->far_names |= strcmp(word, "--far-names") == 0;
+    extra->churn |= strcmp(word, "--churn") == 0;
+    extra->checkpoints |= strcmp(word, "--checkpoints") == 0;
+    extra->singleton |= strcmp(word, "--singleton") == 0;
+    extra->mirror |= strcmp(word, "--mirror") == 0;
+    extra->pauses |= strcmp(word, "--pauses") == 0;
+    extra->bursts |= strcmp(word, "--bursts") == 0;
+    if (strcmp(word, "--many") == 0) {
+        extra->bursts = true;
+        extra->extra_writers = SIM_EXTRA_WRITERS_MAX;
+    } else if (strncmp(word, "--mutant=", 9) == 0) {
+        extra->mutant = (enum sim_mutant)atoi(word + 9);
+    } else if (strncmp(word, "--off=", 6) == 0) {
+        extra->off = (unsigned)atoi(word + 6);
+    } else if (strncmp(word, "--deny=", 7) == 0) {
+        extra->denied = exemption_named(word + 7);
+        if (extra->denied == EXEMPT_NONE) {
+            fprintf(stderr, "%s: unknown name; see --exemptions\n", word);
+            exit(2);
+        }
+    }
+}
+
 int main(int argc, char **argv)
 {
-    uint64_t from, to, failed = 0;
+    uint64_t from, to, failed = 0, exempted[EXEMPTIONS] = {0};
     struct sim_plan extra = {0};
-    bool quiet = false;
+    bool quiet = false, lists = false;
     char *end;
 
     if (argc < 2) {
@@ -116,25 +153,9 @@ int main(int argc, char **argv)
         to = strtoull(end + 1, NULL, 10);
     }
     for (int i = 2; i < argc; i++) {
-        extra.print = extra.print || strcmp(argv[i], "--trace") == 0;
-        extra.far_names =
-            extra.far_names || strcmp(argv[i], "--far-names") == 0;
-        extra.churn |= strcmp(argv[i], "--churn") == 0;
-        extra.checkpoints |= strcmp(argv[i], "--checkpoints") == 0;
-        extra.singleton |= strcmp(argv[i], "--singleton") == 0;
-        extra.mirror |= strcmp(argv[i], "--mirror") == 0;
-        extra.pauses = extra.pauses || strcmp(argv[i], "--pauses") == 0;
-        extra.bursts = extra.bursts || strcmp(argv[i], "--bursts") == 0;
-        if (strcmp(argv[i], "--many") == 0) {
-            extra.bursts = true;
-            extra.extra_writers = SIM_EXTRA_WRITERS_MAX;
-        }
-        quiet = quiet || strcmp(argv[i], "--quiet") == 0;
-        if (strncmp(argv[i], "--mutant=", 9) == 0) {
-            extra.mutant = (enum sim_mutant)atoi(argv[i] + 9);
-        } else if (strncmp(argv[i], "--off=", 6) == 0) {
-            extra.off = (unsigned)atoi(argv[i] + 6);
-        }
+        read_option(argv[i], &extra);
+        quiet |= strcmp(argv[i], "--quiet") == 0;
+        lists |= strcmp(argv[i], "--exemptions") == 0;
     }
     if (extra.print) {
         setvbuf(stdout, NULL, _IOLBF, 0); /* The nodes log to stderr. */
@@ -151,10 +172,16 @@ int main(int argc, char **argv)
         add_options(&plan, &extra);
         r = sim_run(&plan);
         failed += r.violated;
+        for (unsigned i = 0; i < EXEMPTIONS; i++) {
+            exempted[i] += r.exempted[i] > 0;
+        }
         if (r.violated || !quiet) {
             print_report(seed, &r);
             fflush(stdout);
         }
+    }
+    if (lists) {
+        print_exemptions(exempted);
     }
     printf("%" PRIu64 " runs, %" PRIu64 " violated\n", to - from + 1, failed);
     return failed > 0;

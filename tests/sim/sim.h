@@ -21,6 +21,7 @@
 #include "consensus/store/store.h"
 #include "node/cluster/roster.h"
 #include "node/node.h"
+#include "tests/sim/exemptions.h"
 #include "tests/sim/file.h"
 
 #define SIM_NODES_MAX 8
@@ -134,7 +135,8 @@ struct sim_plan {
     /* A crowded run has this many more writers on each node than its four. */
     unsigned extra_writers;
     enum sim_mutant mutant;
-    unsigned off; /* rules of the core that are off (switch_rules.c) */
+    enum exemption denied; /* The checks may not use this exemption. */
+    unsigned off;          /* rules of the core that are off (switch_rules.c) */
     uint64_t operator_pause_us; /* The operator acts at least this often. */
     uint64_t faults_us;         /* how long faults happen */
     /* What a log is shortened to; 0: never. As in struct groups_options. */
@@ -184,6 +186,7 @@ struct sim_report {
     /* The starts of the singleton, its commits, and the rejected stamps. */
     uint64_t instances, instance_commits, stale;
     uint64_t uploads; /* So many of its proposals had a mirror. */
+    uint64_t exempted[EXEMPTIONS];
     bool violated;
     char why[512];
 };
@@ -498,6 +501,8 @@ void check_published(const struct guest *g);
 void check_chained(const struct guest *g, const struct position *p);
 /* Returns true if an import has replaced its database after `txid`. */
 bool check_imported_since(const struct guest *g, uint64_t txid);
+/* Returns true if the cluster has dropped the database of the session. */
+bool check_is_dropped(const struct guest *g);
 /* A session was told that its commit surely failed. */
 void check_failed(struct sim_node *n, unsigned content, const struct token *t);
 /* What a node's machine and file must be, wherever they stand. */

@@ -66,9 +66,9 @@ static void check_backup(struct tool *t, const struct pane_backup_head *head)
 
     t->copy.pages = head->pages;
     s->report.backups++;
-    if (was_intact(t, t->node->number) &&
-        (state == NULL || state->sum != head->checksum ||
-         file_sum(&t->copy) != head->checksum)) {
+    if ((state == NULL || state->sum != head->checksum ||
+         file_sum(&t->copy) != head->checksum) &&
+        !exempt(s, EXEMPT_TAMPERED, !was_intact(t, t->node->number))) {
         violation(s, "node %u db %u: a backup is not the database at %" PRIu64,
                   t->node->number + 1, t->place, head->txid);
     }
@@ -99,7 +99,8 @@ static void check_verified(void *arg, const struct pane_verified *one)
     const struct tool *t = arg;
 
     if (one->state == PANE_VERIFY_DONE && one->damaged > 0 &&
-        was_intact(t, (unsigned)one->id - 1)) {
+        !exempt(t->node->sim, EXEMPT_TAMPERED,
+                !was_intact(t, (unsigned)one->id - 1))) {
         violation(t->node->sim,
                   "node %" PRIu64 " db %u: an intact file fails verification",
                   one->id, t->place);
