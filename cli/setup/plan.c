@@ -498,7 +498,8 @@ static bool plan_hosting(struct plan *p)
     return hosting_check_rows(&p->hosting, keep, &p->named) &&
            mirrored_check(&p->mirrored, &p->hosting,
                           hosting_imports(&p->hosting) ||
-                              (keep != NULL && strcmp(keep, "local") == 0));
+                              (keep != NULL && strcmp(keep, "local") == 0),
+                          p->runs_elsewhere);
 }
 
 bool plan_complete(struct plan *p)

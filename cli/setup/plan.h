@@ -42,8 +42,9 @@ struct plan {
     struct list named; /* These were written as NAME=PATH, and lack the name. */
     struct list paths; /* These include kept ones, and Marmot's own. */
     struct app_path role;
-    bool role_is_new; /* The cluster has not had this singleton. */
-    bool is_reserved; /* A killed command has stopped it (reservation.h). */
+    bool role_is_new;    /* The cluster has not had this singleton. */
+    bool runs_elsewhere; /* Another host has the role. */
+    bool is_reserved;    /* A killed command has stopped it (reservation.h). */
     struct hosting hosting;
     struct mirrored mirrored;
     struct list reported; /* plan_report_local() has named these paths. */

@@ -442,6 +442,7 @@ bool plan_role(struct plan *p)
               : choose_own_role(p, &roles.all) && check_only_one(p, &roles))) {
         return false;
     }
+    p->runs_elsewhere = list_has(&roles.elsewhere, p->role.name);
     if (flags->count == 0 && call_has(p->call, "add") && p->formers != NULL) {
         flags = &p->formers->description.files;
     }

@@ -4,6 +4,7 @@ import os
 import shutil
 import struct
 
+from hosts import eventually
 from one_host import AT_BOOT, TIMER, OneHost, noted, states, write_service, write_unit
 
 MAIN, CACHE = "/srv/my shop/100%.db", "/var/cache/my shop"
@@ -117,6 +118,41 @@ class Applications(OneHost):
         self.assertNotIn("gpkg", db1.type("marmot list"))
         self.assertNotIn("gpkg", db1.type("marmot disconnect shop"))
         db1.type(f"cmp sent {upload}")
+
+    def test_keep_local_keeps_the_uploads_of_its_rows(self):
+        db1, db2 = both = self.quick_cluster(2)
+        path, uploads = "/srv/shop/a.db", "/srv/shop/uploads"
+        connect = f"marmot connect -singleton -files {uploads} shop {path}"
+        for host in both:
+            host.type(f"install -d -o shop /srv/shop {uploads}")
+            write_service(host, "shop", path)
+        db1.type(f"install -o shop /etc/hosts {uploads}/first && systemctl start shop")
+        self.assertNoted(db1, path, "shop", 1)
+
+        def upload_without_marmot(name):
+            starts = noted(db1, path).count("shop")
+            db1.type(f"install -o shop /etc/hosts {uploads}/{name} && systemctl restart shop")
+            self.assertNoted(db1, path, "shop", starts + 1)
+
+        def assertUploads(host, names):
+            eventually(lambda: host.type(f"ls {uploads}").split() == names)
+            self.assertEqual(host.type(f"ls {uploads}").split(), names)
+
+        said = db1.type(f"! {connect} -check http://localhost:1/ -timeout 10")
+        self.assertIn("add -keep local", said)
+        upload_without_marmot("second")
+        db1.type(f"{connect} -keep local")
+        db2.type(connect)
+        assertUploads(db2, ["first", "second"])
+
+        db1.type("marmot disconnect shop")
+        self.assertTrue(eventually(lambda: states(db2, "shop") == ["active"]))
+        upload_without_marmot("third")
+        self.assertIn("already has files", db1.type(f"! {connect} -keep local"))
+        db2.type("marmot stop shop")
+        db1.type(f"{connect} -keep local && marmot resume shop")
+        for host in both:
+            assertUploads(host, ["first", "second", "third"])
 
     def test_a_tool_runs_as_the_application(self):
         db1 = self.alone()

@@ -261,6 +261,16 @@ bool hosting_imports(const struct hosting *h)
     return false;
 }
 
+bool hosting_imports_all(const struct hosting *h)
+{
+    for_each_path (p, h) {
+        if (!app_path_is_own(p->path) && !p->placement.imports) {
+            return false;
+        }
+    }
+    return hosting_imports(h);
+}
+
 static bool must_move(const struct hosting *h)
 {
     for_each_path (p, h) {

@@ -55,6 +55,9 @@ bool hosting_check_rows(struct hosting *h, const char *keep,
 /* Returns true if this host gives the cluster its rows. */
 bool hosting_imports(const struct hosting *h);
 
+/* Returns true if it gives the rows of all the application's paths. */
+bool hosting_imports_all(const struct hosting *h);
+
 /* Returns true if the steps below stop the node. */
 bool hosting_stops_node(const struct hosting *h);
 

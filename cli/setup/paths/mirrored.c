@@ -152,15 +152,21 @@ void mirrored_compare(struct mirrored *m, const struct application *former,
 }
 
 /* While the application runs, its directory is right. If the holder has not
- * mirrored a directory, the mirror's files of it are therefore out of date. */
-bool mirrored_check(struct mirrored *m, const struct hosting *h, bool its_rows)
+ * mirrored a directory, the mirror's files of it are therefore out of date. So
+ * they are if a host that once mirrored it now gives the cluster all its rows,
+ * as after a failed connect or a disconnect. */
+bool mirrored_check(struct mirrored *m, const struct hosting *h, bool its_rows,
+                    bool runs_elsewhere)
 {
     const char *path = find_database(m, h);
+    bool gives_all_rows = hosting_imports_all(h);
 
     m->database = path;
     for (unsigned i = 0; i < m->options.count; i++) {
         const struct mirror_root *root = &m->options.roots[i];
+        bool was_mirrored = local_files_has_mark(root->path);
 
+        m->supplies[i] |= gives_all_rows && was_mirrored && !runs_elsewhere;
         m->imports[i] = !system_call_as(&h->user, has_directory,
                                         &(struct lookup){path, root->name});
         m->is_stale[i] = m->supplies[i] && !m->imports[i];
@@ -179,12 +185,14 @@ bool mirrored_check(struct mirrored *m, const struct hosting *h, bool its_rows)
                 "%s does not exist. Check the path, or create the directory",
                 root->path);
         }
-        if (!m->imports[i] && its_rows && !local_files_has_mark(root->path)) {
+        if (!m->imports[i] && its_rows && (gives_all_rows || !was_mirrored)) {
             return system_fail(
                 "the cluster already has files for %s, which would replace "
-                "this host's. To use this host's, stop the application with "
-                "marmot stop, and run marmot drop %s first",
-                root->path, path);
+                "this host's. To use this host's, first stop the application "
+                "with marmot stop%s",
+                root->path,
+                was_mirrored ? ""
+                             : kept_format(", and run marmot drop %s", path));
         }
     }
     return true;

@@ -14,8 +14,8 @@ struct mirrored {
 
     /* The singleton was active on this host, with other directories. */
     bool changes_on_holder;
-    /* This host adds these directories, and the mirror has older files of those
-     * that are stale. */
+    /* This host has the current files of these directories, and the mirror has
+     * older files of those that are stale. */
     bool supplies[MIRROR_DIRECTORIES_MAX], is_stale[MIRROR_DIRECTORIES_MAX];
     const char *database; /* The node has the files database there now. */
     struct list removed;  /* These directories are no longer mirrored. */
@@ -41,8 +41,10 @@ void mirrored_compare(struct mirrored *m, const struct application *former,
 
 /* Finds the directories that the cluster lacks. Fails unless this host may
  * supply them, which is the case if the cluster takes `its_rows` too, or if the
- * singleton is active here. */
-bool mirrored_check(struct mirrored *m, const struct hosting *h, bool its_rows);
+ * singleton is active here. If all rows come from this host, so must the files.
+ */
+bool mirrored_check(struct mirrored *m, const struct hosting *h, bool its_rows,
+                    bool runs_elsewhere);
 
 /* Returns true if this host and the cluster have all the directories. */
 bool mirrored_is_complete(const struct mirrored *m);
@@ -52,7 +54,7 @@ bool mirrored_is_complete(const struct mirrored *m);
 bool mirrored_request(struct mirrored *m, const struct account *user,
                       bool requested);
 
-/* Discards the mirror's older files of the added directories. The application
+/* Discards the mirror's older files of the stale directories. The application
  * must be stopped, and the node must run as `node`. */
 bool mirrored_discard_stale(const struct mirrored *m,
                             const struct account *node);
