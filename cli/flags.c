@@ -190,6 +190,9 @@ const struct command_flag command_flags[] = {
     {{"timeout", "SECONDS", "60",
       "how long to wait for the node and the cluster", ""},
      .commands = "init join connect disconnect upgrade uninstall"},
+    {{"timeout", "SECONDS", "60",
+      "how long the application may take to start on a standby", ""},
+     .commands = "drill"},
     {{"dry-run", "", "", "only say what the command would do", ""},
      .commands = "init join connect disconnect upgrade uninstall"},
     {{"raft-path", "DIR", "", "the Raft directory of the stopped node", ""},
@@ -228,11 +231,24 @@ bool command_is_among(const char *words, const char *word)
     return false;
 }
 
+static bool has_own_flag(const struct command *c, const char *name)
+{
+    for (const struct command_flag *f = command_flags; f->text.name != NULL;
+         f++) {
+        if (strcmp(f->text.name, name) == 0 && f->commands != NULL &&
+            command_is_among(f->commands, c->name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool command_uses(const struct command *c, const struct command_flag *f)
 {
     return f->commands == NULL || command_is_among(f->commands, c->name) ||
            ((c->traits & COMMAND_ASKS_NODE) != 0 &&
-            command_is_among(f->commands, "*"));
+            command_is_among(f->commands, "*") &&
+            !has_own_flag(c, f->text.name));
 }
 
 const struct command_flag *command_flag_find(const struct command *c,

@@ -134,6 +134,9 @@ static struct drill_host *recover(struct drill *d, struct drill_host *preferred)
         return preferred;
     }
     for (struct drill_host *h = d->hosts; h < d->hosts + d->count; h++) {
+        if (drill_is_starting(d, preferred)) {
+            break; /* The user has stopped waiting for it. */
+        }
         if (h->outcome == DRILL_WORKS && move_back(d, h)) {
             return h;
         }
@@ -160,7 +163,10 @@ static void make_moves(struct drill *d)
         at = recover(d, origin);
     }
     if (at == NULL) {
-        cli_fail("%s works on no host now. See marmot status", name_of(d));
+        cli_fail("%s %s. See marmot status", name_of(d),
+                 origin != NULL && drill_is_starting(d, origin)
+                     ? "is still starting"
+                     : "works on no host now");
     }
 }
 

@@ -52,6 +52,9 @@ bool drill_begin(struct drill *d);
 /* Waits until each companion has inspected its host for d->token. */
 void drill_inspect(struct drill *d);
 
+/* Returns true if `h` has the role, and the application is starting there. */
+bool drill_is_starting(const struct drill *d, const struct drill_host *h);
+
 /* Moves the role to `h` unless it is there, waits until the application is
  * confirmed there, and records the outcome. An interruption ends only a move
  * that `is_trial`. Returns true if the application works there. */

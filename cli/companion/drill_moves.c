@@ -235,16 +235,27 @@ static bool await_role(const struct drill *d, struct move *m, uint64_t now_ms)
     return false;
 }
 
-/* Returns false if the application has failed on the host. */
+bool drill_is_starting(const struct drill *d, const struct drill_host *h)
+{
+    return drill_holder(d) == h->node && has_state(d, h, APPLICATION_STARTING);
+}
+
+/* Returns false if the application has failed on the host. -timeout does not
+ * limit a start on a host that has worked, because another move would only
+ * begin that start again. The companion's -grace limits it. */
 static bool await_application(const struct drill *d, struct move *m,
                               uint64_t now_ms)
 {
     struct drill_host *h = m->host;
     const char *problem = drill_text(d, h, "problem");
-    bool is_late = now_ms - m->arrived_ms >=
-                   d->call->timeout_s * UINT64_C(1000) +
-                       (has_state(d, h, APPLICATION_RUNNING) ? CONFIRM_MS : 0);
+    bool is_late;
 
+    if (!m->is_trial && !drill_is_interrupted && drill_is_starting(d, h)) {
+        m->arrived_ms = now_ms;
+    }
+    is_late = now_ms - m->arrived_ms >=
+              d->call->timeout_s * UINT64_C(1000) +
+                  (has_state(d, h, APPLICATION_RUNNING) ? CONFIRM_MS : 0);
     if (problem[0] != '\0') {
         snprintf(h->why, sizeof h->why, "%s", problem);
     }
@@ -266,7 +277,8 @@ static bool await_application(const struct drill *d, struct move *m,
 
         memcpy(last, h->why, sizeof last);
         drill_conclude(h, DRILL_FAILED,
-                       "it did not work within -timeout, %u s%s%.400s",
+                       "it did not work within -timeout, %u s, which you can "
+                       "raise%s%.400s",
                        d->call->timeout_s, last[0] != '\0' ? ": " : "", last);
     } else if (h->why[0] == '\0') {
         drill_conclude(h, DRILL_FAILED, "it has not kept the role");

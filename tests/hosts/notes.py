@@ -12,6 +12,7 @@ import signal
 import socket
 import sqlite3
 import sys
+import time
 
 import notes_plugin
 
@@ -52,6 +53,7 @@ def serve():
         admin.bind(str(DATA / "files/admin.sock"))
         if settings.getboolean("web", "hangs"):
             signal.pause()
+        time.sleep(settings.getint("web", "delay", fallback=0))
         address = "", settings.getint("web", "port")
         http.server.ThreadingHTTPServer(address, Handler).serve_forever()
 

@@ -99,6 +99,14 @@ class Singleton(Drills):
             self.assertIs(self.active(three, "notes"), first)
         self.assertRows(three, self.client, DATABASE, ROWS)
 
+    def test_a_slow_start_is_not_interrupted_on_the_way_back(self):
+        first, *_ = three = self.start()
+        first.type(f"sed -i '/^hangs/a delay = 15' {SETTINGS}")
+        said = first.type("marmot drill -timeout 8 notes </dev/null")
+        self.assertEqual(said.count("back to"), 1, said)
+        self.assertIs(self.active(three, "notes"), first)
+        self.assertServesAgain("the drill")
+
     def test_a_standby_that_has_missed_an_update_is_reported_and_spared(self):
         first, second, third = three = self.start()
         for host in first, third:
