@@ -41,6 +41,7 @@ static bool remove_files(const struct connected *c)
     bool done = !connected_has_companion(c) ||
                 (system_remove(kept_format("%s/" COMPANION_STOPPED, state)) &&
                  system_remove(kept_format("%s/" COMPANION_HISTORY, state)) &&
+                 system_remove(kept_format("%s/" COMPANION_ELSEWHERE, state)) &&
                  system_remove(state));
 
     for (unsigned i = 0; done && i < files.count; i++) {

@@ -8,7 +8,10 @@
  *   RUNTIME/active       Singleton units start only while it exists.
  *   RUNTIME/environment  It has MARMOT_SINGLETON. It outlasts `active`, because
  *                        the commands that stop a unit need it too.
- *   STATE/stopped        The other units do not start while it exists. */
+ *   STATE/stopped        The other units do not start while it exists.
+ *
+ * A standby also creates STATE/elsewhere when it sees the singleton work on
+ * another host. A Compose project removes it at its next start. */
 #ifndef HOSTING_COMPANION_APPLICATION_H
 #define HOSTING_COMPANION_APPLICATION_H
 
@@ -30,6 +33,7 @@
 #define COMPANION_STATE "state"
 #define COMPANION_STOPPED "stopped"
 #define COMPANION_HISTORY "history"
+#define COMPANION_ELSEWHERE "elsewhere"
 
 struct application_unit {
     /* It has its suffix. A template, such as a@.service, stands for all of its

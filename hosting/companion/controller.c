@@ -328,6 +328,19 @@ static void follow_goal(struct controller *c, uint64_t now_us)
     c->unit_restarts = r->unit_restarts;
 }
 
+static void follow_other_host(struct controller *c, uint64_t now_us)
+{
+    bool works = c->request.elsewhere_s != 0;
+
+    if (now_us - c->request.elsewhere_s * SECOND_US > SINGLETON_LEASE_US) {
+        c->elsewhere_us = now_us;
+    }
+    if (works && !c->works_elsewhere) {
+        (void)application_write_state(c->state, COMPANION_ELSEWHERE, "", 0644);
+    }
+    c->works_elsewhere = works;
+}
+
 static void follow_maintenance(struct controller *c, uint64_t now_us)
 {
     bool is_on = c->request.maintenance == COMPANION_MAINTENANCE_ON;
@@ -548,9 +561,7 @@ uint64_t controller_step(struct controller *c, uint64_t now_us)
 {
     uint64_t due_us;
 
-    if (now_us - c->request.elsewhere_s * SECOND_US > SINGLETON_LEASE_US) {
-        c->elsewhere_us = now_us;
-    }
+    follow_other_host(c, now_us);
     follow_goal(c, now_us);
     follow_maintenance(c, now_us);
     inspect(c, now_us);

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/service_manager.h"
+#include "hosting/companion/application.h"
 #include "hosting/contract/unit_lock.h"
 #include "vfs/client/guest_singleton.h"
 
@@ -63,6 +64,7 @@ enum {
     WORD_SERVERS,
     WORD_ONLY,
     WORD_EXCEPT,
+    WORD_SINGLETON,
     WORD_COUNT
 };
 
@@ -82,11 +84,11 @@ static struct list list_of(const char *word)
 const char *compose_group_command(const struct compose_group *g,
                                   const struct compose *p, const char *mode)
 {
-    return kept_format("%s compose-unit -- %s %s %s %s %s %s %s %s %s %s",
-                       install_program(), mode, g->name, p->name, p->own,
-                       word_of(&p->files), word_of(&g->known),
-                       word_of(&g->with_marmot), word_of(&g->servers),
-                       word_of(&g->only), word_of(&g->except));
+    return kept_format(
+        "%s compose-unit -- %s %s %s %s %s %s %s %s %s %s %s",
+        install_program(), mode, g->name, p->name, p->own, word_of(&p->files),
+        word_of(&g->known), word_of(&g->with_marmot), word_of(&g->servers),
+        word_of(&g->only), word_of(&g->except), word_of(&g->singleton));
 }
 
 /* ---- the state file ------------------------------------------------------ */
@@ -214,19 +216,29 @@ static const char *selection(const struct runner *r)
 }
 
 /* An old container may belong to a network that has been pruned. The new one
- * inherits its anonymous volumes. */
+ * inherits its anonymous volumes, unless another host has run the singleton: a
+ * cache such as Redis would then serve rows that have changed since. */
 static enum result start(struct runner *r)
 {
     bool is_part = r->group.only.count + r->group.except.count > 0;
+    const char *mark =
+        kept_format("/var/lib/" COMPANION_PREFIX "%s/" COMPANION_ELSEWHERE,
+                    word_of(&r->group.singleton));
+    bool is_outdated = system_exists(mark);
 
-    return compose_read_config(&r->project) &&
-                   compose_group_write_state(&r->group, &r->project, true) &&
-                   compose_command(&r->project, true,
-                                   kept_format("up -d --force-recreate %s%s",
-                                               is_part ? "--no-deps " : "",
-                                               is_part ? selection(r) : ""))
-               ? SETTLED
-               : FAILED;
+    if (!compose_read_config(&r->project) ||
+        !compose_group_write_state(&r->group, &r->project, true) ||
+        !compose_command(&r->project, true,
+                         kept_format("up -d --force-recreate %s%s%s",
+                                     is_outdated ? "--renew-anon-volumes " : "",
+                                     is_part ? "--no-deps " : "",
+                                     is_part ? selection(r) : ""))) {
+        return FAILED;
+    }
+    if (is_outdated) {
+        (void)unlink(mark);
+    }
+    return SETTLED;
 }
 
 static bool has_ended(const json_t *container)
@@ -620,7 +632,8 @@ int compose_group_main(int argc, char *const argv[])
                                       list_of(argv[WORD_MARMOT]),
                                       list_of(argv[WORD_SERVERS]),
                                       list_of(argv[WORD_ONLY]),
-                                      list_of(argv[WORD_EXCEPT])};
+                                      list_of(argv[WORD_EXCEPT]),
+                                      list_of(argv[WORD_SINGLETON])};
     path = runtime_file(&r->group, ".mutex");
     mutex = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     has_waited = mutex < 0 || flock(mutex, LOCK_EX | LOCK_NB) != 0;

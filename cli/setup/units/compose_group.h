@@ -32,6 +32,7 @@ struct compose_group {
     struct list with_marmot, servers;
     /* The group has the services of `only`, or else all but `except`. */
     struct list only, except;
+    struct list singleton; /* It has the name of a singleton, or is empty. */
 };
 
 bool compose_group_has(const struct compose_group *g, const char *service);

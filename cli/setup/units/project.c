@@ -233,7 +233,10 @@ void project_print(const struct project *p)
     }
     if (local.count > 0) {
         printf(
-            "These volumes stay local, so each host has its own content: %s.\n",
+            "These volumes stay local, so each host has its own content: %s.\n"
+            "A host that gets the role back still has the old content of its "
+            "named volumes and bind mounts. Give a cache a tmpfs or an "
+            "anonymous volume.\n",
             list_join(&local, ", "));
     }
 }
@@ -350,6 +353,9 @@ bool project_plan(struct project *p, const struct application *a)
 
         if (c->project != NULL && p->groups[index].name == NULL) {
             p->groups[index].name = group_name(c->unit);
+            if (list_has(&singletons, c->service)) {
+                list_add(&p->groups[index].singleton, a->name);
+            }
             c->stop_timeout_s = stop_timeout_s(p, index);
         }
     }
