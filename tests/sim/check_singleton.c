@@ -2,8 +2,7 @@
  * its predecessors, and its host has all that they have committed.
  *
  * The predecessor of an instance is the holder that its supervisor replaced.
- * In a cluster with a node of release 1.0.0, this holds only for the database
- * that has the role. */
+ * exemptions.c has the limits in a cluster with a node of release 1.0.0. */
 #include <inttypes.h>
 #include <xxhash.h>
 
@@ -11,7 +10,7 @@
 #include "tests/sim/singleton.h"
 
 /* What the start of a successor has promised about an instance's commits. */
-enum fence { FENCE_NONE, FENCE_ROLE, FENCE_ALL };
+enum fence { FENCE_NONE, FENCE_MIXED, FENCE_ALL };
 
 static void put(struct map *m, uint64_t key, uint64_t value)
 {
@@ -122,7 +121,7 @@ void check_started(const struct supervisor *v)
 {
     struct check *c = v->node->sim->check;
     uint64_t key = instance_key(&v->candidate.seen.role);
-    enum fence fence = v->is_unfenced ? FENCE_ROLE : FENCE_ALL;
+    enum fence fence = v->is_unfenced ? FENCE_MIXED : FENCE_ALL;
 
     check_one_role(v);
     c->singleton.place = v->place;
@@ -158,8 +157,7 @@ void check_instance_accepted(struct sim *s, struct model_db *m, uint64_t token)
     m->instance.txid = m->position.txid;
     fence = map_get(&c->singleton.succeeded, key);
     if (fence != FENCE_NONE &&
-        !exempt(s, EXEMPT_MIXED_CLUSTER,
-                fence == FENCE_ROLE && m->place != c->singleton.place) &&
+        !exempt(s, EXEMPT_MIXED_CLUSTER, fence == FENCE_MIXED) &&
         !exempt(s, EXEMPT_FORGOTTEN_DROP, may_be_forgotten(c, key))) {
         violation(s,
                   "%s: transaction %" PRIu64

@@ -61,8 +61,9 @@ const struct exemption_entry exemptions[EXEMPTIONS] = {
     [EXEMPT_MIXED_CLUSTER] =
         {"mixed-cluster", 'A',
          "While a member runs release 1.0.0, a takeover fences only the role's "
-         "database, as in that release. Late commits to other databases are "
-         "replicated like any other."},
+         "database, as in that release. The fence is a write lock, which the "
+         "simulated supervisor does not take. Late commits are replicated like "
+         "any other."},
     [EXEMPT_DROPPED_ROLE] =
         {"dropped-role", 'A',
          "The role's database is dropped and recreated at once. An instance "
