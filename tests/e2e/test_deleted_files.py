@@ -15,7 +15,8 @@ from pane import command
 class DeletedFiles(FailCase, RestoreCase):
     def trace_calls(self, node, call):
         self.trace = node.cluster.folder / "trace"
-        strace = ["strace", "-Dfy", "-o", self.trace, "-e", f"trace={call}"]
+        # Without the filter, every system call waits until the tracer is scheduled.
+        strace = ["strace", "-Dfy", "--seccomp-bpf", "-o", self.trace, "-e", f"trace={call}"]
         node.start_command([*strace, *node.command()])
         node.wait_ready()
 
