@@ -1,13 +1,25 @@
 """Change events on a node that is cut off in the middle of a commit."""
 
-import time
-
 import lines
 from case import ROWS, Case
 from world import Cluster, marmot
 
+from pane import status
+
 
 class CutOff(Case):
+    def write_until_compacted(self, session, nodes):
+        """Compaction waits for the other voter's sync, which can take any time."""
+        written = 0
+
+        def has_only_new_entries():
+            nonlocal written
+            session.script("INSERT INTO rows VALUES('other', 0);" * 10)
+            written += 10
+            return all(g["log_entries"] < written for n in nodes for g in status(n)["groups"])
+
+        self.assertTrue(marmot.eventually(has_only_new_entries))
+
     def test_a_commit_that_a_snapshot_replaces_has_its_events(self):
         cluster = Cluster(["main"], 3, hurt=False)
         self.addCleanup(cluster.close)
@@ -29,9 +41,7 @@ class CutOff(Case):
         self.assertSees(other, [("cut off",)], "SELECT tag FROM rows")
         cluster.network.set("outward", [(b, a) for a, b in inward], lose=True)
         other.wait_log(f"peer_down node={writer.id}")
-        for _ in range(6):  # Compaction waits for the other voter's reports.
-            there.script("INSERT INTO rows VALUES('other', 0);" * 10)
-            time.sleep(0.15)
+        self.write_until_compacted(there, [cluster[2], other])
         cluster.network.clear("outward")
         cluster.network.clear("inward")
         here.receive()
