@@ -1,25 +1,33 @@
-"""A singleton with mirrored files and an archive is upgraded from 1.0.0 under load."""
+"""A singleton with mirrored files and an archive is upgraded from a release under load."""
 
+import json
+import re
 import shutil
 
 import bucket
 import manual
+import project_route
 import route
+from application_route import BALANCER, fetch
 from gallery_route import GalleryRoute
 from hosts import eventually
 from hosts_case import say
 from shop_route import NAMES, SHOP
 
-CONNECT = "marmot connect -singleton -files /srv/shop/uploads web.service /srv/shop/"
-# Each upload contains its own name.
-INTACT_UPLOADS = r"grep -r '' /srv/shop/uploads | sed -n 's,.*/\(.*\):\1$,\1,p'"
+VERSION_1_1 = "5b649a85"
 
 
-class Upgrade(GalleryRoute):
+class FromRelease:
+    """A subclass has an application in which each upload contains its own name, and has a row."""
+
+    release = VERSION_1_1
+    application = unit = connect = restart = database = query = uploads = ""
+    added_flags = ""  # The release lacks these flags of connect.
+
     @classmethod
     def prepare(cls):
         super().prepare()
-        route.released_tarball()
+        route.released_tarball(cls.release)
         bucket.prepare()
 
     def set_up_released(self):
@@ -28,28 +36,42 @@ class Upgrade(GalleryRoute):
         three = [self.boot(number) for number in (1, 2, 3)]
         for host in three:
             host.type("mkdir new && mv marmot-*.tar.gz new")
-            shutil.copy(route.released_tarball(), host.path("/root"))
-        three[0].type("systemctl start web")
-        self.upload_to_plain_host(three[0])
+            shutil.copy(route.released_tarball(self.release), host.path("/root"))
+        self.start_on_plain_host(three)
         self.create_cluster(three, "-user shop")
         bucket.turn_on_the_archive(three)
         for host in three:
-            host.type(f"systemctl -q enable web && {CONNECT}")
+            host.type(self.connect)
         self.assertHealthy(three)
         return three
 
     def assertUploads(self, three, names):
+        intact = rf"grep -r '' {self.uploads} | sed -n 's,.*/\(.*\):\1$,\1,p'"
         for host in three:
 
             def missing(host=host):
-                return names - set(host.type(INTACT_UPLOADS).split())
+                return names - set(host.type(intact).split())
 
             self.assertTrue(eventually(lambda: not missing()), (host.name, missing()))
         say(f"all {len(names)} uploads are on every host")
 
     def assertArchived(self, host, time, names):
-        host.type(f"marmot restore -o before.db s3://backups/prod/shop.db -at '{time}'")
-        self.assertLessEqual(names, set(host.type(f"sqlite3 before.db '{NAMES}'").split()))
+        """The archive restores these rows, and the newest of their uploads."""
+        names_now = host.type("marmot list").split()
+        (rows,) = (name for name in names_now if re.fullmatch(r"[\w-]*shop\.db", name))
+        (files,) = (name for name in names_now if re.fullmatch(r"[\w.-]*\.files", name))
+        host.type(f"rm -f old.*; marmot restore -o old.db s3://backups/prod/{rows} -at '{time}'")
+        self.assertLessEqual(names, set(host.type(f"sqlite3 old.db '{self.query}'").split()))
+        host.type(f"marmot restore -o old.files s3://backups/prod/{files} -at '{time}'")
+        self.assertEqual(host.type(f"marmot files get old.files uploads/{max(names)}"), max(names))
+
+    def archive(self, three, client):
+        """Returns a time, and the names that the archive has for it."""
+        names = {name for name, _ in client.acknowledged}
+        # A release stores an upload shortly after its row.
+        self.assertUploads(three, names)
+        self.assertIn(".files", three[0].type("marmot verify -archive"))
+        return three[0].type("date '+%F %T.%N'").strip(), names
 
     def test_nothing_is_lost(self):
         three = self.set_up_released()
@@ -57,26 +79,69 @@ class Upgrade(GalleryRoute):
 
         def assertSurvives(event):
             self.assertHealthy(three)
-            self.assertLess(self.assertProgress({"web": client}, event)["web"], route.PAUSE_SECONDS_MAX)
+            pauses = self.assertProgress({self.application: client}, event)
+            self.assertLess(pauses[self.application], route.PAUSE_SECONDS_MAX)
 
-        assertSurvives("version 1.0.0")
-        early = {name for name, _ in client.acknowledged}
-        three[0].type("marmot verify -archive")
-        before = three[0].type("date '+%F %T.%N'").strip()
+        assertSurvives(f"release {self.release}")
+        before = self.archive(three, client)
         (upgrade,) = manual.steps("OPERATING.md#upgrade")
         for host in three:
             host.type("cd /root/new")
             upgrade.on(host)
             assertSurvives(f"the upgrade of {host.name}")
-        for step in "systemctl restart web", f"{CONNECT} -check http://localhost:8000/":
+        for name, step in ("a restart", self.restart), ("connect", self.connect + self.added_flags):
             for host in three:
                 host.type(step)
-                assertSurvives(f"{' '.join(step.split()[:2])} on {host.name}")
-        standby = next(host for host in three if host is not self.active(three, "web"))
-        standby.type(f"marmot switchover web {standby.name}")
+                assertSurvives(f"{name} on {host.name}")
+        active = self.active(three, self.unit)
+        target = next(host for host in three if host is not active)
+        target.type(f"marmot switchover {self.application} {target.name}")
         assertSurvives("a switchover")
 
-        self.assertRows(three, client, SHOP, NAMES)
+        self.assertRows(three, client, self.database, self.query)
         self.assertUploads(three, {name for name, _ in client.acknowledged} | {"old"})
-        self.assertEqual(standby.type("marmot verify -archive").count("restores to the live checksum"), 3)
-        self.assertArchived(standby, before, early)
+        self.assertArchived(target, *before)
+        self.assertArchived(target, *self.archive(three, client))
+
+
+class Units(FromRelease, GalleryRoute):
+    application = unit = "web"
+    connect = (
+        "marmot connect -singleton -files /srv/shop/uploads web.service worker.service "
+        "nightly.timer /srv/shop/ -check http://localhost:8000/"
+    )
+    # VERSIONS.md says to let the jobs end first.
+    restart = (
+        "systemctl stop nightly.timer; "
+        "while systemctl is-active nightly | grep -q activating; do sleep 0.2; done; "
+        "systemctl restart marmot-companion-web"
+    )
+    database, query, uploads = SHOP, NAMES, "/srv/shop/uploads"
+
+    def start_on_plain_host(self, three):
+        for host in three:
+            host.type("systemctl -q enable web")
+        three[0].type("systemctl start web")
+        self.upload_to_plain_host(three[0])
+
+
+class UnitOf100(Units):
+    release = route.RELEASED
+    connect = "marmot connect -singleton -files /srv/shop/uploads web.service /srv/shop/"
+    added_flags = " -check http://localhost:8000/"
+    restart = "systemctl restart web"
+
+
+class Compose(FromRelease, project_route.Projects):
+    application, unit = "shop", "marmot-compose-shop"
+    connect = f"{project_route.CONNECT} -files /data/uploads -check http://localhost:8000/"
+    restart = "systemctl restart marmot-companion-shop"
+    database, query = "/srv/shop/data/shop.db", "SELECT name FROM notes"
+    uploads = "/srv/shop/data/uploads"
+
+    def upload(self, name, server=(BALANCER, 8080)):
+        return fetch(*server, f"/files/{name}", name) and fetch(*server, "/notes", name)
+
+    def start_on_plain_host(self, three):
+        self.deploy(three, json.dumps({"services": {"shop": project_route.server()}}))
+        self.assertTrue(self.upload("old", (three[0].address, 8000)))
