@@ -157,4 +157,6 @@ class UpgradeOfOpenHosts(PrivateApplication):
         for host in three:
             self.assertVerdict(host, "^healthy")
             self.assertEqual(self.old_programs(host), [])
+            # The restarted standby is unfit until it has compared its files.
+            eventually(lambda h=host: "warning" not in h.type("marmot status"))
             self.assertNotIn("warning", host.type("marmot status"))
