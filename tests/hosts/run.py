@@ -1,5 +1,5 @@
 """Three hosts in an afternoon, in a few minutes: run.py [-package FILE]
-[-old FILE] [-base FOLDER] [-route|-no-route] [-ci] [-prepare] [PATTERN...]
+[-old FILE] [-base FOLDER] [-route|-no-route] [-ci] [-prepare] [-jobs N] [PATTERN...]
 
 Packages are installed on hosts that are made for it (hosts.py). -package is the
 one that is tested; without it `make deb` makes it. -old is the package that
@@ -13,6 +13,7 @@ MARMOT_TARBALL names another tarball for them, and MARMOT_HOSTS_DEBIAN=12 gives
 their hosts Debian 12.
 
 -ci selects the tests of ci.txt, and skips them if this machine cannot boot hosts.
+-jobs runs that many tests at once, because they mostly wait.
 -prepare only builds what the tests need. The totals are appended to the file
 $MARMOT_COUNTS, and the names of failed tests to $MARMOT_FAILED.
 """
@@ -26,6 +27,7 @@ import shutil
 import subprocess
 import sys
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 import booted
 import hosts
@@ -34,6 +36,7 @@ from pocketbase import build_pocketbase
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 INSIDE = "MARMOT_HOSTS_INSIDE"
+ONLY = "MARMOT_HOSTS_ONLY"  # A process of -jobs runs the test with this id.
 RELEASED = "7e8d81b"
 # The package is built on this system, so the hosts need the same version.
 DEBIAN = platform.freedesktop_os_release()["VERSION_ID"]
@@ -49,6 +52,7 @@ def options():
     part.add_argument("-no-route", action="store_true")
     parser.add_argument("-ci", action="store_true")
     parser.add_argument("-prepare", action="store_true")
+    parser.add_argument("-jobs", type=int, default=1)
     parser.add_argument("patterns", nargs="*")
     given = parser.parse_args()
     if given.ci:
@@ -134,6 +138,9 @@ def select_tests(given):
     for pattern in given.patterns:
         if not fnmatch.filter([test.id() for test in with_tarball + with_package], f"*{pattern}*"):
             sys.exit(f"no test matches {pattern}")
+    if ONLY in os.environ:
+        with_tarball = [test for test in with_tarball if test.id() == os.environ[ONLY]]
+        with_package = [test for test in with_package if test.id() == os.environ[ONLY]]
     return with_tarball, with_package
 
 
@@ -158,6 +165,42 @@ def skip(tests, reason):
     append("MARMOT_COUNTS", f"hosts 0 0 {len(tests)}")
 
 
+def isolated_command():
+    """Repeats this command in its own namespaces, below a shell that reaps orphans."""
+    unshare = "unshare -n -m -p -f --kill-child --mount-proc --propagation private"
+    return [*unshare.split(), "sh", "-c", '"$@"; exit', "sh", sys.executable, *sys.argv]
+
+
+def run_concurrently(tests, jobs, not_run):
+    """Gives each test a process with its own network, and exits."""
+
+    def fails(test):
+        done = subprocess.run(
+            isolated_command(),
+            env=os.environ | {ONLY: test.id()},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
+        print(done.stdout, flush=True)
+        return done.returncode != 0
+
+    with ThreadPoolExecutor(jobs) as pool:
+        failed = sum(pool.map(fails, tests))
+    sys.exit(report(len(tests), failed, not_run))
+
+
+def report(count, failed, not_run):
+    """Prints the last line, and returns the exit status."""
+    for test in not_run:
+        print(f"not run: {test.id()}: {test.missing_input()}")
+    more = f", {len(not_run)} not run" if not_run else ""
+    print(f"{count - failed} passed, {failed} failed{more}")
+    return failed > 0 or count == 0
+
+
 def main():
     given = options()
     with_tarball, with_package = select_tests(given)
@@ -173,23 +216,9 @@ def main():
         os.environ[INSIDE] = os.pathsep.join(prepare_packages(given) if with_package else ("", ""))
         if given.prepare:
             return
-        os.execvp(
-            "unshare",
-            [
-                "unshare",
-                "-n",
-                "-m",
-                "-p",
-                "-f",
-                "--kill-child",
-                "--mount-proc",
-                "--propagation",
-                "private",
-                *("sh", "-c", '"$@"; exit', "sh"),  # it buries orphans
-                sys.executable,
-                *sys.argv,
-            ],
-        )
+        if given.jobs > 1:
+            run_concurrently(with_tarball + with_package, given.jobs, not_run)
+        os.execvp("unshare", isolated_command())
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     hosts.package, hosts.old = os.environ[INSIDE].split(os.pathsep)
     hosts.base = given.base
@@ -202,11 +231,7 @@ def main():
     for name in sorted(names):
         append("MARMOT_FAILED", f"FAIL {name} (make hosts)")
     append("MARMOT_COUNTS", f"hosts {result.testsRun - failed} {failed} {len(not_run)}")
-    for test in not_run:
-        print(f"not run: {test.id()}: {test.missing_input()}")
-    more = f", {len(not_run)} not run" if not_run else ""
-    print(f"{result.testsRun - failed} passed, {failed} failed{more}")
-    sys.exit(failed > 0 or result.testsRun == 0)
+    sys.exit(report(result.testsRun, failed, not_run))
 
 
 if __name__ == "__main__":
