@@ -148,9 +148,10 @@ class Singleton(Drills):
     def test_a_unit_without_its_drop_in_does_not_stay_on_a_standby(self):
         first, second, _ = self.start()
         second.type("systemctl -q revert notes; systemctl start notes")
+        journal = "journalctl -u marmot-companion-notes"
+        self.assertTrue(eventually(lambda: "does not have the role" in second.type(journal), 20))
         self.assertTrue(eventually(lambda: not second.type("pgrep -x notes; :"), 20))
         self.assertReported(first, "lost Marmot's drop-in")
-        self.assertIn("does not have the role", second.type("journalctl -u marmot-companion-notes"))
 
     def test_a_service_that_runs_without_marmot_fails_health_and_moves(self):
         first, _, _ = three = self.start()
