@@ -228,11 +228,11 @@ static enum result start(struct runner *r)
 
     if (!compose_read_config(&r->project) ||
         !compose_group_write_state(&r->group, &r->project, true) ||
-        !compose_command(&r->project, true,
-                         kept_format("up -d --force-recreate %s%s%s",
-                                     is_outdated ? "--renew-anon-volumes " : "",
-                                     is_part ? "--no-deps " : "",
-                                     is_part ? selection(r) : ""))) {
+        !compose_command(
+            &r->project, true,
+            kept_format("up -d --force-recreate %s%s%s",
+                        is_outdated ? "-V " : "", is_part ? "--no-deps " : "",
+                        is_part ? selection(r) : ""))) {
         return FAILED;
     }
     if (is_outdated) {
