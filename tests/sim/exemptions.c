@@ -44,15 +44,15 @@ const struct exemption_entry exemptions[EXEMPTIONS] = {
         {"first-commit", 'A',
          "All databases begin at one position, so a restarted node cannot "
          "settle the first commit of an empty database or a reused name. The "
-         "program is told that the outcome is unknown."},
+         "program gets an error for an unknown outcome."},
     [EXEMPT_DROPPED_OUTCOME] =
         {"dropped-outcome", 'A',
-         "The database is dropped during a commit. The program is told that "
-         "the outcome is unknown, and the file is saved."},
+         "The database is dropped during a commit. The program gets an "
+         "error for an unknown outcome, and the node saves the file."},
     [EXEMPT_FORGOTTEN_OUTCOME] =
         {"forgotten-outcome", 'A',
          "A node has lost its store, or a commit is older than the history of "
-         "outcomes. The program is told that the outcome is unknown."},
+         "outcomes. The program gets an error for an unknown outcome."},
     [EXEMPT_LATE_MIRROR] =
         {"late-mirror", 'A',
          "A commit stops waiting for a mirror that is dead or exceeds "
