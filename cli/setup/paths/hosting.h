@@ -55,7 +55,7 @@ bool hosting_check_rows(struct hosting *h, const char *keep,
 /* Returns true if this host gives the cluster its rows. */
 bool hosting_imports(const struct hosting *h);
 
-/* Returns true if it gives the rows of all the application's paths. */
+/* Returns true if this host imports all of the application's databases. */
 bool hosting_imports_all(const struct hosting *h);
 
 /* Returns true if the steps below stop the node. */

@@ -152,9 +152,9 @@ void mirrored_compare(struct mirrored *m, const struct application *former,
 }
 
 /* While the application runs, its directory is right. If the holder has not
- * mirrored a directory, the mirror's files of it are therefore out of date. So
- * they are if a host that once mirrored it now gives the cluster all its rows,
- * as after a failed connect or a disconnect. */
+ * mirrored a directory, the mirror's files of it are therefore out of date.
+ * They are also out of date if a host that once mirrored the directory imports
+ * all its rows, as after a failed connect or a disconnect. */
 bool mirrored_check(struct mirrored *m, const struct hosting *h, bool its_rows,
                     bool runs_elsewhere)
 {

@@ -217,7 +217,8 @@ static const char *selection(const struct runner *r)
 
 /* An old container may belong to a network that has been pruned. The new one
  * inherits its anonymous volumes, unless another host has run the singleton: a
- * cache such as Redis would then serve rows that have changed since. */
+ * cache such as Redis would then serve rows that have changed since. The flag
+ * -V makes Compose create new ones. */
 static enum result start(struct runner *r)
 {
     bool is_part = r->group.only.count + r->group.except.count > 0;
