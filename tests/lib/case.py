@@ -53,12 +53,18 @@ class Case(unittest.TestCase):
                       f"not {expected!r}")
 
     def assertBecomes(self, look, expected):
-        """Polls look() until it returns `expected`."""
+        """Polls look() until it returns `expected`. A file or a table that look()
+        reads may still be on its way to a follower."""
         seen = None
 
         def check():
             nonlocal seen
-            seen = look()
+            try:
+                seen = look()
+            except sqlite3.OperationalError as error:
+                if not str(error).startswith(("unable to open", "no such table")):
+                    raise
+                seen = error
             return seen == expected
 
         eventually(check)
