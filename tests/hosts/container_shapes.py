@@ -81,6 +81,14 @@ CONTAINERS = [
     Container("nextcloud-cron", "exec PROBE log clean", is_named=False),
     Container("authelia", "exec setpriv --reuid=shop --regid=shop --init-groups PROBE"),
     Container("redis", "exec PROBE outside prompt", {"restart": "always"}, is_named=False),
+    Container("ghost", "exec gosu shop sh -c 'exec PROBE'", {"restart": "always"}),
+    Container("ghost-proxy", "exec PROBE outside prompt", {"stop_signal": "SIGQUIT"}, is_named=False),
+    # The shell stays process 1, and passes no signal on.
+    Container(
+        "directus",
+        "sleep 1 && PROBE; :",
+        {"user": "USER", "stop_grace_period": "2s"},
+    ),
     Container("home-assistant", f"export LD_PRELOAD={LIBRARY}; exec PROBE log", image="s6"),
     Container("sonarr", "exec s6-setuidgid shop PROBE", image="s6"),
     Container("paperless", "exec gosu shop PROBE", needs("migrate", "completed_successfully"), "s6"),

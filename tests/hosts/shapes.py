@@ -1,7 +1,7 @@
 """The shapes of application that test_differential.py compares.
 
-A shape is a few units whose program is probe.py. One that is named after a Debian
-package starts, reloads and stops as that package's units do.
+A shape is a few units whose program is probe.py. One that is named after an
+application starts, reloads and stops as that application's units do.
 
 In a unit's text, "; " separates lines. PROBE runs probe.py directly, and SCRIPT
 runs it through a shell script, for which marmot connect chooses marmot run.
@@ -130,6 +130,7 @@ SHAPES = [
         "ExecReload=PROBE hook load row; ExecStop=PROBE hook stop row",
         crashes=False,
     ),
+    Shape("archivebox", f"{SERVER}; {HUP}; ExecStop=kill -QUIT $MAINPID; Restart=always"),
     Shape("watchdog", f"Type=notify; {SERVER}; WatchdogSec=3min; RestartSec=0"),
     Shape("interrupt", f"Type=exec; {SERVER} linger=2; KillSignal=SIGINT; TimeoutStopSec=120"),
     Shape("hooks", f"{SERVER}; {HOOKS}"),
@@ -146,7 +147,9 @@ SHAPES = [
     Shape("script_notify", "Type=notify; ExecStart=SCRIPT serve; WatchdogSec=3min"),
     Shape("script_mixed", "ExecStart=SCRIPT serve linger=1; KillMode=mixed; KillSignal=SIGQUIT"),
     Shape("script_filtered", f"ExecStart=SCRIPT serve; {SANDBOX}; {FILTERS}"),
+    Shape("airflow", "ExecStart=bash -c 'source /etc/os-release && PROBE serve'; Restart=always"),
     # ---- children and other databases
+    Shape("jupyterhub", f"{SERVER} clean drop; User=; Restart=no", crashes=False),
     Shape("mailman3", f"{FORKING}; {SERVER} fork clean; ExecStop=PROBE hook stop"),
     Shape("script_clean", "ExecStart=SCRIPT serve clean"),
     Shape("backup", f"{SERVER} backup"),

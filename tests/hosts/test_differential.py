@@ -29,14 +29,15 @@ from shapes import COMMON, SHAPES
 INTENDED = [
     ("`LD_PRELOAD`", "", r"^variable LD_PRELOAD=[^:]*libmarmot[^:]*$|/[^:]*libmarmot[^:]*:"),
     ("`MARMOT_`", "", r"^variable MARMOT_.*"),
-    ("the node's group", "cron|nginx|php_fpm", r"^Groups:.*"),
+    ("the node's group", "cron|jupyterhub|nginx|php_fpm", r"^Groups:.*"),
     ("`NOTIFY_SOCKET`", "script", r"(?<=^variable NOTIFY_SOCKET=).*"),
-    ("`NoNewPrivileges=yes`", "script", r"^NoNewPrivs:.*"),
+    ("`NoNewPrivileges=yes`", "airflow|script", r"^NoNewPrivs:.*"),
 ]
-WITH_MARMOT = "(?!caddy|redis)"
+WITH_MARMOT = "(?!caddy|ghost-proxy|redis)"
 INTENDED_IN_CONTAINERS = [
     *((words, WITH_MARMOT, part) for words, units, part in INTENDED if not units),
     ("`NoNewPrivileges=yes`", WITH_MARMOT, r"^NoNewPrivs:.*"),
+    ("`init: true`", "directus", r"(?<=^exits with )(137|143)$"),
 ]
 STEPS = ["start", "reload", "restart", "crash", "stop_units", "pause", "maintenance"]
 VERSION_1_1 = "5b649a85"
@@ -82,7 +83,7 @@ class Comparison(route.Route):
         cluster = self.quick_cluster(2 if "switchover" in steps else 1)
         connected = (kind or self.sites.Connected)(cluster, shapes, flags)
         plain = self.sites.Plain([self.boot(4)], shapes)
-        sites, count = {"plain": plain, "connected": connected}, 0
+        sites, differences = {"plain": plain, "connected": connected}, []
         list(self.pool.map(operator.methodcaller("prepare"), sites.values()))
         connected.news()
         for step in steps:
@@ -96,9 +97,10 @@ class Comparison(route.Route):
             say(f"{step}: {expected.total()} facts, {time.monotonic() - began:.0f} s")
             for line in lines:
                 say(f"    {line}")
-            count += len(lines)
-        log = connected.host.type("journalctl -n 60 -u 'marmot-companion-*'")
-        self.assertEqual(count, 0, f"The differences are listed above.\n{log}")
+                differences.append(f"{time.strftime('%T')} {step}: {line}")
+        if differences:
+            log = connected.host.type("journalctl -n 60 -u 'marmot-companion-*'")
+            self.fail("\n".join([log, "The differences:", *differences]))
 
 
 class Differential(Comparison):
@@ -114,7 +116,7 @@ class Differential(Comparison):
     def test_the_manual_lists_the_intended_differences(self):
         page = (hosts.ROOT / "docs/reference/SETUP-COMMANDS.md").read_text("utf-8")
         section = page.split("\n## Differences from a plain host\n")[1].split("\n## ")[0]
-        for words, _, _ in INTENDED:
+        for words, _, _ in INTENDED + INTENDED_IN_CONTAINERS:
             self.assertIn(words, section)
 
 
