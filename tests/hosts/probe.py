@@ -10,6 +10,7 @@ program that should stop hangs, unless it has the option `prompt`.
 """
 
 import contextlib
+import fcntl
 import json
 import os
 import resource
@@ -49,9 +50,20 @@ def record(*events):
     os.close(fd)
 
 
+@contextlib.contextmanager
+def connect(path):
+    """Root creates the WAL before it gives it to the database's owner, and a connection
+    that opens it in between cannot write. On the plain host, programs therefore take turns."""
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(FileNotFoundError):
+            fcntl.flock(stack.enter_context(open(f"{NOTES}/turn")), fcntl.LOCK_EX)
+        db = sqlite3.connect(path, timeout=60, isolation_level=None)
+        yield stack.enter_context(contextlib.closing(db))
+
+
 def execute(path, *statements):
     try:
-        with contextlib.closing(sqlite3.connect(path, timeout=60, isolation_level=None)) as db:
+        with connect(path) as db:
             for statement in statements:
                 db.execute(statement)
     except sqlite3.Error as error:
