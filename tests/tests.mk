@@ -102,7 +102,7 @@ sim-tenants: $(SCALE)
 
 cluster: $(CLUSTER) $(BUILD)/tests/sim/sim
 
-# The share of the copy's lines that the simulation alone runs, in two directed
+# The share of the copy's lines that the simulation alone runs, in some directed
 # programs and in SEEDS random runs. Some of the sources are in switch_ files.
 SEEDS ?= 300
 COVERED_DIRS := replication/copy node/copy
@@ -116,7 +116,8 @@ $(BUILD)/coverage/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 	$(CC) $(CFLAGS) $(QUICK) --coverage -c -o $@ $<
 
 $(BUILD)/coverage/sim: $(BUILD)/obj/tests/sim/sim.o
-COVERING := $(BUILD)/coverage/test_files $(BUILD)/coverage/test_long_readers
+COVERING := $(addprefix $(BUILD)/coverage/test_,clones dropped enrollment failing_file \
+    files long_readers only_keeper single_copy snapshots)
 $(COVERING): $(BUILD)/coverage/%: $(BUILD)/obj/tests/cluster/%.o
 $(BUILD)/coverage/sim $(COVERING): $(COVERED) \
     $(filter-out $(call obj,$(COVERED_SWITCHES)),$(CLUSTER_WORLD)) $(call archives,node)
