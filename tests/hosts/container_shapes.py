@@ -83,12 +83,8 @@ CONTAINERS = [
     Container("redis", "exec PROBE outside prompt", {"restart": "always"}, is_named=False),
     Container("ghost", "exec gosu shop sh -c 'exec PROBE'", {"restart": "always"}),
     Container("ghost-proxy", "exec PROBE outside prompt", {"stop_signal": "SIGQUIT"}, is_named=False),
-    # The shell stays process 1, and passes no signal on.
-    Container(
-        "directus",
-        "sleep 1 && PROBE; :",
-        {"user": "USER", "stop_grace_period": "2s"},
-    ),
+    # The shell remains the program's parent, and forwards no signal.
+    Container("directus", "PROBE; :", {"user": "USER", "stop_grace_period": "2s"}),
     Container("home-assistant", f"export LD_PRELOAD={LIBRARY}; exec PROBE log", image="s6"),
     Container("sonarr", "exec s6-setuidgid shop PROBE", image="s6"),
     Container("paperless", "exec gosu shop PROBE", needs("migrate", "completed_successfully"), "s6"),

@@ -52,11 +52,12 @@ def record(*events):
 
 @contextlib.contextmanager
 def connect(path):
-    """Root creates the WAL before it gives it to the database's owner, and a connection
-    that opens it in between cannot write. On the plain host, programs therefore take turns."""
+    """SQLite creates the WAL as root, and then changes its owner. Another user who opens
+    the WAL in between gets a read-only connection. To avoid that race, the plain host has
+    a lock file that admits one connection at a time."""
     with contextlib.ExitStack() as stack:
         with contextlib.suppress(FileNotFoundError):
-            fcntl.flock(stack.enter_context(open(f"{NOTES}/turn")), fcntl.LOCK_EX)
+            fcntl.flock(stack.enter_context(open(f"{NOTES}/lock")), fcntl.LOCK_EX)
         db = sqlite3.connect(path, timeout=60, isolation_level=None)
         yield stack.enter_context(contextlib.closing(db))
 

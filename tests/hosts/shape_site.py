@@ -175,7 +175,7 @@ class Site:
 class Plain(Site):
     def __init__(self, machines, shapes):
         super().__init__(machines, shapes)
-        self.host.type(f"install -m 644 /dev/null {NOTES}/turn")  # See connect() in probe.py.
+        self.host.type(f"install -m 644 /dev/null {NOTES}/lock")  # See connect() in probe.py.
 
     def start(self):
         self.run("systemctl start multi-user.target")
