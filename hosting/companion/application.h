@@ -10,8 +10,8 @@
  *                        the commands that stop a unit need it too.
  *   STATE/stopped        The other units do not start while it exists.
  *
- * A standby also creates STATE/elsewhere when it sees the singleton work on
- * another host. A Compose project removes it at its next start. */
+ * The companion also creates STATE/elsewhere if another host had the role last.
+ * A Compose project removes that file at its next start. */
 #ifndef HOSTING_COMPANION_APPLICATION_H
 #define HOSTING_COMPANION_APPLICATION_H
 

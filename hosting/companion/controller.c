@@ -330,15 +330,13 @@ static void follow_goal(struct controller *c, uint64_t now_us)
 
 static void follow_other_host(struct controller *c, uint64_t now_us)
 {
-    bool works = c->request.elsewhere_s != 0;
-
     if (now_us - c->request.elsewhere_s * SECOND_US > SINGLETON_LEASE_US) {
         c->elsewhere_us = now_us;
     }
-    if (works && !c->works_elsewhere) {
+    if (c->request.foreign_generation != c->foreign_generation) {
         (void)application_write_state(c->state, COMPANION_ELSEWHERE, "", 0644);
     }
-    c->works_elsewhere = works;
+    c->foreign_generation = c->request.foreign_generation;
 }
 
 static void follow_maintenance(struct controller *c, uint64_t now_us)

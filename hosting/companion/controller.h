@@ -38,8 +38,8 @@ struct controller {
     bool stop_queued;       /* systemd will restart no singleton unit. */
     /* A command that systemd has started since then may be ExecStopPost=. */
     uint64_t unseen_us;
+    uint64_t foreign_generation; /* As in the last request. */
     uint64_t elsewhere_us; /* Another host has run the units since then. */
-    bool works_elsewhere;  /* Another host runs the application now. */
     uint64_t show_at_us;   /* The time of the next or the running STEP_SHOW. */
     uint64_t awaited_us;   /* systemd's next answer is due from then on. */
     bool has_news;         /* An event has followed the last STEP_SHOW. */

@@ -29,6 +29,8 @@ struct companion_request {
     /* The singleton was last seen to work on another host at this second of
      * clock_boot_us(). It is 0 if the singleton does not work there now. */
     uint64_t elsewhere_s;
+    /* If this changes, another host has had the role since the last run. */
+    uint64_t foreign_generation;
     uint64_t drill_token; /* A new value other than 0 requests an inspection. */
     enum companion_goal goal;
     enum companion_maintenance maintenance;

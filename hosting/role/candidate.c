@@ -93,6 +93,9 @@ void candidate_observe(struct candidate *c,
     if (other_db || is->version != was->version) {
         c->proposed_us = c->shortened_us = 0;
     }
+    if (seen->ready && singleton_is_used(is) && is->node != seen->node) {
+        c->foreign_generation = is->generation;
+    }
     note_outage(c, seen, now_us);
     c->seen = *seen;
     c->lease_end_us = holds_started_generation(c) ? lease_end_us(is) : 0;

@@ -38,6 +38,9 @@ struct candidate {
     /* The last generation for which the program was started, or 0. */
     uint64_t generation;
     uint64_t lease_end_us; /* That generation's lease ends then. */
+    /* Another node was last seen to be the present or last holder in this
+     * generation; or 0. It is always set before the role is taken over. */
+    uint64_t foreign_generation;
     uint64_t shortened_us; /* A short lease has been undecided since; or 0. */
     bool wants_short;      /* The node advises a short lease. */
     bool running;          /* A process of that generation may still exist. */

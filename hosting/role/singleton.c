@@ -496,6 +496,7 @@ static void tell_workload(struct supervisor *s)
         .elsewhere_s = s->monitor.answer.works && !candidate_holds(c)
                            ? c->lease_seen_us / 1000000u
                            : 0,
+        .foreign_generation = c->foreign_generation,
         .drill_token = s->drill_token,
         .active = is_active(s),
         .replaced = s->stop.by_supervisor,

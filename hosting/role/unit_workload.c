@@ -106,6 +106,7 @@ static bool has_changed(const struct companion_request *a,
     return a->run != b->run || a->kill_at_us != b->kill_at_us ||
            a->unit_restarts != b->unit_restarts ||
            a->elsewhere_s != b->elsewhere_s ||
+           a->foreign_generation != b->foreign_generation ||
            a->drill_token != b->drill_token || a->goal != b->goal ||
            a->maintenance != b->maintenance || a->state != b->state ||
            strcmp(a->text, b->text) != 0;
@@ -119,6 +120,7 @@ static void units_tell(struct workload *w, const struct workload_news *news)
     r->kill_at_us = news->kill_at_us;
     r->unit_restarts = news->unit_restarts;
     r->elsewhere_s = news->elsewhere_s;
+    r->foreign_generation = news->foreign_generation;
     r->drill_token = news->drill_token;
     r->maintenance = news->maintenance;
     r->state = news->state;

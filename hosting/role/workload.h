@@ -29,7 +29,7 @@ struct workload_setup {
 struct workload_news {
     uint64_t kill_at_us; /* The lease allows the run until this time. */
     /* See struct companion_request. */
-    uint64_t unit_restarts, elsewhere_s, drill_token;
+    uint64_t unit_restarts, elsewhere_s, foreign_generation, drill_token;
     bool active;   /* The run has started, and is not being stopped. */
     bool replaced; /* The supervisor stops the run, and stays. */
     enum companion_maintenance maintenance;

@@ -181,6 +181,23 @@ class Lifecycle(Projects):
         self.assertEqual(self.compose(first, "exec -T cache ls /cache"), "")
         self.assertEqual(first.type("find /var/lib/docker/volumes -name old").count("old"), 1)
 
+    def test_a_cache_does_not_return_after_a_takeover_that_its_host_has_missed(self):
+        first, second = both = self.deploy_services(2, shop=server(), cache=sidecar("/cache"))
+        for host in both:
+            host.type(CONNECT)
+        self.compose(first, "exec -T cache touch /cache/old")
+        first.type("systemctl stop marmot-companion-shop")
+        self.await_role(second)
+        second.type("systemctl stop marmot-companion-shop")
+        first.type("systemctl start marmot-companion-shop")
+        self.await_role(first)
+        self.assertEqual(self.compose(first, "exec -T cache ls /cache"), "")
+
+        self.compose(first, "exec -T cache touch /cache/new")
+        first.type("systemctl restart marmot marmot-companion-shop")
+        self.await_role(first)
+        self.assertEqual(self.compose(first, "exec -T cache ls /cache").split(), ["new"])
+
     def test_no_service_stays_on_a_host_without_the_role(self):
         first, second = self.deploy_services(2, shop=server(), tunnel=sidecar())
         for host in first, second:

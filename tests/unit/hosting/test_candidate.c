@@ -339,6 +339,30 @@ static void a_tool_holds_the_role_without_ending_maintenance(void **state)
     assert_true(maintenance_is_on(&w.role));
 }
 
+static void a_takeover_is_known_although_its_host_has_missed_it(void **state)
+{
+    struct world w;
+    struct host *h = &w.hosts[0];
+
+    (void)state;
+    world_init(&w);
+    w.hosts[1].cut_off = w.hosts[2].cut_off = true;
+    assert_int_equal(run(&w, TICKS_PER_S), 1);
+    h->c.running = false;
+    assert_int_equal(run(&w, TICKS_PER_S), 1);
+    assert_int_equal(h->c.foreign_generation, 0);
+
+    /* A node that is not ready can show a state from before the last run. */
+    h->c.running = false;
+    h->unfit = true;
+    w.role = (struct singleton){.version = 100, .generation = 7, .node = 2};
+    assert_int_equal(run(&w, TICKS_PER_S), 0);
+    assert_int_equal(h->c.foreign_generation, 0);
+    h->unfit = false;
+    assert_int_equal(run(&w, TICKS_PER_S), 1);
+    assert_int_equal(h->c.foreign_generation, 7);
+}
+
 /* A supervisor that rests does not watch the time for its signals. */
 static void a_rest_ends_long_before_the_lease(void **state)
 {
@@ -380,6 +404,7 @@ int main(void)
         cmocka_unit_test(the_last_holder_comes_first_after_an_outage),
         cmocka_unit_test(the_last_holder_comes_first_after_maintenance),
         cmocka_unit_test(a_tool_holds_the_role_without_ending_maintenance),
+        cmocka_unit_test(a_takeover_is_known_although_its_host_has_missed_it),
         cmocka_unit_test(a_rest_ends_long_before_the_lease),
         cmocka_unit_test(two_programs_never_run_under_random_faults),
     };
