@@ -38,8 +38,8 @@ struct candidate {
     /* The last generation for which the program was started, or 0. */
     uint64_t generation;
     uint64_t lease_end_us; /* That generation's lease ends then. */
-    /* Another node was last seen to be the present or last holder in this
-     * generation; or 0. It is always set before the role is taken over. */
+    /* The last generation in which the role named another node, or 0. Every
+     * takeover from another node sets it, even if this host was down before. */
     uint64_t foreign_generation;
     uint64_t shortened_us; /* A short lease has been undecided since; or 0. */
     bool wants_short;      /* The node advises a short lease. */
