@@ -14,11 +14,13 @@
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
+#include "node/core/job.h"
 #include "node/core/roles.h"
 #include "node/directory/location.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/copy/file_position.h"
 #include "vfs/file/folder_names.h"
+#include "vfs/file/restricted.h"
 #include "wire/features.h"
 
 /* Each check returns true if the next one may follow, and otherwise sets the
@@ -95,6 +97,25 @@ static bool check_source(struct node *n, struct database *db,
     }
     v->shard = db->group;
     return true;
+}
+
+/* As check_source(), for a call that needs the file to be imported. The node
+ * may have failed to open it just before the program completed its content or
+ * set its permissions. Such a failure does not decide the call. */
+static bool check_import(struct node *n, struct database *db,
+                         struct file_verdict *v)
+{
+    if (db->m == NULL && db->copy.state == DB_REFUSED && !copy_is_busy(db) &&
+        job_file_changed(db)) {
+        changed_report(db, PATH_WRITTEN);
+    }
+    if (check_source(n, db, v)) {
+        return true;
+    }
+    v->provisional = v->result == FILE_LOCAL &&
+                     db->copy.blocked == BLOCKED_PERMISSION &&
+                     restricted_is_accessible(db->path);
+    return false;
 }
 
 /* The content must survive this host before it replaces another database. */
@@ -225,7 +246,7 @@ static void check_rename(struct node *n, struct database *db,
 {
     struct entry_change *e = &v->change;
 
-    if (name_target(n, db, call->target, v) && check_source(n, db, v) &&
+    if (name_target(n, db, call->target, v) && check_import(n, db, v) &&
         check_target(n, db, call, v) && check_content(db, v)) {
         e->action = CHANGE_RENAME;
         e->db = db->m->uuid;
@@ -286,7 +307,7 @@ void file_check(struct node *n, const struct file_call *call,
     } else if (deletes || operation == FILE_DROP) {
         check_delete(n, db, operation, out);
     } else if (operation == FILE_IMPORT) {
-        out->result = check_source(n, db, out) && check_content(db, out)
+        out->result = check_import(n, db, out) && check_content(db, out)
                           ? FILE_DONE
                           : out->result;
     } else if (operation != FILE_CHECK_RENAME) {

@@ -165,6 +165,9 @@ static void check(struct file_request *r)
         r->call.caller.generation != 0) {
         stamp_change(r, &v);
     }
+    if (v.provisional && now(r) - r->began_us < CHECK_US) {
+        return;
+    }
     if (v.result != FILE_PENDING) {
         finish(r, v.result, v.why);
     } else if (v.change.action != 0) {

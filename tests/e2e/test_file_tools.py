@@ -155,6 +155,36 @@ class Tools(ServiceUserCase):
         self.succeed("chmod 644 read-only.db; mv read-only.db d/s/a.db")
         self.assertRows("s/a.db", 9)
 
+    def test_a_move_succeeds_if_the_node_sees_the_file_before_it_has_access(self):
+        # mv stops after it has placed the file and set its group, before the chmod.
+        stop = "inject=fchownat:signal=STOP:when=1"
+        source = self.source("new.db", 9)
+        self.succeed(
+            f"strace -D -o /dev/null -e {stop} mv {source} d/s/a.db & "
+            "until grep -q 'forbidden db=' log; do kill -0 $!; sleep 0.1; done; "
+            "kill -CONT $!; wait $!"
+        )
+        self.assertRows("s/a.db", 9)
+
+    def test_a_file_can_be_renamed_as_soon_as_the_node_has_access(self):
+        node = self.hosts[1]
+        self.source("c.db", 2).rename(node.dbs / "c.db")
+        node.wait_log("forbidden db=c.db")
+        self.succeed("chmod 666 d/c.db; mv d/c.db d/s/a.db")
+        self.assertRows("s/a.db", 2)
+
+    def test_a_file_can_be_renamed_as_soon_as_it_is_repaired(self):
+        node = self.hosts[1]
+        intact = self.source("intact.db", 2).read_bytes()
+        damaged = self.source("c.db", 2)
+        damaged.write_bytes(intact[:100].ljust(len(intact), b"x"))
+        damaged.chmod(0o666)
+        damaged.rename(node.dbs / "c.db")
+        node.wait_log("refused db=c.db")
+        (node.dbs / "c.db").write_bytes(intact)
+        self.succeed("mv d/c.db d/s/a.db")
+        self.assertRows("s/a.db", 2)
+
     def test_a_move_is_replicated_or_fails(self):
         (self.hosts.folder / "t").mkdir(0o755)
         self.succeed(f"mv {self.source('t/y.db', 2).parent} {self.source('z.db', 3)} d")
