@@ -99,9 +99,9 @@ static bool check_source(struct node *n, struct database *db,
     return true;
 }
 
-/* As check_source(), for a call that needs the file to be imported. The node
- * may have failed to open it just before the program completed its content or
- * set its permissions. Such a failure does not decide the call. */
+/* As check_source(), for a call that needs the file to be imported. If the
+ * file's content or permissions have changed since the node failed to open the
+ * file, the call waits for the node's next attempt. */
 static bool check_import(struct node *n, struct database *db,
                          struct file_verdict *v)
 {

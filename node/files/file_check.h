@@ -9,7 +9,7 @@ struct file_verdict {
     /* This is the call's result. FILE_PENDING means that it has to be checked
      * again, or that `change` has to be proposed if its action is set. */
     uint32_t result;
-    bool provisional; /* The node's next open of the file may change it. */
+    bool provisional; /* A new attempt to open the file may change `result`. */
     char why[1024];
     unsigned shard;
     struct entry_change change;
