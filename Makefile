@@ -184,7 +184,7 @@ compile_commands.json: FORCE | $(filter %.a,$(RAFT_LIBS))
 # These files predate the linters, and the path analysis misjudges them: it assumes
 # that errno can be 0 after a failure, that getpeername() writes nothing, and that
 # the node is used after node_run().
-NOT_ANALYZED := node/node.c pane/peer_user.c vfs/shared/rights.c
+NOT_ANALYZED := node/node.c base/peer_user.c vfs/shared/rights.c
 
 lint:
 	scripts/lint

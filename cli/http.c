@@ -13,10 +13,10 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/limits.h"
+#include "base/peer_user.h"
 #include "cli/acting.h"
 #include "cli/config.h"
 #include "cli/internal.h"
-#include "pane/peer_user.h"
 
 #define ANSWER_BYTES_MAX (64u << 20)
 

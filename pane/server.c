@@ -10,6 +10,7 @@
 
 #include "base/addresses.h"
 #include "base/err.h"
+#include "base/peer_user.h"
 #include "pane/answer.h"
 #include "pane/archive.h"
 #include "pane/document.h"
@@ -18,7 +19,6 @@
 #include "pane/health_age.h"
 #include "pane/metrics.h"
 #include "pane/page.h"
-#include "pane/peer_user.h"
 #include "pane/route.h"
 #include "pane/server_internal.h"
 #include "pane/singleton.h"

@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 #include "base/new_file.h"
+#include "base/peer_user.h"
 #include "cli/dev/child.h"
 #include "cli/dev/keeper.h"
-#include "pane/peer_user.h"
 
 static void relay(int client, int pane)
 {

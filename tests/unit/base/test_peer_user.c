@@ -22,7 +22,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
-#include "pane/peer_user.h"
+#include "base/peer_user.h"
 
 #define SOMEBODY 34509u
 

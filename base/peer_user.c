@@ -6,7 +6,7 @@
  * inode 0, and counts as root's. So whoever asks and hangs up would be root:
  * one looks twice, and the user of the first time counts only when the socket
  * still has an inode the second time. */
-#include "pane/peer_user.h"
+#include "base/peer_user.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* Whose program is at the other end of a connection on this host? The kernel
  * lists all sockets with the user who made them. */
-#ifndef PANE_PEER_USER_H
-#define PANE_PEER_USER_H
+#ifndef BASE_PEER_USER_H
+#define BASE_PEER_USER_H
 
 #include <sys/socket.h>
 #include <sys/types.h>
