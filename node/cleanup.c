@@ -135,7 +135,7 @@ static const char *flagged_path(const struct options *o, const char *name,
 {
     size_t top = managed_claim_find(recorded);
 
-    for (unsigned i = 0; !o->default_path && i < o->n_dbs; i++) {
+    for (unsigned i = 0; i < o->n_dbs; i++) {
         if (strcmp(o->dbs[i].name, name) == 0) {
             return o->dbs[i].path;
         }
@@ -242,14 +242,16 @@ static int find_all(const struct options *o, struct found *f)
                       "the directory does not exist. Correct -db-dir, mount "
                       "its volume, or create it");
     }
-    for (unsigned i = 0; rv == 0 && !o->default_path && i < o->n_dbs; i++) {
+    for (unsigned i = 0; rv == 0 && i < o->n_dbs; i++) {
         rv = add_named(f, o, o->dbs[i].path);
     }
     if (rv == 0) {
         rv = add_unnamed(f, o);
     }
-    if (rv == 0 && f->n == 0 && o->default_path) {
-        rv = add_named(f, o, o->dbs[0].path);
+    if (rv == 0 && f->n == 0 && o->db_dir[0] == '\0' && !o->witness) {
+        return refuse(o->raft_path,
+                      "the directory records no database. Correct -raft-path, "
+                      "or add -db-path");
     }
     return rv;
 }

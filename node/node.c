@@ -207,11 +207,6 @@ static void start_notes(const struct node *n)
 {
     const struct options *o = n->options;
 
-    if (o->default_path) {
-        log_warn("db_path",
-                 "no -db-path given: using /tmp/marmot.db, which "
-                 "does not survive a reboot");
-    }
     if (o->replicate_given) {
         log_warn("replicate",
                  "-replicate is accepted and ignored: all tables "

@@ -1,6 +1,6 @@
 /* Makes an empty single-node container wait for the one that it replaces.
  *
- * The two share only the archive. A single node with -exec and -archive-restore
+ * The two share only the archive. A single node with -exec and -archive
  * therefore renews @container.json there, and releases it after its last
  * upload. Commits never wait for the archive, so an outage can still produce
  * two timelines (archive/timeline.h), unless the lease is required. A node
@@ -221,8 +221,9 @@ static bool ends_wait(int *rv)
 {
     if (*rv == -ENOTSUP) {
         log_error("fatal",
-                  "-archive-lease required needs conditional writes, "
-                  "which %s lacks. Use another store, or remove the flag",
+                  "the container's lease needs conditional writes, which %s "
+                  "lacks. Use another store, or add -archive-lease optional if "
+                  "two containers never run at once",
                   lease.storage->url);
         return true;
     }
@@ -374,9 +375,9 @@ const char *archiver_write_refusal(void)
 {
     return lease.is_required &&
                    clock_boot_us() >= atomic_load(&lease.safe_until_us)
-               ? "the container cannot renew its lease in the archive, and has "
-                 "-archive-lease required. Writes resume when the archive is "
-                 "available"
+               ? "the container cannot renew its lease in the archive. Writes "
+                 "resume when the archive is available. If two containers "
+                 "never run at once, you can add -archive-lease optional"
                : NULL;
 }
 

@@ -147,6 +147,18 @@ static bool measure(struct node *n, struct in_step_peer *peer)
     return now < peer->near_until_us;
 }
 
+/* A node that accepts writes serves users, who must see their own commits. */
+static enum read_your_writes mode_of(const struct node *n)
+{
+    enum read_your_writes mode = n->options->read_your_writes;
+
+    if (mode != READ_YOUR_WRITES_BY_ROLE) {
+        return mode;
+    }
+    return db_env_may_write(&n->env) ? READ_YOUR_WRITES_SERVING
+                                     : READ_YOUR_WRITES_NEVER;
+}
+
 static bool is_being_written(const struct database *db)
 {
     return db_now(db) - db->standby.came_us < EAGER_US;
@@ -157,8 +169,8 @@ static bool is_being_written(const struct database *db)
 static void update_standby(struct node *n)
 {
     struct list *readers = &n->in_step.readers, *l = readers->prev;
-    bool standby = n->options->read_your_writes == READ_YOUR_WRITES_SERVING &&
-                   applications_all_standby(n);
+    bool standby =
+        mode_of(n) == READ_YOUR_WRITES_SERVING && applications_all_standby(n);
 
     if (standby != n->in_step.standby) {
         n->in_step.standby = standby;
@@ -219,7 +231,7 @@ static bool is_usable(const struct database *db)
 
 static bool is_in_use(struct node *n, struct database *db)
 {
-    switch (n->options->read_your_writes) {
+    switch (mode_of(n)) {
     case READ_YOUR_WRITES_ALWAYS:
         return true;
     case READ_YOUR_WRITES_SERVING:
@@ -234,7 +246,7 @@ static bool is_in_use(struct node *n, struct database *db)
 void in_step_database(struct node *n, struct database *db)
 {
     struct list *link = &db->reads.active;
-    bool if_near = n->options->read_your_writes == READ_YOUR_WRITES_AUTO;
+    bool if_near = mode_of(n) == READ_YOUR_WRITES_AUTO;
     bool in_use = n->groups != NULL && is_in_use(n, db) && is_usable(db);
 
     visibility_step(db, in_use && (!if_near || is_near_leader(n, db)));

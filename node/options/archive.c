@@ -49,16 +49,6 @@ int options_take_restore(struct parse *p, const char *text)
     return 0;
 }
 
-int options_take_lease(struct parse *p, const char *text)
-{
-    p->o->archive.requires_lease = strcmp(text, "required") == 0;
-    return p->o->archive.requires_lease || strcmp(text, "optional") == 0
-               ? 0
-               : options_bad(p,
-                             "-archive-lease %s: must be optional or required",
-                             text);
-}
-
 bool options_is_single_container(const struct options *o)
 {
     return o->exec[0] != '\0' && o->archive.restore &&
@@ -82,11 +72,16 @@ int options_check_archive(struct parse *p)
     } else if (o->url[0] == '\0' && flag != NULL) {
         return options_bad(p, "-archive-%s needs -archive URL", flag);
     }
-    if (o->requires_lease && !options_is_single_container(p->o)) {
+    /* An application that is deployed on an empty disk must get its rows. */
+    if (!o->restore_given && o->url[0] != '\0' && p->o->exec[0] != '\0') {
+        o->restore = true;
+    }
+    if (o->lease_given && o->requires_lease &&
+        !options_is_single_container(p->o)) {
         return options_bad(p,
                            "-archive-lease required is for a single node with "
-                           "-exec, -archive and -archive-restore, and without "
-                           "-archive-restore-from");
+                           "-exec and -archive that restores from its own "
+                           "archive. Remove the flag");
     }
     o->every_ms = o->every_ms != 0 ? o->every_ms : EVERY_MS;
     o->keep_ms = o->keep_ms != 0 ? o->keep_ms : KEEP_MS;

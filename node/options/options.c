@@ -156,11 +156,14 @@ static int finish(struct parse *p)
     if (check_witness(p) != 0) {
         return -1;
     }
-    if (o->n_dbs == 0 && o->db_dir[0] == '\0' && !o->witness) {
-        o->default_path = true;
-        if (options_take_db(p, "/tmp/marmot.db") != 0) {
-            return -1;
-        }
+    /* -cleanup finds the databases that the Raft directory records. */
+    if (o->n_dbs == 0 && o->db_dir[0] == '\0' && !o->witness &&
+        !(o->cleanup && o->raft_path_given)) {
+        return options_bad(
+            p,
+            "no database is named: add -db-path FILE or -db-dir "
+            "DIR. If this node ran without either before version "
+            "1.3, add -db-path /tmp/marmot.db");
     }
     if (o->raft_path[0] == '\0' && derive_raft_path(p) != 0) {
         return -1;
@@ -242,6 +245,9 @@ int options_parse(struct options *o, int argc, char **argv, char *why,
                           .max_log_bytes = 16u << 20,
                           .max_log_entries = 16384,
                           .absent_log_bytes = 256u << 20,
+                          .refuse_single_copy = true,
+                          .read_your_writes = READ_YOUR_WRITES_BY_ROLE,
+                          .archive.requires_lease = true,
                           .scrub_hours = 24,
                           .idle_seconds = 20,
                           .group_commit = true,

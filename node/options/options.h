@@ -32,8 +32,9 @@ struct archive_options {
     char url[768];       /* It is empty without -archive. */
     char keys[PATH_MAX]; /* It is empty without -archive-keys. */
     uint64_t every_ms, keep_ms, rate;
-    bool restore;
-    bool requires_lease;    /* It is set by -archive-lease required. */
+    bool restore, restore_given;
+    bool requires_lease; /* It applies only to a single container. */
+    bool lease_given;
     char restore_from[768]; /* It is empty if `url` is the source. */
     char choice[4096]; /* It lists the ids that -archive-restore prefers. */
 };
@@ -42,7 +43,9 @@ enum read_your_writes {
     READ_YOUR_WRITES_AUTO,
     READ_YOUR_WRITES_ALWAYS,
     READ_YOUR_WRITES_NEVER,
-    READ_YOUR_WRITES_SERVING
+    READ_YOUR_WRITES_SERVING,
+    /* The flag is absent: SERVING while the node accepts writes, else NEVER. */
+    READ_YOUR_WRITES_BY_ROLE
 };
 
 struct options {
@@ -103,8 +106,7 @@ struct options {
     uint64_t stop_delay_ms;
     char exec[EXEC_BYTES_MAX]; /* This is "" without -exec. */
     uint32_t database_metrics;
-    bool raft_path_given, role_given, pane_given, pane_compat, replicate_given,
-        default_path;
+    bool raft_path_given, role_given, pane_given, pane_compat, replicate_given;
     bool role_twice; /* the last one counts, where any does */
 };
 
@@ -126,8 +128,8 @@ const char *options_rejoin_advice(const struct options *o);
 /* What peers prove themselves with; `o` keeps the texts. */
 struct secrets_options options_secrets(const struct options *o);
 
-/* Returns true for one node with -exec and -archive-restore. Such a node holds
- * a lease in the archive. */
+/* Returns true for one node with -exec that restores from its own archive. Such
+ * a node holds a lease in the archive. */
 bool options_is_single_container(const struct options *o);
 
 #endif

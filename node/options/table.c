@@ -37,10 +37,9 @@ const struct node_flag node_flags[] = {
       "Required unless you use -peers."},
      NUMBER(node_id, 1, INT64_MAX),
      .of_host = true},
-    {{"db-path", "[NAME=]PATH", "/tmp/marmot.db",
-      "a database to replicate; repeatable",
-      "NAME defaults to main and must be the same on all nodes. The path may "
-      "differ."},
+    {{"db-path", "[NAME=]PATH", "", "a database to replicate; repeatable",
+      "Required unless you use -db-dir. NAME defaults to main and must be the "
+      "same on all nodes. The path may differ."},
      .take = options_take_db,
      .repeatable = true,
      .of_host = true},
@@ -189,10 +188,11 @@ const struct node_flag node_flags[] = {
       "-single-copy decides what happens beyond it. Use the same value on all "
       "nodes."},
      SIZE(absent_log_bytes, MIB, 512 * MIB)},
-    {{"single-copy", "warn|refuse", "warn",
+    {{"single-copy", "warn|refuse", "refuse",
       "what to do when commits would be on one disk only",
-      "With warn, writes continue and status shows a warning. With refuse, "
-      "writers get SQLITE_BUSY. Use the same value on all nodes."},
+      "With refuse, writers get SQLITE_BUSY, unless the cluster has only one "
+      "voter. With warn, writes continue, and are lost if that disk fails. Use "
+      "the same value on all nodes."},
      CHOICE(refuse_single_copy)},
     {{"image-rate", "BYTES_PER_S", "none",
       "limit the rate at which full copies of databases are transferred",
@@ -221,14 +221,13 @@ const struct node_flag node_flags[] = {
       "With on, a write transaction can read a commit that is still in "
       "progress, and fails if that commit fails."},
      CHOICE(group_commit)},
-    {{"read-your-writes", "auto|always|never|serving", "auto",
+    {{"read-your-writes", "auto|always|never|serving",
+      "serving; never on a read-only replica",
       "let commits on other nodes wait until this node's files show them",
-      "With auto, commits wait for a database that a program has used here "
-      "within the last minute, if this node is a voter with a round trip of "
-      "less than 5 ms to the leader. The value serving acts like always, "
-      "except "
-      "on a standby of a singleton, where a program must have used the "
-      "database."},
+      "The value serving acts like always, except on a standby of a singleton, "
+      "where a program must have used the database within the last minute. "
+      "With auto, commits wait only for such a database, and only if this node "
+      "is a voter with a round trip of less than 5 ms to the leader."},
      CHOICE(read_your_writes)},
     {{"changes", "DIR", "",
       "write a change event for every changed row to files in DIR",
@@ -278,24 +277,25 @@ const struct node_flag node_flags[] = {
       "Changes to the file take effect without a restart."},
      PATH(archive.keys, 0),
      .of_host = true},
-    {{"archive-lease", "MODE", "optional",
-      "optional or required: whether a single container needs its lease to "
-      "write",
+    {{"archive-lease", "optional|required", "required",
+      "whether a single container needs its lease to write",
       "With required, the container refuses writes while it cannot renew its "
       "lease in the archive, so two containers never both commit."},
-     .take = options_take_lease},
+     CHOICE(archive.requires_lease),
+     GIVEN(archive.lease_given)},
     {{"archive-restore-from", "URL", "",
       "like -archive-restore, from an archive that is only read",
       "Use it to rehearse a recovery. It does not need -archive."},
      .take = options_take_archive_url,
      FIELD(archive.restore_from)},
-    {{"archive-restore", "", "",
+    {{"archive-restore", "", "true with -exec and -archive",
       "restore from the archive any database that the cluster lacks",
       "Give it on all nodes. After a start, new databases wait until the node "
       "has read the archive. If the archive is ambiguous, -archive-restore=ID "
       "chooses a timeline."},
      .take = options_take_restore,
-     FIELD(archive.restore)},
+     FIELD(archive.restore),
+     GIVEN(archive.restore_given)},
     {{"accept-cluster-copy", "", "",
       "replace a local database that differs from the cluster's",
       "The old file is saved as PATH.before-marmot-TIME."},

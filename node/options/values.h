@@ -47,8 +47,8 @@ options_take_fn options_take_db, options_take_exclude, options_take_socket_dir,
     options_take_unconnected_dir, options_take_advertise,
     options_take_bootstrap, options_take_join, options_take_peers,
     options_take_role, options_take_skip, options_take_publish,
-    options_take_archive_url, options_take_restore, options_take_lease,
-    options_take_exec, options_take_metrics;
+    options_take_archive_url, options_take_restore, options_take_exec,
+    options_take_metrics;
 
 /* Takes the variables of the flags that are not in p->given, and adds them. */
 int options_read_variables(struct parse *p);

@@ -87,7 +87,9 @@ static void describe_others(FILE *out, const struct options *o)
                   : o->replica ? "replica"
                                : "");
     describe_text(out, "archive-lease",
-                  o->archive.requires_lease ? "required" : "");
+                  !o->archive.lease_given     ? ""
+                  : o->archive.requires_lease ? "required"
+                                              : "optional");
 }
 
 static void describe_node(FILE *out, int argc, char **argv)

@@ -216,7 +216,7 @@ static void a_publisher_s_command_is_left_to_its_shell(void **state)
 
     setenv("HOOK", "host", 1);
     good(f,
-         "node-id 1\nchanges /c\npublish exec:cat >${MARMOT_DB}\n"
+         "node-id 1\ndb-dir /d\nchanges /c\npublish exec:cat >${MARMOT_DB}\n"
          "publish debezium+exec:a '${HOOK}' ${B:-c}\npublish http://${HOOK}\n",
          "");
     assert_string_equal(f->o.publish.list[0], "exec:cat >${MARMOT_DB}");

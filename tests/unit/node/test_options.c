@@ -19,6 +19,7 @@ struct line {
     struct options o;
     char why[1024];
     int rv;
+    bool adds_nothing;
 };
 
 static int setup(void **state)
@@ -36,16 +37,21 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Parse words that are separated by spaces. */
+/* Parse words that are separated by spaces. Adds a database if they need one.
+ */
 static int parse(struct line *l, const char *words)
 {
-    char *argv[ARGS_MAX + 2] = {(char *)"marmot"};
+    char *argv[ARGS_MAX + 3] = {(char *)"marmot"};
     char *copy = strdup(words), *rest = copy, *word;
     int argc = 1;
 
     assert_non_null(copy);
+    if (!l->adds_nothing && strstr(words, "-db-path") == NULL &&
+        strstr(words, "-db-dir") == NULL && strstr(words, "witness") == NULL) {
+        argv[argc++] = (char *)"-db-path=/srv/app.db";
+    }
     while ((word = strsep(&rest, " ")) != NULL) {
-        assert_true(argc <= ARGS_MAX);
+        assert_true(argc <= ARGS_MAX + 1);
         argv[argc++] = word;
     }
     options_close(&l->o);
@@ -99,13 +105,14 @@ static void without_flags_everything_has_the_documented_default(void **state)
     good(l, "-node-id 7");
     assert_int_equal(l->o.node_id, 7);
     assert_int_equal(l->o.n_dbs, 1);
-    assert_string_equal(l->o.dbs[0].path, "/tmp/marmot.db");
+    assert_string_equal(l->o.dbs[0].path, "/srv/app.db");
     assert_string_equal(l->o.dbs[0].name, "main");
-    assert_true(l->o.default_path);
+    assert_true(l->o.refuse_single_copy);
+    assert_int_equal(l->o.read_your_writes, READ_YOUR_WRITES_BY_ROLE);
     assert_string_equal(l->o.bind, "127.0.0.1:8610");
     assert_string_equal(l->o.advertise, "127.0.0.1:8610");
     assert_int_equal(l->o.shards, 16);
-    assert_string_equal(l->o.raft_path, "/tmp/marmot.db-raft");
+    assert_string_equal(l->o.raft_path, "/srv/app.db-raft");
     assert_int_equal(l->o.max_log_bytes, 16 << 20);
     assert_int_equal(l->o.max_log_entries, 16384);
     assert_int_equal(l->o.image_rate, 0);
@@ -119,6 +126,39 @@ static void without_flags_everything_has_the_documented_default(void **state)
     assert_int_equal(l->o.members[0].id, 7);
     assert_string_equal(l->o.members[0].address, "127.0.0.1:8610");
     assert_false(l->o.members[0].replica);
+}
+
+static void a_path_is_required(void **state)
+{
+    struct line *l = *state;
+
+    l->adds_nothing = true;
+    bad(l, "-node-id 1", "add -db-path FILE or -db-dir DIR");
+    bad(l, "-node-id 1 -raft-path /raft", "add -db-path /tmp/marmot.db");
+    bad(l, "-claim", "add -db-path");
+    bad(l, "-cleanup", "add -db-path");
+    good(l, "-cleanup -raft-path /raft");
+    assert_int_equal(l->o.n_dbs, 0);
+}
+
+static void a_container_restores_and_needs_its_lease(void **state)
+{
+    struct line *l = *state;
+
+    good(l, "-node-id 1 -archive /backups -exec shop");
+    assert_true(options_is_single_container(&l->o));
+    assert_true(l->o.archive.restore && l->o.archive.requires_lease);
+    good(l, "-node-id 1 -archive /backups -exec shop -archive-lease optional");
+    assert_true(l->o.archive.restore && !l->o.archive.requires_lease);
+    good(l, "-node-id 1 -archive /backups -exec shop -archive-restore=false");
+    assert_false(l->o.archive.restore);
+    good(l, "-node-id 1 -archive /backups -exec shop -join 127.0.0.1:1");
+    assert_true(l->o.archive.restore && !options_is_single_container(&l->o));
+    good(l, "-node-id 1 -archive /backups");
+    assert_false(l->o.archive.restore);
+    good(l, "-node-id 1 -exec shop");
+    assert_false(l->o.archive.restore);
+    bad(l, "-node-id 1 -archive-lease required", "is for a single node");
 }
 
 static void every_flag_is_taken(void **state)
@@ -139,7 +179,6 @@ static void every_flag_is_taken(void **state)
     assert_string_equal(l->o.dbs[0].path, "/a.db");
     assert_string_equal(l->o.dbs[1].name, "two");
     assert_string_equal(l->o.dbs[1].path, "/b.db");
-    assert_false(l->o.default_path);
     assert_string_equal(l->o.bind, "10.0.0.3:99");
     assert_string_equal(l->o.advertise, "host-3:100");
     assert_false(l->o.replica);
@@ -657,6 +696,8 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(without_flags_everything_has_the_documented_default),
+        T(a_path_is_required),
+        T(a_container_restores_and_needs_its_lease),
         T(every_flag_is_taken),
         T(one_or_two_dashes_equals_or_a_space),
         T(switches_take_true_and_false),
