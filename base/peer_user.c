@@ -2,10 +2,10 @@
  * /proc/net/tcp says the same, but to read that takes a look at a table that
  * grows with the memory: 10 ms on a host of 16 GB, and the node's loop waits.
  *
- * A socket whose program has closed it is known until all is sent, with the
- * inode 0, and counts as root's. So whoever asks and hangs up would be root:
- * one looks twice, and the user of the first time counts only when the socket
- * still has an inode the second time. */
+ * A socket has the inode 0 before it is accepted and after it is closed, and
+ * the kernel may then report root as its user. An answer can also combine the
+ * user of one moment with the inode of the next. So a user counts only if two
+ * answers in a row agree, and both have an inode. */
 #include "base/peer_user.h"
 
 #include <arpa/inet.h>
@@ -147,7 +147,7 @@ static int look_up(const char *list, const char *pair, struct socket_owner *out)
     int rv = ERR_NOT_FOUND;
 
     if (f == NULL) {
-        return errno == ENOENT ? ERR_NOT_FOUND : -errno;
+        return -errno;
     }
     while (rv == ERR_NOT_FOUND && fgets(line, sizeof line, f) != NULL) {
         at = strstr(line, pair);
@@ -184,9 +184,12 @@ static int read_lists(const struct ends *ends, struct socket_owner *out)
         return look_in("/proc/net/tcp6", false, ends, out);
     }
     rv = look_in("/proc/net/tcp", false, ends, out);
+    if (rv != ERR_NOT_FOUND) {
+        return rv;
+    }
     /* Some programs use sockets of the sixth version for everything. */
-    return rv == ERR_NOT_FOUND ? look_in("/proc/net/tcp6", true, ends, out)
-                               : rv;
+    rv = look_in("/proc/net/tcp6", true, ends, out);
+    return rv == -ENOENT ? ERR_NOT_FOUND : rv;
 }
 
 /* ---- both ---------------------------------------------------------------- */
@@ -199,9 +202,9 @@ static int look_twice(int (*look)(const struct ends *ends,
     int rv = look(ends, &first);
 
     if (rv == 0) {
-        rv = look(ends, &second);
+        rv = first.inode == 0 ? ERR_NOT_FOUND : look(ends, &second);
     }
-    if (rv == 0 && second.inode == 0) {
+    if (rv == 0 && (second.inode != first.inode || second.user != first.user)) {
         rv = ERR_NOT_FOUND;
     }
     if (rv == 0) {
@@ -220,6 +223,24 @@ static bool kernel_knows_sockets(const struct ends *ends)
     return ask_kernel(&own, &owner) != -ENOENT;
 }
 
+/* A connection within a host has one address at both ends, or uses loopback. */
+static bool is_local(const struct ends *ends)
+{
+    __be32 from[4] = {0}, to[4] = {0};
+    __be16 port;
+    bool v4 = ends->from->sa_family == AF_INET;
+
+    put_end(ends->from, &port, from);
+    put_end(ends->to, &port, to);
+    if (memcmp(from, to, sizeof from) == 0) {
+        return true;
+    }
+    if (v4 || (from[0] == 0 && from[1] == 0 && from[2] == htonl(0xffff))) {
+        return ntohl(from[v4 ? 0 : 3]) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET;
+    }
+    return memcmp(from, &in6addr_loopback, sizeof from) == 0;
+}
+
 int peer_user(int fd, uid_t *out)
 {
     struct sockaddr_storage from, to;
@@ -233,8 +254,9 @@ int peer_user(int fd, uid_t *out)
     }
     rv = look_twice(ask_kernel, &ends, out);
     if (rv == -ENOENT && kernel_knows_sockets(&ends)) {
-        return ERR_NOT_FOUND;
+        rv = ERR_NOT_FOUND;
+    } else if (rv != 0 && rv != ERR_NOT_FOUND) {
+        rv = look_twice(read_lists, &ends, out);
     }
-    return rv == 0 || rv == ERR_NOT_FOUND ? rv
-                                          : look_twice(read_lists, &ends, out);
+    return rv == ERR_NOT_FOUND && !is_local(&ends) ? -EREMOTE : rv;
 }

@@ -6,8 +6,11 @@
 #include <sys/socket.h>
 #include <sys/types.h>
 
-/* `fd` is our end of a TCP connection over loopback. Returns 0, ERR_NOT_FOUND
- * when the other end is closed or not on this host, or -errno. */
+/* `fd` is our end of a TCP connection over loopback. Returns 0, or:
+ *
+ *   ERR_NOT_FOUND  the other end is closed, or has not been accepted yet
+ *   -EREMOTE       the other end is not on this host
+ *   -errno         the kernel could not be asked */
 int peer_user(int fd, uid_t *out);
 
 #endif

@@ -262,16 +262,6 @@ json_t *http_post_watched(const struct call *c, const char *path,
 
 /* ---- the user of the node ------------------------------------------------ */
 
-static bool is_local(CURL *curl)
-{
-    char *own = NULL, *other = NULL;
-
-    curl_easy_getinfo(curl, CURLINFO_LOCAL_IP, &own);
-    curl_easy_getinfo(curl, CURLINFO_PRIMARY_IP, &other);
-    return own == NULL || other == NULL || strcmp(own, other) == 0 ||
-           strncmp(other, "127.", strlen("127.")) == 0;
-}
-
 /* A connection has no user until the node has accepted it. */
 static int await_user(int fd, uid_t *out)
 {
@@ -282,8 +272,7 @@ static int await_user(int fd, uid_t *out)
            clock_ms() < until_ms) {
         usleep(ACCEPT_POLL_US);
     }
-    /* The first answer may combine the states before and after the accept. */
-    return rv == 0 ? peer_user(fd, out) : rv;
+    return rv;
 }
 
 int http_find_user(const struct call *c, uid_t *out)
@@ -299,7 +288,7 @@ int http_find_user(const struct call *c, uid_t *out)
     curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, 1L);
     if (curl_easy_perform(curl) == CURLE_OK &&
         curl_easy_getinfo(curl, CURLINFO_ACTIVESOCKET, &fd) == CURLE_OK) {
-        rv = is_local(curl) ? await_user(fd, out) : -EREMOTE;
+        rv = await_user(fd, out);
     }
     curl_slist_free_all(headers);
     curl_easy_cleanup(curl);

@@ -132,6 +132,7 @@ static int start_transport(struct groups *g, char *why, size_t why_size)
         .bind = g->options.bind,
         .node_id = g->options.node_id,
         .secrets = g->secrets,
+        .insecure = g->options.secrets.plain,
         .data = g,
         .hello = members_hello,
         .accept = members_accept,

@@ -2,8 +2,8 @@
  *
  *                 NEW
  *       dialled /     \ accepted
- *       CONNECTING -> GREETING ---------------.     (through SECURING, where
- *           |         |  |  |                 |      there are secrets)
+ *       CONNECTING -> GREETING ---------------.     (through SECURING with
+ *           |         |  |  |                 |      secrets, or CHECKING)
  *           |         |  |  '-> PARKED        | dialled: the acceptor's
  *           |         |  |        v           | hello came
  *           |         |  '---> CONFIRMING     |
@@ -35,8 +35,10 @@
 
 #define TO(s) (1u << CONN_##s)
 static const unsigned may_become[] = {
-    [CONN_NEW] = TO(CONNECTING) | TO(SECURING) | TO(GREETING) | TO(CLOSED),
-    [CONN_CONNECTING] = TO(SECURING) | TO(GREETING) | TO(CLOSED),
+    [CONN_NEW] = TO(CONNECTING) | TO(CHECKING) | TO(SECURING) | TO(GREETING) |
+                 TO(CLOSED),
+    [CONN_CONNECTING] = TO(CHECKING) | TO(SECURING) | TO(GREETING) | TO(CLOSED),
+    [CONN_CHECKING] = TO(GREETING) | TO(CLOSED),
     [CONN_SECURING] = TO(GREETING) | TO(CLOSED),
     [CONN_GREETING] =
         TO(PARKED) | TO(CONFIRMING) | TO(UP) | TO(DRAINING) | TO(CLOSED),
@@ -90,6 +92,7 @@ void conn_become(struct conn *conn, enum conn_state next)
         conn->secured = true;
         start_reading(conn);
         break;
+    case CONN_CHECKING:
     case CONN_GREETING:
         start_reading(conn);
         break;
@@ -105,6 +108,17 @@ void conn_become(struct conn *conn, enum conn_state next)
     case CONN_CONFIRMING:
     case CONN_DRAINING:
         break;
+    }
+}
+
+void conn_begin_greeting(struct conn *conn)
+{
+    uint64_t now = uv_now(conn->set->loop);
+
+    conn_become(conn, CONN_GREETING);
+    if (conn->dialled) {
+        conn_arm(conn, conn->due_ms > now ? conn->due_ms - now : 0);
+        conn->set->events->connected(conn);
     }
 }
 
@@ -170,6 +184,11 @@ static void on_handle_closed(uv_handle_t *handle)
 
 static void take_secured(struct conn *conn, const uint8_t *bytes, size_t len);
 
+static bool checks_users(const struct conn_set *set)
+{
+    return set->secrets == NULL && !set->insecure;
+}
+
 static void on_connect(uv_connect_t *req, int status)
 {
     struct conn *conn = req->data;
@@ -181,13 +200,16 @@ static void on_connect(uv_connect_t *req, int status)
         conn_fail(conn, status, uv_strerror(status));
         return;
     }
+    conn->established = true;
     if (conn->secure != NULL) {
         conn_become(conn, CONN_SECURING);
         take_secured(conn, NULL, 0);
-        return;
+    } else if (checks_users(conn->set)) {
+        conn_become(conn, CONN_CHECKING);
+        conn_poll_user(conn);
+    } else {
+        conn_begin_greeting(conn);
     }
-    conn_become(conn, CONN_GREETING);
-    conn->set->events->connected(conn);
 }
 
 int conn_dial(struct conn_set *set, const struct sockaddr_storage *to,
@@ -237,7 +259,11 @@ int conn_accept(struct conn_set *set, uv_stream_t *listener, struct conn **out)
     }
     uv_tcp_getpeername(&conn->tcp, (struct sockaddr *)&from, &len);
     address_text(&from, conn->remote, sizeof conn->remote);
-    conn_become(conn, set->secrets != NULL ? CONN_SECURING : CONN_GREETING);
+    if (set->secrets != NULL) {
+        conn_become(conn, CONN_SECURING);
+    } else {
+        conn_become(conn, checks_users(set) ? CONN_CHECKING : CONN_GREETING);
+    }
     conn_arm(conn, set->timing.greet_ms);
     *out = conn;
     return 0;
@@ -446,10 +472,7 @@ static void take_secured(struct conn *conn, const uint8_t *bytes, size_t len)
         return;
     }
     if (conn->state == CONN_SECURING && secure_is_up(conn->secure)) {
-        conn_become(conn, CONN_GREETING);
-        if (conn->dialled) {
-            conn->set->events->connected(conn);
-        }
+        conn_begin_greeting(conn);
     }
     if (listens(conn)) {
         take_packets(conn);
@@ -488,6 +511,9 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *unused)
             take_secured(conn, conn->set->raw.data, (size_t)n);
         }
         return;
+    }
+    if (conn->state == CONN_CHECKING) {
+        conn_check_user(conn);
     }
     if (!listens(conn)) {
         return;

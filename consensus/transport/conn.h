@@ -4,7 +4,8 @@
  * nor what a hello means: its user decides that and moves the state.
  *
  * With secrets it is TLS (secure.h): then both sides prove who they are before
- * the first packet.
+ * the first packet. Without secrets, the other end must belong to this user or
+ * to root (conn_user.c), unless the set is `insecure`.
  *
  * Memory: a connection lives from conn_dial or conn_accept until libuv has
  * closed its handles, some time after conn_close, which may be called at any
@@ -16,6 +17,7 @@
 #include <stdbool.h>
 #include <uv.h>
 
+#include "base/backoff.h"
 #include "base/buf.h"
 #include "base/list.h"
 #include "consensus/transport/secure.h"
@@ -25,6 +27,7 @@
 enum conn_state {
     CONN_NEW,
     CONN_CONNECTING, /* dialled, TCP is not there yet */
+    CONN_CHECKING,   /* TCP is there, the peer's user is not known yet */
     CONN_SECURING,   /* TCP is there, both sides prove who they are */
     CONN_GREETING,   /* waits for the peer's hello */
     CONN_PARKED,     /* accepted, hello seen, answered when it is needed */
@@ -63,6 +66,7 @@ struct conn_set {
     const struct conn_events *events;
     struct conn_timing timing;
     const struct secrets *secrets; /* NULL: all connections are plain */
+    bool insecure;                 /* Plain ones skip the user check. */
     struct buf raw;                /* what was read of one, until it is taken */
     struct list all;               /* not freed yet, by conn.link */
     unsigned count;
@@ -77,6 +81,7 @@ struct conn {
     struct list link, unsent;
     enum conn_state state;
     bool dialled;
+    bool established;      /* The dial has reached a listener. */
     struct secure *secure; /* NULL: plain */
     bool secured;          /* TCP was there for it */
     struct buf sealed;     /* encrypted, not given to the socket yet */
@@ -90,7 +95,8 @@ struct conn {
     struct buf sending; /* in flight */
     bool writing;       /* `sending` is */
     struct buf in;
-    uint64_t due_ms; /* when the timer should fire */
+    uint64_t due_ms;        /* when the timer should fire */
+    struct backoff poll_ms; /* Between user checks, which leave `due_ms`. */
 
     uv_tcp_t tcp;
     uv_timer_t timer;

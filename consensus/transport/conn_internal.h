@@ -1,5 +1,5 @@
-/* What the two halves of a connection share: conn.c has its states and reads,
- * conn_write.c writes. */
+/* What the parts of a connection share: conn.c has its states and reads,
+ * conn_write.c writes, and conn_user.c checks the peer's user. */
 #ifndef CONSENSUS_TRANSPORT_CONN_INTERNAL_H
 #define CONSENSUS_TRANSPORT_CONN_INTERNAL_H
 
@@ -11,6 +11,15 @@
 
 /* The timer fires in `ms`. */
 void conn_arm(struct conn *conn, uint64_t ms);
+
+/* Moves an authenticated connection to CONN_GREETING. Its deadline stays. */
+void conn_begin_greeting(struct conn *conn);
+
+/* Ends CONN_CHECKING of a dialled connection, now or from its timer. */
+void conn_poll_user(struct conn *conn);
+
+/* Ends CONN_CHECKING now. The peer has sent bytes. */
+void conn_check_user(struct conn *conn);
 
 /* Gives back the memory of an empty buffer that grew large. */
 void conn_empty(struct buf *b);

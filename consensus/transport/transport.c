@@ -286,6 +286,7 @@ static struct transport *transport_new(const struct transport_options *options,
     t->conns.events = &events;
     t->conns.timing = *timing;
     t->conns.secrets = options->secrets;
+    t->conns.insecure = options->insecure;
     buf_init(&t->conns.raw, CONN_READ_BYTES);
     t->conns.gone = on_gone;
     list_init(&t->conns.all);

@@ -36,9 +36,10 @@ struct transport_options {
     uv_loop_t *loop;
     const char *bind; /* host:port; copied */
     uint64_t node_id;
-    /* What proves a peer; NULL: connections are plain, and whoever reaches the
-     * port is believed. Outlives the transport. */
+    /* What proves a peer; it outlives the transport. If it is NULL, connections
+     * are plain, and a peer must belong to this user or to root. */
     const struct secrets *secrets;
+    bool insecure; /* Without secrets, accept peers of any user and host. */
     void *data;
     /* Fill our hello to `peer`; called for every connection. */
     void (*hello)(void *data, uint64_t peer, struct hello *out);

@@ -285,6 +285,7 @@ int discovery_run(const struct options *o, struct roster *r, char *why,
     a.survey.events = &meet_events;
     a.survey.data = &a;
     a.survey.names = o->peers;
+    a.survey.insecure = o->insecure;
     a.survey.patience_ms = PATIENCE_MS;
     survey_open(&a.survey);
     rv = survey_listen(&a.survey, o->bind);

@@ -165,6 +165,7 @@ int join_cluster(const struct options *o, struct roster *r, char *why,
         .survey = {.events = &events,
                    .data = &j,
                    .names = o->join,
+                   .insecure = o->insecure,
                    .patience_ms = PATIENCE_MS,
                    .plain_fallback = true},
         .self = {.id = o->node_id, .replica = o->replica, .store = r->store}};

@@ -158,7 +158,7 @@ static void on_lost(struct conn *conn, int code, const char *why)
     if (!conn->dialled) {
         return;
     }
-    if (conn->secured || (s->reached >> place_of(s, conn) & 1) != 0) {
+    if (conn->established) {
         s->events->failed(s, conn, code, why);
     }
     if (conn->secured && s->plain_fallback && secrets_take_plain(s->secrets)) {
@@ -221,6 +221,7 @@ void survey_open(struct survey *s)
                                  .events = &events,
                                  .timing = timing,
                                  .secrets = s->secrets,
+                                 .insecure = s->insecure,
                                  .gone = on_gone};
     buf_init(&s->conns.raw, CONN_READ_BYTES);
     list_init(&s->conns.all);

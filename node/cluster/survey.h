@@ -35,6 +35,7 @@ struct survey {
     void *data;
     const char *names;       /* See peer_addresses.h. */
     struct secrets *secrets; /* NULL for plain connections. */
+    bool insecure;           /* See transport_options. */
     unsigned patience_ms;    /* An address has this long to answer. */
     bool plain_fallback; /* Where TLS fails, retry without it if permitted. */
 

@@ -77,6 +77,7 @@ REASONS = {
     r"(needs?|takes) root|must be superuser": not_root,
     r"^system calls alone |^a failed write has one code": through_system_calls,
     r"^this host has no address but loopback": no_default_route,
+    r"^this host has no IPv6": no_ipv6,
     r"^users may not create namespaces": no_user_namespaces,
     r"^a static node ignores": static_node,
     r"^no access lists here": no_access_lists,

@@ -41,6 +41,17 @@ struct link {
 static bool can_ask, lacks_module;
 static unsigned lists_read;
 
+/* If `accepts_at` is a listener, it accepts after that many more queries. */
+static int accepts_at = -1, queries_before_accept, accepted = -1;
+
+static void count_query(void)
+{
+    if (accepts_at >= 0 && queries_before_accept-- == 0) {
+        accepted = accept(accepts_at, NULL, NULL);
+        accepts_at = -1;
+    }
+}
+
 /* In the place of libc's. */
 int socket(int family, int type, int protocol)
 {
@@ -60,6 +71,7 @@ ssize_t send(int fd, const void *bytes, size_t len, int flags)
         struct inet_diag_req_v2 ask;
     } question;
 
+    count_query();
     if (lacks_module && len == sizeof question) {
         bytes = memcpy(&question, bytes, len);
         question.ask.sdiag_protocol = 253;
@@ -72,6 +84,7 @@ FILE *fopen(const char *path, const char *mode)
     int fd = open(path, O_RDONLY | O_CLOEXEC);
 
     (void)mode;
+    count_query();
     lists_read++;
     return fd < 0 ? NULL : fdopen(fd, "r");
 }
@@ -204,6 +217,27 @@ static void who_has_hung_up_is_nobody(void **state)
     close(listener);
 }
 
+/* Before the accept, the kernel may report root, whoever listens. */
+static void an_answer_from_before_the_accept_does_not_count(void **state)
+{
+    union address at = loopback(AF_INET);
+    int listener = listening(&at);
+    struct link l = {.client = socket(AF_INET, SOCK_STREAM, 0)};
+    uid_t found = SOMEBODY;
+
+    (void)state;
+    assert_int_equal(connect(l.client, &at.any, length(&at)), 0);
+    accepts_at = listener;
+    queries_before_accept = lacks_module ? 3 : 1;
+    assert_int_equal(peer_user(l.client, &found), ERR_NOT_FOUND);
+    queries_before_accept = 0;
+    assert_int_equal(peer_user(l.client, &found), 0);
+    assert_int_equal(found, getuid());
+    l.server = accepted;
+    close_link(&l);
+    close(listener);
+}
+
 /* Keeps a connection of that user until `go_on` is closed. */
 static pid_t client_of_somebody(const union address *to, int go_on, int other)
 {
@@ -261,6 +295,7 @@ int main(void)
         cmocka_unit_test(a_program_of_ours_is_found_in_both_versions),
         cmocka_unit_test(a_socket_of_version_six_may_speak_four),
         cmocka_unit_test(who_has_hung_up_is_nobody),
+        cmocka_unit_test(an_answer_from_before_the_accept_does_not_count),
         cmocka_unit_test(somebody_else_is_told_apart),
         cmocka_unit_test(
             the_lists_are_left_alone_where_the_kernel_can_be_asked),

@@ -369,7 +369,9 @@ static void a_question_that_is_too_large_ends_the_connection(void **state)
     node_stop(&a);
 }
 
-static void half_a_question_is_given_up(void **state)
+/* Sends half a question, and a whole one from a program that then hangs up.
+ * Returns how many the node has heard. */
+static unsigned ask_and_leave(void **state, bool insecure)
 {
     struct conn_timing soon = quick();
     struct node a = node_at(*state, 1, "127.0.0.1");
@@ -378,6 +380,7 @@ static void half_a_question_is_given_up(void **state)
     struct buf q, p;
 
     soon.greet_ms = 200;
+    a.insecure = insecure;
     node_start(&a, 2, b.address, soon);
     question(&q);
     buf_init(&p, 1 << 16);
@@ -388,11 +391,22 @@ static void half_a_question_is_given_up(void **state)
     raw_send(&gone, p.data, p.len);
     close(gone.fd); /* does not wait for the answer */
     assert_true(run_until(*state, raw_ended, &r, NULL));
-    assert_int_equal(a.joins, 1);
     close(r.fd);
     buf_close(&p);
     buf_close(&q);
     node_stop(&a);
+    return a.joins;
+}
+
+static void half_a_question_is_given_up(void **state)
+{
+    assert_int_equal(ask_and_leave(state, true), 1);
+}
+
+/* The kernel may report root as the user of a closed socket. */
+static void a_program_that_has_hung_up_fails_the_user_check(void **state)
+{
+    assert_int_equal(ask_and_leave(state, false), 0);
 }
 
 /* A connection that has greeted is a peer's: no question there. */
@@ -433,6 +447,7 @@ int main(void)
         on_loop(what_is_no_question_is_refused),
         on_loop(a_question_that_is_too_large_ends_the_connection),
         on_loop(half_a_question_is_given_up),
+        on_loop(a_program_that_has_hung_up_fails_the_user_check),
         on_loop(a_peer_does_not_ask),
     };
 

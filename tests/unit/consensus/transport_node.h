@@ -30,6 +30,7 @@ struct node {
     uint64_t id;
     char address[ADDRESS_MAX];
     const struct secrets *secrets;
+    bool insecure;
 
     const char *no; /* accept answers with this refusal */
     bool stop_on_up, stop_on_packet;
@@ -310,6 +311,7 @@ static int node_try(struct node *n, const struct transport_peer *peers,
         .bind = n->address,
         .node_id = n->id,
         .secrets = n->secrets,
+        .insecure = n->insecure,
         .data = n,
         .hello = on_hello,
         .accept = on_accept,
