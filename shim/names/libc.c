@@ -9,6 +9,7 @@
 #include "shim/filter.h"
 #include "shim/lookup.h"
 #include "shim/names/names.h"
+#include "shim/null_name.h"
 #include "vfs/client/guest_unfiltered.h"
 
 #define EXPORT __attribute__((visibility("default")))
@@ -54,20 +55,13 @@ static int pass(void **cache, const char *name, const long a[5])
 #define PASS(cache, name, ...) \
     pass(&(cache), #name, (const long[5]){__VA_ARGS__})
 
-/* libc declares the names as never NULL, but the kernel answers EFAULT. */
-static bool is_null(const char *name)
-{
-    const char *volatile given = name;
-
-    return given == NULL;
-}
-
 /* These two return 0, -1 with errno, or NAMES_PASS with errno unchanged. */
 
 static int try_unlink(int directory, const char *name, int flags)
 {
     int before = errno;
-    int rv = is_null(name) ? NAMES_PASS : names_unlink(directory, name, flags);
+    int rv =
+        name_is_null(name) ? NAMES_PASS : names_unlink(directory, name, flags);
 
     errno = rv < 0 ? -rv : before;
     return rv < 0 ? -1 : rv;
@@ -77,7 +71,7 @@ static int try_rename(int from_directory, const char *from, int to_directory,
                       const char *to, unsigned flags)
 {
     int before = errno;
-    int rv = is_null(from) || is_null(to)
+    int rv = name_is_null(from) || name_is_null(to)
                  ? NAMES_PASS
                  : names_rename(from_directory, from, to_directory, to, flags);
 

@@ -23,6 +23,7 @@
 #include "base/connected_paths.h"
 #include "base/program_file.h"
 #include "shim/lookup.h"
+#include "shim/null_name.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_report.h"
 #include "vfs/client/guest_singleton.h"
@@ -294,7 +295,7 @@ __attribute__((noinline)) static bool refuses(const struct launch *l)
 static int launch(const struct launch *l, char *const envp[])
 {
     /* Marmot's commands start themselves again to get rid of the library. */
-    if (own_entry == NULL || l->file == NULL ||
+    if (own_entry == NULL || name_is_null(l->file) ||
         strcmp(l->file, "/proc/self/exe") == 0) {
         return pass(l, envp);
     }

@@ -464,7 +464,7 @@ void open_call_answer(const struct seccomp_notif *call, int folder,
 
     handlers_check_at_path(call);
     written_files_note(tid, folder, name_at);
-    if (needs_no_decision(flags)) {
+    if (needs_no_decision(flags) || name_at == 0) {
         reply_with(call, SYSCALL_PASS, 0);
         return;
     }

@@ -26,6 +26,7 @@
 #include "base/unsupervised.h"
 #include "shim/filter.h"
 #include "shim/lookup.h"
+#include "shim/null_name.h"
 #include "shim/syscall/copied.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/guard.h"
@@ -234,7 +235,7 @@ static int open_below(int which, int directory, const char *name, int flags,
                       name, flags & ~O_NOFOLLOW, caller);
     }
     guest_unfiltered_note_written(directory, name);
-    if (directory != AT_FDCWD && name[0] != '/') {
+    if (directory != AT_FDCWD && !name_is_null(name) && name[0] != '/') {
         snprintf(below, sizeof below, "/proc/self/fd/%d/%s", directory, name);
         path = below;
     }

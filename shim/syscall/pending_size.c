@@ -180,7 +180,8 @@ void pending_size_apply(int directory, const char *name, struct stat *st)
     int error = errno;
     bool cached;
 
-    if (!unlocked_has_pages(st) || busy) {
+    /* With AT_EMPTY_PATH, the file is open, so it is already checkpointed. */
+    if (name == NULL || name[0] == '\0' || !unlocked_has_pages(st) || busy) {
         return;
     }
     busy = true;
