@@ -6,8 +6,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "hosting/contract/library_name.h"
 #include "hosting/contract/singleton_options.h"
-#include "hosting/systemd/program_environment.h"
 
 struct sqlite3;
 

@@ -211,7 +211,6 @@ spec:
         - -raft-path=/var/lib/marmot/raft
         env:
         - {name: MARMOT_SOCKET_DIR, value: /run/marmot}
-        - {name: MARMOT_READ_YOUR_WRITES, value: always}
         - name: POD_ORDINAL
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
         ports:
@@ -328,8 +327,6 @@ spec:
         env:
         - name: MARMOT_REQUIRE
           value: "1"
-        - name: MARMOT_BEGIN
-          value: reserve
         image: shop
         lifecycle:
           preStop:

@@ -15,8 +15,8 @@
 #include "base/program_file.h"
 #include "cli/setup/host/node_service.h"
 #include "cli/setup/units/connected.h"
+#include "hosting/contract/library_name.h"
 #include "hosting/systemd/drop_in.h"
-#include "hosting/systemd/program_environment.h"
 #include "hosting/systemd/unit_environment.h"
 #include "hosting/systemd/variables.h"
 

@@ -18,7 +18,6 @@
 #include "cli/dev/keeper.h"
 #include "cli/dev/redirect.h"
 #include "cli/internal.h"
-#include "hosting/systemd/program_environment.h"
 
 #define HEALTHY_MS 60000u
 #define PROGRESS_MS 5000u
@@ -91,8 +90,7 @@ static _Noreturn void exec_node(const struct hosts *all, const struct host *h)
     child_exec_self((const char *[]){
         NULL, "-node-id", id, "-bind", bind, "-bootstrap", peers, "-bind-pane",
         pane, "-secret-file", secret, "-db-dir", data, "-raft-path", raft,
-        "-db-subdirs", "-file-changes=explicit", "-read-your-writes=always",
-        NULL});
+        "-db-subdirs", "-file-changes=explicit", NULL});
 }
 
 bool host_start_node(struct hosts *all, struct host *h)
@@ -154,10 +152,6 @@ static void set_program_environment(const struct host *h)
     char pane[32];
 
     setenv("MARMOT_REQUIRE", "1", 0);
-    for (const struct program_variable *v = program_environment;
-         v->name != NULL; v++) {
-        setenv(v->name, v->value, 0);
-    }
     host_pane(h, pane);
     setenv("MARMOT_PANE", pane, 1);
 }

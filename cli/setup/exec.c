@@ -18,7 +18,6 @@
 #include "cli/setup/units/connected.h"
 #include "cli/setup/units/container.h"
 #include "cli/setup/units/service.h"
-#include "hosting/systemd/program_environment.h"
 #include "hosting/systemd/unit.h"
 #include "hosting/systemd/unit_environment.h"
 #include "hosting/systemd/variables.h"
@@ -140,10 +139,6 @@ static bool run_as_service(const struct unit *service, const char *instance,
     struct list environment = {0};
     struct account user;
 
-    for (const struct program_variable *v = program_environment;
-         v->name != NULL; v++) {
-        variables_set(&environment, v->name, v->value);
-    }
     if (!find_user(service, &user) ||
         !unit_environment(service, &user, &environment) ||
         !make_runtime_directories(service, &user)) {

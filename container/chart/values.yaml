@@ -107,8 +107,8 @@ extraObjects: []
 marmot:
   # Required: the image from `make image`, in your registry.
   image: ""
-  # More flags for the node, such as -saved-keep=30d. -read-your-writes defaults to
-  # serving for a singleton without extraContainers, and to always otherwise.
+  # More flags for the node, such as -saved-keep=30d. For a singleton with
+  # extraContainers, -read-your-writes defaults to always.
   flags: []
   # These apply to the node's container. env has the same forms as above.
   env:

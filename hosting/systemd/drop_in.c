@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/out_of_memory.h"
-#include "hosting/systemd/program_environment.h"
+#include "hosting/contract/library_name.h"
 #include "hosting/systemd/system.h"
 
 #define BLANKS " \t\r"
@@ -109,22 +109,6 @@ static void print_preload(FILE *out, const struct drop_in *d)
     }
     fputc('\n', out);
     free(values);
-}
-
-static void print_variables(FILE *out, const struct drop_in *d)
-{
-    if (d->paths != NULL) {
-        fprintf(out, "Environment=%s\n", d->paths);
-    }
-    for (const struct program_variable *v = program_environment;
-         v->name != NULL; v++) {
-        char assignment[64];
-
-        snprintf(assignment, sizeof assignment, "%s=", v->name);
-        if (strstr(d->lines, assignment) == NULL) {
-            fprintf(out, "Environment=%s%s\n", assignment, v->value);
-        }
-    }
 }
 
 /* An assignment without a restriction would begin one. */
@@ -268,7 +252,9 @@ char *drop_in_text(const struct drop_in *d)
     fprintf(out, "[Service]\n" BASIS_KEY "%08" PRIx32 "\n",
             basis_of(d->lines, d->program != NULL));
     print_preload(out, d);
-    print_variables(out, d);
+    if (d->paths != NULL) {
+        fprintf(out, "Environment=%s\n", d->paths);
+    }
     if (d->group != NULL) {
         fprintf(out, "SupplementaryGroups=%s\n", d->group);
     }

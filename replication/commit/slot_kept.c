@@ -151,6 +151,7 @@ static void look_at_orphan(struct database *db)
 
 void slot_look(struct database *db)
 {
+    slot_allow_reservations(db->slot, db_env_may_write(db->env));
     chain_look(db);
     if (slot_state_of_others(db->slot, 0) == SLOT_RESERVED) {
         slot_expire_reservation(db->slot, db_now(db));

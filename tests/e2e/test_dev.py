@@ -239,11 +239,9 @@ class Dev(Case):
         self.assertEqual(self.dev.wait(), 0)
         self.assertLeavesNothing()
 
-    def test_a_program_has_the_variables_of_connect_unless_the_user_sets_them(self):
-        header = (marmot.ROOT / "hosting/systemd/program_environment.h").read_text()
-        begin = re.search(r'"MARMOT_BEGIN", "(\w+)"', header)[1]
-        for env, expected in ({}, f"1 {begin}"), ({"MARMOT_REQUIRE": 0}, f"0 {begin}"):
-            self.spawn("--", "sh", "-c", "echo has $MARMOT_REQUIRE $MARMOT_BEGIN", env=env)
+    def test_a_program_requires_a_node_unless_the_user_says_otherwise(self):
+        for env, expected in ({}, "1"), ({"MARMOT_REQUIRE": 0}, "0"):
+            self.spawn("--", "sh", "-c", "echo has $MARMOT_REQUIRE", env=env)
             self.assertEqual(self.expect(r"\| has ?(.*)", 3), [expected] * 3)
             self.quit()
 

@@ -1,4 +1,4 @@
-"""MARMOT_BEGIN=reserve: transactions take turns, and readers block nobody for long."""
+"""By default, transactions take turns, and readers block nobody for long."""
 
 import signal
 import subprocess
@@ -11,7 +11,10 @@ from case import ROWS, Case, SharedCase
 from released import ReleasedCluster
 from stalls import StallWatch
 
-RESERVE = {"MARMOT_BEGIN": "reserve"}
+from pane import command
+
+RESERVE = {"MARMOT_BEGIN": None}
+OFF = {"MARMOT_BEGIN": "off"}
 SCHEMA = ROWS + "; CREATE TABLE counter(n); INSERT INTO counter VALUES(0)"
 READ = "SELECT n FROM counter"
 COUNT = "UPDATE counter SET n = n + 1"
@@ -124,12 +127,18 @@ class Reserve(SharedCase):
 
     def test_a_write_waits_for_a_transaction_that_has_read(self):
         for node_id in 1, 2:
-            first, second = self.connect(1), self.connect(node_id, env={})
+            first, second = self.connect(1), self.connect(node_id, env=OFF)
             begin_reading(first)
             second.send("sql", sql=INSERT)
             time.sleep(0.2)  # Without the reservation, the insert commits meanwhile.
             count_and_commit(first)
             second.receive()
+
+    def test_off_reserves_nothing(self):
+        reader, writer = self.connect(1, env=OFF), self.connect(1, busy_ms=0)
+        begin_reading(reader)
+        writer.sql(COUNT)
+        self.assertRefused(reader, COUNT, "SQLITE_BUSY_SNAPSHOT")
 
     def test_begin_alone_takes_no_lock(self):
         idle, writer = self.connect(1), self.connect(1, busy_ms=0)
@@ -157,12 +166,12 @@ class Reserve(SharedCase):
     def test_a_reader_fails_no_writer_that_would_not_wait(self):
         for node_id in 1, 2:
             reader = self.connect(1)
-            impatient = self.connect(node_id, busy_ms=0, env={})
+            impatient = self.connect(node_id, busy_ms=0, env=OFF)
             begin_reading(reader)
             impatient.sql(INSERT)
             reader.sql("COMMIT")
 
-            upgrading = self.connect(node_id, env={})
+            upgrading = self.connect(node_id, env=OFF)
             upgrading.sql("PRAGMA marmot_wait='now'")
             begin_reading(upgrading)
             begin_reading(reader)
@@ -286,6 +295,32 @@ class Outages(Case):
         reader = cluster.session(2, env=RESERVE)
         self.assertEqual(begin_reading(reader), [[0]])
         self.assertRefused(reader, COUNT, "SQLITE_READONLY")
+
+    def test_a_reader_on_a_replica_does_not_wait_for_its_node(self):
+        cluster = self.started(1, replicas=1)
+        self.assertSees(cluster[2], [(0,)], READ)
+        reader = cluster.session(2, busy_ms=30000)
+        begin_reading(reader)
+        reader.sql("COMMIT")
+        cluster[2].process.send_signal(signal.SIGSTOP)
+        self.addCleanup(cluster[2].process.send_signal, signal.SIGCONT)
+        self.assertLess(seconds_of(begin_reading, reader), 0.5)
+
+    def test_a_promoted_replica_makes_reservations(self):
+        cluster = self.started(1, replicas=1)
+        self.assertSees(cluster[2], [(0,)], READ)
+        reader = cluster.session(2, busy_ms=30000)
+        begin_reading(reader)
+        reader.sql("COMMIT")
+        command("promote", 2, node=cluster[1])
+        cluster[2].wait_log("role_changed")
+        self.writes(reader, INSERT)
+        writer = cluster.session(1, busy_ms=30000)
+        begin_reading(reader)
+        writer.send("sql", sql=INSERT)
+        time.sleep(0.2)  # Without the reservation, the insert commits meanwhile.
+        count_and_commit(reader)
+        writer.receive()
 
     def test_a_reservation_does_not_survive_its_node(self):
         cluster = self.started(1)

@@ -1,4 +1,4 @@
-/* MARMOT_BEGIN=reserve: transactions that read and then write take turns.
+/* Makes transactions that read and then write take turns (MARMOT_BEGIN).
  *
  * A *reservation* is the write lock, held by an explicit transaction from its
  * first read. No commit can then make its snapshot obsolete, so its first write
@@ -16,7 +16,7 @@
 struct guest_db;
 
 struct guest_reserve {
-    bool enabled;    /* MARMOT_BEGIN was "reserve" when the file was opened. */
+    bool enabled;    /* MARMOT_BEGIN allowed it when the file was opened. */
     bool query_only; /* The program has set that pragma. */
     /* These describe an explicit transaction that has read and not written. */
     uint64_t

@@ -182,7 +182,9 @@ bool guest_settings_provisional_results(void)
 
 bool guest_settings_reserves(void)
 {
-    return strcasecmp(setting(at_load.begin, "MARMOT_BEGIN"), "reserve") == 0;
+    const char *begin = setting(at_load.begin, "MARMOT_BEGIN");
+
+    return strcasecmp(begin, "off") != 0 && strcasecmp(begin, "immediate") != 0;
 }
 
 uint32_t guest_settings_lock_wait_ms(void)

@@ -72,7 +72,7 @@ uint32_t guest_settings_lock_wait_ms(void);
 /* Returns true for MARMOT_RESULTS=provisional, and for no other value. */
 bool guest_settings_provisional_results(void);
 
-/* Returns true for MARMOT_BEGIN=reserve. */
+/* Returns true unless MARMOT_BEGIN is "off" or "immediate". */
 bool guest_settings_reserves(void);
 
 /* Reads the variables. It runs when the library is loaded. */

@@ -403,6 +403,16 @@ bool slot_recorded(const struct slot_page *page, uint64_t txid,
 
 /* ---- reservations -------------------------------------------------------- */
 
+void slot_allow_reservations(struct slot_page *page, bool allowed)
+{
+    uint64_t start = __atomic_load_n(&page->start, __ATOMIC_SEQ_CST);
+
+    if (slot_takes_reservations(page, start) != allowed) {
+        __atomic_store_n(&page->reserve_start, allowed ? start : 0,
+                         __ATOMIC_SEQ_CST);
+    }
+}
+
 bool slot_takes_reservations(const struct slot_page *page, uint64_t start)
 {
     return __atomic_load_n(&page->reserve_start, __ATOMIC_SEQ_CST) == start;

@@ -221,6 +221,8 @@ bool slot_recorded(const struct slot_page *page, uint64_t txid,
 
 /* Returns true if this start of the node takes SESSION_RESERVE. */
 bool slot_takes_reservations(const struct slot_page *page, uint64_t start);
+/* A read-only node turns them off, so that its readers never wait for it. */
+void slot_allow_reservations(struct slot_page *page, bool allowed);
 /* As slot_grant and slot_retake, but the slot is RESERVED afterwards. */
 void slot_grant_reserved(struct slot_page *page, uint32_t s, uint64_t now_us);
 bool slot_retake_reserved(struct slot_page *page, uint32_t s, uint64_t now_us,

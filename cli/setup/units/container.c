@@ -13,7 +13,6 @@
 #include "cli/setup/units/proof.h"
 #include "cli/setup/units/quadlet.h"
 #include "hosting/systemd/drop_in.h"
-#include "hosting/systemd/program_environment.h"
 #include "hosting/systemd/unit.h"
 
 #define INSPECTED_LABEL "marmot.connect=test"
@@ -209,17 +208,7 @@ const char *container_preload(const char *own)
 void container_add_settings(struct container *c, const json_t *config)
 {
     const json_t *timeout = json_object_get(config, "StopTimeout");
-    const json_t *declared =
-        config == NULL ? compose_setting(c->project, c->service, "environment")
-                       : NULL;
 
-    for (const struct program_variable *v = program_environment;
-         v->name != NULL; v++) {
-        if (container_variable(config, v->name) == NULL &&
-            json_object_get(declared, v->name) == NULL) {
-            list_add(&c->variables, kept_format("%s=%s", v->name, v->value));
-        }
-    }
     list_add(&c->volumes, RELEASE_VOLUME);
     list_add(&c->volumes,
              kept_format("%1$s:%1$s:ro", node_service_node()->sockets));

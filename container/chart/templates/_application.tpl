@@ -38,9 +38,7 @@ with the databases mounted, and with its command under marmot-run. */}}
 {{- end }}
 {{- $mounts = append $mounts (dict "name" "sockets" "mountPath" "/run/marmot") }}
 {{- $mounts = append $mounts (dict "name" "launcher" "mountPath" "/marmot" "readOnly" true) }}
-{{- /* A release of version 1.0.0 may keep its image, whose library ignores "reserve". */}}
-{{- $begin := hasKey $root.Selector "app" | ternary "immediate" "reserve" }}
-{{- $env := include "marmot.env" (dict "MARMOT_REQUIRE" "1" "MARMOT_BEGIN" $begin) | fromJsonArray }}
+{{- $env := include "marmot.env" (dict "MARMOT_REQUIRE" "1") | fromJsonArray }}
 {{- $_ := set $container "command" $command }}
 {{- $_ := set $container "env" (include "marmot.join" (list "name" $env $container.env) | fromJsonArray) }}
 {{- $_ := set $container "volumeMounts" (concat $mounts ($container.volumeMounts | default list)) }}

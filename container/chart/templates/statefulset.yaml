@@ -70,9 +70,8 @@ spec:
         {{- end }}
         env:
         - {name: MARMOT_SOCKET_DIR, value: /run/marmot}
-        - {name: MARMOT_READ_YOUR_WRITES, value: always}
-        {{- if and .Values.singleton (not .Values.extraContainers) }}
-        - {name: POD_ONLY_SINGLETON, value: "true"}
+        {{- if and .Values.singleton .Values.extraContainers }}
+        - {name: MARMOT_READ_YOUR_WRITES, value: always}  # They may read on a standby.
         {{- end }}
         - name: POD_ORDINAL
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}

@@ -226,7 +226,7 @@ static void the_service_keeps_its_own_variables(void **state)
     (void)state;
     assert_has(text, "Environment=LD_PRELOAD=/l.so:/j.so\n", true);
     assert_has(text, "MARMOT_REQUIRE", false);
-    assert_has(text, "MARMOT_BEGIN=reserve", true);
+    assert_has(text, "MARMOT_BEGIN", false);
     assert_has(text, "RestrictAddressFamilies=AF_UNIX", true);
     assert_has(text, "ExecStart", false);
     free(text);
