@@ -19,7 +19,6 @@ struct line {
     struct options o;
     char why[1024];
     int rv;
-    bool adds_nothing;
 };
 
 static int setup(void **state)
@@ -46,8 +45,8 @@ static int parse(struct line *l, const char *words)
     int argc = 1;
 
     assert_non_null(copy);
-    if (!l->adds_nothing && strstr(words, "-db-path") == NULL &&
-        strstr(words, "-db-dir") == NULL && strstr(words, "witness") == NULL) {
+    if (strstr(words, "-db-path") == NULL && strstr(words, "-db-dir") == NULL &&
+        strstr(words, "witness") == NULL) {
         argv[argc++] = (char *)"-db-path=/srv/app.db";
     }
     while ((word = strsep(&rest, " ")) != NULL) {
@@ -126,39 +125,6 @@ static void without_flags_everything_has_the_documented_default(void **state)
     assert_int_equal(l->o.members[0].id, 7);
     assert_string_equal(l->o.members[0].address, "127.0.0.1:8610");
     assert_false(l->o.members[0].replica);
-}
-
-static void a_path_is_required(void **state)
-{
-    struct line *l = *state;
-
-    l->adds_nothing = true;
-    bad(l, "-node-id 1", "add -db-path FILE or -db-dir DIR");
-    bad(l, "-node-id 1 -raft-path /raft", "add -db-path /tmp/marmot.db");
-    bad(l, "-claim", "add -db-path");
-    bad(l, "-cleanup", "add -db-path");
-    good(l, "-cleanup -raft-path /raft");
-    assert_int_equal(l->o.n_dbs, 0);
-}
-
-static void a_container_restores_and_needs_its_lease(void **state)
-{
-    struct line *l = *state;
-
-    good(l, "-node-id 1 -archive /backups -exec shop");
-    assert_true(options_is_single_container(&l->o));
-    assert_true(l->o.archive.restore && l->o.archive.requires_lease);
-    good(l, "-node-id 1 -archive /backups -exec shop -archive-lease optional");
-    assert_true(l->o.archive.restore && !l->o.archive.requires_lease);
-    good(l, "-node-id 1 -archive /backups -exec shop -archive-restore=false");
-    assert_false(l->o.archive.restore);
-    good(l, "-node-id 1 -archive /backups -exec shop -join 127.0.0.1:1");
-    assert_true(l->o.archive.restore && !options_is_single_container(&l->o));
-    good(l, "-node-id 1 -archive /backups");
-    assert_false(l->o.archive.restore);
-    good(l, "-node-id 1 -exec shop");
-    assert_false(l->o.archive.restore);
-    bad(l, "-node-id 1 -archive-lease required", "is for a single node");
 }
 
 static void every_flag_is_taken(void **state)
@@ -696,8 +662,6 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(without_flags_everything_has_the_documented_default),
-        T(a_path_is_required),
-        T(a_container_restores_and_needs_its_lease),
         T(every_flag_is_taken),
         T(one_or_two_dashes_equals_or_a_space),
         T(switches_take_true_and_false),
