@@ -104,7 +104,7 @@ def main():
         failures += results["reserve"][1]
     ratio = statistics.median(ratios)
     print(f"reserve / immediate: {ratio:.2f}; failed with reserve: {failures}")
-    print("without MARMOT_BEGIN: {:.0f} commits per second, {} failed".format(*run_workers("", options)))
+    print("MARMOT_BEGIN=off: {:.0f} commits per second, {} failed".format(*run_workers("off", options)))
     longest = longest_write_beside_a_reader(options.reader_seconds)
     print(f"longest write beside a reader of {options.reader_seconds} s: {longest:.2f} s")
     return failures > 0 or ratio < 0.9 or longest > 2
