@@ -358,9 +358,8 @@ bool restore_open_target(struct restore *r)
                                     SIDECAR_SOCKET)) == ERR_NOT_FOUND) {
             r->created = unlink(r->path) != 0;
             restore_fail(r,
-                         "the node does not replicate %s. Check its log. A "
-                         "subdirectory needs -db-subdirs, and the name must "
-                         "not match -db-exclude",
+                         "the node does not replicate %s. Check its log, "
+                         "and that the name does not match -db-exclude",
                          r->path);
         }
         return false;

@@ -227,7 +227,7 @@ static int add_unnamed(struct found *f, const struct options *o)
     if (o->db_dir[0] != '\0') {
         rv = folder_walk_top(o, add_marked, f);
     }
-    if (rv == 0 && o->db_subdirs) {
+    if (rv == 0 && o->db_dir[0] != '\0' && !o->subdirs_local) {
         rv = folder_walk_below(o, add_marked, f);
     }
     return rv == 0 || rv == -ENOENT ? f->error : refuse(o->db_dir, err_str(rv));

@@ -37,7 +37,7 @@ static bool env_restores_deleted(void *data)
 {
     const struct node *n = data;
 
-    return n->options->rules.explicit_changes && n->n_members > 1;
+    return n->n_members > 1;
 }
 
 static uint64_t env_lease_now(void *data)

@@ -72,7 +72,7 @@ static int run(struct options *options)
                   options->socket_dir, err_str(status));
         return 1;
     }
-    folder_claim_keep_subdirs(options);
+    folder_claim_read_scope(options);
     if (options->cleanup) {
         return cleanup_run(options);
     }

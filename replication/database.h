@@ -84,9 +84,6 @@ struct db_files {
         uint64_t inodes[2]; /* An inode is 0 if no session has met that file. */
         bool moved;         /* One of the files has been replaced since. */
     } sidecars;
-    /* An event reported that the file of `inode` was deleted or renamed before
-     * the node had opened it. */
-    bool removal_announced;
     /* These lines of the member file decide what a drop does, which must not
      * depend on a read. member_file.c owns them. */
     struct uuid cluster;

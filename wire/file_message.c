@@ -23,7 +23,7 @@ int file_message_decode(const void *body, size_t len, struct file_message *m)
 
     unpack_init(&u, body, len);
     unpack_array_of(&u, FIELDS);
-    m->kind = (enum file_message_kind)unpack_uint(&u, FILE_MESSAGE_LOCATION);
+    m->kind = (enum file_message_kind)unpack_uint(&u, FILE_MESSAGE_CONFLICT);
     unpack_bin_exact(&u, m->db.b, sizeof m->db.b);
     unpack_str(&u, m->name, sizeof m->name);
     unpack_str(&u, m->path, sizeof m->path);

@@ -16,8 +16,14 @@ enum file_message_kind {
     FILE_MESSAGE_LOOKUP,
     FILE_MESSAGE_ABSENT,    /* The sender has no such file to import. */
     FILE_MESSAGE_IMPORTING, /* The sender is importing its file. */
-    FILE_MESSAGE_LOCATE,  /* It asks where programs use the database `name`. */
-    FILE_MESSAGE_LOCATION /* The answer has an absolute `path`, or none. */
+    FILE_MESSAGE_LOCATE,   /* It asks where programs use the database `name`. */
+    FILE_MESSAGE_LOCATION, /* The answer has an absolute `path`, or none. */
+    /* It asks whether the receiver has a file at `path`. An empty path asks
+     * whether the receiver is ready to replicate its subdirectories. The two
+     * answers repeat the fields. */
+    FILE_MESSAGE_SURVEY,
+    FILE_MESSAGE_CLEAR,   /* The sender has no such file, or is ready. */
+    FILE_MESSAGE_CONFLICT /* The sender has a file there. */
 };
 
 struct file_message {

@@ -321,9 +321,9 @@ struct session_mirror {
 #define FILE_INCOMING_PREFIX ".incoming-"
 
 enum file_operation {
-    FILE_DELETE = 1, /* It drops the database if -file-changes is explicit. */
+    FILE_DELETE = 1, /* It drops the database. */
     FILE_MOVE_OUT,   /* The same, once the local copy is current. */
-    FILE_DROP,       /* It drops the database in either mode. */
+    FILE_DROP,       /* It drops the database, as for a rename onto its path. */
     FILE_RENAME,
     FILE_RENAME_NOREPLACE,
     FILE_CHECK_RENAME, /* It fails if a rename to this target would. */

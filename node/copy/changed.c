@@ -69,11 +69,6 @@ void changed_report(struct database *db, enum path_change change)
     }
     log_warn("files_changed", "db=%s path=%s why=\"%s\"", db->name, db->path,
              copy_blocked_text(&db->copy));
-    if (db->apply == NULL && db->files.inode != 0 &&
-        db->files.removal_announced) {
-        copy_change_announced(db);
-    }
-    db->files.removal_announced = false;
     db->enrollment.drop_sent_us = 0;
     log_once_reset(&db->files.failure_log);
     if (db->apply != NULL &&
@@ -82,19 +77,6 @@ void changed_report(struct database *db, enum path_change change)
             (void)late_log_save_wal(db->apply);
         }
         rescue_clear(db->apply);
-    }
-}
-
-void changed_announce(struct database *db)
-{
-    if (db->copy.state == DB_RESTORING) {
-        copy_change_announced(db);
-    } else if (db->apply == NULL) {
-        enum paths_are what = changed_paths(db);
-
-        if (what != PATHS_UNKNOWN) {
-            db->files.removal_announced = what != PATHS_OURS;
-        }
     }
 }
 
@@ -181,7 +163,6 @@ bool changed_has_file(const struct session *s, bool lately)
     if (db->apply == NULL && db->copy.state != DB_RESTORING) {
         db->files.device = s->dev;
         db->files.inode = s->inode;
-        db->files.removal_announced = false;
         note_sidecars(db);
     }
     return true;

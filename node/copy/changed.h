@@ -30,11 +30,6 @@ void changed_look_at_logs(struct database *db);
 /* Reports a change to the copy, and logs it if it interrupts the service. */
 void changed_report(struct database *db, enum path_change change);
 
-/* The kernel has reported a delete or a rename at the path. The event can
- * overtake the unlock that ends a new file's first commit, so it is kept until
- * the change is reported. */
-void changed_announce(struct database *db);
-
 /* Returns true if the session has opened the file that is now at the database's
  * path, and so may wait for the write lock. Set `lately` if the session has
  * been checked before. */

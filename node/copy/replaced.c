@@ -17,7 +17,6 @@
 #define TEXT_BYTES (2 * LINE_BYTES + 512)
 
 static const char *const words[REPLACED_KINDS] = {
-    [REPLACED_REJECTED] = "rejected",
     [REPLACED_ACCEPTED] = "accepted",
     [REPLACED_LATE_LOG] = "late-log",
     [REPLACED_UNKNOWN] = "unknown",
@@ -30,7 +29,7 @@ static enum replaced_kind kind_of(const char *line)
             return kind;
         }
     }
-    return REPLACED_REJECTED;
+    return REPLACED_UNKNOWN; /* Version 1.2.0 also writes "rejected". */
 }
 
 static void record_path(const char *raft_path, char out[LINE_BYTES])
@@ -58,7 +57,7 @@ static void describe(const char *name, const char *saved,
                  "run marmot restore with that file. Move or delete the file "
                  "to clear this warning",
                  name, saved);
-    } else if (kind == REPLACED_UNKNOWN) {
+    } else {
         snprintf(out, TEXT_BYTES,
                  "COMMITS NOT REPLICATED: the saved copy %s may hold commits "
                  "that the cluster lacks. It was the file of %s on this host, "
@@ -67,14 +66,6 @@ static void describe(const char *name, const char *saved,
                  "that file to replace all rows. Then move the file elsewhere "
                  "to clear this warning",
                  saved, name);
-    } else {
-        snprintf(out, TEXT_BYTES,
-                 "REPLACEMENT REJECTED: a file was put in the place of %s on "
-                 "this host, but the cluster has newer commits and keeps its "
-                 "content. The file is saved as %s, and may hold commits that "
-                 "the cluster lacks. To use it anyway, run marmot restore with "
-                 "that file. Move the file elsewhere to clear this warning",
-                 name, saved);
     }
 }
 
@@ -138,7 +129,6 @@ struct saved_copies {
 static bool report_line(void *arg, const char *line)
 {
     static const enum condition conditions[REPLACED_KINDS] = {
-        [REPLACED_REJECTED] = CONDITION_SAVED_COMMITS,
         [REPLACED_ACCEPTED] = CONDITION_DATABASE_REPLACED,
         [REPLACED_LATE_LOG] = CONDITION_LOG_NOT_APPLIED,
         [REPLACED_UNKNOWN] = CONDITION_SAVED_COMMITS,

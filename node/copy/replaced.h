@@ -12,7 +12,6 @@ struct conditions;
 struct node;
 
 enum replaced_kind {
-    REPLACED_REJECTED, /* The saved copy is the rejected file. */
     REPLACED_ACCEPTED, /* The saved copy is the former database. */
     REPLACED_LATE_LOG, /* The saved copy has a log that was not applied. */
     REPLACED_UNKNOWN,  /* The saved copy is no known state of the database. */

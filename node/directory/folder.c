@@ -195,7 +195,7 @@ static void scan_all(struct folder *f, folder_visit *visit)
 static void scan_tree(struct folder *f, folder_visit *visit)
 {
     scan_all(f, visit);
-    if (f->node->options->db_subdirs) {
+    if (!f->node->options->subdirs_local) {
         folder_walk_below(f->node->options, visit, f);
     }
 }
@@ -340,6 +340,7 @@ static void walk_done(uv_work_t *work, int status)
              at += strlen(files + at) + 1) {
             (void)enqueue_if_new(f, files + at);
         }
+        subdirs_upgrade_walked(f, &f->walk.found);
         f->others = f->walk.others;
         memcpy(f->excluded, f->walk.excluded, sizeof f->excluded);
         now = f->node->env.now_us(f->node);
@@ -468,7 +469,7 @@ static int claim_late(struct folder *f)
         snprintf(f->fault, sizeof f->fault, PATH_LOCK_REFUSAL, o->db_dir);
         return -EADDRINUSE;
     }
-    folder_claim_keep_subdirs(o);
+    folder_claim_read_scope(o);
     (void)folder_claim_directory(o);
     return 0;
 }
@@ -581,6 +582,7 @@ static void on_tick(uv_timer_t *timer)
         watch_events(f);
     }
     folder_news_repair(&f->news);
+    subdirs_upgrade_tick(f);
     folder_host_waiting(f, 4 * FILES_AT_ONCE);
     if (f->overflowed) {
         f->overflowed = false;
@@ -686,6 +688,7 @@ void folder_close(struct node *n)
     close_handle(f, (uv_handle_t *)&f->tick_timer);
     close_handle(f, (uv_handle_t *)&f->news.poll);
     folder_news_close(&f->news);
+    subdirs_upgrade_close(&f->upgrade);
     folder_queue_close(&f->changed);
     folder_queue_close(&f->requests);
     folder_queue_close(&f->skipped);

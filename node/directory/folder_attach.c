@@ -98,9 +98,9 @@ const char *folder_name_refusal(const struct folder *f, const char *file)
     const char *why = reasons[folder_names_classify(file)];
 
     if (why == NULL && strchr(file, '/') != NULL &&
-        !f->node->options->db_subdirs) {
-        return "it is in a subdirectory. Start the nodes with -db-subdirs, or "
-               "move the file";
+        f->node->options->subdirs_local) {
+        return "it is in a subdirectory, and those stay local until all nodes "
+               "are upgraded and have compared their files. See marmot status";
     }
     return why;
 }
@@ -333,7 +333,7 @@ static bool is_excluded(const struct folder *f, const char *file)
 }
 
 /* A program that cannot reach the node marks its new database. */
-static bool is_left_to_mirror(const struct folder *f, const char *file)
+bool folder_is_left_to_mirror(const struct folder *f, const char *file)
 {
     char path[FOLDER_PATH_BYTES];
 
@@ -348,7 +348,7 @@ int folder_consider(struct folder *f, const char *file,
     char name[DB_NAME_MAX + 1];
 
     if (is_hosted(f, file) ||
-        (source == BY_SCAN && is_left_to_mirror(f, file))) {
+        (source == BY_SCAN && folder_is_left_to_mirror(f, file))) {
         return record(f, file, 0, "");
     }
     if (is_excluded(f, file)) { /* Only an earlier library asks for it. */

@@ -9,6 +9,7 @@
 #include "node/directory/folder_peers.h"
 #include "node/directory/folder_skipped.h"
 #include "node/directory/other_files.h"
+#include "node/directory/subdirs_upgrade.h"
 
 #define FOLDER_PATH_BYTES (2 * (size_t)PATH_MAX)
 #define FOLDER_WHY_BYTES 512
@@ -39,6 +40,7 @@ struct folder {
     struct other_files others;    /* The last walk found these. */
     char excluded[FOLDER_FILE_BYTES]; /* It is replicated despite a pattern. */
     bool needs_subdirs; /* A database belongs in an unmanaged subdirectory. */
+    struct subdirs_upgrade upgrade;
     struct {
         char name[DB_NAME_MAX + 1];
         uint64_t since_us, last_us; /* when it was found locked */
@@ -65,6 +67,9 @@ const char *folder_name_refusal(const struct folder *f, const char *file);
 
 /* A scan must not attach what rsync and similar tools are about to rename. */
 bool folder_is_hidden(const char *file);
+
+/* Returns true if the file is an upload that -files mirrors. */
+bool folder_is_left_to_mirror(const struct folder *f, const char *file);
 
 /* Returns the database at this path, or NULL. */
 struct database *folder_database_of(const struct folder *f, const char *file);

@@ -47,13 +47,6 @@ static int write_claim(const char *path, const char *text)
     return rv == 0 ? folder_sync_of(path) : rv;
 }
 
-static bool same_rules(const struct directory_rules *a,
-                       const struct directory_rules *b)
-{
-    return a->explicit_changes == b->explicit_changes &&
-           strcmp(a->patterns, b->patterns) == 0;
-}
-
 static int update_claim(const struct options *o)
 {
     char claim[NAME_BYTES], path[NAME_BYTES], text[RULES_TEXT_BYTES];
@@ -62,18 +55,14 @@ static int update_claim(const struct options *o)
     int rv;
 
     snprintf(claim, sizeof claim, "%s/" CLAIM_FILE, o->db_dir);
-    directory_rules_read(o->db_dir, strlen(o->db_dir), &found);
     if (lstat(claim, &st) == 0 && managed_is_claim(&st) &&
-        (st.st_size > 0) == o->db_subdirs && same_rules(&found, &o->rules)) {
+        (st.st_size == 0) == o->subdirs_local &&
+        directory_rules_read(o->db_dir, strlen(o->db_dir), &found) &&
+        strcmp(found.patterns, o->rules.patterns) == 0) {
         return 0;
     }
-    rv = write_claim(claim, o->db_subdirs ? CLAIM_SUBDIRECTORIES : "");
+    rv = write_claim(claim, o->subdirs_local ? "" : CLAIM_SUBDIRECTORIES);
     snprintf(path, sizeof path, "%s/" RULES_FILE, o->db_dir);
-    if (same_rules(&o->rules, &(struct directory_rules){0})) {
-        managed_mark_root(o->db_dir, false); /* LD_PRELOAD may be set here. */
-        (void)unlink(path);
-        return rv;
-    }
     directory_rules_format(&o->rules, text);
     return rv != 0 ? rv : write_claim(path, text);
 }
@@ -92,7 +81,8 @@ void folder_claim_subdirectory(const struct options *o, const char *directory)
 
     snprintf(path, sizeof path, "%s/%s", o->db_dir, directory);
     managed_mark_directory(
-        path, o->db_subdirs && !directory_rules_exclude(&o->rules, directory));
+        path,
+        !o->subdirs_local && !directory_rules_exclude(&o->rules, directory));
 }
 
 static bool claim_if_directory(void *options, const char *file)
@@ -103,33 +93,15 @@ static bool claim_if_directory(void *options, const char *file)
     return true;
 }
 
-static bool keep_if_replicated(void *options, const char *file)
-{
-    struct options *o = options;
-    char path[2 * PATH_MAX];
-
-    snprintf(path, sizeof path, "%s/%s", o->db_dir, file);
-    if (!o->db_subdirs && folder_walk_has_socket(path)) {
-        o->db_subdirs = true;
-        log_warn("db_dir",
-                 "path=%s why=\"this database is replicated, so -db-subdirs "
-                 "stays on. Add the flag, or move or drop the databases in "
-                 "subdirectories\"",
-                 path);
-    }
-    return !o->db_subdirs;
-}
-
-void folder_claim_keep_subdirs(struct options *o)
+void folder_claim_read_scope(struct options *o)
 {
     char claim[NAME_BYTES];
     struct stat st;
 
     snprintf(claim, sizeof claim, "%s/" CLAIM_FILE, o->db_dir);
-    if (o->db_dir[0] != '\0' && !o->db_subdirs && lstat(claim, &st) == 0 &&
-        st.st_size > 0) {
-        (void)folder_walk_below(o, keep_if_replicated, o);
-    }
+    o->subdirs_local = o->db_dir[0] != '\0' && !o->db_subdirs &&
+                       lstat(claim, &st) == 0 && managed_is_claim(&st) &&
+                       st.st_size == 0;
 }
 
 void folder_claim_release(const struct options *o)
@@ -138,7 +110,7 @@ void folder_claim_release(const struct options *o)
     char path[NAME_BYTES];
 
     managed_mark_root(o->db_dir, false);
-    without.db_subdirs = false;
+    without.subdirs_local = true;
     (void)folder_walk_below(o, claim_if_directory, &without);
     snprintf(path, sizeof path, "%s/" RULES_FILE, o->db_dir);
     (void)unlink(path);
@@ -235,7 +207,7 @@ bool folder_claim_all(const struct options *o)
     if (o->db_dir[0] != '\0') {
         ok = check(o->db_dir, folder_claim_directory(o));
     }
-    if (o->db_subdirs) {
+    if (o->db_dir[0] != '\0' && !o->subdirs_local) {
         (void)folder_walk_below(o, claim_if_directory, (void *)o);
     }
     for (unsigned i = 0; i < o->n_dbs; i++) {

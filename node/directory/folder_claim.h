@@ -8,9 +8,9 @@
 
 #include "node/options/options.h"
 
-/* Turns -db-subdirs on if the existing claim has it and a subdirectory has a
- * replicated database. A narrower claim would make commits there local. */
-void folder_claim_keep_subdirs(struct options *o);
+/* Sets o->subdirs_local if the existing claim leaves out the subdirectories,
+ * unless -db-subdirs is given. */
+void folder_claim_read_scope(struct options *o);
 
 /* Claims every -db-path and the -db-dir. Logs each failure, and returns false
  * if there was one. */

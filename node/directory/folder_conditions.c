@@ -28,8 +28,11 @@ void folder_conditions(const struct node *n, struct conditions *found)
         conditions_add(
             found, CONDITION_NOT_HOSTED,
             "the cluster or its archive has databases in subdirectories, "
-            "which this node cannot put there. Restart it with -db-subdirs");
+            "which this node does not manage until all nodes are upgraded and "
+            "have compared their files. To skip this check, restart it with "
+            "-db-subdirs");
     }
+    subdirs_upgrade_conditions(f, found);
     folder_skipped_list(&f->skipped, n, found);
     if (f->excluded[0] != '\0') {
         conditions_add(

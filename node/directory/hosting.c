@@ -29,7 +29,7 @@ static bool host_at(struct folder *f, const char *name, const char *file)
 
     if (folder_name_refusal(f, file) != NULL) {
         location_expect(f->node, file);
-        return true;
+        return !f->node->options->subdirs_local;
     }
     folder_path_of(f, file, path);
     (void)attach_path(path, real); /* Its directory may be missing. */

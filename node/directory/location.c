@@ -83,7 +83,7 @@ bool location_differs(const struct node *n, const struct database *db,
 
 void location_expect(struct node *n, const char *file)
 {
-    if (n->folder != NULL && !n->options->db_subdirs &&
+    if (n->folder != NULL && n->options->subdirs_local &&
         strchr(file, '/') != NULL) {
         n->folder->needs_subdirs = true;
     }
@@ -133,7 +133,7 @@ int location_check_writable(const char *path)
 static bool find_subdirectory(const struct node *n, const char *directory,
                               char path[FOLDER_PATH_BYTES])
 {
-    if (n->folder == NULL || !n->options->db_subdirs ||
+    if (n->folder == NULL || n->options->subdirs_local ||
         folder_name_refusal(n->folder, directory) != NULL) {
         return false;
     }

@@ -25,7 +25,7 @@ bool location_differs(const struct node *n, const struct database *db,
                       char out[PATH_MAX]);
 
 /* The cluster or the archive has a database at the relative path `file`. If
- * that needs -db-subdirs, the node warns until it is restarted. */
+ * that is in a subdirectory, the node warns while those are local. */
 void location_expect(struct node *n, const char *file);
 
 /* Creates the missing directories between -db-dir and the file at `path`, with

@@ -174,8 +174,6 @@ static void expire_copies(struct sweep *e)
 
     if (o->db_dir[0] != '\0') {
         (void)folder_walk_top(o, visit_in_directory, e);
-    }
-    if (o->db_dir[0] != '\0' && o->db_subdirs) {
         (void)folder_walk_below(o, visit_in_directory, e);
     }
     for (size_t i = 0; i < e->n_paths; i++) {

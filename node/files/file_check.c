@@ -142,7 +142,7 @@ static bool is_left_alone(const struct node *n, const char *file)
 {
     return directory_rules_exclude(&n->options->rules, file) ||
            folder_names_classify(file) == FOLDER_FILE_SAVED ||
-           (!n->options->db_subdirs && strchr(file, '/') != NULL);
+           (n->options->subdirs_local && strchr(file, '/') != NULL);
 }
 
 /* Fills in the new name, the path and the shard. */
@@ -215,8 +215,7 @@ static bool check_target(struct node *n, const struct database *db,
     const struct machine_db *old = catalog_lookup(n, e->new_name);
 
     if (!features_enabled(n, FEATURE_FILES)) {
-        bool as_released = call->operation == FILE_CHECK_RENAME &&
-                           (old == NULL || !n->options->rules.explicit_changes);
+        bool as_released = call->operation == FILE_CHECK_RENAME && old == NULL;
         return stop(
             v, as_released ? FILE_LOCAL : FILE_PENDING,
             "all members must be connected once with this version. Start "

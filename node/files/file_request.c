@@ -14,6 +14,7 @@
 #include "node/directory/folder_lookup.h"
 #include "node/directory/folder_peers.h"
 #include "node/directory/location.h"
+#include "node/directory/subdirs_upgrade.h"
 #include "node/directory/unconnected.h"
 #include "node/files/file_check.h"
 #include "node/sessions/singleton_fence.h"
@@ -330,6 +331,8 @@ void file_requests_receive(struct node *n, uint64_t peer, const void *body,
         note_confirmation(n, peer, &m);
     } else if (m.kind == FILE_MESSAGE_RMDIR) {
         location_remove_directory(n, m.path);
+    } else if (m.kind >= FILE_MESSAGE_SURVEY) {
+        subdirs_upgrade_receive(n, peer, &m);
     } else if (m.kind >= FILE_MESSAGE_LOCATE) {
         unconnected_receive(n, peer, &m);
     } else if (m.kind >= FILE_MESSAGE_LOOKUP) {

@@ -54,8 +54,11 @@ struct options {
     char db_dir[PATH_MAX];          /* empty: not given */
     char unconnected_dir[PATH_MAX]; /* It has the same form as socket_dir. */
     char socket_dir[PATH_MAX]; /* An absolute path, or empty if not given. */
-    bool db_subdirs;
-    struct directory_rules rules; /* -db-exclude and -file-changes */
+    bool db_subdirs;           /* The flag was given. */
+    /* The subdirectories of -db-dir are not replicated yet, after an upgrade.
+     * node/directory/ owns this field. */
+    bool subdirs_local;
+    struct directory_rules rules; /* -db-exclude */
     bool claim;
     uint64_t node_id;
     char bind[ADDRESS_MAX];

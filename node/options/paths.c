@@ -1,4 +1,4 @@
-/* -db-path, -db-exclude and -socket-dir. */
+/* The flags that say which paths are managed, and -socket-dir. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -149,4 +149,30 @@ int options_take_exclude(struct parse *p, const char *text)
                      "-db-exclude %s: give a name or a path relative to "
                      "-db-dir. All patterns together may have %zu bytes",
                      text, sizeof p->o->rules.patterns - 1);
+}
+
+int options_take_subdirs(struct parse *p, const char *text)
+{
+    int rv = options_take_switch(p, text);
+
+    return rv != 0 || p->o->db_subdirs
+               ? rv
+               : options_bad(p,
+                             "-db-subdirs %s: -db-dir includes its "
+                             "subdirectories. To keep them local, use "
+                             "-db-exclude '*/*' instead",
+                             text);
+}
+
+int options_take_file_changes(struct parse *p, const char *text)
+{
+    return strcmp(text, "explicit") == 0
+               ? 0
+               : options_bad(p,
+                             "-file-changes %s: a program without Marmot "
+                             "cannot replace a database on other hosts. Remove "
+                             "this setting. In scripts, use `marmot run -- mv "
+                             "NEW OLD`, `marmot run -- rm FILE` or `marmot "
+                             "restore`",
+                             text);
 }

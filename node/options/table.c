@@ -44,13 +44,16 @@ const struct node_flag node_flags[] = {
      .repeatable = true,
      .of_host = true},
     {{"db-dir", "DIR", "", "replicate every database in this directory",
-      "This includes databases that are created later, on any node."},
+      "This includes subdirectories, and databases that are created later on "
+      "any node."},
      PATH(db_dir, DB_NAME_MAX + 64),
      .of_host = true},
-    {{"db-subdirs", "", "", "replicate the subdirectories of -db-dir as well",
-      "Set it on every node. Without it, health warns about databases in "
-      "subdirectories."},
-     SWITCH(db_subdirs)},
+    {{"db-subdirs", "", "",
+      "after an upgrade, import this host's subdirectories of -db-dir at once",
+      "You need it only if status asks for it, because hosts have separate "
+      "databases at the same path."},
+     .take = options_take_subdirs,
+     FIELD(db_subdirs)},
     {{"db-exclude", "PATTERN", "",
       "leave matching files in -db-dir alone; repeatable",
       "A shell pattern matches the name of a file or directory, or the "
@@ -58,12 +61,9 @@ const struct node_flag node_flags[] = {
       "stays replicated."},
      .take = options_take_exclude,
      .repeatable = true},
-    {{"file-changes", "inferred|explicit", "inferred",
-      "what a file operation of a program without Marmot means",
-      "With explicit, it never changes other hosts. With inferred, a deleted "
-      "database returns, but a new file at its path replaces it. A program "
-      "with Marmot drops a database by deleting it in both modes."},
-     CHOICE(rules.explicit_changes)},
+    {{"file-changes", "explicit", "",
+      "accepted for older configurations; it has no effect", ""},
+     .take = options_take_file_changes},
     {{"claim", "", "", "claim the paths of -db-dir and -db-path, and exit",
       "Programs then cannot write there until the node runs. Use it before the "
       "first start."},

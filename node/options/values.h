@@ -44,6 +44,7 @@ options_take_fn options_take_switch, options_take_choice, options_take_number,
     options_take_address, options_take_address_or_none;
 /* The flags with a syntax of their own. */
 options_take_fn options_take_db, options_take_exclude, options_take_socket_dir,
+    options_take_subdirs, options_take_file_changes,
     options_take_unconnected_dir, options_take_advertise,
     options_take_bootstrap, options_take_join, options_take_peers,
     options_take_role, options_take_skip, options_take_publish,

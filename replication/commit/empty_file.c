@@ -2,8 +2,8 @@
  * is content, and a program that finds no tables makes its own. So an empty
  * file may be read only where the cluster has nothing either.
  *
- * Where a file was deleted while the node runs, a program may be making the
- * database again (copy/control/restore.c), and begins with an empty file. */
+ * If a file is deleted on the only node of a cluster, a program may recreate
+ * the database (copy/control/restore.c), and begins with an empty file. */
 #include "replication/commit/empty_file.h"
 
 #include <stdio.h>

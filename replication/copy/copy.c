@@ -261,16 +261,6 @@ void copy_mark_stale(struct database *db)
 
 /* ---- facts about the file's content -------------------------------------- */
 
-/* The log may already hold commits from after the file changed, so its position
- * does not count. A local commit counts as soon as its session writes it. */
-static struct position position_of_file(const struct database *db)
-{
-    return db->owner != NULL && db->owner->turn == TURN_COMMITTING &&
-                   db->proposal != NULL
-               ? db->proposal->position
-               : db->copy.at.position;
-}
-
 static void begin_restoring(struct database *db, enum path_change change)
 {
     static const char *const events[] = {
@@ -286,10 +276,9 @@ static void begin_restoring(struct database *db, enum path_change change)
     char text[128];
 
     c->change.since_us = db_now(db);
-    c->change.position = position_of_file(db);
     c->change.content =
         change == PATH_WRITTEN ? CONTENT_SUSPECT : CONTENT_INTACT;
-    c->change.saved = c->change.reclaimed = c->change.announced = false;
+    c->change.saved = c->change.reclaimed = false;
     copy_become(db, DB_RESTORING);
     snprintf(text, sizeof text, "%s while the node runs", events[change]);
     (void)copy_blocked(db, BLOCKED_CHANGED, text);
@@ -309,14 +298,6 @@ bool copy_file_changed(struct database *db, enum path_change change)
         return true;
     }
     return false;
-}
-
-void copy_change_announced(struct database *db)
-{
-    if (db->copy.state == DB_RESTORING && !db->copy.change.reclaimed) {
-        db->copy_rw.change.announced = true;
-        db_wake(db);
-    }
 }
 
 void copy_content_checked(struct database *db, bool intact)

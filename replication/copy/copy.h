@@ -162,11 +162,9 @@ struct copy {
     /* This is valid in DB_RESTORING. */
     struct {
         uint64_t since_us;
-        struct position position; /* The file's position when it changed. */
         enum content content;
         bool saved;     /* The open files have been saved under another name. */
         bool reclaimed; /* The node itself may have vacated the path. */
-        bool announced; /* See copy_change_announced(). */
     } change;
 
     struct {
@@ -257,9 +255,6 @@ void copy_mark_stale(struct database *db);
 /* A program has changed the files. Returns true if that interrupts the service:
  * the copy is then in DB_RESTORING. */
 bool copy_file_changed(struct database *db, enum path_change change);
-/* The kernel has reported a delete or a rename at the path. The fact is ignored
- * outside DB_RESTORING, and once the node's own repair may have caused it. */
-void copy_change_announced(struct database *db);
 /* In DB_RESTORING, the open files have been compared with the page hashes. */
 void copy_content_checked(struct database *db, bool intact);
 /* In DB_RESTORING, the open files have been saved under another name. */

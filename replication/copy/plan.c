@@ -8,10 +8,10 @@
 #define POLL_US 20000u
 #define RESEND_US 1000000u
 #define REPORT_US 10000000u
-/* A program has this long to recreate a file that it has deleted. */
+/* On the only node, a program has this long to recreate a deleted file. */
 #define RECREATE_US 5000000u
-/* The event of a change arrives within this time. */
-#define EVENT_US 100000u
+/* A command that changes several files has this long to finish. */
+#define SETTLE_US 100000u
 /* A file that is incomplete for this long is not being copied any more. */
 #define PARTIAL_US 60000000u
 /* The first and the longest pause after a fetched file has proved unusable. */
@@ -212,32 +212,23 @@ static bool is_vacant(const struct copy_facts *f)
     return f->path.are == PATHS_GONE || f->path.are == PATHS_EMPTY;
 }
 
-/* What a node finds on its disk is local damage, with two exceptions: the only
- * node has no other copy, and -file-changes inferred takes a delete or rename
- * event for a request. */
-static bool may_change_cluster(const struct copy *c, const struct copy_facts *f)
-{
-    return f->alone || (f->infers && !f->replica && c->change.announced &&
-                        !f->path.directory_gone);
-}
-
-/* Returns true if what is at the path now becomes the database. */
+/* Returns true if what is at the path now becomes the database. That happens
+ * only on a node that has no other copy. Elsewhere, a change is local damage.
+ */
 static bool new_file_wins(const struct copy *c, const struct copy_facts *f)
 {
-    bool outdated = !position_equal(&f->position, &c->change.position);
+    bool deletion_counts = f->of_directory && !f->path.directory_gone;
 
-    if (!may_change_cluster(c, f) || !f->enrolled || (outdated && !f->alone) ||
-        (c->change.reclaimed && is_vacant(f))) {
+    if (!f->alone || !f->enrolled || (c->change.reclaimed && is_vacant(f))) {
         return false;
     }
     switch (f->path.are) {
     case PATHS_GONE:
-        return f->alone && f->of_directory && !f->path.directory_gone;
+        return deletion_counts;
     case PATHS_EMPTY:
-        return (f->alone && f->of_directory && !f->path.directory_gone) ||
-               f->path.recreated;
+        return deletion_counts || f->path.recreated;
     case PATHS_OTHER:
-        return f->path.database && (f->of_directory || f->alone);
+        return f->path.database;
     default:
         return false;
     }
@@ -266,13 +257,12 @@ static struct plan plan_overwritten_alone(const struct copy_facts *f)
                : act_and_poll(ACTION_REPORT_OVERWRITTEN, RESEND_US);
 }
 
-static uint64_t repair_delay_us(const struct copy *c,
-                                const struct copy_facts *f)
+static uint64_t repair_delay_us(const struct copy_facts *f)
 {
-    if (is_vacant(f) && may_change_cluster(c, f)) {
+    if (is_vacant(f) && f->alone) {
         return RECREATE_US;
     }
-    return f->path.are == PATHS_BESIDE || c->change.announced ? 0 : EVENT_US;
+    return f->path.are == PATHS_BESIDE ? 0 : SETTLE_US;
 }
 
 static struct plan plan_restoring(const struct copy *c,
@@ -304,7 +294,7 @@ static struct plan plan_restoring(const struct copy *c,
     if (f->path.are == PATHS_OURS) {
         return act(ACTION_REOPEN);
     }
-    if (!c->change.reclaimed && age_us < repair_delay_us(c, f)) {
+    if (!c->change.reclaimed && age_us < repair_delay_us(f)) {
         return wait_for(POLL_US);
     }
     return f->open ? restore_job(ACTION_RESTORE, c, f)

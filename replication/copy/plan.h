@@ -103,7 +103,6 @@ struct copy_facts {
     uint64_t now_us;
     bool replica;
     bool alone;        /* The cluster has no other node. */
-    bool infers;       /* -file-changes is inferred. */
     bool of_directory; /* The database is hosted because of -db-dir. */
     bool open;         /* The node has the file open. */
 

@@ -125,7 +125,7 @@ int anchored_check_rename(const char *path)
     guest_log(SQLITE_IOERR,
               "cannot rename %s: a node needs it at this path to replicate "
               "commits. If the program replaces its data directory, use a "
-              "subdirectory of -db-dir, with -db-subdirs. To move a node's "
+              "subdirectory of -db-dir. To move a node's "
               "files, stop the node and rename them without Marmot",
               path);
     return -EBUSY;

@@ -340,7 +340,6 @@ static void choose_settings(struct sim *s)
 
     s->plan.print = getenv("MARMOT_TRACE") != NULL;
     s->plan.log_entries_keep = log_entries[draw(s, 4)];
-    hosts_explicit = true;
     hosts_archive = (struct archive_options){.url = BUCKET_URL, .rate = 5};
     hosts_archive.every_ms = intervals_ms[draw(s, 4)];
     hosts_archive.keep_ms = chance(s, 1, 5) ? 20000 : 86400000;

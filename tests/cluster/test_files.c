@@ -48,29 +48,25 @@ static void a_deleted_file_is_recreated_without_a_peer(void **state)
 
     (void)state;
     s->no_images = true;
-    fault_delete(file_of(s, B), FILE_ALL_PARTS, false);
-    pass(s, SECOND);
-    assert_true(is_ill(s, B));
+    fault_delete(file_of(s, B), FILE_ALL_PARTS);
     assert_all_have(s, &before);
-    fault_delete(file_of(s, B), FILE_ALL_PARTS, false);
+    fault_delete(file_of(s, B), FILE_ALL_PARTS);
     node_stop(&s->nodes[B], SECOND);
     assert_all_have(s, &before);
     finish(s, B);
 }
 
-static void a_database_that_a_program_recreates_replaces_the_old(void **state)
+static void a_program_cannot_recreate_a_deleted_database(void **state)
 {
     struct sim *s = cluster(3, 5);
-    struct file_state before = *file_now(file_of(s, B));
+    uint64_t txid = check_txid(s, 0);
 
     (void)state;
-    fault_delete(file_of(s, B), FILE_ALL_PARTS, true);
+    fault_delete(file_of(s, B), FILE_ALL_PARTS);
     write_on(s, B, 1);
     assert_converges(s);
-    assert_int_equal(check_txid(s, 0), 1);
-    for (unsigned i = A; i <= C; i++) {
-        assert_true(check_is_saved(file_of(s, i), &before));
-    }
+    assert_int_equal(check_txid(s, 0), txid + 1);
+    assert_int_equal(s->report.asides, 0);
     finish(s, A);
 }
 
@@ -613,6 +609,22 @@ static void alone_another_file_becomes_the_database(void **state)
     finish(s, A);
 }
 
+static void alone_a_program_recreates_a_deleted_database(void **state)
+{
+    struct sim *s = cluster(1, 5);
+    struct file_state before = *file_now(file_of(s, A));
+
+    (void)state;
+    fault_delete(file_of(s, A), FILE_ALL_PARTS);
+    pass(s, SECOND);
+    assert_true(is_ill(s, A));
+    write_on(s, A, 1);
+    assert_converges(s);
+    assert_int_equal(check_txid(s, 0), 1);
+    assert_true(check_is_saved(file_of(s, A), &before));
+    finish(s, A);
+}
+
 static void alone_a_file_that_is_no_database_waits_for_a_backup(void **state)
 {
     struct sim *s = cluster(1, 5);
@@ -636,7 +648,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_deleted_file_is_recreated_without_a_peer),
-        cmocka_unit_test(a_database_that_a_program_recreates_replaces_the_old),
+        cmocka_unit_test(a_program_cannot_recreate_a_deleted_database),
         cmocka_unit_test(another_file_is_saved_and_the_database_restored),
         cmocka_unit_test(an_overwrite_is_noticed_while_a_checkpoint_runs),
         cmocka_unit_test(an_idle_program_does_not_block_the_restore_at_a_start),
@@ -660,6 +672,7 @@ int main(void)
         cmocka_unit_test(a_drop_leaves_a_foreign_file_whose_conversion_failed),
         cmocka_unit_test(alone_a_write_while_the_node_is_down_counts),
         cmocka_unit_test(alone_another_file_becomes_the_database),
+        cmocka_unit_test(alone_a_program_recreates_a_deleted_database),
         cmocka_unit_test(alone_a_file_that_is_no_database_waits_for_a_backup),
     };
 

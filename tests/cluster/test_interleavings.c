@@ -80,24 +80,23 @@ static void settle(struct sim *s)
 
 static void commit(struct file *f)
 {
-    f->no_create_until_us = 0;
     guest_ask(f->node->guests[0]);
 }
 
 static void delete_all(struct file *f)
 {
     check_discarded(f);
-    fault_delete(f, FILE_ALL_PARTS, false);
+    fault_delete(f, FILE_ALL_PARTS);
 }
 
 static void delete_wal(struct file *f)
 {
-    fault_delete(f, 1u << FILE_PART_WAL, false);
+    fault_delete(f, 1u << FILE_PART_WAL);
 }
 
 static void delete_shm(struct file *f)
 {
-    fault_delete(f, 1u << FILE_PART_SHM, false);
+    fault_delete(f, 1u << FILE_PART_SHM);
 }
 
 static void recreate(struct file *f)
@@ -389,9 +388,6 @@ static void a_program_cannot_take_a_path_that_a_restore_vacates(void **state)
     (void)state;
     assert_string_equal(sweep("replace", "commit", LONG_PAUSE_US, MUTANT_NONE),
                         "");
-    assert_non_null(strstr(
-        sweep("replace", "commit", LONG_PAUSE_US, MUTANT_VACATED_IS_DELETED),
-        "nobody deleted the database"));
 }
 
 static void a_file_that_is_recreated_during_the_open_is_noticed(void **state)

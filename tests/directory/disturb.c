@@ -173,13 +173,11 @@ static void change_file(struct run *r, unsigned name, unsigned other)
     r->counts->changes++;
 }
 
-/* With -file-changes inferred, a voter may take mv(1) for a request. */
 void disturb_victim(struct run *r)
 {
     unsigned name = (unsigned)draw(r->sim, LIVE_NAMES);
-    bool any = hosts_explicit || r->victim->founds_as_replica;
 
-    if (any && chance(r->sim, 3, 4)) {
+    if (chance(r->sim, 3, 4)) {
         change_file(r, name, (unsigned)draw(r->sim, LIVE_NAMES));
     } else {
         mount(r);

@@ -29,15 +29,9 @@ WRAP(struct plan, copy_plan, (const struct copy *, const struct copy_facts *));
 struct plan sim_copy_plan(const struct copy *c, const struct copy_facts *f)
 {
     struct copy_facts facts = *f;
-    struct copy copy;
 
-    if (!has_old_policy || c->state != DB_RESTORING) {
-        return real_copy_plan(c, f);
-    }
-    copy = *c;
-    copy.change.announced = facts.infers = true;
-    facts.replica = facts.path.directory_gone = false;
-    return real_copy_plan(&copy, &facts);
+    facts.alone |= has_old_policy && c->state == DB_RESTORING;
+    return real_copy_plan(c, &facts);
 }
 
 /* ---- waiting ------------------------------------------------------------- */
@@ -163,9 +157,7 @@ static bool took_effect(struct run *r, const struct uuid *db,
 static void call(struct run *r, struct sim_node *n, unsigned from, unsigned to)
 {
     static uint32_t result; /* A node answers even while it is being killed. */
-    struct file_call c = {.operation = from != to       ? FILE_RENAME
-                                       : hosts_explicit ? FILE_DELETE
-                                                        : FILE_DROP,
+    struct file_call c = {.operation = from != to ? FILE_RENAME : FILE_DELETE,
                           .answer = on_answer,
                           .arg = &result};
     struct expected *source = &r->files[from], *target = &r->files[to];
@@ -528,7 +520,6 @@ bool directory_run(uint64_t seed, bool old_policy, struct run_counts *counts,
 
     s->plan.print = getenv("MARMOT_TRACE") != NULL;
     s->plan.log_entries_keep = seed % 3 == 0 ? 0 : 4;
-    hosts_explicit = seed % 5 != 0;
     has_old_policy = old_policy;
     disturb_begin(&r);
     for (unsigned i = 0; i < NODES; i++) {

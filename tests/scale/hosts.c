@@ -17,7 +17,6 @@
 
 #define CLOSE_TURNS_MAX 100000
 
-bool hosts_explicit;
 struct archive_options hosts_archive;
 void (*hosts_after_change)(struct sim_node *n);
 
@@ -94,7 +93,6 @@ static void fill_options(const struct sim_node *n, struct options *o)
     o->read_your_writes = READ_YOUR_WRITES_NEVER;
     snprintf(o->db_dir, sizeof o->db_dir, "/%u", n->number);
     o->replica = n->founds_as_replica;
-    o->rules.explicit_changes = hosts_explicit;
     o->archive = hosts_archive;
     members_fill(n, o);
 }

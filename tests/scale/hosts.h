@@ -11,8 +11,6 @@
 
 #define HOSTS 3u
 
-/* Nodes start with -file-changes explicit while this is set. */
-extern bool hosts_explicit;
 /* Nodes start with these settings. A URL needs tests/archiver/. */
 extern struct archive_options hosts_archive;
 /* If it is set, it is called after each change that a node makes to a disk. */

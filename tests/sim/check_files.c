@@ -78,9 +78,6 @@ static void on_look(struct sim *s, void *data)
     if (is_repaired(f)) {
         trace(s, f->node->number + 1, "fault_over", f->place, 0, 0);
         f->tampered = false;
-        /* A missing file is a correct copy of an empty database, but the node
-         * may still act on its deletion. */
-        f->deleted = f->deleted && file_inode(f, FILE_PART_DB) == NULL;
     } else {
         after(f, LOOK_US, on_look);
     }
@@ -133,17 +130,15 @@ void check_deletion_reported(struct file *f)
 
 WRAP(void, restore_recreate, (struct node * n, struct database *db));
 
-/* In a cluster, only a program's deletion lets a new file replace the database.
- */
+/* Only a node without peers lets a new file replace the database. */
 void sim_restore_recreate(struct node *n, struct database *db)
 {
     struct sim_node *node = sim_node_of(n);
 
-    if (n->n_members > 1 && !node->files[place_of(db)].deleted) {
-        violation(
-            node->sim,
-            "node %u db %u: nobody deleted the database, and it is replaced",
-            node->number + 1, place_of(db));
+    if (n->n_members > 1) {
+        violation(node->sim,
+                  "node %u db %u: a local file replaces the database",
+                  node->number + 1, place_of(db));
     }
     real_restore_recreate(n, db);
 }

@@ -41,11 +41,9 @@ struct file {
     unsigned writers;           /* So many sessions hold the write lock. */
     struct long_reader *reader; /* It never ends its transaction, or is NULL. */
     uint64_t forbidden_until_us; /* The node lacks permissions until then. */
-    uint64_t no_create_until_us; /* No program creates the file until then. */
     /* A fault has changed the file, and the node has not repaired it yet. */
     bool tampered;
     uint64_t tamperings;     /* This counts such faults. */
-    bool deleted;            /* One of them has deleted the database file. */
     bool left_unsynced;      /* The last sync failed. */
     uint64_t sync_failed_us; /* A sync of any file of the host failed then. */
     enum exemption excused;  /* Why the log may not know the file's state. */

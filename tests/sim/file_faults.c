@@ -1,7 +1,7 @@
 /* What programs, operators and disks do to database files, and what the manual
  * promises for each (FAILURES.md).
  *
- *   delete      The node recreates the file, unless a program does so first.
+ *   delete      The node restores the file.
  *   replace     The node saves the other file and restores the database.
  *   overwrite   The same.
  *   corrupt     The node fetches the page from a peer.
@@ -29,8 +29,6 @@
 #define JOB_PAUSE_MAX_US SECOND
 #define PAUSE_CALLS_MAX 40
 #define LASTS_MAX_US (8 * SECOND)
-/* The node waits 5 s for a program that recreates a deleted database. */
-#define NO_CREATE_US (8 * SECOND)
 /* No page of the simulated databases uses this byte. */
 #define UNUSED_BYTE 300
 
@@ -106,7 +104,7 @@ void file_stop_programs(struct file *f)
 
 /* ---- faults that destroy a copy ------------------------------------------ */
 
-void fault_delete(struct file *f, unsigned parts, bool may_recreate)
+void fault_delete(struct file *f, unsigned parts)
 {
     static const char *const suffixes[FILE_PARTS] = {"", "-wal", "-shm"};
 
@@ -120,8 +118,6 @@ void fault_delete(struct file *f, unsigned parts, bool may_recreate)
             delete_part(f, suffixes[i]);
         }
     }
-    f->deleted = f->deleted || (parts & 1u << FILE_PART_DB) != 0;
-    f->no_create_until_us = may_recreate ? 0 : sim_now->now_us + NO_CREATE_US;
     check_deletion_reported(f);
 }
 
@@ -406,7 +402,7 @@ static void delete_some(struct file *f)
     struct sim *s = f->node->sim;
     unsigned chosen = parts[draw(s, sizeof parts / sizeof parts[0])];
 
-    fault_delete(f, chosen, s->plan.names && chance(s, 1, 2));
+    fault_delete(f, chosen);
 }
 
 static void import_some(struct file *f)

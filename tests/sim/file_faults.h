@@ -15,7 +15,7 @@ void file_faults_end(struct sim *s);
 /* Returns true if no member has a file that is tampered with. */
 bool files_are_intact(const struct sim *s);
 
-void fault_delete(struct file *f, unsigned parts, bool may_recreate);
+void fault_delete(struct file *f, unsigned parts);
 /* As mv(1). */
 void fault_replace(struct file *f, const struct file_state *content);
 /* Returns true if a paused checkpoint has checked the file and will now write

@@ -21,8 +21,7 @@ bool guest_open_file(struct guest *g)
     if (program_inode(&g->program) == NULL && !can_dial(g)) {
         return false;
     }
-    if (!program_open(&g->program, f,
-                      sim_now->now_us >= f->no_create_until_us)) {
+    if (!program_open(&g->program, f, true)) {
         guest_close_file(g);
         return false;
     }

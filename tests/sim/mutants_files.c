@@ -17,7 +17,6 @@ WRAP(void, save_dropped,
 WRAP(void, detach_begin, (struct database *, enum removal, const char *));
 WRAP(int, apply_sync_all, (struct apply * a));
 WRAP(enum foreign_write, stamp_compare, (const struct apply *a));
-WRAP(void, copy_path_reclaimed, (struct database * db, bool reclaimed));
 WRAP(int, base_files_open, (const char *path, struct base_files *f));
 WRAP(void, machine_gone, (struct machine * m, struct machine_db *db));
 
@@ -64,11 +63,6 @@ enum foreign_write sim_stamp_compare(const struct apply *a)
     return is(MUTANT_HIDDEN_OVERWRITE) && found != FOREIGN_NONE
                ? FOREIGN_TOUCHED
                : found;
-}
-
-void sim_copy_path_reclaimed(struct database *db, bool reclaimed)
-{
-    real_copy_path_reclaimed(db, reclaimed && !is(MUTANT_VACATED_IS_DELETED));
 }
 
 int sim_base_files_open(const char *path, struct base_files *f)

@@ -95,12 +95,11 @@ enum sim_mutant {
     MUTANT_NO_BOUND,       /* A returned commit is not waited for. */
     MUTANT_EARLY_PASS, /* A turn is passed before its last page is stored. */
     /* mutants_files.c has the following ones. */
-    MUTANT_DROPPED_IN_TWO,   /* A dropped file is saved without its WAL. */
-    MUTANT_FORGET_FIRST,     /* A drop removes the member file first. */
-    MUTANT_FETCHED_STAYS,    /* A drop leaves a file that has just arrived. */
-    MUTANT_ENROLL_UNSYNCED,  /* A file is enrolled before it is synced. */
-    MUTANT_HIDDEN_OVERWRITE, /* The WAL hides that the file was overwritten. */
-    MUTANT_VACATED_IS_DELETED, /* A restore looks like a deletion. */
+    MUTANT_DROPPED_IN_TWO,    /* A dropped file is saved without its WAL. */
+    MUTANT_FORGET_FIRST,      /* A drop removes the member file first. */
+    MUTANT_FETCHED_STAYS,     /* A drop leaves a file that has just arrived. */
+    MUTANT_ENROLL_UNSYNCED,   /* A file is enrolled before it is synced. */
+    MUTANT_HIDDEN_OVERWRITE,  /* The WAL hides that the file was overwritten. */
     MUTANT_IDENTITY_BY_PATH,  /* An open trusts the paths that it finds last. */
     MUTANT_ABSENT_IS_DROPPED, /* A forgotten departure counts as a drop. */
     /* switch_fence.c has the following ones. */

@@ -1,6 +1,5 @@
 #include "vfs/shared/directory_rules.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
@@ -12,9 +11,8 @@
 #include "base/local_files.h"
 #include "vfs/shared/managed.h"
 
-#define EXPLICIT "explicit\n"
-#define INFERRED "inferred\n"
-#define MODE_BYTES (sizeof EXPLICIT - 1)
+/* The first line. Version 1.2.0 can have another word of the same length. */
+#define HEADER "explicit\n"
 
 bool directory_rules_add(struct directory_rules *r, const char *pattern)
 {
@@ -68,8 +66,7 @@ bool directory_rules_match(const struct directory_rules *r, const char *file)
 void directory_rules_format(const struct directory_rules *r,
                             char out[RULES_TEXT_BYTES])
 {
-    snprintf(out, RULES_TEXT_BYTES, "%s%s",
-             r->explicit_changes ? EXPLICIT : INFERRED, r->patterns);
+    snprintf(out, RULES_TEXT_BYTES, HEADER "%s", r->patterns);
 }
 
 /* The rules must have the owner of the claim. In a sticky directory, another
@@ -82,10 +79,10 @@ static bool is_of_claimant(int fd, const char *claim)
            ours.st_uid == theirs.st_uid;
 }
 
-void directory_rules_read(const char *path, size_t len,
+bool directory_rules_read(const char *path, size_t len,
                           struct directory_rules *out)
 {
-    char name[PATH_MAX + 32], mode[MODE_BYTES];
+    char name[PATH_MAX + 32], header[sizeof HEADER - 1];
     bool ok;
     int fd;
 
@@ -93,13 +90,12 @@ void directory_rules_read(const char *path, size_t len,
     snprintf(name, sizeof name, "%.*s/" RULES_FILE, (int)len, path);
     fd = open(name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0) {
-        out->explicit_changes = errno != ENOENT;
-        return;
+        return false;
     }
     snprintf(name, sizeof name, "%.*s/" CLAIM_FILE, (int)len, path);
     ok = is_of_claimant(fd, name) &&
-         read(fd, mode, sizeof mode) == (ssize_t)sizeof mode &&
+         read(fd, header, sizeof header) == (ssize_t)sizeof header &&
          read(fd, out->patterns, sizeof out->patterns - 1) >= 0;
-    out->explicit_changes = !ok || memcmp(mode, INFERRED, sizeof mode) != 0;
     close(fd);
+    return ok && memcmp(header, HEADER, sizeof header) == 0;
 }

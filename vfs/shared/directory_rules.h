@@ -13,7 +13,6 @@
 
 /* A zeroed struct has the defaults. */
 struct directory_rules {
-    bool explicit_changes;                /* -file-changes explicit */
     char patterns[RULES_TEXT_BYTES - 48]; /* Each ends with a newline. */
 };
 
@@ -28,10 +27,10 @@ bool directory_rules_exclude(const struct directory_rules *r, const char *file);
 void directory_rules_format(const struct directory_rules *r,
                             char out[RULES_TEXT_BYTES]);
 
-/* The first `len` bytes of `path` name the directory. A missing file means the
- * defaults. An unreadable file means the strictest rules: explicit changes and
- * no exclusions. */
-void directory_rules_read(const char *path, size_t len,
+/* The first `len` bytes of `path` name the directory. A missing or unreadable
+ * file means that nothing is excluded. Returns true if the file is exactly what
+ * directory_rules_format() makes of `out`. */
+bool directory_rules_read(const char *path, size_t len,
                           struct directory_rules *out);
 
 #endif

@@ -513,7 +513,7 @@ bool placement_release(struct placement *p)
     return !system_exists(p->local) ||
            system_run(&p->user, p->is_directory
                                     ? WORDS(install_program(), "-cleanup",
-                                            "-db-subdirs", "-db-dir", p->local)
+                                            "-db-dir", p->local)
                                     : WORDS(install_program(), "-cleanup",
                                             "-db-path", p->local));
 }

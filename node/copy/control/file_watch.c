@@ -407,18 +407,6 @@ static struct database *owner_of(const struct node *n, char *path)
     return db;
 }
 
-/* A symbolic link that takes the file's place is not a new database. */
-static bool announces(const struct node *n, const struct database *db,
-                      const char *path, const struct inotify_event *e)
-{
-    struct stat st;
-
-    return !n->options->rules.explicit_changes &&
-           (e->mask & (IN_DELETE | IN_MOVE)) != 0 &&
-           e->wd == db->files.folder && strcmp(path, db->path) == 0 &&
-           (lstat(path, &st) == 0 ? S_ISREG(st.st_mode) : errno == ENOENT);
-}
-
 /* The next commit would overwrite a -wal that was copied in, so the node looks
  * at once. It leaves that to the timer if programs close files all the time. */
 static void on_file_closed(struct node *n, char *path)
@@ -459,8 +447,8 @@ static void on_name(struct node *n, const struct directory *d,
         on_file_closed(n, path);
     }
     if ((e->mask & NAME_EVENTS) != 0) {
-        if (db != NULL && changed_look(db) && announces(n, db, path, e)) {
-            changed_announce(db);
+        if (db != NULL) {
+            (void)changed_look(db);
         }
         hard_links_meet(n, path);
     }
@@ -512,15 +500,7 @@ static void on_batch_due(uv_timer_t *timer)
     struct file_watch *w = timer->data;
 
     uv_poll_start(&w->poll, UV_READABLE, on_names);
-    file_watch_read_events(w->node);
-}
-
-void file_watch_read_events(const struct node *n)
-{
-    struct file_watch *w = n->file_watch;
-
-    for (unsigned i = 0;
-         w != NULL && w->fd >= 0 && i < READS_MAX && read_events(w); i++) {
+    for (unsigned i = 0; i < READS_MAX && read_events(w); i++) {
     }
 }
 

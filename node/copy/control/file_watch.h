@@ -12,8 +12,6 @@ void file_watch_close(struct node *n);
 void file_watch_add(struct node *n, struct database *db);
 /* Returns true if that directory is still at its path. */
 bool file_watch_has_directory(const struct database *db);
-/* Handles the events that the kernel has queued. */
-void file_watch_read_events(const struct node *n);
 
 /* Names one of the databases that inotify cannot watch, if there is any. */
 void file_watch_conditions(const struct node *n, struct conditions *found);

@@ -1,7 +1,9 @@
-/* "There again" is a new file with what is still open here (vfs/file/rescue.h),
- * or, where that was written over, with what another node has. "That is the
- * database" is two catalog changes: one drops the old database, unless it has
- * commits from after the file changed, and one enrolls the new file. */
+/* The actions on a database whose files a program without Marmot has changed.
+ *
+ * The node restores the database from the files that it still has open
+ * (vfs/file/rescue.h), or fetches it if they were overwritten. The only node of
+ * a cluster may instead accept the file at the path. That takes two catalog
+ * changes: one drops the old database, and one enrolls the new file. */
 #include "node/copy/control/restore.h"
 #include "vfs/file/stamp.h"
 
@@ -36,14 +38,6 @@
 /* With more than one of so many pages changed, a file is another one. */
 #define DAMAGED_SHARE 8u
 
-/* Returns true if the cluster has commits that the file lacked when it
- * changed. The state machine then rejects the new file for good. */
-static bool is_outdated(const struct database *db)
-{
-    return db->m != NULL &&
-           !position_equal(&db->m->position, &db->copy.change.position);
-}
-
 /* ---- jobs ---------------------------------------------------------------- */
 
 struct restore_job {
@@ -64,11 +58,11 @@ static void try_later(struct database *db, int rv)
     copy_job_failed(db, AGAIN_US);
 }
 
-static void report_saved(const struct restore_job *r, enum replaced_kind kind)
+static void report_saved(const struct restore_job *r)
 {
     image_report_saved(r->job.db->name, r->aside);
     replaced_record(r->job.node, r->job.db->name, r->aside,
-                    r->late_log ? REPLACED_LATE_LOG : kind);
+                    r->late_log ? REPLACED_LATE_LOG : REPLACED_UNKNOWN);
 }
 
 /* What is open goes to a new file. */
@@ -84,31 +78,19 @@ static void run_restore(struct job *job)
     }
 }
 
-/* The content was saved for a replacement that the cluster has rejected. It is
- * back at its path now, so the copy is redundant. */
-static void remove_unused_copy(struct database *db)
-{
-    if (db->saved.before_swap != NULL && is_outdated(db) &&
-        unlink(db->saved.before_swap) == 0) {
-        log_info("copy_removed", "db=%s path=%s", db->name,
-                 db->saved.before_swap);
-    }
-    free(db->saved.before_swap);
-    db->saved.before_swap = NULL;
-}
-
 static void restore_done(struct job *job)
 {
     struct restore_job *r = LIST_ENTRY(job, struct restore_job, job);
     struct database *db = job->db;
 
-    report_saved(r, is_outdated(db) ? REPLACED_REJECTED : REPLACED_UNKNOWN);
+    report_saved(r);
     if (job->rv == ERR_MISMATCH || job->rv == ERR_CORRUPT) {
         copy_content_checked(db, false);
     } else if (job->rv != 0) {
         try_later(db, job->rv);
     } else {
-        remove_unused_copy(db);
+        free(db->saved.before_swap);
+        db->saved.before_swap = NULL;
         log_info("restored", "db=%s path=%s txid=%" PRIu64, db->name, db->path,
                  db->copy.at.position.txid);
         server_drop_sessions(db); /* they have the files of before */
@@ -226,7 +208,7 @@ static void let_go_done(struct job *job)
     struct restore_job *r = LIST_ENTRY(job, struct restore_job, job);
     struct database *db = job->db;
 
-    report_saved(r, REPLACED_UNKNOWN);
+    report_saved(r);
     if (job->rv != 0) {
         try_later(db, job->rv);
     } else if (job->node->n_members > 1) {
@@ -335,9 +317,6 @@ void restore_recreate(struct node *n, struct database *db)
         db_wake_after(db, AGAIN_US);
         return;
     }
-    if (n->n_members > 1) {
-        e.position = db->copy.change.position;
-    }
     if (catalog_propose(n, db->group, &e) == 0) {
         db->enrollment.drop_sent_us = db_now(db);
     }
@@ -384,14 +363,12 @@ struct path_facts restore_facts(const struct node *n, struct database *db)
     if (f.are == PATHS_OTHER || db->apply == NULL) {
         int rv = classify(db->path, &f);
         /* The content matters only if it could become the database. */
-        if (rv != 0 && (n->n_members < 2 || (database_is_of_directory(db) &&
-                                             db->copy.change.announced))) {
+        if (rv != 0 && n->n_members < 2) {
             f.are = PATHS_UNKNOWN;
             try_later(db, rv);
         }
     }
     f.recreated = f.are == PATHS_EMPTY && is_made_anew(db);
     f.directory_gone = !file_watch_has_directory(db);
-    file_watch_read_events(n);
     return f;
 }

@@ -132,7 +132,6 @@ static struct copy_facts gather_facts(struct node *n, struct database *db)
     struct copy_facts f = {.now_us = db_now(db),
                            .replica = n->env.replica,
                            .alone = n->n_members < 2,
-                           .infers = !n->options->rules.explicit_changes,
                            .of_directory = database_is_of_directory(db),
                            .log_unread = sought || !db->caught_up,
                            .enrolled = m != NULL};

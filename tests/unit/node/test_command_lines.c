@@ -229,6 +229,17 @@ static void only_released_flags_are_ignored(void **state)
     assert_means("recover -json", "refused");
 }
 
+static void former_unsafe_defaults_are_refused_with_a_remedy(void **state)
+{
+    char meaning[LINE_BYTES] = "";
+
+    (void)state;
+    describe("-file-changes inferred", meaning);
+    assert_non_null(strstr(meaning, "marmot run -- mv"));
+    describe("-db-dir /d -db-subdirs=false", meaning);
+    assert_non_null(strstr(meaning, "-db-exclude '*/*'"));
+}
+
 static void every_row_names_commands_that_exist(void **state)
 {
     (void)state;
@@ -269,6 +280,7 @@ int main(void)
         cmocka_unit_test(every_example_parses),
         cmocka_unit_test(a_name_has_the_meaning_that_its_command_gives_it),
         cmocka_unit_test(only_released_flags_are_ignored),
+        cmocka_unit_test(former_unsafe_defaults_are_refused_with_a_remedy),
         cmocka_unit_test(every_row_names_commands_that_exist),
         cmocka_unit_test(a_token_omits_the_settings_of_one_host),
     };

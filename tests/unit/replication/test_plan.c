@@ -34,7 +34,7 @@ enum {
     DIRECTORY = 1 << 17,
     DIRECTORY_GONE = 1 << 18,
     LATER = 1 << 19,    /* The files changed more than 5 s ago. */
-    OUTDATED = 1 << 20, /* The cluster has committed since then. */
+    JUST_NOW = 1 << 20, /* They have only just changed. */
     RECREATED = 1 << 21,
     GARBAGE = 1 << 22, /* The file at the path is no database. */
     PARTIAL = 1 << 23,
@@ -66,9 +66,8 @@ static void set_copy(struct copy *c, unsigned is)
     c->stale = is & STALE;
     c->n_corrupt = is & CORRUPT ? 1 : 0;
     c->retry_us = is & FAILED ? NOW + SECOND : 0;
-    c->change.since_us = NOW - (is & LATER ? 5 : 4) * SECOND;
-    c->change.position.txid = is & OUTDATED ? 4 : 5;
-    c->change.announced = true;
+    c->change.since_us =
+        is & JUST_NOW ? NOW : NOW - (is & LATER ? 5 : 4) * SECOND;
     c->change.saved = is & SAVED;
     c->change.reclaimed = is & RECLAIMED;
     c->change.content = is & SUSPECT       ? CONTENT_SUSPECT
@@ -83,7 +82,6 @@ static void set_scene(struct scene *s, enum db_state state, unsigned is)
         .facts = {.now_us = NOW,
                   .replica = is & REPLICA,
                   .alone = is & ALONE,
-                  .infers = true,
                   .of_directory = is & DIRECTORY,
                   .open = !(is & (CLOSED | NO_FILE)),
                   .log_unread = is & LOG_UNREAD,
@@ -228,26 +226,20 @@ static void a_ready_copy_stays_ready_unless_it_lacks_something(void **state)
 static void changed_files_follow_their_table(void **state)
 {
     static const struct row rows[] = {
-        AT(GONE, 0, WAIT),
-        AT(GONE, LATER, RESTORE),
+        AT(GONE, JUST_NOW, WAIT),
+        AT(GONE, 0, RESTORE),
         AT(UNKNOWN, LATER, WAIT),
         AT(GONE, LATER | DIRECTORY, RESTORE),
         AT(GONE, LATER | CLOSED, FORGET_FILE),
-        AT(EMPTY, 0, WAIT),
-        AT(EMPTY, LATER, RESTORE),
-        AT(EMPTY, RECREATED | DIRECTORY, RECREATE),
-        AT(EMPTY, RECREATED, SAVE_CONTENT),
-        AT(EMPTY, RECREATED | SAVED, RECREATE),
-        AT(EMPTY, RECREATED | CLOSED, RECREATE),
+        AT(EMPTY, JUST_NOW, WAIT),
+        AT(EMPTY, 0, RESTORE),
+        AT(OTHER, JUST_NOW, WAIT),
         AT(OTHER, 0, RESTORE),
-        AT(OTHER, PARTIAL, WAIT),
-        AT(OTHER, DIRECTORY, SAVE_CONTENT),
-        AT(OTHER, DIRECTORY | SAVED, RECREATE),
-        AT(OTHER, DIRECTORY | GARBAGE, RESTORE),
+        AT(OTHER, LATER | PARTIAL, WAIT),
         AT(OURS, SUSPECT, CHECK_CONTENT),
         AT(OURS, OVERWRITTEN, RELEASE_FILE),
         AT(GONE, OVERWRITTEN | CLOSED, FORGET_FILE),
-        AT(BESIDE, 0, RESTORE),
+        AT(BESIDE, JUST_NOW, RESTORE),
         AT(BESIDE, FAILED, WAIT),
         AT(BESIDE, BUSY, WAIT),
         AT(OURS, 0, REOPEN),
@@ -257,46 +249,29 @@ static void changed_files_follow_their_table(void **state)
     CHECK(DB_RESTORING, rows);
 }
 
-static void a_new_file_never_replaces_newer_commits(void **state)
+static void a_new_file_never_replaces_the_copies_of_other_nodes(void **state)
 {
     static const struct row rows[] = {
-        AT(OTHER, OUTDATED | DIRECTORY, RESTORE),
-        AT(OTHER, OUTDATED | DIRECTORY | SAVED, RESTORE),
-        AT(EMPTY, OUTDATED | RECREATED | DIRECTORY, WAIT),
-        AT(EMPTY, OUTDATED | RECREATED | LATER, RESTORE),
-        AT(OTHER, UNKNOWN_NAME | ALONE | SAVED, RESTORE),
+        AT(OTHER, LATER | DIRECTORY, RESTORE),
+        AT(OTHER, LATER | DIRECTORY | SAVED, RESTORE),
+        AT(EMPTY, RECREATED | DIRECTORY, RESTORE),
+        AT(EMPTY, LATER | RECREATED, RESTORE),
+        AT(EMPTY, LATER | RECREATED | DIRECTORY, RESTORE),
+        AT(EMPTY, LATER | RECREATED | CLOSED, FORGET_FILE),
     };
 
     (void)state;
     CHECK(DB_RESTORING, rows);
 }
 
-static void only_an_event_on_a_voter_that_infers_changes_the_cluster(
-    void **state)
-{
-    (void)state;
-    for (unsigned doubt = 0; doubt < 32; doubt++) {
-        struct scene s;
-
-        set_scene(&s, DB_RESTORING, DIRECTORY | RECREATED | SAVED);
-        s.facts.path.are = doubt & 1 ? PATHS_EMPTY : PATHS_OTHER;
-        s.facts.infers = !(doubt & 2);
-        s.facts.replica = doubt & 4;
-        s.facts.path.directory_gone = doubt & 8;
-        s.copy.change.announced = !(doubt & 16);
-        assert_int_equal(plan_in(&s).action,
-                         doubt < 2 ? ACTION_RECREATE : ACTION_RESTORE);
-    }
-}
-
 static void a_path_that_the_node_vacated_is_no_deletion(void **state)
 {
     static const struct row rows[] = {
-        AT(EMPTY, RECLAIMED | RECREATED, RESTORE),
+        AT(EMPTY, RECLAIMED | ALONE | RECREATED, RESTORE),
         AT(EMPTY, RECLAIMED | RECREATED | DIRECTORY, RESTORE),
         AT(EMPTY, RECLAIMED | ALONE | DIRECTORY, RESTORE),
         AT(GONE, RECLAIMED | ALONE | DIRECTORY, RESTORE),
-        AT(OTHER, RECLAIMED | DIRECTORY, SAVE_CONTENT),
+        AT(OTHER, RECLAIMED | ALONE | DIRECTORY, SAVE_CONTENT),
     };
 
     (void)state;
@@ -308,10 +283,16 @@ static void on_a_single_node_the_file_at_the_path_is_the_database(void **state)
     static const struct row rows[] = {
         AT(GONE, ALONE | DIRECTORY, RECREATE),
         AT(GONE, ALONE | DIRECTORY | DIRECTORY_GONE, WAIT),
+        AT(GONE, ALONE, WAIT),
         AT(GONE, ALONE | LATER, RESTORE),
         AT(EMPTY, ALONE | DIRECTORY, RECREATE),
         AT(OTHER, ALONE, SAVE_CONTENT),
-        AT(OTHER, ALONE | SAVED | OUTDATED, RECREATE),
+        AT(OTHER, ALONE | SAVED, RECREATE),
+        AT(OTHER, ALONE | LATER | GARBAGE, RESTORE),
+        AT(OTHER, ALONE | LATER | SAVED | UNKNOWN_NAME, RESTORE),
+        AT(EMPTY, ALONE | RECREATED, SAVE_CONTENT),
+        AT(EMPTY, ALONE | RECREATED | SAVED, RECREATE),
+        AT(EMPTY, ALONE | RECREATED | CLOSED, RECREATE),
         AT(OURS, ALONE | OVERWRITTEN, RELEASE_FILE),
         AT(OURS, ALONE | OVERWRITTEN | CLOSED, RECREATE),
         AT(OURS, ALONE | OVERWRITTEN | CLOSED | PARTIAL, WAIT),
@@ -481,8 +462,7 @@ int main(void)
         T(no_file_is_judged_before_its_log_has_been_read),
         T(a_ready_copy_stays_ready_unless_it_lacks_something),
         T(changed_files_follow_their_table),
-        T(a_new_file_never_replaces_newer_commits),
-        T(only_an_event_on_a_voter_that_infers_changes_the_cluster),
+        T(a_new_file_never_replaces_the_copies_of_other_nodes),
         T(a_path_that_the_node_vacated_is_no_deletion),
         T(on_a_single_node_the_file_at_the_path_is_the_database),
         T(every_delay_says_when_to_plan_again),
