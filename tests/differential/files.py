@@ -14,7 +14,7 @@ from comparison import NODES, contrast, kind_of, mismatch, node_differences
 from executors import METHODS, ExecutionError
 from sides import DEADLINE_MS, Plain, own_calls
 
-FLAGS = "-file-changes", "explicit", "-db-subdirs", "-db-exclude", "*.tmp"
+FLAGS = "-db-exclude", "*.tmp"
 # The loadable extension does not see a program's rename or delete.
 FILE_METHODS = [method for method in METHODS if method != "vfs"]
 OPERATIONS = 14

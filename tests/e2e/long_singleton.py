@@ -412,7 +412,7 @@ class Changes(Case):
         self.assertBecomes(lambda: role(cluster[1])["standbys"], 0)
         self.assertRegex(role(cluster[1])["unfit"][0]["why"], "(?i)read-only")
 
-    def keeps_the_role(self, prepare, mode="explicit"):
+    def keeps_the_role(self, prepare):
         """Each start runs the shell command `prepare` in -db-dir, and then writes."""
         cluster = self.cluster(3, start=False, databases=())
         script = f"""set -e; cd "${{3%/*}}"
@@ -421,7 +421,7 @@ class Changes(Case):
         for node in cluster.nodes:
             directory = node.folder / "databases"
             node.path = lambda name="main", at=directory: str(at / name)
-            node.start("-db-dir", directory, "-file-changes", mode)
+            node.start("-db-dir", directory)
         for node in cluster[1], cluster[2]:
             writer = marmot.PYTHON, WRITER, node.wait_ready().path(), node.id
             self.supervise(
@@ -444,8 +444,8 @@ class Changes(Case):
     def test_the_role_survives_a_delete_for_longer_than_its_lease(self):
         self.keeps_the_role("create main; rm main; sleep 9; test ! -e main")
 
-    def test_the_role_survives_an_inferred_delete(self):
-        self.keeps_the_role("create main; rm -f main main-wal main-shm", "inferred")
+    def test_the_role_survives_a_delete_of_all_files(self):
+        self.keeps_the_role("create main; rm -f main main-wal main-shm")
 
     def test_the_role_stays_with_the_path_when_the_file_is_renamed(self):
         self.keeps_the_role("create main; mv main broken$4; sleep 3; rm -f broken1")

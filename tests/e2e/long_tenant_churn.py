@@ -17,7 +17,7 @@ from case import Case
 from methods import SUPERVISED
 
 TENANTS = int(os.environ.get("MARMOT_TENANTS", "20000"))
-FLAGS = ["-file-changes", "explicit", "-saved-keep", "1s", "-max-log-entries", 64]
+FLAGS = ["-saved-keep", "1s", "-max-log-entries", 64]
 PROGRAM = """
 import os, sqlite3, sys
 from concurrent.futures import ThreadPoolExecutor

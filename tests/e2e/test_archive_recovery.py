@@ -267,7 +267,7 @@ class OtherClusters(RecoveryCase):
 
 class Restores(RecoveryCase):
     def test_a_path_in_the_directory_names_a_database(self):
-        node = self.site(1, "-db-subdirs")[1]
+        node = self.site(1)[1]
         (node.folder / "data/t").mkdir()
         names = {"t/a.db": "t_2Fa.db-marmot", "my b.db": "my_20b.db-marmot"}
         for file, name in names.items():

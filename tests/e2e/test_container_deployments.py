@@ -32,7 +32,7 @@ class Stops(DeploymentCase):
         node, template = self.volume(), self.folder / "template"
         marmot.make_database(str(template), "CREATE TABLE t AS SELECT 'a' v", "delete")
         script = f"cd {node.folder}/data; mkdir d; tee a.db < {template} > d/b.db"
-        self.assertEqual(self.launch(node, "-db-subdirs", script=script).wait_exit(), 0)
+        self.assertEqual(self.launch(node, script=script).wait_exit(), 0)
         for file in "a.db", "d/b.db":
             self.assertEqual(self.restored("SELECT v FROM t", name=file), [("a",)])
 

@@ -3,7 +3,6 @@
 import os
 
 from failpoints import FailCase
-from file_calls import EXPLICIT
 from marmot import PYTHON, eventually, run
 
 COUNT = "SELECT count(*) FROM rows"
@@ -11,7 +10,7 @@ COUNT = "SELECT count(*) FROM rows"
 
 class DuringRepair(FailCase):
     def setUp(self):
-        self.nodes = self.fail_cluster(flags=list(EXPLICIT))
+        self.nodes = self.fail_cluster()
         self.node = self.nodes[1]
         with self.nodes.session(1) as session:
             self.writes(session, "INSERT INTO rows VALUES('before', 0)")

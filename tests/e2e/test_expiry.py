@@ -15,7 +15,7 @@ OLD = "1700000000"
 
 class Expiry(Case):
     def start(self, *flags):
-        cluster = self.cluster(1, flags=["-db-subdirs", *flags], start=False)
+        cluster = self.cluster(1, flags=flags, start=False)
         self.node = tenants.use_folder(cluster[1])
         self.top, self.changes = tenants.folder(self.node), self.node.folder / "changes"
         self.node.start("-changes", self.changes).wait_ready()

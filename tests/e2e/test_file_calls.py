@@ -10,14 +10,14 @@ import time
 
 import marmot
 import tenants
-from file_calls import EXPLICIT, DirectoryCase, count, plain_file
+from file_calls import DirectoryCase, count, plain_file
 
 import pane
 
 
 class Calls(DirectoryCase):
     def test_readers_find_a_whole_database_during_each_replacement(self):
-        self.start(*EXPLICIT)
+        self.start()
         seen = self.program(f"""
 import threading
 done, seen = False, set()
@@ -43,7 +43,7 @@ print(*seen)""")
         self.assertEqual(sorted(map(count, list(saved))), list(range(5, 11)))
 
     def test_open_connections_do_not_block_a_call(self):
-        self.start(*EXPLICIT)
+        self.start()
         self.program("""
 db = build("a.db", 1)
 cursor = db.execute("SELECT * FROM t")
@@ -68,7 +68,7 @@ print(len(early.execute("SELECT * FROM t").fetchall()))""")
         self.assertEqual(rows, ["3001"])
 
     def test_a_refused_call_changes_nothing(self):
-        self.start(*EXPLICIT, replicas=1)
+        self.start(replicas=1)
         plain_file(self.nodes.folder / "new.db", 1)
         calls = """print(error_of(os.remove, "a.db"), error_of(os.rename, "a.db", "b.db"),
             error_of(os.rename, "../../new.db", "a.db"), error_of(os.rename, "a.db", "../out.db"))"""
@@ -83,7 +83,7 @@ print(len(early.execute("SELECT * FROM t").fetchall()))""")
         self.assertEqual(count(self.nodes.folder / "new.db"), 1)
 
     def test_a_database_is_not_moved_in_without_its_log(self):
-        self.start(*EXPLICIT)
+        self.start()
         self.program("""
 for mode, suffix in ("wal", "-wal"), ("delete", "-journal"):
     source = "../" + mode
@@ -106,7 +106,7 @@ for mode, suffix in ("wal", "-wal"), ("delete", "-journal"):
             self.assertRows(name, rows)
 
     def test_a_log_that_follows_its_database_is_imported(self):
-        self.start(*EXPLICIT)
+        self.start()
         self.program("""
 for mode, suffix, target in ("wal", "-wal", "a.db"), ("delete", "-journal", "b.db"):
     crash("../" + mode, mode)
@@ -165,7 +165,7 @@ print(error_of(deliver, "../wal", "b.db"))""")
         self.assertBecomes(lambda: count(self.path("b.db", 2)), 300)
 
     def test_a_database_is_not_moved_in_while_a_connection_could_commit(self):
-        self.start(*EXPLICIT, "-db-exclude", "*.tmp")
+        self.start("-db-exclude", "*.tmp")
         self.program("""
 for mode, then in ("wal", "SELECT * FROM t"), ("persist", "BEGIN IMMEDIATE"):
     db = build("new.tmp", 1)
@@ -189,7 +189,7 @@ db.execute("INSERT INTO t VALUES(1)"); db.commit()""")
         self.assertRows("a.db", 7)
 
     def test_a_tenant_is_moved_and_removed_with_its_directory(self):
-        self.start(*EXPLICIT, "-db-subdirs")
+        self.start()
         self.program("""
 os.makedirs("old/deep")
 build("old/a.db", 1).close(); build("old/deep/b.db", 2).close()
@@ -208,7 +208,7 @@ assert os.system("mv old new") == 0 and os.path.exists("new/logo")""")
                 sorted(map(count, list(top.glob("new.*dropped*")))), [1, 2]
             )
 
-    def test_a_program_drops_a_database_if_changes_are_inferred(self):
+    def test_a_program_drops_a_database_by_deleting_or_moving_it(self):
         self.start()
         self.program("build('b.db', 1).close()")
         self.assertRows("b.db", 1)
@@ -302,7 +302,7 @@ class LocalDamage(DirectoryCase):
         self.assertIn(2, map(count, list(top.glob("a.db.before-marmot-*"))))
 
     def test_the_directory_is_deleted(self):
-        self.start(*EXPLICIT)
+        self.start()
         self.path("").rename(self.nodes.folder / "away")
         self.assertRepaired(5)
 

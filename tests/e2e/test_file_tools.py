@@ -3,7 +3,7 @@
 import unittest
 
 import marmot
-from file_calls import EXPLICIT, count, plain_file
+from file_calls import count, plain_file
 from service_user import SERVICE, WEB, ServiceUserCase, as_user
 
 import pane
@@ -15,7 +15,7 @@ SQLITE = "sqlite3 -cmd '.timeout 20000'"
 
 
 class Tools(ServiceUserCase):
-    flags = ("-shards", 2, "-db-subdirs", *EXPLICIT)
+    flags = ("-shards", 2)
     directory_mode = 0o2775
 
     def setUp(self):
@@ -64,7 +64,7 @@ class Tools(ServiceUserCase):
         for mv in "mv", "env -u LD_PRELOAD mv":
             for source in "d", "d/.marmot-claim", "$PWD":
                 self.assertIn("busy", self.refused(f"{mv} {source} {source}.old"))
-        self.assertIn("-db-subdirs", self.refused("mv d e"))
+        self.assertIn("subdirectory of -db-dir", self.refused("mv d e"))
         self.succeed("cp -a d copy; mv copy moved; rm -r moved")
         self.succeed(f"{SQLITE} d/s/a.db {INSERT}")
         self.assertRows("s/a.db", 2)

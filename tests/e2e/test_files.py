@@ -46,6 +46,11 @@ def delete(node, *suffixes):
     node.process.send_signal(signal.SIGCONT)
 
 
+def with_marmot(*command):
+    done = marmot.run(command, preload=True)
+    assert done.returncode == 0, done.stdout
+
+
 def txid(node):
     """Returns the txid that the node has read from the Raft log."""
     return int(status(node)["databases"][0]["position"].split(":")[0])
@@ -91,7 +96,6 @@ class Named(Case):
     def test_a_deleted_file_comes_back(self):
         cluster = self.begin()
         os.unlink(cluster[1].path())
-        self.assertIll(cluster[1])
         with marmot.Session(cluster[2].path()) as session:
             self.writes(session, "INSERT INTO rows VALUES('meanwhile', 1)")
         self.assertHeals(cluster, [("first",), ("meanwhile",)])
@@ -109,6 +113,7 @@ class Named(Case):
     def test_a_deleted_file_comes_back_where_no_other_node_has_it(self):
         cluster = self.begin(1)
         delete(cluster[1], "", "-wal", "-shm")
+        self.assertIll(cluster[1])
         self.assertHeals(cluster)
 
     def test_an_orderly_stop_puts_a_deleted_file_back(self):
@@ -300,13 +305,27 @@ class Named(Case):
     def test_what_a_program_makes_anew_is_the_database(self):
         """On all nodes, and each keeps what was there before."""
         cluster = self.begin()
-        os.unlink(cluster[1].path())
+        with_marmot("rm", cluster[1].path())
         with marmot.Session(cluster[1].path()) as session:
             self.assertEqual(session.sql("SELECT * FROM sqlite_schema"), [])
             session.script(f"{ROWS}; INSERT INTO rows VALUES('anew', 1)")
-        self.assertHeals(cluster, [("anew",)])
         for node in cluster.nodes:
+            self.assertSees(node, [("anew",)], "SELECT tag FROM rows")
             self.assertEqual(asides(node), [[("first",)]])
+
+    def test_a_program_cannot_recreate_what_was_deleted_without_marmot(self):
+        cluster = self.begin()
+        delete(cluster[1], "", "-wal", "-shm")
+        marmot.cli(cluster[1].path(), "CREATE TABLE IF NOT EXISTS rows(tag, n)")
+        self.assertHeals(cluster)
+
+    def test_without_other_nodes_a_program_recreates_a_deleted_database(self):
+        cluster = self.begin(1)
+        os.unlink(cluster[1].path())
+        with marmot.Session(cluster[1].path()) as session:
+            session.script(f"{ROWS}; INSERT INTO rows VALUES('anew', 1)")
+        self.assertHeals(cluster, [("anew",)])
+        self.assertEqual(asides(cluster[1]), [[("first",)]])
 
     def test_a_file_that_was_only_touched_is_as_it_was(self):
         cluster = self.begin(1)
@@ -317,7 +336,7 @@ class Named(Case):
 
 
 class InFolder(Case):
-    """-db-dir: the database is the file, as in SQLite."""
+    """-db-dir: a program with Marmot creates and deletes databases, as in SQLite."""
 
     injects_failures = True
 
@@ -362,7 +381,7 @@ class InFolder(Case):
         cluster = self.begin()
         for i in range(30):
             path = str(cluster[1].folder / "dbs" / f"new{i // 10}.db")
-            pathlib.Path(path).unlink(missing_ok=True)
+            with_marmot("rm", "-f", path)
             with marmot.Session(path, busy_ms=20000) as session:
                 session.script(f"{ROWS}; INSERT INTO rows VALUES('r{i}', 1)")
         for node in cluster.nodes:
@@ -386,11 +405,11 @@ class InFolder(Case):
         path = self.path(cluster[1])
         for i in range(20):
             if i % 4 == 1:
-                os.rename(path, str(cluster.folder / "away.db"))
+                with_marmot("mv", path, cluster.folder / f"away{i}.db")
             else:
-                os.unlink(path)
-            for suffix in ("-wal", "-shm") if i % 4 == 2 else ():
-                pathlib.Path(path + suffix).unlink(missing_ok=True)
+                with_marmot("rm", path)
+            if i % 4 == 2:
+                with_marmot("rm", "-f", f"{path}-wal", f"{path}-shm")
             if i % 4 == 3:
                 time.sleep(0.4)
             self.make(cluster[1], f"round {i}")
@@ -403,7 +422,7 @@ class InFolder(Case):
         cluster = self.begin()
         path = self.path(cluster[1])
         for i in range(10):
-            os.unlink(path)
+            with_marmot("rm", path)
             with marmot.Session(path, busy_ms=20000) as session:
                 session.sql("BEGIN")
                 self.assertEqual(session.sql("SELECT name FROM sqlite_schema"),
@@ -419,7 +438,7 @@ class InFolder(Case):
         cluster = self.begin()
         path = self.path(cluster[1])
         for i in range(10):
-            os.unlink(path)
+            with_marmot("rm", path)
             with marmot.Session(path, busy_ms=20000) as session:
                 self.assertEqual(session.sql("SELECT name FROM sqlite_schema"),
                                  [])
@@ -459,46 +478,37 @@ class InFolder(Case):
         for node in cluster.nodes:
             self.holds(node, [("first",), ("second",)])
 
-    def test_another_file_in_its_place_is_the_database(self):
-        cluster = self.begin()
-        os.rename(other_database(cluster.folder, "moved"),
-                  self.path(cluster[1]))
-        for node in cluster.nodes:
-            self.holds(node, [("moved",)])
-
-    def test_health_names_the_copy_that_a_replacement_saved(self):
-        cluster = self.begin()
-        os.rename(other_database(cluster.folder, "moved"),
-                  self.path(cluster[1]))
-        for node in cluster.nodes:
-            self.holds(node, [("moved",)])
-            node.wait_log("DATABASE REPLACED")
-            saved, = glob.glob(self.path(node) + ".*-*[0-9]")
-            query = "SELECT DISTINCT tag FROM rows"
-            self.assertEqual(marmot.read_plain(saved, query),
-                             [("first",)])
-            warning, = (text for text in ask(node, "/health").json()["warnings"]
-                        if "DATABASE REPLACED" in text)
-            self.assertIn(saved, warning)
-            os.unlink(saved)
-            self.assertNotIn("REPLACED", str(ask(node, "/health").json()))
-
-    def test_a_file_is_rejected_if_commits_followed_the_swap(self):
+    def test_another_file_in_its_place_is_saved(self):
         cluster = self.begin()
         # The node must have opened the file that it created.
         cluster[3].wait_log(r"ready db=app\.db shard=\d+ txid=[1-9]")
-        cluster[3].process.send_signal(signal.SIGSTOP)
-        os.rename(other_database(cluster.folder, "moved"),
-                  self.path(cluster[3]))
-        time.sleep(0.1)  # The node checks the file's identity every 50 ms.
-        with marmot.Session(self.path(cluster[1]), busy_ms=20000) as session:
-            self.writes(session, "INSERT INTO rows VALUES('second', 1)")
-        cluster[3].process.send_signal(signal.SIGCONT)
-        cluster[3].wait_log("REPLACEMENT REJECTED")
+        os.rename(other_database(cluster.folder, "moved"), self.path(cluster[3]))
+        cluster[3].wait_log("COMMITS NOT REPLICATED")
         for node in cluster.nodes:
-            self.holds(node, [("first",), ("second",)])
+            self.holds(node, [("first",)])
         saved, = glob.glob(self.path(cluster[3]) + ".before-marmot-*[0-9]")
+        self.assertEqual(self.tags(saved), [("moved",)])
         self.assertIn(saved, str(ask(cluster[3], "/health").json()["warnings"]))
+
+    def test_a_file_that_version_1_2_0_rejected_is_still_reported(self):
+        node = self.begin(1)[1]
+        saved = other_database(node.folder, "rejected")
+        (node.raft / "replaced").write_text(f"rejected app.db {saved}\n")
+        self.assertBecomes(lambda: f"the saved copy {saved} may hold commits"
+                           in str(ask(node, "/health").json()), True)
+
+    def test_health_names_the_copy_that_a_replacement_saved(self):
+        node = self.begin(1)[1]
+        os.rename(other_database(node.folder, "moved"), self.path(node))
+        self.holds(node, [("moved",)])
+        node.wait_log("DATABASE REPLACED")
+        saved, = glob.glob(self.path(node) + ".*-*[0-9]")
+        self.assertEqual(self.tags(saved), [("first",)] * 2)
+        warning, = (text for text in ask(node, "/health").json()["warnings"]
+                    if "DATABASE REPLACED" in text)
+        self.assertIn(saved, warning)
+        os.unlink(saved)
+        self.assertNotIn("REPLACED", str(ask(node, "/health").json()))
 
     def test_a_dropped_database_is_not_listed_after_a_restart(self):
         cluster = self.begin(1)

@@ -4,13 +4,13 @@ import signal
 
 import marmot
 import tenants
-from file_calls import EXPLICIT, DirectoryCase, plain_file
+from file_calls import DirectoryCase, plain_file
 from proxy import Network
 
 
 class FreshCopies(DirectoryCase):
     def setUp(self):
-        flags = ["-shards", 2, "-db-subdirs", *EXPLICIT]
+        flags = ["-shards", 2]
         self.nodes = self.cluster(3, databases=(), flags=flags, start=False)
         self.network = Network(self.nodes.nodes)
         self.addCleanup(self.network.close)

@@ -11,7 +11,7 @@ import sys
 
 import marmot
 import tenants
-from file_calls import EXPLICIT, PRELUDE, DirectoryCase, count, plain_file
+from file_calls import PRELUDE, DirectoryCase, count, plain_file
 from small_disk import SmallDisk
 
 # Each step may fail on the full disk, and is repeated when there is space.
@@ -61,7 +61,7 @@ class FullDisk(DirectoryCase):
 
     def start_on_small_disk(self, with_log):
         """Node 3 gets a small disk for its databases, and perhaps for its Raft log."""
-        flags = ["-shards", 1, "-db-exclude", "*.tmp", *EXPLICIT]
+        flags = ["-shards", 1, "-db-exclude", "*.tmp"]
         self.nodes = self.cluster(3, databases=(), flags=flags, start=False)
         node = self.nodes[3]
         node.log_path = self.nodes.folder / "log3"

@@ -88,7 +88,6 @@ def build_steps(*flags):
 
 
 class Unit(ServiceUserCase):
-    flags = "-db-subdirs", "-file-changes", "explicit"
     user, private_users = SERVICE, True
 
     def setUp(self):

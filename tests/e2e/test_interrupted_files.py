@@ -5,7 +5,7 @@ import pathlib
 import time
 
 import marmot
-from file_calls import EXPLICIT, PRELUDE, DirectoryCase, count, plain_file
+from file_calls import PRELUDE, DirectoryCase, count, plain_file
 from methods import METHODS, SUPERVISED, session_with
 
 ID = "01234567-89ab-cdef-0123-456789abcdef"
@@ -13,8 +13,8 @@ LARGE = "CREATE TABLE t(a);" + "INSERT INTO t VALUES(randomblob(3000));" * 100
 
 
 class StoppedNode(DirectoryCase):
-    def check_refusals(self, *flags):
-        self.start("-db-subdirs", *flags)
+    def test_calls_fail(self):
+        self.start()
         plain_file(self.path("../new.db", 3), 1)
         self.path("../shop", 3).mkdir()
         plain_file(self.path("../shop/b.db", 3), 2)
@@ -28,14 +28,8 @@ class StoppedNode(DirectoryCase):
         for name, rows in ("new.db", 1), ("shop/b.db", 2), ("a.db", None):
             self.assertRows(name, rows)
 
-    def test_calls_fail_if_changes_are_explicit(self):
-        self.check_refusals(*EXPLICIT)
-
-    def test_calls_fail_if_changes_are_inferred(self):
-        self.check_refusals()
-
     def test_a_node_that_stops_during_the_request_has_not_agreed(self):
-        self.start(*EXPLICIT)
+        self.start()
         plain_file(self.path("../new.db", 3), 1)
         self.nodes[3].stop()
         self.path(".marmot", 3).unlink(missing_ok=True)
@@ -51,7 +45,7 @@ print(error_of(os.rename, "../new.db", "new.db"))"""
         self.assertEqual(self.program(call, 3), ["EBUSY"])
 
     def test_other_files_can_be_moved_in(self):
-        self.start("-db-subdirs")
+        self.start()
         self.nodes[3].stop()
         self.program(
             """
@@ -64,7 +58,7 @@ os.rename("../images", "images"); os.rename("../notes", "notes")""",
 
 class OldConnections(DirectoryCase):
     def test_an_idle_connection_does_not_block_the_new_name(self):
-        self.start(*EXPLICIT)
+        self.start()
         old = "a.db"
         for rows, method in enumerate(METHODS, 6):
             new = f"{method}.db"
@@ -79,7 +73,7 @@ class OldConnections(DirectoryCase):
 
     def test_a_database_gets_its_name_back(self):
         """SQLite reuses the descriptor of the closed connection, and opens only the -wal."""
-        self.start(*EXPLICIT)
+        self.start()
         program = f"""{PRELUDE}
 old = build("a.db", 1)
 os.rename("a.db", "b.db")
@@ -94,7 +88,7 @@ build("a.db", 1)"""
 
 class TemporaryNames(DirectoryCase):
     def test_the_import_of_a_dead_program_is_dropped_and_saved(self):
-        self.start(*EXPLICIT)
+        self.start()
         name = f".incoming-{ID}"
         self.program(f"build('{name}', 3).close()")
         self.assertRows(name, 3)
@@ -115,7 +109,7 @@ class SlowCopies(DirectoryCase):
         self.assertRows(name, 1)
 
     def test_a_database_that_follows_its_wal_slowly(self):
-        self.start(*EXPLICIT)
+        self.start()
         self.program(f"""
 db = sqlite3.connect("../source")
 db.executescript("PRAGMA journal_mode=wal; {LARGE} PRAGMA wal_checkpoint(TRUNCATE)")
@@ -130,7 +124,7 @@ os._exit(0)""")
         self.assertRows("b.db", 101)
 
     def test_a_copy_that_has_its_final_size_from_the_start(self):
-        self.start(*EXPLICIT)
+        self.start()
         content = self.source()
         target = pathlib.Path(self.path("b.db"))
         self.path("../half").write_bytes(content[:40960].ljust(len(content), b"\0"))

@@ -5,12 +5,12 @@ import shutil
 import signal
 
 import marmot
-from file_calls import EXPLICIT, DirectoryCase, count
+from file_calls import DirectoryCase, count
 
 
 class LateLogs(DirectoryCase):
     def setUp(self):
-        self.start(*EXPLICIT)
+        self.start()
         self.program('crash("../wal", "wal"); crash("../delete", "delete")')
 
     def copy(self, source, name, *suffixes):

@@ -26,7 +26,7 @@ def write(session):
 
 class Connected(Case):
     def setUp(self):
-        flags = ["-db-subdirs", "-db-exclude", "*.cache"]
+        flags = ["-db-exclude", "*.cache"]
         self.node = tenants.use_folder(self.cluster(1, flags=flags, start=False)[1])
         self.node.start().wait_ready()
         self.top, self.bare = self.node.folder, self.node.folder / "not mounted"

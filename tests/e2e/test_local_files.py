@@ -43,7 +43,7 @@ class LocalFiles(Case):
         (data / "uploads/.marmot-files").mkdir(parents=True)
         for file in "key", "uploads/a":
             (data / file).write_text("text " * 100)
-        node.start("-db-dir", data, "-db-subdirs")
+        node.start("-db-dir", data)
         notice = "do not get them: key. "
         self.assertBecomes(lambda: notice in pane.command("status", node=node).stdout, True)
 

@@ -42,7 +42,7 @@ class Typed(MachineCase):
         (patterns,) = manual.blocks("conf")["PATHS.md#exclude-files"]
         self.type(f"printf %s {shlex.quote(patterns)} > conf")
         self.type("mkdir -p data/cache data/shop")
-        self.reader.start("marmot -node-id 1 -db-dir data -db-subdirs -config conf")
+        self.reader.start("marmot -node-id 1 -db-dir data -config conf")
         self.reader.wait_for_nodes()
         excluded = ["app.bak", "shop/app.bak", "cache/app.db"]
         replicated = ["app.db", "cache/app.sqlite", "shop/app.db"]
@@ -58,7 +58,7 @@ class Typed(MachineCase):
             self.reader.start(
                 f"marmot -node-id {me} -bind 127.0.0.{me} -bind-pane none "
                 f"-bootstrap {other}@127.0.0.{other} -raft-path raft{me} "
-                f"-db-dir data{me} -db-subdirs -file-changes explicit"
+                f"-db-dir data{me}"
             )
         self.reader.wait_for_nodes()
         write = f"{SQLITE} tenant/app.db '.timeout 20000'"

@@ -29,7 +29,7 @@ class Upgrade(FilesCase):
     @marmot.expensive
     def test_old_and_new_hosts_take_turns_and_nothing_is_lost(self):
         subprocess.run([marmot.ROOT / "scripts/build-release", RELEASE], check=True)
-        cluster = self.cluster(3, databases=(), start=False)
+        cluster = self.cluster(3, databases=(), start=False, flags=["-db-subdirs"])
         first, second, third = cluster.nodes
         for node in cluster.nodes:
             node.program = marmot.ROOT / f"build/release-{RELEASE}/marmot"

@@ -2,7 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from file_calls import EXPLICIT, DirectoryCase, count
+from file_calls import DirectoryCase, count
 
 import pane
 
@@ -19,7 +19,7 @@ NAMES = [f"{n}.db" for n in range(8)]
 
 class Restart(DirectoryCase):
     def miss(self, call):
-        self.start(*EXPLICIT, "-shards", 16)
+        self.start("-shards", 16)
         self.program(f"for name in {NAMES}: build(name, 5).close()")
         for name in NAMES:
             self.assertRows(name, 5)
@@ -94,10 +94,8 @@ print(*results)"""
 
 class Stuck(DirectoryCase):
     def test_a_node_that_cannot_move_a_file_refuses_writes_to_it(self):
-        self.start(*EXPLICIT)
-        for number in 1, 2:
-            self.nodes[number].stop()
-            self.nodes[number].start("-db-subdirs")
+        self.start()
+        self.path("old", 3).write_text("This file takes the directory's place.")
         self.program("os.mkdir('old'); os.rename('a.db', 'old/a.db')")
         output = self.program(
             INSERT
@@ -109,8 +107,7 @@ print(insert(db), *db.execute("PRAGMA marmot_status").fetchone())""",
         self.assertEqual(output[0], "SQLITE_BUSY")
         self.assertIn("renamed to old/a.db", " ".join(output))
         self.assertEqual(count(self.path("old/a.db")), 5)
-        self.nodes[3].stop()
-        self.nodes[3].start("-db-subdirs")
+        self.path("old", 3).unlink()
         self.assertRows("old/a.db", 5)
         self.program("build('old/a.db', 1).close()", node=3)
         self.assertRows("old/a.db", 6)

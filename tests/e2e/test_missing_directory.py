@@ -5,7 +5,7 @@ import time
 
 import marmot
 from case import Case
-from file_calls import EXPLICIT, DirectoryCase
+from file_calls import DirectoryCase
 
 
 def first_listing(directory, name=""):
@@ -30,11 +30,11 @@ class DbDir(DirectoryCase):
         self.assertRows("a.db", 6)
 
     def test_the_node_creates_the_directory_with_its_claim(self):
-        self.start(*EXPLICIT)
+        self.start()
         self.assert_recreated_with_its_claim()
 
     def test_a_node_with_the_library_does_too(self):
-        self.start(*EXPLICIT)
+        self.start()
         node = self.nodes[1]
         node.stop()
         node.env = {"LD_PRELOAD": marmot.PRELOAD}

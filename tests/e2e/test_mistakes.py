@@ -7,7 +7,6 @@ import threading
 
 import marmot
 from archive_recovery import RecoveryCase
-from file_calls import EXPLICIT
 
 import pane
 
@@ -20,7 +19,7 @@ class Mistakes(RecoveryCase):
 
     def test_calls_in_a_copy_made_of_links_are_local(self):
         for flags in (), ("-socket-dir", self.folder / "sockets"):
-            node = self.site(1, *EXPLICIT, *flags, archives=False)[1]
+            node = self.site(1, *flags, archives=False)[1]
             self.add(node, "a.db", "a")
             self.add(node, "a.db", "b")  # This commit is in the -wal.
             move = "mv new.db copy/a.db"
@@ -112,27 +111,16 @@ class Mistakes(RecoveryCase):
         if not (self.folder / "all/b.db").exists():
             self.assertIn("may lack databases", done.stdout)
 
-    def test_subdirectories_stay_replicated_if_the_flag_is_forgotten(self):
-        cluster = self.site(2, "-db-subdirs", archives=False)
-        (cluster[1].folder / "data/s").mkdir()
-        self.add(cluster[1], "s/a.db", "a")
-        cluster[1].stop()
-        cluster.flags.remove("-db-subdirs")
-        cluster[1].start("-db-dir", cluster[1].folder / "data").wait_ready()
-        self.add(cluster[1], "s/b.db", "b")
-        cluster[2].wait_log("ready db=s_2Fb")
-        self.assert_values(cluster[2], "s/b.db", "b")
-
     def test_an_archive_that_a_database_waits_for_is_not_verified(self):
         flags = "-archive", self.folder / "missing", "-archive-restore"
         node = self.cluster(1, start=False, flags=flags)[1].start()
         node.wait_log("archive_restore_failed")
         self.command("verify", "-archive", node=node, status=1)
 
-    def test_a_recovery_without_db_subdirs_warns(self):
-        cluster = self.site(1, "-db-subdirs")
+    def test_a_recovery_includes_subdirectories(self):
+        cluster = self.site(1)
         (cluster[1].folder / "data/s").mkdir()
         self.add(cluster[1], "s/a.db", "a")
         self.flush(cluster[1], "s_2Fa.db-marmot")
         cluster.stop()
-        self.assert_warns(self.site(1, "-archive-restore")[1], "with -db-subdirs")
+        self.assert_values(self.site(1, "-archive-restore")[1], "s/a.db", "a")

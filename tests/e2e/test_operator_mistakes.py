@@ -127,7 +127,7 @@ class DroppedEvents(lines.LinesCase):
         (node.folder / "dbs").mkdir(exist_ok=True)
         return self.start(
             node,
-            *("-db-dir", node.folder / "dbs", "-file-changes", "explicit"),
+            *("-db-dir", node.folder / "dbs"),
             *("-publish", f"exec:{marmot.PYTHON} {self.program} {self.out}"),
         )
 

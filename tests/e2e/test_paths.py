@@ -26,14 +26,14 @@ class Paths(PathsCase):
         names = ["my shop.db", "müller.db", "anna@example.org.db", ".hidden.db",
                  "time-slot", "a" * 120, "ü" * 100 + ".db", "acme/eu/main.db"]
         cluster = self.directories()
-        self.start(cluster.nodes, "-db-subdirs")
+        self.start(cluster.nodes)
         (cluster[1].dbs / "acme/eu").mkdir(parents=True)
         for name in names:
             self.write(cluster[1].dbs / name)
         for name in names:
             self.assertArrives(cluster[3].dbs / name)
         cluster[3].stop()
-        self.start([cluster[3]], "-db-subdirs")
+        self.start([cluster[3]])
         for name in names:
             self.write(cluster[3].dbs / name, "UPDATE rows SET n = 2")
             self.assertArrives(cluster[2].dbs / name, [("x", 2)])
@@ -108,8 +108,7 @@ class Paths(PathsCase):
         reasons = {"a.db.dropped-17": "it is a saved copy",
                    "travel-journal": "SQLite reserves",
                    "b" * 230: "its name is longer",
-                   ".rsync.x1": "it is a hidden file",
-                   "acme/main.db": "it is in a subdirectory"}
+                   ".rsync.x1": "it is a hidden file"}
         for name in reasons:
             marmot.make_database(str(node.dbs / name), WRITE)
         (node.dbs / "secret.db").write_bytes(os.urandom(4096))

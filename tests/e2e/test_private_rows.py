@@ -16,7 +16,7 @@ CONTENT = f"CREATE TABLE t(a); INSERT INTO t VALUES('{SECRET}')"
 class PrivateRows(Case):
     def setUp(self):
         self.addCleanup(os.umask, os.umask(0o022))
-        self.hosts = tenants.cluster(3, flags=["-file-changes", "explicit"])
+        self.hosts = tenants.cluster(3)
         self.addCleanup(self.hosts.close)
 
     def start(self, *nodes):

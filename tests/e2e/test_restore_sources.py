@@ -187,7 +187,7 @@ class Directories(RestoreCase):
     def directory_node(self):
         node = self.cluster(1, databases=(), start=False)[1]
         (node.folder / "dbs").mkdir()
-        return node.start("-db-dir", node.folder / "dbs", "-db-subdirs").wait_ready()
+        return node.start("-db-dir", node.folder / "dbs").wait_ready()
 
     def test_all_backups_return_to_their_paths(self):
         old, new = self.directory_node(), self.directory_node()

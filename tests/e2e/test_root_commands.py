@@ -55,7 +55,7 @@ class NodeOfUser(Case):
 
     def start(self, *flags, groups="--clear-groups"):
         user = ["setpriv", f"--reuid={SERVICE}", f"--regid={NOGROUP}", groups]
-        command = self.node.command("-db-dir", self.dbs, "-db-subdirs", *flags)
+        command = self.node.command("-db-dir", self.dbs, *flags)
         self.node.start_command([*user, *command]).wait_log(" started ")
         self.assertTrue(eventually(lambda: pane.ask(self.node, "/health").status == 200))
 

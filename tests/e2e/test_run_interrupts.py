@@ -62,7 +62,7 @@ class Interrupts(Case):
         self.assertEqual(process.returncode, 0)
 
     def test_commits_succeed_and_release_the_write_lock(self):
-        hosts = tenants.cluster(2, ["-file-changes", "explicit"])
+        hosts = tenants.cluster(2)
         self.addCleanup(hosts.close)
         hosts.start()
         for linking in LINKINGS:

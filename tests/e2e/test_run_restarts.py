@@ -128,7 +128,7 @@ class StaticCase(Case):
             raise unittest.SkipTest(refused.stdout.strip())
 
     def setUp(self):
-        self.hosts = tenants.cluster(2, ["-file-changes", "explicit"])
+        self.hosts = tenants.cluster(2)
         self.addCleanup(self.hosts.close)
         self.hosts.start()
 

@@ -22,7 +22,7 @@ def reported(node):
 
 class SavedCommits(Case):
     def setUp(self):
-        flags = ["-file-changes", "explicit", "-saved-keep", "1s"]
+        flags = ["-saved-keep", "1s"]
         self.hosts = self.cluster(3, databases=(), flags=flags, start=False)
         for node in self.hosts.nodes:
             tenants.use_folder(node).start()

@@ -112,7 +112,7 @@ class Tenants(Case):
             node.wait_log(rf"stopped node={node.id} status=0")
             node.kill()
             node.program = marmot.MARMOT
-            node.start("-file-changes", "explicit").wait_ready()
+            node.start().wait_ready()
         self.wait_for_more_tenants(cluster[3])
         finish.touch()
         for program in programs:

@@ -153,7 +153,7 @@ class Booted(Case):
         (config,) = manual.blocks("conf")["MANUAL-SETUP.md#three-hosts"]
         # The old release takes no blanks in a list, and starts all hosts at once.
         if released:
-            config = config.replace(", ", ",").replace("file-changes explicit\n", "")
+            config = config.replace(", ", ",")
         three[0].write("/etc/marmot/marmot.conf", config)
         copy.on(three[0])
         if released:

@@ -38,7 +38,7 @@ class DeploymentCase(SiteCase):
         return node
 
     def launch(self, node, *flags, script=IDLE):
-        flags += "-db-dir", node.folder / "data", "-file-changes", "explicit"
+        flags += "-db-dir", node.folder / "data"
         flags += "-archive", self.url, "-archive-restore"
         return node.start(*flags, "-exec", shlex.join(["sh", "-c", script]))
 

@@ -35,7 +35,6 @@ def error_of(function, *arguments):
     except OSError as error:
         return errno.errorcode[error.errno]
 """
-EXPLICIT = "-file-changes", "explicit"
 
 
 def count(path):

@@ -83,7 +83,7 @@ def tree(top, prefix=""):
 
 
 def start_node(node):
-    return node.start("-db-dir", node.folder / "db", "-db-subdirs")
+    return node.start("-db-dir", node.folder / "db")
 
 
 class Application:

@@ -95,7 +95,7 @@ class ReceiverCase(LinesCase):
         (node.folder / "dbs").mkdir(exist_ok=True)
         return self.start(
             node,
-            *("-db-dir", node.folder / "dbs", "-file-changes", "explicit"),
+            *("-db-dir", node.folder / "dbs"),
             *(f"-publish={url}" for url in urls),
         )
 

@@ -198,7 +198,7 @@ def on_folders(suite, *flags):
 SUITES = {"django": on_folders(django),
           "django-immediate": on_folders(django_immediate),
           "sqlalchemy": on_folders(sqlalchemy),
-          "dbd-sqlite": on_folders(dbd_sqlite, "-file-changes", "explicit"),
+          "dbd-sqlite": on_folders(dbd_sqlite),
           "svn": (svn_plain, svn_managed),
           "better-sqlite3": on_folders(drivers.better_sqlite3),
           "go-sqlite3": on_folders(drivers.go_sqlite3),

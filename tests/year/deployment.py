@@ -60,7 +60,6 @@ class Deployment:
                 f"secret-file {self._secret}",
                 f"db-dir {host.databases}",
                 f"raft-path {host.disk.directory / 'raft'}",
-                "file-changes explicit",
                 f"changes {host.changes}",
                 "changes-skip *.big",
                 "changes-skip *.pad",
