@@ -82,7 +82,6 @@ int rows_learn(struct rows_diff *d, const struct rows_pages *pages)
     return rv;
 }
 
-/* The schema has changed if its cookie has. */
 static int read_schema(struct rows_diff *d)
 {
     const struct rows_pages *pages = d->tables.pages;
@@ -95,9 +94,8 @@ static int read_schema(struct rows_diff *d)
     }
     image = malloc(pages->page_size);
     rv = image == NULL ? -ENOMEM : rows_page(pages, ROWS_AFTER, 1, image);
-    if (rv == 0 &&
-        (d->schema[ROWS_BEFORE]->n == 0 ||
-         rows_schema_cookie(image) != d->schema[ROWS_BEFORE]->cookie)) {
+    if (rv == 0 && (d->schema[ROWS_BEFORE]->n == 0 ||
+                    !rows_schema_is_current(d->schema[ROWS_BEFORE], image))) {
         rv = load_schema(d, pages, ROWS_AFTER, d->schema[ROWS_BEFORE],
                          &d->schema[ROWS_AFTER]);
     }

@@ -11,6 +11,8 @@
 #include "cdc/rows/shadow.h"
 
 #define TABLES_MAX 100000u
+#define COOKIE_AT 40
+#define APPLICATION_ID_AT 68
 
 enum { TYPE, NAME, TABLE_NAME, ROOT, SQL, SCHEMA_FIELDS };
 
@@ -21,9 +23,11 @@ struct reading {
     struct rows_schema virtuals; /* These tables have only a name and `sql`. */
 };
 
-uint32_t rows_schema_cookie(const uint8_t *page)
+bool rows_schema_is_current(const struct rows_schema *schema,
+                            const uint8_t *page)
 {
-    return get_be32(page + 40);
+    return get_be32(page + COOKIE_AT) == schema->cookie &&
+           get_be32(page + APPLICATION_ID_AT) == schema->application_id;
 }
 
 static void columns_close(struct rows_table *t)
@@ -237,7 +241,8 @@ static int read_head(struct reading *r)
 
     if (rv == 0) {
         encoding = get_be32(image + 56);
-        r->schema->cookie = rows_schema_cookie(image);
+        r->schema->cookie = get_be32(image + COOKIE_AT);
+        r->schema->application_id = get_be32(image + APPLICATION_ID_AT);
         r->schema->encoding = encoding == TEXT_UTF16_LE   ? TEXT_UTF16_LE
                               : encoding == TEXT_UTF16_BE ? TEXT_UTF16_BE
                                                           : TEXT_UTF8;

@@ -56,6 +56,7 @@ struct rows_schema {
     unsigned n;
     unsigned renames; /* The highest rename_order. */
     uint32_t cookie;  /* changes with the schema */
+    uint32_t application_id;
     enum text_encoding encoding;
 };
 
@@ -81,8 +82,9 @@ int rows_schema_read(const struct rows_pages *pages, enum rows_side side,
                      struct rows_schema **schema);
 void rows_schema_free(struct rows_schema *schema);
 
-/* Returns the schema cookie in page 1. */
-uint32_t rows_schema_cookie(const uint8_t *page);
+/* Returns true if page 1 has the cookie and the application id of `schema`. */
+bool rows_schema_is_current(const struct rows_schema *schema,
+                            const uint8_t *page);
 
 struct rows_table *rows_schema_find(const struct rows_schema *schema,
                                     const char *name);

@@ -8,10 +8,23 @@
 
 #include "base/err.h"
 #include "cdc/rows/columns.h"
+#include "hosting/contract/mirror_control.h"
 
 #define HELD_BYTES_MAX (256u << 10)
 
-/* Applies -changes-skip to a schema and prepares the report about it. */
+/* The rows of a files database are the application's files, including its keys.
+ * The mirror sets the id in the transaction that creates the tables. */
+static void skip_mirrored_files(struct rows_schema *schema)
+{
+    if (schema->application_id != MIRROR_APPLICATION_ID) {
+        return;
+    }
+    for (unsigned i = 0; i < schema->n; i++) {
+        schema->tables[i].skipped = true;
+    }
+}
+
+/* Marks what has no events in a schema, and prepares the report about it. */
 static int filter_schema(void *data, struct rows_schema *schema)
 {
     struct capture *c = data;
@@ -23,6 +36,7 @@ static int filter_schema(void *data, struct rows_schema *schema)
         free(r);
         return rv;
     }
+    skip_mirrored_files(schema);
     for (unsigned i = 0; i < schema->n; i++) {
         const struct rows_table *t = &schema->tables[i];
         size_t used = strlen(r->unreadable);
