@@ -91,7 +91,7 @@ static void probe(struct loop *l, uint64_t now_ms)
         if (is_local(l)) {
             choose_local_ip(l);
         }
-        l->probe = tcp_connect(&l->server);
+        l->probe = tcp_connect(&l->server, -1);
         l->probe_until_ms = now_ms + PROBE_MS;
     }
     rv = l->probe < 0 ? l->probe : tcp_connect_result(l->probe);

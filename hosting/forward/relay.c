@@ -67,7 +67,7 @@ void relay_init(struct relay *r, int epoll, int client)
 
 int relay_connect(struct relay *r, const struct endpoint *server)
 {
-    int fd = tcp_connect(server);
+    int fd = tcp_connect(server, r->client);
 
     if (fd < 0) {
         return fd;

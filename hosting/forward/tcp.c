@@ -7,16 +7,12 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "hosting/forward/source_address.h"
+
 #define BACKLOG 4096
 #define MOVE_BYTES 32768
 #define KEEPALIVE_S 30
 #define LOSS_MS 3000
-
-union address {
-    struct sockaddr_in6 v6;
-    struct sockaddr_in v4;
-    struct sockaddr any;
-};
 
 static void set(int fd, int level, int option, int value)
 {
@@ -31,11 +27,11 @@ static void keep_alive(int fd, int seconds)
 }
 
 /* Accepted sockets inherit the options of their listener. */
-static int open_socket(const char *ip, uint16_t port, union address *a)
+static int open_socket(const char *ip, uint16_t port, union tcp_address *a)
 {
     int fd;
 
-    *a = (union address){
+    *a = (union tcp_address){
         .v6 = {.sin6_family = AF_INET6, .sin6_port = htons(port)}};
     if (inet_pton(AF_INET, ip, &a->v4.sin_addr) == 1) {
         a->v4.sin_family = AF_INET;
@@ -64,7 +60,7 @@ static int close_with_error(int fd)
 
 int tcp_listen(const struct endpoint *at)
 {
-    union address a;
+    union tcp_address a;
     int fd = open_socket(at->ip[0] != '\0' ? at->ip : "::", at->port, &a);
 
     if (fd < 0 && at->ip[0] == '\0') {
@@ -84,11 +80,16 @@ int tcp_accept(int listener)
     return fd < 0 ? -errno : fd;
 }
 
-int tcp_connect(const struct endpoint *to)
+int tcp_connect(const struct endpoint *to, int client)
 {
-    union address a;
+    union tcp_address a;
     int fd = open_socket(to->ip, to->port, &a);
+    int rv = fd >= 0 && client >= 0 ? source_address_bind(fd, &a, client) : 0;
 
+    if (rv != 0) {
+        close(fd);
+        return rv;
+    }
     if (fd >= 0 && connect(fd, &a.any, sizeof a) != 0 && errno != EINPROGRESS) {
         return close_with_error(fd);
     }

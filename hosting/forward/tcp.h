@@ -7,7 +7,8 @@
 /* These return a socket or -errno. */
 int tcp_listen(const struct endpoint *at);
 int tcp_accept(int listener);
-int tcp_connect(const struct endpoint *to);
+/* `client` is the accepted socket for which it connects, or -1. */
+int tcp_connect(const struct endpoint *to, int client);
 
 /* Returns 0 if the socket has connected, -EINPROGRESS, or another -errno. */
 int tcp_connect_result(int fd);

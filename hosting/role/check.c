@@ -104,7 +104,7 @@ static int open_connection(struct check *c)
     if (to.ip[0] == '\0') {
         snprintf(to.ip, sizeof to.ip, c->tries_ipv6 ? "::1" : "127.0.0.1");
     }
-    fd = to.port != 0 ? tcp_connect(&to) : connect_to_path(c->target->text);
+    fd = to.port != 0 ? tcp_connect(&to, -1) : connect_to_path(c->target->text);
     c->fd = fd < 0 ? -1 : fd;
     return fd < 0 ? fd : 0;
 }

@@ -58,7 +58,8 @@ static void describe_fault(const struct routing *r, bool active,
         snprintf(out, size,
                  "the program does not listen on localhost:%u. If it has "
                  "finished starting, correct the last port of -forward (port "
-                 "in the chart)",
+                 "in the chart). If it listens only on ::1, use 127.0.0.1, "
+                 "because clients then need a host with an IPv6 address",
                  (unsigned)r->ports.program);
     } else if (r->remote.port == 0 || remote_is_self(r)) {
         snprintf(out, size,

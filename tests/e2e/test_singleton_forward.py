@@ -2,6 +2,7 @@
 
 import os
 import socket
+import subprocess
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
@@ -28,6 +29,24 @@ class Server(socketserver.ThreadingTCPServer):
 while not os.path.exists(gate):
     time.sleep(0.02)
 Server(("127.0.0.1", int(port)), Echo).serve_forever()
+"""
+
+# Connects from and to one address, and prints the client address that REPORTER sees.
+VISITOR = """
+import socket, sys
+source, port = sys.argv[1:]
+with socket.create_connection((source, port), 20, (source, 0)) as client:
+    print(client.recv(100).decode())
+"""
+REPORTER = """
+import socket, sys
+ip, port = sys.argv[1:]
+family = socket.AF_INET6 if ":" in ip else socket.AF_INET
+server = socket.create_server((ip, int(port)), family=family)
+while True:
+    client, address = server.accept()
+    with client:
+        client.send(address[0].encode())
 """
 
 
@@ -86,6 +105,36 @@ class Forwarding(Case):
         two.start()
         second.kill()
         self.assertEqual(read_all(self.request(three)), b"3?")
+
+    @unittest.skipUnless(os.geteuid() == 0, "needs root")
+    def test_only_a_local_client_looks_local(self):
+        setup = (
+            "ip link set lo up; ip address add 10.77.0.1/32 dev lo; "
+            "ip address add fd77::1/128 dev lo nodad; echo; exec sleep 900"
+        )
+        network = marmot.spawn(["unshare", "-n", "sh", "-ec", setup], stdout=subprocess.PIPE)
+        self.addCleanup(network.communicate)
+        self.addCleanup(network.kill)
+        network.stdout.readline()
+        inside = "nsenter", "-n", "-t", network.pid
+        node = self.cluster(1, start=False)[1]
+        node.start_command([*inside, *node.command()]).wait_log("ready node=1")
+        for local, remote in ("127.0.0.1", "10.77.0.1"), ("::1", "fd77::1"):
+            supervisor = Supervisor(
+                node,
+                *(marmot.PYTHON, "-S", "-c", REPORTER, local, 8000),
+                flags=["-forward", "8080:8000"],
+                launcher=[*inside, marmot.MARMOT],
+            )
+            self.addCleanup(supervisor.kill)
+
+            def visit(source):
+                return marmot.run([*inside, marmot.PYTHON, "-S", "-c", VISITOR, source, 8080]).stdout.strip()
+
+            self.assertBecomes(lambda: visit("127.0.0.1"), local)
+            self.assertEqual([visit(ip) for ip in ("::1", "10.77.0.1", "fd77::1")], [local, remote, remote])
+            supervisor.process.terminate()
+            supervisor.process.wait(marmot.DEADLINE)
 
     def test_connections_beyond_the_limit_wait(self):
         one, two = self.rows_cluster(2).nodes
