@@ -38,7 +38,8 @@ struct backup {
     char part[PATH_MAX + 16], pinned_part[PATH_MAX + 16];
     int fd;
     char position[64];
-    bool freshness_unknown;
+    bool freshness_unknown, accepts_stale;
+    bool node_is_behind; /* The node has failed to catch up already. */
     uint64_t checksum, found;
     uint32_t page_size;
     uint64_t size, done;
@@ -80,11 +81,27 @@ static int write_page(struct backup *b)
     return 0;
 }
 
+static int check_fresh(const struct backup *b)
+{
+    if (b->freshness_unknown && !b->accepts_stale) {
+        return cli_fail(
+            "%s was not backed up: this node's copy may be out of date, "
+            "because the node has no majority or has not caught up. Ask "
+            "another node with -pane. To save this copy anyway, add "
+            "-accept-stale",
+            b->name);
+    }
+    return 0;
+}
+
 static int on_bytes(void *arg, const void *bytes, size_t len)
 {
     struct backup *b = arg;
     const uint8_t *from = bytes;
 
+    if (check_fresh(b) != 0) {
+        return 1;
+    }
     if (!page_size_valid(b->page_size)) {
         return cli_fail(
             "the answer is not a backup. Check that -pane names a node's "
@@ -144,7 +161,8 @@ static int take(const struct call *c, struct backup *b)
     char path[64 + DB_NAME_MAX];
     int rv;
 
-    snprintf(path, sizeof path, "/backup/%s", b->name);
+    snprintf(path, sizeof path, "/backup/%s%s", b->name,
+             b->accepts_stale || b->node_is_behind ? "?stale=1" : "");
     rv = http_stream(c, path, &sink);
     progress_end(&b->progress);
     return rv == 0 ? check_checksum(b) : rv;
@@ -320,7 +338,8 @@ static int to_file(const struct call *c, struct backup *b, const char *file)
     return rv == 0 ? print_done(c, b, file) : rv;
 }
 
-static int back_up(const struct call *c, const char *name, const char *file)
+static int back_up(const struct call *c, const char *name, const char *file,
+                   bool node_is_behind)
 {
     struct backup *b = calloc(1, sizeof *b);
     int rv;
@@ -329,6 +348,8 @@ static int back_up(const struct call *c, const char *name, const char *file)
         return cli_fail("out of memory");
     }
     b->name = name;
+    b->accepts_stale = call_has(c, "accept-stale");
+    b->node_is_behind = node_is_behind;
     b->progress = (struct progress){.what = "backup", .name = name};
     rv =
         strcmp(file, "-") == 0 ? to_standard_output(c, b) : to_file(c, b, file);
@@ -429,7 +450,8 @@ static int await_catch_up(const struct call *c)
 /* Returns the number of failures. One does not keep the other databases from
  * being backed up. */
 static unsigned back_up_each(const struct call *c, const json_t *status,
-                             const char *directory, bool files)
+                             const char *directory, bool files,
+                             bool node_is_behind)
 {
     char file[PATH_MAX], room[32];
     unsigned failed = 0;
@@ -449,7 +471,8 @@ static unsigned back_up_each(const struct call *c, const json_t *status,
             continue;
         }
         snprintf(file, sizeof file, "%s/%s", directory, name);
-        failed += !database_name_valid(name) || back_up(c, name, file) != 0 ||
+        failed += !database_name_valid(name) ||
+                  back_up(c, name, file, node_is_behind) != 0 ||
                   note_path(status, d, directory) != 0;
     }
     return failed;
@@ -472,18 +495,21 @@ static int back_up_all(const struct call *c, const char *directory)
         json_decref(status);
         return cli_fail("cannot create %s: %s", directory, err_str(rv));
     }
-    failed = back_up_each(c, status, directory, false);
-    failed += back_up_each(c, status, directory, true);
+    failed = back_up_each(c, status, directory, false, behind != 0);
+    failed += back_up_each(c, status, directory, true, behind != 0);
     warn_of_unhosted(status);
     json_decref(status);
     if (behind != 0) {
         /* An operator who has lost the majority needs what this node has. */
-        bool usable = behind != ERR_BUSY && count > 0;
+        bool usable = call_has(c, "accept-stale") && count > 0;
         cli_fail(
             "%s%s may lack databases, because the node is unhealthy or has not "
             "caught up. Repeat the command later, or ask another node with "
-            "-pane",
-            usable ? "warning: " : "", directory);
+            "-pane%s",
+            usable ? "warning: " : "", directory,
+            usable || count == 0
+                ? ""
+                : ". To accept this node's copies, add -accept-stale");
         if (!usable) {
             return 1;
         }
@@ -510,5 +536,5 @@ int backup_command(const struct call *c)
             "list shows the names)");
         return 2;
     }
-    return back_up(c, c->argv[0], c->argv[1]);
+    return back_up(c, c->argv[0], c->argv[1], false);
 }

@@ -117,6 +117,10 @@ const struct command_flag command_flags[] = {
       "answers 503. The singleton is then restarted or moved. Without this "
       "flag, marmot run counts 503 as a failure."},
      .commands = "connect run"},
+    {{"accept-stale", "", "", "save this node's copy even if it may be old",
+      "Use it on a node that has lost the majority. The backup can lack "
+      "acknowledged commits."},
+     .commands = "backup"},
     {{"online", "", "", "do not stop any singleton",
       "Use it only if no singleton keeps rows of that database in memory."},
      .commands = "restore",

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/err.h"
@@ -19,6 +20,7 @@ struct download {
     uv_timer_t timer;
     uint64_t asked_us; /* The request arrived at this time (clock_boot_us). */
     bool fresh; /* The file has every commit that was acknowledged by then. */
+    bool accepts_stale; /* The client takes the file even if it is not fresh. */
     struct pane_backup *backup;
 };
 
@@ -59,9 +61,17 @@ static enum MHD_Result begin(struct download *d, const char *name,
                              const struct pane_backup_head *head)
 {
     uint64_t size = (uint64_t)head->pages * head->page_size;
-    struct MHD_Response *r =
-        MHD_create_response_from_callback(size, BLOCK_BYTES, on_more, d, NULL);
+    bool fresh = d->fresh && !head->freshness_unknown;
+    struct MHD_Response *r;
 
+    if (!fresh && !d->accepts_stale) {
+        return answer_error(
+            d->waiter.connection, MHD_HTTP_SERVICE_UNAVAILABLE,
+            "this node's copy may be out of date, because the node has no "
+            "majority or has not caught up. Ask another node. To save this "
+            "copy anyway, use marmot backup -accept-stale, or ?stale=1");
+    }
+    r = MHD_create_response_from_callback(size, BLOCK_BYTES, on_more, d, NULL);
     if (r == NULL) {
         return MHD_NO;
     }
@@ -71,14 +81,15 @@ static enum MHD_Result begin(struct download *d, const char *name,
     add_header(r, "X-Marmot-Position", "%" PRIu64 ":%016" PRIx64, head->txid,
                head->hash);
     add_header(r, "X-Marmot-Checksum", "%016" PRIx64, head->checksum);
-    add_header(r, "X-Marmot-Freshness", "%s",
-               head->freshness_unknown || !d->fresh ? "unknown" : "known");
+    add_header(r, "X-Marmot-Freshness", "%s", fresh ? "known" : "unknown");
     add_header(r, "X-Marmot-Page-Size", "%u", head->page_size);
     return answer_response(d->waiter.connection, MHD_HTTP_OK, r);
 }
 
 static struct download *download_new(struct pane *p, struct MHD_Connection *c)
 {
+    const char *stale =
+        MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "stale");
     struct download *d = calloc(1, sizeof *d);
 
     if (d != NULL) {
@@ -86,6 +97,7 @@ static struct download *download_new(struct pane *p, struct MHD_Connection *c)
         uv_timer_init(p->options.loop, &d->timer);
         d->timer.data = d;
         d->asked_us = clock_boot_us();
+        d->accepts_stale = stale != NULL && strcmp(stale, "1") == 0;
     }
     return d;
 }
@@ -97,17 +109,18 @@ static void on_timer(uv_timer_t *timer)
     waiter_wake(&d->waiter);
 }
 
-/* Returns true if the request sleeps because the file may lack commits. An old
- * backup is better than none, so the wait is limited. */
+/* Returns true if the request sleeps because the file may lack commits. The
+ * wait also outlasts an election, unless the client accepts a stale copy. */
 static bool await_commits(struct download *d, const char *name)
 {
     const struct pane *p = d->waiter.pane;
     const struct pane_source *s = p->options.source;
     int rv =
         p->stopping ? ERR_CLOSED : s->database_fresh(s->of, name, d->asked_us);
+    bool waits = rv == ERR_BUSY || (rv == ERR_NO_LEADER && !d->accepts_stale);
 
     d->fresh = rv == 0;
-    if (rv != ERR_BUSY || clock_boot_us() - d->asked_us >= CATCH_UP_US) {
+    if (!waits || clock_boot_us() - d->asked_us >= CATCH_UP_US) {
         return false;
     }
     uv_timer_start(&d->timer, on_timer, POLL_MS, 0);

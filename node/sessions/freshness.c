@@ -161,8 +161,11 @@ int freshness_of_database(struct node *n, const char *name, uint64_t moment_us)
 {
     struct database *db = catalog_find(n, name);
 
-    if (n->stopping || !n->env.quorum_fresh(n, db == NULL ? 0 : db->group)) {
-        return ERR_NOT_FOUND;
+    if (n->stopping) {
+        return ERR_CLOSED;
+    }
+    if (!n->env.quorum_fresh(n, db == NULL ? 0 : db->group)) {
+        return ERR_NO_LEADER;
     }
     /* The entries that create or rename the database may be on their way. */
     if (db == NULL || database_why_no_snapshot(db) != NULL) {

@@ -26,8 +26,9 @@ bool freshness_of_replicated(struct node *n, uint64_t moment_us, char *why,
                              size_t size);
 
 /* Returns 0 if the file of database `name` is fresh as of `moment_us`, ERR_BUSY
- * if a later call may succeed, and ERR_NOT_FOUND if the node has no readable
- * copy or no majority. */
+ * if a later call may succeed, ERR_NO_LEADER if the node has no majority,
+ * ERR_NOT_FOUND if it has no readable copy, and ERR_CLOSED if it is stopping.
+ */
 int freshness_of_database(struct node *n, const char *name, uint64_t moment_us);
 
 #endif

@@ -44,7 +44,7 @@ class Freshness(Case):
         why = pane.status(replica)["health"]["why"]
         self.assertIn("may be out of date", why)
         self.assertNotIn("marmot recover", why)
-        done = command("backup", "-json", "main",
+        done = command("backup", "-accept-stale", "-json", "main",
                        str(cluster.folder / "copy.db"), node=replica)
         self.assertIn("may be out of date", done.stdout)
         said = json.loads(done.stdout[done.stdout.index("{"):])
