@@ -300,13 +300,16 @@ struct sequel {
     bool skips_file; /* A state in between has been lost. */
 };
 
+/* If `state` is NULL, the sequel is the first state of the chain. */
 static int find_sequel(struct ltx_chain *c, struct ltx_file *state,
                        struct sequel *out)
 {
-    struct ltx_file *next = state, *end = c->files + c->count;
+    struct ltx_file *next = state != NULL ? state : c->files;
+    const struct ltx_file *end = c->files + c->count;
+    uint64_t point = state != NULL ? state->last : 0;
     int rv = 0;
 
-    while (next < end && next->last == state->last) {
+    while (next < end && next->last == point) {
         next++;
     }
     if (next == end && c->end.missing_ms != 0) {
@@ -317,12 +320,33 @@ static int find_sequel(struct ltx_chain *c, struct ltx_file *state,
     for (struct ltx_file *f = next; rv == 0 && f < end && f->last == next->last;
          f++) {
         rv = ltx_chain_read_time(c, f);
-        out->skips_file |= f->step != 0 && f->last - f->step > state->last;
+        out->skips_file |= f->step != 0 && f->last - f->step > point;
         if (!f->bad && (out->due_ms == 0 || f->due_ms < out->due_ms)) {
             out->due_ms = f->due_ms;
             out->next_ms = f->time_ms;
         }
     }
+    return rv;
+}
+
+int rebuild_find_period(struct ltx_chain *c, int64_t time_ms,
+                        struct rebuild_period *out)
+{
+    struct ltx_file *state = NULL, *other;
+    struct sequel sequel = {0};
+    int rv = 0;
+
+    if (c->count > 0) {
+        rv = ltx_chain_find_time(c, time_ms, &state, &other);
+        rv = rv == 0 ? find_sequel(c, state, &sequel) : rv;
+    }
+    *out = (struct rebuild_period){
+        .state_ms = state != NULL ? state->time_ms : 0,
+        .outdated_ms =
+            sequel.due_ms != 0
+                ? sequel.due_ms - ltx_chain_tolerance_ms(c->end.every_ms)
+                : INT64_MAX,
+        .next_ms = sequel.next_ms};
     return rv;
 }
 

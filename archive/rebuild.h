@@ -36,6 +36,20 @@ struct rebuild_result {
     char skipped[STORAGE_KEY_BYTES];
 };
 
+/* The times around the state that a restore to some time yields. */
+struct rebuild_period {
+    int64_t
+        state_ms; /* The state has this time; 0 if the chain begins later. */
+    /* The state lacks the commits from this time on; or INT64_MAX. */
+    int64_t outdated_ms;
+    int64_t next_ms; /* The next state has this time; or 0. */
+};
+
+/* Reads only headers. c->end.every_ms must be set. Returns 0 or the storage's
+ * error. */
+int rebuild_find_period(struct ltx_chain *c, int64_t time_ms,
+                        struct rebuild_period *out);
+
 /* Restores the newest point that is not after the target.
  *
  * Returns ERR_NOT_FOUND if the target is outside the chain, and ERR_CORRUPT if

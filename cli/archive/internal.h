@@ -5,6 +5,7 @@
  *   released_select.c  does that for the histories of 0.9.0 and earlier
  *   output.c           rebuilds a database into a file or a node
  *   restore.c, restore_all.c   marmot restore from an archive
+ *   pairing.c          chooses rows and mirrored files that belong together
  *   history.c          marmot history
  *   status.c           its part of marmot status, and marmot verify -archive
  *

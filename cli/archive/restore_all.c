@@ -8,6 +8,7 @@
 #include "base/application_files.h"
 #include "base/err.h"
 #include "cli/archive/internal.h"
+#include "cli/archive/pairing.h"
 #include "cli/check_file.h"
 #include "cli/named_file.h"
 #include "cli/restore.h"
@@ -21,7 +22,8 @@ struct restore_all {
     struct index index;
     json_t *done; /* Its keys are the restored names, or released histories. */
     unsigned failed;
-    int64_t newest_ms; /* The newest restored state has this time. */
+    bool pairs_states; /* The target is a time that has mirrored files. */
+    struct pairing pairing;
 };
 
 static int write_below(const struct call *c, struct source *s, const char *file)
@@ -163,10 +165,6 @@ static int restore_as(const struct restore_all *r, struct source *s,
 static void finish_one(struct restore_all *r, struct source *s, int rv)
 {
     r->failed += rv != 0;
-    if (rv == 0 && !database_may_hold_files(s->name) &&
-        s->result.time_ms > r->newest_ms) {
-        r->newest_ms = s->result.time_ms;
-    }
     scratch_remove(s->temporary);
     ltx_chain_close(&s->from.chain);
 }
@@ -302,52 +300,47 @@ static const struct index_row *find_replaced(const struct index *x,
     return NULL;
 }
 
-/* Mirrored files are archived after their rows, so the requested time can lie
- * between the two. If the next state of the files has a commit from before the
- * restored rows, that state becomes the target. */
-static int follow_rows(const struct restore_all *r, struct selection *from,
-                       const struct index_row *row)
+/* A files database that fails here is not tried again. */
+static void note_files(struct restore_all *r)
 {
-    struct ltx_chain *c = &from->chain;
-    struct ltx_file *found, *other, *next = c->files;
+    for_each_row (row, &r->index) {
+        struct source s = *r->common;
 
-    if (c->count == 0) {
-        return 0;
+        if (!database_may_hold_files(row->name) ||
+            !archive_row_covers(&s.from, row)) {
+            continue;
+        }
+        if (archive_find_files(&s.from, &r->index, row) != 0 ||
+            pairing_note_files(&r->pairing, &s.from, row) != 0) {
+            json_object_set_new(r->done, row->name, json_true());
+            r->failed++;
+        }
+        r->pairs_states = true;
+        ltx_chain_close(&s.from.chain);
     }
-    if (ltx_chain_find_time(c, from->target.time_ms, &found, &other) != 0) {
-        return cli_fail("%s: %s", row->name, from->storage->why);
+}
+
+static int find_state(struct restore_all *r, struct selection *from,
+                      const struct index_row *row)
+{
+    int rv = archive_find_files(from, &r->index, row);
+
+    if (rv != 0 || !r->pairs_states || !from->had_begun) {
+        return rv;
     }
-    while (found != NULL && next < c->files + c->count &&
-           next->last <= found->last) {
-        next++;
-    }
-    if (next == c->files + c->count) {
-        return 0;
-    }
-    if (ltx_chain_read_time(c, next) != 0) {
-        return cli_fail("%s: %s", row->name, from->storage->why);
-    }
-    if (next->bad || (found == NULL && next->first != 1) ||
-        next->due_ms - ltx_chain_tolerance_ms(r->index.header.every_ms) >
-            r->newest_ms) {
-        return 0;
-    }
-    from->target.time_ms = next->time_ms;
-    return archive_find_files(from, &r->index, row);
+    return database_may_hold_files(row->name)
+               ? pairing_choose_files(&r->pairing, from, row)
+               : pairing_choose_rows(&r->pairing, from, row);
 }
 
 static int restore_row(struct restore_all *r, struct source *s,
                        const struct index_row *row)
 {
     const struct index_row *replaced = find_replaced(&r->index, row);
-    int rv = archive_find_files(&s->from, &r->index, row);
+    int rv = find_state(r, &s->from, row);
 
-    if (rv == 0 && s->from.target.kind == REBUILD_TIME && r->newest_ms != 0 &&
-        database_may_hold_files(row->name)) {
-        rv = follow_rows(r, &s->from, row);
-    }
     if (rv == 0 && !s->from.had_begun && replaced != NULL) {
-        rv = archive_find_files(&s->from, &r->index, replaced);
+        rv = find_state(r, &s->from, replaced);
     }
     if (rv != 0 || !s->from.had_begun) {
         return rv;
@@ -389,6 +382,10 @@ static void restore_rows(struct restore_all *r)
     const json_t *databases = json_object_get(r->status, "databases");
     char when[TIMESTAMP_BYTES], room[32];
 
+    pairing_init(&r->pairing, &r->index);
+    if (from->target.kind == REBUILD_TIME) {
+        note_files(r);
+    }
     restore_each(r, false);
     restore_each(r, true);
     for (size_t i = 0; r->failed == 0 && i < json_array_size(databases); i++) {

@@ -189,11 +189,84 @@ class Copies(UploadsCase):
         self.assertEqual(re.findall(r"^(\S+): .* verified", said, re.MULTILINE), ["app.db", "z.db", "app.db.files"])
         self.assertHasFilesOfRows(cluster.folder / "backup")
 
+    def test_a_restore_to_a_time_near_a_deletion_has_the_files_of_its_rows(self):
+        archive = self.cluster(0, start=False).folder / "archive"
+        cluster = self.hosts(1, flags=["-archive", archive, "-archive-every", "1h"])
+        app, node = self.running(cluster), cluster[1]
+
+        def sql(statement):
+            marmot.cli(app.database(node), statement, timeout_ms=20000).check_returncode()
+
+        def await_mirror():
+            def listed():
+                lines = self.command("files", "list", f"{app.database(node)}.files").splitlines()
+                return {line.split("/")[-1] for line in lines}
+
+            self.assertBecomes(listed, {path.name for path in app.directory().glob("[!.]*")})
+
+        def upload(name):
+            (app.directory() / name).write_text(name)
+            await_mirror()
+            sql(f"CREATE TABLE IF NOT EXISTS uploads(name); INSERT INTO uploads VALUES('{name}')")
+
+        def delete(name):
+            (app.directory() / name).unlink()
+            await_mirror()
+
+        def now():
+            self.command("status", node=node)  # The node has seen all earlier commits.
+            return datetime.datetime.now().isoformat(" ")
+
+        def restore(at, name):
+            self.command("verify", "-archive", node=node)
+            out = cluster.folder / name
+            said = self.command("restore", "-all", "-o", out, archive, "-at", at)
+            self.assertHasFilesOfRows(out)
+            return said
+
+        upload("album")
+        upload("note")
+        self.command("verify", "-archive", node=node)
+
+        # The next state of the files has both an upload and a later mistake.
+        upload("photo")
+        at = now()
+        delete("album")
+        self.assertIn("For those rows with later files, use -at", restore(at, "mistake"))
+
+        # The next state of the rows has both a deletion and a later commit.
+        sql("DELETE FROM uploads WHERE name = 'album'")
+        self.command("verify", "-archive", node=node)
+        sql("DELETE FROM uploads WHERE name = 'note'")
+        delete("note")
+        at = now()
+        sql("CREATE TABLE later(a)")
+        restore(at, "cleanup")
+
+    def test_change_events_leave_out_the_mirrored_files(self):
+        changes = self.cluster(0, start=False).folder / "changes"
+        cluster = self.hosts(1, flags=["-changes", changes])
+        node, directory = cluster[1], cluster[1].folder / "db"
+        app = self.application(cluster)
+        app.flags = ["-files-db", directory / "store.db"]
+        app.start().wait_for_start()
+        (app.directory() / "key.pem").write_text("secret")
+        self.assertBecomes(lambda: "key.pem" in self.command("files", "list", directory / "store.db"), True)
+        # Only the mark counts, so a database with such a name has its events.
+        marmot.cli(directory / "own.files", "CREATE TABLE t(a)", timeout_ms=20000).check_returncode()
+        marmot.cli(directory / "own.files", "INSERT INTO t VALUES(1)", timeout_ms=20000).check_returncode()
+        self.assertBecomes(lambda: '"op":"c"' in self.command("changes", "own.files", node=node), True)
+        events = self.command("changes", "store.db", node=node)
+        self.assertEqual(set(re.findall(r'"op":"(\w+)"', events)), {"none"})
+
     def test_every_state_of_the_archive_has_the_files_of_its_rows(self):
         archive = self.cluster(0, start=False).folder / "archive"
         cluster = self.hosts(flags=["-archive", archive, "-archive-every", "300ms", "-archive-rate", "50"])
         app = self.uploading(cluster)
-        self.command("verify", "-archive", node=cluster[1])
+        # Each of the two restores below can go back by one state.
+        for _ in range(3):
+            self.assertUploads(2)
+            self.command("verify", "-archive", node=cluster[1])
         times = []
         for number in range(15):
             self.assertUploads(2)
