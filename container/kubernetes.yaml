@@ -206,8 +206,6 @@ spec:
         - -bind-monitor=0.0.0.0:6011
         - -secret-file=/etc/marmot/cluster/secret
         - -db-dir=/var/lib/marmot/databases
-        - -db-subdirs
-        - -file-changes=explicit
         - -raft-path=/var/lib/marmot/raft
         env:
         - {name: MARMOT_SOCKET_DIR, value: /run/marmot}

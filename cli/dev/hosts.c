@@ -87,10 +87,10 @@ static _Noreturn void exec_node(const struct hosts *all, const struct host *h)
     host_path(all, h, "data", data);
     host_path(all, h, "raft", raft);
     clear_node_variables();
-    child_exec_self((const char *[]){
-        NULL, "-node-id", id, "-bind", bind, "-bootstrap", peers, "-bind-pane",
-        pane, "-secret-file", secret, "-db-dir", data, "-raft-path", raft,
-        "-db-subdirs", "-file-changes=explicit", NULL});
+    child_exec_self((const char *[]){NULL, "-node-id", id, "-bind", bind,
+                                     "-bootstrap", peers, "-bind-pane", pane,
+                                     "-secret-file", secret, "-db-dir", data,
+                                     "-raft-path", raft, NULL});
 }
 
 bool host_start_node(struct hosts *all, struct host *h)

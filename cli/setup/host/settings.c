@@ -96,8 +96,6 @@ char *settings_recommended(char *const hosts[], int count, const char *archive,
 
     snprintf(expect, sizeof expect, "%d", count);
     text = append(text, "expect", expect);
-    text = append(text, "file-changes", "explicit");
-    text = append(text, "db-subdirs", "");
     text = append_address(text, "bind-monitor", "0.0.0.0",
                           port != 0 ? port + 1 : MONITOR_PORT);
     if (port != 0) {

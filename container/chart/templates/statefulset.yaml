@@ -56,8 +56,6 @@ spec:
         - -bind-monitor=0.0.0.0:6011
         - -secret-file=/etc/marmot/cluster/secret
         - -db-dir={{ $dataDir }}
-        - -db-subdirs
-        - -file-changes=explicit
         - -raft-path=/var/lib/marmot/raft
         {{- with .Values.archive.url }}
         - {{ print "-archive=" . | quote }}
