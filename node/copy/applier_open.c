@@ -109,8 +109,8 @@ int applier_install(struct database *db, struct image_writer *w,
 
     if (can_install_over(db, w)) {
         rv = image_writer_install_over(w, checksum, db->apply, aside);
-        if (rv != 0 && rv != ERR_FULL) {
-            applier_abandon(db); /* The next attempt opens the files again. */
+        if ((rv != 0 && rv != ERR_FULL) || !applier_owns_path(db)) {
+            applier_abandon(db); /* The next step opens the files again. */
         }
         return rv;
     }

@@ -286,6 +286,11 @@ bool base_files_lock_exclusive(struct base_files *f)
            f->db->pMethods->xLock(f->db, SQLITE_LOCK_EXCLUSIVE) == SQLITE_OK;
 }
 
+void base_files_unlock_exclusive(struct base_files *f)
+{
+    (void)f->db->pMethods->xLock(f->db, SQLITE_LOCK_SHARED);
+}
+
 static void close_shared(const struct base_files *f)
 {
     struct shared_db *shared = f->shared;

@@ -53,8 +53,10 @@ int base_files_open(const char *path, struct base_files *f);
  * files stay open until both have closed them. */
 int base_files_share(const struct base_files *from, struct base_files *f);
 /* Returns true if nothing else has the database open, in this process or in
- * another. New connections then get SQLITE_BUSY until the files are closed. */
+ * another. New connections then get SQLITE_BUSY until the files are closed, or
+ * until the next function is called. */
 bool base_files_lock_exclusive(struct base_files *f);
+void base_files_unlock_exclusive(struct base_files *f);
 /* The last user unmaps the -shm. */
 void base_files_close(struct base_files *f);
 

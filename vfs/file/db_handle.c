@@ -18,7 +18,7 @@
 #include "vfs/file/cut_file.h"
 #include "vfs/shared/rights.h"
 
-#define PENDING_BYTE 0x40000000
+#define PENDING_BYTE DB_LOCKS_AT
 #define SHARED_FIRST (PENDING_BYTE + 2)
 #define SHARED_BYTES 510
 
@@ -155,14 +155,13 @@ static int db_lock(sqlite3_file *file, int level)
     int rc;
 
     if (level == SQLITE_LOCK_EXCLUSIVE) {
-        return set_lock(fd, F_WRLCK, PENDING_BYTE,
-                        SHARED_FIRST + SHARED_BYTES - PENDING_BYTE);
+        return set_lock(fd, F_WRLCK, DB_LOCKS_AT, DB_LOCKS_BYTES);
     }
     ASSERT(level == SQLITE_LOCK_SHARED);
     rc = set_lock(fd, F_RDLCK, PENDING_BYTE, 1);
     if (rc == SQLITE_OK) {
         rc = set_lock(fd, F_RDLCK, SHARED_FIRST, SHARED_BYTES);
-        (void)set_lock(fd, F_UNLCK, PENDING_BYTE, 1);
+        (void)set_lock(fd, F_UNLCK, PENDING_BYTE, SHARED_FIRST - PENDING_BYTE);
     }
     return rc;
 }

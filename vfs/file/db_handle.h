@@ -20,6 +20,10 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
+/* SQLite locks these bytes of a database file. */
+#define DB_LOCKS_AT 0x40000000
+#define DB_LOCKS_BYTES 512
+
 /* The lock slots of the -shm begin at this byte. */
 #define SHM_LOCKS_AT 120
 

@@ -386,6 +386,7 @@ int rescue_restore(struct apply *a, uint64_t checksum, char *aside)
     if (err != 0) {
         image_writer_cancel(w);
     }
+    image_retire(a->files.name, aside);
     return err;
 }
 

@@ -20,9 +20,6 @@
 #include "vfs/file/retired_index.h"
 #include "vfs/shared/managed.h"
 
-/* No database is named "*-marmot", so this is not the image of another one. */
-#define SAVING_SUFFIX SIDECAR_SOCKET IMAGE_SUFFIX
-
 void image_writer_may_discard(struct image_writer *w, uint64_t checksum)
 {
     w->expendable = checksum;

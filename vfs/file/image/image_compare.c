@@ -350,3 +350,27 @@ int image_same_content(const char *path, const char *other, char *difference,
     err = file_close_connection(s.here, err);
     return file_close_connection(s.there, err);
 }
+
+bool image_same_schema(const char *path, const char *other)
+{
+    struct sides s = {0};
+    bool more = true, equal = true;
+    int err = open_for_reading(path, &s.here);
+
+    if (err == 0) {
+        err = open_for_reading(other, &s.there);
+    }
+    if (err == 0) {
+        /* The cast keeps the encoding of the text. */
+        err = prepare(&s,
+                      "SELECT CAST(name AS BLOB), rootpage, sql"
+                      " FROM sqlite_schema ORDER BY type, name");
+    }
+    while (err == 0 && more) {
+        err = step_both(&s, &more, &equal);
+    }
+    finish(&s);
+    sqlite3_close(s.here);
+    sqlite3_close(s.there);
+    return err == 0 && equal;
+}

@@ -6,11 +6,12 @@
  *                         zero page 1 and the image beside it, which
  *                         file_classify counts as empty again
  *   same page size, WAL   one WAL transaction: open readers go on, and a power
- *                         loss leaves the old or the new content
+ *                         loss leaves the old or the new content. If an open
+ *                         connection could keep a stale schema, the file is
+ *                         saved and the image linked, and the connection fails
  *   anything else         SQLite folds the -wal in, holds the file
  *                         EXCLUSIVE, and the image is renamed over it. A
- *                         program that keeps the old file open gets
- *                         SQLITE_READONLY_DBMOVED when it writes
+ *                         connection to the old file fails (image_retire.c)
  *
  * The image's own descriptor is closed before it becomes the database: closing
  * it later would drop the locks that this process has on it by then. */
@@ -24,7 +25,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/sidecar.h"
-#include "vfs/file/apply.h"
+#include "vfs/file/apply_internal.h"
 #include "vfs/file/base_files.h"
 #include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
@@ -189,6 +190,15 @@ static int place_new(struct image_writer *w)
     return image_sync_folder(w->path);
 }
 
+/* Saves the database with its -wal and retires its index, whichever programs
+ * have it open. */
+static int vacate_and_place(struct image_writer *w, char aside[PATH_MAX])
+{
+    int err = image_vacate(w->path, aside);
+
+    return err != 0 ? err : place_new(w);
+}
+
 /* ---- replacing in place -------------------------------------------------- */
 
 /* Add the pages of one run that differ from the database's. */
@@ -293,6 +303,48 @@ static int replace_and_sync(struct image_writer *w, struct apply *a,
     return apply_sync(a);
 }
 
+/* A connection reads the schema again only if the file's schema cookie differs
+ * from the one that it saw last, and it may have been idle through any number
+ * of changes. Each change raises the cookie, so a greater one is safe, and so
+ * is the same cookie with the same schema. A smaller cookie can grow to a value
+ * that a connection remembers. */
+static bool may_leave_stale_schema(const struct image_writer *w,
+                                   struct apply *a)
+{
+    uint8_t old[WAL_PAGE_SIZE_MAX], new[DB_HEADER_BYTES];
+    uint32_t old_cookie, new_cookie;
+
+    if (apply_read(a, 1, old) != 0 ||
+        image_read(w->fd, new, sizeof new, 0) != 0 ||
+        db_header_is_encrypted(old) || db_header_is_encrypted(new)) {
+        return true;
+    }
+    old_cookie = get_be32(old + DB_SCHEMA_AT);
+    new_cookie = get_be32(new + DB_SCHEMA_AT);
+    return new_cookie == old_cookie ? !image_same_schema(w->path, w->temp)
+                                    : new_cookie < old_cookie;
+}
+
+/* Afterwards, `a` may no longer have the files at the path. */
+static int replace_open_file(struct image_writer *w, struct apply *a,
+                             char aside[PATH_MAX])
+{
+    bool complete;
+    int err;
+
+    if (!may_leave_stale_schema(w, a)) {
+        return replace_and_sync(w, a, aside);
+    }
+    if (base_files_lock_exclusive(&a->files)) {
+        err = replace_and_sync(w, a, aside);
+        base_files_unlock_exclusive(&a->files);
+        return err;
+    }
+    /* The saved file then usually does not depend on its -wal. */
+    (void)apply_checkpoint_all(a, &complete);
+    return vacate_and_place(w, aside);
+}
+
 static int replace_in_place(struct image_writer *w, char aside[PATH_MAX])
 {
     struct apply *a;
@@ -301,10 +353,10 @@ static int replace_in_place(struct image_writer *w, char aside[PATH_MAX])
     if (err != 0) {
         return err;
     }
-    err = replace_and_sync(w, a, aside);
+    err = replace_open_file(w, a, aside);
     /* The image is in force once it is in the WAL: a checkpoint that does not
      * get through is no failure of the install. */
-    (void)apply_close(a, err == 0);
+    (void)apply_close(a, err == 0 && apply_check_identity(a) == 0);
     return err;
 }
 
@@ -402,15 +454,6 @@ static int evict(struct image_writer *w, char aside[PATH_MAX])
     return err != 0 ? err : place_new(w);
 }
 
-/* SQLite cannot lock a file whose schema it cannot read, for example because
- * the -wal belongs to another file. No program can begin to use it either. */
-static int replace_malformed(struct image_writer *w, char aside[PATH_MAX])
-{
-    int err = image_vacate(w->path, aside);
-
-    return err != 0 ? err : place_new(w);
-}
-
 /* ---- all together -------------------------------------------------------- */
 
 /* Is it whole, a WAL-mode database, and safely on disk? */
@@ -486,7 +529,9 @@ static int install(struct image_writer *w, enum image_over over,
         if (err == ERR_BUSY && kind == FILE_ROLLBACK) {
             err = evict(w, aside);
         }
-        return err == ERR_CORRUPT ? replace_malformed(w, aside) : err;
+        /* SQLite cannot lock a file whose schema it cannot read, for example
+         * because the -wal belongs to another file. */
+        return err == ERR_CORRUPT ? vacate_and_place(w, aside) : err;
     case FILE_NOT_SQLITE:
         break;
     }
@@ -517,7 +562,7 @@ int image_writer_install_over(struct image_writer *w, uint64_t checksum,
 
     aside[0] = '\0';
     if (err == 0) {
-        err = replace_and_sync(w, a, aside);
+        err = replace_open_file(w, a, aside);
     }
     if (err == 0) {
         image_writer_cancel(w);
@@ -538,6 +583,7 @@ int image_writer_install(struct image_writer *w, uint64_t checksum,
         snprintf(aside, PATH_MAX, "%s", name);
     }
     if (err == 0) {
+        image_retire(w->path, name);
         image_writer_cancel(w);
     }
     return err;

@@ -8,11 +8,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/sidecar.h"
 #include "vfs/file/base_files.h"
 #include "vfs/file/checksum.h"
 #include "wire/file_access.h"
 
 #define IMAGE_SUFFIX ".marmot-image"
+/* No database is named "*-marmot", so this is not the image of another one. */
+#define SAVING_SUFFIX SIDECAR_SOCKET IMAGE_SUFFIX
 
 /* Copied at a time; SQLite's VFS fails writes of 128 KiB and more. */
 #define IMAGE_RUN_BYTES 65536u
@@ -67,6 +70,16 @@ int aside_by_link(const char *path, char aside[PATH_MAX],
 struct page_reader;
 int aside_by_copy(const struct image_writer *w, struct page_reader *r,
                   char aside[PATH_MAX]);
+
+/* Returns true if the two databases certainly have the same schema, with the
+ * same root pages and text encoding. */
+bool image_same_schema(const char *path, const char *other);
+
+/* Call this after another file has taken `path`. `saved` is the remaining name
+ * of the old file, or empty. If that file is in rollback mode, its connections
+ * fail from now on, unless it is in use, has other names or cannot be copied.
+ */
+void image_retire(const char *path, const char *saved);
 
 /* Empties the file at `path` if an install into it was interrupted. Only the
  * image beside such a file tells it from a corrupt one, so call this before
