@@ -65,6 +65,7 @@
  * - Waiting readers are answered after the file has advanced. */
 static void database_step(struct node *n, struct database *db)
 {
+    server_check_slot_file(db);
     chain_receive(db);
     slot_look(db);
     events_find_shard(n, db);

@@ -307,6 +307,10 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *b)
     struct conn *c = stream->data;
     int rv;
 
+    server_check_slot_file(c->session.db);
+    if (c->closing) {
+        return;
+    }
     chain_receive(c->session.db); /* Its records precede its messages. */
     if (n < 0) {
         conn_close(c);
@@ -386,6 +390,7 @@ static void on_connection(uv_stream_t *stream, int status)
         uv_close((uv_handle_t *)&c->pipe, on_conn_closed);
         return;
     }
+    server_check_slot_file(db);
     list_push(&db->sessions, &c->session.link);
     node_of(c)->n_sessions++;
     server->connections++;
@@ -473,7 +478,7 @@ void server_share(struct database *db)
     socket_share(db->path);
 }
 
-static void close_sessions(struct database *db)
+void server_close_sessions(struct database *db)
 {
     while (!list_empty(&db->sessions)) {
         conn_close(conn_of(
@@ -487,7 +492,7 @@ void server_drop_sessions(struct database *db)
     for (struct list *l = db->sessions.next; l != &db->sessions; l = l->next) {
         singleton_file_moved(LIST_ENTRY(l, struct session, link));
     }
-    close_sessions(db);
+    server_close_sessions(db);
 }
 
 static void on_server_closed(uv_handle_t *h)
@@ -503,7 +508,7 @@ void server_stop(struct database *db)
         return;
     }
     db->server = NULL;
-    close_sessions(db);
+    server_close_sessions(db);
     program_list_close(&server->programs);
     uv_close((uv_handle_t *)&server->pipe, on_server_closed);
 }

@@ -23,6 +23,10 @@ void server_stop(struct database *db);
 /* Closes all sessions, because the files that they have open were replaced. */
 void server_drop_sessions(struct database *db);
 
+/* Call this before acting on the slot file. If a program has overwritten the
+ * file, this closes all sessions and resets it. */
+void server_check_slot_file(struct database *db);
+
 /* Closes the slot file until the next program connects. Call it only while the
  * database has neither a session nor an orphan. */
 void server_rest(struct database *db);

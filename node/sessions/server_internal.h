@@ -63,6 +63,8 @@ static inline struct conn *conn_of(struct session *s)
 /* Sends the bytes now, or when the socket has room. */
 void conn_write(struct conn *c, uint8_t *bytes, size_t len);
 
+void server_close_sessions(struct database *db);
+
 /* Is it to be said in the log? */
 bool conn_complains(struct conn *c, enum complaint what);
 

@@ -1,12 +1,21 @@
-/* The slot file of a database, which the node maps while programs use it. */
+/* The slot file of a database, which the node maps while programs use it.
+ *
+ * An application that restores its whole directory writes an old copy over the
+ * file, which may say that a session has the write lock. The node therefore
+ * keeps a counter, the *seal*, both in the file and in db->own_slot, and raises
+ * it whenever it is about to act on the file. If the two differ, the node
+ * discards the content and closes the sessions, as a restart would. */
 #include <stdio.h>
 
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/file_system.h"
+#include "base/log.h"
 #include "base/sidecar.h"
 #include "node/copy/socket_path.h"
 #include "node/sessions/server_internal.h"
+#include "replication/commit/slot_kept.h"
+#include "vfs/file/other_users.h"
 
 static int map_slot(struct database *db, bool create)
 {
@@ -27,11 +36,52 @@ static int map_slot(struct database *db, bool create)
     return 0;
 }
 
+static bool is_overwritten(const struct database *db)
+{
+    return db->slot->seal != db->own_slot.seal;
+}
+
+/* A session takes its lock on the -shm before it checks the slot word. */
+static bool has_writer(const struct database *db)
+{
+    return !gate_is_exclusive(&db->copy.gate) && db->apply != NULL &&
+           other_users_writing(db->apply);
+}
+
+/* The next connection fills the file from db->own_slot. */
+static void discard_content(struct database *db)
+{
+    log_warn("socket_gone",
+             "db=%s path=%s" SIDECAR_SLOT
+             " why=\"a program has overwritten this file. The node resets it, "
+             "and connected programs reconnect\"",
+             db->name, db->path);
+    slot_reset(db->slot, db->env->start);
+    server_close_slot_file(db);
+    slot_reset(db->slot, db->env->start);
+    server_close_sessions(db);
+}
+
+void server_check_slot_file(struct database *db)
+{
+    bool overwritten = is_overwritten(db);
+
+    if (overwritten) {
+        discard_content(db);
+    }
+    db->slot->seal = ++db->own_slot.seal;
+    if (overwritten || slot_has_unnamed_orphan(db)) {
+        slot_set_unnamed_orphan(db, has_writer(db));
+    }
+}
+
 /* While no program is connected, the node keeps the slot in its own memory. */
 void server_rest(struct database *db)
 {
     direct_close(db);
-    if (db->slot_fd >= 0) {
+    if (db->slot_fd >= 0 && is_overwritten(db)) {
+        server_check_slot_file(db);
+    } else if (db->slot_fd >= 0) {
         db->own_slot = *db->slot;
         server_close_slot_file(db);
     }
@@ -69,8 +119,8 @@ bool slot_file_wake(struct conn *c)
     return true;
 }
 
-/* Session numbers start at an arbitrary value, so that they differ from those
- * before a restart. */
+/* Session numbers and the seal start at arbitrary values, so that they differ
+ * from those before a restart. */
 int slot_file_create(struct database *db, char *why, size_t size)
 {
     struct uuid random;
@@ -83,6 +133,7 @@ int slot_file_create(struct database *db, char *why, size_t size)
         return rv;
     }
     slot_reset(db->slot, db->env->start);
+    db->slot->seal = db->own_slot.seal = get_le64(random.b + 8);
     db->next_session = get_le32(random.b) & 0x3fffffffu;
     return 0;
 }

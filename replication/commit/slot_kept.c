@@ -14,6 +14,7 @@
 /* Of a session whose connection is closed while it still writes. */
 #define DROPPED_US 1000000u
 #define ORPHAN_US 2000u
+#define ORPHAN_UNNAMED UINT32_MAX
 
 static uint32_t number_of(const struct session *s)
 {
@@ -139,6 +140,9 @@ static bool is_long_dropped(const struct database *db)
 
 static void look_at_orphan(struct database *db)
 {
+    if (slot_has_unnamed_orphan(db)) {
+        return;
+    }
     if (!is_long_dropped(db) &&
         slot_state_of(db->slot, db->orphan) == SLOT_OWNED &&
         slot_session_lives(db->slot_fd, db->orphan)) {
@@ -214,4 +218,17 @@ void slot_owner_gone(struct database *db, struct session *s)
     } else if (slot_state_of(db->slot, number) != SLOT_FREE) {
         slot_clear(db->slot);
     }
+}
+
+void slot_set_unnamed_orphan(struct database *db, bool writing)
+{
+    db->orphan = writing ? ORPHAN_UNNAMED : 0;
+    if (writing) {
+        db->env->wake_after(db->env->data, db, ORPHAN_US);
+    }
+}
+
+bool slot_has_unnamed_orphan(const struct database *db)
+{
+    return db->orphan == ORPHAN_UNNAMED;
 }

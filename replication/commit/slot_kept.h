@@ -23,5 +23,10 @@ void slot_taken(struct session *s);
 void slot_left(struct database *db, struct session *s);
 /* The connection of the slot's owner is closed. */
 void slot_owner_gone(struct database *db, struct session *s);
+/* The slot word is lost, so a session that it does not name may be writing.
+ * While `writing` is true, that session counts as the orphan, and the database
+ * is woken so that the caller can check again. */
+void slot_set_unnamed_orphan(struct database *db, bool writing);
+bool slot_has_unnamed_orphan(const struct database *db);
 
 #endif

@@ -181,6 +181,11 @@ void server_rest(struct database *db)
     (void)db;
 }
 
+void server_check_slot_file(struct database *db)
+{
+    (void)db;
+}
+
 void server_step(struct database *db)
 {
     (void)db;

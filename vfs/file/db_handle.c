@@ -424,6 +424,13 @@ bool db_handle_has_others(sqlite3_file *file)
            find_lock(handle_of(file)->fd, SHARED_FIRST).l_type != F_UNLCK;
 }
 
+bool db_handle_shm_has_others(sqlite3_file *file, int slot)
+{
+    return file->pMethods == &methods &&
+           find_lock(handle_of(file)->shm_fd, SHM_LOCKS_AT + slot).l_type !=
+               F_UNLCK;
+}
+
 static uint32_t find_holder(int fd, off_t at)
 {
     struct flock lock = find_lock(fd, at);

@@ -47,6 +47,9 @@ bool db_handle_has_others(sqlite3_file *file);
 /* Returns the id of the process with the first such lock, or 0. */
 uint32_t db_handle_holder(sqlite3_file *file);
 
+/* Returns true if any other connection has this lock of the -shm. */
+bool db_handle_shm_has_others(sqlite3_file *file, int slot);
+
 /* Returns the id of a process that has this lock of the -shm, or 0. */
 uint32_t db_handle_shm_holder(sqlite3_file *file, int slot);
 

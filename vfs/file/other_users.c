@@ -21,6 +21,11 @@ uint32_t other_users_first_connected(const struct apply *a)
     return db_handle_holder(a->files.db);
 }
 
+bool other_users_writing(const struct apply *a)
+{
+    return db_handle_shm_has_others(a->files.db, SLOT_WRITE);
+}
+
 bool other_users_need_recovery(const struct apply *a)
 {
     struct wal_index_header h;

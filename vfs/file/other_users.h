@@ -14,8 +14,11 @@ bool other_users_connected(const struct apply *a);
  */
 uint32_t other_users_first_connected(const struct apply *a);
 
-/* Returns true if such a connection would find the WAL index invalid. It cannot
- * rebuild the index, because the node holds the locks for that. */
+/* Returns true if a session is in a write transaction. */
+bool other_users_writing(const struct apply *a);
+
+/* Returns true if another connection would find the WAL index invalid. It
+ * cannot rebuild the index, because the node holds the locks for that. */
 bool other_users_need_recovery(const struct apply *a);
 
 /* Returns the process that holds the oldest read mark, or 0 if none is visible.

@@ -111,6 +111,8 @@ struct slot_page {
     uint64_t remote_reserved_until_us;
     /* A commit waits for mirrored files, at most until then. */
     uint64_t held_until_us;
+    /* The node changes this at each look, and so recognizes an old copy. */
+    uint64_t seal;
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
