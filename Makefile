@@ -67,7 +67,7 @@ GUEST      := base/buf.c base/err.c base/failpoint.c base/fd_passing.c \
               base/real_clock.c base/probe.c base/saved_file.c wire/ids.c \
               wire/session.c wire/session_propose.c wire/session_singleton.c \
               wire/singleton_details.c base/application_files.c base/local_files.c \
-              base/connected_paths.c $(call sources,vfs/shared) $(VFS_CLIENT)
+              base/connected_paths.c base/escape.c $(call sources,vfs/shared) $(VFS_CLIENT)
 ROLE       := $(call sources,hosting/forward hosting/role)
 SHIM       := $(call sources,shim) $(ROLE) \
               base/elf_look.c base/interception.c base/program_file.c
@@ -153,7 +153,7 @@ $(BUILD)/marmot: $(NODE_OBJECTS)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 NATS_OBJECTS := $(call obj,$(SINKS_NATS) $(SINKS) cdc/rows/line.c base/buf.c \
-                base/fd_passing.c) $(BUILD)/version.o
+                base/escape.c base/fd_passing.c) $(BUILD)/version.o
 $(BUILD)/marmot-nats: $(NATS_OBJECTS)
 	$(CC) $(LDFLAGS) -o $@ $^ $(NATS_LIBS) -lpthread
 

@@ -2,15 +2,25 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/out_of_memory.h"
+#include "base/output.h"
 
 int cli_fail(const char *format, ...)
 {
+    char *text, *line;
     va_list args;
 
-    fputs("marmot: ", stderr);
     va_start(args, format);
-    vfprintf(stderr, format, args);
+    if (vasprintf(&text, format, args) < 0) {
+        out_of_memory(strlen(format));
+    }
     va_end(args);
-    fputc('\n', stderr);
+    line = output_line(text);
+    fprintf(stderr, "marmot: %s\n", line);
+    free(line);
+    free(text);
     return 1;
 }

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/escape.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 
@@ -231,4 +232,5 @@ void local_files_list(const char *directory,
     closedir(dir);
     snprintf(out + used, size - used, "%s",
              s.incomplete && used > 0 ? MORE : "");
+    escape_text(out, size);
 }

@@ -25,6 +25,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/escape.h"
+
 #define LINE_MAX_BYTES 1024
 #define HELD_MAX_BYTES 65536
 
@@ -175,16 +177,6 @@ static bool put(const char *line, size_t len)
 
 /* ---- lines --------------------------------------------------------------- */
 
-/* Paths and errors may hold anything: an event stays one line. */
-static void make_printable(char *text)
-{
-    for (; *text != '\0'; text++) {
-        if ((unsigned char)*text < ' ' || *text == 0x7f) {
-            *text = '?';
-        }
-    }
-}
-
 /* The variable alone says little: whatever a desktop starts has it. */
 static bool is_journal(void)
 {
@@ -247,7 +239,7 @@ static void say(const char *line, size_t len)
 void log_line(enum log_level level, const char *what, const char *format, ...)
 {
     char line[LINE_MAX_BYTES];
-    int at, n;
+    int at;
     char *text;
     va_list args;
 
@@ -258,13 +250,13 @@ void log_line(enum log_level level, const char *what, const char *format, ...)
     at += snprintf(line + at, sizeof line - (size_t)at, "%s ", what);
     text = line + at;
     va_start(args, format);
-    n = vsnprintf(text, sizeof line - (size_t)at, format, args);
+    vsnprintf(text, sizeof line - (size_t)at, format, args);
     va_end(args);
-    make_printable(text);
+    escape_text(text, sizeof line - (size_t)at);
     if (also != NULL) {
         also(level, what, text);
     }
-    at = n < (int)sizeof line - at ? at + n : (int)sizeof line - 1;
+    at += (int)strlen(text);
     line[at] = '\n';
     pthread_mutex_lock(&out.lock);
     say(line, (size_t)at + 1);

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/escape.h"
 
 #define CACHED 256u
 #define CACHE_MS 1000u
@@ -44,11 +45,7 @@ bool process_facts_read(int statistics, struct process_facts *out)
     }
     snprintf(out->name, sizeof out->name, "%.*s", (int)(at - name - 1),
              name + 1);
-    for (char *c = out->name; *c != '\0'; c++) {
-        if (*c < ' ' || *c > '~') {
-            *c = '?';
-        }
-    }
+    escape_text(out->name, sizeof out->name);
     out->user = st.st_uid;
     out->parent = (pid_t)strtol(at + 3, &at, 10);
     for (int i = 1; i < START_FIELD; i++) {

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "base/utf8.h"
 
 #define FILE_BYTES_MAX (1u << 20)
 #define BLANKS " \t\v\f"
@@ -92,24 +93,6 @@ char *text_next(struct text *t)
     return NULL;
 }
 
-/* The letter's length in UTF-8; 0: it is none. */
-static size_t letter(const char *at)
-{
-    unsigned char first = (unsigned char)*at;
-    size_t len = first < 0x80                    ? 1
-                 : first >= 0xc2 && first < 0xe0 ? 2
-                 : first >= 0xe0 && first < 0xf0 ? 3
-                 : first >= 0xf0 && first < 0xf5 ? 4
-                                                 : 0;
-
-    for (size_t i = 1; i < len; i++) {
-        if (((unsigned char)at[i] & 0xc0) != 0x80) {
-            return 0;
-        }
-    }
-    return len;
-}
-
 const char *text_fault(const char *line)
 {
     static const struct {
@@ -119,9 +102,10 @@ const char *text_fault(const char *line)
                  {"\xe2\x80\x8b", "a zero-width space"},
                  {"\xef\xbb\xbf", "a byte-order mark"}};
     size_t len;
+    uint32_t c;
 
     for (const char *at = line; *at != '\0'; at += len) {
-        len = letter(at);
+        len = utf8_decode(at, strnlen(at, UTF8_BYTES_MAX), &c);
         if (len == 0) {
             return "a byte that is not UTF-8";
         }

@@ -42,9 +42,6 @@ struct doctor {
 
 extern const char *const doctor_words[FINDING_NOTE + 1];
 
-/* Changes `text` to ASCII unless it is UTF-8, and returns it. */
-char *doctor_printable(char *text);
-
 /* One line of the report: `about` a file, mostly; what to do, or NULL. */
 void doctor_say(struct doctor *d, enum finding finding, const char *about,
                 const char *todo, const char *format, ...)

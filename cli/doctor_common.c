@@ -1,4 +1,6 @@
 /* Records the findings of marmot doctor, and runs the programs that it asks. */
+#include "base/escape.h"
+#include "base/output.h"
 #include "cli/doctor.h"
 
 #include <errno.h>
@@ -24,24 +26,11 @@ const char *const doctor_words[] = {
     [FINDING_NOTE] = "note",
 };
 
-/* JSON cannot hold a file name that is not UTF-8. */
-char *doctor_printable(char *text)
-{
-    json_t *valid = json_string(text);
-
-    for (char *at = text; valid == NULL && *at != '\0'; at++) {
-        if ((unsigned char)*at > '~') {
-            *at = '?';
-        }
-    }
-    json_decref(valid);
-    return text;
-}
-
 void doctor_say(struct doctor *d, enum finding finding, const char *about,
                 const char *todo, const char *format, ...)
 {
-    char text[1024];
+    char text[1024], *subject = output_line(about);
+    char *advice = todo != NULL ? output_line(todo) : NULL;
     va_list args;
 
     va_start(args, format);
@@ -49,9 +38,11 @@ void doctor_say(struct doctor *d, enum finding finding, const char *about,
     va_end(args);
     d->count[finding]++;
     json_array_append_new(
-        d->findings,
-        json_pack("{s:s, s:s, s:s, s:s?}", "finding", doctor_words[finding],
-                  "about", about, "what", text, "do", todo));
+        d->findings, json_pack("{s:s, s:s, s:s, s:s?}", "finding",
+                               doctor_words[finding], "about", subject, "what",
+                               escape_text(text, sizeof text), "do", advice));
+    free(advice);
+    free(subject);
 }
 
 /* ---- asking other programs ----------------------------------------------- */

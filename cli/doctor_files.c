@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/escape.h"
 #include "base/local_files.h"
 #include "cli/doctor.h"
 
@@ -118,7 +119,8 @@ void doctor_files(struct doctor *d, json_t *written, time_t since)
     {
         if (!is_temporary(name) && realpath(name, path) != NULL &&
             !is_temporary(path) && remains_changed(path, since) &&
-            json_object_get(d->databases, doctor_printable(path)) == NULL) {
+            json_object_get(d->databases, escape_text(path, sizeof path)) ==
+                NULL) {
             add_file(d, directories, path);
         }
     }

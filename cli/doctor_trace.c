@@ -10,6 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/escape.h"
+#include "base/output.h"
 #include "base/signal_relay.h"
 #include "cli/doctor.h"
 #include "wire/trace.h"
@@ -67,7 +69,7 @@ static void add_event(struct doctor *d, json_t *db, enum trace_event event,
 /* Returns true if any commit was replicated. */
 static bool read_trace(struct doctor *d, FILE *trace, json_t *written)
 {
-    char *head = NULL, *why = NULL;
+    char *head = NULL, *why = NULL, *path;
     size_t head_size = 0, why_size = 0;
     bool committed = false;
 
@@ -79,8 +81,10 @@ static bool read_trace(struct doctor *d, FILE *trace, json_t *written)
             json_object_set_new_nocheck(written, head + 2, json_null());
             continue;
         }
-        add_event(d, database_at(d, doctor_printable(head + 2)),
-                  (uint8_t)head[0], (uint8_t)head[1], doctor_printable(why));
+        path = output_line(head + 2);
+        add_event(d, database_at(d, path), (uint8_t)head[0], (uint8_t)head[1],
+                  escape_text(why, why_size));
+        free(path);
         committed = committed || head[0] == TRACE_COMMITTED;
     }
     if (!feof(trace)) {

@@ -4,11 +4,13 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/local_files.h"
+#include "base/output.h"
 #include "cli/internal.h"
 #include "cli/named_file.h"
 #include "hosting/mirror/files_db.h"
@@ -56,23 +58,14 @@ static const char *type_of(const struct file_entry *e)
     return S_ISDIR(e->mode) ? "directory" : S_ISLNK(e->mode) ? "link" : "file";
 }
 
-/* The application's users choose the names, so these can have any bytes. */
-static void replace_unprintable(char *text, unsigned char highest)
-{
-    for (; *text != '\0'; text++) {
-        if ((unsigned char)*text < ' ' || (unsigned char)*text > highest) {
-            *text = '?';
-        }
-    }
-}
-
-static void print_json(char *path, const struct file_entry *e, const char *time)
+/* JSON can have the exact `path` only if that is UTF-8. */
+static void print_json(const char *path, const char *escaped,
+                       const struct file_entry *e, const char *time)
 {
     json_t *text = json_string(path), *line;
 
     if (text == NULL) {
-        replace_unprintable(path, '~');
-        text = json_string(path);
+        text = json_string(escaped);
     }
     line = json_pack("{s:o, s:s, s:I, s:s?}", "path", text, "type", type_of(e),
                      "bytes", (json_int_t)e->size, "modified",
@@ -85,7 +78,7 @@ static void print_json(char *path, const struct file_entry *e, const char *time)
 static void print_entry(void *json, const char *name,
                         const struct file_entry *e)
 {
-    char path[2 * MIRROR_PATH_BYTES], time[32] = "-";
+    char path[2 * MIRROR_PATH_BYTES], time[32] = "-", *escaped;
     time_t seconds = e->mtime_ns / 1000000000;
     struct tm utc;
 
@@ -93,13 +86,14 @@ static void print_entry(void *json, const char *name,
     if (S_ISREG(e->mode)) {
         strftime(time, sizeof time, "%FT%TZ", gmtime_r(&seconds, &utc));
     }
+    escaped = output_line(path);
     if (*(const bool *)json) {
-        print_json(path, e, time);
+        print_json(path, escaped, e, time);
     } else {
-        replace_unprintable(path, UCHAR_MAX);
         printf("%-9s %10" PRId64 "  %-20s  %s\n", type_of(e), e->size, time,
-               path);
+               escaped);
     }
+    free(escaped);
 }
 
 /* ---- get ----------------------------------------------------------------- */

@@ -229,6 +229,8 @@ struct progress {
     uint64_t shown_ms, begun_ms;
 };
 bool progress_wanted(void);
+/* Erases the terminal's current line. */
+void progress_erase(void);
 void progress_show(struct progress *p, uint64_t done, uint64_t all);
 /* The same in pages. */
 void progress_pages(struct progress *p, uint64_t done, uint64_t all,

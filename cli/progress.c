@@ -26,6 +26,12 @@ bool progress_wanted(void)
     return isatty(STDERR_FILENO) != 0;
 }
 
+/* The stream stderr would escape these controls. */
+void progress_erase(void)
+{
+    dprintf(STDERR_FILENO, "\r\033[K");
+}
+
 /* Is it time for a word? */
 static bool is_due(struct progress *p)
 {
@@ -47,12 +53,12 @@ static void print(const struct progress *p, uint64_t done, uint64_t all,
     uint64_t ms = p->shown_ms - p->begun_ms;
     char room[32];
 
-    fprintf(stderr, "\r%s %s: %3" PRIu64 " %% of %s", p->what, p->name,
+    progress_erase();
+    fprintf(stderr, "%s %s: %3" PRIu64 " %% of %s", p->what, p->name,
             all == 0 ? 100 : 100 * done / all, of);
     if (ms >= SHOW_MS) {
         fprintf(stderr, ", %s/s", progress_bytes(bytes * 1000 / ms, room));
     }
-    fputs("\033[K", stderr);
 }
 
 void progress_show(struct progress *p, uint64_t done, uint64_t all)
@@ -79,7 +85,7 @@ void progress_pages(struct progress *p, uint64_t done, uint64_t all,
 void progress_end(struct progress *p)
 {
     if (p->shown_ms != 0) {
-        fputs("\r\033[K", stderr);
+        progress_erase();
     }
 }
 

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/output.h"
+
 static char *copy(const char *text, size_t len)
 {
     char *out = malloc(len + 1);
@@ -48,7 +50,10 @@ void table_init(struct table *t, const char *head)
 
 void table_add(struct table *t, const char *cell)
 {
-    add(t, cell, strlen(cell));
+    char *line = output_line(cell);
+
+    add(t, line, strlen(line));
+    free(line);
 }
 
 void table_free(struct table *t)

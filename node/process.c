@@ -15,6 +15,7 @@
 
 #include "base/environment.h"
 #include "base/log.h"
+#include "base/output.h"
 #include "base/unsupervised.h"
 
 #define HIDDEN_PRELOAD "MARMOT_RUN_LD_PRELOAD"
@@ -121,6 +122,7 @@ static void restore_name(void)
 int process_prepare(char **argv)
 {
     restore_name();
+    output_escape_streams();
     return open_standard_descriptors() != 0 ? -1 : start_without_library(argv);
 }
 
@@ -131,6 +133,7 @@ int process_prepare_run(char **argv)
     int rv = 0;
 
     restore_name();
+    output_escape_streams();
     if (hidden != NULL) {
         setenv("LD_PRELOAD", hidden, 1);
     } else if (preload != NULL) {

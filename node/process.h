@@ -8,8 +8,8 @@
 /* First of all. Descriptors 0, 1 and 2 are open afterwards, so that no
  * database, log or socket gets their numbers. What the shell exports for
  * applications is not for this program: without LD_PRELOAD's libmarmot-preload
- * it starts once more in this very process. Returns 0, or -1 with a line on
- * stderr. */
+ * it starts once more in this very process. From here on, stdout and stderr
+ * escape their text (base/output.h). Returns 0, or -1 with a line on stderr. */
 int process_prepare(char **argv);
 
 /* The same for `marmot run`, whose supervisor must not have the library loaded.

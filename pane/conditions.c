@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "base/invariant.h"
 #include "base/out_of_memory.h"
 
@@ -23,7 +24,7 @@ void conditions_add(struct conditions *found, enum condition c,
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    size = strlen(text) + 1;
+    size = strlen(escape_text(text, sizeof text)) + 1;
     o->messages[o->n_messages++] = memcpy(must_alloc(size), text, size);
 }
 

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/output.h"
+#include "base/utf8.h"
 #include "pane/metrics_text.h"
 #include "pane/summary.h"
 
@@ -130,43 +132,24 @@ static uint64_t is_healthy(const struct pane_database *d)
     return d->health == PANE_OK;
 }
 
-/* Returns the length of the UTF-8 character at `text`, or 0 if it is invalid.
- * Prometheus drops a whole scrape for one invalid label. */
-static size_t character_length(const char *text)
-{
-    unsigned char first = (unsigned char)*text;
-    size_t len = first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
-    json_t *valid;
-
-    if (first < 0x80) {
-        return 1;
-    }
-    valid = json_stringn(text, strnlen(text, len));
-    len = valid != NULL ? json_string_length(valid) : 0;
-    json_decref(valid);
-    return len;
-}
-
-/* Escapes text for use as a label value. */
+/* Escapes text for use as a label value. Prometheus drops a whole scrape for
+ * one label that is not UTF-8. */
 static void escape(const char *text, char *out, size_t size)
 {
+    char *line = output_line(text);
     size_t n = 0;
 
-    while (*text != '\0' && n + 5 < size) {
-        size_t len = character_length(text);
-        if (*text == '"' || *text == '\\') {
+    for (const char *at = line; *at != '\0'; at++) {
+        if (n + 1 + UTF8_BYTES_MAX >= size && utf8_length((uint8_t)*at) > 0) {
+            break;
+        }
+        if (*at == '"' || *at == '\\') {
             out[n++] = '\\';
         }
-        if (len > 1) {
-            memcpy(out + n, text, len);
-            n += len;
-            text += len;
-        } else {
-            out[n++] = len == 0 ? '?' : *text < ' ' ? ' ' : *text;
-            text++;
-        }
+        out[n++] = *at;
     }
     out[n] = '\0';
+    free(line);
 }
 
 static void put_health_of_databases(const struct rows *r, struct buf *out)

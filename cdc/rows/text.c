@@ -4,39 +4,15 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-
-/* Returns the length of the character at `p`, at most `room`, or 0 if it is
- * invalid. Overlong forms, surrogates and values beyond U+10FFFF are
- * invalid. */
-static size_t utf8_character(const uint8_t *p, size_t room)
-{
-    static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
-    size_t n = *p < 0x80             ? 1
-               : (*p & 0xe0) == 0xc0 ? 2
-               : (*p & 0xf0) == 0xe0 ? 3
-               : (*p & 0xf8) == 0xf0 ? 4
-                                     : 0;
-    uint32_t c;
-
-    if (n <= 1 || n > room) {
-        return n == 1;
-    }
-    c = *p & (0x7fu >> n);
-    for (size_t i = 1; i < n; i++) {
-        if ((p[i] & 0xc0) != 0x80) {
-            return 0;
-        }
-        c = c << 6 | (p[i] & 0x3fu);
-    }
-    return c < least[n] || c > 0x10ffff || (c >= 0xd800 && c < 0xe000) ? 0 : n;
-}
+#include "base/utf8.h"
 
 static bool is_utf8(const uint8_t *bytes, size_t len)
 {
     size_t at = 0, n = 1;
+    uint32_t c;
 
     while (at < len && n > 0) {
-        n = utf8_character(bytes + at, len - at);
+        n = utf8_decode(bytes + at, len - at, &c);
         at += n;
     }
     return n > 0;

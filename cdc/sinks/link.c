@@ -6,6 +6,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "base/escape.h"
 #include "cdc/sinks/feed.h"
 #include "cdc/sinks/nats.h"
 #include "cdc/sinks/url.h"
@@ -114,6 +115,7 @@ int link_fail(struct link *l, const char *what, natsStatus status)
     snprintf(l->why, sizeof l->why, "%s: %s%s%s", what, text,
              *detail != '\0' && strcmp(detail, text) != 0 ? ": " : "",
              strcmp(detail, text) != 0 ? detail : "");
+    escape_text(l->why, sizeof l->why);
     return -1;
 }
 

@@ -225,13 +225,14 @@ static int add_everything(struct storage *s, json_t *list)
     for (size_t at = 0; rv == 0 && at < names.len;) {
         const char *name = (const char *)names.data + at;
         if (progress_wanted()) {
-            fprintf(stderr, "\rhistory: %3zu %%", 100 * at / names.len);
+            progress_erase();
+            fprintf(stderr, "history: %3zu %%", 100 * at / names.len);
         }
         rv = add_database(s, name, list);
         at += strlen(name) + 1;
     }
     if (names.len > 0 && progress_wanted()) {
-        fputs("\r\033[K", stderr);
+        progress_erase();
     }
     buf_close(&names);
     return rv;

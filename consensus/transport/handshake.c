@@ -30,6 +30,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "base/escape.h"
 #include "base/log.h"
 #include "consensus/transport/transport_internal.h"
 
@@ -148,11 +149,8 @@ static void take_refusal(struct conn *conn, const struct packet *packet)
     char why[REASON_MAX + 1];
     size_t len = packet->len < REASON_MAX ? packet->len : REASON_MAX;
 
-    for (size_t i = 0; i < len; i++) {
-        uint8_t c = packet->payload[i];
-        why[i] = c >= ' ' && c <= '~' ? (char)c : '?';
-    }
-    why[len] = '\0';
+    snprintf(why, sizeof why, "%.*s", (int)len, (const char *)packet->payload);
+    escape_text(why, sizeof why);
     if (quiet_passes(t, &p->refusals, REFUSAL_PAUSE_MS)) {
         log_warn("refused_by_peer", "node=%" PRIu64 " address=%s why=\"%s\"",
                  p->id, conn->remote, why);

@@ -3,6 +3,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/escape.h"
+
 bool failure_set(struct failure *f, const char *format, ...)
 {
     va_list args;
@@ -11,6 +13,7 @@ bool failure_set(struct failure *f, const char *format, ...)
         va_start(args, format);
         vsnprintf(f->why, sizeof f->why, format, args);
         va_end(args);
+        escape_text(f->why, sizeof f->why);
     }
     f->set = true;
     return false;

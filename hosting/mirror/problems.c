@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/disk.h"
+#include "base/escape.h"
 #include "hosting/mirror/state.h"
 
 /* An election or a restart of the node causes shorter failures. */
@@ -22,12 +23,7 @@ __attribute__((format(printf, 2, 3))) static void describe(char *text,
     va_start(args, format);
     vsnprintf(text, MIRROR_TEXT_BYTES, format, args);
     va_end(args);
-    /* The application's users can choose the names of files. */
-    for (; *text != '\0'; text++) {
-        if ((unsigned char)*text < ' ') {
-            *text = '?';
-        }
-    }
+    escape_text(text, MIRROR_TEXT_BYTES);
 }
 
 static const char *explain(int error)

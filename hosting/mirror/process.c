@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/linux_calls.h"
+#include "base/output.h"
 #include "hosting/mirror/mirror.h"
 #include "hosting/mirror/node_link.h"
 #include "vfs/client/guest_singleton.h"
@@ -238,6 +239,7 @@ int mirror_process_run(int argc, char **argv, mirror_load_cb *load)
     linux_close_range(STDERR_FILENO + 1, ~0u);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     prctl(PR_SET_NAME, MIRROR_PROCESS_NAME);
+    output_escape_streams();
     for (int i = 2; i + 1 < argc; i += 2) {
         mirror_flags_add(&flags, argv[i], argv[i + 1]);
     }

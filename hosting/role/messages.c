@@ -10,6 +10,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/escape.h"
+
 #define LINE_BYTES (PATH_MAX + 1024)
 #define CLOSE_WAIT_MS 1000
 
@@ -56,9 +58,12 @@ int messages_open(const char *kind, const char *name)
 void messages_print(int queue, const char *text)
 {
     char line[LINE_BYTES];
+    size_t len;
 
-    snprintf(line, sizeof line, "marmot: %s: %s\n", subject, text);
-    (void)send(queue, line, strlen(line), MSG_DONTWAIT | MSG_NOSIGNAL);
+    snprintf(line, sizeof line, "marmot: %s: %s", subject, text);
+    len = strlen(escape_text(line, sizeof line));
+    line[len] = '\n';
+    (void)send(queue, line, len + 1, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
 void messages_close(int queue)

@@ -6,21 +6,19 @@
 #include <limits.h>
 #include <linux/capability.h>
 #include <pwd.h>
-#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/command_error.h"
 #include "base/flags.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
+#include "base/output.h"
 #include "hosting/mirror/path.h"
 
 #define READ_BYTES_MAX (1u << 20)
@@ -41,7 +39,10 @@ bool system_is_dry_run(void)
 
 void system_report(const char *done, const char *verb, const char *object)
 {
-    printf("%s%s %s\n", dry_run ? "Would " : "", dry_run ? verb : done, object);
+    char *line = output_line(object);
+
+    printf("%s%s %s\n", dry_run ? "Would " : "", dry_run ? verb : done, line);
+    free(line);
     changes++;
 }
 
@@ -346,7 +347,7 @@ bool system_make_directory(const char *path, const struct account *owner,
     return true;
 }
 
-/* ---- programs and users -------------------------------------------------- */
+/* ---- users --------------------------------------------------------------- */
 
 bool system_find_account(const char *user, struct account *out)
 {
@@ -411,148 +412,4 @@ bool system_become(const struct account *user)
            system_fail("cannot become %s: %s", user->name, strerror(errno));
     free(all);
     return done;
-}
-
-/* The child dies with its parent, so that it cannot race with a repetition of
- * the command. */
-static pid_t fork_as(const struct account *user)
-{
-    pid_t pid;
-
-    fflush(NULL);
-    pid = fork();
-    if (pid != 0) {
-        return pid;
-    }
-    if (user != NULL && (!system_become(user) || chdir("/") != 0)) {
-        _exit(1);
-    }
-    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-    return 0;
-}
-
-static bool succeeds(pid_t pid)
-{
-    int status = 1;
-
-    if (pid < 0) {
-        return system_fail("cannot start a process: %s", strerror(errno));
-    }
-    return waitpid(pid, &status, 0) == pid && status == 0;
-}
-
-static _Noreturn void execute(const char *const argv[])
-{
-    int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
-
-    (void)dup2(null, STDIN_FILENO);
-    signal(SIGPIPE, SIG_DFL);
-    execvp(argv[0], (char *const *)argv);
-    _exit(cli_fail("cannot run %s: %s", argv[0], strerror(errno)));
-}
-
-static void print_words(FILE *out, const char *before, const char *const argv[],
-                        const char *after)
-{
-    fputs(before, out);
-    for (const char *const *word = argv; *word != NULL; word++) {
-        fprintf(out, " %s", *word);
-    }
-    fputs(after, out);
-}
-
-bool system_run(const struct account *user, const char *const argv[])
-{
-    pid_t pid;
-
-    if (dry_run) {
-        print_words(stdout, "Would run", argv, "\n");
-        return true;
-    }
-    pid = fork_as(user);
-    if (pid == 0) {
-        execute(argv);
-    }
-    if (!succeeds(pid)) {
-        print_words(stderr, "marmot: this command has failed:", argv, "\n");
-        return false;
-    }
-    return true;
-}
-
-bool system_reload_units(const char *unit)
-{
-    if (dry_run) {
-        return true;
-    }
-    /* This fails for a unit that has never run. */
-    free(system_ask(
-        NULL, WORDS("sh", "-c", "systemctl reset-failed \"$0\" 2>&1", unit)));
-    return system_run(NULL, WORDS("systemctl", "daemon-reload"));
-}
-
-/* A program of another user gets neither root's variables nor its terminal. */
-static char *read_output(const struct account *user, const char *const argv[],
-                         bool *succeeded)
-{
-    char *text;
-    int ends[2];
-    size_t len;
-    pid_t pid;
-
-    if (pipe2(ends, O_CLOEXEC) != 0) {
-        return NULL;
-    }
-    pid = fork_as(user);
-    if (pid == 0) {
-        if (user != NULL) {
-            (void)setsid();
-            (void)clearenv();
-            (void)setenv("PATH", SYSTEM_PATH, 1);
-        }
-        (void)dup2(ends[1], STDOUT_FILENO);
-        execute(argv);
-    }
-    close(ends[1]);
-    text = read_all(ends[0]);
-    close(ends[0]);
-    *succeeded = succeeds(pid);
-    len = text != NULL ? strlen(text) : 0;
-    if (len > 0 && text[len - 1] == '\n') {
-        text[len - 1] = '\0';
-    }
-    return text;
-}
-
-char *system_ask(const struct account *user, const char *const argv[])
-{
-    bool succeeded = false;
-    char *text = read_output(user, argv, &succeeded);
-
-    if (!succeeded) {
-        free(text);
-        return NULL;
-    }
-    return text;
-}
-
-char *system_output_of(const struct account *user, const char *const argv[])
-{
-    bool succeeded;
-
-    return read_output(user, argv, &succeeded);
-}
-
-bool system_call_as(const struct account *user, bool (*work)(void *arg),
-                    void *arg)
-{
-    pid_t pid = fork_as(user);
-
-    if (pid == 0) {
-        bool done = work(arg);
-
-        fflush(NULL);
-        _exit(done ? 0 : 1);
-    }
-    return succeeds(pid);
 }

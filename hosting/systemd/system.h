@@ -1,6 +1,7 @@
 /* Files, programs and users of this host. A function that returns bool prints
  * the reason for false. In a dry run, those that change something only say so.
- * They follow no symbolic link that a user other than root can replace.
+ * They follow no symbolic link that a user other than root can replace. The
+ * output of the programs that they start is escaped (child_output.h).
  */
 #ifndef HOSTING_SYSTEMD_SYSTEM_H
 #define HOSTING_SYSTEMD_SYSTEM_H
@@ -98,6 +99,9 @@ bool system_keep_capabilities(uint32_t mask);
 /* Gives this process the identity of `user`. */
 bool system_become(const struct account *user);
 
+/* Replaces this process with a program that has no input. */
+_Noreturn void system_execute(const char *const argv[]);
+
 /* Runs a program that changes the host, as `user` unless that is NULL. */
 bool system_run(const struct account *user, const char *const argv[]);
 
@@ -111,6 +115,9 @@ char *system_ask(const struct account *user, const char *const argv[]);
 
 /* The same, whatever the exit status is. */
 char *system_output_of(const struct account *user, const char *const argv[]);
+
+/* Works like system_ask() for what `work` prints in a child process. */
+char *system_ask_function(bool (*work)(void *arg), void *arg);
 
 /* Returns the result of `work`, which runs in a process of `user`. Root must
  * not touch files in a directory where that user can plant links. */

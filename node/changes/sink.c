@@ -12,19 +12,28 @@
 
 #include "base/err.h"
 #include "base/flags.h"
+#include "base/log.h"
 #include "cdc/rows/json.h"
 #include "cdc/sinks/url.h"
 #include "node/changes/follow.h"
 #include "node/changes/sink_program.h"
 
 #define BLOCK_BYTES 65536u
+#define LINE_BYTES 800u
 #define KILL_MS 5000u /* SIGKILL follows SIGTERM after this delay. */
+
+/* The bytes that a program has printed since its last line feed. */
+struct line {
+    char text[LINE_BYTES];
+    size_t len;
+};
 
 struct sink {
     struct node *node;
     struct sink_events events;
+    char db[DB_NAME_MAX + 1];
     uv_process_t process;
-    uv_pipe_t in, out; /* These are the program's standard input and output. */
+    uv_pipe_t in, out, err; /* These are the program's standard streams. */
     uv_timer_t killing;
     unsigned open; /* This many handles are not closed yet. */
     struct pane_lines *lines;
@@ -43,9 +52,8 @@ struct sink {
     uint64_t life_us;
     char why[100]; /* sink_end() was called for this reason. */
     char block[BLOCK_BYTES];
-    /* `answer` buffers the program's output, and `line` its current line. */
-    char answer[256], line[PANE_SINK_TEXT];
-    size_t line_len;
+    char answer[256]; /* This buffers the program's output. */
+    struct line out_line, err_line;
 };
 
 static void on_closed(uv_handle_t *h)
@@ -109,6 +117,11 @@ static void release(struct sink *s)
     }
     uv_close((uv_handle_t *)&s->in, on_closed);
     uv_close((uv_handle_t *)&s->out, on_closed);
+    if (uv_is_active((uv_handle_t *)&s->err)) {
+        uv_unref((uv_handle_t *)&s->err);
+    } else if (!uv_is_closing((uv_handle_t *)&s->err)) {
+        uv_close((uv_handle_t *)&s->err, on_closed);
+    }
     if (s->process.pid > 0) {
         terminate(s);
         uv_unref((uv_handle_t *)&s->process);
@@ -294,21 +307,63 @@ static void take_txid(struct sink *s, uint64_t txid)
     }
 }
 
+/* Returns true if `l` has a line. A longer one is split. */
+static bool add_to_line(struct line *l, char c)
+{
+    if (c != '\n' && c != '\r') {
+        l->text[l->len++] = c;
+    }
+    l->text[l->len] = '\0';
+    return l->len > 0 && (c == '\n' || l->len == sizeof l->text - 1);
+}
+
+/* A program's output can have rows or passwords. Status shows the node's
+ * warnings to every user, so this must not be one. */
+static void log_output(const struct sink *s, struct line *l)
+{
+    log_info("publish_output", "db=%s text=%s", s->db, l->text);
+    l->len = 0;
+}
+
 static void take_line(struct sink *s)
 {
+    const char *line = s->out_line.text;
     uint64_t txid;
 
-    s->line[s->line_len] = '\0';
-    if (flags_number(s->line, 0, INT64_MAX, &txid)) {
+    if (flags_number(line, 0, INT64_MAX, &txid)) {
         take_txid(s, txid);
-    } else if (s->shared && strcmp(s->line, STREAM_FAILED) == 0) {
+    } else if (!s->shared) {
+        log_output(s, &s->out_line);
+        s->events.said(s->events.data,
+                       "it has printed a line that is no txid; see "
+                       "publish_output in the node's log");
+    } else if (strcmp(line, STREAM_FAILED) == 0) {
         s->events.attempted(s->events.data, true);
-    } else if (s->shared && strcmp(s->line, STREAM_ADVANCED) == 0) {
+    } else if (strcmp(line, STREAM_ADVANCED) == 0) {
         s->events.attempted(s->events.data, false);
-    } else if (s->line_len > 0) {
-        s->events.said(s->events.data, s->line);
+    } else {
+        s->events.said(s->events.data, line);
     }
-    s->line_len = 0;
+    s->out_line.len = 0;
+}
+
+/* The pipe outlasts the sink, because a program that is being stopped may still
+ * print an error. */
+static void on_error_output(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
+{
+    struct sink *s = stream->data;
+
+    for (ssize_t i = 0; i < n; i++) {
+        if (add_to_line(&s->err_line, buf->base[i])) {
+            log_output(s, &s->err_line);
+        }
+    }
+    if (n < 0) {
+        if (s->err_line.len > 0) {
+            log_output(s, &s->err_line);
+        }
+        uv_close((uv_handle_t *)stream, on_closed);
+    }
 }
 
 static void on_answer(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
@@ -316,11 +371,8 @@ static void on_answer(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
     struct sink *s = stream->data;
 
     for (ssize_t i = 0; i < n && !s->closed; i++) {
-        char c = buf->base[i];
-        if (c == '\n') {
+        if (add_to_line(&s->out_line, buf->base[i])) {
             take_line(s);
-        } else if (c != '\r' && s->line_len < sizeof s->line - 1) {
-            s->line[s->line_len++] = c < ' ' || c > '~' ? '?' : c;
         }
     }
     if (n < 0) {
@@ -384,10 +436,12 @@ static int open_lines(struct sink *s, const struct sink_wanted *wanted,
 
 static void open_handles(struct sink *s, uv_loop_t *loop)
 {
-    s->open = 4;
-    s->process.data = s->in.data = s->out.data = s->killing.data = s;
+    s->open = 5;
+    s->process.data = s->in.data = s->out.data = s->err.data = s->killing.data =
+        s;
     uv_pipe_init(loop, &s->in, 0);
     uv_pipe_init(loop, &s->out, 0);
+    uv_pipe_init(loop, &s->err, 0);
     uv_timer_init(loop, &s->killing);
 }
 
@@ -447,6 +501,7 @@ int sink_open(struct node *n, const struct sink_wanted *wanted,
     }
     s->node = n;
     s->events = wanted->events;
+    snprintf(s->db, sizeof s->db, "%s", wanted->db);
     rv = open_lines(s, wanted, lost, why, size);
     if (rv != 0) {
         free(s);
@@ -461,6 +516,7 @@ int sink_open(struct node *n, const struct sink_wanted *wanted,
                                     .gap_upto = gap_upto,
                                     .in = &s->in,
                                     .out = &s->out,
+                                    .err = &s->err,
                                     .ended = on_ended};
     rv = url_is_exec(wanted->url)
              ? sink_program_start(n->loop, &s->process, &program, why, size)
@@ -470,6 +526,9 @@ int sink_open(struct node *n, const struct sink_wanted *wanted,
         return rv;
     }
     uv_read_start((uv_stream_t *)&s->out, on_alloc, on_answer);
+    if (!s->shared) {
+        uv_read_start((uv_stream_t *)&s->err, on_alloc, on_error_output);
+    }
     *out = s;
     if (*lost > 0 && !strict) {
         send_gap(s, wanted, s->said);

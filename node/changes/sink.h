@@ -26,7 +26,8 @@ struct sink_wanted {
     struct sink_events {
         void *data;
         void (*safe)(void *data, uint64_t txid);
-        void (*said)(void *data, const char *why); /* printable ASCII */
+        /* The reason for a stall. It never has a program's own text. */
+        void (*said)(void *data, const char *why);
         /* A sender has failed, or has delivered part of a transaction. */
         void (*attempted)(void *data, bool failed);
         /* The program has exited or the event stream has ended. The sink must

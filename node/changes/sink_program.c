@@ -121,21 +121,21 @@ static void free_environment(struct command *c)
     free(c->env);
 }
 
-/* Connects `ours` to standard input or output of the program with a real pipe:
+/* Connects `ours` to a standard stream of the program with a real pipe:
  * the sockets that libuv would create cannot be opened as /dev/stdin. The
  * caller closes the descriptor in `theirs`. */
 static int use_pipe(uv_pipe_t *ours, int fd, uv_stdio_container_t *theirs)
 {
-    int ends[2], rv;
+    int ends[2], their = fd == STDIN_FILENO ? 0 : 1, rv;
 
     if (pipe2(ends, O_CLOEXEC) != 0) {
         return -errno;
     }
     *theirs =
-        (uv_stdio_container_t){.flags = UV_INHERIT_FD, .data.fd = ends[fd]};
-    rv = uv_pipe_open(ours, ends[1 - fd]);
+        (uv_stdio_container_t){.flags = UV_INHERIT_FD, .data.fd = ends[their]};
+    rv = uv_pipe_open(ours, ends[1 - their]);
     if (rv != 0) {
-        close(ends[1 - fd]);
+        close(ends[1 - their]);
     }
     return rv;
 }
@@ -156,9 +156,7 @@ int sink_program_start(uv_loop_t *loop, uv_process_t *process,
 {
     struct command c = {0};
     uv_stdio_container_t stdio[3] = {
-        {.flags = UV_IGNORE},
-        {.flags = UV_IGNORE},
-        {.flags = UV_INHERIT_FD, .data.fd = STDERR_FILENO}};
+        {.flags = UV_IGNORE}, {.flags = UV_IGNORE}, {.flags = UV_IGNORE}};
     int rv;
 
     choose(p, &c);
@@ -167,9 +165,12 @@ int sink_program_start(uv_loop_t *loop, uv_process_t *process,
     if (rv == 0 && url_is_exec(p->url)) {
         rv = use_pipe(p->in, STDIN_FILENO, &stdio[0]);
         rv = rv != 0 ? rv : use_pipe(p->out, STDOUT_FILENO, &stdio[1]);
+        rv = rv != 0 ? rv : use_pipe(p->err, STDERR_FILENO, &stdio[2]);
     } else if (rv == 0) {
         stdio[0] = (uv_stdio_container_t){.flags = UV_INHERIT_FD,
                                           .data.fd = p->control};
+        stdio[2] = (uv_stdio_container_t){.flags = UV_INHERIT_FD,
+                                          .data.fd = STDERR_FILENO};
     }
     if (rv == 0) {
         uv_process_options_t options = {.exit_cb = p->ended,
@@ -182,7 +183,7 @@ int sink_program_start(uv_loop_t *loop, uv_process_t *process,
 
         rv = uv_spawn(loop, process, &options);
     }
-    for (unsigned i = 0; i < 2 && url_is_exec(p->url); i++) {
+    for (unsigned i = 0; i < 3 && url_is_exec(p->url); i++) {
         if (stdio[i].flags == UV_INHERIT_FD) {
             close(stdio[i].data.fd);
         }

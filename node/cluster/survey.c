@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/escape.h"
 #include "consensus/transport/listeners.h"
 
 /* If a lookup takes longer, the round uses the previous addresses. */
@@ -184,19 +185,15 @@ static void on_connection(uv_stream_t *listener, int status)
 
 void survey_describe(const struct packet *answer, char *text, size_t size)
 {
-    size_t len = answer->len < size - 1 ? answer->len : size - 1;
-
     if (answer->kind != PACKET_REFUSED) {
         snprintf(text, size,
                  "the cluster has not agreed yet. Check that a majority of its "
                  "voters is running");
         return;
     }
-    for (size_t i = 0; i < len; i++) {
-        uint8_t c = answer->payload[i];
-        text[i] = c >= ' ' && c <= '~' ? (char)c : '?';
-    }
-    text[len] = '\0';
+    snprintf(text, size, "%.*s", (int)answer->len,
+             (const char *)answer->payload);
+    escape_text(text, size);
 }
 
 /* ---- the loop ------------------------------------------------------------ */

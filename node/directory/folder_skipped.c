@@ -10,16 +10,10 @@
 #include "pane/conditions.h"
 #include "vfs/file/folder_names.h"
 
-/* A file name must not break a log line. */
 static void print_path(char out[TEXT_MAX], const char *dir, const char *file)
 {
     if (snprintf(out, TEXT_MAX, "%s/%s", dir, file) >= TEXT_MAX) {
         memset(out + TEXT_MAX - 4, '.', 3);
-    }
-    for (char *at = out; *at != '\0'; at++) {
-        if ((unsigned char)*at < ' ' || *at == 127) {
-            *at = '?';
-        }
     }
 }
 

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/text.h"
 #include "wire/session.h"
 
 #define HOUR_MS (UINT64_C(3600) * 1000)
@@ -36,17 +35,6 @@ static struct entry *take_entry(const char *path)
     return oldest;
 }
 
-static void make_printable(char *text)
-{
-    bool is_valid = text_fault(text) == NULL;
-
-    for (unsigned char *at = (unsigned char *)text; *at != '\0'; at++) {
-        if (*at < ' ' || (*at > '~' && !is_valid)) {
-            *at = '?';
-        }
-    }
-}
-
 bool local_databases_add_report(const char *text, size_t len, uint64_t now_ms)
 {
     size_t skip = strlen(SESSION_REPORT_LOCAL);
@@ -62,7 +50,6 @@ bool local_databases_add_report(const char *text, size_t len, uint64_t now_ms)
     if (identity == 0 || strncmp(rest, " /", 2) != 0) {
         return true;
     }
-    make_printable(rest);
     e = take_entry(rest + 1);
     if (e->identity != identity || now_ms - e->last_ms > APART_MS_MAX) {
         e->identity = identity;

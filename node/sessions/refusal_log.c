@@ -1,6 +1,10 @@
 #include "node/sessions/refusal_log.h"
 
+#include <stdio.h>
+#include <string.h>
+
 #include "base/clock.h"
+#include "base/escape.h"
 #include "base/log.h"
 #include "node/sessions/local_databases.h"
 #include "node/sessions/refused_programs.h"
@@ -11,7 +15,7 @@
 void refusal_log_add(struct refusal_log *log, const char *path,
                      const char *text, size_t len)
 {
-    char why[WHY_BYTES] = "";
+    char why[WHY_BYTES];
 
     if (local_databases_add_report(text, len, clock_ms())) {
         return;
@@ -23,11 +27,11 @@ void refusal_log_add(struct refusal_log *log, const char *path,
         return;
     }
     log->lines++;
-    for (size_t i = 0; i < len && i < sizeof why - 1; i++) {
-        why[i] = text[i];
-        if (why[i] < ' ' || why[i] > '~' || why[i] == '"') {
-            why[i] = '?';
-        }
+    snprintf(why, sizeof why, "%.*s", (int)len, text);
+    escape_text(why, sizeof why);
+    /* A quote would end the value in the log. */
+    for (char *at = why; (at = strchr(at, '"')) != NULL;) {
+        *at = '\'';
     }
     log_warn("write_refused", "path=%s why=\"%s\"", path, why);
     refused_programs_add_report(path, why);

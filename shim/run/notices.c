@@ -1,6 +1,7 @@
 #include "shim/run/notices.h"
 
 #include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdbool.h>
@@ -12,6 +13,8 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
+#include "base/escape.h"
+#include "vfs/client/guest_log.h"
 #include "vfs/client/guest_settings.h"
 
 #define PERIOD_MS 10000u
@@ -109,7 +112,11 @@ static bool print_line(const char *text)
 
 void notices_print(const char *text)
 {
-    if (is_due(text) && !print_line(text)) {
-        syslog(LOG_ERR, "marmot: %s", text);
+    char line[PATH_MAX + GUEST_LOG_BYTES];
+
+    snprintf(line, sizeof line, "%s", text);
+    escape_text(line, sizeof line);
+    if (is_due(line) && !print_line(line)) {
+        syslog(LOG_ERR, "marmot: %s", line);
     }
 }

@@ -1,7 +1,8 @@
-"""Commands whose output cannot be written where the user has sent it."""
+"""Commands whose output cannot be written, or could control the terminal."""
 
 import fcntl
 import os
+import shutil
 
 import marmot
 import skips
@@ -31,6 +32,15 @@ class Output(Case):
 
     def test_a_backup_to_a_closed_output_is_a_failure(self):
         self.fails("$0 backup main - >&-", "the standard output is closed")
+
+    def test_a_name_cannot_control_the_terminal(self):
+        program = self.directory / "grün\x1b[2J\x9b"
+        shutil.copy("/bin/true", program)
+        escaped = r"grün\x1b[2J\u009b"
+        for words in ["doctor", program], ["status", "-config", f"{program}\nforged"]:
+            said = marmot.run([marmot.MARMOT, *words]).stdout
+            self.assertIn(escaped, said)
+            self.assertNotRegex(said, "[\x1b\x9b]|\nforged")
 
     def test_a_file_system_without_locks(self):
         if skips.static_node():

@@ -33,9 +33,9 @@ class LocalFiles(Case):
         program = marmot.PYTHON, "-S", "-c", WRITES_FILES, node.path(), own
         done = pane.command("doctor", "-run", "-json", *program)
         self.assertEqual(done.returncode, 0, done.stdout)
-        names = "state", ".key", "log", "caf?", "upload", "album"
+        names = "state", ".key", "log", r"caf\xe9", "upload", "album"
         self.assertEqual(json.loads(done.stdout)["files"], [f"{own}/{n}" for n in names])
-        self.assertIn("other hosts do not get: " + ", ".join(names), done.stdout)
+        self.assertIn(json.dumps("other hosts do not get: " + ", ".join(names))[1:-1], done.stdout)
 
     def test_status_omits_mirrored_files(self):
         node = self.cluster(1, start=False, databases=())[1]

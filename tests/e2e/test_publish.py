@@ -133,12 +133,13 @@ class Publish(Case):
         self.assertTrue(marmot.eventually(is_gone))
 
     def test_only_a_number_alone_is_a_txid(self):
-        """All else is shown as the reason why nothing gets on."""
+        """All other output is private, so only the log gets it, escaped."""
         cluster = self.cluster(1, start=False)
         node, program = cluster[1], cluster.folder / "program.py"
         program.write_text(
             "import sys\nfor line in sys.stdin:\n"
-            "    print(line[7:8], '1 line took 2 ms\\t\\xe9', flush=True)\n"
+            "    print('hush\\x1b[2J', file=sys.stderr, flush=True)\n"
+            "    print('1 hush took 2 ms\\t\\xe9', flush=True)\n"
         )
         command = f"exec:{marmot.PYTHON} {program}"
         node.start("-changes", node.folder / "changes", "-publish", command)
@@ -146,7 +147,10 @@ class Publish(Case):
         cluster.session(1).script("CREATE TABLE t(a); CREATE TABLE u(a)")
         self.assertTrue(marmot.eventually(lambda: self.sink(node)["why"]))
         sink = self.sink(node)
-        self.assertRegex(sink["why"], r"^s 1 line took 2 ms\?\?+$")
+        self.assertIn("see publish_output in the node's log", sink["why"])
+        self.assertNotIn("hush", json.dumps(pane.status(node)))
+        for text in "text=1 hush took 2 ms\\t\xe9", "text=hush\\x1b[2J":
+            self.assertTrue(marmot.eventually(lambda t=text: t in node.log()), node.log())
         self.assertEqual((sink["txid"], sink["behind"]), (None, 2))
 
     def sink(self, node):

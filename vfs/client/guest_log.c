@@ -8,6 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/escape.h"
 #include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_sqlite.h"
 #include "vfs/client/guest_unfiltered.h"
@@ -76,6 +77,7 @@ void guest_log(int code, const char *format, ...)
     va_start(ap, format);
     vsnprintf(text, sizeof text, format, ap);
     va_end(ap);
+    escape_text(text, sizeof text);
     if (code != SQLITE_OK && has_sqlite()) {
         sqlite3_log(code, "marmot: %s", text);
     }

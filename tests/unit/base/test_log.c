@@ -165,7 +165,7 @@ static void an_event_is_one_line(void **state)
 
     log_info("event", "path=%s", "a\nb\x1b[31m");
     read_until(r, "\n");
-    assert_non_null(strstr(r->text, "path=a?b?[31m\n"));
+    assert_non_null(strstr(r->text, "path=a\\nb\\x1b[31m\n"));
 }
 
 /* Whatever a desktop starts inherits the variable of its journal. */

@@ -285,9 +285,9 @@ static void a_refusal_with_odd_bytes_becomes_plain_text(void **state)
     raw_connect(&r, &b);
     raw_hello(&r, &hello);
     assert_true(run_until(*state, raw_has_packet, &r, NULL));
-    raw_packet(&r, PACKET_REFUSED, "a\nb\0c\x1b[1m", 9);
+    raw_packet(&r, PACKET_REFUSED, "a\nb\x1b[1m\0c", 9);
     assert_true(run_until(*state, was_refused, &b, NULL));
-    assert_string_equal(b.refusal, "a?b?c?[1m");
+    assert_string_equal(b.refusal, "a\\nb\\x1b[1m");
     close(r.fd);
     node_stop(&b);
 }

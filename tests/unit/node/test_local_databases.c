@@ -64,7 +64,7 @@ static void many_scratch_files_do_not_hide_a_database(void **state)
         snprintf(scratch, sizeof scratch, "1 /%-1100d", i);
         report(1, i % 100 == 0 ? "1 /c\n\xff" : scratch);
     }
-    assert_string_equal(in_use, "/c??");
+    assert_string_equal(in_use, "/c\n\xff");
 }
 
 int main(void)
