@@ -2,7 +2,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "cli/internal.h"
 #include "cli/setup/plan.h"
@@ -11,7 +10,6 @@
 #include "cli/setup/units/volumes.h"
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/unit.h"
-#include "hosting/systemd/user_path.h"
 
 bool plan_find_containers(struct plan *p)
 {
@@ -118,41 +116,6 @@ static bool add_own_file(struct plan *p, const struct list *formers,
                              path);
 }
 
-static bool may_use_docker(void *unused)
-{
-    (void)unused;
-    return access("/run/docker.sock", W_OK) == 0;
-}
-
-/* Root runs what the project's files say, at each start of the unit. A user who
- * may use Docker has that power already. */
-static bool check_project_owner(const struct plan *p)
-{
-    const struct account *user = &p->hosting.user;
-    const char *directory = p->compose->directory;
-    struct list files = p->compose->files;
-
-    if (user->uid == 0 || system_call_as(user, may_use_docker, NULL)) {
-        return true;
-    }
-    list_append(&files, WORDS(".env", ""));
-    for (unsigned i = 0; i < files.count; i++) {
-        const char *path = compose_path(p->compose, files.items[i]);
-
-        if (user_path_may_change(path, user)) {
-            system_fail(
-                "%sthe application's user %s can change %s, and could thereby "
-                "run any command as root. Give the Compose files, .env, %s and "
-                "the directories above it to root, or move the project to "
-                "/srv. The volumes keep their owner",
-                p->formers != NULL ? "warning: " : "", user->name, path,
-                directory);
-            return p->formers != NULL;
-        }
-    }
-    return true;
-}
-
 static bool add_project(struct plan *p, const struct list *formers)
 {
     const struct compose *project = p->compose;
@@ -251,9 +214,6 @@ static void report_containers(const struct plan *p)
 
 bool plan_containers(struct plan *p, struct list *words)
 {
-    if (p->compose != NULL && !check_project_owner(p)) {
-        return false;
-    }
     for (struct container *c = p->containers; c != NULL; c = c->next) {
         if (!container_inspect(c)) {
             return false;

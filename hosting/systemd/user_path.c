@@ -13,6 +13,8 @@
 #include "hosting/mirror/path.h"
 #include "hosting/systemd/list.h"
 
+#define LINKS_MAX 40
+
 /* Returns false if root meets an untrusted link. */
 static bool resolve(const char *path, char out[PATH_MAX])
 {
@@ -84,33 +86,81 @@ char *user_path_read(const char *path, const struct account *user)
                     : system_ask(user, WORDS("cat", "--", path)));
 }
 
-/* In a sticky directory above the path, the user can replace only its own
- * files. */
-static bool is_closed_up_to_root(char *path)
-{
-    for (bool is_last = true; strlen(path) > 1; is_last = false) {
-        struct stat st;
+/* ---- what the user controls ---------------------------------------------- */
 
-        if (stat(path, &st) == 0 &&
-            (st.st_uid == getuid() ||
-             (access(path, W_OK) == 0 &&
-              (is_last || (st.st_mode & S_ISVTX) == 0)))) {
+static bool is_read_only(void *path)
+{
+    return access(path, W_OK) != 0;
+}
+
+/* The owner and the mode count even if the user cannot reach the path, because
+ * a container may mount it. The group's bits also show whether an ACL gives
+ * write access. */
+static bool may_write(const char *path, const struct stat *st,
+                      const struct account *user)
+{
+    return st->st_uid == user->uid || (st->st_mode & S_IWOTH) != 0 ||
+           ((st->st_mode & S_IWGRP) != 0 &&
+            (st->st_gid == user->gid ||
+             !system_call_as(user, is_read_only, (void *)path)));
+}
+
+/* `entry` is NULL for a name that does not exist. In another user's sticky
+ * directory, the user can replace only its own files. */
+static bool controls_name(const char *directory, const struct stat *entry,
+                          const struct account *user)
+{
+    struct stat st;
+
+    return stat(directory, &st) != 0 ||
+           (S_ISDIR(st.st_mode) && may_write(directory, &st, user) &&
+            ((st.st_mode & S_ISVTX) == 0 || st.st_uid == user->uid ||
+             entry == NULL || entry->st_uid == user->uid));
+}
+
+/* Resolves the path as the kernel does, and examines each name on the way. */
+bool user_path_may_replace(const char *path, const struct account *user)
+{
+    char *rest = kept_format("%s", path);
+    const char *directory = "";
+    unsigned links = 0;
+
+    for (const char *name; (name = strsep(&rest, "/")) != NULL;) {
+        const char *next = kept_format("%s/%s", directory, name);
+        char target[PATH_MAX] = "";
+        struct stat st;
+        bool exists = lstat(next, &st) == 0;
+
+        if (!exists && errno != ENOENT && errno != ENOTDIR) {
+            return true;
+        }
+        if (name[0] != '\0' &&
+            controls_name(directory[0] != '\0' ? directory : "/",
+                          exists ? &st : NULL, user)) {
+            return true;
+        }
+        if (!exists) {
             return false;
         }
-        path = dirname(path);
+        if (!S_ISLNK(st.st_mode)) {
+            directory = next;
+        } else if (++links > LINKS_MAX ||
+                   readlink(next, target, sizeof target - 1) <= 0) {
+            return true;
+        } else {
+            directory = target[0] == '/' ? "" : directory;
+            rest = kept_format("%s/%s", target, rest != NULL ? rest : "");
+        }
     }
-    return true;
+    return false;
 }
 
-static bool is_closed(void *path)
-{
-    char resolved[PATH_MAX];
-
-    return resolve(path, resolved) && is_closed_up_to_root(resolved) &&
-           is_closed_up_to_root(path);
-}
-
+/* Everyone may write /dev/null, but that changes nothing. */
 bool user_path_may_change(const char *path, const struct account *user)
 {
-    return !system_call_as(user, is_closed, kept_format("%s", path));
+    struct stat st;
+
+    return user_path_may_replace(path, user) ||
+           (stat(path, &st) == 0 && !S_ISCHR(st.st_mode) &&
+            may_write(path, &st, user));
 }

@@ -18,8 +18,11 @@ char *user_path_resolve(const char *path, const struct account *user);
 /* Returns the content of a file, or NULL. */
 char *user_path_read(const char *path, const struct account *user);
 
-/* Returns true unless it is certain that `user` can neither write nor replace
- * the absolute `path`. */
+/* Returns true unless it is certain that `user` cannot make the absolute `path`
+ * lead to another file, or create it. */
+bool user_path_may_replace(const char *path, const struct account *user);
+
+/* The same, but also true if `user` can write the file or directory. */
 bool user_path_may_change(const char *path, const struct account *user);
 
 #endif

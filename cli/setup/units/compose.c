@@ -78,15 +78,23 @@ static char *ask(const struct compose *p, const char *words)
     return system_ask(NULL, compose_docker(p, words).items);
 }
 
-/* Compose doubles each $ in its answer. */
-static json_t *ask_config(const struct compose *p, const char *flags)
+/* Sets *out to NULL if Compose fails. */
+static bool ask_config(const struct compose *p, const char *flags, json_t **out)
 {
-    char *text = ask(p, kept_format("compose %s config --format=json", flags));
+    const char *words = kept_format("compose %s config --format=json", flags);
 
-    for (char *at = text; at != NULL && (at = strstr(at, "$$")) != NULL; at++) {
-        memmove(at, at + 1, strlen(at));
-    }
-    return kept_json(text);
+    return compose_trust_read(&p->trust, compose_docker(p, words).items, out);
+}
+
+/* Compose's own message can quote a password, so this one only says how to get
+ * it. Marmot's messages also appear in status. */
+static bool refuse_project(const struct compose *p, const char *suspects)
+{
+    return system_fail(
+        "docker compose cannot read the project in %s. Check %s, and use "
+        "Compose 2.20 or later. To see the cause, run docker compose config "
+        "there as root",
+        p->directory, suspects);
 }
 
 static bool write_draft(const char *path, const char *text)
@@ -98,8 +106,8 @@ static bool write_draft(const char *path, const char *text)
            system_fail("cannot write %s: %s", path, strerror(errno));
 }
 
-/* Returns COMPOSE_FILE and its separator for a .env with `text`, or NULL. Only
- * Compose 2.27 and later could print them directly. */
+/* Returns COMPOSE_FILE and its separator for a .env with `text`, or NULL after
+ * a message. Only Compose 2.27 and later could print them directly. */
 static const json_t *ask_listed_files(const struct compose *p, const char *text)
 {
     char directory[] = "/run/marmot-compose-XXXXXX";
@@ -112,9 +120,11 @@ static const json_t *ask_listed_files(const struct compose *p, const char *text)
     }
     env = kept_format("%s/.env", directory);
     file = kept_format("%s/compose.yaml", directory);
-    if (write_draft(env, text) && write_draft(file, QUESTION)) {
-        draft.config =
-            ask_config(p, kept_format("-p q --env-file %s -f %s", env, file));
+    if (write_draft(env, text) && write_draft(file, QUESTION) &&
+        ask_config(p, kept_format("-p q --env-file %s -f %s", env, file),
+                   &draft.config) &&
+        compose_setting(&draft, "q", "command") == NULL) {
+        refuse_project(p, "its .env");
     }
     (void)unlink(env);
     (void)unlink(file);
@@ -122,12 +132,13 @@ static const json_t *ask_listed_files(const struct compose *p, const char *text)
     return compose_setting(&draft, "q", "command");
 }
 
-static bool refuse_project(const struct compose *p)
+/* Marmot reads these itself, or Compose reads them only with Marmot's file. */
+static bool check_directory(const struct compose *p)
 {
-    return system_fail(
-        "docker compose cannot read the project in %s. Fix the cause above, "
-        "and use Compose 2.20 or later",
-        p->directory);
+    return compose_trust_check(&p->trust, p->directory) &&
+           compose_trust_check(&p->trust, compose_path(p, ".env")) &&
+           compose_trust_check(&p->trust, compose_path(p, OVERRIDE_FILE)) &&
+           compose_trust_check(&p->trust, compose_path(p, LISTED_FILE));
 }
 
 static bool find_files(struct compose *p)
@@ -146,7 +157,7 @@ static bool find_files(struct compose *p)
     listed = json_string_value(json_array_get(answer, 0));
     separator = json_string_value(json_array_get(answer, 1));
     if (listed == NULL || separator == NULL) {
-        return refuse_project(p);
+        return answer != NULL && refuse_project(p, "its .env");
     }
     if (listed[0] != '\0') {
         list_add_split(&p->files, listed, separator);
@@ -199,14 +210,19 @@ static bool check_engine(struct compose *p)
 /* A plain docker compose must find the same files as this module. */
 static bool check_files(const struct compose *p)
 {
-    return drop_in_has_mark(compose_path(p, OVERRIDE_FILE)) ||
-           drop_in_has_mark(compose_path(p, LISTED_FILE)) ||
-           drop_in_has_mark(compose_path(p, ".env")) ||
-           json_equal(p->config, ask_config(p, "")) ||
-           system_fail(
-               "docker compose reads other files in %s than %s. List them in "
-               "its .env, as in COMPOSE_FILE=a.yaml:b.yaml",
-               p->directory, list_join(&p->files, " and "));
+    json_t *plain;
+
+    if (drop_in_has_mark(compose_path(p, OVERRIDE_FILE)) ||
+        drop_in_has_mark(compose_path(p, LISTED_FILE)) ||
+        drop_in_has_mark(compose_path(p, ".env"))) {
+        return true;
+    }
+    return ask_config(p, "", &plain) &&
+           (json_equal(p->config, plain) ||
+            system_fail(
+                "docker compose reads other files in %s than %s. List them in "
+                "its .env, as in COMPOSE_FILE=a.yaml:b.yaml",
+                p->directory, list_join(&p->files, " and ")));
 }
 
 void compose_init(struct compose *p, const char *directory)
@@ -221,9 +237,12 @@ bool compose_read_config(struct compose *p)
 {
     json_t *services;
 
-    p->config = ask_config(p, file_flags(p, false));
+    if (!check_directory(p) ||
+        !ask_config(p, file_flags(p, false), &p->config)) {
+        return false;
+    }
     if (container_text(p->config, "name")[0] == '\0') {
-        return refuse_project(p);
+        return refuse_project(p, "its Compose files and env files");
     }
     p->name = container_text(p->config, "name");
     p->services = (struct list){0};
@@ -248,7 +267,8 @@ bool compose_open(const char *directory, struct compose **out)
     }
     compose_init(p, path);
     *out = p;
-    return check_engine(p) && find_files(p) && compose_read_config(p) &&
+    return check_engine(p) && compose_trust_init(&p->trust) &&
+           check_directory(p) && find_files(p) && compose_read_config(p) &&
            check_files(p);
 }
 

@@ -7,6 +7,7 @@
 #ifndef CLI_SETUP_UNITS_COMPOSE_H
 #define CLI_SETUP_UNITS_COMPOSE_H
 
+#include "cli/setup/units/compose_trust.h"
 #include "cli/setup/units/container.h"
 
 #define COMPOSE_UNIT_PREFIX "marmot-compose-"
@@ -21,12 +22,15 @@ struct compose {
     const char *store;  /* Docker keeps its volumes below this directory. */
     json_t *config;     /* Compose has resolved it from the user's files. */
     struct list services; /* These are the enabled services of `config`. */
+    struct compose_trust trust;
 };
 
-/* Reads the project in `directory`, and changes nothing. */
+/* Reads the project in `directory`, and changes nothing. Fails if the user of
+ * the selected node controls one of its files (compose_trust.h). */
 bool compose_open(const char *directory, struct compose **out);
 
-/* The two steps of that for a caller that knows the files. */
+/* The two steps of that for a caller that knows the files. It calls
+ * compose_trust_init() between them. */
 void compose_init(struct compose *p, const char *directory);
 bool compose_read_config(struct compose *p);
 

@@ -14,6 +14,8 @@
 #include <unistd.h>
 
 #include "base/service_manager.h"
+#include "cli/setup/host/node_service.h"
+#include "cli/setup/units/connected.h"
 #include "hosting/companion/application.h"
 #include "hosting/contract/unit_lock.h"
 #include "vfs/client/guest_singleton.h"
@@ -31,6 +33,7 @@
 /* After docker compose down or stop, the user has this long to run up. */
 #define QUIET_S 10
 #define LOOK_AGAIN_MS 1000
+#define LOG_PREFIX "<" COMPOSE_LOG_PRIORITY ">"
 
 /* The result of a step, which is also the exit status of its process. */
 enum result { SETTLED, FAILED, UNSETTLED, TERMINATED };
@@ -296,6 +299,23 @@ static bool has_failed(const json_t *container)
 }
 
 /* The next start replaces the containers, and with them their logs. */
+static void print_log(const struct runner *r, const json_t *container)
+{
+    struct list argv = {0};
+    char *text;
+
+    list_append(&argv, WORDS("sh", "-c", "\"$@\" 2>&1", "-"));
+    list_append(&argv, r->project.engine.items);
+    list_append(&argv,
+                WORDS("logs", "--tail=12", container_text(container, "Id")));
+    text = kept(system_ask(NULL, argv.items));
+    printf(LOG_PREFIX "%s has exited with status %d. Its last lines:\n",
+           compose_label(container, "service"), exit_code(container));
+    for (const char *line; (line = strsep(&text, "\n")) != NULL;) {
+        printf(LOG_PREFIX "%s\n", line);
+    }
+}
+
 static void print_failures(const struct runner *r)
 {
     const json_t *all = compose_containers(&r->project);
@@ -305,10 +325,7 @@ static void print_failures(const struct runner *r)
         const char *service = compose_label(c, "service");
 
         if (has_failed(c) && compose_group_has(&r->group, service)) {
-            printf("%s has exited with status %d. Its last lines:\n", service,
-                   exit_code(c));
-            (void)run_docker(
-                r, kept_format("logs --tail=12 %s", container_text(c, "Id")));
+            print_log(r, c);
         }
     }
 }
@@ -609,6 +626,22 @@ static bool clean(struct runner *r, bool has_waited)
             stop(r));
 }
 
+/* Selects the node whose application has the group. */
+static bool select_node(const struct compose_group *g)
+{
+    const char *unit = kept_format(COMPOSE_UNIT_PREFIX "%s.service", g->name);
+    unsigned count;
+    struct host_node *all = host_node_list(&count);
+    bool found = false;
+
+    for (unsigned i = 0; !found && i < count; i++) {
+        node_service_select(&all[i]);
+        found = connected_find(connected_list(), unit) != NULL;
+    }
+    free(all);
+    return found;
+}
+
 /* Both processes work only while they hold the group's mutex. */
 int compose_group_main(int argc, char *const argv[])
 {
@@ -635,6 +668,10 @@ int compose_group_main(int argc, char *const argv[])
                                       list_of(argv[WORD_ONLY]),
                                       list_of(argv[WORD_EXCEPT]),
                                       list_of(argv[WORD_SINGLETON])};
+    /* Without the user, a start fails, and a stop does without Compose. */
+    if (select_node(&r->group)) {
+        (void)compose_trust_init(&r->project.trust);
+    }
     path = runtime_file(&r->group, ".mutex");
     mutex = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     has_waited = mutex < 0 || flock(mutex, LOCK_EX | LOCK_NB) != 0;

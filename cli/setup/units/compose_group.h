@@ -25,6 +25,9 @@
 /* This directory of /run has the lock of each group in a subdirectory. */
 #define COMPOSE_RUNTIME "marmot.compose"
 #define COMPOSE_CLEANER_PREFIX "marmot-cleanup-"
+/* In the runner's journal, this priority tells the lines of a failed container
+ * from those of Compose. */
+#define COMPOSE_LOG_PRIORITY "4"
 
 struct compose_group {
     const char *name;  /* It follows the prefix in the names of both units. */
