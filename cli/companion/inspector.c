@@ -67,14 +67,6 @@ void inspector_doubt(struct inspector *i)
     snprintf(i->out->doubt, sizeof i->out->doubt, "%s", system_last_failure());
 }
 
-void inspector_capture_errors(void)
-{
-    int file = memfd_create("errors", MFD_CLOEXEC);
-
-    (void)dup2(file, STDERR_FILENO);
-    close(file);
-}
-
 const char *inspector_errors(void)
 {
     const char *text = kept(system_read_text("/proc/self/fd/2"));
@@ -454,15 +446,38 @@ static void save_memo(const struct inspector *i)
     i->out->memo[len < size ? len : 0] = '\0';
 }
 
-/* The messages would fill the journal, so they go only to the findings. */
+/* Returns a descriptor of the journal. */
+static int capture_output(void)
+{
+    int journal = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
+    int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
+    int file = memfd_create("errors", MFD_CLOEXEC);
+
+    (void)dup2(null, STDOUT_FILENO);
+    (void)dup2(file, STDERR_FILENO);
+    return journal;
+}
+
+/* Inspections repeat, so the same problem would fill the journal. */
+static void log_errors(const struct inspector *i, int journal)
+{
+    const char *problem = i->out->problem;
+    json_int_t digest = XXH32(problem, strlen(problem), 0);
+
+    if (i->out->drill.failed ||
+        (problem[0] != '\0' &&
+         digest != json_integer_value(json_object_get(i->memo, "logged")))) {
+        dprintf(journal, "%s", inspector_errors());
+    }
+    json_object_set_new(i->memo, "logged", json_integer(digest));
+}
+
 void inspector_run(const struct inspection_order *order, struct findings *out)
 {
     const struct application *a = order->application;
     struct inspector i = {.order = order, .application = a, .out = out};
-    int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
+    int journal = capture_output();
 
-    (void)dup2(null, STDOUT_FILENO);
-    (void)dup2(null, STDERR_FILENO);
     i.memo = json_loads(out->memo[0] != '\0' ? out->memo : "{}", 0, NULL);
     i.units = read_units(a);
     if (i.units == NULL) {
@@ -480,8 +495,9 @@ void inspector_run(const struct inspection_order *order, struct findings *out)
         inspector_check_containers(&i);
     }
     out->version = i.is_incomplete || i.version == 0 ? 0 : i.version | 1;
-    save_memo(&i);
     if (order->is_drill) {
         inspector_drill(&i);
     }
+    log_errors(&i, journal);
+    save_memo(&i);
 }

@@ -2,6 +2,11 @@
  * of marmot connect. They run as root in a child of the companion, so nothing
  * is freed. A check that returns false has called system_fail().
  *
+ * The findings reach the health port and every user's status. A message must
+ * therefore never quote another program's output, or a value from a file that
+ * may be private, such as .env. What the checks and their programs print to
+ * stderr goes only to the companion's journal, when it explains a new problem.
+ *
  *   inspector.c             the units and their programs
  *   inspector_containers.c  images and running containers
  *   inspector_drill.c       the test commit, local state and log lines */
@@ -33,8 +38,7 @@ void inspector_warn(struct inspector *i);
 /* Records the last failure as the reason why the inspection cannot tell. */
 void inspector_doubt(struct inspector *i);
 
-/* The second returns what was written to stderr since the first. */
-void inspector_capture_errors(void);
+/* Returns what the inspection has written to stderr so far. It is private. */
 const char *inspector_errors(void);
 
 /* Returns a number that changes whenever a file that matches `pattern` does, or

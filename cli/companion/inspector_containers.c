@@ -38,18 +38,24 @@ bool inspector_is_container(const struct unit *u)
     return compose_is_unit(u->name) || quadlet_is_unit(u);
 }
 
-static bool lacks_image(struct inspector *i, const json_t *entry)
-{
-    i->is_incomplete = true;
-    return system_fail(
-        "the image %s is missing, as after docker system prune. Pull or load "
-        "it on that host",
-        container_text(entry, "image"));
-}
-
 static unsigned unit_of(const json_t *entry)
 {
     return (unsigned)json_integer_value(json_object_get(entry, "unit"));
+}
+
+/* The name of an image can have values from private files, so only the journal
+ * gets it. */
+static void blame_image(struct inspector *i, const json_t *entry)
+{
+    const char *service = container_text(entry, "service");
+
+    i->is_incomplete = true;
+    system_fail("the image %s is missing", container_text(entry, "image"));
+    system_fail(
+        "the image of %s is missing, as after docker system prune. Pull or "
+        "load it on that host",
+        service[0] != '\0' ? service : i->units[unit_of(entry)].name);
+    inspector_blame(i, unit_of(entry));
 }
 
 static void add_version(struct inspector *i, const char *id)
@@ -174,8 +180,7 @@ static void check_docker(struct inspector *i, const json_t *entry,
     if (status == 200) {
         add_version(i, container_text(image, "Id"));
     } else if (status == 404) {
-        lacks_image(i, entry);
-        inspector_blame(i, unit_of(entry));
+        blame_image(i, entry);
     } else {
         is_silent();
         inspector_doubt(i);
@@ -282,9 +287,8 @@ static bool find_image(json_t *entry)
     said = kept(system_ask(NULL, argv.items));
     return (said != NULL && strcmp(said, "1") == 0) ||
            system_fail(
-               "Podman does not answer, so the image %s cannot be checked. Try "
-               "podman images on that host",
-               name);
+               "Podman does not answer, so the application's images cannot be "
+               "checked. Try podman images on that host");
 }
 
 /* The unit's main process is conmon, and its child is in the container. */
@@ -339,8 +343,8 @@ static void check_podman(struct inspector *i, json_t *entry)
         json_object_set_new(entry, "stamp", json_integer(stamp));
     }
     add_version(i, container_text(entry, "id"));
-    if (container_text(entry, "id")[0] == '\0' && !lacks_image(i, entry)) {
-        inspector_blame(i, index);
+    if (container_text(entry, "id")[0] == '\0') {
+        blame_image(i, entry);
     }
     if (strcmp(u->active, "active") != 0) {
         return;
@@ -379,17 +383,14 @@ static json_t *describe_all(struct inspector *i)
             strcmp(i->units[k].load, "loaded") != 0) {
             continue;
         }
-        inspector_capture_errors();
         if (container_find(&i->units[k], &project, &c)) {
             entry = c->project != NULL
                         ? describe_service(project, c->service, k, true)
                         : describe_quadlet(c, k);
         }
         if (entry == NULL) {
-            const char *cause = inspector_errors();
-
-            system_fail("%s could not start: %.*s. Correct that on that host",
-                        i->units[k].name, (int)strcspn(cause, "\n"), cause);
+            system_fail("%s could not start: %s", i->units[k].name,
+                        system_last_failure());
             inspector_blame(i, k);
             return NULL;
         }

@@ -1,9 +1,17 @@
-/* The part of an inspection that only marmot drill needs. */
+/* The part of an inspection that only marmot drill needs.
+ *
+ * The drill's log passes through the nodes, so the application's user can read
+ * it. It therefore has only lines of the application itself and of Marmot.
+ * Those of systemd and of a container engine can quote root's private files. */
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/escape.h"
+#include "base/output.h"
 #include "cli/companion/inspector.h"
 #include "cli/setup/paths/app_path.h"
+#include "cli/setup/units/compose_group.h"
+#include "cli/setup/units/connected.h"
 #include "cli/setup/units/local_state.h"
 #include "cli/setup/units/proof.h"
 #include "hosting/systemd/drop_in.h"
@@ -40,49 +48,94 @@ static bool read_service(const struct unit *u, struct compose **project,
     return true;
 }
 
-/* Keeps whole lines, and no character that could control a terminal. */
+/* Keeps the last lines that fit, escaped. */
 static void keep_end(const char *text, char out[DRILL_LOG_BYTES])
 {
-    size_t len = strlen(text);
+    char *rest = kept_format("%s", text);
+    struct list lines = {0};
+    size_t len = 0;
 
-    if (len >= DRILL_LOG_BYTES) {
-        const char *tail = text + len - (DRILL_LOG_BYTES - 1);
-        const char *line = strchr(tail, '\n');
-
-        text = line != NULL && line[1] != '\0' ? line + 1 : tail;
+    for (const char *line; (line = strsep(&rest, "\n")) != NULL;) {
+        list_append(&lines, WORDS(kept(output_line(line))));
+        len += strlen(lines.items[lines.count - 1]) + 1;
     }
-    snprintf(out, DRILL_LOG_BYTES, "%s", text);
-    for (unsigned char *at = (unsigned char *)out; *at != '\0'; at++) {
-        *at = (*at < ' ' && *at != '\n') || *at > '~' ? '?' : *at;
+    for (; len > DRILL_LOG_BYTES && lines.count > 1; lines.count--) {
+        len -= strlen(*lines.items++) + 1;
+    }
+    snprintf(out, DRILL_LOG_BYTES, "%s", list_join(&lines, "\n"));
+    /* A single line may have been cut within a character. */
+    if (lines.count == 1) {
+        escape_text(out, DRILL_LOG_BYTES);
     }
 }
 
-/* systemd's own lines would displace the program's. */
-static const char *last_lines(const struct inspector *i,
-                              const struct service *s)
+/* Returns the last lines of the unit's processes. `match` may be NULL. */
+static const char *ask_journal(const struct inspector *i,
+                               const struct service *s, const char *match)
 {
     const char *since = kept_format("--since=@%" PRIu64, i->order->since_s);
     const char *lines = kept(system_ask(
         NULL,
         WORDS("journalctl", "--quiet", "--output=cat", "--lines", LOG_LINES,
-              since, kept_format("_SYSTEMD_UNIT=%s", s->unit->id))));
-    const json_t *container = s->container != NULL && s->container->project
-                                  ? local_state_container(s->container)
-                                  : NULL;
-    const char *own = NULL;
+              since, kept_format("_SYSTEMD_UNIT=%s", s->unit->id), match)));
 
-    if (container != NULL) {
-        struct list argv = {0};
+    return lines != NULL ? lines : "";
+}
 
-        list_append(&argv, WORDS("sh", "-c", "\"$@\" 2>&1", "-"));
-        list_append(&argv, s->container->engine.items);
-        list_append(&argv,
-                    WORDS("logs", "--tail", LOG_LINES,
-                          kept_format("--since=%" PRIu64, i->order->since_s),
-                          container_text(container, "Id")));
-        own = kept(system_ask(NULL, argv.items));
+static const char *ask_container(const struct inspector *i,
+                                 const struct container *c)
+{
+    const json_t *container = local_state_container(c);
+    struct list argv = {0};
+    const char *lines;
+
+    if (container == NULL) {
+        return "";
     }
-    return own != NULL && own[0] != '\0' ? own : lines != NULL ? lines : "";
+    list_append(&argv, WORDS("sh", "-c", "\"$@\" 2>&1", "-"));
+    list_append(&argv, c->engine.items);
+    list_append(&argv, WORDS("logs", "--tail", LOG_LINES,
+                             kept_format("--since=%" PRIu64, i->order->since_s),
+                             container_text(container, "Id")));
+    lines = kept(system_ask(NULL, argv.items));
+    return lines != NULL ? lines : "";
+}
+
+/* Names a common cause that the engine has reported, without quoting it. */
+static const char *describe_engine(const struct inspector *i,
+                                   const struct service *s)
+{
+    static const char *const causes[] = {
+        "address already in use", "port is already allocated",
+        "no space left on device", "executable file not found",
+        "permission denied"};
+    const char *lines = ask_journal(i, s, NULL), *cause = "";
+
+    for (size_t k = 0; k < sizeof causes / sizeof *causes; k++) {
+        if (cause[0] == '\0' && strcasestr(lines, causes[k]) != NULL) {
+            cause = kept_format(" The engine reports \"%s\".", causes[k]);
+        }
+    }
+    return kept_format(
+        "The container has printed nothing.%s For the engine's messages, run "
+        "journalctl -u %s as root on that host.",
+        cause, s->name);
+}
+
+static const char *last_lines(const struct inspector *i,
+                              const struct service *s)
+{
+    const char *lines;
+
+    if (s->container == NULL) {
+        return ask_journal(i, s, NULL);
+    }
+    if (s->container->project == NULL) {
+        lines = ask_journal(i, s, "_COMM=conmon");
+    } else if ((lines = ask_container(i, s->container))[0] == '\0') {
+        lines = ask_journal(i, s, "PRIORITY=" COMPOSE_LOG_PRIORITY);
+    }
+    return lines[0] != '\0' ? lines : describe_engine(i, s);
 }
 
 static bool commit_everywhere(const struct application *a,
@@ -102,13 +155,35 @@ static bool commit_everywhere(const struct application *a,
     return done;
 }
 
+/* Returns the lines that the test commit or the client library has printed. */
+static const char *own_lines(const char *text)
+{
+    struct list all = {0}, own = {0};
+
+    list_add_split(&all, text, "\n");
+    for (unsigned k = 0; k < all.count; k++) {
+        if (strncmp(all.items[k], "marmot: ", strlen("marmot: ")) == 0 ||
+            strncmp(all.items[k], "marmot[", strlen("marmot[")) == 0) {
+            list_add(&own, all.items[k]);
+        }
+    }
+    return list_join(&own, "\n");
+}
+
 static void test_commits(struct inspector *i, const struct service *services,
                          unsigned count)
 {
-    inspector_capture_errors();
+    size_t before = strlen(inspector_errors());
+    const char *errors;
+
     i->out->drill.failed = !commit_everywhere(i->application, services, count);
     if (i->out->drill.failed) {
-        keep_end(inspector_errors(), i->out->drill.log);
+        errors = inspector_errors();
+        keep_end(kept_format("%s\nFor all messages, run journalctl -u %s as "
+                             "root on that host.",
+                             own_lines(errors + strnlen(errors, before)),
+                             connected_companion(i->application->name)),
+                 i->out->drill.log);
     }
 }
 
@@ -125,6 +200,7 @@ static void list_local_state(struct inspector *i,
     }
     snprintf(i->out->local_files, sizeof i->out->local_files, "%s",
              list_join(&parts, "; "));
+    escape_text(i->out->local_files, sizeof i->out->local_files);
 }
 
 /* A service that cannot be read has been reported as a problem. */

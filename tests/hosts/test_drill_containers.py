@@ -61,7 +61,7 @@ class Engine(Drills):
             "a pruned image",
             f"{self.engine} save {IMAGE} >image && {self.engine} system prune -af",
             f"{self.engine} load <image",
-            f"the image {IMAGE} is missing",
+            "is missing, as after docker system prune",
         )
         self.survey(three, [pruning, USED_PORT, *damages])
         self.assertNotIn("do not get", first.type("marmot switchover ntfy db2; marmot switchover ntfy db1"))
@@ -93,7 +93,7 @@ class Compose(Engine, Containers):
     def test_damages_updates_and_health_checks_are_reported(self):
         self.check_damages(
             [
-                edit("an invalid Compose file", PROJECT, "s/ports:/port:/", "dditional propert", False),
+                edit("an invalid Compose file", PROJECT, "s/ports:/port:/", "cannot read the project in /srv/ntfy", False),
                 removal("a missing override file", "/srv/ntfy/compose.override.yaml", "Marmot's settings"),
                 edit("a wrong command", PROJECT, "s/restart: always/command: ntfy wrong/", "wrong"),
                 Damage("a stopped Docker", "systemctl stop docker", "systemctl start docker", "Docker does not"),
