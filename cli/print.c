@@ -10,7 +10,9 @@ uint64_t show_number(const json_t *object, const char *key)
 {
     const json_t *v = json_object_get(object, key);
 
-    return v == NULL ? 0 : (uint64_t)json_number_value(v);
+    /* A double cannot hold every node id. */
+    return json_is_integer(v) ? (uint64_t)json_integer_value(v)
+                              : (uint64_t)json_real_value(v);
 }
 
 const char *show_text(const json_t *object, const char *key, char room[32])
