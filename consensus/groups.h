@@ -184,6 +184,8 @@ uint64_t groups_term(const struct groups *g, unsigned group);
 /* The voters by the newest configuration in this node's log, NODES_MAX at most:
  * who leads needs a majority of these. Returns how many. */
 unsigned groups_voters(const struct groups *g, unsigned group, uint64_t *ids);
+/* Returns true if that configuration has `id` in any role. */
+bool groups_has_server(const struct groups *g, unsigned group, uint64_t id);
 /* Returns true if this node and voter `peer` are a majority of the group, and
  * its members are not changing. */
 bool groups_is_majority_with(const struct groups *g, unsigned group,

@@ -44,6 +44,11 @@ unsigned groups_voters(const struct groups *g, unsigned group, uint64_t *ids)
     return core_voters(g->groups[group]->core, ids, NODES_MAX);
 }
 
+bool groups_has_server(const struct groups *g, unsigned group, uint64_t id)
+{
+    return core_role(g->groups[group]->core, id) >= 0;
+}
+
 bool groups_is_majority_with(const struct groups *g, unsigned group,
                              uint64_t peer)
 {

@@ -19,6 +19,7 @@ enum {
     CLUSTER_FIELDS = 4,
     ENROLL_FIELDS = 8,
     HOLDS_FIELDS = 4,
+    REPLACE_HOLDER_FIELDS = 5,
     TXN_FIELDS = 12,
     MEMBERS_FIELDS = 5,
     FEATURES_FIELDS = 3
@@ -131,17 +132,23 @@ int entry_encode_enroll(const struct entry_enroll *e, struct buf *out)
 static int encode_holds(enum entry_kind kind, const struct entry_holds *e,
                         struct buf *out)
 {
+    bool replaces = kind == ENTRY_REPLACE_HOLDER;
+
     if (may_write(out, valid_holds(e))) {
-        pack_head(out, HOLDS_FIELDS, kind);
+        pack_head(out, replaces ? REPLACE_HOLDER_FIELDS : HOLDS_FIELDS, kind);
         pack_uuid(out, &e->db);
         pack_uint(out, e->node);
+        if (replaces) {
+            pack_uint(out, e->former);
+        }
     }
     return out->err;
 }
 
 int entry_encode_holds(const struct entry_holds *e, struct buf *out)
 {
-    return encode_holds(ENTRY_HOLDS, e, out);
+    return encode_holds(e->former != 0 ? ENTRY_REPLACE_HOLDER : ENTRY_HOLDS, e,
+                        out);
 }
 
 int entry_encode_drop(const struct entry_holds *e, struct buf *out)
@@ -241,10 +248,17 @@ static int decode_enroll(struct unpack *u, struct entry_enroll *e)
     return u->err ? u->err : valid_enroll(e);
 }
 
-static int decode_holds(struct unpack *u, struct entry_holds *e)
+static int decode_holds(struct unpack *u, enum entry_kind kind,
+                        struct entry_holds *e)
 {
+    bool replaces = kind == ENTRY_REPLACE_HOLDER;
+
     unpack_uuid(u, &e->db);
     e->node = unpack_uint(u, UINT64_MAX);
+    e->former = replaces ? unpack_uint(u, UINT64_MAX) : 0;
+    if (replaces && e->former == 0) {
+        unpack_fail(u, ERR_CORRUPT);
+    }
     return u->err ? u->err : valid_holds(e);
 }
 
@@ -299,10 +313,15 @@ static int decode_txn(struct unpack *u, enum entry_kind kind,
 static int decode_fields(struct unpack *u, uint32_t fields, struct entry *e)
 {
     static const uint32_t expected[] = {
-        [ENTRY_CLUSTER] = CLUSTER_FIELDS, [ENTRY_ENROLL] = ENROLL_FIELDS,
-        [ENTRY_HOLDS] = HOLDS_FIELDS,     [ENTRY_PART] = TXN_FIELDS,
-        [ENTRY_TXN] = TXN_FIELDS,         [ENTRY_MEMBERS] = MEMBERS_FIELDS,
-        [ENTRY_DROP] = HOLDS_FIELDS,      [ENTRY_FEATURES] = FEATURES_FIELDS,
+        [ENTRY_CLUSTER] = CLUSTER_FIELDS,
+        [ENTRY_ENROLL] = ENROLL_FIELDS,
+        [ENTRY_HOLDS] = HOLDS_FIELDS,
+        [ENTRY_PART] = TXN_FIELDS,
+        [ENTRY_TXN] = TXN_FIELDS,
+        [ENTRY_MEMBERS] = MEMBERS_FIELDS,
+        [ENTRY_DROP] = HOLDS_FIELDS,
+        [ENTRY_FEATURES] = FEATURES_FIELDS,
+        [ENTRY_REPLACE_HOLDER] = REPLACE_HOLDER_FIELDS,
     };
 
     if (e->kind == ENTRY_CHANGE) {
@@ -330,7 +349,8 @@ static int decode_fields(struct unpack *u, uint32_t fields, struct entry *e)
         return decode_enroll(u, &e->enroll);
     case ENTRY_HOLDS:
     case ENTRY_DROP:
-        return decode_holds(u, &e->holds);
+    case ENTRY_REPLACE_HOLDER:
+        return decode_holds(u, e->kind, &e->holds);
     case ENTRY_PART:
     case ENTRY_TXN:
         return decode_txn(u, e->kind, &e->txn);

@@ -39,10 +39,11 @@ enum entry_kind {
     ENTRY_FEATURES,    /* all members support these features; group 0 only */
     ENTRY_CHANGE,      /* a catalog change with its token and base */
     ENTRY_SINGLETON,   /* a change of a database's singleton role */
-    ENTRY_EPOCH        /* the shard rejects all earlier stamps from here on */
+    ENTRY_EPOCH,       /* the shard rejects all earlier stamps from here on */
+    ENTRY_REPLACE_HOLDER /* ENTRY_HOLDS for a full list of holders */
 };
 
-#define ENTRY_KIND_MAX ENTRY_EPOCH
+#define ENTRY_KIND_MAX ENTRY_REPLACE_HOLDER
 
 static inline bool entry_kind_has_stamps(uint64_t kind)
 {
@@ -80,6 +81,7 @@ struct entry_enroll {
 struct entry_holds {
     struct uuid db;
     uint64_t node;
+    uint64_t former; /* ENTRY_REPLACE_HOLDER removes this holder; otherwise 0 */
 };
 
 struct entry_txn {
@@ -107,7 +109,7 @@ struct entry {
     union {
         struct entry_cluster cluster;
         struct entry_enroll enroll;
-        struct entry_holds holds; /* ENTRY_HOLDS and ENTRY_DROP */
+        struct entry_holds holds; /* also ENTRY_DROP, ENTRY_REPLACE_HOLDER */
         struct entry_txn txn;     /* ENTRY_TXN and ENTRY_PART */
         struct entry_members members;
         struct entry_move move; /* from ENTRY_MOVE to ENTRY_MOVED */
@@ -123,6 +125,7 @@ struct entry {
  * would say of such an entry, which then stays in out->err too. */
 int entry_encode_cluster(const struct entry_cluster *e, struct buf *out);
 int entry_encode_enroll(const struct entry_enroll *e, struct buf *out);
+/* With `former`, the kind is ENTRY_REPLACE_HOLDER. */
 int entry_encode_holds(const struct entry_holds *e, struct buf *out);
 /* ENTRY_DROP has the same fields: `node` is who was asked to, and says in its
  * highest bit that another database of that name follows. */

@@ -60,6 +60,9 @@
 /* The node reads CHANGE_FORMER_NAME and snapshots of version 9. */
 #define FEATURE_FORMER_NAMES (UINT64_C(1) << 19)
 
+/* The node reads ENTRY_REPLACE_HOLDER. */
+#define FEATURE_REPLACE_HOLDER (UINT64_C(1) << 20)
+
 /* The other bits of the hello's field have other meanings (wire/hello.h). */
 #define FEATURES_IN_HELLO UINT64_C(0xff8)
 

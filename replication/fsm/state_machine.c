@@ -213,6 +213,19 @@ void machine_enroll(struct machine *m, const struct entry_enroll *e,
     m->events->enrolled(m->events->data, db);
 }
 
+static void remove_holder(struct machine_db *db, uint64_t node)
+{
+    unsigned kept = 0;
+
+    for (unsigned i = 0; i < db->n_holders; i++) {
+        if (db->holders[i] != node) {
+            db->holders[kept++] = db->holders[i];
+        }
+    }
+    db->n_holders = kept;
+}
+
+/* A repeated or late ENTRY_REPLACE_HOLDER removes no holder needlessly. */
 static void apply_holds(struct machine *m, const struct entry_holds *e)
 {
     struct machine_db *db = machine_find_uuid(m, &e->db);
@@ -220,6 +233,10 @@ static void apply_holds(struct machine *m, const struct entry_holds *e)
     if (db == NULL) {
         m->ignored++;
         return;
+    }
+    if (e->former != 0 && db->n_holders == NODES_MAX &&
+        !machine_holds(db, e->node)) {
+        remove_holder(db, e->former);
     }
     machine_add_holder(db, e->node);
     m->events->holds(m->events->data, db, e->node);
@@ -446,6 +463,7 @@ int machine_apply(struct machine *m, struct piece entry)
         machine_enroll(m, &e.enroll, "");
         break;
     case ENTRY_HOLDS:
+    case ENTRY_REPLACE_HOLDER:
         apply_holds(m, &e.holds);
         break;
     case ENTRY_PART:

@@ -144,6 +144,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(entry_encode_enroll(&e.enroll, &out) == 0);
         break;
     case ENTRY_HOLDS:
+    case ENTRY_REPLACE_HOLDER:
         CHECK(entry_encode_holds(&e.holds, &out) == 0);
         break;
     case ENTRY_DROP:

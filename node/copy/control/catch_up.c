@@ -12,6 +12,7 @@
 #include "node/catalog/former_name.h"
 #include "node/copy/changed.h"
 #include "node/copy/control/file_watch.h"
+#include "node/copy/holders.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
@@ -222,11 +223,10 @@ static bool enroll_permissions(struct node *n, struct database *db)
 /* Tells the cluster that this node holds the content. */
 static void report_holding(struct node *n, struct database *db)
 {
-    struct entry_holds e = {.db = db->m->uuid, .node = n->env.node_id};
-    struct buf out;
     uint64_t wait_us;
+    int rv;
 
-    if (machine_holds(db->m, e.node)) {
+    if (machine_holds(db->m, n->env.node_id)) {
         return;
     }
     wait_us = resend_wait_us(db);
@@ -234,9 +234,8 @@ static void report_holding(struct node *n, struct database *db)
         db_wake_after(db, wait_us);
         return;
     }
-    buf_init(&out, PACKET_BYTES_MAX);
-    (void)entry_encode_holds(&e, &out);
-    note_proposed(db, propose_entry(db->env, db->group, &out));
+    rv = holders_propose(n, db);
+    note_proposed(db, rv == ERR_FULL ? 0 : rv); /* A full list takes longer. */
 }
 
 void catch_up_serve(struct node *n, struct database *db)

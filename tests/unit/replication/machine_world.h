@@ -44,7 +44,7 @@ static inline void on_holds(void *data, struct machine_db *db, uint64_t node)
 {
     struct world *w = data;
 
-    assert_true(machine_holds(db, node));
+    assert_true(machine_holds(db, node) || db->n_holders == NODES_MAX);
     w->held++;
 }
 

@@ -165,18 +165,54 @@ static void parts_of_the_losers_are_dropped_at_acceptance(void **state)
     assert_true(list_empty(&db->parts));
 }
 
+static void hold(struct world *w, const struct machine_db *db, uint64_t node,
+                 uint64_t former)
+{
+    struct entry_holds e = {.db = db->uuid, .node = node, .former = former};
+    struct buf out;
+
+    buf_init(&out, PACKET_BYTES_MAX);
+    entry_encode_holds(&e, &out);
+    apply(w, &out);
+}
+
+static void a_holder_is_replaced_only_in_a_full_list_and_once(void **state)
+{
+    struct world *w = *state;
+    struct machine_db *db = enroll(w, "main", 1);
+
+    for (uint64_t node = 2; node <= NODES_MAX; node++) {
+        hold(w, db, node, 1);
+    }
+    hold(w, db, 100, 5);
+    hold(w, db, 100, 6);
+    for (uint64_t node = 1; node <= 100; node++) {
+        assert_int_equal(machine_holds(db, node),
+                         (node <= NODES_MAX && node != 5) || node == 100);
+    }
+}
+
+/* Version 1.2.0 applies ENTRY_HOLDS in the same way. */
+static void a_full_list_ignores_a_holder_that_replaces_none(void **state)
+{
+    struct world *w = *state;
+    struct machine_db *db = enroll(w, "main", 1);
+
+    for (uint64_t node = 2; node <= NODES_MAX + 1; node++) {
+        hold(w, db, node, 0);
+    }
+    hold(w, db, NODES_MAX + 1, 100);
+    assert_false(machine_holds(db, NODES_MAX + 1));
+    assert_true(machine_holds(db, 1));
+}
+
 static void a_holder_counts_once(void **state)
 {
     struct world *w = *state;
     struct machine_db *db = enroll(w, "main", 1);
-    struct entry_holds e = {.db = db->uuid, .node = 2};
 
-    for (int i = 0; i < 2; i++) {
-        struct buf out;
-        buf_init(&out, PACKET_BYTES_MAX);
-        entry_encode_holds(&e, &out);
-        apply(w, &out);
-    }
+    hold(w, db, 2, 0);
+    hold(w, db, 2, 0);
     assert_int_equal(w->held, 2);
     assert_int_equal(db->n_holders, 2); /* node 1 enrolled it */
 }
@@ -229,6 +265,8 @@ int main(void)
         T(a_size_must_follow_from_the_pages_given),
         T(the_pages_of_all_parts_count_for_the_size),
         T(parts_of_the_losers_are_dropped_at_acceptance),
+        T(a_holder_is_replaced_only_in_a_full_list_and_once),
+        T(a_full_list_ignores_a_holder_that_replaces_none),
         T(a_holder_counts_once),
         T(an_empty_transaction_only_drops_what_waits_before_the_first),
         T(noise_and_strangers_are_no_ops),

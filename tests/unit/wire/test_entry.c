@@ -177,6 +177,20 @@ static void a_holder_comes_back(void **state)
     assert_true(e.holds.node == UINT64_MAX);
 }
 
+static void a_replaced_holder_comes_back_and_is_never_zero(void **state)
+{
+    struct entry_holds holds = {.db = db, .node = UINT64_MAX, .former = 7};
+    struct buf *out = *state;
+    struct entry e;
+
+    assert_int_equal(entry_encode_holds(&holds, out), 0);
+    assert_int_equal(entry_decode(out->data, out->len, &e), 0);
+    assert_int_equal(e.kind, ENTRY_REPLACE_HOLDER);
+    assert_true(e.holds.node == UINT64_MAX && e.holds.former == 7);
+    out->data[out->len - 1] = 0;
+    assert_int_equal(entry_decode(out->data, out->len, &e), ERR_CORRUPT);
+}
+
 static void transactions_of_every_page_size_come_back(void **state)
 {
     struct buf *out = *state;
@@ -537,6 +551,7 @@ int main(void)
         TEST(a_cluster_comes_back),
         TEST(an_enrolment_comes_back),
         TEST(a_holder_comes_back),
+        TEST(a_replaced_holder_comes_back_and_is_never_zero),
         TEST(transactions_of_every_page_size_come_back),
         TEST(a_part_comes_back),
         TEST(a_transaction_may_have_no_pages),
