@@ -304,6 +304,9 @@ void groups_set_members(struct groups *g, const struct groups_member *members,
 /* One more, which is only connected to: see groups_member.told. */
 void groups_add_member(struct groups *g, const struct groups_member *member);
 
+/* Disconnects and forgets a peer, until one of the two calls above lists it. */
+void groups_forget_member(struct groups *g, uint64_t id);
+
 /* Dials `member` at an address that a peer reported. The report may be out of
  * date, so the member's own address is still tried in turn. */
 void groups_try_address(struct groups *g, const struct groups_member *member,

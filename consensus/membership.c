@@ -135,14 +135,15 @@ void groups_set_members(struct groups *g, const struct groups_member *list,
         return;
     }
     g->registry_read = true;
-    for (unsigned i = 0; i < n; i++) {
-        set_one(g, &list[i]);
-    }
+    /* The new members may need the slots of the former ones. */
     for (unsigned i = 0; i < g->n_members; i++) {
         struct member *m = &g->members[i];
         if (m->id != 0 && !m->self && !is_listed(list, n, m->id)) {
             drop(g, m);
         }
+    }
+    for (unsigned i = 0; i < n; i++) {
+        set_one(g, &list[i]);
     }
     if (n_departed > 0) {
         memcpy(g->departed, departed, n_departed * sizeof *departed);
@@ -155,6 +156,15 @@ void groups_add_member(struct groups *g, const struct groups_member *member)
 {
     if (g->state <= GROUPS_DRAINING) {
         set_one(g, member);
+    }
+}
+
+void groups_forget_member(struct groups *g, uint64_t id)
+{
+    struct member *m = groups_member(g, id);
+
+    if (g->state <= GROUPS_DRAINING && m != NULL && !m->self) {
+        drop(g, m);
     }
 }
 

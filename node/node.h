@@ -82,7 +82,8 @@ struct node {
     unsigned peer_epoch; /* It counts the connections that come and go. */
     struct member_info told[NODES_MAX]; /* members, as a peer says */
     unsigned n_told;
-    bool removed; /* said that this node is out */
+    uint64_t told_us; /* when the last of them was reported */
+    bool removed;     /* said that this node is out */
     struct list databases;
     struct catalog_index catalog; /* core/catalog.c */
     struct descriptors descriptors;

@@ -15,6 +15,7 @@
 #include "node/cluster/founders.h"
 #include "node/cluster/leases.h"
 #include "node/cluster/lock_delay.h"
+#include "node/cluster/membership.h"
 #include "node/copy/applier.h"
 #include "node/copy/before_forgetting.h"
 #include "node/copy/control/step.h"
@@ -226,6 +227,7 @@ void node_second(struct node *n)
     features_tick(n);
     founders_tick(n);
     locator_tick(n);
+    membership_expire_told(n);
     in_step_tick(n);
     roles_tick(n);
     applications_tick(n);

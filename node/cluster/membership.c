@@ -22,6 +22,9 @@
 #include "node/directory/aliases.h"
 #include "replication/fsm/registry.h"
 
+/* A node that follows group 0 reads a new member within this time. */
+#define TOLD_US 3000000u
+
 static const struct registry *registry_of(const struct node *n)
 {
     return &n->group[0].machine.registry;
@@ -482,16 +485,52 @@ void membership_meet(struct node *n, uint64_t peer)
     (void)groups_send(n->groups, peer, MESSAGE_MEMBERS, 0, "", 0);
 }
 
-static void note_told(struct node *n, const struct member_info *m)
+/* Returns the index in n->told, or n->n_told. */
+static unsigned find_told(const struct node *n, uint64_t id)
 {
     unsigned at = 0;
 
-    while (at < n->n_told && n->told[at].id != m->id) {
+    while (at < n->n_told && n->told[at].id != id) {
         at++;
     }
+    return at;
+}
+
+/* A node that was away may have a list that is full of former members, and a
+ * new voter may lead group 0. It takes the place of a replica that is not
+ * connected. If that is still a member, the registry brings it back. */
+static void make_room_for_voter(struct node *n)
+{
+    for (unsigned i = 0; i < n->n_members; i++) {
+        struct groups_member *m = &n->members[i];
+
+        if (m->replica && !groups_is_connected(n->groups, m->id)) {
+            unsigned at = find_told(n, m->id);
+
+            if (at < n->n_told) {
+                n->told[at] = n->told[--n->n_told];
+            }
+            groups_forget_member(n->groups, m->id);
+            memmove(m, m + 1, (--n->n_members - i) * sizeof *m);
+            return;
+        }
+    }
+}
+
+static void note_told(struct node *n, const struct member_info *m)
+{
+    unsigned at;
+
+    if (n->n_members == NODES_MAX && !m->replica &&
+        member_find(n, m->id) == NULL) {
+        make_room_for_voter(n);
+    }
+
+    at = find_told(n, m->id);
     if (at < NODES_MAX) {
         n->told[at] = *m;
         n->n_told += at == n->n_told;
+        n->told_us = n->env.now_us(n->env.data);
     }
 }
 
@@ -523,14 +562,30 @@ void membership_told(struct node *n, const void *bytes, size_t len, bool once)
         if (m->id != n->env.node_id && !uuid_is_none(&m->store) &&
             !is_read(n, m) && !(once && member_find(n, m->id) != NULL)) {
             note_told(n, m);
+            list_told(n);
         } else if (!once) {
             try_address(n, m);
         }
     }
-    list_told(n);
     for (unsigned i = 0; i < n->n_members; i++) {
         if (n->members[i].told) {
             groups_add_member(n->groups, &n->members[i]);
         }
+    }
+}
+
+/* A peer that was away can report a member that left so long ago that the
+ * registry no longer lists it as departed. */
+void membership_expire_told(struct node *n)
+{
+    if (n->n_told > 0 && n->groups != NULL && !n->stopping &&
+        n->env.now_us(n->env.data) - n->told_us >= TOLD_US &&
+        n->group[0].caught_up && registry_of(n)->n > 0 &&
+        groups_quorum_fresh(n->groups, 0) && groups_is_level(n->groups, 0)) {
+        for (unsigned i = 0; i < n->n_members; i++) {
+            n->members[i].told = false;
+        }
+        n->n_told = 0;
+        membership_changed(n);
     }
 }

@@ -16,6 +16,8 @@ void membership_meet(struct node *n, uint64_t peer);
 void membership_tell(struct node *n, uint64_t peer);
 /* `once`: as the peer knew them last; it may be long ago. */
 void membership_told(struct node *n, const void *bytes, size_t len, bool once);
+/* Call once a second. Forgets reported members that the registry lacks. */
+void membership_expire_told(struct node *n);
 /* Say what there is to say to it. */
 void membership_step(struct node *n);
 void membership_left(struct node *n, unsigned group, uint64_t id);

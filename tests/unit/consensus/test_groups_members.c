@@ -1,5 +1,6 @@
 /* Members that come and go. The test is the registry: it tells every node who
  * belongs to the cluster, and hears which groups have let a member go. */
+#include "consensus/groups_internal.h"
 #include "consensus/view.h"
 #include "tests/unit/consensus/nodes.h"
 
@@ -264,6 +265,30 @@ static void a_node_comes_back_with_another_store_once_it_was_gone(void **state)
     must(c, all_have_the_same, "all logs are equal");
 }
 
+/* A node that was away reads many changes of the registry at once. */
+static void new_members_take_the_slots_of_former_ones(void **state)
+{
+    static struct groups_member all[NODES_MAX];
+    struct groups *g;
+
+    (void)state;
+    found(&c->nodes[0]);
+    g = c->nodes[0].g;
+    all[0] = c->members[0];
+    for (uint64_t first = 100; first <= 200; first += 100) {
+        for (unsigned i = 1; i < NODES_MAX; i++) {
+            all[i] = (struct groups_member){
+                .id = first + i, .replica = true, .withheld = true};
+            snprintf(all[i].address, sizeof all[i].address, "%s",
+                     c->nodes[1].address);
+        }
+        groups_set_members(g, all, NODES_MAX, NULL, 0);
+        for (unsigned i = 1; i < NODES_MAX; i++) {
+            assert_non_null(groups_member(g, first + i));
+        }
+    }
+}
+
 #define with_nodes(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
 int main(void)
@@ -271,6 +296,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         with_nodes(a_cluster_grows_from_one_to_three_and_shrinks_to_one),
         with_nodes(a_new_voter_counts),
+        with_nodes(new_members_take_the_slots_of_former_ones),
         with_nodes(a_replica_never_votes_and_leads),
         with_nodes(all_start_again_after_the_members_have_changed),
         with_nodes(the_first_election_looks_at_those_that_vote),
