@@ -20,12 +20,18 @@
  *
  * Shards forget old drops, and version 1.1.0 keeps no records. Each voter
  * therefore writes changed targets back to the records, and adds a record for
- * each of its flags that has an outdated name. */
+ * each of its flags that has an outdated name.
+ *
+ * A shard with FORMER_NAMES_MAX records forgets the oldest, whose name could
+ * then become a second database. To prevent that, a rename in a nearly full
+ * shard first removes records that lead to no database, and is refused if there
+ * are none. */
 #include "node/catalog/former_name.h"
 
 #include <stdio.h>
 #include <string.h>
 
+#include "base/err.h"
 #include "base/log.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/binding.h"
@@ -43,6 +49,8 @@
 #define POLL_US 50000u
 /* A node proposes at most this many corrections per shard and second. */
 #define CORRECTIONS_MAX 8u
+/* The other places are for claims and for concurrent renames. */
+#define RECORDS_BY_RENAME_MAX 1000u
 
 /* ---- files --------------------------------------------------------------- */
 
@@ -195,6 +203,63 @@ bool former_name_claim(struct node *n, const struct database *db,
     }
     propose(name_target_shard(n, t.name), t.name, &own);
     return false;
+}
+
+/* Returns true if no database has the name, and no path here awaits one. */
+static bool is_unused(struct node *n, const struct former_name *f)
+{
+    struct name_target t = name_target_follow(n, f);
+
+    return t.state != TARGET_LIVE && catalog_find(n, f->name) == NULL &&
+           catalog_find(n, t.name) == NULL;
+}
+
+/* Returns the number of removals that it has proposed. */
+static unsigned remove_unused(struct group_state *g, unsigned wanted)
+{
+    const struct machine *m = &g->machine;
+    unsigned sent = 0;
+
+    for (unsigned i = 0; i < m->n_former_names && sent < wanted; i++) {
+        if (is_unused(g->node, &m->former_names[i])) {
+            propose(g, m->former_names[i].name,
+                    &(struct name_target){.state = TARGET_NONE});
+            sent++;
+        }
+    }
+    return sent;
+}
+
+int former_name_make_room(struct group_state *g, const char *to, char *why,
+                          size_t size)
+{
+    const struct machine *m = &g->machine;
+    unsigned count = m->n_former_names;
+
+    if (count < RECORDS_BY_RENAME_MAX ||
+        !features_enabled(g->node, FEATURE_FORMER_NAMES) ||
+        (name_target_shard(g->node, to) == g &&
+         machine_find_former_name(m, to) != NULL)) {
+        return 0;
+    }
+    if (db_group_absence_is_certain(g->node)) {
+        if (remove_unused(g, count + 1 - RECORDS_BY_RENAME_MAX) == 0) {
+            snprintf(why, size,
+                     "shard %u cannot record another former name, because its "
+                     "%u names all belong to existing databases. Release "
+                     "some, such as %s, as \"Former names\" in PATHS.md "
+                     "describes",
+                     g->group, count, m->former_names[0].name);
+            return ERR_MISMATCH;
+        }
+        if (count < FORMER_NAMES_MAX) {
+            return 0; /* A spare place remains even if the removals are lost. */
+        }
+    }
+    snprintf(why, size,
+             "shard %u must first remove unused former names; try again",
+             g->group);
+    return ERR_BUSY;
 }
 
 /* Returns true if it has proposed a correction. */

@@ -13,6 +13,11 @@ bool former_name_holds_back(struct node *n, struct database *db);
 bool former_name_claim(struct node *n, const struct database *db,
                        const struct uuid *id);
 
+/* Call this before proposing to rename a database of `g` to `to`. Returns 0 if
+ * the shard can record the old name, or ERR_BUSY or ERR_MISMATCH with `why`. */
+int former_name_make_room(struct group_state *g, const char *to, char *why,
+                          size_t size);
+
 /* Call this once a second. It proposes corrections of the shards' records. */
 void former_name_tick(struct node *n);
 

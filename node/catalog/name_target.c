@@ -83,8 +83,8 @@ static bool is_preferred(const struct name_target *t,
                                     : strcmp(t->name, other->name) < 0;
 }
 
-static struct name_target follow_records(const struct node *n,
-                                         const struct former_name *f)
+struct name_target name_target_follow(const struct node *n,
+                                      const struct former_name *f)
 {
     struct name_target best = {0};
 
@@ -113,7 +113,7 @@ static struct name_target resolve(struct node *n, const struct former_name *f)
         return (struct name_target){.state = f == NULL ? TARGET_NONE
                                                        : TARGET_UNKNOWN};
     }
-    return follow_records(n, f);
+    return name_target_follow(n, f);
 }
 
 struct name_target name_target_of_file(struct node *n,
@@ -142,7 +142,7 @@ void name_target_list(struct node *n,
         const struct machine *m = &n->group[i].machine;
 
         for (unsigned k = 0; k < m->n_former_names; k++) {
-            struct name_target t = follow_records(n, &m->former_names[k]);
+            struct name_target t = name_target_follow(n, &m->former_names[k]);
 
             if (t.state != TARGET_DROPPED) {
                 each(arg, m->former_names[k].name, t.name);

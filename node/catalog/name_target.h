@@ -28,6 +28,9 @@ const struct former_name *name_target_record(const struct node *n,
 /* Returns what has become of the record's own database. */
 struct name_target name_target_of_record(const struct node *n,
                                          const struct former_name *f);
+/* Follows all records from `f`. The logs must be current. */
+struct name_target name_target_follow(const struct node *n,
+                                      const struct former_name *f);
 /* Follows all records from the name of `db`. The state is TARGET_NONE if that
  * is no former name, and TARGET_UNKNOWN until the logs are current. */
 struct name_target name_target_of_file(struct node *n,

@@ -7,6 +7,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "node/catalog/former_name.h"
 #include "node/cluster/move.h"
 #include "node/cluster/shards.h"
 #include "node/core/catalog.h"
@@ -63,7 +64,8 @@ static int check_rename(struct node *n, const char *name, const char *to,
         return ERR_BUSY;
     }
     rv = groups_check_quorum(n->groups, g->group, why, size);
-    return rv != 0 ? rv : groups_check_quorum(n->groups, target, why, size);
+    rv = rv != 0 ? rv : groups_check_quorum(n->groups, target, why, size);
+    return rv != 0 ? rv : former_name_make_room(g, to, why, size);
 }
 
 /* The file stays in place, so a later host needs its path from the catalog. */
