@@ -332,7 +332,8 @@ class Complete(unittest.TestCase):
     """Every block of the user manual is used by a test, or is listed here."""
 
     DEVELOPERS = (
-        "ARCHITECTURE.md", "BENCHMARKS.md", "DEVELOPMENT.md", "FORMATS.md", "TESTING.md"
+        "ARCHITECTURE.md", "BENCHMARKS.md", "BOUNDS.md", "DEVELOPMENT.md", "FORMATS.md",
+        "TESTING.md",
     )
     # The commands on these pages take minutes or hours.
     LONG = ("TESTING.md", "PERFORMANCE.md")

@@ -30,9 +30,15 @@ struct side {
 struct transport {
     struct sim_node *node;
     struct transport_options options;
-    struct side sides[SIM_NODES_MAX]; /* by node number */
+    struct side sides[SIM_NODES_MAX + 1]; /* by node number */
     bool stopping;
 };
+
+/* Members with higher ids have no host. They share a side that is never up. */
+static uint64_t side_index(uint64_t id)
+{
+    return id <= SIM_NODES_MAX ? id - 1 : SIM_NODES_MAX;
+}
 
 /* A packet on its way. */
 struct flying {
@@ -236,7 +242,7 @@ void transport_poll(struct transport *t, uint64_t peer)
 int transport_send(struct transport *t, uint64_t peer, uint8_t kind,
                    uint32_t group, const void *payload, size_t len)
 {
-    struct side *side = &t->sides[peer - 1];
+    struct side *side = &t->sides[side_index(peer)];
 
     if (t->stopping || !side->up) {
         return ERR_CLOSED;
@@ -248,7 +254,7 @@ int transport_send(struct transport *t, uint64_t peer, uint8_t kind,
 
 struct buf *transport_queue(struct transport *t, uint64_t peer)
 {
-    struct side *side = &t->sides[peer - 1];
+    struct side *side = &t->sides[side_index(peer)];
 
     return t->stopping || !side->up ? NULL : &side->out;
 }
@@ -261,7 +267,7 @@ void transport_queued(struct transport *t, uint64_t peer)
 
 bool transport_is_up(const struct transport *t, uint64_t peer)
 {
-    return t->sides[peer - 1].up;
+    return t->sides[side_index(peer)].up;
 }
 
 const char *transport_address(const struct transport *t, uint64_t peer)
@@ -280,7 +286,7 @@ const char *transport_remote(const struct transport *t, uint64_t peer)
 
 uint64_t transport_silent_ms(const struct transport *t, uint64_t peer)
 {
-    const struct side *side = &t->sides[peer - 1];
+    const struct side *side = &t->sides[side_index(peer)];
 
     return side->heard_us == 0
                ? UINT64_MAX
@@ -620,7 +626,7 @@ void transport_stop(struct transport *t, unsigned linger_ms,
 
 int transport_add(struct transport *t, const struct transport_peer *peer)
 {
-    struct side *side = &t->sides[peer->id - 1];
+    struct side *side = &t->sides[side_index(peer->id)];
 
     if (side->known && peer->other[0] != '\0' &&
         (side->other[0] == '\0' || strcmp(side->other, peer->address) == 0)) {
@@ -655,9 +661,9 @@ void transport_drop(struct transport *t, uint64_t id)
 
 void transport_remove(struct transport *t, uint64_t id)
 {
-    struct side *side = &t->sides[id - 1];
+    struct side *side = &t->sides[side_index(id)];
 
-    if (!side->known) {
+    if (!side->known || id > SIM_NODES_MAX) {
         return;
     }
     side->known = false;
