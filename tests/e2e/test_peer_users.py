@@ -7,6 +7,7 @@ import struct
 import subprocess
 import unittest
 
+import manual
 import marmot
 from case import ROWS, Case
 from secret_files import put, secret
@@ -100,6 +101,9 @@ class OverIPv4(UsersCase):
         intruder = self.start(self.replica(cluster), OTHER, "-insecure")
         self.assertExits(intruder, refusal(SERVICE, OTHER))
         first.wait_log(f"stranger_dropped .*{refusal(SERVICE, OTHER)}")
+        (shown,) = manual.blocks("text")["PEERS.md#without-a-secret"]
+        shown = shown.replace("1000", str(SERVICE)).replace("1001", str(OTHER))
+        self.assertIn(shown.strip().removesuffix("..."), first.log())
         self.assertEqual(len(pane.status(first)["peers"]), 1)
         self.assertFalse(os.path.exists(intruder.path()))
 
