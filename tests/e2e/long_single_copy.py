@@ -33,7 +33,7 @@ class SingleCopy(Case):
         return cluster, cluster.session(1, busy_ms=3000)
 
     def test_beyond_the_bound_it_is_reported_and_removal_needs_yes(self):
-        cluster, session = self.without_node_2()
+        cluster, session = self.without_node_2("-single-copy", "warn")
         for _ in range(100):
             self.writes(session, INSERT)
         self.assertTrue(eventually(
@@ -49,7 +49,7 @@ class SingleCopy(Case):
             and not warned(cluster[3])))
 
     def test_removal_with_yes_accepts_the_loss(self):
-        cluster, session = self.without_node_2()
+        cluster, session = self.without_node_2("-single-copy", "warn")
         for _ in range(100):
             self.writes(session, INSERT)
         self.assertTrue(eventually(lambda: warned(cluster[3])))
@@ -62,8 +62,8 @@ class SingleCopy(Case):
         done = command("remove", "1", "-yes", node=cluster[3])
         self.assertEqual(done.returncode, 0, done.stdout)
 
-    def test_refuse_locks_the_database_and_loses_nothing(self):
-        cluster, session = self.without_node_2("-single-copy", "refuse")
+    def test_the_default_locks_the_database_and_loses_nothing(self):
+        cluster, session = self.without_node_2()
         self.writes(session, INSERT)
         written = 1
         with self.assertRaisesRegex(marmot.SqlError, "locked"):

@@ -497,6 +497,7 @@ class Trouble(RecoveryCase):
         """A node whose program exits with status 0 on SIGTERM."""
         script = 'trap "exit 0" TERM; echo trap is set; while :; do sleep 0.1; done'
         flags += "-archive-every", "1h", "-exec", f"sh -c '{script}'"
+        pathlib.Path(self.url).mkdir(exist_ok=True)
         node = self.site(1, *flags)[1]
         node.wait_log("trap is set")
         return node

@@ -65,12 +65,12 @@ class Stops(DeploymentCase):
 
 
 class Outages(DeploymentCase):
-    def test_the_application_starts_on_its_volume_without_the_archive(self):
+    def test_an_optional_lease_lets_the_application_start_without_the_archive(self):
         node = self.deploy()
         self.add(node, "a.db", "a")
         self.assertEqual(node.stop(), 0)
         away = pathlib.Path(self.url).rename(self.folder / "away")
-        self.launch(node).wait_log("application runs")
+        self.launch(node, "-archive-lease=optional").wait_log("application runs")
         self.add(node, "a.db", "b")
         away.rename(self.url)
         self.retire(node)
@@ -88,7 +88,8 @@ class Outages(DeploymentCase):
         node.process.exit_expected = True
         self.assertEqual(node.stop(), 1)
         away = pathlib.Path(self.url).rename(self.folder / "away")
-        self.launch(node).wait_log("exec_waiting.*has failed|application runs")
+        self.launch(node, "-archive-lease=optional")
+        node.wait_log("exec_waiting.*has failed|application runs")
         self.assertNotIn("exec_started", node.log())
         saved.replace(away / file.relative_to(self.url))
         away.rename(self.url)

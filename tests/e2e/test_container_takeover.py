@@ -36,7 +36,7 @@ class Takeover(TakeoverCase):
 
 class RequiredLease(DeploymentCase):
     def test_a_container_without_its_lease_refuses_writes(self):
-        flags = "-archive-lease", "required", "-archive-every", "1s"
+        flags = "-archive-every", "1s"
         archive, mount = self.url, self.folder / "mount"
         mount.symlink_to(archive)
         self.url = mount

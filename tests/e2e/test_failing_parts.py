@@ -267,7 +267,8 @@ class Watches(Parts):
         marmot.make_database(path, ROWS)
         node.spare_reserve()
         limited = "unshare", "-Ur", "sh", "-ec", f'echo 0 > {file}; exec "$@"', "sh"
-        node.start_command([*limited, *node.command("-db-dir", path.parent)]).wait_ready()
+        command = node.command("-db-dir", path.parent, "-read-your-writes=auto")
+        node.start_command([*limited, *command]).wait_ready()
         self.assertReports(node, "not-watched", f"{path.parent}, so")
         self.assertReports(node, "not-watched", f"{path}, so")
         marmot.make_database(path.parent / "b.db", ROWS)

@@ -11,8 +11,20 @@ import pane
 
 
 class ReadYourWrites(ReadsCase):
+    def test_by_default_every_node_that_accepts_writes_is_waited_for(self):
+        cluster = self.cluster(3, replicas=2, start=False)
+        marmot.make_database(cluster[1].path(), "CREATE TABLE rows(tag, n)")
+        for node in cluster.nodes:
+            node.start(*["-write-through"] * (node.id == 5))
+        cluster[4].wait_ready()
+        cluster.session(4).sql(COUNT)  # Nobody has read on the other nodes.
+        self.writes(cluster.session(1), INSERT, 0)
+        self.assertWaitsFor(cluster[1], {2, 3, 5})
+        self.assertEqual(pane.command("promote", 4, node=cluster[1]).returncode, 0)
+        self.assertWaitsFor(cluster[1], {2, 3, 4, 5})
+
     def test_a_node_is_waited_for_while_it_is_read_and_keeps_up(self):
-        cluster = self.led_by_one()
+        cluster = self.led_by_one("-read-your-writes", "auto")
         writer = cluster.session(1)
         writer.sql(INSERT, 0)
         self.assertEqual(waited_for(cluster[1]), set())

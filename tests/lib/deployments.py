@@ -39,7 +39,7 @@ class DeploymentCase(SiteCase):
 
     def launch(self, node, *flags, script=IDLE):
         flags += "-db-dir", node.folder / "data"
-        flags += "-archive", self.url, "-archive-restore"
+        flags += "-archive", self.url
         return node.start(*flags, "-exec", shlex.join(["sh", "-c", script]))
 
     def deploy(self, *flags, script=IDLE, node=None):

@@ -30,7 +30,7 @@ class TakeoverCase(ArchiveCase):
         node = self.cluster(1, start=False)[1]
         node.env = env
         writer = shlex.join([marmot.PYTHON, "-c", WRITER, node.path(), name])
-        archive = "-archive", url, "-archive-restore", "-archive-every", "1s"
+        archive = "-archive", url, "-archive-every", "1s"
         node.start(*archive, "-archive-rate", 200, *flags, "-exec", writer)
         self.assert_writes(node)
         return node
@@ -40,7 +40,7 @@ class TakeoverCase(ArchiveCase):
 
     def check_takeover(self, url, env, set_reachable):
         """Only the old container uses `url` and `env`."""
-        old = self.container("old", url, env, "-stop-delay", "60s")
+        old = self.container("old", url, env, "-stop-delay=60s", "-archive-lease=optional")
         self.assertTrue(eventually(lambda: state(old)[0]["txid"]))
         set_reachable(False)
         new = self.container("new", self.url, self.env)
