@@ -27,7 +27,7 @@ class FirstCommit(ReadsCase):
 
 
 class DeletedAtOnce(failpoints.FailCase):
-    def test_a_delete_counts_even_if_its_event_overtakes_the_unlock(self):
+    def test_a_delete_that_overtakes_the_unlock_is_undone(self):
         cluster = self.cluster(3, flags=("-shards", 2))
         node = cluster[1]
         creator, armed = self.fail_session(
@@ -44,6 +44,7 @@ class DeletedAtOnce(failpoints.FailCase):
         creator.receive()
         creator.close()
         node.wait_log("W files_changed")
-        cluster.session(1, busy_ms=20000).sql("CREATE TABLE t AS SELECT 'new'")
+        self.assertSees(node, [("old",)], "SELECT * FROM t")
+        cluster.session(1, busy_ms=20000).sql("INSERT INTO t VALUES('new')")
         for each in cluster.nodes:
-            self.assertSees(each, [("new",)], "SELECT * FROM t")
+            self.assertSees(each, [("old",), ("new",)], "SELECT * FROM t")
