@@ -8,6 +8,7 @@
 #include "cli/changes/changes.h"
 #include "cli/cli.h"
 #include "cli/companion/companion.h"
+#include "cli/dashboard.h"
 #include "cli/dev/dev.h"
 #include "cli/files.h"
 #include "cli/internal.h"
@@ -100,6 +101,12 @@ const struct command commands[] = {
      .traits = CLIENT | COMMAND_REPORTS, .databases = DATABASE_FIRST},
     {"info", "", "show this node's id, role and addresses", "", .example = "",
      .run = show_info, .traits = CLIENT | COMMAND_REPORTS},
+    {"dashboard", "", "print a link that opens the dashboard with the key",
+     "Run it on the node's host, as root or the node's user. Keep the link "
+     "private, because its key permits backups and every change. If the node "
+     "has AUTH_KEY, the link has no key, and the browser asks for it.",
+     .example = "", .run = dashboard_command,
+     .traits = COMMAND_ASKS_NODE | COMMAND_REPORTS},
     {"list", "[TEXT]", "list the databases on this node",
      "TEXT selects the databases whose names contain it.", .example = "tenant",
      .run = show_list, .most = ANY, .traits = CLIENT | COMMAND_REPORTS,

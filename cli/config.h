@@ -9,13 +9,14 @@
 
 /* The configuration of the default node. */
 #define CONFIG_PATH "/etc/marmot/marmot.conf"
+#define CONFIG_KEY_BYTES 1024
 
 /* A text is empty if the configuration does not set it. */
 struct config {
     struct host_node node;       /* See host_node_of_config(). */
     char pane[ADDRESS_MAX + 16]; /* HOST:PORT, https://HOST:PORT or "none" */
     char certificate[PATH_MAX];  /* The pane presents this certificate. */
-    char key[1024];              /* The service has this AUTH_KEY. */
+    char key[CONFIG_KEY_BYTES];  /* The service has this AUTH_KEY. */
     char db_dir[PATH_MAX], raft_path[PATH_MAX], archive_keys[PATH_MAX];
 };
 

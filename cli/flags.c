@@ -10,8 +10,9 @@ const struct command_flag command_flags[] = {
     {{"pane", "HOST:PORT",
       "$MARMOT_PANE, the configuration, then localhost:6010",
       "the control pane of the node to ask",
-      "The key comes from $AUTH_KEY. For the pane that the configuration "
-      "names, it also comes from /etc/default/marmot."},
+      "The key comes from $AUTH_KEY, or from the file that a node on this host "
+      "has created. For the pane that the configuration names, it also comes "
+      "from /etc/default/marmot."},
      .commands = "*",
      .tolerated = true},
     {{"config", "FILE", "/etc/marmot/marmot.conf",

@@ -7,7 +7,7 @@
 #include "cli/internal.h"
 
 /* Flags take precedence over the environment, and the environment over the
- * package's files. The service's key goes only to the service's own pane. */
+ * package's files. */
 static int find_pane(struct call *c, struct target *t, const char *config_path)
 {
     const struct config *config = &t->config;
@@ -30,7 +30,6 @@ static int find_pane(struct call *c, struct target *t, const char *config_path)
         c->pane = "localhost"; /* Another node may run on this host. */
     } else if (c->pane == NULL) {
         c->pane = config->pane;
-        c->key = c->key != NULL && c->key[0] != '\0' ? c->key : config->key;
         c->pinned = c->ca == NULL && config->certificate[0] != '\0';
         c->ca = c->pinned ? config->certificate : c->ca;
     }

@@ -266,6 +266,8 @@ spec:
           timeoutSeconds: 10
         volumeMounts:
         - {name: api, mountPath: /run/api, readOnly: true}
+        # Commands read the key of the control pane from the Raft directory.
+        - {name: data, mountPath: /var/lib/marmot, readOnly: true}
         - {name: tmp, mountPath: /tmp}
       - name: one-instance
         image: marmot

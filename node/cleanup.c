@@ -30,6 +30,7 @@
 #include "node/directory/folder_walk.h"
 #include "node/node.h"
 #include "node/unapplied.h"
+#include "pane/key_file.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
@@ -431,9 +432,10 @@ static int forget_member(void *arg, const char *name)
 static void remove_store(struct options *o)
 {
     static const char *const files[] = {
-        "members",       "members.new",  "databases",
-        "databases.new", "addresses",    "addresses.new",
-        "founding",      "founding.new", MEMBER_MOVING_FILE};
+        "members",       "members.new",       "databases",
+        "databases.new", "addresses",         "addresses.new",
+        "founding",      "founding.new",      MEMBER_MOVING_FILE,
+        KEY_FILE_NAME,   KEY_FILE_NAME ".new"};
     char path[PATH_MAX + 32];
 
     (void)member_record_each(o->raft_path, forget_member, o);

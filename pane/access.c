@@ -88,9 +88,9 @@ static bool is_basic(const char *authorization)
     return strncasecmp(authorization, "Basic ", 6) == 0;
 }
 
-static bool has_key(const struct access_request *r, const char *key)
+bool access_has_key(const struct access *a, const struct access_request *r)
 {
-    const char *given = r->authorization;
+    const char *given = r->authorization, *key = a->key;
 
     if (r->key != NULL && access_equal(r->key, strlen(r->key), key)) {
         return true;
@@ -190,24 +190,19 @@ static bool same_origin(const struct access_request *r)
 enum access_verdict access_check(const struct access *a,
                                  const struct access_request *r)
 {
-    if (is_set(a->auth_key)) {
-        if (!has_key(r, a->auth_key)) {
-            return ACCESS_NO_KEY;
-        }
-        if (page_could_ask(r, a->auth_key)) {
-            return ACCESS_BY_GET;
-        }
-    } else if (!is_loopback(r->client)) {
+    if (!a->is_auth_key && !is_loopback(r->client)) {
         return ACCESS_NOT_LOOPBACK;
-    } else if (r->host != NULL && !host_is_ours(a, r->host)) {
+    }
+    if (!a->is_auth_key && r->host != NULL && !host_is_ours(a, r->host)) {
         return ACCESS_BAD_HOST;
     }
-    if (r->changes && !same_origin(r)) {
-        return ACCESS_BAD_ORIGIN;
+    if ((a->is_auth_key || r->guarded) && !access_has_key(a, r)) {
+        return a->is_auth_key ? ACCESS_NO_KEY : ACCESS_NO_FILE_KEY;
     }
-    return !is_set(a->auth_key) && r->guarded && !r->administrator
-               ? ACCESS_OTHER_USER
-               : ACCESS_SERVED;
+    if (page_could_ask(r, a->key)) {
+        return ACCESS_BY_GET;
+    }
+    return r->changes && !same_origin(r) ? ACCESS_BAD_ORIGIN : ACCESS_SERVED;
 }
 
 const char *access_text(enum access_verdict verdict)
@@ -224,14 +219,13 @@ const char *access_text(enum access_verdict verdict)
                "address, or the name in -bind-pane";
     case ACCESS_BAD_ORIGIN:
         return "a page of another site may not request changes";
-    case ACCESS_OTHER_USER:
-        return "only root and the node's user may do this. To admit others, "
-               "start the node with AUTH_KEY=USER:PASSWORD in its environment";
+    case ACCESS_NO_FILE_KEY:
+        return "this request needs the node's key";
     case ACCESS_MONITOR_ONLY:
         return "this address serves only /health and /metrics: use the "
                "address of -bind-pane for anything else";
     case ACCESS_BY_GET:
-        return "a change by GET needs AUTH_KEY in the header X-Marmot-Key. "
+        return "a change by GET needs the key in the header X-Marmot-Key. "
                "Send that header, or use POST";
     default:
         return "";

@@ -1,10 +1,14 @@
-/* Who is served (ACCESS.md, "The control pane"). Pure.
+/* Decides which requests are served (ACCESS.md, "The control pane"). Pure.
  *
- * Without a key, whoever comes from this host, and where data is handed out or
- * changed only the user of this node and root; with one, whoever has it. A
- * browser lets any page send requests to any host, so a request is also looked
- * at for a page that has no business here: a name in Host that could have been
- * rebound to this address, an Origin of another site. */
+ * A request is guarded if it returns rows or changes something. It always needs
+ * the key, because a program of any user may fetch URLs for strangers. With
+ * AUTH_KEY, all other requests need the key too, and may come from any host.
+ * Without it, the node has created a key (key_file.h), and serves only its own
+ * host.
+ *
+ * A browser lets any page send requests to any host. A request is therefore
+ * also refused for a name in Host that could have been rebound to this address,
+ * or for an Origin of another site. */
 #ifndef PANE_ACCESS_H
 #define PANE_ACCESS_H
 
@@ -13,7 +17,8 @@
 #include <sys/socket.h>
 
 struct access {
-    const char *auth_key;  /* NULL or "": none */
+    const char *key;       /* It is never empty. */
+    bool is_auth_key;      /* The administrator has set `key` in AUTH_KEY. */
     const char *bind_host; /* the host in -bind-pane: a name that is ours */
 };
 
@@ -21,11 +26,10 @@ struct access {
 struct access_request {
     const struct sockaddr *client;
     const char *authorization, *host, *origin, *fetch_site;
-    const char *key;    /* X-Marmot-Key: AUTH_KEY as it is */
-    bool changes;       /* something, or only reads */
-    bool by_get;        /* a change, as a page could ask for by an image */
-    bool guarded;       /* it changes something, or hands out data */
-    bool administrator; /* root or our own user is at the other end */
+    const char *key; /* X-Marmot-Key: the key as it is */
+    bool changes;    /* something, or only reads */
+    bool by_get;     /* a change, as a page could ask for by an image */
+    bool guarded;    /* it changes something, or hands out data */
 };
 
 enum access_verdict {
@@ -34,13 +38,15 @@ enum access_verdict {
     ACCESS_NOT_LOOPBACK, /* 403 */
     ACCESS_BAD_HOST,     /* 403 */
     ACCESS_BAD_ORIGIN,   /* 403 */
-    ACCESS_OTHER_USER,   /* 403 */
+    ACCESS_NO_FILE_KEY,  /* 403 */
     ACCESS_MONITOR_ONLY, /* 403 */
     ACCESS_BY_GET        /* 403 */
 };
 
 enum access_verdict access_check(const struct access *a,
                                  const struct access_request *r);
+
+bool access_has_key(const struct access *a, const struct access_request *r);
 
 /* One line for people; "" when served. */
 const char *access_text(enum access_verdict verdict);

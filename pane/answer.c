@@ -1,7 +1,11 @@
 #include "pane/answer.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "base/err.h"
+#include "pane/key_file.h"
 
 /* Nothing here may be kept by a cache, shown inside another page's frame, or
  * taken for something else than it says. */
@@ -129,6 +133,31 @@ enum MHD_Result answer_no_key(struct MHD_Connection *c, const char *why)
 {
     return error_with(c, MHD_HTTP_UNAUTHORIZED, why, "WWW-Authenticate",
                       "Basic realm=\"marmot\", charset=\"UTF-8\"");
+}
+
+enum MHD_Result answer_key_file(struct MHD_Connection *c, const char *why,
+                                const struct key_file *f)
+{
+    char text[2 * sizeof f->path + 256], digest[KEY_BYTES];
+    json_t *json;
+
+    if (f->error != 0) {
+        snprintf(text, sizeof text,
+                 "%s, but the node cannot write it to %s: %s. Fix that, and "
+                 "repeat the request",
+                 why, f->path, err_str(f->error));
+        return answer_error(c, MHD_HTTP_FORBIDDEN, text);
+    }
+    snprintf(text, sizeof text,
+             "%s, which root and the node's user can read. Use a marmot "
+             "command of version 1.3 or later, the link from marmot dashboard, "
+             "or curl -H @%s",
+             why, f->path);
+    key_file_digest(f->key, digest);
+    json = error_document(MHD_HTTP_FORBIDDEN, text);
+    json_object_set_new(json, "key_file", answer_string(f->path));
+    json_object_set_new(json, "key_sha256", json_string(digest));
+    return answer_json(c, MHD_HTTP_FORBIDDEN, json);
 }
 
 json_t *answer_string(const char *text)

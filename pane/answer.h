@@ -29,6 +29,12 @@ enum MHD_Result answer_not_allowed(struct MHD_Connection *c,
 /* 401, with what a browser needs to ask its user. */
 enum MHD_Result answer_no_key(struct MHD_Connection *c, const char *why);
 
+/* 403, with the path and the digest of the key that the request lacks. A 401
+ * would make a browser ask for a password. */
+struct key_file;
+enum MHD_Result answer_key_file(struct MHD_Connection *c, const char *why,
+                                const struct key_file *f);
+
 /* Queue `r` and let it go; NULL becomes a dropped connection. */
 enum MHD_Result answer_response(struct MHD_Connection *c, unsigned status,
                                 struct MHD_Response *r);

@@ -488,9 +488,10 @@ struct pane_source {
 struct pane_options {
     uv_loop_t *loop;
     const char *bind;     /* host:port */
-    const char *auth_key; /* NULL or "": only loopback is served */
-    bool compat;          /* changes by GET as well */
-    bool monitor;         /* It serves anyone, but only /health and /metrics. */
+    const char *auth_key; /* It is not empty. NULL: only loopback is served. */
+    const char *key_directory; /* Without auth_key, it gets the key's file. */
+    bool compat;               /* changes by GET as well */
+    bool monitor; /* It serves anyone, but only /health and /metrics. */
     uint32_t database_metrics; /* /metrics lists at most this many databases. */
     /* For HTTPS, as PEM; copied. NULL: plain HTTP. */
     const char *certificate, *key;

@@ -6,49 +6,53 @@
 
 #include "base/err.h"
 
-static const struct {
+/* What follows the fixed part of a path. */
+enum argument { NOTHING, NAME, NODE, SHARD_AND_NODE };
+
+static const char *const placeholders[] = {[NOTHING] = "",
+                                           [NAME] = "NAME",
+                                           [NODE] = "ID",
+                                           [SHARD_AND_NODE] = "SHARD/node/ID"};
+
+static const struct row {
     const char *path;
     enum route_kind kind;
-    bool changes;
-} fixed[] = {
-    {"/", ROUTE_PAGE, false},           {"/health", ROUTE_HEALTH, false},
-    {"/info", ROUTE_INFO, false},       {"/status", ROUTE_STATUS, false},
-    {"/metrics", ROUTE_METRICS, false}, {"/events", ROUTE_EVENTS, false},
-    {"/shuffle", ROUTE_SHUFFLE, true},  {"/shards", ROUTE_SHARDS, true},
+    enum argument argument;
+    enum route_access access;
+} routes[] = {
+    {"/", ROUTE_PAGE, NOTHING, ROUTE_READS_STATE},
+    {"/health", ROUTE_HEALTH, NOTHING, ROUTE_MONITORS},
+    {"/info", ROUTE_INFO, NOTHING, ROUTE_READS_STATE},
+    {"/status", ROUTE_STATUS, NOTHING, ROUTE_READS_STATE},
+    {"/metrics", ROUTE_METRICS, NOTHING, ROUTE_MONITORS},
+    {"/events", ROUTE_EVENTS, NOTHING, ROUTE_READS_STATE},
+    {"/access", ROUTE_ACCESS, NOTHING, ROUTE_READS_PRIVATE},
+    {"/backup/", ROUTE_BACKUP, NAME, ROUTE_READS_PRIVATE},
+    {"/changes/", ROUTE_LINES, NAME, ROUTE_READS_PRIVATE},
+    {"/shuffle", ROUTE_SHUFFLE, NOTHING, ROUTE_WRITES},
+    {"/shards", ROUTE_SHARDS, NOTHING, ROUTE_WRITES},
+    {"/move/cluster/", ROUTE_MOVE, SHARD_AND_NODE, ROUTE_WRITES},
+    {"/remove/node/", ROUTE_REMOVE, NODE, ROUTE_WRITES},
+    {"/promote/node/", ROUTE_PROMOTE, NODE, ROUTE_WRITES},
+    {"/demote/node/", ROUTE_DEMOTE, NODE, ROUTE_WRITES},
+    {"/verify/", ROUTE_VERIFY, NAME, ROUTE_WRITES}, /* All nodes work for it. */
+    {"/attach/", ROUTE_ATTACH, NAME, ROUTE_WRITES},
+    {"/detach/", ROUTE_DETACH, NAME, ROUTE_WRITES},
+    {"/drop/", ROUTE_DROP, NAME, ROUTE_WRITES},
+    {"/rename/", ROUTE_RENAME, NAME, ROUTE_WRITES},
+    {"/restore/", ROUTE_RESTORE, NAME, ROUTE_WRITES},
+    {"/restored/", ROUTE_RESTORED, NAME, ROUTE_WRITES},
+    {"/switchover/", ROUTE_SWITCHOVER, NAME, ROUTE_WRITES},
+    {"/pause/", ROUTE_PAUSE, NAME, ROUTE_WRITES},
+    {"/resume/", ROUTE_RESUME, NAME, ROUTE_WRITES},
+    {"/retire/", ROUTE_RETIRE, NAME, ROUTE_WRITES},
+    {"/stop/", ROUTE_STOP, NAME, ROUTE_WRITES},
+    {"/start/", ROUTE_START, NAME, ROUTE_WRITES},
+    {"/drill/", ROUTE_DRILL, NAME, ROUTE_WRITES},
+    {"/archive/", ROUTE_ARCHIVE, NAME, ROUTE_WRITES},
 };
 
-/* They end with the name of a database. */
-static const struct {
-    const char *path;
-    enum route_kind kind;
-    bool changes;
-} named[] = {
-    {"/backup/", ROUTE_BACKUP, false},
-    {"/changes/", ROUTE_LINES, false},
-    {"/verify/", ROUTE_VERIFY, true}, /* it makes all nodes work */
-    {"/attach/", ROUTE_ATTACH, true},
-    {"/detach/", ROUTE_DETACH, true},
-    {"/drop/", ROUTE_DROP, true},
-    {"/rename/", ROUTE_RENAME, true},
-    {"/restore/", ROUTE_RESTORE, true},
-    {"/restored/", ROUTE_RESTORED, true},
-    {"/switchover/", ROUTE_SWITCHOVER, true},
-    {"/pause/", ROUTE_PAUSE, true},
-    {"/resume/", ROUTE_RESUME, true},
-    {"/retire/", ROUTE_RETIRE, true},
-    {"/stop/", ROUTE_STOP, true},
-    {"/start/", ROUTE_START, true},
-    {"/drill/", ROUTE_DRILL, true},
-    {"/archive/", ROUTE_ARCHIVE, true},
-};
-
-/* They end with a node id. */
-static const struct node_route {
-    const char *path;
-    enum route_kind kind;
-} of_node[] = {{"/remove/node/", ROUTE_REMOVE},
-               {"/promote/node/", ROUTE_PROMOTE},
-               {"/demote/node/", ROUTE_DEMOTE}};
+#define ROUTES (sizeof routes / sizeof routes[0])
 
 /* Goes past `prefix`, or returns NULL. */
 static const char *after(const char *text, const char *prefix)
@@ -77,11 +81,9 @@ static const char *number(const char *text, uint64_t *out)
     return text;
 }
 
-static int parse_move(const char *rest, struct route *out, char *why,
-                      size_t size)
+static int parse_move(const char *rest, struct route *r, char *why, size_t size)
 {
-    struct route r = {.kind = ROUTE_MOVE, .changes = true};
-    const char *at = number(rest, &r.shard);
+    const char *at = number(rest, &r->shard);
 
     if (at == NULL) {
         snprintf(why, size, "/move/cluster/SHARD/node/ID: SHARD is a number");
@@ -92,27 +94,24 @@ static int parse_move(const char *rest, struct route *out, char *why,
         snprintf(why, size, "the path is /move/cluster/SHARD/node/ID");
         return ERR_NOT_FOUND;
     }
-    at = number(at, &r.node);
-    if (at == NULL || *at != '\0' || r.node == 0) {
+    at = number(at, &r->node);
+    if (at == NULL || *at != '\0' || r->node == 0) {
         snprintf(why, size,
                  "/move/cluster/SHARD/node/ID: ID is a positive number");
         return -EINVAL;
     }
-    *out = r;
     return 0;
 }
 
-static int parse_node(const struct node_route *route, const char *rest,
-                      struct route *out, char *why, size_t size)
+static int parse_node(const struct row *route, const char *rest,
+                      struct route *r, char *why, size_t size)
 {
-    struct route r = {.kind = route->kind, .changes = true};
-    const char *at = number(rest, &r.node);
+    const char *at = number(rest, &r->node);
 
-    if (at == NULL || *at != '\0' || r.node == 0) {
+    if (at == NULL || *at != '\0' || r->node == 0) {
         snprintf(why, size, "%sID: ID is a positive number", route->path);
         return -EINVAL;
     }
-    *out = r;
     return 0;
 }
 
@@ -134,49 +133,51 @@ static int parse_name(const char *name, struct route *out, char *why,
     return 0;
 }
 
+static int parse_argument(const struct row *route, const char *rest,
+                          struct route *r, char *why, size_t size)
+{
+    switch (route->argument) {
+    case NAME:
+        return parse_name(rest, r, why, size);
+    case NODE:
+        return parse_node(route, rest, r, why, size);
+    case SHARD_AND_NODE:
+        return parse_move(rest, r, why, size);
+    default:
+        return 0;
+    }
+}
+
+static void list_routes(char *why, size_t size)
+{
+    size_t len = (size_t)snprintf(why, size, "no such path. The routes are:");
+
+    for (size_t i = 0; i < ROUTES && len < size; i++) {
+        len += (size_t)snprintf(
+            why + len, size - len, " %s %s%s%c",
+            routes[i].access == ROUTE_WRITES ? "POST" : "GET", routes[i].path,
+            placeholders[routes[i].argument], i + 1 < ROUTES ? ',' : '.');
+    }
+}
+
 int route_parse(const char *path, struct route *out, char *why, size_t size)
 {
-    struct route r;
-    const char *rest;
-    int rv;
+    for (const struct row *row = routes; row < routes + ROUTES; row++) {
+        const char *rest = after(path, row->path);
 
-    for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
-        if (strcmp(path, fixed[i].path) == 0) {
-            *out = (struct route){.kind = fixed[i].kind,
-                                  .changes = fixed[i].changes};
-            return 0;
-        }
-    }
-    if ((rest = after(path, "/move/cluster/")) != NULL) {
-        return parse_move(rest, out, why, size);
-    }
-    for (size_t i = 0; i < sizeof of_node / sizeof of_node[0]; i++) {
-        if ((rest = after(path, of_node[i].path)) != NULL) {
-            return parse_node(&of_node[i], rest, out, why, size);
-        }
-    }
-    for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
-        if ((rest = after(path, named[i].path)) != NULL) {
-            r = (struct route){.kind = named[i].kind,
-                               .changes = named[i].changes};
-            rv = parse_name(rest, &r, why, size);
+        if (rest != NULL && (row->argument != NOTHING || *rest == '\0')) {
+            struct route r = {.kind = row->kind, .access = row->access};
+            int rv = parse_argument(row, rest, &r, why, size);
+
             *out = rv == 0 ? r : *out;
             return rv;
         }
     }
-    snprintf(why, size,
-             "no such path; there are / /health /info /status /metrics "
-             "/events /backup/NAME /changes/NAME, and by POST "
-             "/move/cluster/SHARD/node/ID, "
-             "/remove/node/ID, /promote/node/ID, /demote/node/ID, /shuffle, "
-             "/verify/NAME, /attach/NAME?path=PATH, "
-             "/archive/NAME, /detach/NAME, /drop/NAME, /switchover/NAME, "
-             "/rename/NAME?to=NAME "
-             "and /shards?to=N");
+    list_routes(why, size);
     return ERR_NOT_FOUND;
 }
 
-bool route_is_guarded(const struct route *r)
+bool route_needs_key(const struct route *r)
 {
-    return r->changes || r->kind == ROUTE_BACKUP || r->kind == ROUTE_LINES;
+    return r->access != ROUTE_READS_STATE && r->access != ROUTE_MONITORS;
 }

@@ -95,20 +95,29 @@ static uid_t user_of(struct MHD_Connection *c)
                                                                    : (uid_t)-1;
 }
 
-/* Root, or the user that this node runs as. */
-static bool is_administrator(uid_t user)
+/* The caller adds what depends on the route and the method. */
+static struct access_request request_of(struct MHD_Connection *c)
 {
-    return user == 0 || user == geteuid();
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(c, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
+
+    return (struct access_request){
+        .client = info == NULL ? NULL : info->client_addr,
+        .authorization = header(c, MHD_HTTP_HEADER_AUTHORIZATION),
+        .host = header(c, MHD_HTTP_HEADER_HOST),
+        .origin = header(c, MHD_HTTP_HEADER_ORIGIN),
+        .fetch_site = header(c, "Sec-Fetch-Site"),
+        .key = header(c, KEY_HEADER)};
 }
 
 /* /proc can hide the processes of other users, and always hides their
- * libraries. If the node has a key, the client has sent it. */
+ * libraries. */
 static uint32_t whose_programs(const struct pane *p, struct MHD_Connection *c)
 {
-    const char *key = p->access.auth_key;
-    uid_t user = key != NULL && key[0] != '\0' ? 0 : user_of(c);
+    struct access_request r = request_of(c);
+    uid_t user = access_has_key(&p->access, &r) ? 0 : user_of(c);
 
-    return is_administrator(user) ? SELECTION_EVERY_USER : user;
+    return user == 0 || user == geteuid() ? SELECTION_EVERY_USER : user;
 }
 
 static enum MHD_Result serve_status(struct pane *p, struct MHD_Connection *c,
@@ -175,7 +184,7 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
     const struct pane_source *s = p->options.source;
     struct pane_waiting waiting;
 
-    if (s->waiting(s->of, &waiting)) {
+    if (r->kind != ROUTE_ACCESS && s->waiting(s->of, &waiting)) {
         return waiting_serve(c, r, &waiting);
     }
     switch (r->kind) {
@@ -190,6 +199,8 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
         return serve_status(p, c, r->kind == ROUTE_EVENTS);
     case ROUTE_METRICS:
         return metrics_answer(s, p->options.database_metrics, c);
+    case ROUTE_ACCESS:
+        return answer_json(c, MHD_HTTP_OK, json_object());
     case ROUTE_BACKUP:
         return download_serve(p, c, r->name, &request->download);
     case ROUTE_LINES:
@@ -235,76 +246,69 @@ static bool is_read(const char *method)
            strcmp(method, MHD_HTTP_METHOD_HEAD) == 0;
 }
 
+/* Any method but a read counts as a change. */
 static enum access_verdict verdict(struct pane *p, struct MHD_Connection *c,
                                    const struct route *route,
                                    const char *method)
 {
-    const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(c, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
-    struct access_request r = {
-        .client = info == NULL ? NULL : info->client_addr,
-        .authorization = header(c, MHD_HTTP_HEADER_AUTHORIZATION),
-        .host = header(c, MHD_HTTP_HEADER_HOST),
-        .origin = header(c, MHD_HTTP_HEADER_ORIGIN),
-        .fetch_site = header(c, "Sec-Fetch-Site"),
-        .key = header(c, "X-Marmot-Key"),
-        .changes = route->changes || !is_read(method),
-        .by_get = is_read(method)};
-    enum access_verdict v;
+    struct access_request r;
 
-    r.guarded = r.changes || route_is_guarded(route);
-    v = access_check(&p->access, &r);
-    if (v == ACCESS_OTHER_USER) { /* the kernel is asked only when it matters */
-        r.administrator = is_administrator(user_of(c));
-        v = access_check(&p->access, &r);
+    if (p->options.monitor) {
+        return route->access == ROUTE_MONITORS ? ACCESS_SERVED
+                                               : ACCESS_MONITOR_ONLY;
     }
-    return v;
+    r = request_of(c);
+    r.by_get = is_read(method);
+    r.changes = route->access == ROUTE_WRITES || !r.by_get;
+    r.guarded = route_needs_key(route) || !r.by_get;
+    return access_check(&p->access, &r);
 }
 
-/* `route` is NULL for a path that does not exist. */
-static enum access_verdict monitor_verdict(const struct route *route)
+static enum MHD_Result refuse(struct pane *p, struct MHD_Connection *c,
+                              enum access_verdict v)
 {
-    return route != NULL &&
-                   (route->kind == ROUTE_HEALTH || route->kind == ROUTE_METRICS)
-               ? ACCESS_SERVED
-               : ACCESS_MONITOR_ONLY;
+    switch (v) {
+    case ACCESS_NO_KEY:
+        return answer_no_key(c, access_text(v));
+    case ACCESS_NO_FILE_KEY:
+        (void)key_file_save(&p->key_file); /* The disk may have been full. */
+        return answer_key_file(c, access_text(v), &p->key_file);
+    default:
+        return answer_error(c, MHD_HTTP_FORBIDDEN, access_text(v));
+    }
 }
 
 static const char *allowed(const struct pane *p, const struct route *r)
 {
-    return !r->changes ? "GET, HEAD" : p->options.compat ? "POST, GET" : "POST";
+    return r->access != ROUTE_WRITES ? "GET, HEAD"
+           : p->options.compat       ? "POST, GET"
+                                     : "POST";
 }
 
 static bool is_allowed(const struct pane *p, const struct route *r,
                        const char *method)
 {
-    if (r->changes) {
+    if (r->access == ROUTE_WRITES) {
         return strcmp(method, MHD_HTTP_METHOD_POST) == 0 ||
                (p->options.compat && strcmp(method, MHD_HTTP_METHOD_GET) == 0);
     }
     return is_read(method);
 }
 
-/* Who asks is looked at before what: a stranger learns nothing of the paths.
- * Anything that is not a plain read counts as a change. `request` is NULL while
- * a body may follow. */
+/* Access is checked first, so a client that may not read the state learns
+ * nothing of the paths. `request` is NULL while a body may follow. */
 static enum MHD_Result decide(struct pane *p, struct MHD_Connection *c,
                               const char *path, const char *method,
                               struct request *request)
 {
-    struct route r = {.changes = false};
-    char why[512] = "";
+    struct route r = {.access = ROUTE_READS_STATE}; /* for an invalid path */
+    char why[ROUTE_WHY_BYTES] = "";
     int rv = route_parse(path, &r, why, sizeof why);
-    enum access_verdict v = p->options.monitor
-                                ? monitor_verdict(rv == 0 ? &r : NULL)
-                                : verdict(p, c, &r, method);
+    enum access_verdict v = verdict(p, c, &r, method);
 
     clients_answered(p, c, true);
-    if (v == ACCESS_NO_KEY) {
-        return answer_no_key(c, access_text(v));
-    }
     if (v != ACCESS_SERVED) {
-        return answer_error(c, MHD_HTTP_FORBIDDEN, access_text(v));
+        return refuse(p, c, v);
     }
     if (rv != 0) {
         return answer_error(
@@ -435,6 +439,40 @@ static void start_listeners(struct pane *p, const int *fds, int n)
     p->n_listeners = (unsigned)n;
 }
 
+/* -bind-monitor serves nothing that needs a key. */
+static int set_access(struct pane *p, char *why, size_t size)
+{
+    const struct pane_options *o = &p->options;
+    int rv;
+
+    (void)address_split(o->bind, p->bind_host);
+    p->access.bind_host = p->bind_host;
+    p->access.is_auth_key = o->auth_key != NULL;
+    p->access.key = o->auth_key != NULL ? o->auth_key : p->key_file.key;
+    if (o->auth_key != NULL || o->monitor) {
+        return 0;
+    }
+    rv = key_file_init(&p->key_file, o->key_directory);
+    if (rv != 0) {
+        snprintf(why, size, "cannot create a key for the control pane: %s",
+                 err_str(rv));
+    }
+    return rv;
+}
+
+static int start_daemon(struct pane *p, char *why, size_t size)
+{
+    const struct pane_options *o = &p->options;
+    int rv = daemons_add(p, o->certificate, o->key);
+
+    if (rv != 0) {
+        snprintf(why, size, "-bind-pane %s: the HTTP library does not start%s",
+                 o->bind,
+                 o->key == NULL ? "" : ", or not with this certificate");
+    }
+    return rv;
+}
+
 int pane_start(const struct pane_options *options, struct pane **out, char *why,
                size_t size)
 {
@@ -449,9 +487,6 @@ int pane_start(const struct pane_options *options, struct pane **out, char *why,
     p->options = *options;
     p->on_request = on_request;
     p->on_completed = on_completed;
-    (void)address_split(options->bind, p->bind_host);
-    p->access.auth_key = options->auth_key;
-    p->access.bind_host = p->bind_host;
     n = listen_open(options->monitor ? "bind-monitor" : "bind-pane",
                     options->bind, fds, why, size);
     if (n < 0) {
@@ -460,10 +495,7 @@ int pane_start(const struct pane_options *options, struct pane **out, char *why,
     }
     list_init(&p->clients);
     list_init(&p->servings);
-    if (daemons_add(p, options->certificate, options->key) != 0) {
-        snprintf(why, size, "-bind-pane %s: the HTTP library does not start%s",
-                 options->bind,
-                 options->key == NULL ? "" : ", or not with this certificate");
+    if (set_access(p, why, size) != 0 || start_daemon(p, why, size) != 0) {
         while (n > 0) {
             close(fds[--n]);
         }

@@ -7,6 +7,7 @@
  *   waiter.c     requests that wait for the node
  *   route.c      paths (pure)
  *   access.c     who is served (pure)
+ *   key_file.c   the key of a node without AUTH_KEY
  *   document.c   JSON documents
  *   selection.c  which databases a document lists
  *   summary.c    totals and the verdict (pure)
@@ -23,6 +24,7 @@
 
 #include "base/list.h"
 #include "pane/access.h"
+#include "pane/key_file.h"
 #include "pane/listen.h"
 #include "pane/pane.h"
 #include "pane/route.h"
@@ -45,6 +47,7 @@ struct waiter {
 struct pane {
     struct pane_options options;
     struct access access;
+    struct key_file key_file;             /* It is unused with AUTH_KEY. */
     MHD_AccessHandlerCallback on_request; /* server.c */
     MHD_RequestCompletedCallback on_completed;
     char bind_host[ADDRESS_MAX];

@@ -29,7 +29,7 @@ static void relay(int client, int pane)
     }
 }
 
-/* The pane takes every forwarded request for one of the node's own user. */
+/* The pane would show any client the programs of all users. */
 static void serve(int client, const unsigned *panes, unsigned count)
 {
     int pane = -1;

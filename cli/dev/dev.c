@@ -21,6 +21,7 @@
 #include "cli/dev/redirect.h"
 #include "cli/import_source.h"
 #include "cli/internal.h"
+#include "pane/key_file.h"
 #include "vfs/file/folder_names.h"
 
 #define PROGRAM_PORT 8001u
@@ -36,6 +37,7 @@ struct dev {
     uint64_t program_port, dashboard_port;
     unsigned dashboard_at;
     pid_t dashboard;
+    struct key_file key_file;
 };
 
 /* ---- arguments ----------------------------------------------------------- */
@@ -127,6 +129,24 @@ static bool make_directories(struct hosts *all)
                    parent, strerror(errno)) == 0;
     }
     return true;
+}
+
+/* The nodes share one key, so that the dashboard's link outlasts each host. */
+static bool write_keys(struct dev *d)
+{
+    struct key_file *f = &d->key_file;
+    char raft[HOST_PATH_BYTES];
+    int rv;
+
+    host_path(&d->hosts, d->hosts.list, "raft", raft);
+    rv = key_file_init(f, raft);
+    rv = rv != 0 ? rv : f->error;
+    for (unsigned i = 1; rv == 0 && i < HOSTS; i++) {
+        host_path(&d->hosts, &d->hosts.list[i], "raft", raft);
+        rv = key_file_copy(f, raft);
+    }
+    return rv == 0 ||
+           cli_fail("cannot create a key in %s: %s", raft, err_str(rv)) == 0;
 }
 
 /* A child makes the copy, so that Ctrl-C need not wait for it. */
@@ -273,6 +293,21 @@ static bool uses(char *const *program, const char *placeholder)
     return program != NULL && *program != NULL;
 }
 
+/* Output that does not go to a terminal may end in a log. Another user could
+ * listen at the IPv6 address of "localhost". */
+static void print_dashboard(const struct dev *d)
+{
+    if (isatty(STDOUT_FILENO)) {
+        printf("Dashboard: http://127.0.0.1:%u/#key=%s\n", d->dashboard_at,
+               d->key_file.key);
+    } else {
+        printf(
+            "Dashboard: http://localhost:%u (for a link with the key, run "
+            "marmot dashboard -pane localhost:%u)\n",
+            d->dashboard_at, d->dashboard_at);
+    }
+}
+
 static void introduce(const struct dev *d)
 {
     const struct hosts *all = &d->hosts;
@@ -302,7 +337,7 @@ static void introduce(const struct dev *d)
                                 "Marmot refuses to open it. "
                               : "");
     }
-    printf("Dashboard: http://localhost:%u\n", d->dashboard_at);
+    print_dashboard(d);
     puts(
         "Try \"sql a SELECT 1\", \"kill a\" and \"start a\", or \"help\". "
         "Ctrl-C ends the run, and deletes these files.");
@@ -312,7 +347,8 @@ static bool start(struct dev *d)
 {
     struct hosts *all = &d->hosts;
 
-    if (!make_directories(all) || !directories_prepare(all, d->source) ||
+    if (!make_directories(all) || !write_keys(d) ||
+        !directories_prepare(all, d->source) ||
         (d->source != NULL && !copy_source(d)) ||
         (d->source != NULL && all->program != NULL &&
          !redirect_prepare(all, d->source)) ||

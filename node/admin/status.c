@@ -260,10 +260,12 @@ static void fill_source(struct node *n)
 static int start_pane(struct node *n, char *why, size_t size)
 {
     const struct options *o = n->options;
-    const char *key = getenv("AUTH_KEY");
+    const char *variable = getenv("AUTH_KEY");
+    const char *key = variable != NULL && variable[0] != '\0' ? variable : NULL;
     struct pane_options p = {.loop = n->loop,
                              .bind = o->pane,
                              .auth_key = key,
+                             .key_directory = o->raft_path,
                              .compat = o->pane_compat,
                              .database_metrics = o->database_metrics,
                              .source = &n->pane_source};
@@ -288,8 +290,7 @@ static int start_pane(struct node *n, char *why, size_t size)
     if (rv == 0) {
         log_info("pane", "http%s://%s/ for=%s",
                  n->watch.pane_files.used ? "s" : "", o->pane,
-                 key != NULL && key[0] != '\0' ? "who-has-the-key"
-                                               : "this-host-only");
+                 key != NULL ? "who-has-the-key" : "this-host-only");
     }
     return rv;
 }

@@ -144,7 +144,7 @@ class Backup(Case):
         connection = http.client.HTTPConnection("127.0.0.1", node.pane,
                                                 timeout=20)
         self.addCleanup(connection.close)
-        connection.request("GET", "/backup/main")
+        connection.request("GET", "/backup/main", headers=pane.key(node))
         response = connection.getresponse()
         self.assertEqual(response.status, 200)
         response.read(4096)

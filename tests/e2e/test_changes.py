@@ -7,13 +7,12 @@ import subprocess
 import threading
 import time
 import urllib.error
-import urllib.request
 
 import lines
 import marmot
 from small_disk import SmallDisk
 
-from pane import placed_leaders, status
+from pane import placed_leaders, status, stream
 
 # How long nodes die under load, and how.
 SECONDS = float(os.environ.get("MARMOT_KILL_SECONDS", "4"))
@@ -214,11 +213,7 @@ class Changes(lines.LinesCase):
         line = json.loads(follower.stdout.readline())
         self.assertEqual((line["op"], line["source"]["txid"]), ("d", 3))
         self.assertEqual(self.changes(cluster[1], "-after", 3), [])
-        request = urllib.request.Request(
-            f"http://localhost:{cluster[2].pane}/changes/main",
-            headers={"Last-Event-ID": "2"},
-        )
-        with urllib.request.urlopen(request, timeout=10) as events:
+        with stream(cluster[2], "/changes/main", {"Last-Event-ID": "2"}, 10) as events:
             self.assertEqual(events.headers["Content-Type"], "text/event-stream")
             seen = [events.readline() for _ in range(5)]
         history = line["source"]["history"]
@@ -236,8 +231,7 @@ class Changes(lines.LinesCase):
         missing = []
 
         def look(node, reader):
-            url = f"http://localhost:{node.pane}/changes/main?after=1"
-            with urllib.request.urlopen(url, timeout=30) as events:
+            with stream(node, "/changes/main?after=1") as events:
                 for event in events:
                     if event.startswith(b"data: "):
                         row = json.loads(event[6:])["after"]["id"]
@@ -278,13 +272,13 @@ class Changes(lines.LinesCase):
             ],
         )
         self.assertEqual(self.changes(cluster[1], "-tables", "none"), [])
-        url = f"http://localhost:{cluster[1].pane}/changes/main?after=0&tables="
-        with urllib.request.urlopen(f"{url}orders", timeout=10) as events:
+        path = "/changes/main?after=0&tables="
+        with stream(cluster[1], f"{path}orders", timeout=10) as events:
             seen = [events.readline() for _ in range(10)]
         history = told[0]["source"]["history"]
         self.assertEqual(seen[-2:], [f"id: {history}:6\n".encode(), b"\n"])
         with self.assertRaises(urllib.error.HTTPError) as refused:
-            urllib.request.urlopen(url, timeout=10)
+            stream(cluster[1], path, timeout=10)
         self.assertEqual(refused.exception.code, 400)
         refused.exception.close()
 
@@ -292,7 +286,7 @@ class Changes(lines.LinesCase):
         """Whatever names and rows hold, in any encoding, on every way to a
         reader."""
         cluster = self.changes_cluster(1)
-        session, url = cluster.session(1), f"http://localhost:{cluster[1].pane}"
+        session = cluster.session(1)
         session.sql("PRAGMA encoding = 'UTF-16be'")
         texts = ["\"'\\", "\r\n\nid: 7\n\ndata: x", "\x00\x01\x1f\x7f", "\u2028😀é", ""]
         names = ['a"b', "c,\n", "é\\"]
@@ -305,7 +299,7 @@ class Changes(lines.LinesCase):
                 *texts,
             )
         told = self.changes(cluster[1])
-        with urllib.request.urlopen(f"{url}/changes/main?after=0") as events:
+        with stream(cluster[1], "/changes/main?after=0") as events:
             seen = [events.readline() for _ in range(2 + 3 * 2 * len(names))]
         data = [event[6:] for event in seen if event.startswith(b"data: ")]
         self.assertEqual([json.loads(event) for event in data], told)

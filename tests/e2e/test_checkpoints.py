@@ -6,7 +6,6 @@ import signal
 import subprocess
 import time
 import unittest
-import urllib.request
 
 import marmot
 from marmot import eventually
@@ -166,7 +165,7 @@ class Checkpoints(ReadsCase):
         node = self.rows_cluster(1)[1]
         node.cluster.close_sessions()
         marmot.cli(node.path(), "INSERT INTO rows VALUES(zeroblob(20000000), 1)")
-        unread = urllib.request.urlopen(f"http://127.0.0.1:{node.pane}/backup/main")
+        unread = pane.stream(node, "/backup/main")
         marmot.cli(node.path(), "INSERT INTO rows VALUES('a', 2)")
         self.assertCopyWaits(node.path(), unread.close, 2)
 

@@ -14,7 +14,7 @@ import time
 import marmot
 from case import ROWS, Case
 from marmot import eventually
-from pane import ask, command
+from pane import ask, command, key
 
 
 # A lone program that goes on and on until the node has the database: each
@@ -274,7 +274,7 @@ class WhileItIsRead(Case):
         connection = http.client.HTTPConnection("127.0.0.1", node.pane,
                                                 timeout=30)
         self.addCleanup(connection.close)
-        connection.request("GET", f"/backup/{name}")
+        connection.request("GET", f"/backup/{name}", headers=key(node))
         response = connection.getresponse()
         self.assertEqual(response.status, 200)
         return connection, response

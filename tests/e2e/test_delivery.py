@@ -74,10 +74,11 @@ class Delivery(ReceiverCase):
         cluster.session(1).sql("CREATE TABLE t(a)")
         history = lines.read(node)[0]["source"]["history"]
         firsts = {"changes/main?after=1": f"id: {history}:1\n", "events": "retry"}
+        (key,) = (": ".join(header) for header in pane.key(node).items())
         for path, first in firsts.items():
             for _ in range(40):
                 with socket.create_connection(("localhost", node.pane), 10) as client:
-                    client.sendall(f"GET /{path} HTTP/1.0\r\n\r\n".encode())
+                    client.sendall(f"GET /{path} HTTP/1.0\r\n{key}\r\n\r\n".encode())
                     with client.makefile() as answer:
                         head = "".join(iter(answer.readline, "\n"))
                         self.assertIn("X-Accel-Buffering: no", head)

@@ -10,6 +10,7 @@ import marmot
 from case import Case, SharedCase
 from marmot import eventually
 from pane import ask, basic, command, leaders, placed_leaders, status
+from pane import key as pane_key
 
 ROWS = "CREATE TABLE rows(tag, n)"
 
@@ -282,7 +283,8 @@ class Telling(SharedCase):
             "127.0.0.1", self.shared[1].pane, timeout=20)
         connection.request("POST", "/shuffle", iter([b"y" * 1000] * 100),
                            encode_chunked=True,
-                           headers={"Transfer-Encoding": "chunked"})
+                           headers={"Transfer-Encoding": "chunked",
+                                    **pane_key(self.shared[1])})
         self.assertEqual(connection.getresponse().status, 413)
         connection.close()
         self.assertEqual(ask(self.shared[1], "/health").status, 200)

@@ -18,10 +18,10 @@ ROWS = "CREATE TABLE rows(tag, n)"
 
 @unittest.skipUnless(browser.program(), "chromium is not installed")
 class Page(Case):
-    def open(self, node, **options):
+    def open(self, node, url=None, **options):
         page = browser.Browser(**options)
         self.addCleanup(page.close)
-        page.open(f"http://127.0.0.1:{node.pane}/")
+        page.open(url or pane.link(node))
         self.assertTrue(page.wait(
             "document.getElementById('live')?.textContent === 'live'"),
             page.events)
@@ -235,6 +235,8 @@ class Page(Case):
         self.writes(session, "CREATE TABLE orders(item)")
         page = self.open(node)
         page.value("window.logged = []; console.log = e => logged.push(e)")
+        page.call("Network.enable")  # It adds the key, as the manual's proxy does.
+        page.call("Network.setExtraHTTPHeaders", headers=pane.key(node))
         page.value(snippet)
 
         def first_event():
@@ -341,6 +343,32 @@ class Page(Case):
         self.assertNotEqual(colours[0], colours[1])
         self.screenshot(light, "phone")
         self.screenshot(dark, "phone-dark")
+
+    def test_actions_and_downloads_need_the_link_with_the_key(self):
+        cluster = self.rows_cluster(1)
+        node, downloads = cluster[1], cluster.folder / "downloads"
+        cluster.session(1).sql("INSERT INTO rows VALUES('private', 1)")
+        page = self.open(node, f"http://127.0.0.1:{node.pane}/")
+        page.call("Page.setDownloadBehavior", behavior="allow", downloadPath=str(downloads))
+        page.click("#shuffle")
+        self.assertShows(page, "said", "marmot dashboard")
+        self.ask(page, "[data-key='act-main']")
+        page.click("#choices button")
+        self.assertShows(page, "said", "Cannot download main")
+        self.assertNotIn("shuffle", node.log())
+
+        page.open(pane.link(node))  # This only changes the fragment.
+        self.assertTrue(page.wait("!!sessionStorage.key && location.hash === ''"))
+        page.value("window.old = true; location.reload()")
+        self.assertTrue(page.wait("!window.old && document.readyState === 'complete'"
+                                  " && at('live').textContent === 'live'"))
+        page.click("#shuffle")
+        node.wait_log("shuffle moving=0")
+        self.ask(page, "[data-key='act-main']")
+        page.click("#choices button")
+        self.assertBecomes(
+            lambda: marmot.read_plain(downloads / "main.db", "SELECT tag FROM rows"), [("private",)])
+        self.assertEqual(page.value("document.cookie"), "")
 
     def test_a_browser_brings_the_key_with_everything(self):
         """The page, the events and a change, after one question for name and

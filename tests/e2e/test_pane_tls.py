@@ -96,7 +96,9 @@ class Https(Case):
             "what served the old certificates is still there",
         )
         large = self.connect(node)  # larger than any buffer
-        large.request("GET", "/backup/main")
+        large.request("GET", "/access")
+        key = pane.key_named_by(pane.Answer(large.getresponse()))
+        large.request("GET", "/backup/main", headers=key)
         self.assertGreater(len(large.getresponse().read()), 4096)
 
     def test_a_bad_file_changes_nothing(self):
@@ -121,6 +123,8 @@ class Https(Case):
         done = marmot.run([marmot.MARMOT, "status", "-all", "-pane", url, "-ca", self.crt])
         self.assertEqual(done.returncode, 0, done.stdout)
         self.assertIn("node 1", done.stdout)
+        done = marmot.run([marmot.MARMOT, "dashboard", "-pane", url, "-ca", self.crt])
+        self.assertRegex(done.stdout, rf"^{url}/#key=[0-9a-f]{{64}}$")
         done = marmot.run(
             [marmot.MARMOT, "info", "-json", "-pane", url, "-ca", self.crt]
         )

@@ -1,7 +1,6 @@
 """A receiver gets its events or a gap after drops, renames, failures and stops."""
 
 import json
-import urllib.request
 
 import marmot
 from receivers import PROGRAM, ReceiverCase, story
@@ -130,8 +129,7 @@ class Renames(ReceiverCase):
         )
         self.assertBecomes(lambda: len(plain.events()), 7)
         self.assertEqual(plain.story(), [1])
-        url = f"http://localhost:{node.pane}/changes/a.db?after=0&tables=in*"
-        with urllib.request.urlopen(url, timeout=marmot.DEADLINE) as stream:
+        with pane.stream(node, "/changes/a.db?after=0&tables=in*") as stream:
             data = (json.loads(x[6:]) for x in stream if x.startswith(b"data: "))
             self.assertEqual([next(data) for _ in range(4)], filtered.events())
 

@@ -109,7 +109,7 @@ class Dashboard(Case):
         self.assertBecomes(lambda: role(self.hosts[1])["standbys"], 2)
         self.page = browser.Browser()
         self.addCleanup(self.page.close)
-        self.page.open(f"http://127.0.0.1:{self.hosts[1].pane}/")
+        self.page.open(pane.link(self.hosts[1]))
         self.assertTrue(self.page.wait("!!document.querySelector('[data-key=switch-main-3]')"), self.page.events)
 
     def switch_to(self, number, answer="button.bad"):

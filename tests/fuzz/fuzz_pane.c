@@ -21,7 +21,7 @@ static void check_path(const char *path)
     } else if (r.kind == ROUTE_BACKUP) {
         CHECK(strlen(r.name) <= DB_NAME_MAX && strchr(r.name, '/') == NULL);
     } else if (r.kind == ROUTE_MOVE) {
-        CHECK(r.node > 0 && r.changes);
+        CHECK(r.node > 0 && r.access == ROUTE_WRITES);
     }
 }
 
@@ -33,15 +33,19 @@ static void check_access(const char *const *parts)
                                .host = parts[2],
                                .origin = parts[3],
                                .fetch_site = parts[4],
-                               .changes = true};
-    struct access a = {.bind_host = "localhost"};
+                               .changes = true,
+                               .guarded = true};
+    struct access a = {.key = "a-key-that-no-input-holds-f19d2c:4b",
+                       .bind_host = "localhost"};
 
     far.sin_addr.s_addr = htonl(0xc0000201u);
     CHECK(access_check(&a, &r) == ACCESS_NOT_LOOPBACK);
-    a.auth_key = "a-key-that-no-input-holds-f19d2c:4b";
+    a.is_auth_key = true;
     CHECK(access_check(&a, &r) == ACCESS_NO_KEY);
-    a.auth_key = NULL;
+    a.is_auth_key = false;
     far.sin_addr.s_addr = htonl(0x7f000001u);
+    CHECK(access_check(&a, &r) != ACCESS_SERVED);
+    r.guarded = false;
     (void)access_check(&a, &r);
 }
 

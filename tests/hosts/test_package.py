@@ -31,6 +31,7 @@ COMMANDS = (
     ("marmot secret", r"\S{32}"),
     ("echo 'sql a SELECT 6 * 7' | marmot dev -port 0 -dashboard 0", r"\n42\n"),
     ("marmot info", "db1"),
+    ("marmot dashboard", "^http://"),
     ("sqlite3 shop.db 'CREATE TABLE t(a)' && marmot import shop.db", SHOP),
     (f"marmot run -- sqlite3 {SHOP} '.timeout 20000' 'INSERT INTO t VALUES(7)'", ""),
     ("marmot doctor sqlite3", "is replicated"),

@@ -107,6 +107,7 @@ class PrivateApplication(OneHost):
         self.assertIn("read /etc/marmot/secret", self.reach(host, "shop"))
         for user in "stranger", "nobody":
             self.assertEqual(self.reach(host, user), [], (host.name, user))
+        for user in "stranger", "nobody", "shop", "root":
             request = f"runuser -u {user} -- curl -so /dev/null -w %{{http_code}} localhost:6010"
             self.assertEqual(host.type(f"{request}/status").strip(), "200")
             for call in "/backup/srv-shop-a.db", "/drop/srv-shop-a.db -X POST":

@@ -3,6 +3,8 @@
 import base64
 import http.client
 import json
+import pathlib
+import urllib.request
 
 import marmot
 
@@ -17,14 +19,46 @@ class Answer:
         return json.loads(self.body)
 
 
-def ask(node, path, method="GET", headers=(), body=None, host="127.0.0.1"):
-    """One request on a connection of its own."""
+def ask_plainly(node, path, method="GET", headers=(), body=None, host="127.0.0.1"):
+    """One request on a connection of its own, with only the given headers."""
     connection = http.client.HTTPConnection(host, node.pane, timeout=20)
     try:
         connection.request(method, path, body=body, headers=dict(headers))
         return Answer(connection.getresponse())
     finally:
         connection.close()
+
+
+def key_named_by(answer):
+    """Returns the header from the key file that a refusal names, or {}."""
+    path = answer.status == 403 and answer.json().get("key_file")
+    return dict([pathlib.Path(path).read_text("ascii").strip().split(": ")]) if path else {}
+
+
+def key(node, host="127.0.0.1"):
+    """Returns the header with the key that the node has created, or {}."""
+    return key_named_by(ask_plainly(node, "/access", host=host))
+
+
+def ask(node, path, method="GET", headers=(), body=None, host="127.0.0.1"):
+    """A request of an administrator: it gets the node's key if it needs one."""
+    answer = ask_plainly(node, path, method, headers, body, host)
+    needed = answer.status == 403 and key(node, host)
+    if needed:
+        return ask_plainly(node, path, method, {**needed, **dict(headers)}, body, host)
+    return answer
+
+
+def stream(node, path, headers=(), timeout=marmot.DEADLINE):
+    """Returns the unread response to a GET with the key, as urlopen() does."""
+    url = f"http://127.0.0.1:{node.pane}{path}"
+    request = urllib.request.Request(url, headers={**key(node), **dict(headers)})
+    return urllib.request.urlopen(request, timeout=timeout)
+
+
+def link(node):
+    """Returns the link that `marmot dashboard` prints."""
+    return command("dashboard", node=node).stdout.strip()
 
 
 def status(node):

@@ -195,7 +195,7 @@ static json_t *ask(const char *path, bool any)
         return NULL;
     }
     call.pane = config.pane;
-    call.key = config.key;
+    call.config = &config;
     call.pinned = config.certificate[0] != '\0';
     call.ca = call.pinned ? config.certificate : NULL;
     return http_get(&call, path, any);

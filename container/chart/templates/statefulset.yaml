@@ -159,9 +159,8 @@ spec:
         {{- end }}
         volumeMounts:
         - {name: api, mountPath: /run/api, readOnly: true}
-        {{- if $triesRevision }}
-        - {name: data, mountPath: /var/lib/marmot}
-        {{- end }}
+        # Commands read the key of the control pane from the Raft directory.
+        - {name: data, mountPath: /var/lib/marmot, readOnly: {{ not $triesRevision }}}
         - {name: tmp, mountPath: /tmp}
       - name: one-instance
         {{- include "marmot.helper" . | nindent 8 }}
@@ -192,6 +191,8 @@ spec:
         {{- include "marmot.helper" $ | nindent 8 }}
         command: [sh, -c, 'for role; do marmot retire "$role" || true; done', retire]
         args: {{ toJson . }}
+        volumeMounts:
+        - {name: data, mountPath: /var/lib/marmot, readOnly: true}
       {{- end }}
       containers:
       {{- include "marmot.item" $application | nindent 6 }}

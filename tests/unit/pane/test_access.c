@@ -36,7 +36,7 @@ static void comes_from(struct asked *a, const char *address)
 
 static struct asked asked_from(const char *address)
 {
-    struct asked a = {.access.bind_host = "localhost"};
+    struct asked a = {.access = {.key = "created", .bind_host = "localhost"}};
 
     comes_from(&a, address);
     return a;
@@ -48,11 +48,17 @@ static enum access_verdict judged(struct asked *a)
     return access_check(&a->access, &a->request);
 }
 
+static void set_auth_key(struct asked *a, const char *key)
+{
+    a->access.key = key;
+    a->access.is_auth_key = true;
+}
+
 static enum access_verdict with_key(const char *key, const char *header)
 {
     struct asked a = asked_from("192.0.2.7");
 
-    a.access.auth_key = key;
+    set_auth_key(&a, key);
     a.request.authorization = header;
     return judged(&a);
 }
@@ -93,7 +99,7 @@ static void without_a_key_only_this_host_is_served(void **state)
     for (size_t i = 0; i < sizeof far / sizeof *far; i++) {
         struct asked a = asked_from(far[i]);
         assert_int_equal(judged(&a), ACCESS_NOT_LOOPBACK);
-        a.access.auth_key = "";
+        a.request.key = "created";
         assert_int_equal(judged(&a), ACCESS_NOT_LOOPBACK);
         a.request.client = NULL;
         assert_int_equal(access_check(&a.access, &a.request),
@@ -106,7 +112,7 @@ static void with_a_key_loopback_needs_it_too(void **state)
     struct asked a = asked_from("127.0.0.1");
 
     (void)state;
-    a.access.auth_key = "Basic YTpi";
+    set_auth_key(&a, "Basic YTpi");
     assert_int_equal(judged(&a), ACCESS_NO_KEY);
     a.request.authorization = "Basic YTpi";
     assert_int_equal(judged(&a), ACCESS_SERVED);
@@ -200,7 +206,7 @@ static void a_key_does_not_open_changes_to_other_sites(void **state)
     struct asked a = asked_from("192.0.2.7");
 
     (void)state;
-    a.access.auth_key = "opaque";
+    set_auth_key(&a, "opaque");
     a.request.authorization = "opaque";
     a.request.host = "node.example:6010";
     a.request.origin = "http://evil.example";
@@ -209,22 +215,30 @@ static void a_key_does_not_open_changes_to_other_sites(void **state)
     assert_int_equal(judged(&a), ACCESS_BAD_ORIGIN);
 }
 
-static void without_a_key_data_is_for_administrators(void **state)
+static void the_created_key_opens_guarded_requests(void **state)
 {
     struct asked a = asked_from("127.0.0.1");
 
     (void)state;
     a.request.guarded = true;
-    assert_int_equal(judged(&a), ACCESS_OTHER_USER);
-    assert_non_null(strstr(access_text(judged(&a)), "AUTH_KEY"));
-    a.request.administrator = true;
+    assert_int_equal(judged(&a), ACCESS_NO_FILE_KEY);
+    a.request.key = a.request.authorization = "";
+    assert_int_equal(judged(&a), ACCESS_NO_FILE_KEY);
+    a.request.key = "create";
+    assert_int_equal(judged(&a), ACCESS_NO_FILE_KEY);
+    a.request.key = "created";
     assert_int_equal(judged(&a), ACCESS_SERVED);
-    comes_from(&a, "192.0.2.1");
-    assert_int_equal(judged(&a), ACCESS_NOT_LOOPBACK);
-    a.access.auth_key = "opaque";
-    assert_int_equal(judged(&a), ACCESS_NO_KEY);
-    a.request.authorization = "opaque";
-    a.request.administrator = false;
+    a.request.key = NULL;
+    a.request.authorization = "created";
+    assert_int_equal(judged(&a), ACCESS_SERVED);
+}
+
+static void a_wrong_key_does_not_close_the_state(void **state)
+{
+    struct asked a = asked_from("127.0.0.1");
+
+    (void)state;
+    a.request.authorization = "of another node";
     assert_int_equal(judged(&a), ACCESS_SERVED);
 }
 
@@ -235,7 +249,7 @@ static void a_change_by_get_needs_what_no_page_can_send(void **state)
     struct asked a = asked_from("192.0.2.7");
 
     (void)state;
-    a.access.auth_key = "a:b";
+    set_auth_key(&a, "a:b");
     a.request.authorization = "Basic YTpi";
     a.request.by_get = true;
     assert_int_equal(judged(&a), ACCESS_SERVED); /* it reads only */
@@ -258,7 +272,7 @@ static void a_key_that_is_no_password_comes_from_no_page(void **state)
     struct asked a = asked_from("192.0.2.7");
 
     (void)state;
-    a.access.auth_key = "Bearer abc";
+    set_auth_key(&a, "Bearer abc");
     a.request.authorization = "Bearer abc";
     a.request.changes = a.request.guarded = a.request.by_get = true;
     assert_int_equal(judged(&a), ACCESS_SERVED);
@@ -318,7 +332,8 @@ int main(void)
         cmocka_unit_test(a_name_that_is_not_ours_may_have_been_rebound),
         cmocka_unit_test(another_site_may_change_nothing),
         cmocka_unit_test(a_key_does_not_open_changes_to_other_sites),
-        cmocka_unit_test(without_a_key_data_is_for_administrators),
+        cmocka_unit_test(the_created_key_opens_guarded_requests),
+        cmocka_unit_test(a_wrong_key_does_not_close_the_state),
         cmocka_unit_test(a_change_by_get_needs_what_no_page_can_send),
         cmocka_unit_test(a_key_that_is_no_password_comes_from_no_page),
         cmocka_unit_test(every_refusal_has_words),

@@ -16,7 +16,7 @@
 static struct route parsed(const char *path)
 {
     struct route r;
-    char why[512] = "";
+    char why[ROUTE_WHY_BYTES] = "";
 
     if (route_parse(path, &r, why, sizeof why) != 0) {
         fail_msg("%s: %s", path, why);
@@ -27,11 +27,11 @@ static struct route parsed(const char *path)
 static void refused(const char *path, int code)
 {
     struct route r = {.shard = 77};
-    char why[512] = "";
+    char why[ROUTE_WHY_BYTES] = "";
 
     assert_int_equal(route_parse(path, &r, why, sizeof why), code);
     assert_int_equal(r.shard, 77);
-    assert_true(strlen(why) > 0);
+    assert_in_range(strlen(why), 1, sizeof why - 2);
     assert_null(strchr(why, '\n'));
 }
 
@@ -50,10 +50,10 @@ static void fixed_paths_are_known(void **state)
 static void only_what_steers_is_a_change(void **state)
 {
     (void)state;
-    assert_true(parsed("/shuffle").changes);
-    assert_true(parsed("/move/cluster/1/node/2").changes);
-    assert_false(parsed("/status").changes);
-    assert_false(parsed("/backup/main").changes);
+    assert_int_equal(parsed("/shuffle").access, ROUTE_WRITES);
+    assert_int_equal(parsed("/move/cluster/1/node/2").access, ROUTE_WRITES);
+    assert_int_equal(parsed("/status").access, ROUTE_READS_STATE);
+    assert_int_equal(parsed("/backup/main").access, ROUTE_READS_PRIVATE);
 }
 
 static void changes_and_backups_are_guarded(void **state)
@@ -70,12 +70,13 @@ static void changes_and_backups_are_guarded(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof open / sizeof *open; i++) {
         r = parsed(open[i]);
-        assert_false(route_is_guarded(&r));
+        assert_false(route_needs_key(&r));
     }
     for (size_t i = 0; i < sizeof guarded / sizeof *guarded; i++) {
         r = parsed(guarded[i]);
-        assert_true(route_is_guarded(&r));
+        assert_true(route_needs_key(&r));
     }
+    assert_true(route_needs_key(&(struct route){.kind = ROUTE_STATUS}));
 }
 
 static void a_move_names_a_shard_and_a_node(void **state)
@@ -118,7 +119,7 @@ static void a_backup_and_a_verification_name_a_database(void **state)
     path[8 + DB_NAME_MAX] = 'x';
     refused(path, -EINVAL);
     assert_int_equal(parsed("/verify/a").kind, ROUTE_VERIFY);
-    assert_true(parsed("/verify/a").changes);
+    assert_int_equal(parsed("/verify/a").access, ROUTE_WRITES);
     refused("/verify/", -EINVAL);
     refused("/backup/", -EINVAL);
     refused("/backup/a/b", -EINVAL);
