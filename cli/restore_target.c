@@ -253,9 +253,9 @@ static void create_parents(const char *path, size_t from,
     }
 }
 
-/* The file belongs to the node's user. The group can write it if the group can
- * write the socket's directory. Other users get no more access than they have
- * to the source. */
+/* The file belongs to the node's user. The group can read and write it if the
+ * group can write the socket's directory, and could thus replace the file.
+ * Otherwise nobody gets more access than the source gives. */
 static bool create_empty(struct restore *r)
 {
     size_t top = (size_t)(strrchr(r->marker, '/') + 1 - r->marker);
@@ -275,10 +275,11 @@ static bool create_empty(struct restore *r)
         return errno == EEXIST || restore_fail(r, "cannot create %s: %s",
                                                r->path, strerror(errno));
     }
-    mode = 0600 | (owner.st_mode & 0060);
     acting_suspend();
-    mode |= stat(r->request.file, &source) == 0 ? source.st_mode & 0004 : 0;
+    mode = stat(r->request.file, &source) == 0 ? source.st_mode & 0044 : 0;
     acting_resume();
+    mode = (mode & (owner.st_mode | S_IROTH)) | 0600;
+    mode |= (owner.st_mode & S_IWGRP) != 0 ? 0060 : 0;
     give_to_node(fd, &owner, r->request.mode != 0 ? r->request.mode : mode);
     /* A path that the node already hosts is not removed after a failure. */
     r->created = r->name[0] == '\0';

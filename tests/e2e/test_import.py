@@ -32,6 +32,18 @@ class Import(RestoreCase):
                           env={"MARMOT_REQUIRE": require})
             self.assertSees(node, [(rows,)], COUNT, "dbs/shop")
 
+    def test_a_private_source_stays_private_unless_the_directory_is_shared(self):
+        cluster = self.cluster(1, databases=(), start=False)
+        node = cluster[1]
+        (node.folder / "dbs").mkdir()
+        (node.folder / "dbs").chmod(0o755)
+        node.start("-db-dir", node.folder / "dbs").wait_ready()
+        for mode in 0o600, 0o640, 0o644:
+            source = make_large(cluster.folder / f"mode{mode:o}.db", "t", 1)
+            os.chmod(source, mode)
+            self.succeeds("import", source, node=node)
+            self.assertEqual(os.stat(node.path(f"dbs/mode{mode:o}")).st_mode & 0o777, mode)
+
     def test_into_a_directory_and_never_over_tables(self):
         cluster = self.cluster(3, databases=(), start=False)
         for node in cluster.nodes:
