@@ -109,7 +109,7 @@ void singleton_metrics(const struct pane_source *s, struct buf *out)
          "How often the role was taken.");
     s->singletons(s->of, put_generation, out);
     head(out, "marmot_singleton_commits_before_files_total", "counter",
-         "Commits on this host that stopped waiting for mirrored files.");
+         "Commits on this host that preceded a closed mirrored file.");
     s->singletons(s->of, put_overtaken, out);
 }
 

@@ -309,6 +309,9 @@ enum files_lane { LANE_SMALL, LANE_LARGE, FILES_LANES };
  * mirror adds its sources of events, and a descriptor with this mark, which is
  * readable while it has handled all events and has no file to store. */
 #define FILES_IDLE_MARK 1u
+/* A descriptor with this mark is readable while the mirror lacks a closed file
+ * for which no commit waits. Older nodes take it for an event, and ask. */
+#define FILES_EXEMPT_MARK 2u
 
 /* The first MIRROR of a connection has no tickets, and registers the mirror. */
 struct session_mirror {

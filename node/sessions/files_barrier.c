@@ -187,6 +187,15 @@ static void hold(struct files_barrier *b, const struct uuid *db)
     }
 }
 
+/* `lacks` says that the transaction's ticket has not returned. */
+static enum stamp_result let_pass(struct files_barrier *b,
+                                  struct session *mirror, bool lacks)
+{
+    b->overtaken +=
+        lacks || (mirror != NULL && mirror_watch_lacks_exempt(mirror));
+    return STAMP_VALID;
+}
+
 enum stamp_result files_barrier_await(void *data, struct database *db,
                                       const struct proposal *p,
                                       uint64_t *until_us)
@@ -197,10 +206,13 @@ enum stamp_result files_barrier_await(void *data, struct database *db,
     bool lacks = false, waits = false;
     struct files_barrier *b;
 
-    if (r == NULL || (mirror != NULL && mirror_watch_is_idle(mirror))) {
+    if (r == NULL) {
         return STAMP_VALID;
     }
     b = &r->files;
+    if (mirror != NULL && mirror_watch_is_idle(mirror)) {
+        return let_pass(b, mirror, false);
+    }
     /* Unless it was in line behind a held transaction, the cluster has delayed
      * this one, and the mirror has not had its time yet. */
     if (now(n) >= MAX(p->since_us, b->held_us) + ROUND_TRIP_US) {
@@ -220,7 +232,6 @@ enum stamp_result files_barrier_await(void *data, struct database *db,
         ASSERT(p->writer.generation != 0);
         return STAMP_DEPOSED;
     }
-    b->overtaken += lacks && !waits;
     if (waits) {
         b->held_us = now(n);
         hold(b, &db->m->uuid);
@@ -230,7 +241,7 @@ enum stamp_result files_barrier_await(void *data, struct database *db,
     } else if (lacks && b->asked_us <= p->since_us) {
         ask(n, r);
     }
-    return waits ? STAMP_PENDING : STAMP_VALID;
+    return waits ? STAMP_PENDING : let_pass(b, mirror, lacks);
 }
 
 bool files_barrier_holds(const struct node *n)

@@ -17,6 +17,9 @@
  * No commit waits for a lane that is behind. A wait does not end while the node
  * lacks a majority, because the mirror could not commit either.
  *
+ * A ticket does not cover a file that the mirror has exempted, such as a log.
+ * A commit that passes one is counted like a commit that has stopped waiting.
+ *
  * The commits of other programs on the active host, such as `marmot exec`, wait
  * in the role's database and in those that the singleton has written. */
 #ifndef NODE_SESSIONS_FILES_BARRIER_H

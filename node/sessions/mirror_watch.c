@@ -5,6 +5,9 @@
 #include "base/fd_passing.h"
 #include "node/sessions/server_internal.h"
 
+/* A mirror has two marks, and one descriptor for each of 16 directories. */
+#define WATCHED_MAX 18
+
 /* The mirror has not been sent anything yet, so the message fits the socket. */
 void mirror_watch_offer(struct session *s)
 {
@@ -23,12 +26,20 @@ void mirror_watch_offer(struct session *s)
     buf_close(&out);
 }
 
-static bool shows_only_mark(int fd)
+/* Returns the bit 1 << MARK of each readable descriptor. */
+static unsigned look(struct session *s)
 {
-    struct epoll_event events[2];
+    struct epoll_event events[WATCHED_MAX];
+    int fd = conn_of(s)->mirror_watch;
+    int count = fd >= 0 ? epoll_wait(fd, events, WATCHED_MAX, 0) : 0;
+    unsigned marks = 0;
 
-    return epoll_wait(fd, events, 2, 0) == 1 &&
-           events[0].data.u64 == FILES_IDLE_MARK;
+    for (int i = 0; i < count; i++) {
+        uint64_t mark = events[i].data.u64;
+
+        marks |= 1u << (mark <= FILES_EXEMPT_MARK ? mark : 0);
+    }
+    return marks;
 }
 
 /* One call can see the mark just before the mirror clears it, and miss the
@@ -36,10 +47,16 @@ static bool shows_only_mark(int fd)
  */
 bool mirror_watch_is_idle(struct session *s)
 {
-    int fd = conn_of(s)->mirror_watch, looks = 0;
+    int looks = 0;
 
-    while (fd >= 0 && looks < 2 && shows_only_mark(fd)) {
+    while (looks < 2 &&
+           (look(s) & ~(1u << FILES_EXEMPT_MARK)) == 1u << FILES_IDLE_MARK) {
         looks++;
     }
     return looks == 2;
+}
+
+bool mirror_watch_lacks_exempt(struct session *s)
+{
+    return (look(s) & 1u << FILES_EXEMPT_MARK) != 0;
 }

@@ -10,7 +10,11 @@ struct session;
 /* After a failure, the mirror never counts as idle. */
 void mirror_watch_offer(struct session *s);
 
-/* Returns true if the mirror has stored every file that is closed by now. */
+/* Returns true if the mirror has stored every file that is closed by now,
+ * apart from those for which no commit waits. */
 bool mirror_watch_is_idle(struct session *s);
+
+/* Returns true if it lacks such a file (FILES_EXEMPT_MARK). */
+bool mirror_watch_lacks_exempt(struct session *s);
 
 #endif

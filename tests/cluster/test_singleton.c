@@ -447,6 +447,22 @@ static void a_slow_lane_is_not_awaited_until_it_has_caught_up(void **state)
     sim_free(s);
 }
 
+static void a_commit_that_passes_a_log_is_counted_once(void **state)
+{
+    struct sim *s = run_with_mirror(MUTANT_NONE);
+
+    (void)state;
+    mirror_on_c(s)->lacks_log = true;
+    for (unsigned i = 1; i <= 5; i++) {
+        assert_in_range(time_commit(s), 0, 400 * MS);
+        assert_int_equal(overtaken(s), i);
+    }
+    mirror_on_c(s)->lacks_log = false;
+    time_commit(s);
+    assert_int_equal(overtaken(s), 5);
+    sim_free(s);
+}
+
 static void a_dead_mirror_delays_one_commit(void **state)
 {
     struct sim *s = run_with_mirror(MUTANT_NONE);
@@ -581,6 +597,7 @@ int main(void)
         cmocka_unit_test(a_node_that_connects_soon_hears_of_the_instance),
         cmocka_unit_test(a_commit_waits_for_its_files),
         cmocka_unit_test(a_slow_lane_is_not_awaited_until_it_has_caught_up),
+        cmocka_unit_test(a_commit_that_passes_a_log_is_counted_once),
         cmocka_unit_test(a_dead_mirror_delays_one_commit),
         cmocka_unit_test(a_held_commit_outlasts_the_lease_of_its_write_lock),
         cmocka_unit_test(a_held_commit_does_not_survive_a_takeover),

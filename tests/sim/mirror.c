@@ -144,6 +144,13 @@ bool sim_mirror_watch_is_idle(struct session *s)
            chance(sim_now, 1, 2);
 }
 
+WRAP(bool, mirror_watch_lacks_exempt, (struct session * s));
+
+bool sim_mirror_watch_lacks_exempt(struct session *s)
+{
+    return LIST_ENTRY(s, struct conn, session)->supervisor->mirror.lacks_log;
+}
+
 /* ---- the check ----------------------------------------------------------- */
 
 static uint64_t field(uint64_t record, unsigned number)

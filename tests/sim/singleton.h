@@ -25,6 +25,7 @@ struct sim_mirror {
     uint64_t connected_us, dead_until_us;
     bool is_late[FILES_LANES]; /* No ticket has been quick since a delay. */
     uint64_t delays;
+    bool lacks_log; /* No ticket covers this closed file. */
 };
 
 struct supervisor {
