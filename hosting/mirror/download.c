@@ -77,14 +77,13 @@ static bool is_expendable(struct mirror *m, const struct tree_file *f)
 /* A file that loses one of its names gets a new signature under the others. */
 static void update_links(struct mirror *m, const struct tree_file *gone)
 {
-    struct index_row row = {.inode = (int64_t)gone->st.st_ino};
+    struct index_row row = {.identity = gone->identity};
     struct tree_file f;
 
     while (!S_ISDIR(gone->st.st_mode) && gone->st.st_nlink > 1 &&
            index_next_link(&m->index, &row)) {
         if (row.signature == gone->signature &&
-            tree_stat(&m->tree, row.path, &f) &&
-            f.st.st_ino == gone->st.st_ino) {
+            tree_stat(&m->tree, row.path, &f) && f.identity == gone->identity) {
             row.signature = f.signature;
             index_put(&m->index, &row);
         }

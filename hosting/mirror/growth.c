@@ -59,6 +59,7 @@ static bool is_earlier_sibling(const void *arg, const struct index_row *row)
     const struct sibling *s = arg;
 
     return file_paths_are_siblings(s->path, row->path) &&
+           !heat_is_hot(&s->m->watcher.heat, row->path) &&
            upload_is_awaited(s->m, row) && !growth_precedes(s->m, row);
 }
 
@@ -70,7 +71,7 @@ static bool waits_for_closed_file(struct mirror *m, const struct hint *open)
     for_each_hint (h, &m->watcher) {
         if (h != open && (h->closed || h->busy || !(h->open || h->writing)) &&
             file_paths_are_siblings(h->path, open->path) &&
-            !watcher_is_hot(&m->watcher, h->path)) {
+            !heat_is_hot(&m->watcher.heat, h->path)) {
             return true;
         }
     }
@@ -108,9 +109,12 @@ static bool matches_samples(struct mirror *m, struct growth *g,
     return same;
 }
 
-static bool is_ordinary(struct mirror *m, const char *path, struct tree_file *f)
+/* Only a scan notices that the file has taken the place of a moved one. */
+static bool may_grow(struct mirror *m, const struct hint *h,
+                     struct tree_file *f)
 {
-    return tree_stat(&m->tree, path, f) && S_ISREG(f->st.st_mode) &&
+    return tree_stat(&m->tree, h->path, f) && S_ISREG(f->st.st_mode) &&
+           f->identity == h->identity && !moves_hold(m, h->path, false) &&
            mirror_refusal(f) == 0 && !mirror_skips_file(&m->tree, f) &&
            !mirror_is_sqlite(&m->tree, f);
 }
@@ -122,7 +126,7 @@ static bool has_grown(struct mirror *m, struct hint *h)
     struct tree_file f;
     bool indexed = index_get(&m->index, h->path, &row);
 
-    if (!is_ordinary(m, h->path, &f)) {
+    if (!may_grow(m, h, &f)) {
         return false;
     }
     if (!files_db_get(&m->db, h->path, &e)) {
@@ -229,7 +233,7 @@ static int64_t store_file(struct mirror *m, struct hint *h)
     int64_t before = e.size;
     int fd;
 
-    h->growth.pending = is_ordinary(m, h->path, &f) && f.st.st_size >= e.size &&
+    h->growth.pending = may_grow(m, h, &f) && f.st.st_size >= e.size &&
                         (is_new || S_ISREG(e.mode));
     watcher_read(&m->watcher, m->now_ms);
     if (!h->growth.pending || waits_for_closed_file(m, h)) {
@@ -245,6 +249,10 @@ static int64_t store_file(struct mirror *m, struct hint *h)
     stored = stored && upload_finish(m, &row, &e);
     h->growth.pending = stored && e.size < f.st.st_size;
     h->growth.partial = h->growth.pending && (is_new || h->growth.partial);
+    if (h->growth.partial) {
+        /* This part is no reason to release an earlier name of the file. */
+        index_add_departure(&m->index, h->path, 0, m->now_ms);
+    }
     h->growth.unchecked = count_keys(&e);
     h->owed &= h->growth.pending;
     if (stored && !h->growth.pending) {

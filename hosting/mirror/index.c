@@ -1,5 +1,6 @@
 #include "hosting/mirror/index.h"
 
+#include <assert.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,6 +10,7 @@
 #define WRITEBACK_S 120
 
 #define SELECT_ROW "SELECT * FROM files WHERE "
+#define SELECT_DEPARTURE "SELECT * FROM departures WHERE identity <> 0 AND "
 
 /* Only one process uses the index, so it needs no shared memory. */
 static const char schema[] =
@@ -33,6 +35,18 @@ static const char additions[] =
     "ALTER TABLE position ADD mounted_path;"
     "ALTER TABLE position ADD mount_count;"
     "UPDATE position SET is_from_1_0 = version <> 0";
+
+/* Earlier versions ignore these. */
+static const char departures[] =
+    "CREATE INDEX IF NOT EXISTS held ON files(path) WHERE state = 6;"
+    "CREATE TABLE IF NOT EXISTS departures(number INTEGER PRIMARY KEY, "
+    "path TEXT UNIQUE, identity, since_ms, is_in_cycle);"
+    "CREATE INDEX IF NOT EXISTS holders ON departures(path) "
+    "WHERE identity <> 0;"
+    "CREATE INDEX IF NOT EXISTS newest ON departures(number) "
+    "WHERE identity <> 0;"
+    "CREATE INDEX IF NOT EXISTS cycles ON departures(is_in_cycle) "
+    "WHERE identity <> 0";
 
 static int keep_path(sqlite3_vfs *vfs, const char *path, int size, char *out)
 {
@@ -96,6 +110,7 @@ bool index_open(struct file_index *x, int directory, const char *path,
     if (sql_integer(sql_run(&x->sql, "PRAGMA user_version", ""), 0) == 0) {
         sql_script(&x->sql, additions);
     }
+    sql_script(&x->sql, departures);
     notice_reboot(&x->sql);
     row = sql_run(&x->sql, "SELECT * FROM position", "");
     x->position = (struct index_position){.version = sql_integer(row, 0),
@@ -146,6 +161,13 @@ bool index_end(struct file_index *x)
     return false;
 }
 
+enum index_state index_queue_of(const struct tree_file *f)
+{
+    return S_ISREG(f->st.st_mode) && f->st.st_size > MIRROR_CHUNK_BYTES
+               ? INDEX_LARGE
+               : INDEX_SMALL;
+}
+
 void index_row_describe(struct index_row *row, const struct tree_file *f)
 {
     if (row->path != f->path) {
@@ -153,7 +175,7 @@ void index_row_describe(struct index_row *row, const struct tree_file *f)
     }
     row->signature = f->signature;
     row->ctime = f->st.st_ctime;
-    row->inode = S_ISDIR(f->st.st_mode) ? 0 : (int64_t)f->st.st_ino;
+    row->identity = f->identity;
 }
 
 static bool read_row(sqlite3_stmt *found, struct index_row *row)
@@ -168,7 +190,7 @@ static bool read_row(sqlite3_stmt *found, struct index_row *row)
     row->digest = sql_integer(found, 4);
     row->since_ms = sql_integer(found, 5);
     row->error = sql_integer(found, 6);
-    row->inode = sql_integer(found, 7);
+    row->identity = sql_integer(found, 7);
     return true;
 }
 
@@ -181,17 +203,22 @@ void index_put(struct file_index *x, const struct index_row *row)
 {
     sql_run(&x->sql, "REPLACE INTO files VALUES(?, ?, ?, ?, ?, ?, ?, ?)",
             "tiiiiiii", row->path, (int64_t)row->state, row->signature,
-            row->ctime, row->digest, row->since_ms, row->error, row->inode);
+            row->ctime, row->digest, row->since_ms, row->error, row->identity);
+    if (row->state == INDEX_STORED) {
+        index_remove_departure(x, row->path);
+    }
 }
 
 void index_remove(struct file_index *x, const char *path)
 {
     sql_run(&x->sql, "DELETE FROM files WHERE path = ?", "t", path);
+    index_remove_departure(x, path);
 }
 
 void index_clear(struct file_index *x)
 {
     sql_run(&x->sql, "DELETE FROM files", "");
+    sql_run(&x->sql, "DELETE FROM departures", "");
 }
 
 /* The character after the slash is "0". */
@@ -214,7 +241,7 @@ bool index_next_link(struct file_index *x, struct index_row *row)
         sql_run(&x->sql,
                 "SELECT * FROM files INDEXED BY links WHERE "
                 "inode <> 0 AND inode = ? AND path > ? ORDER BY path",
-                "it", row->inode, row->path),
+                "it", row->identity, row->path),
         row);
 }
 
@@ -240,6 +267,16 @@ bool index_find_oldest(struct file_index *x, enum index_state state,
     return found;
 }
 
+bool index_next_held(struct file_index *x, struct index_row *row)
+{
+    static_assert(INDEX_HELD == 6, "the index `held` has this number");
+    return read_row(sql_run(&x->sql,
+                            "SELECT * FROM files INDEXED BY held "
+                            "WHERE state = 6 AND path > ? ORDER BY path",
+                            "t", row->path),
+                    row);
+}
+
 bool index_has_queued_below(struct file_index *x, const char *top)
 {
     return sql_run(
@@ -254,6 +291,7 @@ void index_restart_clock(struct file_index *x, int64_t now_ms)
     sql_run(&x->sql,
             "UPDATE files INDEXED BY queues SET since_ms = ? WHERE state <> 0",
             "i", now_ms);
+    sql_run(&x->sql, "UPDATE departures SET since_ms = ?", "i", now_ms);
 }
 
 bool index_find_refused(struct file_index *x, int64_t error,
@@ -286,4 +324,89 @@ bool index_find_flaw(struct file_index *x, enum index_flaw lowest,
                 "state = 0 AND error <> 0 AND error >= ? ORDER BY error",
                 "i", (int64_t)lowest),
         row);
+}
+
+/* ---- departures ---------------------------------------------------------- */
+
+void index_add_departure(struct file_index *x, const char *path,
+                         int64_t identity, int64_t now_ms)
+{
+    sql_run(&x->sql,
+            "INSERT OR IGNORE INTO departures VALUES(NULL, ?, ?, ?, 0)", "tii",
+            path, identity, now_ms);
+}
+
+void index_release_departure(struct file_index *x, const char *path)
+{
+    sql_run(&x->sql, "UPDATE departures SET identity = 0 WHERE path = ?", "t",
+            path);
+}
+
+void index_remove_departure(struct file_index *x, const char *path)
+{
+    sql_run(&x->sql, "DELETE FROM departures WHERE path = ?", "t", path);
+}
+
+void index_mark_cycle(struct file_index *x, const char *path)
+{
+    sql_run(&x->sql, "UPDATE departures SET is_in_cycle = 1 WHERE path = ?",
+            "t", path);
+}
+
+bool index_has_departure(struct file_index *x, const char *path)
+{
+    return sql_run(&x->sql, "SELECT 1 FROM departures WHERE path = ?", "t",
+                   path) != NULL;
+}
+
+static bool read_departure(sqlite3_stmt *found, struct departure *d)
+{
+    if (found == NULL) {
+        return false;
+    }
+    d->number = sql_integer(found, 0);
+    snprintf(d->path, sizeof d->path, "%s", sql_text(found, 1));
+    d->identity = sql_integer(found, 2);
+    d->since_ms = sql_integer(found, 3);
+    d->is_in_cycle = sql_integer(found, 4) != 0;
+    return true;
+}
+
+bool index_previous_departure(struct file_index *x, struct departure *d)
+{
+    return read_departure(
+        sql_run(&x->sql,
+                "SELECT * FROM departures INDEXED BY newest WHERE "
+                "identity <> 0 AND number < ? ORDER BY number DESC",
+                "i", d->number),
+        d);
+}
+
+bool index_find_holder(struct file_index *x, const char *path,
+                       bool is_directory, struct departure *d)
+{
+    char name[MIRROR_PATH_BYTES];
+
+    snprintf(name, sizeof name, "%s", path);
+    for (char *end = name + strlen(name); end != NULL;
+         end = strrchr(name, '/')) {
+        *end = '\0';
+        if (read_departure(
+                sql_run(&x->sql, SELECT_DEPARTURE "path = ?", "t", name), d)) {
+            return true;
+        }
+    }
+    return !is_directory &&
+           read_departure(sql_run(&x->sql,
+                                  "SELECT * FROM departures INDEXED BY holders "
+                                  "WHERE identity <> 0 AND path > ?1 || '/' "
+                                  "AND path < ?1 || '0'",
+                                  "t", path),
+                          d);
+}
+
+bool index_find_cycle(struct file_index *x, struct departure *d)
+{
+    return read_departure(
+        sql_run(&x->sql, SELECT_DEPARTURE "is_in_cycle = 1", ""), d);
 }

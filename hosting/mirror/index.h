@@ -23,7 +23,8 @@ enum index_state {
     INDEX_LARGE,
     INDEX_DELETED,
     INDEX_CHANGING, /* The file changed again before it could be stored. */
-    INDEX_REFUSED
+    INDEX_REFUSED,
+    INDEX_HELD /* The change would remove the entry of a moved file. */
 };
 
 /* How a stored file differs from the one that the application wrote. */
@@ -47,7 +48,18 @@ struct index_row {
     int64_t since_ms; /* A change has waited since then. */
     /* A refused file has an errno, and a stored one an enum index_flaw. */
     int64_t error;
-    int64_t inode; /* It is 0 for a directory. */
+    /* See tree_file. Up to 1.2.0, the column held the inode number. */
+    int64_t identity;
+};
+
+/* The entry at `path` is not that of the file there (moves.c). The departure
+ * ends when the path's row is stored or removed. */
+struct departure {
+    char path[MIRROR_PATH_BYTES];
+    int64_t number;   /* A later departure has a higher one. */
+    int64_t identity; /* The entry is held for this file; 0 once released. */
+    int64_t since_ms;
+    bool is_in_cycle;
 };
 
 struct index_position {
@@ -85,6 +97,9 @@ bool index_open(struct file_index *x, int directory, const char *path,
 void index_begin(struct file_index *x);
 bool index_end(struct file_index *x);
 
+/* Returns INDEX_SMALL or INDEX_LARGE. */
+enum index_state index_queue_of(const struct tree_file *f);
+
 /* Sets the fields that identify this version of the file. */
 void index_row_describe(struct index_row *row, const struct tree_file *f);
 
@@ -98,7 +113,7 @@ void index_clear(struct file_index *x);
 bool index_next_below(struct file_index *x, const char *top,
                       struct index_row *row);
 
-/* Steps through the rows of the file row->inode. Begin with an empty path. */
+/* Steps through the rows with row->identity. Begin with an empty path. */
 bool index_next_link(struct file_index *x, struct index_row *row);
 
 /* Finds the oldest row of a state other than INDEX_STORED. A directory comes
@@ -111,6 +126,9 @@ typedef bool index_filter_cb(const void *arg, const struct index_row *row);
 bool index_find_oldest(struct file_index *x, enum index_state state,
                        index_filter_cb *accepts, const void *arg,
                        struct index_row *row);
+
+/* Steps through the held rows. Begin with an empty row->path. */
+bool index_next_held(struct file_index *x, struct index_row *row);
 
 /* Returns true if a file below `top` is queued to be stored. */
 bool index_has_queued_below(struct file_index *x, const char *top);
@@ -131,5 +149,28 @@ int index_count_refused(struct file_index *x, int64_t ignored,
 /* Finds a stored row with the lowest flaw that is at least `lowest`. */
 bool index_find_flaw(struct file_index *x, enum index_flaw lowest,
                      struct index_row *row);
+
+/* ---- departures ---- */
+
+/* Does nothing if the path has a departure already. */
+void index_add_departure(struct file_index *x, const char *path,
+                         int64_t identity, int64_t now_ms);
+void index_release_departure(struct file_index *x, const char *path);
+void index_remove_departure(struct file_index *x, const char *path);
+void index_mark_cycle(struct file_index *x, const char *path);
+
+/* This includes a released departure. The other searches do not. */
+bool index_has_departure(struct file_index *x, const char *path);
+
+/* Steps through the departures, newest first. Begin with INT64_MAX as
+ * d->number. */
+bool index_previous_departure(struct file_index *x, struct departure *d);
+
+/* Finds a departure whose entry would be lost by storing `path`: at that path,
+ * at a parent, or below it unless the path is a directory. */
+bool index_find_holder(struct file_index *x, const char *path,
+                       bool is_directory, struct departure *d);
+
+bool index_find_cycle(struct file_index *x, struct departure *d);
 
 #endif

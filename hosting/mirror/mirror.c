@@ -137,14 +137,21 @@ struct mirror *mirror_new(const struct mirror_options *options,
 
     m->options = options;
     m->root = root;
+    list_init(&m->directories);
     m->db.sql.failure = &m->failure;
     m->tree.fd = m->state.fd = m->large.fd = m->registration = -1;
     watcher_init(&m->watcher, &options->rules);
     return m;
 }
 
+void mirror_join(struct mirror *m, struct mirror *first)
+{
+    list_push(&first->directories, &m->directories);
+}
+
 void mirror_free(struct mirror *m)
 {
+    list_remove(&m->directories);
     opening_close(m);
     free(m);
 }
@@ -261,8 +268,9 @@ static void check_source(struct mirror *m)
     }
     p->is_source = false;
     upload_cancel(m);
-    for (enum index_state s = INDEX_SMALL; s <= INDEX_CHANGING; s++) {
-        m->watcher.needs_scan |= index_oldest(&m->index, s, &row);
+    for (enum index_state s = INDEX_SMALL; s <= INDEX_HELD; s++) {
+        m->watcher.needs_scan |=
+            s != INDEX_REFUSED && index_oldest(&m->index, s, &row);
     }
 }
 
@@ -456,7 +464,7 @@ static void store(struct mirror *m)
 
 static bool step_as_active(struct mirror *m)
 {
-    bool due;
+    bool due, needs_survey = false;
 
     begin_reading(m);
     if (!has_claim(m)) {
@@ -467,6 +475,7 @@ static bool step_as_active(struct mirror *m)
     }
     if (m->stage == STAGE_PREPARING || !m->index.position.is_source) {
         become_source(m);
+        needs_survey = records_changes(m);
     }
     if (m->db.head.complete) {
         end_import(m);
@@ -482,7 +491,7 @@ static bool step_as_active(struct mirror *m)
         !m->failure.set) {
         tickets_note_progress(m);
     }
-    return due;
+    return due || needs_survey;
 }
 
 /* The program's changes are queued even while the database is unavailable. */
@@ -503,15 +512,41 @@ static bool record_changes(struct mirror *m)
     return scan(m, SCAN_RECORD, exited);
 }
 
+bool mirror_scan_again(struct mirror *m, int64_t now_ms, bool awaited)
+{
+    struct watcher *w = &m->watcher;
+    bool scanned = true;
+
+    m->now_ms = now_ms;
+    if (!records_changes(m) || !opening_directory(m) || !records_changes(m)) {
+        m->tickets.is_idle = false;
+        return false;
+    }
+    watcher_read(w, now_ms);
+    if (w->has_renames ||
+        watcher_has_selected(w, now_ms,
+                             awaited ? WATCHER_AWAITED : WATCHER_DUE)) {
+        m->tickets.is_idle = false;
+        m->scans_awaited = awaited;
+        scanned = record_changes(m);
+        m->scans_awaited = false;
+    }
+    return scanned;
+}
+
 /* ---- one step ------------------------------------------------------------ */
 
 static bool try_step(struct mirror *m)
 {
-    bool more;
+    bool more, surveys_again;
 
     m->failure.set = false;
     tickets_begin_step(m);
+    m->survey = (struct survey){
+        .queued_ms = INT64_MAX, .awaited_ms = INT64_MAX, .large_ms = INT64_MAX};
     more = opening_directory(m) && record_changes(m);
+    surveys_again = more && records_changes(m) &&
+                    m->request.phase != MIRROR_STANDBY && survey_directories(m);
     if (m->request.phase == MIRROR_STANDBY && m->stage >= STAGE_CLAIMING) {
         become(m, STAGE_COPYING);
     }
@@ -520,7 +555,7 @@ static bool try_step(struct mirror *m)
                                                : step_as_active(m));
     if (!m->failure.set) {
         m->failed_ms = 0;
-        return more;
+        return more || surveys_again;
     }
     /* A connection to a database that was repaired fails permanently. */
     sql_close(&m->db.sql);

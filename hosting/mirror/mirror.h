@@ -16,6 +16,10 @@ struct mirror *mirror_new(const struct mirror_options *options,
                           const struct mirror_root *root);
 void mirror_free(struct mirror *m);
 
+/* Adds the new mirror `m` to the directories of `first`. Files can move between
+ * those directories, so a step of one may also scan the others. */
+void mirror_join(struct mirror *m, struct mirror *first);
+
 /* Does a part of the work that `request` calls for, and may block for seconds.
  * Adds problems to `report`, and clears report->ready unless the directory is
  * ready. Returns true if the next step should follow at once. */
@@ -35,6 +39,9 @@ bool mirror_read_events(struct mirror *m, int64_t now_ms);
 /* Returns true if only an unread event could stand for a file that a commit
  * must wait for. */
 bool mirror_is_idle(const struct mirror *m, int64_t now_ms);
+
+/* Returns true if a closed file is not stored, and no commit waits for it. */
+bool mirror_lacks_exempt_file(const struct mirror *m);
 
 /* Takes a ticket of the node (node/sessions/files_barrier.h), or 0 to forget
  * all. Returns false if it takes steps to store the ticket's files. */

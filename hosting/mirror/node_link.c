@@ -16,7 +16,7 @@
 
 void node_link_close(struct node_link *l)
 {
-    const int fds[] = {l->mark, l->watch, l->fd};
+    const int fds[] = {l->exempt_mark, l->mark, l->watch, l->fd};
 
     for (size_t i = 0; i < sizeof fds / sizeof *fds; i++) {
         if (fds[i] >= 0) {
@@ -99,6 +99,19 @@ void node_link_end_idle(const struct node_link *l)
     eventfd_t value;
 
     (void)eventfd_read(l->mark, &value);
+}
+
+/* Closing the descriptor takes it out of the watch. */
+void node_link_show_exempt(struct node_link *l, bool lacks_file)
+{
+    if (lacks_file && l->exempt_mark < 0 && l->watch >= 0) {
+        l->exempt_mark = eventfd(1, EFD_CLOEXEC);
+        lacks_file = add_to_watch(l, l->exempt_mark, FILES_EXEMPT_MARK);
+    }
+    if (!lacks_file && l->exempt_mark >= 0) {
+        close(l->exempt_mark);
+        l->exempt_mark = -1;
+    }
 }
 
 void node_link_answer(struct node_link *l, const uint64_t stored[FILES_LANES])

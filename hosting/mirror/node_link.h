@@ -10,14 +10,15 @@
 struct node_link {
     int fd;          /* It is -1 while the link is closed. */
     int watch, mark; /* See FILES_IDLE_MARK. Each may be -1. */
+    int exempt_mark; /* It is -1 unless FILES_EXEMPT_MARK is shown. */
     struct session_mirror sent;
     uint8_t in[SESSION_HEADER_BYTES + sizeof(uint64_t)]; /* This is a TICKET. */
     size_t received;
 };
 
-#define NODE_LINK_CLOSED                  \
-    {                                     \
-        .fd = -1, .watch = -1, .mark = -1 \
+#define NODE_LINK_CLOSED                                     \
+    {                                                        \
+        .fd = -1, .watch = -1, .mark = -1, .exempt_mark = -1 \
     }
 
 /* Registers the mirror of the role's `database`. After a failure of this or any
@@ -35,6 +36,10 @@ uint64_t node_link_receive(struct node_link *l);
 bool node_link_begin_idle(const struct node_link *l,
                           const struct pollfd *events, unsigned count);
 void node_link_end_idle(const struct node_link *l);
+
+/* Lets the node count the commits that pass an exempt file (heat.h). Call this
+ * before node_link_begin_idle() and node_link_answer(). */
+void node_link_show_exempt(struct node_link *l, bool lacks_file);
 
 /* Sends the stored tickets, unless the node has them already. */
 void node_link_answer(struct node_link *l, const uint64_t stored[FILES_LANES]);

@@ -134,6 +134,16 @@ static bool give_ticket(struct process *p, uint64_t ticket)
     return stored;
 }
 
+static void show_exempt_files(struct process *p)
+{
+    bool lacks_file = false;
+
+    for (unsigned i = 0; i < p->options.count; i++) {
+        lacks_file |= mirror_lacks_exempt_file(p->mirrors[i]);
+    }
+    node_link_show_exempt(&p->node, lacks_file);
+}
+
 static void return_tickets(struct process *p)
 {
     uint64_t stored[FILES_LANES] = {UINT64_MAX, UINT64_MAX};
@@ -145,6 +155,7 @@ static void return_tickets(struct process *p)
             stored[lane] = ticket < stored[lane] ? ticket : stored[lane];
         }
     }
+    show_exempt_files(p);
     node_link_answer(&p->node, stored);
 }
 
@@ -178,6 +189,7 @@ static bool await_work(struct process *p, uint64_t wait_ms)
         fds[2 + i] = (struct pollfd){
             .fd = mirror_events_descriptor(p->mirrors[i]), .events = POLLIN};
     }
+    show_exempt_files(p);
     idle = idle && node_link_begin_idle(&p->node, fds + 2, p->options.count);
     (void)poll(fds, 2 + count,
                (int)(count == 0 && wait_ms > EVENTS_MS ? EVENTS_MS : wait_ms));
@@ -254,6 +266,9 @@ int mirror_process_run(int argc, char **argv, mirror_load_cb *load)
     sqlite3_soft_heap_limit64(SQLITE_HEAP_BYTES);
     for (unsigned i = 0; i < p.options.count; i++) {
         p.mirrors[i] = mirror_new(&p.options, &p.options.roots[i]);
+        if (i > 0) {
+            mirror_join(p.mirrors[i], p.mirrors[0]);
+        }
     }
     serve(&p, load);
     node_link_close(&p.node);

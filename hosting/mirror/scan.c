@@ -30,6 +30,7 @@ struct scan {
     int64_t linked; /* The other names of this signature have hints. */
     /* See directory_bit(). A file there was deleted or replaced. */
     uint64_t directories;
+    bool has_listed; /* A listing has left a file to an earlier hint. */
 };
 
 /* One path, as the tree and the index have it. */
@@ -74,7 +75,8 @@ static bool was_busy_database(const struct finding *f)
 }
 
 /* After a crash, the source keeps the files that it had seen closed. It forgets
- * its deletions, because each may be one half of a rename. */
+ * its deletions, because each may be one half of a rename, and for the same
+ * reason the files that have replaced a moved one. */
 static bool is_settled(const struct scan *s, const struct finding *f)
 {
     const struct index_position *p = &s->m->index.position;
@@ -93,8 +95,11 @@ static bool is_settled(const struct scan *s, const struct finding *f)
         return true;
     case INDEX_SMALL:
     case INDEX_LARGE:
-        return p->is_source;
+        return p->is_source &&
+               (s->policy == SCAN_RECORD || p->exited ||
+                !moves_hold(s->m, f->file.path, S_ISDIR(f->file.st.st_mode)));
     case INDEX_DELETED:
+    case INDEX_HELD:
         return s->policy == SCAN_RECORD || (p->is_source && p->exited);
     case INDEX_REFUSED:
         return f->file.error == 0 && !S_ISDIR(f->file.st.st_mode);
@@ -118,10 +123,7 @@ static void resolve(struct scan *s, const struct finding *f)
     } else if (f->file.error == ENOENT) {
         record(s->m, f, INDEX_DELETED, 0);
     } else {
-        bool large = S_ISREG(f->file.st.st_mode) &&
-                     f->file.st.st_size > MIRROR_CHUNK_BYTES;
-
-        record(s->m, f, large ? INDEX_LARGE : INDEX_SMALL, 0);
+        record(s->m, f, index_queue_of(&f->file), 0);
     }
 }
 
@@ -143,11 +145,11 @@ static void refuse(const struct scan *s, const struct finding *f, int error)
 }
 
 /* inotify reports a change only under the name that the program has used. */
-static void hint_other_names(struct scan *s, int64_t inode, const char *path)
+static void hint_other_names(struct scan *s, int64_t identity, const char *path)
 {
-    struct index_row row = {.inode = inode};
+    struct index_row row = {.identity = identity};
 
-    while (inode != 0 && index_next_link(&s->m->index, &row)) {
+    while (identity != 0 && index_next_link(&s->m->index, &row)) {
         if (strcmp(row.path, path) != 0) {
             watcher_add_hint(&s->m->watcher, row.path, s->m->now_ms);
         }
@@ -158,13 +160,13 @@ static void hint_links(struct scan *s, const struct finding *f)
 {
     const struct stat *st = &f->file.st;
 
-    if (f->indexed && f->row.inode != (int64_t)st->st_ino) {
-        hint_other_names(s, f->row.inode, f->file.path);
+    if (f->indexed && f->row.identity != f->file.identity) {
+        hint_other_names(s, f->row.identity, f->file.path);
     }
     if (!S_ISDIR(st->st_mode) && st->st_nlink > 1 &&
         f->file.signature != s->linked) {
         s->linked = f->file.signature;
-        hint_other_names(s, (int64_t)st->st_ino, f->file.path);
+        hint_other_names(s, f->file.identity, f->file.path);
     }
 }
 
@@ -365,8 +367,10 @@ static bool is_unchanged(struct scan *s, struct finding *f,
     if (S_ISDIR(f->file.st.st_mode) || !is_settled(s, f)) {
         return false;
     }
-    if (f->indexed && f->row.inode == 0 && S_ISREG(f->file.st.st_mode)) {
-        f->row.inode = (int64_t)f->file.st.st_ino; /* 1.0.0 wrote this row. */
+    if (f->indexed && f->file.error == 0 &&
+        f->row.identity != f->file.identity) {
+        /* An earlier version wrote this row. */
+        f->row.identity = f->file.identity;
         index_put(&s->m->index, &f->row);
     }
     return s->policy == SCAN_REVERT || hint == NULL || f->file.error != 0 ||
@@ -375,40 +379,76 @@ static bool is_unchanged(struct scan *s, struct finding *f,
              mirror_is_busy_database(&s->m->tree, &f->file));
 }
 
+/* If a directory has left, its event may not have been read yet. */
+static void note_departure(struct scan *s, const struct finding *f,
+                           struct hint *hint)
+{
+    if (s->policy != SCAN_RECORD || !f->indexed || f->row.digest == 0 ||
+        (f->file.error != 0 && f->file.error != ENOENT)) {
+        return;
+    }
+    if (f->row.identity != f->file.identity) {
+        index_add_departure(&s->m->index, f->file.path, f->row.identity,
+                            s->m->now_ms);
+    }
+    if (hint != NULL && f->row.identity == 0 && !S_ISDIR(f->file.st.st_mode)) {
+        hint->deep = true;
+    }
+}
+
 /* Returns false if the file is still being written. A resting file keeps its
  * hint too, because inotify does not report writes through a mapping. */
+static bool examine_finding(struct scan *s, struct finding *f,
+                            struct hint *hint)
+{
+    if (file_path_is_top(f->file.path)) {
+        if (f->file.error == 0 && !is_settled(s, f)) {
+            resolve(s, f);
+        }
+        return true;
+    }
+    if (is_unchanged(s, f, hint)) {
+        return s->policy == SCAN_REVERT || hint == NULL || !hint->resting ||
+               !is_unfinished(s, f, hint);
+    }
+    note_departure(s, f, hint);
+    if (mirror_skips_file(&s->m->tree, &f->file)) {
+        examine_skipped(s, f);
+        return true;
+    }
+    if (hint == NULL || hint->reported) {
+        hint_links(s, f);
+    }
+    if (mirror_refusal(&f->file) != 0) {
+        refuse(s, f, mirror_refusal(&f->file));
+    } else if (S_ISDIR(f->file.st.st_mode)) {
+        examine_directory(s, f, hint == NULL || hint->deep);
+    } else {
+        return examine_file(s, f, hint);
+    }
+    return true;
+}
+
+/* Returns false if the file is unfinished, in which case it has a hint. */
 static bool examine(struct scan *s, const char *path, struct hint *hint)
 {
     struct mirror *m = s->m;
     struct finding f;
+    bool finished;
 
     mirror_note_progress(m);
     find(m, path, &f);
-    if (file_path_is_top(path)) {
-        if (f.file.error == 0 && !is_settled(s, &f)) {
-            resolve(s, &f);
+    finished = examine_finding(s, &f, hint);
+    if (!finished && hint == NULL) {
+        struct hint *earlier = watcher_find(&m->watcher, path);
+
+        if (earlier != NULL) {
+            earlier->listed = s->has_listed = true;
         }
-        return true;
+        watcher_add_hint(&m->watcher, path, m->now_ms);
     }
-    if (is_unchanged(s, &f, hint)) {
-        return s->policy == SCAN_REVERT || hint == NULL || !hint->resting ||
-               !is_unfinished(s, &f, hint);
-    }
-    if (mirror_skips_file(&m->tree, &f.file)) {
-        examine_skipped(s, &f);
-        return true;
-    }
-    if (hint == NULL || hint->reported) {
-        hint_links(s, &f);
-    }
-    if (mirror_refusal(&f.file) != 0) {
-        refuse(s, &f, mirror_refusal(&f.file));
-    } else if (S_ISDIR(f.file.st.st_mode)) {
-        examine_directory(s, &f, hint == NULL || hint->deep);
-    } else {
-        return examine_file(s, &f, hint);
-    }
-    return true;
+    watcher_note_identity(&m->watcher, path, f.file.identity);
+    return finished;
 }
 
 static bool is_draft(const char *path)
@@ -424,9 +464,8 @@ static void scan_path(void *arg, const char *path)
 
     if (s->policy == SCAN_REVERT && is_draft(path)) {
         tree_remove(&s->m->tree, path, false); /* A crash has left it. */
-    } else if (!mirror_skips_path(&s->m->options->rules, path) &&
-               !examine(s, path, NULL)) {
-        watcher_add_hint(&s->m->watcher, path, s->m->now_ms);
+    } else if (!mirror_skips_path(&s->m->options->rules, path)) {
+        (void)examine(s, path, NULL);
     }
 }
 
@@ -464,6 +503,7 @@ static void scan_all(struct scan *s)
         return;
     }
     watcher_begin_scan(&s->m->watcher);
+    s->m->listed_ms = s->m->now_ms;
     s->directories = UINT64_MAX; /* The queues may be older than the hints. */
     if (fd >= 0) {
         scan_directory(s, fd, "");
@@ -481,7 +521,7 @@ static bool owe_open_files(struct scan *s)
     for_each_hint (h, w) {
         if ((s->directories & directory_bit(h->path)) != 0 &&
             (h->open || h->writing || !h->reported) &&
-            !watcher_is_hot(w, h->path)) {
+            !heat_is_hot(&w->heat, h->path)) {
             h->owed = true;
             has_new |= !h->open;
         }
@@ -496,15 +536,17 @@ static void record_hints(struct scan *s)
 {
     struct mirror *m = s->m;
     enum watcher_selection selection =
-        s->all                                         ? WATCHER_ALL
-        : tickets_need_scan(m) || growth_is_pending(m) ? WATCHER_AWAITED
-                                                       : WATCHER_DUE;
+        s->all ? WATCHER_ALL
+        : tickets_need_scan(m) || m->scans_awaited || growth_is_pending(m)
+            ? WATCHER_AWAITED
+            : WATCHER_DUE;
     bool again = true;
 
     for (int i = 0; again && i < ROUNDS_MAX; i++) {
+        s->has_listed = false;
         watcher_deliver(&m->watcher, m->now_ms, selection, on_hint, s);
-        again =
-            watcher_read(&m->watcher, m->now_ms) && selection != WATCHER_DUE;
+        again = (watcher_read(&m->watcher, m->now_ms) || s->has_listed) &&
+                selection != WATCHER_DUE;
         again |= s->directories != 0 && owe_open_files(s);
     }
 }
@@ -523,6 +565,7 @@ void scan_changes(struct mirror *m, enum scan_policy policy, bool all)
         return;
     }
     watcher_read(w, m->now_ms);
+    w->has_renames = false;
     sees_all = w->needs_scan;
     if (w->needs_scan) {
         scan_all(&s);

@@ -21,6 +21,9 @@
 #define MIRROR_LAGGING_S 30
 #define MIRROR_LAGGING_MS (MIRROR_LAGGING_S * INT64_C(1000))
 
+/* Unless a commit waits for it, a deletion stays queued for this long. */
+#define UPLOAD_DELETE_MS 1000
+
 #define MIRROR_PREFIXES 256u
 
 /* mirror.c has the diagram. */
@@ -43,6 +46,18 @@ struct tickets {
             scan_ms; /* The changes of `queued` were queued by then; or 0. */
     } lanes[FILES_LANES];
     bool is_idle; /* The last step has left no awaited change in the queues. */
+    int64_t store_ms; /* The last step has stored changes then; or 0. */
+    int64_t step_ms;  /* The last such step has cost this much. */
+};
+
+/* What survey.c has found in this step. The times are INT64_MAX, or say since
+ * when the other directories have had a file of some kind in their queues. */
+struct survey {
+    bool has_scanned; /* Otherwise, no deletion may be stored. */
+    bool must_repeat; /* The renames have not paused. */
+    bool is_slow;     /* A held change waits for a large or open file. */
+    int64_t queued_ms, awaited_ms;
+    int64_t large_ms; /* This file is large and awaited. */
 };
 
 struct upload {
@@ -54,6 +69,7 @@ struct upload {
 struct mirror {
     const struct mirror_options *options;
     const struct mirror_root *root;
+    struct list directories; /* This ring has all mirrors of the process. */
     struct failure failure;
     struct tree tree;
     struct watcher watcher;
@@ -63,6 +79,8 @@ struct mirror {
     struct files_db db;
     struct upload large;    /* upload.c stores it over several transactions. */
     struct tickets tickets; /* tickets.c owns them. */
+    struct survey survey;
+    int64_t listed_ms; /* scan.c last began to list all files then. */
     /* download.c remembers the beginnings of the large files that it wrote. */
     uint64_t prefixes[MIRROR_PREFIXES];
     struct {
@@ -87,6 +105,7 @@ struct mirror {
     struct mirror_request request;
     int64_t now_ms;
     enum mirror_stage stage;
+    bool scans_awaited;    /* This scan serves a ticket of another directory. */
     bool import_requested; /* TREE_IMPORT existed before the last claim. */
     int64_t import_ms;     /* The first content was queued then; or 0. */
     int64_t current_ms;    /* The directory last had all changes then. */
@@ -103,6 +122,11 @@ static inline void mirror_note_progress(const struct mirror *m)
     }
 }
 
+static inline struct mirror *mirror_next(const struct mirror *m)
+{
+    return LIST_ENTRY(m->directories.next, struct mirror, directories);
+}
+
 /* Returns true while the directory is right, and must not be changed: from the
  * moment at which the program may start until its last changes are queued. */
 static inline bool mirror_is_live(const struct mirror *m)
@@ -114,6 +138,10 @@ static inline bool mirror_is_live(const struct mirror *m)
 
 /* Call this when the directory must be compared with the mirror again. */
 void mirror_doubt_directory(struct mirror *m);
+
+/* Queues the changes that are due, or also the `awaited` ones, outside the
+ * directory's own step. Returns false if the directory cannot be scanned. */
+bool mirror_scan_again(struct mirror *m, int64_t now_ms, bool awaited);
 
 /* ---- opening.c ---- */
 
@@ -185,9 +213,12 @@ void upload_cancel(struct mirror *m);
 /* Returns since when the oldest file has been queued, or INT64_MAX. */
 int64_t upload_oldest_ms(struct mirror *m);
 
-/* Returns true if a commit waits for this queued change. It does not for a hot
- * file (watcher.h), or for an open one that has only rested. */
+/* Returns true if a commit waits for this queued change. It does not for an
+ * exempt file (heat.h), or for an open one that has only rested. */
 bool upload_is_awaited(const void *mirror, const struct index_row *row);
+
+/* Returns since when the oldest awaited row has had `state`, or INT64_MAX. */
+int64_t upload_oldest_awaited_ms(struct mirror *m, enum index_state state);
 
 /* Returns since when the oldest awaited change has been queued, or INT64_MAX.
  * The large lane includes the small one. */
@@ -200,6 +231,25 @@ void upload_make_entry(struct mirror *m, const struct tree_file *f,
  * vanished. */
 bool upload_finish(struct mirror *m, struct index_row *row,
                    const struct file_entry *e);
+
+/* ---- moves.c ---- */
+
+/* Returns true if storing `path` would remove the entry of a moved file. */
+bool moves_hold(struct mirror *m, const char *path, bool is_directory);
+
+/* Ends the holds from before `known_ms` that are no longer needed. If files are
+ * queued, pass `is_busy` to bound the work. Returns false after a failure. */
+bool moves_release(struct mirror *m, int64_t known_ms, bool is_busy);
+
+/* These find and break the cycles of files that hold each other. */
+bool moves_must_park(struct mirror *m);
+void moves_park(struct mirror *m);
+
+/* ---- survey.c ---- */
+
+/* Fills m->survey, if a change waits for that. Call this after the scan,
+ * outside the transactions. Returns true if it should be repeated at once. */
+bool survey_directories(struct mirror *m);
 
 /* ---- growth.c ---- */
 
@@ -226,6 +276,13 @@ void tickets_begin_step(struct mirror *m);
 bool tickets_need_scan(const struct mirror *m);
 void tickets_note_scan(struct mirror *m);
 void tickets_rescan(struct mirror *m);
+
+/* Returns true if this step's scan has served a ticket. */
+bool tickets_have_scanned(const struct mirror *m);
+
+/* Call this for each file that a step works on. If a commit waits for the file,
+ * the step adds to its cost (heat.h). */
+void tickets_charge(struct mirror *m, const struct upload *u);
 
 /* Call this outside the transactions, once the queues are up to date. */
 void tickets_note_progress(struct mirror *m);

@@ -8,12 +8,36 @@
  *
  * That scan queues every closed file, so the ticket covers the changes that
  * were queued by then. */
+#include <sys/param.h>
+
 #include "base/invariant.h"
 #include "hosting/mirror/state.h"
 
+/* If a step takes longer, the cluster is the cause, and not a file. */
+#define STEP_COST_MS_MAX 50
+
 void tickets_begin_step(struct mirror *m)
 {
-    m->tickets.is_idle = false;
+    struct tickets *t = &m->tickets;
+
+    t->is_idle = false;
+    if (t->store_ms != 0) {
+        t->step_ms = MIN(m->now_ms - t->store_ms, STEP_COST_MS_MAX);
+        t->store_ms = 0;
+    }
+}
+
+/* The duration of the previous step stands for that of this one. */
+void tickets_charge(struct mirror *m, const struct upload *u)
+{
+    struct tickets *t = &m->tickets;
+
+    t->store_ms = m->now_ms;
+    if (t->lanes[LANE_LARGE].stored != t->newest &&
+        upload_is_awaited(m, &u->row)) {
+        heat_charge(&m->watcher.heat, u->row.path, u->entry.size,
+                    MAX(t->step_ms, 1));
+    }
 }
 
 bool tickets_need_scan(const struct mirror *m)
@@ -40,12 +64,29 @@ void tickets_note_scan(struct mirror *m)
     }
 }
 
+bool tickets_have_scanned(const struct mirror *m)
+{
+    return m->tickets.lanes[LANE_SMALL].scan_ms == m->now_ms ||
+           m->tickets.lanes[LANE_LARGE].scan_ms == m->now_ms;
+}
+
 void tickets_rescan(struct mirror *m)
 {
     m->tickets.is_idle = false;
     for (int i = 0; i < FILES_LANES; i++) {
         m->tickets.lanes[i].scan_ms = 0;
     }
+}
+
+static bool is_stored(void *mirror, const char *path)
+{
+    struct mirror *m = mirror;
+    const struct hint *hint = watcher_find(&m->watcher, path);
+    struct index_row row;
+
+    return (hint == NULL || (hint->resting && !hint->closed)) &&
+           (!index_get(&m->index, path, &row) || row.state == INDEX_STORED) &&
+           !m->failure.set;
 }
 
 void tickets_note_progress(struct mirror *m)
@@ -58,6 +99,7 @@ void tickets_note_progress(struct mirror *m)
     awaited_ms[LANE_SMALL] = awaited_ms[LANE_LARGE] == INT64_MAX
                                  ? INT64_MAX
                                  : upload_awaited_ms(m, LANE_SMALL);
+    heat_note_stored(&m->watcher.heat, is_stored, m);
     if (!sql_end(&m->index.sql)) {
         return;
     }
@@ -74,6 +116,11 @@ bool mirror_is_idle(const struct mirror *m, int64_t now_ms)
 {
     return m->tickets.is_idle && m->watcher.error == 0 && m->tree.fd >= 0 &&
            !watcher_has_selected(&m->watcher, now_ms, WATCHER_AWAITED);
+}
+
+bool mirror_lacks_exempt_file(const struct mirror *m)
+{
+    return heat_has_unstored(&m->watcher.heat);
 }
 
 /* A database in the directory causes events at each commit, which must not cost

@@ -11,9 +11,11 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/linux_calls.h"
 #include "hosting/mirror/path.h"
 
 #define RESERVE_BYTES (256u << 20)
+#define IDENTIFY_ATTEMPTS 4
 #define LOCK_OFFSET 0x4d524d46 /* No application locks this byte. */
 #define NS_PER_S 1000000000
 #define DIRECTORY_FLAGS (O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
@@ -220,17 +222,45 @@ static int64_t signature_of(const struct stat *st)
     return (int64_t)(XXH64(fields, len, 0) | 1);
 }
 
+/* Returns false if the file of `st` has left its name meanwhile. */
+static bool identify(int parent, const char *name, const struct stat *st,
+                     int64_t *identity)
+{
+    struct linux_statx x = {.stx_ino = st->st_ino};
+    bool exists = linux_statx(parent, name, AT_SYMLINK_NOFOLLOW,
+                              LINUX_STATX_INO | LINUX_STATX_BTIME, &x) == 0 ||
+                  errno != ENOENT;
+    const int64_t fields[] = {(int64_t)x.stx_ino, x.stx_btime_sec,
+                              x.stx_btime_nsec};
+
+    *identity = (int64_t)(XXH64(fields, sizeof fields, 0) | 1);
+    return exists && x.stx_ino == st->st_ino;
+}
+
+/* Returns 0 or an errno. The two calls must describe the same file. */
+static int examine(int parent, const char *name, struct tree_file *f)
+{
+    for (int i = 0; i < IDENTIFY_ATTEMPTS; i++) {
+        f->identity = 0;
+        if (fstatat(parent, name, &f->st, AT_SYMLINK_NOFOLLOW) != 0) {
+            f->st = (struct stat){0};
+            return errno;
+        }
+        if (S_ISDIR(f->st.st_mode) ||
+            identify(parent, name, &f->st, &f->identity)) {
+            break;
+        }
+    }
+    return 0;
+}
+
 bool tree_stat(const struct tree *t, const char *path, struct tree_file *f)
 {
     const char *name;
     int parent = tree_open_parent(t, path, &name);
 
     *f = (struct tree_file){.path = path};
-    if (parent < 0) {
-        f->error = -parent;
-    } else if (fstatat(parent, name, &f->st, AT_SYMLINK_NOFOLLOW) != 0) {
-        f->error = errno;
-    }
+    f->error = parent < 0 ? -parent : examine(parent, name, f);
     close_if_open(parent);
     f->signature = signature_of(&f->st);
     return f->error == 0;

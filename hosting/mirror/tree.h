@@ -36,6 +36,10 @@ struct tree_file {
     /* This odd number changes whenever the file does. A directory's signature
      * does not depend on its files. */
     int64_t signature;
+    /* This survives renames and writes, and is shared by hard links. Unlike the
+     * inode number, it is not reused, unless the file system has no birth
+     * times. It is 0 for a directory or an absent file. */
+    int64_t identity;
 };
 
 enum tree_if_missing { TREE_CREATE, TREE_FAIL, TREE_STAY_CLOSED };

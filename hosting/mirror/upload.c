@@ -15,10 +15,9 @@
 #define BATCH_FILES 1024
 #define BATCH_BYTES (2 << 20)
 #define BATCH_CHUNKS 2
-/* A deletion may be one half of a rename, and a crash must not lose both names.
- * It waits for DELETE_MS, and for the files of the following RENAME_MS. */
-#define DELETE_MS 1000
-#define RENAME_MS 5000
+/* A deletion may follow a copy, and a crash must not lose both files. It waits
+ * for UPLOAD_DELETE_MS, and for the files of the following COPY_MS. */
+#define COPY_MS 5000
 
 static void close_upload(struct upload *u)
 {
@@ -99,10 +98,14 @@ static bool is_unchanged(struct mirror *m, const struct upload *u)
 }
 
 /* A small file that is rewritten all the time would never be found as it was
- * queued, so any closed version will do. */
-static bool accepts_newer(struct mirror *m, const struct tree_file *f)
+ * queued, so any closed version will do. Only a scan may find that the stored
+ * file has left, though. */
+static bool accepts_newer(struct mirror *m, const struct index_row *row,
+                          const struct tree_file *f)
 {
     return m->stage != STAGE_CRASHED && S_ISREG(f->st.st_mode) &&
+           (f->identity == row->identity || row->digest == 0 ||
+            index_has_departure(&m->index, row->path)) &&
            f->st.st_size <= MIRROR_CHUNK_BYTES &&
            !mirror_is_busy_database(&m->tree, f);
 }
@@ -133,7 +136,7 @@ static int begin_file(struct mirror *m, struct upload *u)
         return (int)u->row.error; /* The scan has refused it. */
     }
     is_newer = f.signature != u->row.signature;
-    if (is_newer && !accepts_newer(m, &f)) {
+    if (is_newer && !accepts_newer(m, &u->row, &f)) {
         return EAGAIN;
     }
     index_row_describe(&u->row, &f);
@@ -225,11 +228,30 @@ bool upload_finish(struct mirror *m, struct index_row *row,
     return true;
 }
 
+/* Takes the change out of its queue if it must wait for a moved file. */
+static bool hold(struct mirror *m, struct index_row *row)
+{
+    bool is_directory = row->identity == 0 && row->state != INDEX_DELETED;
+
+    if (!moves_hold(m, row->path, is_directory)) {
+        return false;
+    }
+    row->state = INDEX_HELD;
+    index_put(&m->index, row);
+    return true;
+}
+
 /* Stores the next chunks of a file, and after the last one its entry. */
 static void advance(struct mirror *m, struct upload *u)
 {
-    int error = u->fd < 0 ? begin_file(m, u) : 0;
+    int error;
 
+    if (u->fd < 0 && hold(m, &u->row)) {
+        u->entry.size = 0;
+        return;
+    }
+    error = u->fd < 0 ? begin_file(m, u) : 0;
+    tickets_charge(m, u);
     if (error == 0 && u->entry.size == 0 && !is_unchanged(m, u)) {
         error = EAGAIN;
     }
@@ -254,7 +276,7 @@ bool upload_is_awaited(const void *mirror, const struct index_row *row)
     const struct hint *hint = watcher_find(&m->watcher, row->path);
 
     return row->state == INDEX_DELETED ||
-           !(watcher_is_hot(&m->watcher, row->path) ||
+           !(heat_is_exempt(&m->watcher.heat, row->path) ||
              (hint != NULL && hint->resting && !hint->published &&
               !hint->closed));
 }
@@ -298,41 +320,57 @@ int64_t upload_oldest_ms(struct mirror *m)
     return oldest_file_ms(m, is_any);
 }
 
-/* A ticket's scan has queued both halves of each earlier rename. Its deletions
- * therefore wait only for its files. */
-static bool next_deletion(struct mirror *m, struct index_row *row)
+int64_t upload_oldest_awaited_ms(struct mirror *m, enum index_state state)
 {
-    if (m->stage == STAGE_CRASHED ||
+    return oldest_ms(m, state, upload_is_awaited);
+}
+
+/* A ticket's scan has queued each earlier copy. Its deletions therefore wait
+ * only for its files, of which the other directories have had one since
+ * `others_ms`. */
+static bool find_deletion(struct mirror *m, int64_t others_ms,
+                          struct index_row *row)
+{
+    if (!m->survey.has_scanned ||
         !index_find_oldest(&m->index, INDEX_DELETED, may_leave, m, row)) {
         return false;
     }
     for (int i = 0; i < FILES_LANES; i++) {
         int64_t scan_ms = m->tickets.lanes[i].scan_ms;
 
-        if (row->since_ms <= scan_ms &&
+        if (row->since_ms <= scan_ms && others_ms > scan_ms &&
             oldest_file_ms(m, upload_is_awaited) > scan_ms) {
             return true;
         }
     }
     return (m->stage == STAGE_STOPPING ||
-            row->since_ms + DELETE_MS <= m->now_ms) &&
-           row->since_ms + RENAME_MS < upload_oldest_ms(m);
+            row->since_ms + UPLOAD_DELETE_MS <= m->now_ms) &&
+           row->since_ms + COPY_MS < m->survey.queued_ms &&
+           row->since_ms + COPY_MS < upload_oldest_ms(m);
 }
 
-/* A change that waits for a large or growing file belongs to the large lane. */
+static bool next_deletion(struct mirror *m, struct index_row *row)
+{
+    return find_deletion(m, m->survey.awaited_ms, row);
+}
+
+/* A change that waits for a large or open file belongs to the large lane. */
 int64_t upload_awaited_ms(struct mirror *m, enum files_lane lane)
 {
-    struct index_row row;
+    int64_t held_ms = oldest_ms(m, INDEX_HELD, upload_is_awaited);
     int64_t files_ms, deletions_ms;
+    struct index_row row;
 
     if (lane == LANE_SMALL) {
         files_ms = oldest_ms(m, INDEX_SMALL, is_awaited_now);
-        deletions_ms = next_deletion(m, &row) ? row.since_ms : INT64_MAX;
+        deletions_ms = find_deletion(m, m->survey.large_ms, &row) ? row.since_ms
+                                                                  : INT64_MAX;
+        held_ms = m->survey.is_slow ? INT64_MAX : held_ms;
     } else {
         files_ms = oldest_file_ms(m, upload_is_awaited);
         deletions_ms = oldest_ms(m, INDEX_DELETED, is_any);
     }
-    return MIN(files_ms, deletions_ms);
+    return MIN(held_ms, MIN(files_ms, deletions_ms));
 }
 
 /* A path that exists again is left to the scan. */
@@ -340,6 +378,9 @@ static void store_deletion(struct mirror *m, struct upload *u)
 {
     struct tree_file f;
 
+    if (hold(m, &u->row)) {
+        return;
+    }
     if (tree_stat(&m->tree, u->row.path, &f) &&
         !mirror_skips_file(&m->tree, &f)) {
         give_up(m, u, EAGAIN);
@@ -363,7 +404,8 @@ bool upload_is_due(struct mirror *m)
 
     return growth_check(m) || m->large.fd >= 0 ||
            oldest_file_ms(m, may_leave) != INT64_MAX ||
-           next_deletion(m, &row) || next_waiting(m, &row);
+           next_deletion(m, &row) || next_waiting(m, &row) ||
+           moves_must_park(m);
 }
 
 static void store_small_files(struct mirror *m, struct upload *u)
@@ -379,6 +421,18 @@ static void store_small_files(struct mirror *m, struct upload *u)
     }
 }
 
+/* The upload must not overwrite a row that a scan has given to another file. */
+static void cancel_if_replaced(struct mirror *m)
+{
+    struct index_row row;
+
+    if (m->large.fd >= 0 && index_get(&m->index, m->large.row.path, &row) &&
+        row.identity != m->large.row.identity) {
+        upload_cancel(m);
+        tickets_rescan(m); /* The file may have another name now. */
+    }
+}
+
 void upload_changes(struct mirror *m)
 {
     struct upload u = {.fd = -1};
@@ -388,6 +442,8 @@ void upload_changes(struct mirror *m)
         (upload_oldest_ms(m) != INT64_MAX || growth_is_pending(m))) {
         tree_check_space(&m->failure, m->options->files_db, 0);
     }
+    moves_park(m);
+    cancel_if_replaced(m);
     store_small_files(m, &u);
     if (m->large.fd >= 0 ||
         index_oldest(&m->index, INDEX_LARGE, &m->large.row) ||

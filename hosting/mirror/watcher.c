@@ -23,9 +23,6 @@
 /* The kernel reports a close a moment before the file counts as closed, and
  * reports none for a file that got its name from linkat(2). */
 #define JUST_NAMED_MS 2000
-/* A file is hot after this many closes without a longer pause. */
-#define HOT_CLOSES 4u
-#define HOT_PAUSE_MS 60000
 #define HINTS_MAX 32768u
 #define READS_MAX 256
 /* Each returned watch queues an event, and a full queue would cause a scan. */
@@ -55,6 +52,7 @@ void watcher_init(struct watcher *w, const struct directory_rules *rules)
     *w = (struct watcher){.fd = -1, .rules = rules, .needs_scan = true};
     list_init(&w->watches);
     list_init(&w->hints);
+    heat_init(&w->heat);
 }
 
 void watcher_close(struct watcher *w)
@@ -69,6 +67,8 @@ void watcher_close(struct watcher *w)
     hash_table_close(&w->watches_by_id);
     hash_table_close(&w->watches_by_inode);
     hash_table_close(&w->hints_by_path);
+    hash_table_close(&w->hints_by_identity);
+    heat_close(&w->heat);
     if (w->fd >= 0) {
         close(w->fd);
     }
@@ -203,30 +203,31 @@ struct hint *watcher_find(const struct watcher *w, const char *path)
     return NULL;
 }
 
-bool watcher_is_hot(const struct watcher *w, const char *path)
+void watcher_note_identity(struct watcher *w, const char *path,
+                           int64_t identity)
 {
-    uint32_t hash = hash_text(path);
-    const struct heat *heat = &w->heat[hash % WATCHER_HEAT_SLOTS];
+    struct hint *h = watcher_find(w, path);
 
-    return heat->hash == hash && heat->closes >= HOT_CLOSES;
-}
-
-/* A stream of new files does not displace a hot one. */
-static void note_heat(struct watcher *w, const char *path, uint32_t mask,
-                      int64_t now_ms)
-{
-    uint32_t hash = hash_text(path);
-    struct heat *heat = &w->heat[hash % WATCHER_HEAT_SLOTS];
-    bool has_cooled = now_ms > heat->closed_ms + HOT_PAUSE_MS;
-
-    if (heat->hash != hash && heat->closes >= HOT_CLOSES && !has_cooled) {
+    if (h == NULL || h->identity == identity) {
         return;
     }
-    if (heat->hash != hash || has_cooled || (mask & NAME_EVENTS) != 0) {
-        *heat = (struct heat){.hash = hash};
+    h->identity = identity;
+    h->growth.pending = false; /* That was found for another file. */
+    if (identity != 0) {
+        hash_table_put(&w->hints_by_identity, &h->by_identity,
+                       hash_bytes(&identity, sizeof identity));
     }
-    heat->closes += (mask & IN_CLOSE_WRITE) != 0 && heat->closes < HOT_CLOSES;
-    heat->closed_ms = now_ms;
+}
+
+bool watcher_has_identity(const struct watcher *w, int64_t identity)
+{
+    for_each_hashed (l, &w->hints_by_identity,
+                     hash_bytes(&identity, sizeof identity)) {
+        if (LIST_ENTRY(l, struct hint, by_identity)->identity == identity) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void note(struct watcher *w, const char *path, uint32_t mask,
@@ -234,6 +235,12 @@ static void note(struct watcher *w, const char *path, uint32_t mask,
 {
     struct hint *h = watcher_find(w, path);
 
+    if ((mask & NAME_EVENTS) != 0) {
+        heat_forget(&w->heat, path, (mask & IN_ISDIR) != 0);
+    } else if ((mask & IN_CLOSE_WRITE) != 0) {
+        heat_note_close(&w->heat, path, now_ms);
+    }
+    w->has_renames |= (mask & IN_MOVE) != 0;
     if (h == NULL && w->hints_by_path.count >= HINTS_MAX) {
         w->needs_scan = true;
         return;
@@ -247,7 +254,6 @@ static void note(struct watcher *w, const char *path, uint32_t mask,
         list_push(&w->hints, &h->link);
     }
     if ((mask & (NAME_EVENTS | IN_CLOSE_WRITE)) != 0) {
-        note_heat(w, path, mask, now_ms);
         h->named_ms = now_ms;
     }
     h->reported |= mask != 0;
@@ -319,13 +325,13 @@ static bool is_selected(const struct watcher *w, const struct hint *h,
                         int64_t now_ms, enum watcher_selection selection)
 {
     bool may_be_closed =
-        h->closed ||
+        h->closed || h->listed ||
         (!h->writing && (!h->open || now_ms < h->named_ms + JUST_NAMED_MS));
 
     return selection == WATCHER_ALL || now_ms >= h->due_ms ||
            now_ms >= h->latest_ms || (h->owed && !h->open) ||
            (selection == WATCHER_AWAITED && may_be_closed &&
-            !watcher_is_hot(w, h->path));
+            !heat_is_exempt(&w->heat, h->path));
 }
 
 bool watcher_has_selected(const struct watcher *w, int64_t now_ms,
@@ -355,11 +361,12 @@ void watcher_deliver(struct watcher *w, int64_t now_ms,
         next = l->next; /* It may have added a hint. */
         if (finished) {
             hash_table_remove(&w->hints_by_path, &h->by_path);
+            hash_table_remove(&w->hints_by_identity, &h->by_identity);
             list_remove(l);
             free(h);
         } else {
             h->busy = h->closed;
-            h->closed = h->moved = false;
+            h->closed = h->moved = h->listed = false;
             h->due_ms = now_ms + (h->busy ? BUSY_RETRY_MS : OPEN_RETRY_MS);
             h->latest_ms = h->due_ms;
             h->open = true;

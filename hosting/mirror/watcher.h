@@ -5,21 +5,22 @@
  * rewritten in place settles first, which gives a wrapper script time to exit
  * after its program has crashed, and the kernel has closed unfinished files.
  *
- * A file is *hot* if it is rewritten in place again and again, as a log is.
- * A hint is *awaited* if it may stand for a closed file that is not hot. */
+ * A hint is *awaited* if it may stand for a closed file that is not exempt
+ * (heat.h). */
 #ifndef HOSTING_MIRROR_WATCHER_H
 #define HOSTING_MIRROR_WATCHER_H
 
 #include "base/hash_table.h"
 #include "base/list.h"
+#include "hosting/mirror/heat.h"
 #include "vfs/shared/directory_rules.h"
 
 #define WATCHER_SETTLE_MS 200
-#define WATCHER_HEAT_SLOTS 1024u
 
 struct hint {
-    struct hash_link by_path;
+    struct hash_link by_path, by_identity;
     struct list link;
+    int64_t identity; /* The last examination has found this file; or 0. */
     int64_t since_ms, due_ms;
     int64_t latest_ms; /* Further events do not delay it beyond this. */
     int64_t named_ms;  /* The file was last created, closed or renamed then. */
@@ -31,6 +32,9 @@ struct hint {
     bool closed;       /* It has been closed since it was last examined. */
     bool open;         /* It was open for writing when it was last examined. */
     bool busy;         /* By then, it had been closed and opened again. */
+    /* A listing has found the path since it was last examined. If a parent has
+     * moved, the earlier events concern another file. */
+    bool listed;
     /* scan.c sets these while the file is open. It has had this signature since
      * `changed_ms`, and is `resting` once that version is queued or stored. */
     int64_t signature, changed_ms;
@@ -53,16 +57,16 @@ struct hint {
 struct watcher {
     int fd; /* It is -1 if inotify is not available. */
     const struct directory_rules *rules;
-    struct hash_table watches_by_id, watches_by_inode, hints_by_path;
+    struct hash_table watches_by_id, watches_by_inode;
+    struct hash_table hints_by_path, hints_by_identity;
     struct list watches, hints;
     /* Changes may have been missed. The caller must then scan. */
     bool needs_scan;
     /* A directory cannot be watched, for this errno. */
     int error;
-    struct heat { /* A collision only makes a file count as cold. */
-        uint32_t hash, closes;
-        int64_t closed_ms;
-    } heat[WATCHER_HEAT_SLOTS];
+    /* A rename has been reported since the caller cleared this. */
+    bool has_renames;
+    struct heat heat;
 };
 
 /* NOLINTBEGIN(bugprone-macro-parentheses) */
@@ -95,7 +99,11 @@ bool watcher_read(struct watcher *w, int64_t now_ms);
 void watcher_add_hint(struct watcher *w, const char *path, int64_t now_ms);
 struct hint *watcher_find(const struct watcher *w, const char *path);
 
-bool watcher_is_hot(const struct watcher *w, const char *path);
+/* Records which file is at the path, if that has a hint. */
+void watcher_note_identity(struct watcher *w, const char *path,
+                           int64_t identity);
+bool watcher_has_identity(const struct watcher *w, int64_t identity);
+
 bool watcher_has_selected(const struct watcher *w, int64_t now_ms,
                           enum watcher_selection selection);
 

@@ -133,6 +133,53 @@ class Waits(FilesCase):
 
         self.assertBecomes(passes, True)
 
+    def test_commits_stop_waiting_for_a_log_and_are_counted(self):
+        app = self.one_host()
+        session = session_with(self, "shared", self.database)
+        log = app.directory() / "requests"
+        log.write_bytes(bytes(8 << 20))
+
+        def counted(commits):
+            before = overtaken(app.active)
+            for _ in range(commits):
+                with log.open("a") as file:
+                    file.write("x\n")
+                self.timed_commit(session)
+            return overtaken(app.active) - before
+
+        def counts_without_log():
+            before = overtaken(app.active)
+            self.timed_commit(session)
+            return overtaken(app.active) - before
+
+        self.assertBecomes(lambda: counted(20), 20)
+        self.assertBecomes(counts_without_log, 0)
+
+    def test_a_file_that_moves_to_another_directory_stays_in_the_mirror(self):
+        cluster = self.hosts(1)
+        app, library = self.application(cluster), cluster.folder / "library"
+        app.flags = ["-files", library, "-files-wait", "1ms"]
+        app.start().wait_for_start()
+        self.database = str(app.database(app.active))
+        session = session_with(self, "shared", self.database)
+        session.sql("CREATE TABLE t(a)")
+
+        def stored(pattern):
+            query = f"SELECT count(DISTINCT size) FROM entries WHERE mode <> 0 AND path GLOB '{pattern}'"
+            return int(marmot.cli(f"{self.database}.files", query, timeout_ms=20000).stdout)
+
+        def has_moved():
+            self.assertEqual(stored("*.jpg"), 40)
+            return stored("album/*") == 0
+
+        (app.directory() / "album").mkdir()
+        for number in range(40):
+            (app.directory() / f"album/{number}.jpg").write_bytes(os.urandom(600000 + number))
+        self.assertBecomes(lambda: stored("*.jpg"), 40)
+        (app.directory() / "album").rename(library / "filed")
+        self.timed_commit(session)
+        self.assertBecomes(has_moved, True)
+
     def test_the_wait_can_be_turned_off(self):
         app = self.one_host("-files-wait", "0")
         session = session_with(self, "shared", self.database)

@@ -1,6 +1,7 @@
 /* Three mirrors in one process, with real directories and a fake clock. One
  * plain SQLite file stands for the replicated database. A test runs in a
- * temporary directory, where "a", "b" and "c" are the hosts' directories. */
+ * temporary directory, where "a", "b" and "c" are the hosts' directories.
+ * set_up_two() adds the second directories "a2", "b2" and "c2". */
 #ifndef TESTS_UNIT_HOSTING_HOSTS_H
 #define TESTS_UNIT_HOSTING_HOSTS_H
 
@@ -27,6 +28,7 @@ struct host {
     char path[2];
     struct mirror_options options;
     struct mirror *mirror; /* It is NULL while the host is down. */
+    struct mirror *second; /* It is NULL without a second directory. */
     struct mirror_request request;
     struct mirror_report report;
     bool paused;
@@ -37,6 +39,7 @@ static struct host *const a = hosts, *const b = hosts + 1, *const c = hosts + 2;
 static char folder[FOLDER_MAX];
 static int64_t now_ms;
 static uint64_t generation, ticket;
+static void (*after_step)(void); /* If set, it sees each stored state. */
 
 static inline void sh(const char *command)
 {
@@ -52,6 +55,18 @@ static inline void become_ordinary(void)
         assert_int_equal(setgroups(1, (gid_t[]){USER + 1}), 0);
         assert_int_equal(setresgid(USER, USER, 0), 0);
         assert_int_equal(setresuid(USER, USER, 0), 0);
+    }
+}
+
+/* MARMOT_SEEDS overrides the range with FIRST-LAST or one seed. */
+static inline void read_seeds(unsigned long *first, unsigned long *last)
+{
+    const char *range = getenv("MARMOT_SEEDS");
+    char *end;
+
+    if (range != NULL) {
+        *first = strtoul(range, &end, 10);
+        *last = *end == '-' ? strtoul(end + 1, NULL, 10) : *first;
     }
 }
 
@@ -76,21 +91,44 @@ static inline void halt(struct host *h)
     if (h->mirror != NULL) {
         mirror_free(h->mirror);
     }
-    h->mirror = NULL;
+    if (h->second != NULL) {
+        mirror_free(h->second);
+    }
+    h->mirror = h->second = NULL;
 }
 
 static inline void boot(struct host *h)
 {
     halt(h);
     h->mirror = mirror_new(&h->options, h->options.roots);
+    if (h->options.count > 1) {
+        h->second = mirror_new(&h->options, h->options.roots + 1);
+        mirror_join(h->second, h->mirror);
+    }
     h->request = (struct mirror_request){0};
+}
+
+static inline bool step_directory(struct host *h, struct mirror *m)
+{
+    bool more;
+
+    if (m == NULL || h->paused) {
+        return false;
+    }
+    more = mirror_step(m, &h->request, now_ms, &h->report);
+    if (after_step != NULL) {
+        after_step();
+    }
+    return more;
 }
 
 static inline bool step(struct host *h)
 {
+    bool more;
+
     h->report = (struct mirror_report){.ready = true};
-    return h->mirror != NULL && !h->paused &&
-           mirror_step(h->mirror, &h->request, now_ms, &h->report);
+    more = step_directory(h, h->mirror);
+    return step_directory(h, h->second) || more;
 }
 
 static inline void pass(int64_t ms)
@@ -113,7 +151,24 @@ static inline void change(const char *command)
 
 static inline bool has_stored(const struct host *h, enum files_lane lane)
 {
-    return mirror_stored_ticket(h->mirror, lane) == ticket;
+    return mirror_stored_ticket(h->mirror, lane) == ticket &&
+           (h->second == NULL ||
+            mirror_stored_ticket(h->second, lane) == ticket);
+}
+
+static inline void give_ticket(struct host *h)
+{
+    (void)mirror_take_ticket(h->mirror, ++ticket, now_ms);
+    if (h->second != NULL) {
+        (void)mirror_take_ticket(h->second, ticket, now_ms);
+    }
+}
+
+/* Returns true if the node would count a commit as one before its files. */
+static inline bool counts_commit(const struct host *h)
+{
+    return mirror_lacks_exempt_file(h->mirror) ||
+           (h->second != NULL && mirror_lacks_exempt_file(h->second));
 }
 
 /* As a commit of the program: steps the host until that lane has returned a new
@@ -122,7 +177,7 @@ static inline int commit(struct host *h, enum files_lane lane)
 {
     int steps = 0;
 
-    (void)mirror_take_ticket(h->mirror, ++ticket, now_ms);
+    give_ticket(h);
     for (; !has_stored(h, lane); steps++) {
         now_ms += step(h) ? 1 : STEP_MS;
         if (steps == 1000) {
@@ -173,9 +228,9 @@ static inline void stop(struct host *h)
     h->request.phase = MIRROR_STANDBY;
 }
 
-static inline int set_up(void **state)
+static inline int set_up_directories(bool has_second)
 {
-    (void)state;
+    after_step = NULL;
     make_folder(folder);
     assert_int_equal(chdir(folder), 0);
     signal(SIGIO, SIG_IGN);
@@ -184,12 +239,17 @@ static inline int set_up(void **state)
     for (struct host *h = hosts; h <= c; h++) {
         struct mirror_flags flags = {0};
         struct failure failure = {0};
-        char value[16];
+        char value[16], second[16];
 
         *h = (struct host){.path = {(char)('a' + (h - hosts))}};
         assert_int_equal(mkdir(h->path, 0755), 0);
         snprintf(value, sizeof value, "data=%s", h->path);
         mirror_flags_add(&flags, MIRROR_FLAG_FILES, value);
+        if (has_second) {
+            snprintf(second, sizeof second, "more=%s2", h->path);
+            assert_int_equal(mkdir(strchr(second, '=') + 1, 0755), 0);
+            mirror_flags_add(&flags, MIRROR_FLAG_FILES, second);
+        }
         mirror_flags_add(&flags, MIRROR_FLAG_EXCLUDE, "*.log");
         assert_true(
             mirror_options_parse(&h->options, "app.db", &flags, &failure));
@@ -199,6 +259,18 @@ static inline int set_up(void **state)
         boot(h);
     }
     return 0;
+}
+
+static inline int set_up(void **state)
+{
+    (void)state;
+    return set_up_directories(false);
+}
+
+static inline int set_up_two(void **state)
+{
+    (void)state;
+    return set_up_directories(true);
 }
 
 static inline int set_up_ordinary(void **state)

@@ -6,8 +6,8 @@
  * snapshot of "plain" follows each one, with all content and attributes. After
  * a switchover, the next host must have the last snapshot. After a crash, each
  * of its paths must be as in some snapshot of the last two seconds that is not
- * older than the program's last commit. No commit waits for a hot file, and a
- * new file that was open at the crash may be unfinished. */
+ * older than the program's last commit. No commit waits for an exempt file, and
+ * a new file that was open at the crash may be unfinished. */
 #include "tests/unit/hosting/hosts.h"
 
 #include <ftw.h>
@@ -59,7 +59,7 @@ static struct snapshot history[SNAPSHOTS_MAX], found, *filling;
 static unsigned snapshots, seed;
 /* The last commit followed this snapshot, and did not wait for these paths. */
 static unsigned committed;
-static bool was_hot[PATHS];
+static bool was_exempt[PATHS];
 static const char *unfinished; /* The crash has interrupted this file. */
 static char bytes[3 * MIRROR_CHUNK_BYTES];
 
@@ -224,7 +224,7 @@ static void commit_row(struct host *active)
     commit(active, LANE_LARGE);
     committed = snapshots - 1;
     for (size_t i = 0; i < PATHS; i++) {
-        was_hot[i] = watcher_is_hot(&active->mirror->watcher, paths[i]);
+        was_exempt[i] = heat_is_exempt(&active->mirror->watcher.heat, paths[i]);
     }
 }
 
@@ -285,7 +285,7 @@ static int64_t top_since_ms(int64_t since_ms)
 static unsigned first_snapshot(const char *path)
 {
     for (size_t i = 0; i < PATHS; i++) {
-        if (was_hot[i] && strcmp(path, paths[i]) == 0) {
+        if (was_exempt[i] && strcmp(path, paths[i]) == 0) {
             return 0;
         }
     }
@@ -420,15 +420,10 @@ static void run_seed(void **state)
 
 static void the_next_host_has_the_files_of_a_plain_directory(void **state)
 {
-    const char *range = getenv("MARMOT_SEEDS");
     unsigned long first = 1, last = seeds(6);
-    char *end;
 
     sh("command -v git >/dev/null && command -v rsync >/dev/null");
-    if (range != NULL) {
-        first = strtoul(range, &end, 10);
-        last = *end == '-' ? strtoul(end + 1, NULL, 10) : first;
-    }
+    read_seeds(&first, &last);
     for (seed = (unsigned)first; seed <= last; seed++) {
         run_seed(state);
     }

@@ -3,6 +3,8 @@
 
 #include <sys/wait.h>
 
+#include "hosting/mirror/heat.h"
+
 static void lose_a(void)
 {
     halt(a);
@@ -106,19 +108,142 @@ static void a_file_that_is_renamed_after_the_scan_is_still_awaited(void **state)
     sh("cmp a/y b/y");
 }
 
-static void no_ticket_waits_for_a_file_that_is_rewritten_constantly(
+static void a_ticket_covers_a_file_that_takes_the_path_of_an_open_one(
     void **state)
+{
+    int fd;
+
+    (void)state;
+    start(a);
+    change("mkdir a/d && echo old >a/d/x");
+    fd = open("a/d/x", O_WRONLY | O_CLOEXEC);
+    assert_int_equal(write(fd, "x", 1), 1);
+    pass(500);
+    assert_int_equal(write(fd, "x", 1), 1);
+    sh("mkdir e && echo new >e/x && mv a/d f && mv e a/d");
+    commit(a, LANE_LARGE);
+    lose_a();
+    close(fd);
+    sh("grep -q new b/d/x");
+}
+
+/* As commit(), but each step takes 20 ms. Returns the duration. */
+static int64_t timed_commit(void)
+{
+    int64_t began_ms = now_ms;
+
+    give_ticket(a);
+    for (; !has_stored(a, LANE_LARGE); now_ms += 20) {
+        assert_true(now_ms < began_ms + 5000);
+        step(a);
+    }
+    return now_ms - began_ms;
+}
+
+static void append(const char *path, size_t len)
+{
+    static const char bytes[20000];
+    int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+
+    assert_int_equal(write(fd, bytes, len), len);
+    close(fd);
+}
+
+/* Returns for how long commits have waited for the log. */
+static int64_t log_until_exempt(const char *path)
+{
+    int64_t total_ms = 0, wait_ms;
+
+    do {
+        append(path, 2);
+        total_ms += wait_ms = timed_commit();
+        assert_int_equal(counts_commit(a), wait_ms == 0);
+    } while (wait_ms > 0 && total_ms < 5000);
+    return total_ms;
+}
+
+static void commits_stop_waiting_for_a_log_and_are_counted(void **state)
 {
     (void)state;
     start(a);
     change("seq 400000 >a/requests");
+    assert_in_range(log_until_exempt("a/requests"), 1000, 1200);
     for (int i = 0; i < 10; i++) {
-        sh("echo x >>a/requests");
-        assert_int_equal(commit(a, LANE_LARGE) > 0, i < 2);
+        append("a/requests", 2);
+        assert_int_equal(timed_commit(), 0);
+        assert_true(counts_commit(a));
     }
+    pass(1000);
+    assert_false(counts_commit(a));
     pass(61000);
     sh(SAME "a b && echo x >>a/requests");
     assert_true(commit(a, LANE_LARGE) > 0);
+}
+
+static void a_ticket_covers_the_last_piece_of_an_upload(void **state)
+{
+    (void)state;
+    start(a);
+    for (int i = 0; i < 6; i++) {
+        pass(STEP_MS);
+        append("a/upload", 10);
+    }
+    commit(a, LANE_LARGE);
+    lose_a();
+    sh("cmp a/upload b/upload");
+}
+
+/* Together, these waits are longer than those that exempt a log. */
+static void an_upload_with_a_commit_for_each_piece_is_no_log(void **state)
+{
+    (void)state;
+    start(a);
+    for (int i = 0; i < 80; i++) {
+        append("a/upload", 20000);
+        assert_true(timed_commit() > 0);
+    }
+    lose_a();
+    sh("cmp a/upload b/upload");
+}
+
+static void a_file_is_not_exempted_while_a_commit_waits_for_it(void **state)
+{
+    (void)state;
+    start(a);
+    sh("truncate -s 56M a/upload");
+    timed_commit();
+    for (int i = 0; i < 6; i++) {
+        sh("echo x | dd of=a/upload conv=notrunc status=none");
+        (void)mirror_read_events(a->mirror, now_ms);
+    }
+    assert_true(timed_commit() > 1100);
+}
+
+static void close_often(const char *prefix, unsigned files, int closes)
+{
+    for (unsigned i = 0; i < files; i++) {
+        char path[32];
+
+        snprintf(path, sizeof path, "%s%u", prefix, i);
+        for (int k = 0; k < closes; k++) {
+            append(path, 1);
+            (void)mirror_read_events(a->mirror, now_ms);
+        }
+    }
+    pass(1000);
+}
+
+static void only_other_hot_files_displace_a_log(void **state)
+{
+    (void)state;
+    halt(b);
+    halt(c);
+    start(a);
+    log_until_exempt("a/requests");
+    close_often("a/cold", HEAT_FILES_MAX + 1, 1);
+    assert_int_equal(log_until_exempt("a/requests"), 0);
+    close_often("a/hot", HEAT_FILES_MAX, 4);
+    assert_in_range(log_until_exempt("a/requests"), 1000, 1200);
 }
 
 static void a_failed_mirror_returns_no_ticket(void **state)
@@ -232,7 +357,12 @@ int main(void)
         TEST(a_replaced_directory_is_noticed),
         TEST(the_small_lane_does_not_wait_for_a_large_file),
         TEST(a_file_that_is_renamed_after_the_scan_is_still_awaited),
-        TEST(no_ticket_waits_for_a_file_that_is_rewritten_constantly),
+        TEST(a_ticket_covers_a_file_that_takes_the_path_of_an_open_one),
+        TEST(commits_stop_waiting_for_a_log_and_are_counted),
+        TEST(a_ticket_covers_the_last_piece_of_an_upload),
+        TEST(an_upload_with_a_commit_for_each_piece_is_no_log),
+        TEST(a_file_is_not_exempted_while_a_commit_waits_for_it),
+        TEST(only_other_hot_files_displace_a_log),
         TEST(a_failed_mirror_returns_no_ticket),
         TEST(a_restarted_mirror_first_finds_what_it_has_missed),
         TEST(a_dead_main_process_delays_a_ticket_only_briefly),
