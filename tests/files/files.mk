@@ -2,7 +2,8 @@
 .PHONY: mirrored-files uploads bench-files
 
 mirrored-files: SEEDS = 200
-mirrored-files: all $(BUILD)/tests/hosting/test_mirror_random
+mirrored-files: all $(BUILD)/tests/hosting/test_mirror_random $(BUILD)/tests/hosting/test_mirror_states
+	MARMOT_SEEDS=1-$(SEEDS) $(BUILD)/tests/hosting/test_mirror_states
 	MARMOT_SEEDS=1-$(SEEDS) $(BUILD)/tests/hosting/test_mirror_random
 	MARMOT_SEEDS=1-$(SEEDS) scripts/run-tests e2e --long long_mirrored_files
 
