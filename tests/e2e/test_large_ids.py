@@ -1,7 +1,9 @@
 """Node ids of 19 digits, which a double cannot represent."""
 
 import re
+import unittest
 
+import browser
 import marmot
 from case import ROWS
 from members import MemberCase
@@ -54,3 +56,19 @@ class LargeIds(MemberCase):
         self.assertMembers(self.first, {**voters, IDS[1]: "replica", REPLICA: "voter"})
         self.ask("remove", "-yes", self.hosts[IDS[1]].address())
         self.assertEqual(set(self.members(self.first)), {IDS[0], IDS[2], REPLICA})
+
+    @unittest.skipUnless(browser.program(), "chromium is not installed")
+    def test_the_dashboard_shows_and_moves_the_leader(self):
+        page = browser.Browser()
+        self.addCleanup(page.close)
+        page.open(pane.link(self.first))
+        for leader in reversed(IDS):
+            button = f"[data-key='move-0-{leader}']"
+            self.assertTrue(page.wait(f'!!document.querySelector("{button}")'))
+            page.click(button)
+            self.assertBecomes(lambda: pane.leaders(self.first)[0], leader)
+            self.assertTrue(page.wait(f'!!document.querySelector("{button}.leads")'))
+        self.assertEqual(page.value("document.querySelectorAll('.leads').length"), 1)
+        self.assertIn(f"node {IDS[0]},", page.value("document.title"))
+        page.value("void verify('main')")
+        self.assertTrue(page.wait("at('said').innerText.includes('3 copies are intact')"))
