@@ -21,6 +21,7 @@
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
 #include "node/copy/before_forgetting.h"
+#include "node/copy/chmod.h"
 #include "node/copy/known_positions.h"
 #include "node/copy/redundancy.h"
 #include "node/core/catalog.h"
@@ -138,9 +139,20 @@ static void on_jumped(void *data, struct machine_db *m)
 
     archiver_changed(g, m);
     if (db != NULL) {
+        chmod_apply(g->node, db);
         forgetting_unread(g->node, db);
         file_position_jumped(db);
         proposal_judge(db);
+    }
+}
+
+/* The file is restricted before it gets the commits that follow the chmod. */
+static void on_restricted(void *data, struct machine_db *m)
+{
+    const struct group_state *g = data;
+
+    if (m->local != NULL) {
+        chmod_apply(g->node, m->local);
     }
 }
 
@@ -243,6 +255,7 @@ void events_init_group(struct node *n, unsigned group)
                                         .left = on_left,
                                         .shards = on_shards,
                                         .singleton_changed = roles_changed,
+                                        .restricted = on_restricted,
                                         .epoch_raised = singleton_fence_raised,
                                         .moving = on_moving};
     list_init(&g->known_positions);

@@ -67,6 +67,13 @@ struct image_fetch;
 struct pending_import;
 struct capture;
 
+/* What the member file records about permissions (node/copy/chmod.h). */
+struct db_chmod {
+    struct uuid of;   /* The fields are valid only for this database. */
+    uint64_t applied; /* The file has had this many of the cluster's chmods. */
+    uint32_t mode;    /* The last known mode, as in struct file_access. */
+};
+
 /* What the node last saw in the file system (node/copy/control/file_watch.c).
  */
 struct db_files {
@@ -84,6 +91,9 @@ struct db_files {
         uint64_t inodes[2]; /* An inode is 0 if no session has met that file. */
         bool moved;         /* One of the files has been replaced since. */
     } sidecars;
+    struct db_chmod chmod;
+    uint64_t chmod_resend_us; /* No chmod is proposed before this time. */
+    struct log_once chmod_log;
     /* These lines of the member file decide what a drop does, which must not
      * depend on a read. member_file.c owns them. */
     struct uuid cluster;

@@ -31,6 +31,8 @@ static bool change_valid(const struct entry_change *e)
         return names_db;
     case CHANGE_RENAME:
         return names_db && db_name_valid(e->new_name) && e->to < SHARDS_MAX;
+    case CHANGE_CHMOD:
+        return names_db && e->access.mode != 0;
     case CHANGE_SHARDS:
         return e->from > 0 && e->from < e->to && e->to <= SHARDS_MAX;
     case CHANGE_FORMER_NAME:
@@ -85,7 +87,7 @@ int entry_decode_change(struct unpack *u, uint32_t fields,
     if (fields < CHANGE_FIELDS || fields > CHANGE_FIELDS + 2) {
         return ERR_CORRUPT;
     }
-    e->action = (enum change_action)unpack_uint(u, CHANGE_FORMER_NAME);
+    e->action = (enum change_action)unpack_uint(u, CHANGE_CHMOD);
     unpack_bin_exact(u, e->token.b, sizeof e->token.b);
     e->node = unpack_uint(u, UINT64_MAX);
     e->base = unpack_uint(u, UINT64_MAX);

@@ -32,8 +32,9 @@ enum change_action {
     CHANGE_DROP,     /* This action and the next two are commands. */
     CHANGE_RENAME,
     CHANGE_SHARDS,
-    CHANGE_FORMER_NAME /* Sets a struct former_name; `new_name` "" removes it.
-                        */
+    /* Sets a struct former_name; `new_name` "" removes it. */
+    CHANGE_FORMER_NAME,
+    CHANGE_CHMOD /* Restricts the permissions of all copies to `access`. */
 };
 
 enum change_verdict {
@@ -57,7 +58,7 @@ struct entry_change {
     uint64_t node;
     /* For a command, this is the `decided` count that the proposer saw. For
      * ENROLL and FORMER_NAME, it is the `releases` count of the name's bucket.
-     */
+     * For CHMOD, it is the database's number of `chmods`. */
     uint64_t base;
     char name[DB_NAME_MAX + 1];
     struct uuid db;
@@ -66,7 +67,7 @@ struct entry_change {
     uint32_t from, to;         /* Shard counts; for RENAME `to` is a shard. */
     uint32_t page_size, pages; /* ENROLL, like the next field. */
     uint64_t checksum;
-    struct file_access access; /* ENROLL. It needs FEATURE_APPLICATIONS. */
+    struct file_access access; /* CHMOD; ENROLL needs FEATURE_APPLICATIONS. */
     struct rename_file file;   /* RENAME; ENROLL may have the path. */
     /* The node proposes the change with this stamp (wire/epoch.h), or 0. */
     uint64_t stamp;

@@ -63,6 +63,9 @@
 /* The node reads ENTRY_REPLACE_HOLDER. */
 #define FEATURE_REPLACE_HOLDER (UINT64_C(1) << 20)
 
+/* The node reads CHANGE_CHMOD and snapshots of version 10. */
+#define FEATURE_CHMOD (UINT64_C(1) << 21)
+
 /* The other bits of the hello's field have other meanings (wire/hello.h). */
 #define FEATURES_IN_HELLO UINT64_C(0xff8)
 

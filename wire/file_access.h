@@ -1,6 +1,6 @@
 /* The permissions of a database whose file was not readable by everyone when it
- * was enrolled. Nodes that create the file give it these instead of the
- * defaults of its directory. Pure. */
+ * was enrolled, or after a later chmod. Nodes that create the file give it
+ * these instead of the defaults of its directory. Pure. */
 #ifndef WIRE_FILE_ACCESS_H
 #define WIRE_FILE_ACCESS_H
 

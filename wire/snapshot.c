@@ -12,6 +12,7 @@ enum {
     DB_FIELDS = 11,
     DB_FIELDS_EXTENDED = 13,
     DB_FIELDS_PATH = 14,
+    DB_FIELDS_CHMODS = 15,
     RING_FIELDS = 5
 };
 
@@ -24,12 +25,16 @@ static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
                                        [SNAPSHOT_VERSION_VACANCIES] = 11,
                                        [SNAPSHOT_VERSION_DROPS] = 12,
                                        [SNAPSHOT_VERSION_EPOCH] = 13,
-                                       [SNAPSHOT_VERSION_FORMER_NAMES] = 14};
+                                       [SNAPSHOT_VERSION_FORMER_NAMES] = 14,
+                                       [SNAPSHOT_VERSION_CHMODS] = 14};
 
 /* ---- encoding ------------------------------------------------------------ */
 
 static unsigned version_for(const struct snapshot_head *h)
 {
+    if (h->chmods) {
+        return SNAPSHOT_VERSION_CHMODS;
+    }
     if (h->former_names.stored) {
         return SNAPSHOT_VERSION_FORMER_NAMES;
     }
@@ -99,11 +104,13 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
 
 int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
 {
-    bool has_path = db->path[0] != '\0';
+    bool has_chmods = db->chmods != 0;
+    bool has_path = has_chmods || db->path[0] != '\0';
     bool extended =
         has_path || db->singleton.version != 0 || db->access.mode != 0;
 
-    pack_array(out, has_path   ? DB_FIELDS_PATH
+    pack_array(out, has_chmods ? DB_FIELDS_CHMODS
+                    : has_path ? DB_FIELDS_PATH
                     : extended ? DB_FIELDS_EXTENDED
                                : DB_FIELDS);
     pack_str(out, db->name);
@@ -134,6 +141,9 @@ int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
     if (has_path) {
         pack_str(out, db->path);
     }
+    if (has_chmods) {
+        pack_uint(out, db->chmods);
+    }
     return out->err;
 }
 
@@ -144,7 +154,7 @@ static uint64_t read_version(struct unpack *u)
     uint32_t fields = unpack_array(u);
     uint64_t version = unpack_uint(u, UINT32_MAX);
 
-    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_FORMER_NAMES) {
+    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_CHMODS) {
         unpack_fail(u, ERR_VERSION);
     } else if (fields != head_fields[version]) {
         unpack_fail(u, ERR_CORRUPT);
@@ -289,7 +299,7 @@ void snapshot_next(struct unpack *u, struct snapshot_db *db)
 
     memset(db, 0, sizeof *db);
     if (fields != DB_FIELDS && fields != DB_FIELDS_EXTENDED &&
-        fields != DB_FIELDS_PATH) {
+        fields != DB_FIELDS_PATH && fields != DB_FIELDS_CHMODS) {
         unpack_fail(u, ERR_CORRUPT);
     }
     unpack_str(u, db->name, sizeof db->name);
@@ -307,8 +317,11 @@ void snapshot_next(struct unpack *u, struct snapshot_db *db)
         singleton_unpack(u, &db->singleton);
         file_access_unpack(u, &db->access);
     }
-    if (fields == DB_FIELDS_PATH) {
+    if (fields >= DB_FIELDS_PATH) {
         unpack_str(u, db->path, sizeof db->path);
+    }
+    if (fields == DB_FIELDS_CHMODS) {
+        db->chmods = unpack_uint(u, INT64_MAX);
     }
     unpack_leave(u);
     if (u->err == 0 && !consistent(db)) {

@@ -20,9 +20,10 @@
 
 /* Version 2 adds `moves`, version 3 adds `features` and `catalog`, version
  * 4 allows extended database records, version 5 adds paths, version 6 adds
- * vacant votes, version 7 adds drops, version 8 adds the epoch, and version 9
- * adds former names. The encoder writes the lowest version that holds the
- * state, so that older nodes can read it. */
+ * vacant votes, version 7 adds drops, version 8 adds the epoch, version 9
+ * adds former names, and version 10 allows a count of chmods. The encoder
+ * writes the lowest version that holds the state, so that older nodes can read
+ * it. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3
@@ -32,6 +33,7 @@
 #define SNAPSHOT_VERSION_DROPS 7
 #define SNAPSHOT_VERSION_EPOCH 8
 #define SNAPSHOT_VERSION_FORMER_NAMES 9
+#define SNAPSHOT_VERSION_CHMODS 10
 
 struct snapshot_head {
     struct uuid cluster; /* none: not named yet, or not group 0 */
@@ -51,6 +53,7 @@ struct snapshot_head {
     } former_names;
     bool extended; /* At least one database has an extended record. */
     bool paths;    /* At least one database has a path. */
+    bool chmods;   /* At least one database has a count of chmods. */
     uint32_t n_dbs;
 };
 
@@ -76,6 +79,7 @@ struct snapshot_db {
     struct singleton singleton;
     struct file_access access;
     char path[CATALOG_PATH_BYTES]; /* See struct machine_db. */
+    uint64_t chmods;
 };
 
 /* Append to `out`: one head, then n_dbs databases. Return 0 or out->err. */

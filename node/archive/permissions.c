@@ -1,4 +1,4 @@
-/* A chmod affects one host, and is not in the log. The node that sees it
+/* The log has only a chmod that restricts a file. The node that sees any chmod
  * therefore writes it to the index, and the last change wins. When a node first
  * looks at a file, a difference from the index may be older than a peer's
  * change. It then counts only if it is stricter, or if there are no peers. */

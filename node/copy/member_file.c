@@ -75,6 +75,10 @@ void member_file_print(FILE *f, const struct node *n, const struct database *db,
     if (replaced_checksum(db, r) != 0) {
         fprintf(f, "replaces %016" PRIx64 "\n", db->checksum.sum);
     }
+    if (db->m != NULL && uuid_equal(&db->files.chmod.of, &db->m->uuid)) {
+        fprintf(f, "chmod %" PRIu64 " %" PRIo32 "\n", db->files.chmod.applied,
+                db->files.chmod.mode);
+    }
 }
 
 /* The copy learns of the record only once it is on the disk. */
@@ -326,6 +330,10 @@ int member_file_load(const struct node *n, struct database *db,
     }
     db->files.has_moved = r.path[0] != '\0' && strcmp(r.path, db->path) != 0;
     db->files.replaces = r.replaces;
+    if (r.has_chmod) {
+        db->files.chmod = r.chmod;
+        db->files.chmod.of = r.database;
+    }
     r.copy.noted.valid &= r.copy.member;
     copy_recorded(db, &r.copy);
     /* Release 6c5132bc leaves this file if it crashes during an enrollment. */

@@ -66,6 +66,11 @@ static bool parse_line(void *arg, const char *line)
     if (skip(&line, "replaces ")) {
         return sscanf(line, "%" SCNx64, &r->replaces) == 1;
     }
+    if (skip(&line, "chmod ")) {
+        r->has_chmod = sscanf(line, "%" SCNu64 " %" SCNo32, &r->chmod.applied,
+                              &r->chmod.mode) == 2;
+        return r->has_chmod;
+    }
     r->proposed |= strcmp(line, "proposed") == 0;
     /* A later release may add lines. */
     return !skip(&line, "path ") ||

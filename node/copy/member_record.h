@@ -18,6 +18,8 @@ struct member_record {
     struct copy_record copy;
     uint32_t page_size;
     uint64_t replaces;
+    bool has_chmod;
+    struct db_chmod chmod; /* Its `of` is not set. */
     char path[PATH_MAX];
 };
 

@@ -117,8 +117,10 @@ static bool may_send_legacy(struct node *n, unsigned group,
 struct entry_change catalog_change_of(enum change_action action,
                                       const struct machine_db *db)
 {
-    struct entry_change e = {
-        .action = action, .db = db->uuid, .position = db->position};
+    struct entry_change e = {.action = action,
+                             .db = db->uuid,
+                             .position = db->position,
+                             .base = action == CHANGE_CHMOD ? db->chmods : 0};
 
     memcpy(e.name, db->name, sizeof e.name);
     return e;
@@ -149,9 +151,11 @@ int catalog_propose(struct node *n, unsigned group, struct entry_change *e)
         return ERR_BUSY;
     }
     e->node = n->env.node_id;
-    e->base = change_is_based_on_name(e)
-                  ? m->catalog.releases[catalog_bucket(e->name)]
-                  : m->catalog.decided;
+    if (change_is_based_on_name(e)) {
+        e->base = m->catalog.releases[catalog_bucket(e->name)];
+    } else if (e->action != CHANGE_CHMOD) {
+        e->base = m->catalog.decided;
+    }
     if (!has_tokens(n, group) && !may_send_legacy(n, group, e)) {
         return ERR_BUSY;
     }

@@ -53,6 +53,7 @@ struct machine_db {
         struct token token;
     } ring[TOKEN_RING]; /* at txid % TOKEN_RING */
     struct file_access access;
+    uint64_t chmods; /* The number of accepted CHANGE_CHMOD entries. */
     struct singleton singleton;
     struct list parts;
     uint64_t parts_seen; /* here, in all, also those that came again */
@@ -129,6 +130,8 @@ struct machine_events {
     void (*moving)(void *data);
     /* The singleton role has changed. May be NULL. */
     void (*singleton_changed)(void *data, struct machine_db *db);
+    /* An entry has increased `chmods`. May be NULL. */
+    void (*restricted)(void *data, struct machine_db *db);
     /* An ENTRY_EPOCH with this id was applied. May be NULL. */
     void (*epoch_raised)(void *data, const struct uuid *id);
 };

@@ -8,6 +8,7 @@
  * - RECREATE and REPLACE are accepted only at the position at which the file
  *   changed, so they never discard a commit that was made afterwards.
  * - DROP and RENAME are accepted only if the name still means that database.
+ * - CHMOD also requires that no other CHMOD has been accepted since.
  * - SHARDS is accepted only if the number of shards is still the same.
  *
  * The shard records the verdict of each command under its token, and decides a
@@ -89,6 +90,9 @@ static enum change_verdict check_database(struct machine *m,
         !CATALOG_RULE(POSITION, position_equal(&db->position, &e->position))) {
         return CHANGE_STALE;
     }
+    if (e->action == CHANGE_CHMOD && e->base != db->chmods) {
+        return CHANGE_STALE;
+    }
     if (db->frozen || (e->action == CHANGE_RENAME && m->moves.active)) {
         return CHANGE_BUSY;
     }
@@ -148,6 +152,16 @@ static void set_former_name(struct machine *m, const struct entry_change *e)
     }
 }
 
+static void restrict_db(struct machine *m, struct machine_db *db,
+                        const struct file_access *access)
+{
+    db->access = *access;
+    db->chmods++;
+    if (m->events->restricted != NULL) {
+        m->events->restricted(m->events->data, db);
+    }
+}
+
 static void carry_out(struct machine *m, const struct entry_change *e)
 {
     struct entry_shards grow = {
@@ -160,6 +174,8 @@ static void carry_out(struct machine *m, const struct entry_change *e)
         enroll(m, e);
     } else if (e->action == CHANGE_FORMER_NAME) {
         set_former_name(m, e);
+    } else if (e->action == CHANGE_CHMOD) {
+        restrict_db(m, db, &e->access);
     } else if (e->action == CHANGE_SHARDS) {
         machine_shards(m, &grow);
     } else if (e->action == CHANGE_RENAME) {

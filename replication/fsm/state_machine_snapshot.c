@@ -24,6 +24,7 @@ void machine_describe(const struct machine_db *db, struct snapshot_db *out)
     out->n_holders = db->n_holders;
     out->singleton = db->singleton;
     out->access = db->access;
+    out->chmods = db->chmods;
     for (uint64_t txid = last - n + 1; txid <= last; txid++) {
         /* After a restore the oldest ones may be unknown. */
         if (machine_token(db, txid, &out->ring[out->n_ring].token,
@@ -54,6 +55,7 @@ int machine_snapshot(const struct machine *m, struct buf *out)
         h.extended =
             h.extended || db->singleton.version != 0 || db->access.mode != 0;
         h.paths = h.paths || db->path[0] != '\0';
+        h.chmods = h.chmods || db->chmods != 0;
         h.n_dbs++;
     }
     h.catalog.n_drops = m->stores_drops ? h.catalog.n_drops : 0;
@@ -87,6 +89,7 @@ void machine_become(struct machine *m, struct machine_db *db,
     db->n_holders = s->n_holders;
     db->singleton = s->singleton;
     db->access = s->access;
+    db->chmods = s->chmods;
     memset(db->ring, 0, sizeof db->ring);
     for (unsigned i = 0; i < s->n_ring; i++) {
         unsigned at = (unsigned)((first + i) % TOKEN_RING);

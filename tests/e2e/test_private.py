@@ -41,6 +41,16 @@ class Private(ServiceUserCase):
                 self.assertEqual(self.sql(WEB, path, INSERT), "")
                 self.assertPrivate(path)
 
+    def test_a_later_chmod_keeps_the_owner_writing_on_every_host(self):
+        path = self.hosts[1].dbs / "app.db"
+        self.assertEqual(self.sql(WEB, path, ROWS), "")
+        path.chmod(0o600)
+        self.assertEqual(self.sql(WEB, path, INSERT), "")
+        for node in self.hosts.nodes[1:]:
+            self.assertSees(node, [(1,)], "SELECT 1 FROM rows LIMIT 1", "d/app")
+            self.assertEqual(self.sql(WEB, node.dbs / "app.db", INSERT), "")
+            self.assertPrivate(node.dbs / "app.db")
+
     def test_it_is_made_private_while_the_node_is_stopped(self):
         node = self.hosts[1]
         path = node.dbs / "app.db"

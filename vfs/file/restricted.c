@@ -1,6 +1,8 @@
 #include "vfs/file/restricted.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <pwd.h>
 #include <stdio.h>
@@ -13,6 +15,23 @@
 
 #define PASSWD_BYTES 4096
 
+static uint32_t restricted_mode(mode_t mode)
+{
+    return (mode & S_IROTH) != 0 ? 0 : (mode & 0060) | 0600;
+}
+
+bool restricted_read_mode(const char *path, uint32_t *out)
+{
+    mode_t mode;
+    uid_t owner;
+
+    if (rights_mode(path, &owner, &mode) != 0) {
+        return false;
+    }
+    *out = restricted_mode(mode);
+    return true;
+}
+
 bool restricted_read(const char *path, struct file_access *out)
 {
     char texts[PASSWD_BYTES];
@@ -24,11 +43,8 @@ bool restricted_read(const char *path, struct file_access *out)
     if (rights_mode(path, &owner, &mode) != 0) {
         return false;
     }
-    if ((mode & S_IROTH) != 0) {
-        return true;
-    }
-    out->mode = (mode & 0060) | 0600;
-    if (owner == geteuid()) {
+    out->mode = restricted_mode(mode);
+    if (out->mode == 0 || owner == geteuid()) {
         return true;
     }
     (void)getpwuid_r(owner, &entry, texts, sizeof texts, &found);
@@ -65,6 +81,67 @@ int restricted_give(int fd, const struct stat *directory,
     like.st_uid = find_user(access->owner,
                             geteuid() == 0 ? directory->st_uid : geteuid());
     return rights_give(fd, &like, access->mode);
+}
+
+int restricted_give_new(int fd, const struct stat *directory,
+                        const struct file_access *access)
+{
+    struct stat own;
+
+    if (access != NULL && access->mode != 0) {
+        return restricted_give(fd, directory, access);
+    }
+    if (fstat(fd, &own) != 0) {
+        return -errno;
+    }
+    return rights_give(fd, directory,
+                       rights_of_new(directory->st_mode, own.st_mode & 0666));
+}
+
+/* The result depends on the umask, the node's groups and the directory's access
+ * control list, so the function tries it on a file without a name. */
+bool restricted_predict_mode(const char *path, const struct file_access *access,
+                             uint32_t *out)
+{
+    char name[PATH_MAX];
+    struct stat directory;
+    const char *parent;
+    bool known;
+    int fd;
+
+    snprintf(name, sizeof name, "%s", path);
+    parent = dirname(name);
+    if (stat(parent, &directory) != 0 ||
+        (fd = open(parent, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0644)) < 0) {
+        return false;
+    }
+    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
+    known = restricted_give_new(fd, &directory, access) == 0 &&
+            restricted_read_mode(name, out);
+    close(fd);
+    return known;
+}
+
+/* Closing an O_PATH descriptor keeps the process's locks on the file. */
+int restricted_change(const char *path, const struct file_access *access)
+{
+    int fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC), rv;
+    struct stat like;
+
+    if (fd < 0) {
+        return -errno;
+    }
+    if (fstat(fd, &like) != 0) {
+        rv = -errno;
+    } else if (!S_ISREG(like.st_mode) ||
+               (like.st_nlink > 1 && geteuid() == 0)) {
+        rv = -EMLINK; /* Root must not give away the target of a user's link. */
+    } else {
+        like.st_uid = find_user(access->owner, like.st_uid);
+        rv = rights_give(fd, &like, access->mode);
+    }
+    close(fd);
+    return rv;
 }
 
 bool restricted_is_accessible(const char *path)

@@ -26,6 +26,7 @@
 #include "node/catalog/descriptors.h"
 #include "node/catalog/detach.h"
 #include "node/copy/changed.h"
+#include "node/copy/chmod.h"
 #include "node/copy/found_file.h"
 #include "node/copy/hard_links.h"
 #include "node/copy/scrub.h"
@@ -368,6 +369,9 @@ static void look_at(struct node *n, struct database *db)
     if (copy_is_leaving(db)) {
         return;
     }
+    if (chmod_check(n, db)) {
+        check_soon(n, db);
+    }
     server_share(db);
     if (db->copy.blocked == BLOCKED_NOT_ENROLLED &&
         database_is_of_directory(db) && !detach_has_file(db)) {
@@ -440,6 +444,7 @@ static void on_name(struct node *n, const struct directory *d,
         check_soon(n, db);
         if ((e->mask & IN_ATTRIB) != 0) {
             archiver_permissions_changed(n, db);
+            (void)chmod_check(n, db); /* The next commit may be a secret. */
         }
     } else if ((e->mask & IN_ATTRIB) != 0) {
         folder_file_appeared(n, path);

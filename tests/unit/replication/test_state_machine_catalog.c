@@ -140,6 +140,31 @@ static unsigned copy_by_snapshot(const struct world *from, struct world *to)
     return version;
 }
 
+static void a_chmod_counts_once_and_survives_a_snapshot(void **state)
+{
+    struct world *w = *state, older, newer;
+    struct entry_change first = change_of(CHANGE_CHMOD, 2), second = first;
+    const struct machine_db *db;
+
+    submit(w, change_of(CHANGE_ENROLL, 1));
+    world_init(&older);
+    assert_int_equal(copy_by_snapshot(w, &older), SNAPSHOT_VERSION_CATALOG);
+    first.access.mode = 0660;
+    second.access = (struct file_access){0600, "app"};
+    second.base = 1;
+    submit(&older, first);
+    submit(&older, second);
+    submit(&older, first);
+    world_init(&newer);
+    assert_int_equal(copy_by_snapshot(&older, &newer), SNAPSHOT_VERSION_CHMODS);
+    db = machine_find(&newer.machine, "a");
+    assert_int_equal(db->chmods, 2);
+    assert_int_equal(db->access.mode, 0600);
+    assert_string_equal(db->access.owner, "app");
+    machine_close(&older.machine);
+    machine_close(&newer.machine);
+}
+
 static void a_rename_replaces_only_if_asked_and_records_the_path(void **state)
 {
     struct world *w = *state, older, newer;
@@ -282,6 +307,7 @@ int main(void)
         TEST(a_replacement_never_discards_a_later_commit),
         TEST(a_rename_replaces_only_if_asked_and_records_the_path),
         TEST(an_empty_database_gets_its_permissions_once),
+        TEST(a_chmod_counts_once_and_survives_a_snapshot),
         TEST(a_drop_is_remembered_until_a_successor_follows),
         TEST(a_shard_forgets_its_oldest_drop),
         TEST(a_snapshot_has_former_names_once_all_can_read_them),

@@ -61,19 +61,14 @@ int image_take_owner(int fd, const char *path,
                      const struct file_access *restricted)
 {
     char folder[PATH_MAX];
-    struct stat st, own;
+    struct stat st;
 
     if (probe_path(path) != ERR_NOT_FOUND) {
         return rights_copy(fd, path, RIGHTS_SAME);
     }
     folder_of(path, folder);
-    if (stat(folder, &st) != 0 || fstat(fd, &own) != 0) {
-        return -errno;
-    }
-    if (restricted != NULL && restricted->mode != 0) {
-        return restricted_give(fd, &st, restricted);
-    }
-    return rights_give(fd, &st, rights_of_new(st.st_mode, own.st_mode & 0666));
+    return stat(folder, &st) != 0 ? -errno
+                                  : restricted_give_new(fd, &st, restricted);
 }
 
 int image_sync_folder(const char *path)
