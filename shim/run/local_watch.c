@@ -8,11 +8,12 @@
 
 #include "base/clock.h"
 #include "base/sidecar.h"
+#include "shim/run/late_claim.h"
 #include "shim/run/served.h"
 #include "vfs/client/guest_local.h"
+#include "vfs/client/guest_settings.h"
 
 #define WATCHES_MAX 256u
-#define INTERVAL_MS 5000
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct watch {
@@ -20,6 +21,7 @@ static struct watch {
     struct caller caller;
     struct guest_local local;
     uint64_t modified_ns;
+    int lock;        /* This belongs to late_claim_update_lock(). */
     bool was_opened; /* The program may still be creating the WAL. */
 } watches[WATCHES_MAX];
 static unsigned count;
@@ -82,6 +84,7 @@ static bool add(const char *path, const struct caller *caller)
     bool has_wal;
 
     *w = (struct watch){.path = strdup(path),
+                        .lock = -1,
                         .modified_ns = modified_ns(path, &has_wal)};
     if (w->path == NULL || !caller_copy(&w->caller, caller)) {
         free(w->path);
@@ -95,9 +98,10 @@ static bool add(const char *path, const struct caller *caller)
 void local_watch_wal(const char *path, const struct caller *caller)
 {
     struct guest_local local = {0};
+    bool reports = guest_settings_paths() != NULL;
     unsigned i = 0;
 
-    if (!identify(&local, path)) {
+    if (reports && !identify(&local, path)) {
         return;
     }
     pthread_mutex_lock(&mutex);
@@ -105,7 +109,9 @@ void local_watch_wal(const char *path, const struct caller *caller)
         i++;
     }
     if (i < count || (count < WATCHES_MAX && add(path, caller))) {
-        (void)compare(&watches[i]);
+        if (reports) {
+            (void)compare(&watches[i]);
+        }
         watches[i].local = local;
         watches[i].was_opened = true;
     }
@@ -121,10 +127,14 @@ void local_watch_flush(void)
 
         if (caller_enter(&w->caller)) {
             stays = compare(w) || stays;
+            late_claim_update_lock(w->path, &w->lock);
             caller_leave(&w->caller);
         }
         w->was_opened = false;
         if (!stays) {
+            if (w->lock >= 0) {
+                close(w->lock);
+            }
             free(w->path);
             caller_close(&w->caller);
             *w = watches[--count];
@@ -140,7 +150,7 @@ void local_watch_poll(int *timeout_ms)
     int left_ms;
 
     if (now_ms >= due_ms) {
-        due_ms = now_ms + INTERVAL_MS;
+        due_ms = now_ms + LATE_CLAIM_INTERVAL_MS;
         local_watch_flush();
     }
     left_ms = (int)(due_ms - now_ms);

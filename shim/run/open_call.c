@@ -16,6 +16,7 @@
 #include "base/unsupervised.h"
 #include "shim/run/caller.h"
 #include "shim/run/handlers.h"
+#include "shim/run/late_claim.h"
 #include "shim/run/local_watch.h"
 #include "shim/run/program.h"
 #include "shim/run/reply.h"
@@ -340,9 +341,7 @@ static void note_unmanaged(const struct open_request *r)
     path = database_of(r->name);
     if (path != NULL && managed_confirm_absence(path) == 0) {
         guest_report_trace(TRACE_UNMANAGED, TRACE_SUPERVISOR, path, "");
-        if (is_connected && r->region == REGION_WAL) {
-            local_watch_wal(path, &r->caller);
-        } else if (is_connected) {
+        if (is_connected && r->region != REGION_WAL) {
             local_watch_journal(path);
         }
     }
@@ -386,8 +385,16 @@ static int classify(struct open_request *r)
         what = reads || r->hosted ? SYSCALL_DONE : SYSCALL_PASS;
     } else if (reads && r->region == REGION_MAIN && is_refused(r, found)) {
         what = -EACCES;
+    } else if (reads && (r->flags & O_CREAT) != 0 &&
+               ends_in(r->name, "-journal") &&
+               late_claim_refuses_journal(r->name, r->base)) {
+        guest_report_refusal(r->base, program_of(r->tid), LATE_CLAIM_REFUSAL);
+        what = -EACCES;
     } else {
         note_unmanaged(r);
+        if (r->region == REGION_WAL && found == 0 && r->base[0] != '\0') {
+            local_watch_wal(r->base, &r->caller);
+        }
     }
     caller_leave(&r->caller);
     return r->hosted && (r->flags & O_TRUNC) != 0

@@ -339,10 +339,21 @@ static int lock_exclusive(struct syscall_db *d, int fd, const struct flock *l)
                                                     : SYSCALL_PASS;
 }
 
+/* Call this for the lock that begins a write transaction. */
+static void look_for_claim(struct syscall_db *d)
+{
+    if (!syscall_db_managed(d, false) && guest_db_write_is_managed(d->db)) {
+        atomic_store(&d->managed, true);
+    }
+}
+
 int syscall_db_lock_shm(struct syscall_db *d, int fd, const struct flock *l)
 {
     bool checkpoint = syscall_db_may_be_checkpoint(l);
 
+    if (is(l, F_WRLCK, SHM_WRITE, 1)) {
+        look_for_claim(d);
+    }
     if (!syscall_db_managed(d, syscall_db_checks_reads(d))) {
         return SYSCALL_PASS;
     }
@@ -440,6 +451,9 @@ static int lock_main(struct syscall_db *d, int fd, const struct flock *l)
         if (answer != 0) {
             return answer;
         }
+    }
+    if (is(l, F_WRLCK, SYSCALL_RESERVED, 1)) {
+        look_for_claim(d);
     }
     if (syscall_db_is_first_lock(l) && syscall_db_checks_reads(d) &&
         syscall_db_managed(d, true)) {

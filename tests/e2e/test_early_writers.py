@@ -5,6 +5,7 @@ import time
 import marmot
 import tenants
 from file_calls import DirectoryCase, count, plain_file
+from methods import METHODS, session_with
 
 
 class EarlyWriters(DirectoryCase):
@@ -59,3 +60,44 @@ class EarlyWriters(DirectoryCase):
         for name in sessions:
             self.nodes[1].wait_log(rf"\bready db={name} ")
             self.assertRows(name, 1)
+
+    def check_late_claim(self, paths_of):
+        """The claim comes after the open, and no node has locked the files yet."""
+        self.nodes = self.cluster(1, databases=(), flags=["-shards", 1], start=False)
+        node = self.nodes[1]
+        self.path("").mkdir(exist_ok=True)
+        sessions = {}
+        for method in METHODS:
+            for mode in "wal", "delete":
+                name = f"{method}.{mode}"
+                sessions[name] = session_with(self, method, str(self.path(name)), busy_ms=0)
+                sessions[name].sql(f"PRAGMA journal_mode={mode}")
+                sessions[name].sql("CREATE TABLE t(a)")
+        flags = paths_of(sessions)
+        self.assertEqual(marmot.run(node.command("-claim", *flags)).returncode, 0)
+
+        def commits(session):
+            try:
+                session.sql("INSERT INTO t VALUES(1)")
+            except marmot.SqlError:
+                return False
+            return True
+
+        self.assertBecomes(lambda: [n for n, s in sessions.items() if commits(s)], [])
+        node.start(*flags)
+        for name in sessions:
+            node.wait_log(rf"\bready db={name} ")
+        # The supervisor sees no call of this connection.
+        self.assertFalse(commits(sessions.pop("supervised.wal")))
+        for name, session in sessions.items():
+            self.writes(session, "INSERT INTO t VALUES(2)")
+            with marmot.Session(str(self.path(name))) as new:
+                self.assertRegex(new.value("PRAGMA marmot_position"), "^1:", name)
+
+    def test_commits_stop_when_the_directory_is_claimed(self):
+        self.check_late_claim(lambda _: ["-db-dir", self.path("")])
+
+    def test_commits_stop_when_the_path_is_claimed(self):
+        self.check_late_claim(
+            lambda names: [w for n in names for w in ("-db-path", f"{n}={self.path(n)}")]
+        )

@@ -122,7 +122,7 @@ bool guest_db_look(struct guest_db *db)
 
 bool guest_db_is_classified(struct guest_db *db)
 {
-    int rv = db->managed ? 1 : managed_confirm_absence(db->path);
+    int rv = db->managed ? 1 : guest_claim_check(&db->claim, db->path);
 
     if (rv < 0) {
         snprintf(db->refusal, sizeof db->refusal, MANAGED_UNKNOWN_FORMAT,

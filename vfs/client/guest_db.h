@@ -17,6 +17,7 @@
 #include "vfs/capture/guest_capture.h"
 #include "vfs/chain/guest_view.h"
 #include "vfs/client/guest_checkpoint.h"
+#include "vfs/client/guest_claim.h"
 #include "vfs/client/guest_client.h"
 #include "vfs/client/guest_exclusive.h"
 #include "vfs/client/guest_local.h"
@@ -58,6 +59,7 @@ struct guest_db {
     bool compiled_in; /* Only the system calls of its SQLite are seen. */
     bool maybe_empty; /* it was, when last looked at */
     uint64_t dev, inode;
+    struct guest_claim claim;
     struct guest_exclusive exclusive;
     struct guest_local local;
 
@@ -104,6 +106,14 @@ bool guest_db_look(struct guest_db *db);
 /* Call it before a database that seems unmanaged is opened for writing. Returns
  * false, with the reason in db->refusal, if that could not be checked. */
 bool guest_db_is_classified(struct guest_db *db);
+
+/* Call it before a write transaction. Returns true if the database is managed,
+ * or has been claimed since the open and so becomes managed. */
+static inline bool guest_db_write_is_managed(struct guest_db *db)
+{
+    db->managed = db->managed || guest_claim_exists(&db->claim, db->path);
+    return db->managed;
+}
 
 /* Returns true for an upload (vfs/shared/uploads.h) that is still no database.
  * It counts as managed, so a write waits for the node, but a read does not. */

@@ -10,16 +10,12 @@
 
 #include <stdatomic.h>
 #include <stdbool.h>
-#include <stdint.h>
 
 struct guest_db;
 
 struct guest_exclusive {
     atomic_bool held;   /* SQLite has the exclusive lock on the file. */
     atomic_bool synced; /* It has synced the file under this lock. */
-    /* Only the holder of that lock uses the remaining fields. */
-    bool claimed;           /* The last check found a marker or a claim. */
-    uint64_t next_check_ms; /* That result is used until this time. */
 };
 
 /* Records whether SQLite has the exclusive lock on the database file. */

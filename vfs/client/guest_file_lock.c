@@ -79,7 +79,7 @@ static int lock_reserved(struct guest_db *db)
 {
     int rc;
 
-    if (!guest_db_managed_empty(db) && !db->managed) {
+    if (!guest_db_managed_empty(db) && !guest_db_write_is_managed(db)) {
         rc = db->main->pMethods->xLock(db->main, SQLITE_LOCK_RESERVED);
         if (rc != SQLITE_BUSY || !guest_db_look(db)) {
             return rc;

@@ -315,7 +315,7 @@ static int transaction_lock(struct guest_db *db, int slot, int count, int flags)
         begins_to_read(db, slot, flags)) {
         guest_reserve_before_read(db);
     }
-    if (db->managed && is_writer(db, slot, flags)) {
+    if (is_writer(db, slot, flags) && guest_db_write_is_managed(db)) {
         return lock_write(db);
     }
     rc = base_shm_lock(db, slot, count, flags);
