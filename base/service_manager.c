@@ -3,13 +3,17 @@
 #include <stddef.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/time.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 /* The name is a path, or "@name" outside the file system. */
-bool service_manager_notify(const char *name, const char *text)
+static bool send_message(const char *name, const char *text, struct msghdr m,
+                         int flags)
 {
     struct sockaddr_un to = {.sun_family = AF_UNIX};
+    struct iovec bytes = {.iov_base = (char *)text, .iov_len = strlen(text)};
+    const struct timeval timeout = {.tv_sec = 1};
     size_t len = name == NULL ? 0 : strlen(name);
     ssize_t sent;
     int fd;
@@ -26,9 +30,41 @@ bool service_manager_notify(const char *name, const char *text)
     if (fd < 0) {
         return false;
     }
-    sent = sendto(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT,
-                  (const struct sockaddr *)&to,
-                  (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len));
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+    m.msg_name = &to;
+    m.msg_namelen = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len);
+    m.msg_iov = &bytes;
+    m.msg_iovlen = 1;
+    sent = sendmsg(fd, &m, MSG_NOSIGNAL | flags);
     close(fd);
     return sent >= 0;
+}
+
+bool service_manager_notify(const char *name, const char *text)
+{
+    return send_message(name, text, (struct msghdr){0}, MSG_DONTWAIT);
+}
+
+bool service_manager_send(const char *name, const char *text, const int *fds,
+                          unsigned count)
+{
+    union {
+        struct cmsghdr header;
+        char bytes[CMSG_SPACE(SERVICE_MANAGER_FDS_MAX * sizeof(int))];
+    } control = {.bytes = {0}};
+    unsigned size = count * (unsigned)sizeof *fds;
+    struct msghdr m = {0};
+
+    if (count > SERVICE_MANAGER_FDS_MAX) {
+        return false;
+    }
+    if (count > 0) {
+        control.header.cmsg_level = SOL_SOCKET;
+        control.header.cmsg_type = SCM_RIGHTS;
+        control.header.cmsg_len = (socklen_t)CMSG_LEN(size);
+        memcpy(CMSG_DATA(&control.header), fds, size);
+        m.msg_control = &control;
+        m.msg_controllen = (socklen_t)CMSG_SPACE(size);
+    }
+    return send_message(name, text, m, 0);
 }

@@ -8,4 +8,11 @@
  * Returns true if the message was sent. */
 bool service_manager_notify(const char *name, const char *text);
 
+#define SERVICE_MANAGER_FDS_MAX 2u
+
+/* The same, with `count` descriptors. If systemd's queue is full, this waits
+ * for up to a second. */
+bool service_manager_send(const char *name, const char *text, const int *fds,
+                          unsigned count);
+
 #endif

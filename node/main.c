@@ -30,6 +30,8 @@
 #include "node/process.h"
 #include "node/recover.h"
 #include "vfs/file/cut_file.h"
+#include "vfs/file/lock_keeper.h"
+#include "vfs/file/lock_store.h"
 
 #define LAST_LINES_MS 1000
 
@@ -133,14 +135,48 @@ static void allow_own_files(const struct command *command)
     }
 }
 
+/* Returns the exit status, unless the node restarts itself. Closes `options`.
+ */
+static int run_node(struct options *options, char **argv)
+{
+    int status;
+
+    /* With -exec, the application would inherit the stored descriptors. */
+    if (!options->claim && !options->cleanup && options->exec[0] == '\0') {
+        lock_store_init();
+    }
+    init_fork_node(options);
+    /* Scripts for log rotation commonly send these signals. */
+    signal(SIGUSR1, SIG_IGN);
+    signal(SIGUSR2, SIG_IGN);
+    process_allow_plain_files();
+    process_raise_descriptors();
+    mallopt(M_MMAP_THRESHOLD, LARGE_BLOCK_BYTES);
+    mallopt(M_TRIM_THRESHOLD, 2 * LARGE_BLOCK_BYTES);
+    log_set_level(options->verbose ? LOG_DEBUG : LOG_INFO);
+    log_never_wait();
+    invariant_set_fatal(getenv("MARMOT_ABORT_ON_BUG") != NULL);
+    status = run(options);
+    acting_end();
+    log_finish(LAST_LINES_MS);
+    options_close(options);
+    if (status != NODE_AGAIN) {
+        return status;
+    }
+    lock_store_release_inherited(); /* They would not survive the exec. */
+    return process_again(argv);
+}
+
 int main(int argc, char **argv)
 {
     struct options options = {0};
     char why[1024];
-    int status;
 
     if (mirror_is_process(argc, argv)) {
         return mirror_process_run(argc, argv, library_load_vfs);
+    }
+    if (lock_keeper_is_process(argc, argv)) {
+        return lock_keeper_run(argv[1]);
     }
     if (argc < 2 && !options_in_environment()) {
         return cli_usage();
@@ -183,20 +219,5 @@ int main(int argc, char **argv)
         options_close(&options);
         return 0;
     }
-    init_fork_node(&options);
-    /* Scripts for log rotation commonly send these signals. */
-    signal(SIGUSR1, SIG_IGN);
-    signal(SIGUSR2, SIG_IGN);
-    process_allow_plain_files();
-    process_raise_descriptors();
-    mallopt(M_MMAP_THRESHOLD, LARGE_BLOCK_BYTES);
-    mallopt(M_TRIM_THRESHOLD, 2 * LARGE_BLOCK_BYTES);
-    log_set_level(options.verbose ? LOG_DEBUG : LOG_INFO);
-    log_never_wait();
-    invariant_set_fatal(getenv("MARMOT_ABORT_ON_BUG") != NULL);
-    status = run(&options);
-    acting_end();
-    log_finish(LAST_LINES_MS);
-    options_close(&options);
-    return status == NODE_AGAIN ? process_again(argv) : status;
+    return run_node(&options, argv);
 }

@@ -20,6 +20,7 @@
 #include "node/sessions/drain.h"
 #include "node/sessions/server.h"
 #include "node/transfer/images.h"
+#include "vfs/file/lock_keeper.h"
 
 #define DRAIN_MS 3000u
 #define TIDY_DATABASES_MAX 256u
@@ -85,12 +86,16 @@ static void close_files(struct node *n)
     }
     for_each_database (db, n) {
         saved_hashes_write(n, db);
+        if (db->apply != NULL && applier_owns_path(db)) {
+            apply_keep_locks(db->apply, n->exit_status != NODE_AGAIN);
+        }
         if (many && has_empty_wal(db)) {
             applier_release(db);
         } else {
             applier_close(db);
         }
     }
+    lock_keeper_start();
 }
 
 void stop_step(struct node *n)

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/out_of_memory.h"
 #include "base/version.h"
@@ -21,6 +22,8 @@
 #include "cli/setup/setup.h"
 #include "cli/setup/units/connected.h"
 #include "hosting/systemd/unit.h"
+
+#define STOP_POLL_US 200000u
 
 /* Returns the release in the output of `program version`, or NULL. */
 static char *release_of(const char *program)
@@ -162,6 +165,28 @@ static bool repair_permissions(void)
            (node_service_user(&user) && permissions_update(&user));
 }
 
+/* With a stop and a start, systemd would release the locks on the databases in
+ * between (vfs/file/lock_store.h). Returns when the old process has exited. */
+static bool begin_restart(const char *name)
+{
+    const struct unit *u = system_reload_units(name) ? unit_read(name) : NULL;
+    int old_pid = u != NULL ? atoi(u->pid) : 0;
+
+    if (u == NULL) {
+        return false;
+    }
+    system_report("Restarting", "restart", name);
+    if (!system_run(NULL, WORDS("systemctl", "restart", "--no-block", name))) {
+        return false;
+    }
+    while (!system_is_dry_run() && old_pid != 0 && u != NULL &&
+           atoi(u->pid) == old_pid) {
+        usleep(STOP_POLL_US);
+        u = unit_read(name);
+    }
+    return u != NULL;
+}
+
 static bool upgrade_node(const struct release *release)
 {
     const struct host_node *n = node_service_node();
@@ -171,9 +196,9 @@ static bool upgrade_node(const struct release *release)
     if (!done || !node_service_has_systemd()) {
         return done;
     }
-    done = (!is_outdated || node_service_stop()) &&
-           (release->is_package ||
-            (node_service_start() && node_service_wait_current()));
+    done = release->is_package ||
+           ((is_outdated ? begin_restart(n->unit) : node_service_start()) &&
+            node_service_wait_current());
     for (const struct connected *c = connected_list(); done && c != NULL;
          c = c->next) {
         done = !connected_has_companion(c) || upgrade_companion(release, c);

@@ -16,6 +16,7 @@
 #include "node/core/catalog.h"
 #include "node/sessions/server.h"
 #include "pane/conditions.h"
+#include "vfs/file/lock_store.h"
 
 #define DESCRIPTORS_OWN 112u
 #define RESERVE_PARTS 16u
@@ -24,6 +25,9 @@
 #define OPEN_PARTS (6ull * RESERVE_PARTS)
 #define OPEN_MIN 2u
 #define REST_TICKS 2u
+/* A node that is not ready by then releases the locks that it has inherited,
+ * because they may be what it is waiting for. */
+#define INHERITED_TICKS 30u
 /* While programs use more databases than can stay open, each is likely to be
  * used again, and releasing its -shm would only cause page faults. */
 #define CROWDED_RELEASE_TICKS 10u
@@ -154,6 +158,9 @@ void descriptors_tick(struct node *n)
 
     read_limits(d);
     d->ticks++;
+    if (n->ready_said || d->ticks >= INHERITED_TICKS) {
+        lock_store_release_inherited();
+    }
     while (d->n_open > 0 &&
            d->ticks - oldest(n)->descriptors.used_tick >= REST_TICKS) {
         rest(n, oldest(n));

@@ -20,7 +20,8 @@ void notify_ready(void)
 
     if (!sent) {
         sent = true;
-        notify_manager("READY=1");
+        /* The descriptors of many databases may have filled the queue. */
+        (void)service_manager_send(getenv("NOTIFY_SOCKET"), "READY=1", NULL, 0);
     }
 }
 

@@ -66,6 +66,7 @@ class Host(hosts.Host):
         self.cgroup = own_cgroup() / f"{lan.folder.name}-{self.name}"
         self.cgroup.mkdir()
         self.reader_problems = []
+        self.killed = []  # kill_node() has killed the main process of these units.
         self.machine = self.reader = None
         self.options, self.variables = [], {}
 
@@ -131,6 +132,11 @@ class Host(hosts.Host):
             self.machine.wait(2 * hosts.DEADLINE)
         self.machine = self.reader = None
 
+    def kill_node(self, unit):
+        """Imitates a crash. The journal may then report one kill and one restart."""
+        self.type(f"kill -KILL $(systemctl show --value -p MainPID {unit})")
+        self.killed.append(unit)
+
     def service_problems(self):
         """systemd restarts a node that fails, so only the journal shows the failure."""
         journal = do("journalctl", "-o", "cat", "-D", self.path("/var/log/journal")).stdout
@@ -139,6 +145,9 @@ class Host(hosts.Host):
         exits = re.findall(
             r"marmot(?:@\S+)?\.service: (?:Main process exited|Scheduled restart).*", journal
         )
+        for unit in self.killed:
+            for event in "Main process exited, code=killed, status=9/", "Scheduled restart":
+                exits.remove(next(e for e in exits if e.startswith(f"{unit}.service: {event}")))
         return [f"{self.name} {line}" for line in exits] + problems(self.name, [], journal)
 
     def close(self):

@@ -4,9 +4,8 @@
  * and deletes the WAL) and the WRITE and CKPT slots of the -shm, both SHARED:
  * programs without our VFS can neither write nor checkpoint. They were held
  * exclusively for a moment before, which proves that no session and no other
- * node is there. That moment must not open a gap for a second node that starts
- * at the same time: WRITE is exchanged while CKPT is still exclusive, so a
- * competitor that slips in between gets WRITE but not CKPT, and gives up. */
+ * node is there. They become shared without being released. lock_store.h and
+ * lock_keeper.h carry the locks from one process of the node to the next. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -19,6 +18,9 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "vfs/file/apply_internal.h"
+#include "vfs/file/db_handle.h"
+#include "vfs/file/lock_keeper.h"
+#include "vfs/file/lock_store.h"
 #include "vfs/file/retired_index.h"
 #include "vfs/file/wal_file.h"
 #include "vfs/file/wal_owner.h"
@@ -41,20 +43,6 @@ static int lock_exclusive(struct apply *a, int slot)
     for (int i = 1; i < LOCK_TRIES && err == ERR_BUSY; i++) {
         wait_a_little(a);
         err = base_shm_exclusive(a->files.db, slot, 1);
-    }
-    return err;
-}
-
-/* From exclusive to SHARED. */
-static int exchange(struct apply *a, int slot)
-{
-    int err;
-
-    base_shm_unlock_exclusive(a->files.db, slot, 1);
-    err = base_shm_shared(a->files.db, slot);
-    for (int i = 1; i < LOCK_TRIES && err == ERR_BUSY; i++) {
-        wait_a_little(a);
-        err = base_shm_shared(a->files.db, slot);
     }
     return err;
 }
@@ -84,33 +72,20 @@ static int load_alone(struct apply *a)
     return err;
 }
 
+/* After a failure, closing the files releases the locks. */
 static int take_locks(struct apply *a)
 {
-    int err = lock_exclusive(a, SLOT_WRITE);
+    int err;
 
-    if (err != 0) {
-        return err;
-    }
-    err = lock_exclusive(a, SLOT_CKPT);
-    if (err != 0) {
-        base_shm_unlock_exclusive(a->files.db, SLOT_WRITE, 1);
-        return err;
-    }
-    err = load_alone(a);
-    if (err != 0) {
-        base_shm_unlock_exclusive(a->files.db, SLOT_WRITE, 1);
-        base_shm_unlock_exclusive(a->files.db, SLOT_CKPT, 1);
-        return err;
-    }
-    err = exchange(a, SLOT_WRITE);
-    if (err != 0) {
-        base_shm_unlock_exclusive(a->files.db, SLOT_CKPT, 1);
-        return err;
-    }
-    a->holds_write = true;
-    err = exchange(a, SLOT_CKPT);
-    a->holds_ckpt = err == 0;
+    lock_store_take_over(a->files.db);
+    lock_keeper_take_over(a->files.db);
+    err = lock_exclusive(a, SLOT_WRITE);
+    err = err != 0 ? err : lock_exclusive(a, SLOT_CKPT);
+    err = err != 0 ? err : load_alone(a);
+    err = err != 0 ? err : base_shm_downgrade(a->files.db, SLOT_WRITE);
+    err = err != 0 ? err : base_shm_downgrade(a->files.db, SLOT_CKPT);
     if (err == 0) {
+        a->holds_write = a->holds_ckpt = true;
         wal_index_info(&a->index)->guard = WAL_INDEX_GUARD;
     }
     return err;
@@ -209,10 +184,6 @@ static int open_index(struct apply *a)
         err = take_locks(a);
     }
     if (err == 0) {
-        /* Again: a stock writer may have used the moment of the exchange. */
-        err = apply_load(a);
-    }
-    if (err == 0) {
         err = check_index_has_wal(a);
     }
     if (err == 0) {
@@ -253,9 +224,13 @@ int apply_open(const char *path, struct apply **out)
         err = wal_owner_record(a->files.name, a->identity[0].inode);
     }
     if (err != 0) {
+        if (a->files.db != NULL) {
+            lock_store_hand_back(a->files.db);
+        }
         release(a);
         return err;
     }
+    lock_store_add(a->files.db);
     pthread_mutex_init(&a->tail_mutex, NULL);
     a->txn.capacity_max =
         WAL_WRITE_BYTES_MAX / (WAL_FRAME_HEADER_BYTES + a->files.page_size);
@@ -296,7 +271,7 @@ static int checkpoint_for_close(struct apply *a)
     bool complete, last = false;
     int err = apply_checkpoint_all(a, &complete);
 
-    if (err == 0 && base_files_lock_exclusive(&a->files)) {
+    if (err == 0 && !a->keeps_locks && base_files_lock_exclusive(&a->files)) {
         /* The last reader may have left since the first checkpoint. */
         err = apply_checkpoint_all(a, &last);
     } else if (err == 0 && !complete) {
@@ -319,11 +294,26 @@ static int checkpoint_for_close(struct apply *a)
     return err;
 }
 
+void apply_keep_locks(struct apply *a, bool in_store)
+{
+    if (!in_store) {
+        lock_store_remove(a->files.db);
+    }
+    a->keeps_locks =
+        lock_store_has(a->files.db) || lock_keeper_add(a->files.db);
+    if (a->keeps_locks) {
+        db_handle_keep_locks(a->files.db);
+    }
+}
+
 int apply_close(struct apply *a, bool checkpoint)
 {
     int err;
 
     apply_abort(a);
+    if (!a->keeps_locks) {
+        lock_store_remove(a->files.db);
+    }
     err = checkpoint ? checkpoint_for_close(a) : 0;
     release(a);
     return err;

@@ -56,6 +56,12 @@ int apply_open(const char *path, struct apply **out);
  * worth trying again. */
 int apply_look(const char *path, struct apply **out);
 
+/* Call this when the node stops. If systemd or a keeper can hold the locks for
+ * the next node, apply_close then leaves them, the -wal and the -shm. Pass
+ * false for `in_store` if systemd is not going to start that node. Call
+ * lock_keeper_start() after the last apply_close. */
+void apply_keep_locks(struct apply *a, bool in_store);
+
 /* Lets the locks go. `checkpoint`: first write everything back into the
  * database and, if no other connection has it open, remove the -wal and the
  * -shm (the orderly stop). A file that has taken the path is never written.

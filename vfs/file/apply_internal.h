@@ -42,6 +42,7 @@ struct apply {
     void *record_arg;
     struct apply_txn txn;
     bool holds_write, holds_ckpt; /* SHARED */
+    bool keeps_locks;             /* They outlive apply_close(). */
     bool sync_failed;             /* nobody knows what the disk holds */
     pthread_mutex_t tail_mutex;   /* tail.c owns it and tail_frozen. */
     bool tail_frozen;

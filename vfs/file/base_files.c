@@ -377,6 +377,20 @@ int base_shm_shared(sqlite3_file *db, int slot)
     return err;
 }
 
+int base_shm_downgrade(sqlite3_file *db, int slot)
+{
+    struct shared_db *shared = shared_of(db);
+    int err;
+
+    pthread_mutex_lock(&shared->mutex);
+    err = shm_lock(db, slot, 1, SQLITE_SHM_LOCK | SQLITE_SHM_SHARED);
+    if (err == 0) {
+        shared->holders[slot] = 1;
+    }
+    pthread_mutex_unlock(&shared->mutex);
+    return err;
+}
+
 void base_shm_unlock_exclusive(sqlite3_file *db, int slot, int count)
 {
     struct shared_db *shared = shared_of(db);

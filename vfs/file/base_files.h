@@ -81,6 +81,8 @@ int base_why_readonly(const char *path);
  * that share the files conflict as those of two connections do. */
 int base_shm_exclusive(sqlite3_file *db, int slot, int count);
 int base_shm_shared(sqlite3_file *db, int slot);
+/* Makes an exclusive lock shared, without a moment in which it is free. */
+int base_shm_downgrade(sqlite3_file *db, int slot);
 void base_shm_unlock_exclusive(sqlite3_file *db, int slot, int count);
 void base_shm_unlock_shared(sqlite3_file *db, int slot);
 

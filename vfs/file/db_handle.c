@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,6 +25,8 @@
 
 /* Every user of the -shm has a shared lock on this byte. */
 #define SHM_USERS_AT (SHM_LOCKS_AT + SQLITE_SHM_NLOCK)
+/* The slots for writing and for checkpoints come first. */
+#define SHM_WRITER_SLOTS 2
 /* The first user cuts the -shm to this size, as SQLite does. */
 #define SHM_RESET_BYTES 3
 
@@ -31,6 +34,7 @@ struct db_handle {
     sqlite3_file base;
     const char *name;
     int fd;
+    atomic_bool keeps_locks;
     pthread_mutex_t mutex; /* It serializes the changes of the fields below. */
     int shm_fd;            /* This is -1 until the first xShmMap. */
     char **chunks;         /* Each is a mapping, or NULL. */
@@ -84,6 +88,15 @@ static void unlock_and_close(int fd)
 {
     (void)set_lock(fd, F_UNLCK, 0, 0);
     close(fd);
+}
+
+static void close_own(const struct db_handle *h, int fd)
+{
+    if (h->keeps_locks) {
+        close(fd);
+    } else {
+        unlock_and_close(fd);
+    }
 }
 
 /* ---- the database file --------------------------------------------------- */
@@ -169,7 +182,9 @@ static int db_lock(sqlite3_file *file, int level)
 static int db_unlock(sqlite3_file *file, int level)
 {
     ASSERT(level == SQLITE_LOCK_NONE);
-    return set_lock(handle_of(file)->fd, F_UNLCK, 0, 0);
+    return handle_of(file)->keeps_locks
+               ? SQLITE_OK
+               : set_lock(handle_of(file)->fd, F_UNLCK, 0, 0);
 }
 
 /* ---- shared memory ------------------------------------------------------- */
@@ -307,6 +322,10 @@ static int shm_lock(sqlite3_file *file, int slot, int count, int flags)
                  : (flags & SQLITE_SHM_EXCLUSIVE) != 0 ? F_WRLCK
                                                        : F_RDLCK;
 
+    if (type == F_UNLCK && slot < SHM_WRITER_SLOTS &&
+        handle_of(file)->keeps_locks) {
+        return SQLITE_OK;
+    }
     return set_lock(handle_of(file)->shm_fd, type, SHM_LOCKS_AT + slot, count);
 }
 
@@ -331,7 +350,7 @@ static int shm_unmap(sqlite3_file *file, int remove)
     h->chunks = NULL;
     h->n_chunks = 0;
     if (h->shm_fd >= 0) {
-        unlock_and_close(h->shm_fd);
+        close_own(h, h->shm_fd);
         h->shm_fd = -1;
     }
     return SQLITE_OK;
@@ -344,7 +363,7 @@ static int db_close(sqlite3_file *file)
     struct db_handle *h = handle_of(file);
 
     (void)shm_unmap(file, 0);
-    unlock_and_close(h->fd);
+    close_own(h, h->fd);
     pthread_mutex_destroy(&h->mutex);
     return SQLITE_OK;
 }
@@ -414,6 +433,54 @@ int db_handle_copy_rights(sqlite3_file *file, int fd)
     }
     snprintf(name, sizeof name, "/proc/self/fd/%d", handle_of(file)->fd);
     return rights_copy(fd, name, RIGHTS_SAME);
+}
+
+/* ---- locks that outlive a handle ----------------------------------------- */
+
+void db_handle_keep_locks(sqlite3_file *file)
+{
+    handle_of(file)->keeps_locks = true;
+}
+
+struct db_descriptors db_handle_descriptors(sqlite3_file *file)
+{
+    return (struct db_descriptors){handle_of(file)->fd,
+                                   handle_of(file)->shm_fd};
+}
+
+bool db_descriptors_bar_writers(struct db_descriptors d)
+{
+    (void)set_lock(d.file, F_UNLCK, PENDING_BYTE, SHARED_FIRST - PENDING_BYTE);
+    (void)set_lock(d.shm, F_UNLCK, SHM_LOCKS_AT + SHM_WRITER_SLOTS,
+                   SQLITE_SHM_NLOCK - SHM_WRITER_SLOTS);
+    return set_lock(d.file, F_RDLCK, SHARED_FIRST, SHARED_BYTES) == SQLITE_OK &&
+           set_lock(d.shm, F_RDLCK, SHM_LOCKS_AT, SHM_WRITER_SLOTS) ==
+               SQLITE_OK;
+}
+
+void db_descriptors_admit_writers(struct db_descriptors d)
+{
+    (void)set_lock(d.shm, F_UNLCK, SHM_LOCKS_AT, SHM_WRITER_SLOTS);
+}
+
+bool db_descriptors_share_write_lock(struct db_descriptors d)
+{
+    return set_lock(d.shm, F_RDLCK, SHM_LOCKS_AT, 1) == SQLITE_OK;
+}
+
+bool db_descriptors_have_others(struct db_descriptors d)
+{
+    return find_lock(d.file, SHARED_FIRST).l_type != F_UNLCK;
+}
+
+void db_descriptors_close(struct db_descriptors d)
+{
+    if (d.shm >= 0) {
+        unlock_and_close(d.shm);
+    }
+    if (d.file >= 0) {
+        unlock_and_close(d.file);
+    }
 }
 
 /* ---- the locks of others ------------------------------------------------- */

@@ -41,6 +41,10 @@ bool db_handle_is_public(sqlite3_file *file);
  * deleted. Returns 0 or -errno. */
 int db_handle_copy_rights(sqlite3_file *file, int fd);
 
+/* Makes the handle keep the locks that stop writers, even in xClose. They then
+ * last until all copies of the descriptors are closed. */
+void db_handle_keep_locks(sqlite3_file *file);
+
 /* Returns true if any other connection has a lock on the database file. */
 bool db_handle_has_others(sqlite3_file *file);
 
@@ -52,5 +56,24 @@ bool db_handle_shm_has_others(sqlite3_file *file, int slot);
 
 /* Returns the id of a process that has this lock of the -shm, or 0. */
 uint32_t db_handle_shm_holder(sqlite3_file *file, int slot);
+
+/* The descriptors of a handle, or copies of them, which share its locks. */
+struct db_descriptors {
+    int file, shm; /* Either may be -1. */
+};
+
+struct db_descriptors db_handle_descriptors(sqlite3_file *file);
+
+/* Leaves exactly the locks of an idle node, with which other connections can
+ * read, but neither write nor checkpoint. Returns false if that fails. */
+bool db_descriptors_bar_writers(struct db_descriptors d);
+/* Releases those of the locks that a write or a checkpoint needs. */
+void db_descriptors_admit_writers(struct db_descriptors d);
+/* Takes a shared lock on the write slot. xShmLock can make it exclusive. */
+bool db_descriptors_share_write_lock(struct db_descriptors d);
+/* As db_handle_has_others(). */
+bool db_descriptors_have_others(struct db_descriptors d);
+/* Releases all locks, also for the copies, and closes the descriptors. */
+void db_descriptors_close(struct db_descriptors d);
 
 #endif
