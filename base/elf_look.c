@@ -11,6 +11,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/drivers.h"
+
 #if defined(__x86_64__)
 #define NATIVE_MACHINE EM_X86_64
 #elif defined(__aarch64__)
@@ -186,6 +188,9 @@ static void look_at_all(const struct bytes *b, struct elf_look *out)
     /* SQLite's own shell has these texts, too, and calls a shared library. */
     out->holds = out->holds && !out->imports;
     out->sets_timeout = out->holds && has_driver_with_timeout(b);
+    for (int i = 0; out->holds && i < DRIVERS; i++) {
+        out->driver = has(b, drivers[i].mark, "") ? &drivers[i] : out->driver;
+    }
 }
 
 /* In the preloaded library, open() and close() would change its records, which

@@ -26,6 +26,7 @@ struct elf_look {
     bool past_libc; /* SQLite in Go: it makes its own system calls */
     bool
         sets_timeout; /* It has a driver that sets a busy timeout by default. */
+    const struct driver *driver; /* It is in base/drivers.h, or NULL. */
 };
 
 /* Returns 0, also for what is no ELF file, or -errno. A file that contradicts

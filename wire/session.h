@@ -153,6 +153,8 @@ enum session_kind {
 /* A SESSION_REPORT that begins with this is about a commit to a local database.
  * Others begin with the name of a process, which is shorter. */
 #define SESSION_REPORT_LOCAL "commit-to-local-database "
+/* This one is followed by the reason why a program restarts. */
+#define SESSION_REPORT_RESTART "program-is-restarted "
 
 /* Why the node says no; each door translates it to its own codes. */
 enum session_reason {

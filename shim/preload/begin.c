@@ -45,8 +45,8 @@ static bool applies(const struct copy_calls *c)
     const struct copy_begin *f = &c->begin;
 
     return atomic_load(&immediate) && c->prepare_v2 != NULL &&
-           c->step != NULL && f->sql != NULL && f->column_int != NULL &&
-           f->finalize != NULL && f->db_filename != NULL &&
+           c->step != NULL && f->sql != NULL && c->column_int != NULL &&
+           c->finalize != NULL && f->db_filename != NULL &&
            f->db_readonly != NULL;
 }
 
@@ -100,8 +100,8 @@ static bool is_query_only(const struct copy_calls *c, struct sqlite3 *db)
 
     c->prepare_v2(db, "PRAGMA query_only", -1, &pragma, NULL);
     on = pragma != NULL && c->step(pragma) == SQLITE_ROW &&
-         c->begin.column_int(pragma, 0) != 0;
-    c->begin.finalize(pragma);
+         c->column_int(pragma, 0) != 0;
+    c->finalize(pragma);
     return on;
 }
 
@@ -133,7 +133,7 @@ int begin_prepared(const struct copy_calls *c, struct sqlite3 *db,
     if (text == NULL) {
         return SQLITE_OK;
     }
-    c->begin.finalize(*statement);
+    c->finalize(*statement);
     rc = c->prepare_v2(db, text, -1, statement, NULL);
     free(text);
     return rc;

@@ -8,31 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "vfs/shared/sql_words.h"
+
 #define IMMEDIATE " IMMEDIATE"
-
-static const char *skip_until(const char *at, const char *end)
-{
-    const char *found = strstr(at, end);
-
-    return found != NULL ? found + strlen(end) : at + strlen(at);
-}
-
-/* SQLite treats a byte order mark as white space. */
-static const char *skip_space(const char *at)
-{
-    for (;;) {
-        at += strspn(at, " \t\n\v\f\r");
-        if (strncmp(at, "--", 2) == 0) {
-            at = skip_until(at, "\n");
-        } else if (strncmp(at, "/*", 2) == 0) {
-            at = skip_until(at + 2, "*/");
-        } else if (strncmp(at, "\xef\xbb\xbf", 3) == 0) {
-            at += 3;
-        } else {
-            return at;
-        }
-    }
-}
 
 /* Returns the text after the next semicolon, or the end of the text. */
 static const char *skip_statement(const char *at)
@@ -40,33 +18,15 @@ static const char *skip_statement(const char *at)
     for (;;) {
         char quote[2] = "";
 
-        at = skip_space(at + strcspn(at, ";'\"`[-/"));
+        at = sql_skip_space(at + strcspn(at, ";'\"`[-/"));
         if (*at == '\0' || *at == ';') {
             return *at == ';' ? at + 1 : at;
         }
         if (strchr("'\"`[", *at) != NULL) {
             quote[0] = (char)(*at == '[' ? ']' : *at);
         }
-        at = skip_until(at + 1, quote);
+        at = sql_skip_until(at + 1, quote);
     }
-}
-
-static bool is_name_character(unsigned char c)
-{
-    return c >= 0x80 || c == '_' || c == '$' || (c >= '0' && c <= '9') ||
-           ((c | 0x20) >= 'a' && (c | 0x20) <= 'z');
-}
-
-/* Returns the text after the lower-case `keyword`, or NULL if `at` does not
- * start with it. strncasecmp() would depend on the program's locale. */
-static const char *after_keyword(const char *at, const char *keyword)
-{
-    while (*keyword != '\0' && (*at | 0x20) == *keyword) {
-        at++;
-        keyword++;
-    }
-    return *keyword == '\0' && !is_name_character((unsigned char)*at) ? at
-                                                                      : NULL;
 }
 
 /* Finds the next deferred BEGIN, searching from the start of a statement.
@@ -75,12 +35,12 @@ static const char *after_keyword(const char *at, const char *keyword)
 static const char *find_deferred(const char *at, const char **rest)
 {
     for (; *at != '\0'; at = skip_statement(at)) {
-        const char *end = after_keyword(skip_space(at), "begin");
-        const char *type = end == NULL ? NULL : skip_space(end);
+        const char *end = sql_after_keyword(sql_skip_space(at), "begin");
+        const char *type = end == NULL ? NULL : sql_skip_space(end);
 
-        if (type != NULL && after_keyword(type, "immediate") == NULL &&
-            after_keyword(type, "exclusive") == NULL) {
-            type = after_keyword(type, "deferred");
+        if (type != NULL && sql_after_keyword(type, "immediate") == NULL &&
+            sql_after_keyword(type, "exclusive") == NULL) {
+            type = sql_after_keyword(type, "deferred");
             *rest = type != NULL ? type : end;
             return end;
         }

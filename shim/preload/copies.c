@@ -109,6 +109,7 @@ static bool take_over(struct copy *c, const char *path)
 
     c->below = c->vfs_find(NULL);
     c->calls.results = lookup_in(library, GUEST_RESULTS_SYMBOL);
+    c->calls.rows = lookup_in(library, GUEST_ROWS_SYMBOL);
     *(void **)&c->calls.guest_serialize =
         lookup_in(library, GUEST_SERIALIZE_SYMBOL);
     *(void **)&c->make_default = lookup_in(library, "marmot_register");
@@ -150,6 +151,9 @@ static void load_extension(struct copy *c, const char *path)
     c->close(db);
 }
 
+#define CALL(name, arg) {"sqlite3_" #name, offsetof(struct copy_calls, name)},
+#define PREFIXED_CALL(type, name, prefix) CALL(prefix##name, )
+
 static const struct {
     const char *name;
     size_t offset;
@@ -166,12 +170,11 @@ static const struct {
     {"sqlite3_prepare16_v2", offsetof(struct copy_calls, prepare16_v2)},
     {"sqlite3_prepare16_v3", offsetof(struct copy_calls, prepare16_v3)},
     {"sqlite3_sql", offsetof(struct copy_calls, begin.sql)},
-    {"sqlite3_column_int", offsetof(struct copy_calls, begin.column_int)},
-    {"sqlite3_finalize", offsetof(struct copy_calls, begin.finalize)},
     {"sqlite3_db_name", offsetof(struct copy_calls, begin.db_name)},
     {"sqlite3_db_filename", offsetof(struct copy_calls, begin.db_filename)},
     {"sqlite3_db_readonly", offsetof(struct copy_calls, begin.db_readonly)},
-};
+    COLUMN_FUNCTIONS(PREFIXED_CALL, column_)
+        VALUE_FUNCTIONS(PREFIXED_CALL, value_) ROW_FUNCTIONS(CALL, )};
 #define CALL_NAMES (sizeof call_names / sizeof call_names[0])
 
 static void set_call(struct copy_calls *calls, size_t i, void *function)

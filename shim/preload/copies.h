@@ -33,14 +33,38 @@ typedef int prepare_v3_fn(struct sqlite3 *db, const void *sql, int bytes,
 /* The other functions of one copy that begin.c calls. */
 struct copy_begin {
     const char *(*sql)(struct sqlite3_stmt *statement);
-    int (*column_int)(struct sqlite3_stmt *statement, int column);
-    int (*finalize)(struct sqlite3_stmt *statement);
     const char *(*db_name)(struct sqlite3 *db, int number);
     const char *(*db_filename)(struct sqlite3 *db, const char *schema);
     int (*db_readonly)(struct sqlite3 *db, const char *schema);
 };
 
-/* The functions of one copy that statements.c interposes. */
+/* These lists call X for each function that columns.c interposes, and pass on
+ * `arg`. The first has the result type and the suffix of each sqlite3_column_*
+ * for which there is an sqlite3_value_*. */
+// clang-format off
+#define VALUE_FUNCTIONS(X, arg)         \
+    X(const void *, blob, arg)          \
+    X(int, bytes, arg)                  \
+    X(int, bytes16, arg)                \
+    X(double, double, arg)              \
+    X(int, int, arg)                    \
+    X(long long, int64, arg)            \
+    X(const unsigned char *, text, arg) \
+    X(const void *, text16, arg)        \
+    X(int, type, arg)
+#define COLUMN_FUNCTIONS(X, arg) \
+    VALUE_FUNCTIONS(X, arg) X(struct sqlite3_value *, value, arg)
+#define ROW_FUNCTIONS(X, arg) \
+    X(data_count, arg) X(stmt_busy, arg) X(reset, arg) X(finalize, arg)
+// clang-format on
+
+#define COLUMN_MEMBER(type, name, arg) \
+    type (*column_##name)(struct sqlite3_stmt * statement, int column);
+#define VALUE_MEMBER(type, name, arg) \
+    type (*value_##name)(struct sqlite3_value * value);
+#define ROW_MEMBER(name, arg) step_fn *name;
+
+/* The functions of one copy that statements.c and columns.c interpose. */
 struct copy_calls {
     step_fn *step;
     exec_fn *exec;
@@ -49,7 +73,11 @@ struct copy_calls {
     serialize_fn *serialize;
     prepare_fn *prepare, *prepare_v2, *prepare16, *prepare16_v2;
     prepare_v3_fn *prepare_v3, *prepare16_v3;
+    COLUMN_FUNCTIONS(COLUMN_MEMBER, )
+    VALUE_FUNCTIONS(VALUE_MEMBER, )
+    ROW_FUNCTIONS(ROW_MEMBER, )
     struct copy_begin begin;
+    const struct guest_rows *rows;       /* NULL without libmarmot.so. */
     const struct guest_results *results; /* NULL without libmarmot.so. */
     guest_serialize_fn *guest_serialize; /* NULL without libmarmot.so. */
 };

@@ -56,15 +56,12 @@ struct launch {
     const posix_spawnattr_t *attributes;
 };
 
-static const char *const kept_names[] = {UNFILTERED_VARIABLE "=",
-                                         SINGLETON_VARIABLE "=",
-                                         SHOW_LOCAL_VARIABLE "=",
-                                         PATHS,
-                                         "MARMOT_REQUIRE=",
-                                         "MARMOT_BEGIN=",
-                                         "MARMOT_READ=",
-                                         "MARMOT_LOCK_WAIT=",
-                                         "MARMOT_LOG="};
+static const char *const kept_names[] = {
+    UNFILTERED_VARIABLE "=", SINGLETON_VARIABLE "=",
+    SHOW_LOCAL_VARIABLE "=", PATHS,
+    "MARMOT_REQUIRE=",       "MARMOT_BEGIN=",
+    "MARMOT_READ=",          "MARMOT_LOCK_WAIT=",
+    "MARMOT_AFTER_FAILURE=", "MARMOT_LOG="};
 #define KEPT (sizeof kept_names / sizeof *kept_names)
 
 /* These are copies, because a server may overwrite its environment. */

@@ -20,6 +20,7 @@
 
 #include "shim/lookup.h"
 #include "shim/preload/begin.h"
+#include "shim/preload/columns.h"
 #include "shim/preload/copies.h"
 #include "shim/preload/imports.h"
 #include "shim/preload/statements.h"
@@ -76,11 +77,20 @@ int sqlite3_open_v2(const char *name, struct sqlite3 **db, int flags,
 
 /* ---- wrappers ------------------------------------------------------------ */
 
+#define COLUMN_NAME(type, name, arg) , "sqlite3_column_" #name
+#define ROW_NAME(name, arg) , "sqlite3_" #name
+
 /* The functions before FIRST_WITH_RESULTS open a database. */
 static const char *const wrapped_names[] = {
-    "sqlite3_open",      "sqlite3_open16",   "sqlite3_open_v2",
-    "sqlite3_step",      "sqlite3_exec",     "sqlite3_get_table",
-    "sqlite3_blob_open", "sqlite3_serialize"};
+    "sqlite3_open",
+    "sqlite3_open16",
+    "sqlite3_open_v2",
+    "sqlite3_step",
+    "sqlite3_exec",
+    "sqlite3_get_table",
+    "sqlite3_blob_open",
+    "sqlite3_serialize" COLUMN_FUNCTIONS(COLUMN_NAME, )
+        ROW_FUNCTIONS(ROW_NAME, )};
 
 enum {
     FIRST_WITH_RESULTS = 3,
@@ -93,7 +103,21 @@ static struct copy *wrapped[WRAPPED_COPIES];
 
 /* A call through a pointer does not identify the copy, so each copy has its own
  * functions. */
+#define DEFINE_COLUMN(type, name, n)                                    \
+    static type column_##name##_##n(struct sqlite3_stmt *statement,     \
+                                    int column)                         \
+    {                                                                   \
+        return columns_column_##name(copy_calls(wrapped[n]), statement, \
+                                     column);                           \
+    }
+#define DEFINE_ROW(name, n)                                       \
+    static int name##_##n(struct sqlite3_stmt *statement)         \
+    {                                                             \
+        return columns_##name(copy_calls(wrapped[n]), statement); \
+    }
 #define DEFINE_WRAPPERS(n)                                                    \
+    COLUMN_FUNCTIONS(DEFINE_COLUMN, n)                                        \
+    ROW_FUNCTIONS(DEFINE_ROW, n)                                              \
     static int open_##n(const char *name, struct sqlite3 **db)                \
     {                                                                         \
         return copy_open(wrapped[n], name, db);                               \
@@ -142,10 +166,14 @@ static struct copy *wrapped[WRAPPED_COPIES];
         return statements_serialize(copy_calls(wrapped[n]), db, schema, size, \
                                     flags);                                   \
     }
+#define COLUMN_WRAPPER(type, name, n) , (void *)column_##name##_##n
+#define ROW_WRAPPER(name, n) , (void *)name##_##n
 #define WRAPPERS(n)                                                \
     (void *)open_##n, (void *)open16_##n, (void *)open_v2_##n,     \
         (void *)step_##n, (void *)exec_##n, (void *)get_table_##n, \
-        (void *)blob_open_##n, (void *)serialize_##n
+        (void *)blob_open_##n,                                     \
+        (void *)serialize_##n COLUMN_FUNCTIONS(COLUMN_WRAPPER, n)  \
+            ROW_FUNCTIONS(ROW_WRAPPER, n)
 
 DEFINE_WRAPPERS(0)
 DEFINE_WRAPPERS(1)

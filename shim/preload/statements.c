@@ -1,23 +1,17 @@
 /* LD_PRELOAD: routes the calls that return query results through libmarmot.so,
  * which may have to hold a result back (vfs/chain/guest_results.h).
  * The calls that compile SQL go through begin.h.
- *
- * A process can have several copies of SQLite, and each call must reach the
- * copy that owns the connection. The caller's address does not identify that
- * copy, because an extension calls through a table of pointers. Instead, the
- * first member of a connection points to its VFS, and each copy has its own
- * list of those. If no copy matches, the call goes where it would have gone
- * without this library. */
+ * owner.h finds the copy of SQLite that a call belongs to. */
 #include "shim/preload/statements.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "shim/lookup.h"
 #include "shim/preload/begin.h"
 #include "shim/preload/copies.h"
+#include "shim/preload/owner.h"
 
 #define EXPORT __attribute__((visibility("default")))
 #define CALLER __builtin_return_address(0)
@@ -33,50 +27,19 @@ EXPORT prepare_fn sqlite3_prepare, sqlite3_prepare_v2;
 EXPORT prepare_fn sqlite3_prepare16, sqlite3_prepare16_v2;
 EXPORT prepare_v3_fn sqlite3_prepare_v3, sqlite3_prepare16_v3;
 
-/* Returns the connection of a statement, or the VFS of a connection. Both have
- * been the first member since SQLite 3.5. */
-static const void *first_member(const void *object)
-{
-    const void *member = NULL;
-
-    if (object != NULL) {
-        memcpy(&member, object, sizeof member);
-    }
-    return member;
-}
-
-/* The copy that this thread has used last. */
-static _Thread_local struct {
-    const void *vfs;
-    const struct copy_calls *calls;
-} last __attribute__((tls_model("initial-exec")));
-
-static bool is_last_used(const void *connection)
-{
-    return last.calls != NULL && last.vfs == first_member(connection);
-}
-
-/* Returns the functions for a connection. If it belongs to no known copy, only
- * the function `name` is looked up into *unknown. */
-static const struct copy_calls *calls_for(const void *connection,
-                                          const void *caller, const char *name,
-                                          struct copy_calls *unknown)
-{
-    if (!is_last_used(connection)) {
-        last.vfs = first_member(connection);
-        last.calls = copy_calls_by_vfs(last.vfs);
-    }
-    if (last.calls != NULL) {
-        return last.calls;
-    }
-    copy_calls_by_caller(caller, name, unknown);
-    return unknown;
-}
+/* SQLite's own sqlite3_exec may call the interposed sqlite3_step, but inlined
+ * column functions. It reports a failed commit anyway, so it needs no replay.
+ */
+static _Thread_local unsigned exec_depth
+    __attribute__((tls_model("initial-exec")));
 
 int statements_step(const struct copy_calls *c, struct sqlite3_stmt *statement)
 {
     if (c->step == NULL) {
         return SQLITE_MISUSE;
+    }
+    if (c->rows != NULL) {
+        return c->rows->step(c->step, statement, exec_depth == 0);
     }
     return c->results != NULL ? c->results->step(c->step, statement)
                               : c->step(statement);
@@ -88,7 +51,7 @@ __attribute__((noinline)) static int find_and_step(
     struct copy_calls unknown;
 
     return statements_step(
-        calls_for(first_member(statement), caller, "sqlite3_step", &unknown),
+        owner_calls(owner_of(statement), caller, "sqlite3_step", &unknown),
         statement);
 }
 
@@ -96,8 +59,8 @@ __attribute__((noinline)) static int find_and_step(
  * frame that is left here, and the processor mispredicts each such return. */
 int sqlite3_step(struct sqlite3_stmt *statement)
 {
-    return is_last_used(first_member(statement))
-               ? statements_step(last.calls, statement)
+    return owner_is_last(owner_of(statement))
+               ? statements_step(owner_last.calls, statement)
                : find_and_step(statement, CALLER);
 }
 
@@ -118,7 +81,12 @@ static int exec(const struct copy_calls *c, struct sqlite3 *db, const char *sql,
         return rc;
     }
     rc = c->exec == NULL ? SQLITE_MISUSE : before_read(c, db, message);
-    return rc == SQLITE_OK ? c->exec(db, sql, row, arg, message) : rc;
+    if (rc == SQLITE_OK) {
+        exec_depth++;
+        rc = c->exec(db, sql, row, arg, message);
+        exec_depth--;
+    }
+    return rc;
 }
 
 int statements_exec(const struct copy_calls *c, struct sqlite3 *db,
@@ -137,7 +105,7 @@ int sqlite3_exec(struct sqlite3 *db, const char *sql, row_fn *row, void *arg,
 {
     struct copy_calls unknown;
 
-    return statements_exec(calls_for(db, CALLER, __func__, &unknown), db, sql,
+    return statements_exec(owner_calls(db, CALLER, __func__, &unknown), db, sql,
                            row, arg, message);
 }
 
@@ -150,8 +118,10 @@ int statements_get_table(const struct copy_calls *c, struct sqlite3 *db,
     if (rc == SQLITE_OK) {
         char *rewritten = begin_rewrite(c, db, sql);
 
+        exec_depth++;
         rc = c->get_table(db, rewritten != NULL ? rewritten : sql, out.table,
                           out.rows, out.columns, message);
+        exec_depth--;
         free(rewritten);
         return rc;
     }
@@ -171,7 +141,7 @@ int sqlite3_get_table(struct sqlite3 *db, const char *sql, char ***table,
     struct copy_calls unknown;
 
     return statements_get_table(
-        calls_for(db, CALLER, __func__, &unknown), db, sql,
+        owner_calls(db, CALLER, __func__, &unknown), db, sql,
         (struct table_result){table, rows, columns}, message);
 }
 
@@ -196,7 +166,7 @@ int sqlite3_blob_open(struct sqlite3 *db, const char *schema, const char *table,
     struct copy_calls unknown;
 
     return statements_blob_open(
-        calls_for(db, CALLER, __func__, &unknown), db,
+        owner_calls(db, CALLER, __func__, &unknown), db,
         (struct blob_address){schema, table, column, row}, writable, blob);
 }
 
@@ -217,7 +187,7 @@ unsigned char *sqlite3_serialize(struct sqlite3 *db, const char *schema,
 {
     struct copy_calls unknown;
 
-    return statements_serialize(calls_for(db, CALLER, __func__, &unknown), db,
+    return statements_serialize(owner_calls(db, CALLER, __func__, &unknown), db,
                                 schema, size, flags);
 }
 
@@ -231,7 +201,7 @@ int sqlite3_prepare(struct sqlite3 *db, const void *sql, int bytes,
                     struct sqlite3_stmt **statement, const void **tail)
 {
     struct copy_calls unknown;
-    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+    const struct copy_calls *c = owner_calls(db, CALLER, __func__, &unknown);
 
     return c->prepare == NULL
                ? SQLITE_MISUSE
@@ -243,7 +213,7 @@ int sqlite3_prepare_v2(struct sqlite3 *db, const void *sql, int bytes,
                        struct sqlite3_stmt **statement, const void **tail)
 {
     struct copy_calls unknown;
-    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+    const struct copy_calls *c = owner_calls(db, CALLER, __func__, &unknown);
 
     return c->prepare_v2 == NULL
                ? SQLITE_MISUSE
@@ -256,7 +226,7 @@ int sqlite3_prepare_v3(struct sqlite3 *db, const void *sql, int bytes,
                        const void **tail)
 {
     struct copy_calls unknown;
-    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+    const struct copy_calls *c = owner_calls(db, CALLER, __func__, &unknown);
 
     return c->prepare_v3 == NULL ? SQLITE_MISUSE
                                  : prepared(c, db, statement,
@@ -268,7 +238,7 @@ int sqlite3_prepare16(struct sqlite3 *db, const void *sql, int bytes,
                       struct sqlite3_stmt **statement, const void **tail)
 {
     struct copy_calls unknown;
-    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+    const struct copy_calls *c = owner_calls(db, CALLER, __func__, &unknown);
 
     return c->prepare16 == NULL
                ? SQLITE_MISUSE
@@ -280,7 +250,7 @@ int sqlite3_prepare16_v2(struct sqlite3 *db, const void *sql, int bytes,
                          struct sqlite3_stmt **statement, const void **tail)
 {
     struct copy_calls unknown;
-    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+    const struct copy_calls *c = owner_calls(db, CALLER, __func__, &unknown);
 
     return c->prepare16_v2 == NULL
                ? SQLITE_MISUSE
@@ -293,7 +263,7 @@ int sqlite3_prepare16_v3(struct sqlite3 *db, const void *sql, int bytes,
                          const void **tail)
 {
     struct copy_calls unknown;
-    const struct copy_calls *c = calls_for(db, CALLER, __func__, &unknown);
+    const struct copy_calls *c = owner_calls(db, CALLER, __func__, &unknown);
 
     return c->prepare16_v3 == NULL
                ? SQLITE_MISUSE

@@ -117,6 +117,16 @@ static int lock_as_caller(const struct seccomp_notif *call, struct use *u,
     return what;
 }
 
+/* The supervisor sees no close(). served_give() covers a reused number. */
+static void check_failed_wal(struct use *u)
+{
+    int wal = syscall_db_failed_wal(u->door);
+
+    if (wal >= 0 && program_has_closed(u->pid, wal, u->wal.id)) {
+        syscall_db_note_closed(u->door, wal);
+    }
+}
+
 /* `file` is not known for the lock of a reader. */
 static int lock(const struct seccomp_notif *call, const struct flock *l,
                 struct use *u, enum region region, struct file_id file)
@@ -137,6 +147,7 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
     }
     if (l->l_type == F_WRLCK) {
         syscall_db_connections(u->door, served_count(u));
+        check_failed_wal(u);
     }
     if (region == REGION_MAIN) {
         u->foreign = l->l_type != F_UNLCK && !syscall_db_is_file_lock(l);
@@ -206,6 +217,9 @@ static int write_pages(const struct seccomp_notif *call, struct use *u,
             ? syscall_db_write_first(u->door, ours->fd, bytes, c->args[2], at)
             : syscall_db_write_wal(u->door, ours->fd, bytes, c->args[2], at);
     caller_leave(&u->caller);
+    if (what < 0) {
+        syscall_db_note_failure(u->door, region == REGION_WAL ? fd : -1);
+    }
     if (region == REGION_MAIN && what == SYSCALL_DONE) {
         reply_prevent_restart(call); /* It has committed a new database. */
     }
@@ -241,6 +255,9 @@ static int sync_main(const struct seccomp_notif *call, struct use *u)
     }
     what = syscall_db_sync_main(u->door, u->main.fd);
     caller_leave(&u->caller);
+    if (what < 0) {
+        syscall_db_note_failure(u->door, -1);
+    }
     return what;
 }
 

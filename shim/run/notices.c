@@ -14,10 +14,15 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
+#include "shim/syscall/syscall_db_restart.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_settings.h"
 
 #define PERIOD_MS 10000u
+/* A wrapper exits within this time after its program. */
+#define RESTART_MS 5000u
+
+static _Atomic uint64_t restart_until_ms;
 
 /* This mutex protects `kept`. */
 static pthread_mutex_t writing = PTHREAD_MUTEX_INITIALIZER;
@@ -110,10 +115,19 @@ static bool print_line(const char *text)
     return printed;
 }
 
+bool notices_has_restart(void)
+{
+    return clock_ms() < restart_until_ms;
+}
+
 void notices_print(const char *text)
 {
     char line[PATH_MAX + GUEST_LOG_BYTES];
 
+    if (strcmp(text, SYSCALL_RESTART_NOTICE) == 0) {
+        restart_until_ms = clock_ms() + RESTART_MS;
+        return;
+    }
     snprintf(line, sizeof line, "%s", text);
     escape_text(line, sizeof line);
     if (is_due(line) && !print_line(line)) {

@@ -8,6 +8,8 @@
 #ifndef SHIM_RUN_NOTICES_H
 #define SHIM_RUN_NOTICES_H
 
+#include <stdbool.h>
+
 /* Returns a descriptor for notices_setup(), which takes it. The caller may
  * change its number in between. */
 int notices_open(void);
@@ -19,5 +21,9 @@ void notices_release(void);
  * all the time causes at most NOTICES_MAX lines in ten seconds. */
 #define NOTICES_MAX 16u
 void notices_print(const char *text);
+
+/* Returns true if a process has just ended to be restarted
+ * (shim/syscall/syscall_db_restart.h). */
+bool notices_has_restart(void);
 
 #endif

@@ -230,6 +230,7 @@ void served_give(struct use *u, int fd, const struct stat *file)
     pthread_mutex_lock(&mutex);
     fd_table_record(u, fd, file_id_of(file));
     pthread_mutex_unlock(&mutex);
+    syscall_db_note_closed(u->door, fd); /* The number was free. */
 }
 
 int served_claim_life(struct use *u, pid_t tid)

@@ -18,6 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/drivers.h"
 #include "shim/no_sqlite.h"
 #include "shim/run/calls.h"
 #include "shim/run/descendants.h"
@@ -86,7 +87,10 @@ static void look_at_children(pid_t *program, int *news)
         }
         local_watch_flush();
         notices_release();
-        notify_front(news, NEWS_ENDED, status);
+        /* The process may have been killed, or a wrapper hides its status. */
+        notify_front(
+            news, NEWS_ENDED,
+            notices_has_restart() ? DRIVER_RESTART_STATUS << 8 : status);
         close(*news);
         *news = -1;
         *program = 0;

@@ -183,12 +183,13 @@ static void unref_db(struct shared_door *d)
     }
 }
 
-static void forget(struct shim_file **place)
+static void forget(int fd)
 {
-    struct shim_file *f = *place;
+    struct shim_file **place = place_of(fd), *f = *place;
 
     if (f != NULL) {
         __atomic_store_n(place, NULL, __ATOMIC_RELEASE);
+        syscall_db_note_closed(f->door->door, fd);
         syscall_db_connection(f->door->door, f->kind == WAL ? -1 : 0);
         unref_db(f->door);
         free(f);
@@ -207,7 +208,7 @@ void files_closed(int fd)
 
     if (f != NULL && is_ours(f)) {
         pthread_mutex_lock(&mutex);
-        forget(place_of(fd));
+        forget(fd);
         pthread_mutex_unlock(&mutex);
     }
 }
@@ -324,7 +325,7 @@ static struct shim_file *remember(int fd, enum kind kind, const char *path,
         if (d != NULL) {
             d->files++; /* forget() could otherwise drop the last reference. */
         }
-        forget(place_of(fd));
+        forget(fd);
     }
     if (d == NULL) {
         free(f);
@@ -463,9 +464,20 @@ int files_lock(struct shim_file *f, int fd, const struct flock *l)
                             : SYSCALL_PASS;
 }
 
+/* Returns `answer`. */
+static int noted(struct syscall_db *d, int wal, int answer)
+{
+    if (answer < 0) {
+        syscall_db_note_failure(d, wal);
+    }
+    return answer;
+}
+
 int files_write(struct shim_file *f, int fd, const void *bytes, size_t len,
                 off_t offset)
 {
+    struct syscall_db *d;
+
     if (f->kind == SHM || !files_is_still(f, fd)) {
         return SYSCALL_PASS;
     }
@@ -473,15 +485,16 @@ int files_write(struct shim_file *f, int fd, const void *bytes, size_t len,
     if (f == NULL) {
         return -EIO;
     }
-    if (f->kind == MAIN) {
-        return syscall_db_is_creating(f->door->door)
-                   ? syscall_db_write_first(f->door->door, fd, bytes, len,
-                                            offset)
-                   : syscall_db_write_main(f->door->door, offset);
+    d = f->door->door;
+    if (f->kind == WAL) {
+        return offset < 0
+                   ? -EIO
+                   : noted(d, fd,
+                           syscall_db_write_wal(d, fd, bytes, len, offset));
     }
-    return offset < 0
-               ? -EIO
-               : syscall_db_write_wal(f->door->door, fd, bytes, len, offset);
+    return syscall_db_is_creating(d)
+               ? noted(d, -1, syscall_db_write_first(d, fd, bytes, len, offset))
+               : syscall_db_write_main(d, offset);
 }
 
 int files_write_vector(struct shim_file *f, int fd)
@@ -518,7 +531,8 @@ int files_sync(int fd)
     const struct shim_file *f = files_get(fd);
 
     if (f != NULL && f->kind == MAIN && files_is_still(f, fd)) {
-        return syscall_db_sync_main(f->door->door, fd);
+        return noted(f->door->door, -1,
+                     syscall_db_sync_main(f->door->door, fd));
     }
     return f != NULL && is_nodes(f, fd) ? SYSCALL_DONE : SYSCALL_PASS;
 }

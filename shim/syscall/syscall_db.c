@@ -113,6 +113,7 @@ static void unmap_index(struct syscall_db *d)
 void syscall_db_free(struct syscall_db *d)
 {
     unmap_index(d);
+    syscall_restart_close(&d->restart);
     guest_db_free(d->db);
     pthread_mutex_destroy(&d->mutex);
     free(d);
@@ -182,7 +183,7 @@ static bool adopt(struct syscall_db *d)
 
 /* A lock request within the program does not wait for another thread's
  * commit. */
-static bool enter(struct syscall_db *d, bool owns)
+bool syscall_db_enter(struct syscall_db *d, bool owns)
 {
     if (!adopt(d)) {
         return false;
@@ -292,6 +293,17 @@ int syscall_db_unlock_write(struct syscall_db *d)
     return SYSCALL_DONE;
 }
 
+static int admit_writer(struct syscall_db *d, int fd)
+{
+    int answer = lock_write(d, fd);
+
+    if (answer != SYSCALL_DONE || syscall_restart_admits_writer(d)) {
+        return answer;
+    }
+    (void)syscall_db_unlock_write(d);
+    return -EAGAIN;
+}
+
 static int end_write(struct syscall_db *d)
 {
     int answer;
@@ -334,7 +346,7 @@ static int lock_exclusive(struct syscall_db *d, int fd, const struct flock *l)
     if (answer != SYSCALL_NOT_CHECKPOINT) {
         return answer;
     }
-    return writes                                   ? lock_write(d, fd)
+    return writes                                   ? admit_writer(d, fd)
            : is(l, F_WRLCK, SHM_READ1, RESET_SLOTS) ? start_over(d)
                                                     : SYSCALL_PASS;
 }
@@ -369,13 +381,15 @@ int syscall_db_lock_shm(struct syscall_db *d, int fd, const struct flock *l)
         return -EAGAIN; /* Only the node copies frames, and on its schedule. */
     }
     if (is(l, F_UNLCK, SHM_WRITE, 1)) {
-        return enter(d, true) ? leave(d, end_write(d)) : SYSCALL_PASS;
+        return syscall_db_enter(d, true) ? leave(d, end_write(d))
+                                         : SYSCALL_PASS;
     }
     if (!checkpoint && !is(l, F_WRLCK, SHM_WRITE, 1) &&
         !is(l, F_WRLCK, SHM_READ1, RESET_SLOTS)) {
         return SYSCALL_PASS;
     }
-    return enter(d, checkpoint) ? leave(d, lock_exclusive(d, fd, l)) : -EAGAIN;
+    return syscall_db_enter(d, checkpoint) ? leave(d, lock_exclusive(d, fd, l))
+                                           : -EAGAIN;
 }
 
 /* Like guest_vfs.c, refuses a database that must not be used without a node. */
@@ -413,7 +427,7 @@ static int admit(struct syscall_db *d, int fd)
         return 0;
     }
     if (writes) {
-        if (!enter(d, true)) {
+        if (!syscall_db_enter(d, true)) {
             return -EAGAIN;
         }
         if (!guest_db_look(d->db) &&
@@ -457,15 +471,16 @@ static int lock_main(struct syscall_db *d, int fd, const struct flock *l)
     }
     if (syscall_db_is_first_lock(l) && syscall_db_checks_reads(d) &&
         syscall_db_managed(d, true)) {
-        answer =
-            enter(d, true) ? leave(d, syscall_db_await_file(d, fd)) : -EAGAIN;
+        answer = syscall_db_enter(d, true)
+                     ? leave(d, syscall_db_await_file(d, fd))
+                     : -EAGAIN;
         if (answer != 0) {
             return answer;
         }
     }
     if (!d->db->maybe_empty) {
         if (d->db->was_upload && is(l, F_WRLCK, SYSCALL_RESERVED, 1) &&
-            enter(d, true)) {
+            syscall_db_enter(d, true)) {
             guest_create_from_upload(d->db);
             return leave(d, -EAGAIN);
         }
@@ -473,7 +488,7 @@ static int lock_main(struct syscall_db *d, int fd, const struct flock *l)
                    ? -EAGAIN
                    : SYSCALL_PASS;
     }
-    if (!enter(d, true)) {
+    if (!syscall_db_enter(d, true)) {
         return l->l_type == F_UNLCK ? SYSCALL_PASS : -EAGAIN;
     }
     d->main.fd = fd;
@@ -481,7 +496,11 @@ static int lock_main(struct syscall_db *d, int fd, const struct flock *l)
     /* This request delays only other users of the same new database, so the
      * first attempt may wait for the node. */
     d->db->client.hurried = syscall_db_tries_again(d);
-    answer = syscall_db_main(d->db, l);
+    /* The first transaction of a new database takes no lock on the -shm. */
+    answer =
+        is(l, F_WRLCK, SYSCALL_RESERVED, 1) && !syscall_restart_admits_writer(d)
+            ? -EAGAIN
+            : syscall_db_main(d->db, l);
     if (answer == -EAGAIN) {
         d->refused_us = clock_us();
     }
@@ -557,7 +576,7 @@ bool syscall_db_is_creating(const struct syscall_db *d)
 int syscall_db_write_first(struct syscall_db *d, int fd, const void *bytes,
                            size_t len, int64_t offset)
 {
-    if (!enter(d, true)) {
+    if (!syscall_db_enter(d, true)) {
         return -EIO;
     }
     d->main.fd = fd;
@@ -570,7 +589,7 @@ int syscall_db_sync_main(struct syscall_db *d, int fd)
         guest_exclusive_refuses_sync(d->db)) {
         return -EIO;
     }
-    if (!d->db->fresh.active || !enter(d, true)) {
+    if (!d->db->fresh.active || !syscall_db_enter(d, true)) {
         return SYSCALL_PASS;
     }
     d->main.fd = fd;
@@ -591,7 +610,7 @@ int syscall_db_write_wal(struct syscall_db *d, int fd, const void *bytes,
         guest_local_note_wal_write(&db->local, db->path, bytes, len);
         return guest_exclusive_refuses_write(db) ? -EIO : SYSCALL_PASS;
     }
-    if (!enter(d, true)) {
+    if (!syscall_db_enter(d, true)) {
         return -EIO;
     }
     if (!db->writer || d->held_until_us != 0) {

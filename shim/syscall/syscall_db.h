@@ -151,6 +151,15 @@ int syscall_db_write_first(struct syscall_db *d, int fd, const void *bytes,
 int syscall_db_write_wal(struct syscall_db *d, int fd, const void *bytes,
                          size_t len, int64_t offset);
 
+/* Call this after a write or sync of a transaction was answered with an error
+ * (syscall_db_restart.h). `wal` is the program's descriptor if the file was a
+ * -wal, and otherwise -1. */
+void syscall_db_note_failure(struct syscall_db *d, int wal);
+/* Returns that descriptor if the failure still matters, or -1. */
+int syscall_db_failed_wal(const struct syscall_db *d);
+/* The program has closed the -wal that had this descriptor. */
+void syscall_db_note_closed(struct syscall_db *d, int wal);
+
 /* Returns true if a sleep that begins now can be the busy handler's reaction to
  * a refusal at `refused_us`. */
 bool syscall_db_is_busy_sleep(uint64_t refused_us, uint64_t microseconds);

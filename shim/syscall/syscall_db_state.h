@@ -9,6 +9,7 @@
 
 #include "shim/syscall/syscall_db.h"
 #include "shim/syscall/syscall_db_file.h"
+#include "shim/syscall/syscall_db_restart.h"
 #include "shim/syscall/syscall_db_wait.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/client/guest_report.h"
@@ -29,6 +30,7 @@ struct syscall_db {
     bool refused; /* The refusal has been logged. */
     atomic_int connections;
     struct syscall_wait wait;
+    struct syscall_restart restart;
     uint64_t checkpointer;     /* This thread began the current checkpoint. */
     _Atomic uint64_t deferred; /* This thread's checkpoint is deferred, or 0. */
     /* When the write lock was last refused; 0 after a grant. */
@@ -53,6 +55,10 @@ struct syscall_db {
         atomic_int file, write, checkpoint;
     } holders;
 };
+
+/* Takes the mutex. Unless `owns`, a thread of the program does not wait for it.
+ * Returns false without it. */
+bool syscall_db_enter(struct syscall_db *d, bool owns);
 
 /* Returns the calling thread, or the thread that it acts for. */
 uint64_t syscall_db_thread(void);

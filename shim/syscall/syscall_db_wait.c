@@ -206,6 +206,10 @@ void syscall_db_note_refusal(struct syscall_db *d, int rc)
     refused.since_us = rc == SQLITE_OK ? 0 : clock_us();
     d->refused_us = refused.since_us;
     syscall_db_set_retry(d, rc == SQLITE_BUSY_SNAPSHOT);
+    if (rc != SQLITE_OK) {
+        syscall_restart_note_refusal(
+            d, rc == SQLITE_BUSY && outage_wait_is_outage(&db->client));
+    }
 }
 
 bool syscall_db_tries_again(const struct syscall_db *d)
@@ -224,6 +228,9 @@ bool syscall_db_sleep(uint64_t microseconds)
 {
     struct pollfd p = {.fd = refused.fd, .events = POLLIN};
 
+    if (microseconds <= SLEEP_MAX_US) {
+        syscall_restart_note_sleep();
+    }
     if (refused.fd == 0) {
         return false;
     }

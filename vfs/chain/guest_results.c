@@ -22,8 +22,11 @@
 
 #include <stdatomic.h>
 
+#include "base/drivers.h"
 #include "vfs/chain/guest_chain.h"
+#include "vfs/chain/guest_replay.h"
 #include "vfs/client/guest_file.h"
+#include "vfs/client/guest_rollback.h"
 #include "vfs/client/guest_settings.h"
 
 /* The outermost sqlite3_step of a connection in this thread. */
@@ -32,6 +35,7 @@ struct call {
     sqlite3_stmt *statement;
     /* The step ended a transaction whose predecessor has failed. */
     bool lost;
+    bool has_locked; /* It took the write lock of a replicated database. */
 };
 
 static _Thread_local struct call call;
@@ -66,12 +70,13 @@ static bool has_other_databases(sqlite3 *connection)
            sqlite3_db_filename(connection, "temp") != NULL;
 }
 
-/* Connections that share a page cache would see each other's pages. */
+/* Connections that share a page cache would see each other's pages. In a chain,
+ * any statement can report that the transaction has failed. */
 bool guest_results_can_hold(const struct guest_db *db)
 {
     return call.connection != NULL && !atomic_load(&is_bypassed) &&
-           db->client.user != NULL && *db->client.user == call.connection &&
-           db->client.connections == 1 &&
+           !driver_needs_rollbacks() && db->client.user != NULL &&
+           *db->client.user == call.connection && db->client.connections == 1 &&
            sqlite3_libversion_number() >= DB_NAME_VERSION_MIN &&
            !has_other_databases(call.connection);
 }
@@ -84,6 +89,22 @@ bool guest_results_in_step(const struct guest_db *db)
 bool guest_results_step_writes(void)
 {
     return !sqlite3_stmt_readonly(call.statement);
+}
+
+void guest_results_note_lock(const struct guest_db *db)
+{
+    guest_rollback_cancel(db);
+    if (db->client.user != NULL && guest_results_in_step(db)) {
+        call.has_locked = true;
+    }
+}
+
+void guest_results_note_error(struct guest_db *db, int rc)
+{
+    guest_rollback_note_error(db, rc,
+                              db->client.user != NULL &&
+                                  guest_results_in_step(db) &&
+                                  !atomic_load(&is_bypassed));
 }
 
 void guest_results_begin(struct guest_db *db)
@@ -126,6 +147,8 @@ static void roll_back(step_fn *step, sqlite3 *connection)
  * of the program has the same effect. */
 static int fail(step_fn *step, sqlite3 *connection, sqlite3_stmt *statement)
 {
+    bool is_explicit = guest_rollback_is_explicit(connection, statement);
+    struct guest_db *db = main_database(connection);
     sqlite3_stmt *pin = NULL;
     int rc;
 
@@ -143,6 +166,9 @@ static int fail(step_fn *step, sqlite3 *connection, sqlite3_stmt *statement)
         step(pin); /* or finalizing it would clear the connection's error */
     }
     sqlite3_finalize(pin);
+    if (is_explicit && db != NULL) {
+        guest_rollback_grant(db);
+    }
     return SQLITE_INTERRUPT;
 }
 
@@ -202,23 +228,51 @@ static int hold(step_fn *step, sqlite3_stmt *statement, int rc, bool lost)
 
 /* ---- entry points -------------------------------------------------------- */
 
-static int results_step(step_fn *step, sqlite3_stmt *statement)
+static int results_step(step_fn *step, sqlite3_stmt *statement);
+
+static int step_with_spare(step_fn *step, sqlite3_stmt *statement)
 {
-    struct call outer = call;
-    sqlite3 *connection = sqlite3_db_handle(statement);
-    bool lost;
+    sqlite3_mutex *mutex = sqlite3_db_mutex(sqlite3_db_handle(statement));
     int rc;
 
+    sqlite3_mutex_enter(mutex);
+    guest_rollback_prepare(statement);
+    rc = step(statement);
+    sqlite3_mutex_leave(mutex);
+    return rc;
+}
+
+static int rows_step(step_fn *step, sqlite3_stmt *statement, bool may_replay)
+{
+    struct call outer = call, made;
+    sqlite3 *connection = sqlite3_db_handle(statement);
+    int rc = pointer_table_is_empty(&guest_replays)
+                 ? 0
+                 : guest_replay_step(statement);
+
+    if (rc != 0) {
+        return rc;
+    }
     if (outer.connection == connection) {
         return step(statement); /* part of another statement, as in FTS5 */
     }
     call = (struct call){.connection = connection, .statement = statement};
-    rc = step(statement);
-    lost = call.lost;
+    rc = guest_rollback_has_spare(connection) ? step_with_spare(step, statement)
+                                              : step(statement);
+    made = call;
     call = outer;
-    return lost || atomic_load(&chained_writers) > 0
-               ? hold(step, statement, rc, lost)
+    if (made.lost || atomic_load(&chained_writers) > 0) {
+        rc = hold(step, statement, rc, made.lost);
+    }
+    return made.has_locked && rc == SQLITE_ROW && may_replay &&
+                   !atomic_load(&is_bypassed)
+               ? guest_replay_begin(statement, results_step, step)
                : rc;
+}
+
+static int results_step(step_fn *step, sqlite3_stmt *statement)
+{
+    return rows_step(step, statement, false);
 }
 
 static int report(sqlite3 *connection, int rc, char **message)
@@ -274,7 +328,11 @@ static int results_before_read(step_fn *step, sqlite3 *connection,
     struct guest_db *db;
     int rc = SQLITE_OK;
 
-    if (call.connection == connection || atomic_load(&chained_writers) == 0) {
+    if (call.connection == connection) {
+        return SQLITE_OK;
+    }
+    guest_rollback_trace(connection);
+    if (atomic_load(&chained_writers) == 0) {
         return SQLITE_OK;
     }
     sqlite3_mutex_enter(sqlite3_db_mutex(connection));
@@ -325,3 +383,8 @@ static void results_bypassed(void)
 __attribute__((visibility("default")))
 const struct guest_results marmot_results_v1 = {
     results_step, results_exec, results_before_read, results_bypassed};
+
+__attribute__((visibility("default")))
+const struct guest_rows marmot_rows_v1 = {
+    rows_step, &guest_replays, guest_replay_value, guest_replay_columns,
+    guest_replay_end};

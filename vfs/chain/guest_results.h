@@ -16,9 +16,12 @@
 
 #include <stdbool.h>
 
+#include "vfs/client/pointer_table.h"
+
 struct guest_db;
 struct sqlite3;
 struct sqlite3_stmt;
+struct sqlite3_value;
 
 typedef int step_fn(struct sqlite3_stmt *statement);
 typedef unsigned char *serialize_fn(struct sqlite3 *connection,
@@ -49,6 +52,23 @@ struct guest_results {
 #define GUEST_RESULTS_SYMBOL "marmot_results_v1"
 extern const struct guest_results marmot_results_v1;
 
+/* The entry points for a preloaded library that also interposes the column
+ * functions (guest_replay.h). */
+struct guest_rows {
+    /* Replaces guest_results.step. Unless `may_replay`, no replay begins. */
+    int (*step)(step_fn *step, struct sqlite3_stmt *statement, bool may_replay);
+    /* While this table is empty, the functions below have no effect. */
+    const struct pointer_table *replays;
+    /* Returns a value of the replayed row, or NULL if there is none. */
+    struct sqlite3_value *(*value)(struct sqlite3_stmt *statement, int column);
+    /* Returns the number of values in the replayed row, or 0 without one. */
+    int (*columns)(struct sqlite3_stmt *statement);
+    /* Precedes sqlite3_reset and sqlite3_finalize. */
+    void (*end)(struct sqlite3_stmt *statement);
+};
+#define GUEST_ROWS_SYMBOL "marmot_rows_v1"
+extern const struct guest_rows marmot_rows_v1;
+
 /* Replaces sqlite3_serialize, which `serialize` points to. If the earlier
  * transaction fails, it returns NULL and sets *size to -1. The connection's own
  * transaction stays open, and its COMMIT fails. */
@@ -68,6 +88,13 @@ bool guest_results_in_step(const struct guest_db *db);
 
 /* Returns true if the statement of that call may write. */
 bool guest_results_step_writes(void);
+
+/* The connection has taken the write lock of `db`. */
+void guest_results_note_lock(const struct guest_db *db);
+
+/* A method of the VFS returns the error `rc` for `db`, and no part of the
+ * transaction has committed. */
+void guest_results_note_error(struct guest_db *db, int rc);
 
 /* The connection has taken the write lock in a chain. */
 void guest_results_begin(struct guest_db *db);

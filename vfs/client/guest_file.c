@@ -7,14 +7,15 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "vfs/chain/guest_chain.h"
-#include "vfs/client/guest_attached.h"
+#include "vfs/chain/guest_results.h"
 #include "vfs/client/guest_code.h"
 #include "vfs/client/guest_create.h"
+#include "vfs/client/guest_failure.h"
 #include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_lock.h"
 #include "vfs/client/guest_pragma.h"
+#include "vfs/client/guest_rollback.h"
 #include "vfs/client/guest_wal.h"
-#include "vfs/shared/db_header.h"
 
 static_assert(sizeof(struct guest_file) <= GUEST_FILE_BYTES, "it must fit");
 
@@ -174,6 +175,7 @@ static int file_close(sqlite3_file *file)
     int rc = close_real(f);
 
     if (--f->db->handles == 0) {
+        guest_rollback_forget(f->db);
         guest_db_free(f->db);
     }
     guest_file_real_free(f->real);
@@ -224,66 +226,6 @@ static int main_write(struct guest_file *f, const void *bytes, int len,
     return err == 0 ? SQLITE_OK : guest_code_frame(err);
 }
 
-/* Returns true if `file` is in memory or has a rollback journal. An encrypted
- * or unreadable header does not show that. */
-static bool can_undo_commit(sqlite3_file *file)
-{
-    uint8_t header[DB_HEADER_BYTES];
-
-    return file->pMethods == NULL ||
-           (file->pMethods->xRead(file, header, sizeof header, 0) ==
-                SQLITE_OK &&
-            db_header_is_plain(header) && !db_header_is_wal(header));
-}
-
-/* Returns NULL for a temporary or in-memory database. sqlite3_file_control() is
- * not safe during a write: to lock one shared cache, it may unlock another. */
-static sqlite3_file *file_of_schema(sqlite3 *connection, const char *schema)
-{
-    const char *path = sqlite3_db_filename(connection, schema);
-
-    return path == NULL || path[0] == '\0'
-               ? NULL
-               : sqlite3_database_file_object(sqlite3_filename_journal(path));
-}
-
-/* SQLite commits a connection's databases in order. Returns true if it may have
- * committed an unreplicated database before `db`. */
-static bool follows_local_commit(const struct guest_db *db)
-{
-    sqlite3 *connection;
-    const char *name;
-
-    if (db->client.user == NULL ||
-        sqlite3_libversion_number() < DB_NAME_VERSION_MIN ||
-        !sqlite3_get_autocommit(*db->client.user)) {
-        return false;
-    }
-    connection = *db->client.user;
-    for (int i = 0; (name = sqlite3_db_name(connection, i)) != NULL; i++) {
-        sqlite3_file *file = file_of_schema(connection, name);
-        const struct guest_db *other = guest_file_db(file);
-
-        if (other == db) {
-            break;
-        }
-        if (file != NULL && (other == NULL || !other->managed) &&
-            sqlite3_txn_state(connection, name) == SQLITE_TXN_WRITE &&
-            !can_undo_commit(file)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* SQLITE_ABORT_ROLLBACK tells the program to repeat the whole transaction. */
-static int write_code(const struct guest_db *db, int rc)
-{
-    return rc == SQLITE_ABORT_ROLLBACK && follows_local_commit(db)
-               ? MARMOT_IOERR_PARTIAL
-               : guest_attached_code(&db->client, rc);
-}
-
 static int file_write(sqlite3_file *file, const void *bytes, int len,
                       sqlite3_int64 offset)
 {
@@ -307,7 +249,7 @@ static int file_write(sqlite3_file *file, const void *bytes, int len,
     rc = f->kind == GUEST_WAL
              ? guest_wal_write(f->db, bytes, (size_t)len, offset)
              : main_write(f, bytes, len, offset);
-    return write_code(f->db, rc);
+    return guest_failure_of_write(f->db, rc);
 }
 
 static int file_truncate(sqlite3_file *file, sqlite3_int64 size)
@@ -359,8 +301,9 @@ static int file_lock(sqlite3_file *file, int level)
 {
     struct guest_file *f = of(file);
 
-    return f->kind == GUEST_MAIN ? guest_lock(f->db, level)
-                                 : f->real->pMethods->xLock(f->real, level);
+    return f->kind == GUEST_MAIN
+               ? guest_failure_of_lock(f->db, guest_lock(f->db, level))
+               : f->real->pMethods->xLock(f->real, level);
 }
 
 static int file_unlock(sqlite3_file *file, int level)
@@ -390,10 +333,13 @@ static int managed_control(struct guest_db *db, int op, void *argument)
     case SQLITE_FCNTL_PRAGMA:
         return guest_pragma(db, argument);
     case SQLITE_FCNTL_SYNC:
-        return db->fresh.active ? write_code(db, guest_create_commit(db))
-                                : SQLITE_NOTFOUND;
+        return db->fresh.active
+                   ? guest_failure_of_write(db, guest_create_commit(db))
+                   : SQLITE_NOTFOUND;
     case SQLITE_FCNTL_COMMIT_PHASETWO:
-        return db->view.active ? guest_chain_commit_ends(db) : SQLITE_NOTFOUND;
+        return db->view.active
+                   ? guest_failure_of_write(db, guest_chain_commit_ends(db))
+                   : SQLITE_NOTFOUND;
     case SQLITE_FCNTL_SIZE_HINT:
         return db->fresh.active ? SQLITE_OK : SQLITE_NOTFOUND;
     case SQLITE_FCNTL_LOCK_TIMEOUT:
@@ -474,10 +420,16 @@ static int file_shm_map(sqlite3_file *file, int region, int size, int extend,
 static int file_shm_lock(sqlite3_file *file, int slot, int count, int flags)
 {
     struct guest_file *f = of(file);
+    int rc;
 
-    return f->kind == GUEST_MAIN
-               ? guest_shm_lock(f->db, slot, count, flags)
-               : f->real->pMethods->xShmLock(f->real, slot, count, flags);
+    if (f->kind != GUEST_MAIN) {
+        return f->real->pMethods->xShmLock(f->real, slot, count, flags);
+    }
+    rc = guest_shm_lock(f->db, slot, count, flags);
+    if (slot == WRITE && f->db->writer) {
+        guest_results_note_lock(f->db);
+    }
+    return guest_failure_of_lock(f->db, rc);
 }
 
 static void file_shm_barrier(sqlite3_file *file)

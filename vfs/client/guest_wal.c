@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+#include "base/drivers.h"
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "vfs/capture/guest_deferred.h"
@@ -86,6 +87,7 @@ int guest_wal_put_frames(struct guest_db *db, const uint8_t *bytes, size_t len,
 static int write_frame(struct guest_db *db, const struct capture_answer *a)
 {
     if (db->capture.count % FRAMES_BETWEEN_LOOKS == FRAMES_BETWEEN_LOOKS - 1 &&
+        (db->compiled_in || !driver_needs_rollbacks()) &&
         !guest_client_alive(&db->client)) {
         return SQLITE_IOERR_WRITE; /* the commit would fail anyway */
     }

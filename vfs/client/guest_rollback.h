@@ -1,0 +1,60 @@
+/* Lets a driver's ROLLBACK succeed after Marmot has failed its transaction.
+ *
+ * SQLite rolls a transaction back by itself when the VFS reports an error. The
+ * driver's own ROLLBACK then fails, and some drivers correct their state only
+ * if it succeeds. The connection therefore gets one *spare rollback*: an empty
+ * transaction is opened just before its next ROLLBACK runs. Until then it has
+ * no transaction, so a repeated COMMIT fails.
+ *
+ * A successful ROLLBACK must not claim to have undone a commit. Therefore:
+ *
+ * 1. A statement outside a transaction earns no spare rollback.
+ * 2. Neither does a transaction of which a part is known to have committed.
+ * 3. Any write and any new transaction uses the spare rollback up.
+ *
+ * The preloaded library shows each statement to guest_rollback_prepare(). If
+ * it does not see a connection's calls, a trace callback does that instead, and
+ * replaces the program's own callback. */
+#ifndef VFS_CLIENT_GUEST_ROLLBACK_H
+#define VFS_CLIENT_GUEST_ROLLBACK_H
+
+#include "vfs/client/guest_sqlite.h"
+#include "vfs/client/pointer_table.h"
+
+struct guest_db;
+
+/* The connections that have a spare rollback. Only this module changes it. */
+extern struct pointer_table guest_rollback_spares;
+
+static inline bool guest_rollback_has_spare(const sqlite3 *connection)
+{
+    return !pointer_table_is_empty(&guest_rollback_spares) &&
+           pointer_table_get(&guest_rollback_spares, connection) != NULL;
+}
+
+/* Returns true if the program has begun the connection's present transaction,
+ * or ends such a transaction with `statement`, which may be NULL. */
+bool guest_rollback_is_explicit(sqlite3 *connection, sqlite3_stmt *statement);
+
+/* Gives a spare rollback to the connection that is using `db`. */
+void guest_rollback_grant(struct guest_db *db);
+
+/* Call this when a method of the VFS returns `rc` for a managed database, and
+ * no part of the transaction has committed. `is_interposed` is true if the
+ * preloaded library sees the connection's calls. */
+void guest_rollback_note_error(struct guest_db *db, int rc, bool is_interposed);
+
+/* Call this with the connection's mutex, before each step of a connection that
+ * has a spare rollback. */
+void guest_rollback_prepare(sqlite3_stmt *statement);
+
+/* Call this before a connection runs statements that the caller cannot see. */
+void guest_rollback_trace(sqlite3 *connection);
+
+/* Call this when the connection that is using `db` takes the write lock. */
+void guest_rollback_cancel(const struct guest_db *db);
+
+/* Call this before `db` is freed. */
+void guest_rollback_forget(const struct guest_db *db);
+
+#endif
