@@ -1,10 +1,11 @@
-/* Reports whether MARMOT_BEGIN applies to a program, and whether the program
- * lacks a busy timeout. Both depend on how it is linked to SQLite. These
- * findings do not change the verdict. */
+/* Reports whether MARMOT_BEGIN applies to a program, whether the program lacks
+ * a busy timeout, and what its driver needs after a failed commit. All depend
+ * on how it is linked to SQLite. These findings do not change the verdict. */
 #include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "base/drivers.h"
 #include "cli/doctor.h"
 
 void doctor_settings_shared(struct doctor *d, const char *path)
@@ -12,6 +13,13 @@ void doctor_settings_shared(struct doctor *d, const char *path)
     doctor_say(d, FINDING_NOTE, path, NULL,
                "MARMOT_BEGIN applies, and the default busy timeout "
                "is 5 s, if the shared SQLite is version 3.32 or later");
+}
+
+static void describe_driver(struct doctor *d, const char *path,
+                            const char *verb, const struct driver *driver)
+{
+    doctor_say(d, FINDING_NOTE, path, driver->remedy, "%s %s: %s", verb,
+               driver->name, driver->effect);
 }
 
 void doctor_settings_compiled_in(struct doctor *d, const char *path,
@@ -22,6 +30,15 @@ void doctor_settings_compiled_in(struct doctor *d, const char *path,
                "that read before they write",
                "MARMOT_BEGIN does not apply, because the program "
                "calls its own SQLite directly");
+    if (e->driver != NULL) {
+        describe_driver(d, path, "uses", e->driver);
+    } else {
+        doctor_say(
+            d, FINDING_NOTE, path,
+            "put such a statement into a transaction, or fetch all of its rows",
+            "outside a transaction, RETURNING gives its first row before the "
+            "commit, which can still fail");
+    }
     if (!e->sets_timeout) {
         doctor_say(
             d, FINDING_NOTE, path,
@@ -78,5 +95,8 @@ void doctor_settings_interpreter(struct doctor *d, const char *name)
                    "and use BEGIN IMMEDIATE",
                    "MARMOT_BEGIN and the default busy timeout apply "
                    "only to modules that use a shared SQLite");
+    }
+    if (strcmp(name, "java") == 0) {
+        describe_driver(d, d->program, "if it uses", &drivers[DRIVER_JDBC]);
     }
 }

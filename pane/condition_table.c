@@ -361,6 +361,13 @@ static const struct condition_info table[CONDITIONS] = {
          "could not replicate it",
          "Fix the cause in the message", .severity = SEVERITY_WARNING,
          .own_advice = true},
+    [CONDITION_PROGRAM_RESTARTED] =
+        {"program-restarted",
+         "in the last 10 minutes, a program had to restart, because its driver "
+         "cannot recover from a failed transaction",
+         "Check that it runs again. marmot doctor PROGRAM names settings that "
+         "avoid this",
+         .severity = SEVERITY_WARNING},
     [CONDITION_LOCAL_DATABASE] =
         {"local-database",
          "in the last hour, a connected application has kept writing a "

@@ -11,10 +11,12 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/drivers.h"
 #include "base/local_files.h"
 #include "base/program_file.h"
 #include "cli/setup/host/node_service.h"
 #include "cli/setup/units/connected.h"
+#include "cli/setup/units/processes.h"
 #include "hosting/contract/library_name.h"
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/unit_environment.h"
@@ -389,6 +391,11 @@ static void check_unit(struct inspector *i, unsigned index)
     const char *path = kept_format(UNIT_DROP_IN_FORMAT, u->name);
     const char *drop_in = kept(system_read_text(path));
 
+    /* A Compose service is no descendant of its unit. It exits by itself. */
+    if (i->order->follows_outage && strcmp(u->active, "active") == 0 &&
+        processes_map(u, DRIVER_RESTART_MAPPING)) {
+        i->out->faults[index] = UNIT_FAULT_LOST_TRACK;
+    }
     if (strcmp(u->load, "loaded") != 0 || u->fragment[0] == '\0') {
         i->is_incomplete |= unit_is(u->name, ".service");
         return;

@@ -471,6 +471,9 @@ static bool connect_units(struct connect *k)
     }
     list_units(k);
     plan_report_local(&k->plan);
+    for (unsigned i = 0; i < k->plan.service_count; i++) {
+        service_describe_driver(&k->plan.services[i]);
+    }
     is_repetition = is_connected(k);
     done = is_repetition ? confirm(k) : change(k);
     if (system_is_dry_run()) {

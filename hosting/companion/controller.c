@@ -25,6 +25,8 @@
 #define CLEANUP_US 5000000u
 /* A stop sends SIGCONT, so the pause is repeated this often. */
 #define PAUSE_US 5000u
+/* A restart that has had no effect by then is repeated. */
+#define RESTART_US 10000000u
 #define SECOND_US UINT64_C(1000000)
 
 #define TO(phase) (1u << RUN_##phase)
@@ -169,6 +171,40 @@ static void start_units(struct controller *c, bool singleton)
     }
 }
 
+static void restart_unit(struct controller *c, unsigned index)
+{
+    const char *name = c->application->units[index].name;
+
+    fprintf(stderr, "marmot: application %s: restarting %s, which %s\n",
+            c->application->name, name, c->watch.units[index].phrase);
+    systemctl_add(&c->systemctl, STEP_RESET, name);
+    systemctl_add(&c->systemctl, STEP_RESTART, name);
+    related_search(&c->related, &c->systemctl, name);
+}
+
+/* Otherwise the program would exit in the middle of its next request. The fault
+ * stays until the new start, so that the old process gets no requests. */
+static void restart_lost_units(struct controller *c, uint64_t now_us)
+{
+    const struct application *a = c->application;
+
+    for (unsigned i = 0; i < a->n_units; i++) {
+        const struct watched_unit *u = &c->watch.units[i];
+
+        if (u->fault == UNIT_FAULT_LOST_TRACK && u->health > UNIT_STARTING &&
+            (a->units[i].singleton ? c->phase == RUN_RUNNING
+                                   : !c->maintenance)) {
+            word_set_clear(&c->related);
+            restart_unit(c, i);
+            inspection_unsettle(&c->inspection, now_us + RESTART_US);
+            c->report.restarts++;
+            snprintf(c->report.restarted, sizeof c->report.restarted, "%s",
+                     a->units[i].name);
+            note_change(c, now_us);
+        }
+    }
+}
+
 /* If one unit has failed and someone has stopped another, only the deadline of
  * the first has passed. */
 static void restart_worst_units(struct controller *c, uint64_t now_us)
@@ -178,16 +214,10 @@ static void restart_worst_units(struct controller *c, uint64_t now_us)
 
     word_set_clear(&c->related);
     for (unsigned i = 0; worst != UNIT_UP && i < a->n_units; i++) {
-        const char *name = a->units[i].name;
-
         if (unit_is_essential(&a->units[i]) &&
             c->watch.units[i].health == worst) {
-            fprintf(stderr, "marmot: application %s: restarting %s, which %s\n",
-                    a->name, name, c->watch.units[i].phrase);
+            restart_unit(c, i);
             unit_watch_forget(&c->watch, i);
-            systemctl_add(&c->systemctl, STEP_RESET, name);
-            systemctl_add(&c->systemctl, STEP_RESTART, name);
-            related_search(&c->related, &c->systemctl, name);
         }
     }
     note_change(c, now_us);
@@ -496,6 +526,7 @@ static void inspect(struct controller *c, uint64_t now_us)
         .run = c->phase == RUN_RUNNING ? c->report.run : 0,
         .is_idle = c->phase == RUN_IDLE,
         .works = c->request.state == APPLICATION_RUNNING,
+        .is_outage = c->request.is_outage,
         .drill_token = c->request.drill_token};
 
     if (inspection_step(&c->inspection, &facts, now_us) &&
@@ -563,6 +594,9 @@ uint64_t controller_step(struct controller *c, uint64_t now_us)
     follow_goal(c, now_us);
     follow_maintenance(c, now_us);
     inspect(c, now_us);
+    if (inspection_is_settled(&c->inspection)) {
+        restart_lost_units(c, now_us);
+    }
     watch_units(c, now_us);
     update_report(c, now_us);
     publish_state(c);

@@ -19,6 +19,8 @@
 #define AFTER_FAULT_US 3000000u
 /* A service that systemd restarts constantly is inspected no more often. */
 #define AFTER_START_US 3000000u
+/* Writers that were only waiting have got their locks by then. */
+#define AFTER_OUTAGE_US 500000u
 #define CHILD_US 30000000u
 #define DRILL_CHILD_US 150000000u
 /* One failure to inspect is not reported. */
@@ -77,6 +79,9 @@ static bool is_due(const struct inspection *i, const struct inspection_facts *f,
     struct timespec loaded = last_reload();
 
     return now_us >= i->next_us ||
+           (i->is_outage
+                ? now_us - i->began.us >= AFTER_FAULT_US
+                : i->began.us < i->settled_us && now_us >= i->settled_us) ||
            (f->drill_token != 0 && f->drill_token != i->observed.drill.token) ||
            loaded.tv_sec != i->began.loaded.tv_sec ||
            loaded.tv_nsec != i->began.loaded.tv_nsec ||
@@ -107,9 +112,15 @@ static void begin_child(struct inspection *i, const struct inspection_facts *f,
         prctl(PR_SET_PDEATHSIG, SIGKILL);
         sigemptyset(&none);
         sigprocmask(SIG_SETMASK, &none, NULL);
-        i->inspector(&(struct inspection_order){a, f->is_idle, is_drill,
-                                                i->suspect, i->run_s},
-                     i->draft);
+        i->inspector(
+            &(struct inspection_order){
+                .application = a,
+                .is_idle = f->is_idle,
+                .follows_outage = i->settled_us != 0 && !i->is_settled,
+                .is_drill = is_drill,
+                .suspect = i->suspect,
+                .since_s = i->run_s},
+            i->draft);
         _exit(0);
     }
     i->child = i->child > 0 ? i->child : 0;
@@ -140,6 +151,7 @@ static bool take_findings(struct inspection *i, struct unit_watch *w)
 
     i->findings = *i->draft;
     i->doubts = 0;
+    i->is_settled = i->began.us >= i->settled_us;
     has_changed = take_faults(i, w, &is_unsettled);
     i->is_checked |=
         !is_unsettled && i->steady_us != 0 && i->began.us >= i->steady_us;
@@ -243,6 +255,10 @@ bool inspection_step(struct inspection *i, const struct inspection_facts *f,
     int status;
 
     i->drill_token = f->drill_token;
+    if (f->is_outage || i->is_outage) {
+        inspection_unsettle(i, now_us + AFTER_OUTAGE_US);
+    }
+    i->is_outage = f->is_outage;
     watch_run(i, f, now_us);
     if (i->child != 0 && waitpid(i->child, &status, WNOHANG) == i->child) {
         has_changed = end_child(i, f->watch, status);
@@ -254,6 +270,17 @@ bool inspection_step(struct inspection *i, const struct inspection_facts *f,
     }
     update_history(i, now_us);
     return has_changed;
+}
+
+void inspection_unsettle(struct inspection *i, uint64_t until_us)
+{
+    i->settled_us = until_us;
+    i->is_settled = false;
+}
+
+bool inspection_is_settled(const struct inspection *i)
+{
+    return i->is_settled;
 }
 
 void inspection_report(const struct inspection *i, struct companion_report *r)

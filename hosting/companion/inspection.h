@@ -3,7 +3,8 @@
  *
  * An *inspection* may block, so a child process makes it. There is one every
  * 30 s, and one after each reload of systemd, each start and each request of a
- * drill. If it cannot tell, the earlier findings remain.
+ * drill. Transactions fail in an outage, so inspections are frequent then, and
+ * one follows its end. If one cannot tell, the earlier findings remain.
  *
  * The application is *confirmed* on this host when it has worked for 5 s
  * without a crash, and an inspection within that time has found no fault in a
@@ -24,8 +25,9 @@
 
 struct inspection_order {
     const struct application *application;
-    bool is_idle;  /* No singleton unit may run. */
-    bool is_drill; /* Fill `drill` and `local_files` too. */
+    bool is_idle;        /* No singleton unit may run. */
+    bool follows_outage; /* Look for UNIT_FAULT_LOST_TRACK, which costs more. */
+    bool is_drill;       /* Fill `drill` and `local_files` too. */
     /* The drill wants the log of the unit at this index, since that time. */
     unsigned suspect;
     uint64_t since_s;
@@ -56,6 +58,7 @@ struct inspection_facts {
     uint64_t run;             /* The singleton units run as this run; or 0. */
     bool is_idle;
     bool works; /* The supervisor says so. */
+    bool is_outage;
     uint64_t drill_token;
 };
 
@@ -76,6 +79,10 @@ struct inspection {
         uint64_t starts[APPLICATION_UNITS_MAX];
     } began;
     uint64_t next_us;
+    bool is_outage;
+    /* Findings from before this time may not show the effects of an outage. */
+    uint64_t settled_us;
+    bool is_settled;      /* The present findings are later. */
     uint64_t drill_token; /* The present drill has it; or 0. */
 
     uint64_t run;       /* The present run, or 0. */
@@ -95,6 +102,12 @@ void inspection_close(struct inspection *i);
  * fault of a unit has changed. */
 bool inspection_step(struct inspection *i, const struct inspection_facts *f,
                      uint64_t now_us);
+
+/* Makes the findings count as outdated until an inspection after `until_us`. */
+void inspection_unsettle(struct inspection *i, uint64_t until_us);
+
+/* Returns true if the findings show the state after the last outage. */
+bool inspection_is_settled(const struct inspection *i);
 
 /* Completes a report after unit_watch_report(). */
 void inspection_report(const struct inspection *i, struct companion_report *r);

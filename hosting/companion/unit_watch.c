@@ -11,6 +11,15 @@
 #define CRASHES_MIN 3u
 #define STABLE_US 20000000u
 
+static const char *const fault_phrases[] = {
+    [UNIT_FAULT_UNHEALTHY] = "fails its container's own health check",
+    [UNIT_FAULT_LACKS_MARMOT] =
+        "runs without Marmot, so it cannot write. Make sure that nothing "
+        "replaces its LD_PRELOAD, and repeat marmot connect",
+    [UNIT_FAULT_LOST_TRACK] =
+        "needs a restart, because its driver has lost track of a transaction "
+        "that failed"};
+
 static bool is(const char *value, const char *word)
 {
     return strcmp(value, word) == 0;
@@ -159,12 +168,7 @@ static void judge(struct watched_unit *u, const struct unit *p, bool on_demand)
     } else if (failed) {
         set_health(u, down, "has failed");
     } else if (is_up(p) && u->fault != UNIT_FAULT_NONE) {
-        set_health(u, down,
-                   u->fault == UNIT_FAULT_UNHEALTHY
-                       ? "fails its container's own health check"
-                       : "runs without Marmot, so it cannot write. Make sure "
-                         "that nothing replaces its LD_PRELOAD, and repeat "
-                         "marmot connect");
+        set_health(u, down, fault_phrases[u->fault]);
     } else if (on_demand) {
         set_health(u, UNIT_UP, "");
     } else if (u->crashes >= CRASHES_MIN) {
@@ -190,7 +194,9 @@ static void take_unit(struct watched_unit *u, const struct unit *p,
     u->masked = is(p->load, "masked");
     u->has_run |= !is_inactive(p);
     u->is_job = is(p->type, "oneshot") && !is(p->remain_after_exit, "yes");
-    u->fault = is_up(p) ? u->fault : UNIT_FAULT_NONE;
+    if (u->fault == UNIT_FAULT_LOST_TRACK ? !is_alive(p) : !is_up(p)) {
+        u->fault = UNIT_FAULT_NONE;
+    }
     u->pid = (uint32_t)number(p->pid);
     u->cleanup_pid =
         is(p->sub, "stop-post") ? (pid_t)number(p->control_pid) : 0;
@@ -405,6 +411,7 @@ void unit_watch_report(const struct unit_watch *w, bool runs,
         h->is_broken |= u->health > UNIT_STARTING &&
                         (u->fault == UNIT_FAULT_LACKS_MARMOT ||
                          (u->fault != UNIT_FAULT_NONE && u == main_unit));
+        h->is_broken |= u->fault == UNIT_FAULT_LOST_TRACK && u == main_unit;
         if (u->health > h->all) {
             h->all = u->health;
             snprintf(h->why, sizeof h->why,

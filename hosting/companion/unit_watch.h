@@ -17,8 +17,10 @@
 /* What an inspection has found in a running unit, which systemd cannot see. */
 enum unit_fault {
     UNIT_FAULT_NONE,
-    UNIT_FAULT_UNHEALTHY,   /* Its container fails its own health check. */
-    UNIT_FAULT_LACKS_MARMOT /* It cannot write. */
+    UNIT_FAULT_UNHEALTHY,    /* Its container fails its own health check. */
+    UNIT_FAULT_LACKS_MARMOT, /* It cannot write. */
+    /* A process exits before its next write (base/drivers.h). */
+    UNIT_FAULT_LOST_TRACK
 };
 
 struct watched_unit {

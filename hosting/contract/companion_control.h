@@ -32,6 +32,7 @@ struct companion_request {
     /* If this changes, another host has had the role since the last run. */
     uint64_t foreign_generation;
     uint64_t drill_token; /* A new value other than 0 requests an inspection. */
+    bool is_outage;       /* The node is down, or cannot reach a majority. */
     enum companion_goal goal;
     enum companion_maintenance maintenance;
     enum application_state state;
@@ -68,6 +69,10 @@ struct companion_report {
     bool crashed; /* Some of them were killed, because the lease ended. */
     bool stopped; /* The other units have stopped for maintenance. */
     struct units_health health;
+    /* This counts the restarts for UNIT_FAULT_LOST_TRACK, and names the last
+     * such unit. */
+    uint64_t restarts;
+    char restarted[128];
     /* The singleton units could not start for this reason, or it is "". */
     char obstacle[SINGLETON_PROBLEM_BYTES];
     struct application_observations observed;

@@ -68,6 +68,7 @@ struct supervisor {
     int signals;
     int messages;           /* This is the queue of messages.h. */
     uint64_t asked_us;      /* The last request was made then. */
+    bool is_outage;         /* The last request has failed. */
     bool node_sends_events; /* The node's last answer said so. */
     bool sent_active; /* The last request was sent while the program served. */
     enum application_state sent_state;
@@ -114,6 +115,7 @@ static void on_failure(struct supervisor *s, int rv)
     struct candidate *c = &s->candidate;
 
     s->node_sends_events = false;
+    s->is_outage = true;
     if (rv == ERR_READONLY && c->seen.node == 0) {
         report(s, "%s", s->link.why);
         exit_with(s, EXIT_FAILURE << 8);
@@ -308,6 +310,7 @@ static void receive(struct supervisor *s)
         on_failure(s, rv);
         return;
     }
+    s->is_outage = false;
     candidate_observe(c, &answer, clock_boot_us());
     /* A node of version 1.0.0 sends no label. */
     if (details.holder[0] == '\0') {
@@ -499,6 +502,7 @@ static void tell_workload(struct supervisor *s)
         .foreign_generation = c->foreign_generation,
         .drill_token = s->drill_token,
         .active = is_active(s),
+        .is_outage = s->is_outage,
         .replaced = s->stop.by_supervisor,
         .maintenance = c->seen.node == 0 ? COMPANION_MAINTENANCE_UNKNOWN
                        : maintenance_is_on(&c->seen.role)

@@ -11,6 +11,7 @@
 
 #include "hosting/role/instance.h"
 #include "hosting/role/workload.h"
+#include "vfs/client/guest_report.h"
 
 struct unit_workload {
     struct workload base; /* It must be the first member. */
@@ -20,6 +21,7 @@ struct unit_workload {
     struct singleton_instance instance;
     struct companion_request request, sent;
     struct companion_report report;
+    uint64_t restarts; /* The node has been told of this many. */
 };
 
 static struct unit_workload *units_of(struct workload *w)
@@ -73,12 +75,28 @@ static void reap_waiter(struct unit_workload *u)
     u->request.goal = COMPANION_RUN;
 }
 
+static void report_restart(struct unit_workload *u)
+{
+    char text[sizeof u->report.restarted + 128];
+
+    u->restarts = u->report.restarts;
+    snprintf(text, sizeof text,
+             SESSION_REPORT_RESTART
+             "%s was restarted, because its driver had "
+             "lost track of a transaction that failed",
+             u->report.restarted);
+    (void)guest_report_send(u->setup.path, text);
+}
+
 static void units_poll(struct workload *w)
 {
     struct unit_workload *u = units_of(w);
     const struct companion_report *r = &u->report;
 
     while (recv(u->controller, &u->report, sizeof *r, MSG_DONTWAIT) > 0) {
+    }
+    if (r->restarts != u->restarts) {
+        report_restart(u);
     }
     reap_waiter(u);
     w->descriptors[0] = u->controller;
@@ -108,8 +126,8 @@ static bool has_changed(const struct companion_request *a,
            a->elsewhere_s != b->elsewhere_s ||
            a->foreign_generation != b->foreign_generation ||
            a->drill_token != b->drill_token || a->goal != b->goal ||
-           a->maintenance != b->maintenance || a->state != b->state ||
-           strcmp(a->text, b->text) != 0;
+           a->is_outage != b->is_outage || a->maintenance != b->maintenance ||
+           a->state != b->state || strcmp(a->text, b->text) != 0;
 }
 
 static void units_tell(struct workload *w, const struct workload_news *news)
@@ -122,6 +140,7 @@ static void units_tell(struct workload *w, const struct workload_news *news)
     r->elsewhere_s = news->elsewhere_s;
     r->foreign_generation = news->foreign_generation;
     r->drill_token = news->drill_token;
+    r->is_outage = news->is_outage;
     r->maintenance = news->maintenance;
     r->state = news->state;
     snprintf(r->text, sizeof r->text, "%s", news->text);

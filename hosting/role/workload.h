@@ -30,8 +30,9 @@ struct workload_news {
     uint64_t kill_at_us; /* The lease allows the run until this time. */
     /* See struct companion_request. */
     uint64_t unit_restarts, elsewhere_s, foreign_generation, drill_token;
-    bool active;   /* The run has started, and is not being stopped. */
-    bool replaced; /* The supervisor stops the run, and stays. */
+    bool active;    /* The run has started, and is not being stopped. */
+    bool is_outage; /* See struct companion_request. */
+    bool replaced;  /* The supervisor stops the run, and stays. */
     enum companion_maintenance maintenance;
     enum application_state state;
     const char *text; /* This is the supervisor's last message. */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/drivers.h"
 #include "base/out_of_memory.h"
 #include "hosting/contract/library_name.h"
 #include "hosting/systemd/system.h"
@@ -242,6 +243,18 @@ bool drop_in_is_outdated(const char *text, const char *lines)
                                 basis_of(lines, drop_in_is_wrapping(text));
 }
 
+_Static_assert(DRIVER_RESTART_STATUS == 75, "the line names this status");
+
+/* Older versions of systemd refuse the setting for a job. */
+const char *drop_in_restart_line(const char *lines)
+{
+    char *type = drop_in_values(lines, "Type");
+    bool is_job = strstr(type, "oneshot") != NULL;
+
+    free(type);
+    return is_job ? "" : "RestartForceExitStatus=75\n";
+}
+
 char *drop_in_text(const struct drop_in *d)
 {
     char *text;
@@ -259,6 +272,7 @@ char *drop_in_text(const struct drop_in *d)
         fprintf(out, "SupplementaryGroups=%s\n", d->group);
     }
     allow(out, d, "RestrictAddressFamilies", "AF_UNIX");
+    fputs(drop_in_restart_line(d->lines), out);
     possible = d->program == NULL || print_run(out, d);
     fclose(out);
     if (!possible) {

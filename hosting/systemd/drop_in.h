@@ -52,4 +52,8 @@ bool drop_in_is_wrapping(const char *text);
  * matters. */
 bool drop_in_is_outdated(const char *text, const char *lines);
 
+/* Returns the line that makes systemd restart a service with these `lines` when
+ * the library has ended its program (base/drivers.h), or "". */
+const char *drop_in_restart_line(const char *lines);
+
 #endif

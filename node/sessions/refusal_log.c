@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "node/sessions/local_databases.h"
 #include "node/sessions/refused_programs.h"
+#include "wire/session.h"
 
 #define PERIOD_MS 10000
 #define WHY_BYTES 512
@@ -15,6 +16,7 @@
 void refusal_log_add(struct refusal_log *log, const char *path,
                      const char *text, size_t len)
 {
+    size_t skip = strlen(SESSION_REPORT_RESTART);
     char why[WHY_BYTES];
 
     if (local_databases_add_report(text, len, clock_ms())) {
@@ -33,6 +35,11 @@ void refusal_log_add(struct refusal_log *log, const char *path,
     for (char *at = why; (at = strchr(at, '"')) != NULL;) {
         *at = '\'';
     }
-    log_warn("write_refused", "path=%s why=\"%s\"", path, why);
-    refused_programs_add_report(path, why);
+    if (strncmp(why, SESSION_REPORT_RESTART, skip) == 0) {
+        log_warn("program_restarted", "path=%s why=\"%s\"", path, why + skip);
+        refused_programs_add_restart(path, why + skip);
+    } else {
+        log_warn("write_refused", "path=%s why=\"%s\"", path, why);
+        refused_programs_add_report(path, why);
+    }
 }

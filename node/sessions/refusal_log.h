@@ -1,5 +1,5 @@
 /* Logs the writes that the client library has refused without asking the node
- * (vfs/client/guest_report.h). */
+ * (vfs/client/guest_report.h), and the programs that it has restarted. */
 #ifndef NODE_SESSIONS_REFUSAL_LOG_H
 #define NODE_SESSIONS_REFUSAL_LOG_H
 

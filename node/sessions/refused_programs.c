@@ -47,6 +47,14 @@ void refused_programs_add_report(const char *path, const char *report)
              report);
 }
 
+void refused_programs_add_restart(const char *path, const char *why)
+{
+    struct entry *e =
+        take_entry(CONDITION_PROGRAM_RESTARTED, path, why, strcspn(why, "("));
+
+    snprintf(e->text, sizeof e->text, "%s in %s", why, path);
+}
+
 void refused_programs_add_exited(const char *path, const char *name, pid_t pid)
 {
     struct entry *e =

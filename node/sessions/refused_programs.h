@@ -14,6 +14,9 @@ struct conditions;
 /* `report` is printable, and has the form "NAME (pid N): REASON". */
 void refused_programs_add_report(const char *path, const char *report);
 
+/* `why` is printable, and begins with the name of the program or its unit. */
+void refused_programs_add_restart(const char *path, const char *why);
+
 /* Notes a program that had `path` open without Marmot, and has exited. */
 void refused_programs_add_exited(const char *path, const char *name, pid_t pid);
 

@@ -188,6 +188,19 @@ class Doctor(Case):
         shutil.copy(module, package / "better_sqlite3.node")
         self.assertSays([str(node), str(app)], "works", "compiled in")
 
+    def test_a_driver_is_named_with_its_safe_setting(self):
+        static = "-Wl,-Bstatic", "-lsqlite3", "-Wl,-Bdynamic", "-lm"
+        for mark, what, setting in (
+            ("sqlx-sqlite-worker", "uses sqlx: .*status 75", "MARMOT_AFTER_FAILURE=continue"),
+            ("better_sqlite3", "uses better-sqlite3: .*RETURNING", "use all()"),
+            ("another", "RETURNING gives its first row before", "into a transaction"),
+        ):
+            program = self.built(mark, *static, text=f'{OPENS}const char mark[] = "{mark}";')
+            self.assertIn(setting, str(self.assertSays([str(program)], "works", what)))
+        java = shutil.copy("/bin/true", self.folder / "java")
+        said = self.assertSays([str(java)], "cannot tell", "if it uses sqlite-jdbc")
+        self.assertIn("MUST_EVICT", str(said))
+
     def test_what_is_not_there_or_no_program(self):
         self.assertSays(["no-such-program"], "not replicated", "not in PATH")
         self.assertSays(["/etc/passwd"], "not replicated", "no such program")

@@ -2,12 +2,13 @@
 
 A unit is a file UNITS/NAME with the JSON of its "command" and of whether it is a
 "singleton". It obeys the conditions that marmot connect puts into drop-ins, and
-is never restarted."""
+is restarted only on request."""
 
 import json
 import os
 import signal
 import sys
+import time
 
 UNITS = os.environ["UNITS"]
 RUNTIME, STATE = os.environ["RUNTIME_DIRECTORY"], os.environ["STATE_DIRECTORY"]
@@ -75,6 +76,11 @@ for name in sys.argv[sys.argv.index("--") + 1 :]:
     elif verb == "stop":
         write(path + ".state", "inactive")
         send(path, signal.SIGTERM)
+    elif verb == "restart":
+        send(path, signal.SIGTERM)
+        while live_pid(path):
+            time.sleep(0.01)
+        start(path)
     elif verb == "kill":
         send(path, signal.SIGKILL)
     elif verb == "show":

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/drivers.h"
+
 /* A process that has exited has empty files. */
 static const char *read_file(const char *pid, const char *name)
 {
@@ -48,6 +50,18 @@ static struct list list_processes(const struct unit *service)
     }
     globfree(&all);
     return pids;
+}
+
+bool processes_map(const struct unit *service, const char *text)
+{
+    struct list pids = list_processes(service);
+
+    for (unsigned i = 0; i < pids.count; i++) {
+        if (driver_process_maps(atoi(pids.items[i]), text)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 struct list processes_users(const struct unit *service)

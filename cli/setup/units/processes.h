@@ -11,4 +11,7 @@ struct list processes_users(const struct unit *service);
 /* Returns the name of a scope for which one has left the service, or NULL. */
 const char *processes_find_scope(const struct unit *service);
 
+/* Returns true if one maps a file whose path contains `text`. */
+bool processes_map(const struct unit *service, const char *text);
+
 #endif

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/xattr.h>
 
+#include "base/drivers.h"
 #include "base/elf_look.h"
 #include "base/interception.h"
 #include "base/program_file.h"
@@ -284,10 +285,49 @@ bool service_init_container(struct service *s, const struct container *c)
     bool done = service_read(s, unit_read(c->unit));
 
     s->is_wrapped = true;
-    s->settings = "";
+    /* The runner of a Compose project restarts its servers anyway. */
+    s->settings =
+        done && c->project == NULL
+            ? kept_format("[Service]\n%s", drop_in_restart_line(s->lines))
+            : "";
     s->container = c;
     return done;
 }
+
+/* ---- its driver ---------------------------------------------------------- */
+
+/* A library is seen only while the service runs. */
+static bool uses_driver(const struct service *s, const struct driver *driver)
+{
+    struct list programs = service_programs(s, "ExecStart");
+
+    if (driver->library != NULL) {
+        return processes_map(s->unit, driver->library);
+    }
+    list_add(&programs, kept_format("/proc/%s/exe", s->unit->pid));
+    for (unsigned i = 0; i < programs.count; i++) {
+        struct elf_look look;
+        char path[PATH_MAX];
+
+        if (program_file_find(programs.items[i], path) &&
+            elf_look(path, &look) == 0 && look.driver == driver) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void service_describe_driver(const struct service *s)
+{
+    for (const struct driver *d = drivers; d < drivers + DRIVERS; d++) {
+        if (uses_driver(s, d)) {
+            printf("Note: %s uses %s: %s. What to do: %s.\n", s->name, d->name,
+                   d->effect, d->remedy);
+        }
+    }
+}
+
+/* ---- its processes ------------------------------------------------------- */
 
 static bool check_scope(const struct service *s, const char *scope)
 {

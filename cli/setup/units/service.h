@@ -44,4 +44,7 @@ bool service_check_contained(const struct service *s);
 /* Checks what only the started service shows. */
 bool service_check_running(const struct service *s);
 
+/* Prints what the service's driver needs after a failed commit, if anything. */
+void service_describe_driver(const struct service *s);
+
 #endif
