@@ -150,7 +150,7 @@ enum MHD_Result answer_key_file(struct MHD_Connection *c, const char *why,
     }
     snprintf(text, sizeof text,
              "%s, which root and the node's user can read. Use a marmot "
-             "command of version 1.3 or later, the link from marmot dashboard, "
+             "command of the node's version, the link from marmot dashboard, "
              "or curl -H @%s",
              why, f->path);
     key_file_digest(f->key, digest);

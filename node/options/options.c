@@ -159,11 +159,10 @@ static int finish(struct parse *p)
     /* -cleanup finds the databases that the Raft directory records. */
     if (o->n_dbs == 0 && o->db_dir[0] == '\0' && !o->witness &&
         !(o->cleanup && o->raft_path_given)) {
-        return options_bad(
-            p,
-            "no database is named: add -db-path FILE or -db-dir "
-            "DIR. If this node ran without either before version "
-            "1.3, add -db-path /tmp/marmot.db");
+        return options_bad(p,
+                           "no database is named: add -db-path FILE or -db-dir "
+                           "DIR. If this node ran without either up to version "
+                           "1.2.0, add -db-path /tmp/marmot.db");
     }
     if (o->raft_path[0] == '\0' && derive_raft_path(p) != 0) {
         return -1;
