@@ -16,7 +16,6 @@ x-node: &node
     MARMOT_SECRET_FILE: /etc/marmot/cluster/secret
     MARMOT_DB_DIR: /var/lib/marmot/databases
     MARMOT_RAFT_PATH: /var/lib/marmot/raft
-  command: -file-changes explicit
   read_only: true
   restart: unless-stopped
 
@@ -36,7 +35,7 @@ services:
     - |
       [ -s secret ] || (umask 077 && marmot secret >secret)
       install-launcher /marmot
-      marmot -claim -db-dir /var/lib/marmot/databases -file-changes explicit
+      marmot -claim -db-dir /var/lib/marmot/databases
     volumes: [secret:/etc/marmot/cluster, launcher:/marmot, db1:/var/lib/marmot]
   db1:
     <<: *node
