@@ -147,14 +147,17 @@ static bool is_largest(const struct group *g)
 
 /* Of logs that are too large together, which must shrink? The largest: its
  * files are synced for that, and commits would wait behind the files of all.
- * Near the bound also others, since that one may have to wait for long. */
+ * Near the bound also others, since that one may have to wait for long. Their
+ * share stops growing with it, or they would use up the rest of the log. */
 static bool too_large(const struct group *g)
 {
     const struct groups_options *o = &g->all->options;
     uint64_t total = groups_log_bytes(g->all);
+    uint64_t most = PATIENCE * o->log_bytes_keep;
 
     if (total > o->log_bytes_keep / 4 * 3) {
-        return core_bytes(g->core) >= total / (2 * (uint64_t)o->shards);
+        return core_bytes(g->core) >=
+               (total < most ? total : most) / (2 * (uint64_t)o->shards);
     }
     return total > o->log_bytes_keep / 2 && is_largest(g);
 }

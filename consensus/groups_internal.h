@@ -365,7 +365,8 @@ const struct member *follow_writer_next(struct group *g);
 /* ---- leadership.c ---- */
 
 void leadership_tick(struct groups *g);
-/* Returns true if this node can write its log, and so is able to lead. */
+/* Returns true if this node can write its log and the log is not full, so that
+ * it is able to lead. */
 bool leadership_wanted(const struct groups *g);
 /* Returns true when there is nothing more to hand over, or nobody to take it.
  */

@@ -5,7 +5,8 @@
  * a time, later and later again after failures. A node that was given a group
  * on purpose keeps it until the preferred one has gone and come back. A node
  * that cannot write its log, since the disk is full or does not answer, leads
- * nothing, if anybody else can.
+ * nothing, if anybody else can. The same holds for a node whose log is full,
+ * because it would drop the proposals of all its shards.
  *
  * Voters that never lead are left out of that count. They still stand for
  * election, because one of them may have the newest log, and then hand over. A
@@ -286,15 +287,35 @@ static void say_hangs(struct groups *g)
     }
 }
 
+static bool can_write_log(const struct groups *g)
+{
+    return !store_full(g->store, NULL, 0) && !store_hangs(g->store);
+}
+
+/* The margin is larger than any one proposal. */
+static bool is_log_full(const struct groups *g)
+{
+    return groups_log_bytes(g) > g->options.log_bytes_max / 64 * 63;
+}
+
+/* The logs of all nodes can be full together, and a transfer then only delays
+ * the proposals that still fit. */
+static bool has_fit_heir(const struct group *g)
+{
+    const struct member *to = heir(g);
+
+    return to != NULL && !links_is_unfit(to);
+}
+
 void leadership_tick(struct groups *g)
 {
-    bool unfit = !leadership_wanted(g);
+    bool cannot_write = !can_write_log(g), full = is_log_full(g);
 
     say_hangs(g);
     for (unsigned i = 0; i < g->options.shards; i++) {
         judge(g->groups[i]);
         end_stand_in(g->groups[i]);
-        if (unfit) {
+        if (cannot_write || (full && has_fit_heir(g->groups[i]))) {
             leadership_hand_over(g->groups[i]);
         } else {
             balance(g->groups[i]);
@@ -304,7 +325,7 @@ void leadership_tick(struct groups *g)
 
 bool leadership_wanted(const struct groups *g)
 {
-    return !store_full(g->store, NULL, 0) && !store_hangs(g->store);
+    return can_write_log(g) && !is_log_full(g);
 }
 
 void leadership_gained(struct group *g)

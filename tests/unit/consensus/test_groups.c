@@ -234,6 +234,30 @@ static void the_logs_in_memory_are_bounded(void **state)
     cluster_free(c);
 }
 
+static bool first_leads_nothing(struct cluster *c)
+{
+    return all_agree_on_leaders(c) && leader_of(c, 0) != &c->nodes[0] &&
+           leader_of(c, 1) != &c->nodes[0];
+}
+
+/* The first node has a lower bound, so that only its log becomes full. */
+static void a_node_with_a_full_log_leads_no_shard(void **state)
+{
+    struct cluster *c = cluster_new(3, 2);
+
+    (void)state;
+    start(&c->nodes[1]);
+    start(&c->nodes[2]);
+    c->log_bytes_max = 1 << 20;
+    start(&c->nodes[0]);
+    must(c, has_settled, "leaders in their places");
+    awaited = propose(&c->nodes[1], 1, 1 << 20);
+    must(c, first_leads_nothing, "a transfer");
+    awaited = propose(&c->nodes[1], 0, 64);
+    must(c, all_have_awaited, "an entry in the shard that it led");
+    cluster_free(c);
+}
+
 static bool packets_arrived(struct cluster *c)
 {
     return c->nodes[1].packets == 1 && c->nodes[2].packets == 1;
@@ -483,6 +507,7 @@ int main(void)
         TEST(a_node_knows_when_its_group_cannot_commit),
         TEST(a_replica_follows_but_does_not_vote),
         TEST(the_logs_in_memory_are_bounded),
+        TEST(a_node_with_a_full_log_leads_no_shard),
         TEST(node_messages_and_the_cluster_id_get_through),
         TEST(a_start_that_fails_leaves_nothing_behind),
         TEST(questions_are_answered_until_the_stop_is_complete),
