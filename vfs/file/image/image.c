@@ -419,6 +419,16 @@ int image_writer_page(struct image_writer *w, uint32_t number,
     return err != 0 ? err : sync_if_due(w);
 }
 
+int image_writer_read(struct image_writer *w, uint32_t number, uint8_t *image)
+{
+    if (number == 0 || number > w->sum.pages ||
+        w->sum.hashes[number - 1] == 0) {
+        return ERR_NOT_FOUND;
+    }
+    return image_read(w->fd, image, w->page_size,
+                      (uint64_t)(number - 1) * w->page_size);
+}
+
 const struct checksum *image_writer_sum(const struct image_writer *w)
 {
     return &w->sum;

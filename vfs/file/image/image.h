@@ -41,6 +41,9 @@ int image_writer_resize(struct image_writer *w, uint32_t pages);
 int image_writer_page(struct image_writer *w, uint32_t number,
                       const uint8_t *image);
 
+/* Reads a page that is there. Returns ERR_NOT_FOUND for any other. */
+int image_writer_read(struct image_writer *w, uint32_t number, uint8_t *image);
+
 /* The pages that are there, by their hashes; 0: not yet. The table does not
  * move while pages are written, and no other entry changes. */
 const struct checksum *image_writer_sum(const struct image_writer *w);

@@ -18,7 +18,25 @@
 struct image_patch {
     struct apply *apply;
     struct checksum sum;
+    /* For each page, its last frame in the open transaction, from 1; or 0. */
+    uint32_t *frames;
+    uint32_t frames_capacity;
 };
+
+static int resize_tables(struct image_patch *p, uint32_t pages)
+{
+    if (pages > p->frames_capacity) {
+        uint32_t *grown = realloc(p->frames, (size_t)pages * sizeof *grown);
+        if (grown == NULL) {
+            return -ENOMEM;
+        }
+        memset(grown + p->frames_capacity, 0,
+               (size_t)(pages - p->frames_capacity) * sizeof *grown);
+        p->frames = grown;
+        p->frames_capacity = pages;
+    }
+    return checksum_resize(&p->sum, pages);
+}
 
 /* Is there room for the database to become so large? Before there is memory for
  * its table: the number comes from a peer. */
@@ -55,7 +73,7 @@ int image_patch_open(struct apply *a, const struct checksum *sum,
         err = copy_sum(sum, &p->sum);
     }
     if (err == 0) {
-        err = checksum_resize(&p->sum, pages);
+        err = resize_tables(p, pages);
     }
     if (err == 0) {
         err = apply_begin(a, pages);
@@ -63,6 +81,7 @@ int image_patch_open(struct apply *a, const struct checksum *sum,
     if (err != 0) {
         if (p != NULL) {
             checksum_close(&p->sum);
+            free(p->frames);
         }
         free(p);
         return err;
@@ -77,7 +96,7 @@ int image_patch_resize(struct image_patch *p, uint32_t pages)
     int err = pages == 0 ? ERR_CORRUPT : check_size(p->apply, pages);
 
     if (err == 0) {
-        err = checksum_resize(&p->sum, pages);
+        err = resize_tables(p, pages);
     }
     if (err == 0) {
         apply_resize(p->apply, pages);
@@ -103,9 +122,23 @@ int image_patch_page(struct image_patch *p, uint32_t number,
     }
     err = apply_page(p->apply, number, image);
     if (err == 0) {
+        p->frames[number - 1] = apply_written(p->apply);
         err = checksum_set(&p->sum, number, page_hash(number, image, size));
     }
     return err;
+}
+
+int image_patch_read(struct image_patch *p, uint32_t number, uint8_t *image)
+{
+    uint32_t frame, same;
+
+    if (number == 0 || number > p->sum.pages ||
+        p->sum.hashes[number - 1] == 0) {
+        return ERR_NOT_FOUND;
+    }
+    frame = p->frames[number - 1];
+    return frame == 0 ? apply_read(p->apply, number, image)
+                      : apply_read_written(p->apply, frame - 1, &same, image);
 }
 
 const struct checksum *image_patch_sum(const struct image_patch *p)
@@ -134,6 +167,7 @@ int image_patch_commit(struct image_patch *p, uint64_t checksum,
     /* A sync that fails takes nothing back: the log has it all. */
     (void)apply_sync(p->apply);
     *sum = p->sum;
+    free(p->frames);
     free(p);
     return 0;
 }
@@ -144,5 +178,6 @@ void image_patch_cancel(struct image_patch *p)
     /* What cannot be given back is overwritten by what comes next. */
     (void)apply_trim(p->apply);
     checksum_close(&p->sum);
+    free(p->frames);
     free(p);
 }

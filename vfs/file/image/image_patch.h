@@ -30,6 +30,10 @@ void image_patch_distrust(struct image_patch *p, uint32_t number);
 int image_patch_page(struct image_patch *p, uint32_t number,
                      const uint8_t *image);
 
+/* Reads a page as the commit would leave it. Returns ERR_NOT_FOUND for a page
+ * that is still to come. */
+int image_patch_read(struct image_patch *p, uint32_t number, uint8_t *image);
+
 /* What the database will be, by its pages' hashes; 0: not yet. The table does
  * not move while pages are written, and no other entry changes. */
 const struct checksum *image_patch_sum(const struct image_patch *p);
