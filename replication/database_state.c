@@ -130,8 +130,9 @@ void database_why_closed(struct database *db, char *out, size_t size)
     } else if (db->forgetting.writes_refused) {
         snprintf(
             out, size,
-            "new commits would be on one disk only, which -single-copy refuse "
-            "forbids. Start a second voter that hosts the database");
+            "commits of this database, or of another in its shard, would be on "
+            "one disk only, which -single-copy refuse forbids. Start a second "
+            "voter that hosts them");
     } else if (db->m->frozen) {
         snprintf(out, size, "it is moving to another shard");
     } else if (database_path_is_outdated(db)) {

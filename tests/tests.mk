@@ -171,6 +171,14 @@ recipes: all
 	MARMOT_RECIPE_COUNT=$(or $(COUNT),100) /usr/bin/python3 tests/hosts/run.py -route \
 	    $(or $(addprefix test_recipe_,$(subst -,_,$(RECIPES))),test_recipe_)
 
+# Copies that outlast many compactions: simulated, and beside 2 GB of commits.
+.PHONY: long-copy
+long-copy: all $(BUILD)/tests/sim/sim $(BUILD)/tests/cluster/test_long_copy
+	MARMOT_SEEDS=$(SEEDS) $(BUILD)/tests/cluster/test_long_copy
+	$(BUILD)/tests/sim/sim 1-$(SEEDS) --quiet --slow-copies
+	$(BUILD)/tests/sim/sim 1-$(SEEDS) --quiet --slow-copies --refuse
+	scripts/run-tests e2e --long long_copy.NewVoter
+
 # A singleton under kills, pauses and partitions for MINUTES (10).
 singleton: all
 	MARMOT_SINGLETON_SECONDS=$$((60 * $(or $(MINUTES),10))) scripts/run-tests e2e --long long_singleton.Faults

@@ -23,6 +23,7 @@ struct watch {
         uint64_t no_quorum_us; /* it cannot commit since then; 0: it can */
         unsigned syncing; /* before_forgetting.c: files that are being synced */
         bool report_due;  /* A file was synced since the last report. */
+        uint64_t log_bytes; /* The size of all logs when its snapshot began. */
     } group[SHARDS_MAX];
     struct list missing; /* attached_list.c: to be kept, and not here */
     bool list_outdated;  /* attached_list.c has failed to write its file. */

@@ -15,6 +15,7 @@
 #include "node/changes/changes.h"
 #include "node/copy/apply_batching.h"
 #include "node/copy/batch.h"
+#include "node/copy/before_forgetting.h"
 #include "node/copy/writeback.h"
 #include "node/core/job.h"
 #include "replication/commit/proposals.h"
@@ -283,6 +284,10 @@ void applier_step(struct node *n, struct database *db)
 {
     uint64_t wait_us;
 
+    /* Appends and checkpoints can follow each other without a pause. */
+    if (forgetting_needs_sync(n, db)) {
+        return;
+    }
     writeback_step(n, db);
     if (!gate_admits_appends(&db->copy.gate) || db->copy.stale) {
         return;

@@ -22,6 +22,7 @@ struct merge {
     /* The page as the file has it. */
     int (*before)(void *data, uint32_t number, uint8_t *image);
     int (*page)(void *data, uint32_t number, const uint8_t *image);
+    bool partial; /* A page is skipped if `before` returns ERR_NOT_FOUND. */
 };
 
 static const struct pending *newest(const struct list *pending)
@@ -72,6 +73,8 @@ static int merge_all(struct merge *m, const struct list *pending)
                              m->data, m->image);
         if (rv == 0) {
             rv = m->page(m->data, number, m->image);
+        } else if (rv == ERR_NOT_FOUND && m->partial) {
+            rv = 0;
         }
         if (first / REST_PAGES != end / REST_PAGES) {
             let_rest(pending);
@@ -81,6 +84,17 @@ static int merge_all(struct merge *m, const struct list *pending)
     free(m->image);
     versions_close(&v);
     return rv;
+}
+
+int batch_apply_partial(const struct batch_target *target,
+                        const struct list *pending)
+{
+    struct merge m = {.data = target->data,
+                      .before = target->read,
+                      .page = target->write,
+                      .partial = true};
+
+    return merge_all(&m, pending);
 }
 
 bool batch_has_pages(const struct list *pending)

@@ -26,6 +26,19 @@ int batch_apply(struct apply *a, struct checksum *checksum,
 int batch_create(const char *path, const struct file_access *restricted,
                  const struct list *pending);
 
+/* A copy of the database that may lack pages. */
+struct batch_target {
+    void *data;
+    /* Returns ERR_NOT_FOUND if the copy lacks the page. */
+    int (*read)(void *data, uint32_t number, uint8_t *image);
+    int (*write)(void *data, uint32_t number, const uint8_t *image);
+};
+
+/* Applies the transactions to such a copy, without verifying the result. A page
+ * whose new content depends on a missing page is left as it is. */
+int batch_apply_partial(const struct batch_target *target,
+                        const struct list *pending);
+
 /* Does any of them bring a page? An empty transaction only moves the position.
  */
 bool batch_has_pages(const struct list *pending);

@@ -5,9 +5,8 @@
  *   is synced --> groups_settled()
  *
  * At the next start the file is looked for in the log from the snapshot on
- * (file_position.c), so it must not be older. And whoever forgets the entries
- * must be able to give others the pages: while an own file is fetched, or its
- * place is not known yet, no snapshot is taken.
+ * (file_position.c), so it must not be older. While the log is small, no
+ * snapshot is taken before each local file follows the log.
  *
  * The files of enough other voters must have the entries too (redundancy.h).
  * A node therefore also syncs a file when a peer waits to compact its log.
@@ -19,7 +18,18 @@
  * A file is *stuck* if a fault or a program has kept it from taking commits for
  * PATIENCE_US. Like an absent host, it holds the log back only up to
  * -absent-log-bytes, provided that other files have the entries. Its position
- * is then written down too, and it later fetches what it lacks. */
+ * is then written down too, and it later fetches what it lacks.
+ *
+ * A file is *occupied* while it is fetched, scanned or restored, or while any
+ * other long job has it. The log is *large* at twice -max-log-bytes. A large
+ * log is compacted without an occupied file if other files have the entries:
+ *
+ * 1. at once, if a fetch has no more use for them (image_advance.c);
+ * 2. otherwise when the log has grown by another quarter of -absent-log-bytes.
+ *    The file then fetches what it lacks after its job.
+ *
+ * The pending transactions are dropped with the entries, so the bound of the
+ * log also bounds their memory. */
 #include "node/copy/before_forgetting.h"
 
 #include <inttypes.h>
@@ -44,6 +54,7 @@
     15000000u /* An interrupted COMMIT ends within this time. \
                */
 #define PATIENCE_US 30000000u
+#define LONG_JOB_US 3000000u
 /* A leader refuses proposals at LOG_BYTES_MAX, but a follower cannot. */
 #define STOP_LOG_BYTES (LOG_BYTES_MAX + (256ull << 20))
 
@@ -57,6 +68,16 @@ static void mark(struct node *n, const struct database *db)
     if (db->m != NULL) {
         reports_mark(n, db->group, &db->m->uuid);
     }
+}
+
+static uint64_t large_log_bytes(const struct node *n)
+{
+    return 2 * n->options->max_log_bytes;
+}
+
+static bool is_log_large(const struct node *n)
+{
+    return groups_log_bytes(n->groups) >= large_log_bytes(n);
 }
 
 /* ---- one file ------------------------------------------------------------ */
@@ -183,13 +204,26 @@ static void look_at(struct node *n, struct database *db)
     }
 }
 
+/* Returns true if only a sync keeps transaction `txid` from being durable. */
+static bool lacks_only_sync(const struct database *db, uint64_t txid)
+{
+    return db->copy.durable.txid < txid && db->copy.at.position.txid >= txid &&
+           db->copy.state == DB_READY && db->apply != NULL;
+}
+
+bool forgetting_needs_sync(const struct node *n, const struct database *db)
+{
+    const struct db_forgetting *f = &db->forgetting;
+
+    return (lacks_only_sync(db, f->sync_txid) ||
+            (f->wanted && follows(db) && lacks_only_sync(db, f->upto.txid))) &&
+           !copy_is_busy(db) && now(db) >= f->retry_us && is_log_large(n);
+}
+
 /* Syncs the file if a member needs it to. Returns true until that is done. */
 static bool sync_for_peers(struct node *n, struct database *db)
 {
-    uint64_t target = db->forgetting.sync_txid;
-
-    if (db->copy.durable.txid >= target || db->copy.at.position.txid < target ||
-        db->copy.state != DB_READY || db->apply == NULL) {
+    if (!lacks_only_sync(db, db->forgetting.sync_txid)) {
         return false;
     }
     if (!copy_is_busy(db) && now(db) >= db->forgetting.retry_us) {
@@ -230,7 +264,26 @@ static void want(struct node *n, struct database *db, bool note)
     }
 }
 
+static void finish_group(struct node *n, unsigned group);
+
+/* The log no longer waits for the file, unless its position cannot be noted. */
+static void finish_file(struct node *n, struct database *db)
+{
+    if (db->forgetting.note && db->copy.located && !member_file_note(n, db)) {
+        db->env->wake_after(db->env->data, db, RETRY_US);
+        return;
+    }
+    db->forgetting.wanted = false;
+    finish_group(n, db->group);
+}
+
 static void leave_behind(struct node *n, struct database *db)
+{
+    pending_abandon(db, db->forgetting.upto.txid);
+    want(n, db, true);
+}
+
+static void report_left_behind(const struct database *db)
 {
     log_warn("file_left_behind",
              "db=%s txid=%" PRIu64
@@ -238,8 +291,77 @@ static void leave_behind(struct node *n, struct database *db)
              "it. See marmot status. The file catches up from another node "
              "when the cause is gone\"",
              db->name, db->forgetting.upto.txid, db->path);
-    pending_drop(db, db->forgetting.upto.txid);
-    want(n, db, true);
+}
+
+/* ---- an occupied file ---------------------------------------------------- */
+
+static bool is_in_long_job(const struct database *db)
+{
+    const struct copy_request *job = db->copy.gate.job;
+
+    return job != NULL && now(db) - job->since_us >= LONG_JOB_US;
+}
+
+static bool is_occupied(const struct database *db)
+{
+    return !is_complete(db) || is_in_long_job(db);
+}
+
+static bool can_spare(const struct node *n, const struct database *db,
+                      uint64_t txid)
+{
+    return db->m != NULL && is_occupied(db) && is_log_large(n) &&
+           redundancy_can_spare_file(n, db, txid);
+}
+
+/* One large transaction can put the log above the bound before the snapshot has
+ * waited at all, so the log must also have grown since then. */
+static bool is_overdue(const struct node *n, unsigned group)
+{
+    const struct options *o = n->options;
+    uint64_t bytes = groups_log_bytes(n->groups);
+
+    return bytes >= large_log_bytes(n) + o->absent_log_bytes / 4 &&
+           bytes >= n->watch.group[group].log_bytes + o->max_log_bytes;
+}
+
+/* The file is not synced first, because its job may take hours. */
+static void leave_occupied(struct node *n, struct database *db)
+{
+    leave_behind(n, db);
+    finish_file(n, db);
+}
+
+bool forgetting_presses(const struct node *n, const struct database *db,
+                        uint64_t txid)
+{
+    const struct db_forgetting *f = &db->forgetting;
+
+    return f->wanted && !f->note && f->upto.txid > txid && is_log_large(n);
+}
+
+void forgetting_release(struct node *n, struct database *db)
+{
+    if (db->forgetting.wanted && !db->forgetting.note &&
+        can_spare(n, db, db->forgetting.upto.txid)) {
+        leave_occupied(n, db);
+    }
+}
+
+/* Stops waiting for a file that is stuck, or has been occupied for too long. */
+static void give_up_waiting(struct node *n, struct database *db)
+{
+    uint64_t txid = db->forgetting.upto.txid;
+
+    if (!copy_is_busy(db) && may_leave_behind(n, db, txid)) {
+        report_left_behind(db);
+        leave_behind(n, db);
+    } else if (is_overdue(n, db->group) && can_spare(n, db, txid)) {
+        if (db->copy.at.position.txid < txid) {
+            report_left_behind(db);
+        }
+        leave_occupied(n, db);
+    }
 }
 
 /* If no other file has the entries, this node may be the last that has them. So
@@ -289,8 +411,9 @@ static bool waits_for_others(struct node *n, unsigned group)
     for (struct list *l = all->next; l != all; l = l->next) {
         struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
         if (m->filed.wanted > m->filed.txid &&
-            !redundancy_is_enough(n, group, m, m->filed.wanted)) {
-            return !redundancy_bound_passed(n);
+            !redundancy_is_enough(n, group, m, m->filed.wanted) &&
+            (!redundancy_bound_passed(n) || redundancy_pins_log(n, group, m))) {
+            return true;
         }
     }
     return false;
@@ -377,12 +500,12 @@ static void report_syncs(struct node *n, unsigned group)
     finish_group(n, group);
 }
 
-/* The end of a job wakes its database, and a shard may have a thousand jobs. */
+/* The end of a job wakes its database, and a shard may have a thousand jobs.
+ * Only a long job needs attention earlier. */
 static void look_again(struct database *db)
 {
-    if (!copy_is_busy(db)) {
-        db->env->wake_after(db->env->data, db, LOOK_US);
-    }
+    db_wake_after(
+        db, copy_is_busy(db) && !is_in_long_job(db) ? LONG_JOB_US : LOOK_US);
 }
 
 void forgetting_step(struct node *n, struct database *db)
@@ -392,30 +515,21 @@ void forgetting_step(struct node *n, struct database *db)
         look_again(db);
     }
     report_syncs(n, db->group);
+    if (db->forgetting.wanted && !db->forgetting.note && !is_durable(db)) {
+        give_up_waiting(n, db);
+    }
     if (!db->forgetting.wanted) {
         return;
-    }
-    if (!db->forgetting.note && !is_durable(db) && !copy_is_busy(db) &&
-        may_leave_behind(n, db, db->forgetting.upto.txid)) {
-        leave_behind(n, db);
     }
     complain(n, db);
     if (!is_durable(db)) {
         look_at(n, db);
     }
-    if (!is_durable(db)) {
+    if (is_durable(db)) {
+        finish_file(n, db);
+    } else {
         look_again(db);
-        return;
     }
-    if (db->forgetting.note && db->copy.located) {
-        if (!member_file_note(
-                n, db)) { /* no room: the Raft log cannot be compacted yet */
-            db->env->wake_after(db->env->data, db, RETRY_US);
-            return;
-        }
-    }
-    db->forgetting.wanted = false;
-    finish_group(n, db->group);
 }
 
 void forgetting_begin(struct node *n, unsigned group, bool received)
@@ -423,6 +537,7 @@ void forgetting_begin(struct node *n, unsigned group, bool received)
     struct list *all = &n->group[group].machine.dbs;
 
     n->group[group].forgetting = true;
+    n->watch.group[group].log_bytes = groups_log_bytes(n->groups);
     for (struct list *l = all->next; l != all; l = l->next) {
         struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
         m->filed.wanted = received ? 0 : m->position.txid;
@@ -496,7 +611,8 @@ bool forgetting_may_take(struct node *n, unsigned group)
 {
     for_each_in_shard (db, n, group) {
         /* The other nodes sync their files once the snapshot waits for them. */
-        if ((!is_complete(db) && !may_leave_behind(n, db, 0)) ||
+        if ((!is_complete(db) && !may_leave_behind(n, db, 0) &&
+             !can_spare(n, db, 0)) ||
             is_to_follow(n, db)) {
             return false;
         }

@@ -16,6 +16,16 @@ void forgetting_unread(struct node *n, struct database *db);
 bool forgetting_may_take(struct node *n, unsigned group);
 /* Is it known where every local file of the group stands? */
 bool forgetting_may_restore(struct node *n, unsigned group);
+/* Returns true if the log is large, and its compaction waits for the file to
+ * get transactions after `txid`. */
+bool forgetting_presses(const struct node *n, const struct database *db,
+                        uint64_t txid);
+/* A fetch does not need the transactions for which the compaction waits. They
+ * are dropped if other files have them. Call this in each such step. */
+void forgetting_release(struct node *n, struct database *db);
+/* Returns true if the file's next job must be the sync that the compaction of a
+ * large log waits for. */
+bool forgetting_needs_sync(const struct node *n, const struct database *db);
 void forgetting_step(struct node *n, struct database *db);
 /* Acts on what the members have reported about these databases. */
 void forgetting_review(struct node *n, unsigned group,

@@ -124,6 +124,9 @@ bool member_file_note(struct node *n, struct database *db)
 {
     struct copy_record r = {.member = true, .noted = {true, db->copy.at}};
 
+    if (db->fetch != NULL) {
+        r.coming = db->copy.record.coming; /* An install may be running. */
+    }
     return save_member(n, db, &r);
 }
 

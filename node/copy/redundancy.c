@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "node/copy/durable_reports.h"
 #include "node/core/members.h"
+#include "replication/copy/file_position.h"
 
 /* The voters' files, compared with one transaction. */
 struct census {
@@ -19,6 +20,7 @@ struct census {
     unsigned hosts;   /* These host the database, or may. */
     unsigned have;    /* These have synced the transaction. */
     unsigned reached; /* These have it, and are connected. */
+    unsigned cut_off; /* These are connected, and need a copy, not the log. */
     unsigned unknown; /* These have not reported a position. */
     uint64_t holder;  /* This is one of those that have it, or 0. */
 };
@@ -42,6 +44,9 @@ static struct census count(const struct node *n, unsigned group,
             c.have++;
             c.reached += member_reached(n, ids[i]);
             c.holder = ids[i];
+        } else if (d.state == DURABLE_NO_FILE ||
+                   (d.state == DURABLE_SYNCED && d.synced < d.compacted)) {
+            c.cut_off += member_reached(n, ids[i]);
         }
     }
     return c;
@@ -71,6 +76,12 @@ bool redundancy_is_enough(const struct node *n, unsigned group,
 {
     struct census c = count(n, group, m, txid);
 
+    /* If the database is on one disk already, a longer log cannot give a second
+     * copy to a host that is waiting for pages. */
+    if (m->filed.single_copy && c.have > 0 && c.cut_off > 0 &&
+        c.have + c.cut_off == c.hosts) {
+        return true;
+    }
     /* With "refuse", a second copy is required even if no voter offers one. */
     if (n->options->refuse_single_copy && c.voters > 1 && c.have < 2) {
         return false;
@@ -78,8 +89,26 @@ bool redundancy_is_enough(const struct node *n, unsigned group,
     return c.have > c.voters / 2 || (c.have > 0 && c.have == c.hosts);
 }
 
-bool redundancy_suffices_elsewhere(const struct node *n, unsigned group,
-                                   const struct machine_db *m, uint64_t txid)
+/* The log completes a second copy only if two files reach its start, or may. A
+ * node that misses reports follows the first voter that compacts, because the
+ * writers on other nodes would not stop for it. */
+bool redundancy_pins_log(const struct node *n, unsigned group,
+                         const struct machine_db *m)
+{
+    uint64_t txid = m->filed.wanted;
+    struct census at_start;
+
+    if (!n->options->refuse_single_copy || txid <= m->filed.txid) {
+        return false;
+    }
+    at_start = count(n, group, m, m->filed.txid);
+    return at_start.have + at_start.unknown >= 2 &&
+           count(n, group, m, txid).have < 2 && horizon(n, group, m) < txid;
+}
+
+/* Counts the other voters whose files have synced transaction `txid`. */
+static unsigned count_others(const struct node *n, unsigned group,
+                             const struct machine_db *m, uint64_t txid)
 {
     uint64_t ids[NODES_MAX];
     unsigned voters = groups_voters(n->groups, group, ids), have = 0;
@@ -90,9 +119,40 @@ bool redundancy_suffices_elsewhere(const struct node *n, unsigned group,
         have += ids[i] != n->env.node_id && d.state == DURABLE_SYNCED &&
                 d.synced >= txid;
     }
-    return have > voters / 2 ||
+    return have;
+}
+
+bool redundancy_suffices_elsewhere(const struct node *n, unsigned group,
+                                   const struct machine_db *m, uint64_t txid)
+{
+    unsigned have = count_others(n, group, m, txid);
+
+    return have > count(n, group, m, txid).voters / 2 ||
            (have >= (n->options->refuse_single_copy ? 2u : 1u) &&
             groups_log_bytes(n->groups) >= TXN_BYTES_MAX);
+}
+
+/* Such a file and the log together are no copy of the database. */
+static bool is_cut_off(const struct database *db)
+{
+    return db->copy.located ? db->copy.at.position.txid < db->m->filed.txid &&
+                                  file_position_behind(db)
+                            : db->copy.state == DB_FETCHING;
+}
+
+bool redundancy_can_spare_file(const struct node *n, const struct database *db,
+                               uint64_t txid)
+{
+    const struct machine_db *m = db->m;
+    unsigned group = db->group;
+
+    if (m->position.txid <= m->filed.txid) {
+        return true; /* The log has no transaction of this database. */
+    }
+    return count_others(n, group, m, txid) > 0 &&
+           (redundancy_is_enough(n, group, m, txid) ||
+            redundancy_suffices_elsewhere(n, group, m, txid) ||
+            (is_cut_off(db) && redundancy_bound_passed(n)));
 }
 
 /* With "refuse", writers stop just below the bound. The log then has room for
@@ -201,6 +261,27 @@ void redundancy_update(struct node *n, unsigned group, struct machine_db *m)
     }
 }
 
+/* Returns true if the shard's log is beyond its bound and cannot be compacted.
+ * A large transaction passes the bound at once, so the other databases may add
+ * -max-log-bytes while a second file takes that transaction. */
+static bool is_shard_full(const struct node *n, unsigned group)
+{
+    const struct list *all = &n->group[group].machine.dbs;
+
+    if (!redundancy_bound_passed(n) ||
+        groups_log_bytes(n->groups) <
+            n->watch.group[group].log_bytes + n->options->max_log_bytes) {
+        return false;
+    }
+    for (const struct list *l = all->next; l != all; l = l->next) {
+        if (redundancy_pins_log(n, group,
+                                LIST_ENTRY(l, struct machine_db, link))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool redundancy_refuses_writes(const struct node *n, const struct database *db)
 {
     const struct options *o = n->options;
@@ -213,6 +294,9 @@ bool redundancy_refuses_writes(const struct node *n, const struct database *db)
     if (groups_log_bytes(n->groups) >=
             o->max_log_bytes + o->absent_log_bytes / 8 * 7 &&
         count(n, db->group, m, m->filed.wanted).reached < 2) {
+        return true;
+    }
+    if (is_shard_full(n, db->group)) {
         return true;
     }
     /* A restart while a host is down must not stop writers by itself. */

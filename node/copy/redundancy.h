@@ -3,7 +3,10 @@
  * The log keeps a transaction until it is synced in the files of a majority of
  * the voters, or of all voters that host the database if they are fewer. The
  * wait is bounded by -absent-log-bytes. A database whose compacted transactions
- * are not known to be in two voters' files is "on one disk". */
+ * are not known to be in two voters' files is "on one disk".
+ *
+ * With "-single-copy refuse", a database that would lose its second copy *pins*
+ * the log. The wait then has no bound, and the shard's writers stop instead. */
 #ifndef NODE_FILES_REDUNDANCY_H
 #define NODE_FILES_REDUNDANCY_H
 
@@ -14,12 +17,22 @@
 bool redundancy_is_enough(const struct node *n, unsigned group,
                           const struct machine_db *m, uint64_t txid);
 
-/* The same without the local file. Near the limit of the log, one other file is
- * enough, unless "-single-copy refuse" forbids that. */
+/* Returns true if the log must keep m->filed.wanted, however large it is. */
+bool redundancy_pins_log(const struct node *n, unsigned group,
+                         const struct machine_db *m);
+
+/* As redundancy_is_enough(), without the local file. Near the limit of the log,
+ * one other file is enough, unless "-single-copy refuse" forbids that. */
 bool redundancy_suffices_elsewhere(const struct node *n, unsigned group,
                                    const struct machine_db *m, uint64_t txid);
 
-/* Returns true if the log is so large that it must be compacted regardless. */
+/* Returns true if the log may drop transaction `txid` while a long job keeps it
+ * out of the local file. Beyond -absent-log-bytes, one other file is enough if
+ * the log cannot bring the local file up to date anyway. */
+bool redundancy_can_spare_file(const struct node *n, const struct database *db,
+                               uint64_t txid);
+
+/* Returns true if the log is so large that only a pin holds it back. */
 bool redundancy_bound_passed(const struct node *n);
 
 /* The new shard's log has none of the database's transactions. If only one file

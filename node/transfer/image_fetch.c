@@ -9,6 +9,10 @@
  * sent. The answers to one request are written by a job while those to the next
  * are on their way; no more are asked for, so memory stays bounded.
  *
+ * During a long fetch, LOADING also returns to ASKING for a newer snapshot of
+ * the same node. PREPARING and ADVANCING then alternate until the image has the
+ * transactions up to that snapshot (image_advance.c).
+ *
  * In place nothing is asked before the slot is ours: nobody gets it while the
  * database is not READY. First contact with a database that differs compares
  * the two before anything is replaced. */
@@ -26,6 +30,7 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/copy/applier.h"
+#include "node/copy/before_forgetting.h"
 #include "node/copy/changed.h"
 #include "node/copy/member_file.h"
 #include "node/copy/scrub.h"
@@ -62,6 +67,7 @@ static void ask_later(struct database *db, uint64_t us)
     f->state = FETCH_ASKING;
     f->peer = 0;
     f->asked = 0;
+    f->renewing = false;
     image_answers_free(&f->held);
     f->heard_us = db_now(db) + us - RETRY_US;
     db_wake_after(db, us);
@@ -129,12 +135,25 @@ static void read_again(struct database *db)
     copy_scan_obsolete(db);
 }
 
-/* Ask the next member in turn. There is no job. */
-static void ask(struct node *n, struct database *db)
+static void ask_for_snapshot(struct node *n, struct database *db, uint64_t peer)
 {
     struct image_fetch *f = db->fetch;
     struct image_message m = {.first = 0};
     struct uuid random;
+
+    ask_later(db, RETRY_US);
+    f->heard_us = db_now(db);
+    if (peer != 0 && uuid_random(&random) == 0) {
+        f->peer = peer;
+        memcpy(&f->id, random.b, sizeof f->id);
+        say(n, db, MESSAGE_IMAGE_ASK, &m);
+    }
+}
+
+/* Ask the next member in turn. There is no job. */
+static void ask(struct node *n, struct database *db)
+{
+    struct image_fetch *f = db->fetch;
 
     if (gives_up(db)) {
         return;
@@ -150,15 +169,7 @@ static void ask(struct node *n, struct database *db)
             return;
         }
     }
-    ask_later(db, RETRY_US);
-    f->heard_us = db_now(db);
-    f->peer = whom_to_ask(n, db);
-    if (f->peer == 0 || uuid_random(&random) != 0) {
-        f->peer = 0;
-        return;
-    }
-    memcpy(&f->id, random.b, sizeof f->id);
-    say(n, db, MESSAGE_IMAGE_ASK, &m);
+    ask_for_snapshot(n, db, whom_to_ask(n, db));
 }
 
 static void start(struct node *n, struct database *db)
@@ -172,6 +183,46 @@ static void start(struct node *n, struct database *db)
         ask(n, db);
     } else {
         ask_later(db, RETRY_US);
+    }
+}
+
+/* ---- renewing the snapshot ----------------------------------------------- */
+
+/* Each snapshot gets a request first, so that the pass always advances. */
+static bool is_renewal_due(const struct node *n, const struct database *db)
+{
+    const struct image_fetch *f = db->fetch;
+
+    return f->state == FETCH_LOADING && f->served &&
+           forgetting_presses(n, db, f->txid);
+}
+
+static void renew(struct node *n, struct database *db)
+{
+    struct image_fetch *f = db->fetch;
+    struct image_message m = {.first = 0};
+
+    say(n, db, MESSAGE_IMAGE_END, &m);
+    ask_for_snapshot(n, db, f->peer);
+    f->renewing = f->peer != 0;
+}
+
+/* Lets the log be compacted without losing the pages that have arrived. */
+static void follow_log(struct node *n, struct database *db)
+{
+    struct image_fetch *f = db->fetch;
+
+    if (db->image.pages == 0 || !forgetting_presses(n, db, f->txid)) {
+        forgetting_release(n, db);
+    }
+    if (copy_is_busy(db) || !list_empty(&f->held)) {
+        return;
+    }
+    if (is_renewal_due(n, db)) {
+        renew(n, db);
+    } else if (f->state == FETCH_ADVANCING && db->m->position.txid > f->txid) {
+        f->state = FETCH_PREPARING;
+        image_load_prepare(n, db);
     }
 }
 
@@ -206,10 +257,12 @@ static void ask_pages(struct node *n, struct database *db)
     uint64_t wait = image_pace_wait(&n->image_pace, db_now(db));
     struct buf hashes;
 
-    if (f->asked != 0 || !list_empty(&f->held) || f->next > f->version.pages) {
+    if (f->asked != 0 || !list_empty(&f->held) || f->next > f->version.pages ||
+        is_renewal_due(n, db)) {
         return;
     }
     if (wait > 0) {
+        f->served = true;
         db_wake_after(db, wait);
         return;
     }
@@ -249,6 +302,7 @@ void image_fetch_step(struct node *n, struct database *db)
         start(n, db);
         return;
     }
+    follow_log(n, db);
     if (f->state == FETCH_INSTALLING) {
         return;
     }
@@ -296,6 +350,27 @@ static bool new_enough(const struct database *db, uint64_t txid)
                      LIST_ENTRY(first, struct pending, link)->position.txid;
 }
 
+static void begin_pass(struct image_fetch *f)
+{
+    f->next = 1;
+    f->mixed = false;
+    f->range = image_next_range(0, 0, f->page_size);
+}
+
+static void begin_transfer(struct database *db)
+{
+    struct image_fetch *f = db->fetch;
+
+    begin_pass(f);
+    f->part_bytes = IMAGE_PART_BYTES_FIRST;
+    if (db->image.pages == 0) {
+        image_progress_begin(&f->progress, db_now(db));
+    }
+    db->image.percent = 0;
+    log_info("image_fetching", "db=%s node=%" PRIu64 " pages=%u in_place=%s",
+             db->name, f->peer, f->version.pages, f->in_place ? "yes" : "no");
+}
+
 void image_fetch_begin(struct node *n, struct database *db, uint64_t peer,
                        const struct image_message *m)
 {
@@ -312,23 +387,22 @@ void image_fetch_begin(struct node *n, struct database *db, uint64_t peer,
     }
     copy_unblocked(db, BLOCKED_NO_SOURCE);
     f->state = FETCH_PREPARING;
+    f->renewing = f->renewing && m->page_size == f->page_size;
+    f->served = false;
     f->version.position = m->position;
     f->version.checksum = m->checksum;
     f->page_size = m->page_size;
     f->version.pages = m->pages;
-    f->next = 1;
-    f->part_bytes = IMAGE_PART_BYTES_FIRST;
-    f->range = image_next_range(0, 0, f->page_size);
     f->heard_us = f->helped_us = db_now(db);
     f->in_place = f->may_patch && db->apply != NULL &&
                   apply_page_size(db->apply) == f->page_size;
-    if (db->image.pages == 0) {
-        image_progress_begin(&f->progress, db_now(db));
+    if (f->renewing) {
+        f->mixed = true;
+        f->next = f->next <= m->pages ? f->next : m->pages;
+    } else {
+        begin_transfer(db);
     }
     db->image.pages = f->version.pages;
-    db->image.percent = 0;
-    log_info("image_fetching", "db=%s node=%" PRIu64 " pages=%u in_place=%s",
-             db->name, peer, f->version.pages, f->in_place ? "yes" : "no");
     image_load_prepare(n, db);
 }
 
@@ -338,7 +412,15 @@ void image_fetch_prepared(struct node *n, struct database *db, int rv)
 
     if (rv != 0) {
         image_fetch_failed(n, db, rv, "");
-    } else if (f->state == FETCH_PREPARING && is_wanted(n, db)) {
+        return;
+    }
+    if (f->state != FETCH_PREPARING || !is_wanted(n, db)) {
+        return;
+    }
+    f->heard_us = db_now(db);
+    if (f->txid < f->version.position.txid) {
+        f->state = FETCH_ADVANCING;
+    } else {
         f->state = FETCH_LOADING;
         ask_pages(n, db);
     }
@@ -455,6 +537,7 @@ static void note_answer(struct node *n, struct database *db, uint32_t count)
     uint64_t us = db_now(db) - f->asked_us;
     uint64_t latency = groups_round_trip_us(n->groups, f->peer);
 
+    f->served = true;
     f->next += count;
     f->asked -= count;
     f->covered += count;
@@ -473,12 +556,16 @@ static void maybe_install(struct node *n, struct database *db)
     struct image_fetch *f = db->fetch;
     struct image_message m = {.first = 0};
 
-    if (f->state == FETCH_LOADING && f->next > f->version.pages &&
-        list_empty(&f->held) && !copy_is_busy(db)) {
-        if (!member_file_expect(n, db, &f->version)) {
-            ask_later(db, AFTER_FAILURE_US);
-            return;
-        }
+    if (f->state != FETCH_LOADING || f->next <= f->version.pages ||
+        !list_empty(&f->held) || copy_is_busy(db)) {
+        return;
+    }
+    if (f->mixed && image_load_sum(f)->sum != f->version.checksum) {
+        begin_pass(f);
+        ask_pages(n, db);
+    } else if (!member_file_expect(n, db, &f->version)) {
+        ask_later(db, AFTER_FAILURE_US);
+    } else {
         say(n, db, MESSAGE_IMAGE_END, &m);
         f->state = FETCH_INSTALLING;
         image_load_install(n, db);

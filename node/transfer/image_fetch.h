@@ -11,6 +11,7 @@
 enum fetch_state {
     FETCH_ASKING,
     FETCH_PREPARING,
+    FETCH_ADVANCING, /* The image waits for the log to reach the snapshot. */
     FETCH_LOADING,
     FETCH_INSTALLING
 };
@@ -51,6 +52,12 @@ struct image_fetch {
     uint64_t asked_us;   /* The current request left at this time. */
     struct list held;    /* answers that wait for the job that writes */
     struct image_progress progress;
+
+    /* image_advance.c explains these. */
+    uint64_t txid; /* The image has no use for transactions up to this one. */
+    bool renewing; /* The next snapshot continues the current pass. */
+    bool mixed;    /* The current pass has used more than one snapshot. */
+    bool served;   /* The snapshot has answered, or -image-rate delays it. */
 };
 
 /* If no node has the database, the status and the log say what to do. */
@@ -58,6 +65,18 @@ void image_look_in_vain(struct node *n, struct database *db);
 
 /* The hashes of what is here. */
 const struct checksum *image_load_sum(const struct image_fetch *f);
+
+/* Writes one page to the new file or the patch. Only a job may call it. */
+int image_load_page(void *fetch, uint32_t number, const uint8_t *image);
+/* Gives the new file or the patch this size. Only a job may call it. */
+int image_load_resize(struct image_fetch *f, uint32_t pages);
+
+/* Copies into `out` the pending transactions that lead from the image to the
+ * source's snapshot, and counts them as applied. */
+void image_advance_take(struct database *db, struct list *out);
+/* Applies them to the image, if there is one. Only a job may call it. */
+int image_advance_apply(struct image_fetch *f, const struct list *commits);
+void image_advance_free(struct database *db, struct list *commits);
 
 /* Jobs. Each ends with the function of image_fetch.c of its name. */
 void image_load_prepare(struct node *n, struct database *db);

@@ -44,67 +44,84 @@ void image_load_drop(struct image_fetch *f)
     }
 }
 
+int image_load_page(void *fetch, uint32_t number, const uint8_t *image)
+{
+    struct image_fetch *f = fetch;
+
+    return f->patch != NULL ? image_patch_page(f->patch, number, image)
+                            : image_writer_page(f->writer, number, image);
+}
+
+int image_load_resize(struct image_fetch *f, uint32_t pages)
+{
+    return f->patch != NULL ? image_patch_resize(f->patch, pages)
+                            : image_writer_resize(f->writer, pages);
+}
+
 /* ---- prepare ------------------------------------------------------------- */
 
-static int prepare_patch(struct database *db)
+struct prepare_job {
+    struct job job;
+    struct list commits; /* They bring an existing image up to date. */
+};
+
+static int open_patch(struct database *db)
 {
     struct image_fetch *f = db->fetch;
-    int rv;
-
-    if (f->patch != NULL) {
-        return image_patch_resize(f->patch, f->version.pages);
-    }
-    rv =
+    int rv =
         image_patch_open(db->apply, &db->checksum, f->version.pages, &f->patch);
+
     for (unsigned i = 0; i < db->copy.n_corrupt && rv == 0; i++) {
         image_patch_distrust(f->patch, db->copy.corrupt[i]);
     }
     return rv;
 }
 
-static int prepare_writer(struct database *db)
+static bool can_continue(const struct image_fetch *f)
 {
-    struct image_fetch *f = db->fetch;
-
-    if (f->writer != NULL &&
-        image_writer_page_size(f->writer) == f->page_size) {
-        return image_writer_resize(f->writer, f->version.pages);
-    }
-    image_load_drop(f);
-    return image_writer_resume(db->path, f->page_size, f->version.pages,
-                               &f->access, db->apply, &f->writer);
+    return f->in_place ? f->patch != NULL
+                       : f->writer != NULL &&
+                             image_writer_page_size(f->writer) == f->page_size;
 }
 
 static void run_prepare(struct job *job)
 {
+    struct prepare_job *p = LIST_ENTRY(job, struct prepare_job, job);
     struct database *db = job->db;
     struct image_fetch *f = db->fetch;
 
     FAILPOINT("image.begin");
-    if (f->in_place != (f->patch != NULL)) {
-        image_load_drop(f);
+    if (can_continue(f)) {
+        job->rv = image_advance_apply(f, &p->commits);
+        return;
     }
-    job->rv = f->in_place ? prepare_patch(db) : prepare_writer(db);
+    image_load_drop(f);
+    job->rv = f->in_place ? open_patch(db)
+                          : image_writer_resume(db->path, f->page_size,
+                                                f->version.pages, &f->access,
+                                                db->apply, &f->writer);
 }
 
 static void prepare_done(struct job *job)
 {
+    struct prepare_job *p = LIST_ENTRY(job, struct prepare_job, job);
     struct node *n = job->node;
     struct database *db = job->db;
     int rv = job->rv;
 
-    free(job);
+    image_advance_free(db, &p->commits);
+    free(p);
     image_fetch_prepared(n, db, rv);
 }
 
 void image_load_prepare(struct node *n, struct database *db)
 {
-    struct job *job = must_alloc(sizeof *job);
+    struct prepare_job *p = must_alloc(sizeof *p);
 
-    if (db->m != NULL) {
-        db->fetch->access = machine_access(db->m);
-    }
-    job_start(n, db, job, run_prepare, prepare_done);
+    db->fetch->access = machine_access(db->m);
+    list_init(&p->commits);
+    image_advance_take(db, &p->commits);
+    job_start(n, db, &p->job, run_prepare, prepare_done);
 }
 
 /* ---- write --------------------------------------------------------------- */
@@ -114,13 +131,6 @@ struct write_job {
     struct list answers;
     uint32_t written; /* pages */
 };
-
-static int write_page(struct image_fetch *f, uint32_t number,
-                      const uint8_t *image)
-{
-    return f->patch != NULL ? image_patch_page(f->patch, number, image)
-                            : image_writer_page(f->writer, number, image);
-}
 
 static int write_pages(struct image_fetch *f, const struct image_answer *a,
                        uint32_t *written)
@@ -144,7 +154,7 @@ static int write_pages(struct image_fetch *f, const struct image_answer *a,
         /* No others: the loop reads their hashes meanwhile. */
         rv = number < a->first || number - a->first >= a->count
                  ? ERR_CORRUPT
-                 : write_page(f, number, image);
+                 : image_load_page(f, number, image);
         if (rv != 0) {
             break;
         }

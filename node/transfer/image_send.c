@@ -279,7 +279,8 @@ void image_send_end(struct node *n, struct database *db, uint64_t peer,
 
     (void)n;
     if (t != NULL && !t->read.ending) {
-        db->stats.images_sent++;
+        /* A receiver also ends a transfer early, to get a newer snapshot. */
+        db->stats.images_sent += t->first > t->read.version.pages;
         consistent_read_end(&t->read);
     }
 }

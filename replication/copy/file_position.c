@@ -40,6 +40,20 @@ void pending_drop(struct database *db, uint64_t txid)
     }
 }
 
+void pending_abandon(struct database *db, uint64_t txid)
+{
+    for (const struct list *l = db->copy.pending.next; l != &db->copy.pending;
+         l = l->next) {
+        const struct pending *p = LIST_ENTRY(l, struct pending, link);
+        if (p->position.txid > txid) {
+            break;
+        }
+        db->copy_rw.base =
+            (struct db_version){p->position, p->checksum, p->db_pages};
+    }
+    pending_drop(db, txid);
+}
+
 static void keep_entry(struct database *db, struct pending *p,
                        struct piece entry)
 {

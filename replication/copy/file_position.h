@@ -52,5 +52,8 @@ struct pending *pending_of_proposal(struct database *db,
 bool pending_fits_loop(const struct list *pending);
 /* Drop what the local file has: all up to and including `txid`. */
 void pending_drop(struct database *db, uint64_t txid);
+/* Drops the same transactions although the file lacks them, because the log is
+ * compacted without the file. */
+void pending_abandon(struct database *db, uint64_t txid);
 
 #endif

@@ -68,7 +68,7 @@ static struct sim *start(struct sim *s)
 }
 
 /* Node A brings a database, and has committed `commits` transactions to it. */
-static struct sim *cluster(unsigned voters, unsigned commits)
+static inline struct sim *cluster(unsigned voters, unsigned commits)
 {
     struct sim *s = create(voters, 0);
 

@@ -106,6 +106,22 @@ static void nothing_is_lost_when_jobs_pause(void **state)
     assert_true(pauses > 0);
 }
 
+static void nothing_is_lost_when_copies_are_slow(void **state)
+{
+    (void)state;
+    for (uint64_t i = 0; i < SEEDS / 5; i++) {
+        struct sim_plan plan = sim_plan_of(first_seed() + i);
+        struct sim_report r;
+
+        sim_plan_slow_copies(&plan);
+        r = sim_run(&plan);
+        if (r.violated) {
+            fail_msg("seed %llu --slow-copies: %s",
+                     (unsigned long long)plan.seed, r.why);
+        }
+    }
+}
+
 static void nothing_is_lost_when_sessions_pass_turns(void **state)
 {
     uint64_t chained = 0, direct = 0, reserved = 0;
@@ -224,6 +240,7 @@ int main(void)
         cmocka_unit_test(nothing_is_lost_in_many_runs),
         cmocka_unit_test(what_came_from_another_group_is_dropped),
         cmocka_unit_test(nothing_is_lost_when_jobs_pause),
+        cmocka_unit_test(nothing_is_lost_when_copies_are_slow),
         cmocka_unit_test(nothing_is_lost_when_sessions_pass_turns),
         cmocka_unit_test(nothing_is_lost_with_twelve_writers_on_a_node),
         cmocka_unit_test(nothing_is_lost_when_checkpoints_meet_role_changes),

@@ -26,6 +26,7 @@ static struct sim *start_with(bool witness, uint64_t absent_log_bytes,
     struct sim_plan plan = {.seed = 1,
                             .voters = 3,
                             .witness = witness,
+                            .refuse_single_copy = refuse,
                             .log_entries_keep = 16,
                             .log_bytes_keep = 16u << 10,
                             .absent_log_bytes = absent_log_bytes};
@@ -34,7 +35,6 @@ static struct sim *start_with(bool witness, uint64_t absent_log_bytes,
     log_set_level(LOG_ERROR + 1);
     for (unsigned i = 0; i < s->n_nodes; i++) {
         node_start(&s->nodes[i]);
-        s->nodes[i].node.own_options.refuse_single_copy = refuse;
     }
     guests_init(&s->nodes[A]);
     return s;
@@ -136,6 +136,25 @@ static void refuse_stops_writers_before_anything_is_on_one_disk(void **state)
     sim_free(s);
 }
 
+/* The bound drops below the size of the log, as if one large transaction had
+ * passed it. */
+static void refuse_keeps_the_second_copy_beyond_the_bound(void **state)
+{
+    struct sim *s = write_without_b(4 * SMALL, true);
+
+    (void)state;
+    s->calm = s->no_images = true;
+    s->nodes[A].node.own_options.absent_log_bytes = 1;
+    s->nodes[WITNESS].node.own_options.absent_log_bytes = 1;
+    assert_true(redundancy_bound_passed(&s->nodes[WITNESS].node));
+    pass(s, 10 * SECOND);
+    assert_false(is_shown(s, A) || is_shown(s, WITNESS));
+    node_kill(&s->nodes[A], true);
+    node_start(&s->nodes[B]);
+    assert_b_has_everything(s);
+    sim_free(s);
+}
+
 static bool drop_reports_of_b(struct sim *s, unsigned from, unsigned to,
                               const struct packet *p)
 {
@@ -146,8 +165,26 @@ static bool drop_reports_of_b(struct sim *s, unsigned from, unsigned to,
                           *(const uint8_t *)p->payload != MESSAGE_DURABLE));
 }
 
-/* The log overflows before "refuse" is set, as it does if another database
- * fills it. */
+static bool drop_reports_of_b_to_witness(struct sim *s, unsigned from,
+                                         unsigned to, const struct packet *p)
+{
+    return to != WITNESS || drop_reports_of_b(s, from, to, p);
+}
+
+/* The hosts know of two copies, so their writers do not stop. */
+static void refuse_does_not_pin_a_log_that_misses_reports(void **state)
+{
+    struct sim *s = start(SMALL, true);
+
+    (void)state;
+    s->net.gate = drop_reports_of_b_to_witness;
+    pass(s, 40 * SECOND);
+    assert_true(is_shown(s, WITNESS)); /* It has compacted its log. */
+    assert_false(is_shown(s, A));
+    sim_free(s);
+}
+
+/* The log overflows before "refuse" is set, as it can before an upgrade. */
 static void refuse_holds_after_an_overflow_without_any_report(void **state)
 {
     struct sim *s = start(SMALL, false);
@@ -265,6 +302,8 @@ int main(void)
         cmocka_unit_test(a_host_may_be_lost_while_the_other_catches_up),
         cmocka_unit_test(beyond_the_bound_all_nodes_warn_until_b_is_back),
         cmocka_unit_test(refuse_stops_writers_before_anything_is_on_one_disk),
+        cmocka_unit_test(refuse_keeps_the_second_copy_beyond_the_bound),
+        cmocka_unit_test(refuse_does_not_pin_a_log_that_misses_reports),
         cmocka_unit_test(refuse_holds_after_an_overflow_without_any_report),
         cmocka_unit_test(applied_positions_do_not_replace_lost_reports),
         cmocka_unit_test(a_file_that_is_lost_after_its_sync_keeps_the_log),

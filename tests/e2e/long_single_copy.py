@@ -10,6 +10,7 @@ from pane import command
 BOUNDS = ("-shards", "1", "-max-log-bytes", "1048576",
           "-absent-log-bytes", "2097152")
 INSERT = "INSERT INTO t VALUES(randomblob(60000))"
+LARGE = "INSERT INTO t VALUES(randomblob(8000000))"
 METRIC = 'marmot_database_single_copy{db="main"} '
 
 
@@ -20,6 +21,10 @@ def metrics(node):
 def warned(node):
     warnings = pane.status(node)["health"]["warnings"]
     return any("on one disk at most" in warning for warning in warnings)
+
+
+def is_locked(session):
+    return "-single-copy refuse" in session.value("PRAGMA marmot_status")
 
 
 class SingleCopy(Case):
@@ -78,3 +83,32 @@ class SingleCopy(Case):
         cluster[1].kill()
         cluster[2].start()
         self.assertSees(cluster[2], [(written,)], "SELECT count(*) FROM t")
+
+    def test_a_large_transaction_keeps_its_second_copy(self):
+        cluster, session = self.without_node_2()
+        self.writes(session, LARGE)
+        self.assertBecomes(lambda: is_locked(session), True)
+        self.assertSurvivesNode1(cluster, 8_000_000)
+
+    def test_another_database_of_the_shard_cannot_fill_the_log(self):
+        cluster = self.cluster(3, flags=BOUNDS, databases=["main", "other"])
+        main, other = (cluster.session(1, name, busy_ms=3000) for name in ("main", "other"))
+        for session in main, other:
+            self.writes(session, "CREATE TABLE t(a)")
+        self.assertSees(cluster[2], [(0,)], "SELECT count(*) FROM t")
+        done = command("detach", "main", node=cluster[3])
+        self.assertEqual(done.returncode, 0, done.stdout)
+        cluster[2].stop()
+        self.writes(main, INSERT)
+        with self.assertRaisesRegex(marmot.SqlError, "locked"):
+            for _ in range(200):
+                other.sql(INSERT)
+        self.assertIn("another in its shard", other.value("PRAGMA marmot_status"))
+        self.assertSurvivesNode1(cluster, 60000)
+        self.writes(cluster.session(3, "other"), INSERT)
+
+    def assertSurvivesNode1(self, cluster, size):
+        self.assertFalse(warned(cluster[1]) or warned(cluster[3]))
+        cluster[1].kill()
+        cluster[2].start()
+        self.assertSees(cluster[2], [(size,)], "SELECT max(length(a)) FROM t")

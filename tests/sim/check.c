@@ -214,9 +214,22 @@ static unsigned count_synced(const struct sim *s, const struct model_db *m,
     return count;
 }
 
+/* A node may leave its file behind if two other files have the transaction. One
+ * is enough if the file and the log were no copy of the database before, and
+ * none is needed if the log drops no transaction of that database. */
+static bool may_be_left(const struct sim_node *n, const struct model_db *m,
+                        const struct database *db, uint64_t txid)
+{
+    uint64_t before = m->compacted[n->number];
+    bool is_cut_off = db->copy.located ? db->copy.at.position.txid < before
+                                       : db->copy.state == DB_FETCHING;
+
+    return txid == before ||
+           count_synced(n->sim, m, txid) >= (is_cut_off ? 1u : 2u);
+}
+
 /* What the log has forgotten is in the file, also after a power cut. A snapshot
- * that a peer sent is newer than the file. A node may leave its file behind
- * only if two other files have the transaction. */
+ * that a peer sent is newer than the file. */
 static void check_file_kept(struct sim_node *n, unsigned group, uint64_t index,
                             const struct snapshot_db *d, bool received)
 {
@@ -241,7 +254,7 @@ static void check_file_kept(struct sim_node *n, unsigned group, uint64_t index,
         !uuid_equal(&db->m->uuid, &d->db)) {
         return; /* it does not keep it, or not yet */
     }
-    if (db->forgetting.note && count_synced(n->sim, m, txid) >= 2) {
+    if (db->forgetting.note && may_be_left(n, m, db, txid)) {
         f->excused = db->copy.located ? EXEMPT_NONE : EXEMPT_LEFT_BEHIND;
         return;
     }
@@ -323,6 +336,7 @@ void check_snapshot(struct sim_node *n, unsigned group,
                            h.moves.active && uuid_equal(&h.moves.db, &d.db));
         check_file_kept(n, group, s->index, &d, received);
         check_disks_compacted(n, &d.db, d.position.txid);
+        model_find(c, &d.db)->compacted[n->number] = d.position.txid;
     }
     if (hash != applied_at(c, group, last)->dbs) {
         violation(n->sim,

@@ -40,7 +40,8 @@ struct model_db {
     uint64_t imported;        /* This is the txid of the last import, or 0. */
     uint64_t acknowledged;    /* the newest txid that a session was told */
     uint64_t synced[SIM_NODES_MAX]; /* Each node's file has synced this txid. */
-    uint64_t visible[SIM_NODES_MAX]; /* Each node has reported this txid. */
+    uint64_t compacted[SIM_NODES_MAX]; /* Each node's log begins after it. */
+    uint64_t visible[SIM_NODES_MAX];   /* Each node has reported this txid. */
     uint64_t shown; /* Up to this txid, "on one disk" was shown. */
     struct {
         uint64_t key, txid;

@@ -402,6 +402,7 @@ static void fill_options(struct sim_node *n)
     o->witness = n->witness;
     o->never_leads = (n->sim->plan.never_leads >> n->number & 1) != 0;
     o->write_through = n->sim->plan.write_through;
+    o->refuse_single_copy = n->sim->plan.refuse_single_copy;
     o->max_log_entries = n->sim->plan.log_entries_keep;
     o->max_log_bytes = n->sim->plan.log_bytes_keep;
     o->absent_log_bytes = n->sim->plan.absent_log_bytes != 0
@@ -507,6 +508,7 @@ void node_boot(struct sim_node *n)
     memset(n->applied, 0, sizeof n->applied);
     rv = process_init(n);
     assert(rv == 0);
+    n->node.image_pace.bytes_per_s = n->sim->plan.image_rate;
     change_env(n);
     start_databases(n);
     start_groups(n);

@@ -35,6 +35,13 @@ void sim_plan_churn(struct sim_plan *p)
     p->log_bytes_keep = 1u << 20;
 }
 
+void sim_plan_slow_copies(struct sim_plan *p)
+{
+    p->image_rate = UINT64_C(4) * SIM_PAGE;
+    p->log_entries_keep = 64;
+    p->log_bytes_keep = 4u << 10;
+}
+
 struct sim_plan sim_plan_of(uint64_t seed)
 {
     struct sim_plan p = {

@@ -3,6 +3,8 @@
  *
  * --quiet prints violations only;  --far-names renames between groups, too;
  * --churn does that all the time, with short logs;
+ * --slow-copies makes each copy of a database outlast several compactions;
+ * --refuse runs the nodes with -single-copy refuse;
  * --pauses pauses jobs between two file system calls;
  * --bursts makes the sessions write in bursts, and so in long chains;
  * --many does that with 12 writers on each node;
@@ -91,6 +93,9 @@ static void add_options(struct sim_plan *plan, const struct sim_plan *extra)
     plan->checkpoints = plan->checkpoints || extra->checkpoints;
     plan->singleton = plan->singleton || extra->singleton || extra->mirror;
     plan->mirror = plan->mirror || extra->mirror;
+    /* A demotion beside a witness leaves one host, which cannot write. */
+    plan->refuse_single_copy =
+        extra->refuse_single_copy && !(plan->witness && plan->checkpoints);
     plan->far_names = extra->far_names;
     plan->pauses = plan->pauses || extra->pauses;
     plan->bursts = plan->bursts || extra->bursts;
@@ -100,6 +105,9 @@ static void add_options(struct sim_plan *plan, const struct sim_plan *extra)
     }
     if (extra->churn) {
         sim_plan_churn(plan);
+    }
+    if (extra->image_rate != 0) {
+        sim_plan_slow_copies(plan);
     }
 }
 
@@ -115,6 +123,7 @@ static void read_option(const char *word, struct sim_plan *extra)
 {
     extra->print |= strcmp(word, "--trace") == 0;
     extra->far_names |= strcmp(word, "--far-names") == 0;
+    extra->refuse_single_copy |= strcmp(word, "--refuse") == 0;
     extra->churn |= strcmp(word, "--churn") == 0;
     extra->checkpoints |= strcmp(word, "--checkpoints") == 0;
     extra->singleton |= strcmp(word, "--singleton") == 0;
@@ -124,6 +133,8 @@ static void read_option(const char *word, struct sim_plan *extra)
     if (strcmp(word, "--many") == 0) {
         extra->bursts = true;
         extra->extra_writers = SIM_EXTRA_WRITERS_MAX;
+    } else if (strcmp(word, "--slow-copies") == 0) {
+        sim_plan_slow_copies(extra);
     } else if (strncmp(word, "--mutant=", 9) == 0) {
         extra->mutant = (enum sim_mutant)atoi(word + 9);
     } else if (strncmp(word, "--off=", 6) == 0) {

@@ -142,6 +142,8 @@ struct sim_plan {
     unsigned log_entries_keep;
     uint64_t log_bytes_keep;
     uint64_t absent_log_bytes; /* 0 stands for a bound that is never passed. */
+    uint64_t image_rate;       /* As -image-rate; 0 stands for no limit. */
+    bool refuse_single_copy;   /* As -single-copy refuse, and else as warn. */
     /* Sessions make small transactions when asked to, and never stall. */
     bool steady;
     bool witness;         /* The last voter hosts no database. */
@@ -610,5 +612,7 @@ struct sim_report sim_run(const struct sim_plan *plan);
 struct sim_plan sim_plan_of(uint64_t seed);
 /* Makes databases move between groups all the time, with short logs. */
 void sim_plan_churn(struct sim_plan *p);
+/* Each copy takes seconds, during which the logs are compacted. */
+void sim_plan_slow_copies(struct sim_plan *p);
 
 #endif
