@@ -256,6 +256,7 @@ help:
 	@echo
 	@echo "Tests with faults:"
 	@echo "  soak                   MINUTES=30 of faults under load, and a check of the data"
+	@echo "  driver-faults          SQLite drivers and their pools through crashes and outages"
 	@echo "  year                   SEEDS=6 runs of ordinary events on three hosts, 120 s each; needs root"
 	@echo "  singleton              MINUTES=10 of faults under marmot run -singleton, and takeover times"
 	@echo "  mirrored-files         SEEDS=200 runs of faults under -files"

@@ -9,4 +9,10 @@ drivers: all
 	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 tests/drivers/batching.py \
 	    $(MARMOT_DRIVERS_DIR)
 
-.PHONY: drivers
+# The same drivers and some frameworks, through crashes and outages.
+driver-faults: all
+	tests/drivers/install $(MARMOT_DRIVERS_DIR)
+	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 tests/drivers/faults.py \
+	    $(MARMOT_DRIVERS_DIR) $(DRIVERS)
+
+.PHONY: drivers driver-faults

@@ -1,13 +1,23 @@
 """What each driver has to do, on three hosts and on one plain file.
 
 A program in programs/ opens a database, and reads one command per line. It
-answers each with `ok VALUE` or `error MESSAGE`.
+answers each with `ok VALUE` or `error ARGUMENT: MESSAGE`.
 
     exec SQL   Runs a statement.
     add TAG    In one transaction, counts the rows of t and inserts (TAG, count).
                The value is TAG. A program with a pool runs these concurrently.
     open SQL   Fetches the first row of a query, and keeps the cursor open.
     drain      Fetches the other rows. The value is the number of all rows.
+
+faults.py uses two more commands. Their value is FILE, and the id of the first row
+if the program knows it.
+
+    order FILE      In one transaction, inserts a row with the tag FILE, reads that
+                    file, and inserts a second row. If the file is not empty, the
+                    program rolls back instead. A pool runs these concurrently.
+    returning FILE  Inserts one such row with RETURNING, outside a transaction.
+
+If $EXTENSION is set, the program loads that library and uses vfs=marmot.
 """
 
 import itertools

@@ -1,4 +1,4 @@
-"""The drivers, as the table in docs/reference/DRIVERS.md describes them."""
+"""The drivers, as the tables in docs/reference/DRIVERS.md describe them."""
 
 import dataclasses
 import pathlib
@@ -12,7 +12,7 @@ METHODS = {"shared": "vfs", "compiled in": "libc", "`marmot run`": "run"}
 PYTHON = "/usr/bin/python3 python.py"
 NODE = "node/bin/node --no-warnings js/main.mjs"
 RUST = "env LD_LIBRARY_PATH=sqlite/lib bin/"
-JAVA = "java -XX:TieredStopAtLevel=1 -cp .:"
+JAVA = "java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp .:"
 # Each driver has a source file, a command, and perhaps a command that uses the
 # shared SQLite instead. Commands run in the directory of the installation.
 PROGRAMS = {
@@ -36,6 +36,19 @@ PROGRAMS = {
         f"{JAVA}/usr/share/java/sqlite-jdbc.jar Jdbc",
     ),
 }
+# The same for the table "Frameworks and pools". Only faults.py runs these.
+FRAMEWORK = "env PYTHONPATH=wheels /usr/bin/python3 frameworks.py"
+FRAMEWORKS = {
+    "Django": ("frameworks.py", f"{FRAMEWORK} django"),
+    "SQLAlchemy": ("frameworks.py", f"{FRAMEWORK} sqlalchemy"),
+    "Prisma": ("prisma/main.mjs", "node/bin/node prisma/main.mjs"),
+    "Spring": (
+        "Jdbc.java",
+        f"{JAVA}spring/jars/*:sqlite-jdbc.jar Spring",
+        f"{JAVA}spring/jars/*:/usr/share/java/sqlite-jdbc.jar Spring",
+    ),
+    "sqlx 0.8": ("rust/src/bin/sqlx.rs", "bin/sqlx08", f"{RUST}sqlx08-shared"),
+}
 
 
 @dataclasses.dataclass
@@ -49,14 +62,54 @@ class Driver:
 def require_used(cell, *files):
     """The tests must use each setting of the cell, literally."""
     text = "".join(file.read_text() for file in files)
-    settings = re.findall(r"`(.+?)`", cell)
+    settings = re.findall(r"`(.+?)`", cell.replace(r"\|", "|"))
     assert settings and all(s in text for s in settings), f"{cell} is not in {files}"
 
 
-def drivers():
+def joins_group_commit(name):
+    """Returns whether the driver does so with a shared SQLite."""
+    return not name.startswith("sqlx")
+
+
+def rows_under(heading):
     page = (ROOT / "docs/reference/DRIVERS.md").read_text()
-    lines = page.partition("\n## ")[0].splitlines()
-    rows = [line.strip("| ").split(" | ") for line in lines if line.startswith("| ")][1:]
+    lines = page.partition(f"# {heading}\n")[2].partition("\n#")[0].splitlines()
+    return [line.strip("| ").split(" | ") for line in lines if line.startswith("| ")][1:]
+
+
+def restarted_drivers():
+    """Returns the names in the manual's table, which must agree with the library's."""
+    rows = rows_under("Drivers that are restarted")
+    listed = [(name, re.search(r"\((.+)\)", bug)[1]) for name, _, bug in rows]
+    source = (ROOT / "base/drivers.c").read_text()
+    entries = [entry for entry in source.split(".name = ") if ".loses_track = true" in entry]
+    built = [re.match(r'"(.+?)".*?\.bug = "(.+?)"', entry, re.DOTALL).groups() for entry in entries]
+    assert listed == built, f"the manual has {listed}, but base/drivers.c has {built}"
+    return [name for name, _ in listed]
+
+
+def require_safe_settings_used():
+    rows = rows_under("Safe settings")
+    files = [file for file in (HERE / "programs").rglob("*") if file.is_file()]
+    assert rows, "the manual has no safe settings"
+    for *_, setting in rows:
+        require_used(setting, *files)
+
+
+def frameworks():
+    rows = rows_under("Frameworks and pools")
+    assert [row[0] for row in rows] == list(FRAMEWORKS), "the table has other frameworks"
+    for name, _, method, timeout, transactions in rows:
+        source, command, *shared = FRAMEWORKS[name]
+        require_used(timeout, HERE / "programs" / source)
+        require_used(transactions, HERE / "programs" / source)
+        yield Driver(name, command.split(), METHODS[method], method == "shared")
+        if shared:
+            yield Driver(f"{name}, shared", shared[0].split(), "vfs", joins_group_commit(name))
+
+
+def drivers():
+    rows = rows_under("Drivers")
     assert [row[0] for row in rows] == list(PROGRAMS), "the table has other drivers"
     for name, method, group_commit, timeout, immediate, linking in rows:
         source, command, *shared = PROGRAMS[name]
@@ -68,4 +121,4 @@ def drivers():
             assert "`" not in linking, f"{linking} is not tested"
         yield Driver(name, command.split(), METHODS[method], group_commit == "yes")
         if shared:
-            yield Driver(f"{name}, shared", shared[0].split(), "vfs", True)
+            yield Driver(f"{name}, shared", shared[0].split(), "vfs", joins_group_commit(name))

@@ -1,3 +1,6 @@
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.ResultSet;
@@ -6,6 +9,7 @@ import java.util.Scanner;
 
 /** Usage: Jdbc PATH. ../scenario.py describes the commands. */
 public class Jdbc {
+    static final String INSERT = "INSERT INTO t(tag) VALUES(?)";
     static Connection db;
     static ResultSet cursor;
 
@@ -28,6 +32,40 @@ public class Jdbc {
         }
     }
 
+    static boolean isRejected(String tag) {
+        try {
+            return !Files.readString(Path.of(tag)).isEmpty();
+        } catch (IOException error) {
+            throw new AssertionError(error);
+        }
+    }
+
+    static void order(String tag) throws SQLException {
+        try (var insert = db.prepareStatement(INSERT)) {
+            db.setAutoCommit(false);
+            try {
+                insert.setString(1, tag);
+                insert.executeUpdate();
+                if (isRejected(tag)) {
+                    throw new SQLException("rejected");
+                }
+                insert.executeUpdate();
+            } catch (SQLException error) {
+                db.rollback();
+                throw error;
+            }
+        } finally {
+            db.setAutoCommit(true);
+        }
+    }
+
+    static String returning(String tag) throws SQLException {
+        try (var insert = db.prepareStatement(INSERT + " RETURNING id")) {
+            insert.setString(1, tag);
+            return tag + " " + insert.executeQuery().getInt(1);
+        }
+    }
+
     static int drain() throws SQLException {
         int count = 1;
         while (cursor.next()) {
@@ -41,6 +79,10 @@ public class Jdbc {
         switch (verb) {
             case "exec" -> execute(argument);
             case "add" -> add(argument);
+            case "order" -> order(argument);
+            case "returning" -> {
+                return returning(argument);
+            }
             case "open" -> (cursor = db.createStatement().executeQuery(argument)).next();
             default -> {
                 return drain();
@@ -49,16 +91,32 @@ public class Jdbc {
         return argument;
     }
 
-    public static void main(String[] args) throws Exception {
+    /** Also loads the driver, and the extension if the test asks for it. */
+    static String url(String path) throws Exception {
         Class.forName("org.sqlite.JDBC");
-        db = DriverManager.getConnection(
-                "jdbc:sqlite:" + args[0] + "?busy_timeout=30000&transaction_mode=IMMEDIATE");
+        String url = "jdbc:sqlite:file:" + path + "?busy_timeout=30000";
+        if (System.getenv("DEFERRED") == null) {
+            url += "&transaction_mode=IMMEDIATE";
+        }
+        if (System.getenv("EXTENSION") == null) {
+            return url;
+        }
+        try (var loader = DriverManager.getConnection("jdbc:sqlite::memory:?enable_load_extension=true");
+                var load = loader.prepareStatement("SELECT load_extension(?)")) {
+            load.setString(1, System.getenv("EXTENSION"));
+            load.execute();
+        }
+        return url + "&vfs=marmot";
+    }
+
+    public static void main(String[] args) throws Exception {
+        db = DriverManager.getConnection(url(args[0]));
         for (var input = new Scanner(System.in); input.hasNextLine(); ) {
             String[] words = input.nextLine().split(" ", 2);
             try {
                 System.out.println("ok " + answer(words[0], words[1]));
             } catch (SQLException error) {
-                System.out.println("error " + error.getMessage());
+                System.out.println("error " + words[1] + ": " + error.getMessage());
             }
         }
         db.close();

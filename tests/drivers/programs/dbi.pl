@@ -3,9 +3,17 @@ use strict;
 use warnings;
 use DBI;
 
-my $db = DBI->connect("dbi:SQLite:dbname=$ARGV[0]", '', '',
+my $source = "dbname=$ARGV[0]";
+if ($ENV{EXTENSION}) {
+    my $loader = DBI->connect('dbi:SQLite:dbname=:memory:', '', '', { RaiseError => 1 });
+    $loader->sqlite_enable_load_extension(1);
+    $loader->sqlite_load_extension($ENV{EXTENSION});
+    $source = "uri=file:$ARGV[0]?vfs=marmot";
+}
+my $db = DBI->connect("dbi:SQLite:$source", '', '',
     { RaiseError => 1, PrintError => 0, sqlite_use_immediate_transaction => 1 });
 $db->sqlite_busy_timeout(30000);
+my $insert = 'INSERT INTO t(tag) VALUES(?)';
 my $cursor;
 my %commands = (
     exec => sub { $db->do(shift) },
@@ -16,6 +24,20 @@ my %commands = (
         $db->do('INSERT INTO t(tag, seen) VALUES(?, ?)', undef, $tag, $count);
         $db->commit;
         return $tag;
+    },
+    order => sub {
+        my $tag = shift;
+        $db->begin_work;
+        $db->do($insert, undef, $tag);
+        open my $file, '<', $tag or die $!;
+        die "rejected\n" if <$file>;
+        $db->do($insert, undef, $tag);
+        $db->commit;
+        return $tag;
+    },
+    returning => sub {
+        my $tag = shift;
+        return "$tag " . $db->selectrow_array("$insert RETURNING id", undef, $tag);
     },
     open => sub {
         ($cursor = $db->prepare(shift))->execute;
@@ -29,6 +51,6 @@ while (my $line = <STDIN>) {
     chomp $line;
     my ($verb, $argument) = split / /, $line, 2;
     next if eval { print 'ok ' . $commands{$verb}->($argument) . "\n" };
-    print "error $DBI::errstr\n";
+    print "error $argument: $@";
     $db->rollback unless $db->{AutoCommit};
 }

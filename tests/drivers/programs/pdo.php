@@ -1,6 +1,13 @@
 <?php
 // Usage: pdo.php PATH. ../scenario.py describes the commands.
-$db = new PDO("sqlite:$argv[1]", null, null, [PDO::ATTR_TIMEOUT => 30]);
+const INSERT = 'INSERT INTO t(tag) VALUES(?)';
+
+$path = $argv[1];
+if (getenv('EXTENSION')) {
+    (new SQLite3(':memory:'))->loadExtension(basename(getenv('EXTENSION')));
+    $path = "file:$path?vfs=marmot";
+}
+$db = new PDO("sqlite:$path", null, null, [PDO::ATTR_TIMEOUT => 30]);
 
 function add(PDO $db, string $tag): string
 {
@@ -16,16 +23,44 @@ function add(PDO $db, string $tag): string
     return $tag;
 }
 
+function order(PDO $db, string $tag): string
+{
+    try {
+        $db->beginTransaction();
+        $db->prepare(INSERT)->execute([$tag]);
+        if (file_get_contents($tag)) {
+            throw new RuntimeException('rejected');
+        }
+        $db->prepare(INSERT)->execute([$tag]);
+        $db->commit();
+    } catch (RuntimeException $error) {
+        if ($db->inTransaction()) {
+            $db->rollBack();
+        }
+        throw $error;
+    }
+    return $tag;
+}
+
+function returning(PDO $db, string $tag): string
+{
+    $insert = $db->prepare(INSERT . ' RETURNING id');
+    $insert->execute([$tag]);
+    return "$tag {$insert->fetchColumn()}";
+}
+
 while (($line = fgets(STDIN)) !== false) {
     [$verb, $argument] = explode(' ', rtrim($line, "\n"), 2);
     try {
         echo 'ok ' . match ($verb) {
             'exec' => $db->exec($argument),
             'add' => add($db, $argument),
+            'order' => order($db, $argument),
+            'returning' => returning($db, $argument),
             'open' => ($cursor = $db->query($argument))->fetchColumn(),
             'drain' => 1 + count($cursor->fetchAll()),
         } . "\n";
-    } catch (PDOException $error) {
-        echo "error {$error->getMessage()}\n";
+    } catch (RuntimeException $error) {
+        echo "error $argument: {$error->getMessage()}\n";
     }
 }

@@ -4,11 +4,17 @@ package main
 import (
 	"bufio"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log"
 	"os"
 	"strings"
 )
+
+const insert = "INSERT INTO t(tag) VALUES(?)"
+
+// Only a driver that can load extensions sets this.
+var loadExtension func(path string) error
 
 func add(db *sql.DB, tag string) error {
 	tx, err := db.Begin()
@@ -26,16 +32,41 @@ func add(db *sql.DB, tag string) error {
 	return tx.Commit()
 }
 
-func reply(value any, err error) {
+func order(db *sql.DB, tag string) error {
+	tx, err := db.Begin()
 	if err != nil {
-		fmt.Println("error", err)
+		return err
+	}
+	defer tx.Rollback()
+	if _, err = tx.Exec(insert, tag); err != nil {
+		return err
+	}
+	if text, err := os.ReadFile(tag); err != nil || len(text) > 0 {
+		return errors.Join(err, errors.New("rejected"))
+	}
+	if _, err = tx.Exec(insert, tag); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+func reply(argument string, value any, err error) {
+	if err != nil {
+		fmt.Printf("error %s: %v\n", argument, err)
 	} else {
 		fmt.Println("ok", value)
 	}
 }
 
 func main() {
-	db, err := sql.Open(driver, "file:"+os.Args[1]+"?"+settings)
+	url := "file:" + os.Args[1] + "?" + settings
+	if extension := os.Getenv("EXTENSION"); extension != "" {
+		if err := loadExtension(extension); err != nil {
+			log.Fatal(err)
+		}
+		url += "&vfs=marmot"
+	}
+	db, err := sql.Open(driver, url)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -45,18 +76,24 @@ func main() {
 		switch verb, argument, _ := strings.Cut(input.Text(), " "); verb {
 		case "exec":
 			_, err = db.Exec(argument)
-			reply("", err)
+			reply(argument, "", err)
 		case "add": // Requests overlap, so the pool opens and closes connections.
-			go func() { reply(argument, add(db, argument)) }()
+			go func() { reply(argument, argument, add(db, argument)) }()
+		case "order":
+			go func() { reply(argument, argument, order(db, argument)) }()
+		case "returning":
+			var id int
+			err = db.QueryRow(insert+" RETURNING id", argument).Scan(&id)
+			reply(argument, fmt.Sprint(argument, " ", id), err)
 		case "open":
 			cursor, err = db.Query(argument)
-			reply(err == nil && cursor.Next(), err)
+			reply(argument, err == nil && cursor.Next(), err)
 		case "drain":
 			count := 1
 			for cursor.Next() {
 				count++
 			}
-			reply(count, cursor.Err())
+			reply(argument, count, cursor.Err())
 		}
 	}
 }

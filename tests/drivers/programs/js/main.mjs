@@ -1,11 +1,18 @@
 // Usage: main.mjs MODULE PATH. ../../scenario.py describes the commands.
+import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
-const [name, path] = process.argv.slice(2);
+const [name, file] = process.argv.slice(2);
+const extension = process.env.EXTENSION;
+const path = extension ? `file:${file}?vfs=marmot` : file;
 const driver = await import(name);
 const COUNT = "SELECT count(*) AS n FROM t";
 const INSERT = "INSERT INTO t(tag, seen) VALUES(?, ?)";
 let cursor;
+
+function check(tag) {
+  if (readFileSync(tag).length > 0) throw new Error("rejected");
+}
 
 function synchronous(db, transact) {
   return {
@@ -14,6 +21,15 @@ function synchronous(db, transact) {
       transact(() => db.prepare(INSERT).run(tag, db.prepare(COUNT).get().n));
       return tag;
     },
+    order(tag) {
+      transact(() => {
+        db.prepare(INSERT).run(tag, null);
+        check(tag);
+        db.prepare(INSERT).run(tag, null);
+      });
+      return tag;
+    },
+    returning: (tag) => `${tag} ${db.prepare(`${INSERT} RETURNING id`).all(tag, null)[0].id}`,
     open(sql) {
       const statement = db.prepare(sql); // It must outlive its iterator.
       cursor = { statement, rows: statement.iterate() };
@@ -24,6 +40,7 @@ function synchronous(db, transact) {
 }
 
 function nodeSqlite() {
+  if (extension) new driver.DatabaseSync(":memory:", { allowExtension: true }).loadExtension(extension);
   const db = new driver.DatabaseSync(path, { timeout: 30000 });
   return synchronous(db, (fn) => {
     db.exec("BEGIN IMMEDIATE");
@@ -37,12 +54,15 @@ function nodeSqlite() {
 }
 
 function betterSqlite() {
+  if (extension) new driver.default(":memory:").loadExtension(extension);
   const db = new driver.default(path, { timeout: 30000 });
   return synchronous(db, (fn) => db.transaction(fn).immediate());
 }
 
 function bunSqlite() {
-  const db = new driver.Database(path);
+  const { SQLITE_OPEN_READWRITE, SQLITE_OPEN_CREATE, SQLITE_OPEN_URI } = driver.constants;
+  if (extension) new driver.Database(":memory:").loadExtension(extension);
+  const db = new driver.Database(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI);
   db.exec("PRAGMA busy_timeout = 30000");
   return synchronous(db, (fn) => db.transaction(fn).immediate());
 }
@@ -52,12 +72,27 @@ function libsql() {
   const settings = process.env.NO_TIMEOUT ? {} : { timeout: 30000 };
   const client = driver.createClient({ url: `file:${path}`, ...settings });
   return {
+    async afterError(error) {
+      if (process.env.EVICT && error.code === "SQLITE_BUSY") await client.reconnect();
+    },
     exec: (sql) => client.execute(sql),
     async add(tag) {
       const tx = await client.transaction("write");
       try {
         const { rows } = await tx.execute(COUNT);
         await tx.execute({ sql: INSERT, args: [tag, rows[0].n] });
+        await tx.commit();
+      } finally {
+        tx.close();
+      }
+      return tag;
+    },
+    async order(tag) {
+      const tx = await client.transaction("write");
+      try {
+        await tx.execute({ sql: INSERT, args: [tag, null] });
+        check(tag);
+        await tx.execute({ sql: INSERT, args: [tag, null] });
         await tx.commit();
       } finally {
         tx.close();
@@ -88,6 +123,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   try {
     console.log(`ok ${await commands[verb](argument)}`);
   } catch (error) {
-    console.log(`error ${error.message}`);
+    console.log(`error ${argument}: ${error.message}`);
+    await commands.afterError?.(error);
   }
 }
