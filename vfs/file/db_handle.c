@@ -442,13 +442,12 @@ void db_handle_keep_locks(sqlite3_file *file)
     handle_of(file)->keeps_locks = true;
 }
 
-struct db_descriptors db_handle_descriptors(sqlite3_file *file)
+struct handle_fds db_handle_fds(sqlite3_file *file)
 {
-    return (struct db_descriptors){handle_of(file)->fd,
-                                   handle_of(file)->shm_fd};
+    return (struct handle_fds){handle_of(file)->fd, handle_of(file)->shm_fd};
 }
 
-bool db_descriptors_bar_writers(struct db_descriptors d)
+bool handle_fds_bar_writers(struct handle_fds d)
 {
     (void)set_lock(d.file, F_UNLCK, PENDING_BYTE, SHARED_FIRST - PENDING_BYTE);
     (void)set_lock(d.shm, F_UNLCK, SHM_LOCKS_AT + SHM_WRITER_SLOTS,
@@ -458,22 +457,22 @@ bool db_descriptors_bar_writers(struct db_descriptors d)
                SQLITE_OK;
 }
 
-void db_descriptors_admit_writers(struct db_descriptors d)
+void handle_fds_admit_writers(struct handle_fds d)
 {
     (void)set_lock(d.shm, F_UNLCK, SHM_LOCKS_AT, SHM_WRITER_SLOTS);
 }
 
-bool db_descriptors_share_write_lock(struct db_descriptors d)
+bool handle_fds_share_write_lock(struct handle_fds d)
 {
     return set_lock(d.shm, F_RDLCK, SHM_LOCKS_AT, 1) == SQLITE_OK;
 }
 
-bool db_descriptors_have_others(struct db_descriptors d)
+bool handle_fds_have_others(struct handle_fds d)
 {
     return find_lock(d.file, SHARED_FIRST).l_type != F_UNLCK;
 }
 
-void db_descriptors_close(struct db_descriptors d)
+void handle_fds_close(struct handle_fds d)
 {
     if (d.shm >= 0) {
         unlock_and_close(d.shm);

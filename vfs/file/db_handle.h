@@ -58,22 +58,22 @@ bool db_handle_shm_has_others(sqlite3_file *file, int slot);
 uint32_t db_handle_shm_holder(sqlite3_file *file, int slot);
 
 /* The descriptors of a handle, or copies of them, which share its locks. */
-struct db_descriptors {
+struct handle_fds {
     int file, shm; /* Either may be -1. */
 };
 
-struct db_descriptors db_handle_descriptors(sqlite3_file *file);
+struct handle_fds db_handle_fds(sqlite3_file *file);
 
 /* Leaves exactly the locks of an idle node, with which other connections can
  * read, but neither write nor checkpoint. Returns false if that fails. */
-bool db_descriptors_bar_writers(struct db_descriptors d);
+bool handle_fds_bar_writers(struct handle_fds d);
 /* Releases those of the locks that a write or a checkpoint needs. */
-void db_descriptors_admit_writers(struct db_descriptors d);
+void handle_fds_admit_writers(struct handle_fds d);
 /* Takes a shared lock on the write slot. xShmLock can make it exclusive. */
-bool db_descriptors_share_write_lock(struct db_descriptors d);
+bool handle_fds_share_write_lock(struct handle_fds d);
 /* As db_handle_has_others(). */
-bool db_descriptors_have_others(struct db_descriptors d);
+bool handle_fds_have_others(struct handle_fds d);
 /* Releases all locks, also for the copies, and closes the descriptors. */
-void db_descriptors_close(struct db_descriptors d);
+void handle_fds_close(struct handle_fds d);
 
 #endif

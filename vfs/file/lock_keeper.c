@@ -23,7 +23,7 @@
 #define TAKE_OVER_MS 1000u
 #define HOLDERS_MAX 65536u
 
-static struct db_descriptors kept[LOCK_KEEPER_DATABASES_MAX];
+static struct handle_fds kept[LOCK_KEEPER_DATABASES_MAX];
 static unsigned n_kept;
 
 /* A process with a lock on a database file. */
@@ -127,13 +127,12 @@ static int copy_descriptor(int fd)
 
 bool lock_keeper_add(sqlite3_file *db)
 {
-    struct db_descriptors d = db_handle_descriptors(db);
+    struct handle_fds d = db_handle_fds(db);
 
     if (n_kept == LOCK_KEEPER_DATABASES_MAX || !has_plain_program(db)) {
         return false;
     }
-    d = (struct db_descriptors){copy_descriptor(d.file),
-                                copy_descriptor(d.shm)};
+    d = (struct handle_fds){copy_descriptor(d.file), copy_descriptor(d.shm)};
     if (d.file < 0 || d.shm < 0 || !set_byte(d.shm, F_RDLCK, KEPT_AT)) {
         close(d.file);
         close(d.shm);
@@ -190,7 +189,7 @@ void lock_keeper_start(void)
             close(kept[i].file);
             close(kept[i].shm);
         } else {
-            db_descriptors_close(kept[i]);
+            handle_fds_close(kept[i]);
         }
     }
     free(holders);
@@ -209,8 +208,8 @@ static void release_unneeded(void)
 {
     for (unsigned i = n_kept; i-- > 0;) {
         if (other_has_byte(kept[i].shm, WANTED_AT) ||
-            !db_descriptors_have_others(kept[i])) {
-            db_descriptors_close(kept[i]);
+            !handle_fds_have_others(kept[i])) {
+            handle_fds_close(kept[i]);
             kept[i] = kept[--n_kept];
         }
     }
@@ -228,7 +227,7 @@ int lock_keeper_run(const char *count)
     (void)setsid();
     (void)prctl(PR_SET_NAME, PROCESS_NAME);
     for (int fd = FIRST_DESCRIPTOR; n_kept < given; fd += 2) {
-        kept[n_kept++] = (struct db_descriptors){fd, fd + 1};
+        kept[n_kept++] = (struct handle_fds){fd, fd + 1};
     }
     /* The node may have inherited descriptors, such as that of flock(1). */
     for (int fd = FIRST_DESCRIPTOR + 2 * (int)given; fd < FD_SETSIZE; fd++) {
@@ -245,11 +244,10 @@ int lock_keeper_run(const char *count)
 
 void lock_keeper_take_over(sqlite3_file *db)
 {
-    struct db_descriptors d = db_handle_descriptors(db);
+    struct handle_fds d = db_handle_fds(db);
     uint64_t end_ms = clock_ms() + TAKE_OVER_MS;
 
-    if (!other_has_byte(d.shm, KEPT_AT) ||
-        !db_descriptors_share_write_lock(d) ||
+    if (!other_has_byte(d.shm, KEPT_AT) || !handle_fds_share_write_lock(d) ||
         !set_byte(d.shm, F_RDLCK, WANTED_AT)) {
         return;
     }

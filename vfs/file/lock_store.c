@@ -24,7 +24,7 @@
 struct entry {
     char name[NAME_BYTES]; /* It is empty in a free entry. */
     sqlite3_file *db;      /* It is NULL in an inherited entry. */
-    struct db_descriptors inherited;
+    struct handle_fds inherited;
     struct file_identity shm; /* It identifies inherited.shm. */
 };
 
@@ -46,7 +46,7 @@ static void remove_entry(struct entry *e)
 {
     (void)send_entry("FDSTOREREMOVE", e->name, NULL, 0);
     if (e->db == NULL) {
-        db_descriptors_close(e->inherited);
+        handle_fds_close(e->inherited);
     }
     *e = (struct entry){0};
 }
@@ -81,7 +81,7 @@ static struct entry *find_inherited(sqlite3_file *db)
 {
     struct stat st;
 
-    if (capacity == 0 || fstat(db_handle_descriptors(db).shm, &st) != 0) {
+    if (capacity == 0 || fstat(db_handle_fds(db).shm, &st) != 0) {
         return NULL;
     }
     for (unsigned i = 0; i < capacity; i++) {
@@ -112,7 +112,7 @@ static void inherit(const char *name, int fd)
 
     if (e == NULL && (e = find_name("")) != NULL) {
         snprintf(e->name, sizeof e->name, "%s", name);
-        e->inherited = (struct db_descriptors){-1, -1};
+        e->inherited = (struct handle_fds){-1, -1};
     }
     if (e != NULL) {
         place = is_wal_database(fd) ? &e->inherited.file : &e->inherited.shm;
@@ -121,7 +121,7 @@ static void inherit(const char *name, int fd)
         *place = fd;
     } else {
         (void)send_entry("FDSTOREREMOVE", name, NULL, 0);
-        db_descriptors_close((struct db_descriptors){fd, -1});
+        handle_fds_close((struct handle_fds){fd, -1});
     }
 }
 
@@ -132,7 +132,7 @@ static void check_inherited(struct entry *e)
     struct stat st;
 
     if (e->inherited.file >= 0 && fstat(e->inherited.shm, &st) == 0 &&
-        db_descriptors_bar_writers(e->inherited)) {
+        handle_fds_bar_writers(e->inherited)) {
         e->shm = (struct file_identity){st.st_dev, st.st_ino};
     } else {
         remove_entry(e);
@@ -204,9 +204,8 @@ void lock_store_take_over(sqlite3_file *db)
 
     pthread_mutex_lock(&mutex);
     e = find_inherited(db);
-    if (e != NULL &&
-        db_descriptors_share_write_lock(db_handle_descriptors(db))) {
-        db_descriptors_admit_writers(e->inherited);
+    if (e != NULL && handle_fds_share_write_lock(db_handle_fds(db))) {
+        handle_fds_admit_writers(e->inherited);
     }
     pthread_mutex_unlock(&mutex);
 }
@@ -219,8 +218,8 @@ void lock_store_hand_back(sqlite3_file *db)
     e = find_inherited(db);
     if (e != NULL) {
         /* The handle may still have exclusive locks. */
-        (void)db_descriptors_bar_writers(db_handle_descriptors(db));
-        (void)db_descriptors_bar_writers(e->inherited);
+        (void)handle_fds_bar_writers(db_handle_fds(db));
+        (void)handle_fds_bar_writers(e->inherited);
     }
     pthread_mutex_unlock(&mutex);
 }
@@ -241,7 +240,7 @@ static void log_full(void)
 static void store(struct entry *e, sqlite3_file *db)
 {
     static unsigned count;
-    struct db_descriptors d = db_handle_descriptors(db);
+    struct handle_fds d = db_handle_fds(db);
     const int fds[] = {d.file, d.shm};
     struct entry added = {.db = db};
 
