@@ -13,7 +13,8 @@ QUICK := -Og -DXXH_NO_INLINE_HINTS=1
 # Each module is an archive, so that a test links only the modules that it uses.
 # The archives leave out main() and the functions that replace libc's and SQLite's.
 UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/syscall_db% hosting/role/candidate.c \
-            hosting/forward/forwarder.c hosting/forward/relay.c hosting/forward/tcp.c hosting/role/recovery.c \
+            hosting/forward/forwarder.c hosting/forward/relay.c hosting/forward/tcp.c \
+            hosting/forward/source_address.c hosting/role/recovery.c \
             hosting/role/assessment.c hosting/role/check.c base/%,$(SHIM))
 $(MODULES:%=$(BUILD)/%.a): $(BUILD)/%.a: \
     $$(call obj,$$(filter-out $(UNLINKED),$$(call sources,$$*)))
