@@ -241,7 +241,7 @@ static void change(struct sim *s, unsigned group, const struct entry_change *e)
         memcpy(added.name, e->name, sizeof added.name);
         enroll(s, group, &added);
     }
-    if (e->action == CHANGE_ENROLL ||
+    if (e->action == CHANGE_ENROLL || e->action == CHANGE_CHMOD ||
         (e->action >= CHANGE_DROP && !is_new_command(c, group, e)) ||
         m == NULL || strcmp(m->in[group].name, e->name) != 0) {
         return;

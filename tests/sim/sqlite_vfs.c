@@ -293,6 +293,7 @@ static int shm_lock(sqlite3_file *file, int first, int count, int flags)
     if ((taken & mask) != 0) {
         return SQLITE_BUSY;
     }
+    h->exclusive &= ~mask; /* As with fcntl(), a lock replaces the last one. */
     *(exclusive ? &h->exclusive : &h->shared) |= mask;
     return SQLITE_OK;
 }
