@@ -444,7 +444,10 @@ void db_handle_keep_locks(sqlite3_file *file)
 
 struct handle_fds db_handle_fds(sqlite3_file *file)
 {
-    return (struct handle_fds){handle_of(file)->fd, handle_of(file)->shm_fd};
+    const struct db_handle *h = handle_of(file);
+
+    return file->pMethods == &methods ? (struct handle_fds){h->fd, h->shm_fd}
+                                      : (struct handle_fds){-1, -1};
 }
 
 bool handle_fds_bar_writers(struct handle_fds d)
