@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 /* The name is a path, or "@name" outside the file system. */
-static bool send_message(const char *name, const char *text, struct msghdr m,
-                         int flags)
+static bool send_datagram(const char *name, const char *text, struct msghdr m,
+                          int flags)
 {
     struct sockaddr_un to = {.sun_family = AF_UNIX};
     struct iovec bytes = {.iov_base = (char *)text, .iov_len = strlen(text)};
@@ -42,7 +42,7 @@ static bool send_message(const char *name, const char *text, struct msghdr m,
 
 bool service_manager_notify(const char *name, const char *text)
 {
-    return send_message(name, text, (struct msghdr){0}, MSG_DONTWAIT);
+    return send_datagram(name, text, (struct msghdr){0}, MSG_DONTWAIT);
 }
 
 bool service_manager_send(const char *name, const char *text, const int *fds,
@@ -66,5 +66,5 @@ bool service_manager_send(const char *name, const char *text, const int *fds,
         m.msg_control = &control;
         m.msg_controllen = (socklen_t)CMSG_SPACE(size);
     }
-    return send_message(name, text, m, 0);
+    return send_datagram(name, text, m, 0);
 }

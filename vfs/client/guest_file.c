@@ -377,11 +377,6 @@ static int file_control(sqlite3_file *file, int op, void *argument)
     return rc;
 }
 
-static int file_sector_size(sqlite3_file *file)
-{
-    return base_of(file)->xSectorSize(of(file)->real);
-}
-
 /* Without POWERSAFE_OVERWRITE SQLite repeats the commit frame up to the end of
  * a sector; batches of atomic writes would go past us. */
 static int file_characteristics(sqlite3_file *file)
@@ -477,7 +472,7 @@ static const sqlite3_io_methods all_methods = {
     .xUnlock = file_unlock,
     .xCheckReservedLock = file_check_reserved,
     .xFileControl = file_control,
-    .xSectorSize = file_sector_size,
+    .xSectorSize = guest_file_sector_size,
     .xDeviceCharacteristics = file_characteristics,
     .xShmMap = file_shm_map,
     .xShmLock = file_shm_lock,
@@ -516,13 +511,4 @@ void guest_file_begin(sqlite3_file *file, sqlite3_file *real,
     }
     *of(file) = (struct guest_file){{methods}, kind, db, real};
     db->handles++;
-}
-
-struct guest_db *guest_file_db(sqlite3_file *file)
-{
-    if (file == NULL || file->pMethods == NULL ||
-        file->pMethods->xClose != file_close) {
-        return NULL;
-    }
-    return of(file)->db;
 }

@@ -35,6 +35,9 @@ void guest_file_real_free(sqlite3_file *real);
 void guest_file_begin(sqlite3_file *file, sqlite3_file *real,
                       enum guest_kind kind, struct guest_db *db);
 
+/* The method xSectorSize of our handles. */
+int guest_file_sector_size(sqlite3_file *file);
+
 /* The database that `file` belongs to; NULL when it is not one of ours. */
 struct guest_db *guest_file_db(sqlite3_file *file);
 
