@@ -14,7 +14,7 @@ import dataclasses
 import marmot
 import table
 
-FAULTS = ("crash", "cut", "returning", "stop", "lock")
+FAULTS = ("crash", "cut", "returning", "outage", "stop", "lock")
 WRONG = ("LOST", "KEPT", "PARTIAL", "STUCK")
 # For each driver that Marmot restarts, these programs use it.
 RESTARTED = {"sqlx": ("sqlx", "sqlx 0.8"), "sqlite-jdbc": ("sqlite-jdbc", "Spring")}
@@ -70,6 +70,7 @@ class Setup:
     preload: bool
     variables: dict
     may_restart: bool  # The program may exit with status 75.
+    must_restart: tuple  # It must do so in these faults.
     returning: bool  # RETURNING outside a transaction must be safe.
     unsafe: tuple
 
@@ -90,12 +91,15 @@ def setup_for(name, drivers):
     shared = driver.method == "vfs" and method != "extension"
     system_calls = not shared and method != "extension"
     restarted = any(family in programs for programs in RESTARTED.values())
+    may_restart = restarted and system_calls and "continue" not in settings
+    ignores_timeout = family in RESTARTED["sqlite-jdbc"]
     return Setup(
         name,
         command,
         preload=method in ("preload", "shared"),
         variables=variables,
-        may_restart=restarted and system_calls and "continue" not in settings,
+        may_restart=may_restart,
+        must_restart=("outage", "stop") if may_restart and ignores_timeout else (),
         # The program of better-sqlite3 uses all(). With manual commits, all is in transactions.
         returning=(shared or family == "better-sqlite3") and "manual" not in settings,
         unsafe=UNSAFE.get(name, ()),

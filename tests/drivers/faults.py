@@ -8,6 +8,8 @@ cluster, and its program runs on node 1, so all go through each fault together.
     cut        The node is cut off. A COMMIT reaches the others, but gets no answer.
     returning  The node is cut off just before an INSERT ... RETURNING outside a
                transaction. Another host takes the same id.
+    outage     The node is cut off between transactions until the busy timeout has passed.
+               The next requests arrive while the node recovers.
     stop       The node is stopped until the busy timeout has passed.
     lock       The program is frozen inside a transaction, and loses the write lock.
 
@@ -20,6 +22,7 @@ rows that the program has reported (fault_oracle.py). A cell of the table is one
     PARTIAL    Only a part of a transaction is stored.
     STUCK      Requests still fail or hang after the fault.
     EXIT       The program exited, and was not allowed to.
+    NO EXIT    The program was not restarted, although the manual promises that.
     MISSED     The fault has not failed any request, so it has tested nothing.
     ERROR      The program did not work before the fault, or the test itself has failed.
 
@@ -66,6 +69,7 @@ class Trial:
         self.app = Application(setup, self.paths[0], cluster.folder / name)
         self.cells, self.violations = {}, {}
         self.first = 0  # The index of the first request of the current fault.
+        self.was_hit = False  # The current fault has failed a request.
         self.markers = 0
 
     def step(self, fault, action):
@@ -120,11 +124,13 @@ class Trial:
     def during_fault(self):
         return [request for request in self.app.requests[self.first :] if not request.rejected]
 
-    def recover(self, fault):
+    def resume(self):
         self.app.collect()
-        during = self.during_fault()
+        self.was_hit = any(request.outcome != "committed" for request in self.during_fault())
         for rejections in ROUNDS_WITH_ERRORS:
             self.work(rejections)
+
+    def verify(self, fault):
         for rejections in ROUNDS_WITHOUT_ERRORS:
             if failed := self.work(rejections):
                 raise Violation("STUCK", f"{failed[0].tag}: {failed[0].text}")
@@ -134,7 +140,9 @@ class Trial:
                 raise Violation("STUCK", f"{path} has not caught up")
             self.app.check(path)
         self.cells[fault] = "ok, 75" if self.app.restarts else "ok"
-        if all(request.outcome == "committed" for request in during):
+        if fault in self.setup.must_restart and not self.app.restarts:
+            raise Violation("NO EXIT", "the program has written again without a restart")
+        if not self.was_hit:
             raise Violation("MISSED", "every request has committed")
 
     def passed(self):
@@ -187,6 +195,12 @@ class Run:
         self.release()
         self.outlast_cut()
 
+    def outage(self):
+        self.network.set("cut", self.network.links(1), lose=True)
+        self.each(Trial.write_marker)  # Node 1 no longer has the write lock.
+        self.each(lambda trial: trial.app.send())
+        self.outlast_cut()
+
     def outlast_cut(self):
         self.each(Trial.write_marker)
         self.each(lambda trial: trial.await_failure(ANSWER_SECONDS))
@@ -217,7 +231,10 @@ class Run:
             self.each(Trial.prepare)
             getattr(self, fault)()
             self.local.wait_ready(READY_SECONDS)
-            self.each(lambda trial: trial.recover(self.fault))
+            self.each(Trial.resume)
+            # The return of a leader is a further event that can fail a commit.
+            pane.placed_leaders(self.local, READY_SECONDS)
+            self.each(lambda trial: trial.verify(self.fault))
             print(f"{fault}: {time.monotonic() - began:.0f} s", flush=True)
 
 

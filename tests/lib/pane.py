@@ -77,14 +77,14 @@ def leaders(node):
     return {g["shard"]: g["leader"] for g in status(node)["groups"]}
 
 
-def placed_leaders(node):
+def placed_leaders(node, timeout=marmot.DEADLINE):
     """Waits until each shard is led by its preferred node. Returns {shard: leader}."""
     def placed():
         groups = status(node)["groups"]
         return (all(g["leader"] and g["leader"] == g["preferred"] for g in groups)
                 and {g["shard"]: g["leader"] for g in groups})
 
-    found = marmot.eventually(placed)
+    found = marmot.eventually(placed, timeout)
     if not found:
         raise AssertionError(f"the leaders are not in their places: {leaders(node)}")
     return found

@@ -4,6 +4,7 @@
 """
 
 import concurrent.futures
+import gc
 import os
 import pathlib
 import sqlite3
@@ -85,6 +86,9 @@ def answer(command, tag):
 
 
 def main(framework, path):
+    # To free the cursor of a failed request, the collector waits for its connection, which
+    # may be waiting for the write lock. That stalls the process on a plain file too.
+    gc.disable()
     uri = f"file:{path}?mode=rwc"
     if "EXTENSION" in os.environ:
         loader = sqlite3.connect(":memory:")
