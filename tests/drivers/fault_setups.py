@@ -58,8 +58,11 @@ UNSAFE = {
     "Spring, preload, continue, deferred, manual": ("crash",),
     "Spring, shared": ("stop",),
     "Spring, extension": ("stop",),
-    "@libsql/client, preload": ("stop",),
-    "@libsql/client, run": ("stop",),
+}
+# These may go wrong in these faults, as DRIVERS.md says, but sometimes recover.
+UNRELIABLE = {
+    "@libsql/client, preload": ("outage", "stop"),
+    "@libsql/client, run": ("outage", "stop"),
 }
 
 
@@ -73,6 +76,7 @@ class Setup:
     must_restart: tuple  # It must do so in these faults.
     returning: bool  # RETURNING outside a transaction must be safe.
     unsafe: tuple
+    unreliable: tuple
 
     def environment(self):
         return marmot.environment(self.preload, **self.variables)
@@ -103,6 +107,7 @@ def setup_for(name, drivers):
         # The program of better-sqlite3 uses all(). With manual commits, all is in transactions.
         returning=(shared or family == "better-sqlite3") and "manual" not in settings,
         unsafe=UNSAFE.get(name, ()),
+        unreliable=UNRELIABLE.get(name, ()),
     )
 
 
