@@ -123,7 +123,7 @@ class Typed(MachineCase):
 
     def test_a_secret(self):
         self.follow("PEERS.md#one-secret-for-all-nodes")
-        self.reader.start("marmot -node-id 1 -secret-file /etc/marmot/secret")
+        self.reader.start("marmot -db-path /tmp/app.db -secret-file /etc/marmot/secret")
         self.reader.wait_for_nodes()
 
     def test_a_staging_copy(self):
@@ -279,6 +279,7 @@ class Typed(MachineCase):
         self.assertIn("(db3.example) is no longer a member", self.type("marmot remove db3"))
 
         first.terminate()
+        self.type("echo db-dir /var/lib/marmot/databases >> /etc/marmot/marmot.conf")
         check("OPERATING.md#lose-the-majority")
 
     def test_following_changes(self):
