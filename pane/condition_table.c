@@ -153,9 +153,10 @@ static const struct condition_info table[CONDITIONS] = {
          "Let it finish, or stop the program that marmot status names on its "
          "host",
          .severity = SEVERITY_DEGRADED, .own_advice = true},
-    [CONDITION_ONE_COPY] = {"one-copy", "only one node hosts a database",
-                            "Run marmot attach for it on the other nodes",
-                            .severity = SEVERITY_DEGRADED},
+    [CONDITION_ONE_COPY] =
+        {"one-copy", "only one node hosts a database",
+         "Start the other nodes, or run marmot attach for it there",
+         .severity = SEVERITY_DEGRADED},
     [CONDITION_ONE_DISK] = {"one-disk",
                             "some commits of a database are on one disk only",
                             "Start the other nodes that host the database",
