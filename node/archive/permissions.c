@@ -42,7 +42,8 @@ static void look(const struct node *n, struct tracked *t)
     struct permissions *p = &t->permissions;
     struct file_access now;
 
-    p->is_current = restricted_read(catalog_find_uuid(n, &t->uuid)->path, &now);
+    p->is_current = restricted_read(catalog_find_uuid(n, &t->uuid)->path,
+                                    n->options->db_dir, &now);
     if (!p->is_current) {
         return;
     }

@@ -61,7 +61,7 @@ static void assume_mode(struct node *n, struct database *db, uint32_t mode)
 static bool read_mode(struct node *n, struct database *db, uint32_t *mode)
 {
     if (db->m == NULL || copy_is_leaving(db) ||
-        !restricted_read_mode(db->path, mode)) {
+        !restricted_read_mode(db->path, n->options->db_dir, mode)) {
         return false;
     }
     if (is_settled(db) && !uuid_equal(&db->files.chmod.of, &db->m->uuid)) {
@@ -134,7 +134,8 @@ static bool propose(struct node *n, struct database *db)
         return false;
     }
     if (db_now(db) >= db->files.chmod_resend_us &&
-        restricted_read(db->path, &e.access) && e.access.mode != 0) {
+        restricted_read(db->path, n->options->db_dir, &e.access) &&
+        e.access.mode != 0) {
         /* A copy that the node has created does not show the original's owner.
          */
         if (e.access.owner[0] == '\0') {

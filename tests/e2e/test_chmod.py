@@ -4,7 +4,7 @@ import os
 import unittest
 
 import marmot
-from case import Case
+from managed_paths import PathsCase
 
 SUFFIXES = "", "-wal", "-shm", "-marmot", "-marmot-slot"
 
@@ -18,7 +18,7 @@ def open_to_others(node):
     return [path for path in paths if os.path.exists(path) and os.stat(path).st_mode & 0o077]
 
 
-class Chmod(Case):
+class Chmod(PathsCase):
     def setUp(self):
         self.addCleanup(os.umask, os.umask(0o022))
 
@@ -72,6 +72,24 @@ class Chmod(Case):
         self.commit(cluster)
         os.chmod(one.path(), 0o600)
         self.assertBecomes(lambda: mode(two), 0o600)
+
+    def test_a_private_subdirectory_makes_the_copies_private(self):
+        cluster = self.directories(2)
+        self.start(cluster.nodes)
+        one, two = cluster.nodes
+        for name, permissions in ("private", 0o700), ("later", 0o755):
+            (one.dbs / name).mkdir(permissions)
+            with marmot.Session(one.dbs / name / "app.db", busy_ms=20000) as session:
+                session.script("CREATE TABLE t AS SELECT 1")
+
+        def copy_mode(name):
+            path = two.dbs / name / "app.db"
+            return path.stat().st_mode & 0o777 if path.exists() else None
+
+        self.assertBecomes(lambda: copy_mode("later"), 0o644)
+        self.assertEqual(copy_mode("private"), 0o600)
+        (one.dbs / "later").chmod(0o750)
+        self.assertBecomes(lambda: copy_mode("later"), 0o640)
 
     def test_the_umask_of_a_node_is_no_chmod(self):
         cluster = self.cluster(2, start=False)

@@ -20,30 +20,65 @@ static uint32_t restricted_mode(mode_t mode)
     return (mode & S_IROTH) != 0 ? 0 : (mode & 0060) | 0600;
 }
 
-bool restricted_read_mode(const char *path, uint32_t *out)
+/* Removes the permissions of a class that may enter `root`, but not one of the
+ * directories between `root` and `path`. */
+static int limit_by_directories(const char *path, const char *root,
+                                mode_t *mode)
+{
+    char directory[PATH_MAX], *end;
+    struct stat top, st;
+    mode_t closed = 0;
+
+    if (root[0] == '\0' || stat(root, &top) != 0) {
+        return 0;
+    }
+    snprintf(directory, sizeof directory, "%s", path);
+    while ((end = strrchr(directory, '/')) != NULL && end != directory) {
+        *end = '\0';
+        if (stat(directory, &st) != 0) {
+            return -errno;
+        }
+        if (st.st_dev == top.st_dev && st.st_ino == top.st_ino) {
+            *mode &= (closed & S_IXOTH) != 0 ? ~(mode_t)S_IRWXO : *mode;
+            *mode &= (closed & S_IXGRP) != 0 ? ~(mode_t)S_IRWXG : *mode;
+            break;
+        }
+        closed |= top.st_mode & ~st.st_mode;
+    }
+    return 0;
+}
+
+static bool read_mode(const char *path, const char *root, uid_t *owner,
+                      uint32_t *out)
 {
     mode_t mode;
-    uid_t owner;
 
-    if (rights_mode(path, &owner, &mode) != 0) {
+    if (rights_mode(path, owner, &mode) != 0 ||
+        limit_by_directories(path, root, &mode) != 0) {
         return false;
     }
     *out = restricted_mode(mode);
     return true;
 }
 
-bool restricted_read(const char *path, struct file_access *out)
+bool restricted_read_mode(const char *path, const char *root, uint32_t *out)
+{
+    uid_t owner;
+
+    return read_mode(path, root, &owner, out);
+}
+
+bool restricted_read(const char *path, const char *root,
+                     struct file_access *out)
 {
     char texts[PASSWD_BYTES];
     struct passwd entry, *found = NULL;
-    mode_t mode;
     uid_t owner;
 
     *out = (struct file_access){0};
-    if (rights_mode(path, &owner, &mode) != 0) {
+    if (!read_mode(path, root, &owner, &out->mode)) {
         return false;
     }
-    out->mode = restricted_mode(mode);
     if (out->mode == 0 || owner == geteuid()) {
         return true;
     }
@@ -117,7 +152,7 @@ bool restricted_predict_mode(const char *path, const struct file_access *access,
     }
     snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
     known = restricted_give_new(fd, &directory, access) == 0 &&
-            restricted_read_mode(name, out);
+            restricted_read_mode(name, "", out);
     close(fd);
     return known;
 }

@@ -9,11 +9,15 @@
 #include "wire/file_access.h"
 
 /* Describes the file at `path`. out->mode is 0 if everyone may read it. If the
- * file cannot be examined, the mode is 0 too, and the result is false. */
-bool restricted_read(const char *path, struct file_access *out);
+ * file cannot be examined, the mode is 0 too, and the result is false.
+ *
+ * `root` is -db-dir, or "". Other nodes create subdirectories with the mode of
+ * their own -db-dir, so a stricter one here counts as a stricter file. */
+bool restricted_read(const char *path, const char *root,
+                     struct file_access *out);
 
 /* Finds only that mode, and looks up no user. */
-bool restricted_read_mode(const char *path, uint32_t *out);
+bool restricted_read_mode(const char *path, const char *root, uint32_t *out);
 
 /* Finds the mode that a copy would get if this process created it at `path`
  * with `access`. Returns false if it cannot tell. */

@@ -130,7 +130,7 @@ static bool add_path(struct node *n, struct database *db,
 static bool add_permissions(struct node *n, struct database *db,
                             struct entry_change *e)
 {
-    restricted_read(db->path, &e->access);
+    restricted_read(db->path, n->options->db_dir, &e->access);
     if (file_access_of(&e->access, &e->token).mode != e->access.mode) {
         e->token.b[0] = 0; /* The stem has marked an earlier file as private. */
     }
@@ -208,7 +208,7 @@ static bool enroll_permissions(struct node *n, struct database *db)
         !features_enabled(n, FEATURE_APPLICATIONS)) {
         return false;
     }
-    restricted_read(db->path, &e.access);
+    restricted_read(db->path, n->options->db_dir, &e.access);
     if (e.access.mode == 0) {
         return false;
     }
