@@ -363,6 +363,9 @@ int syscall_db_lock_shm(struct syscall_db *d, int fd, const struct flock *l)
 {
     bool checkpoint = syscall_db_may_be_checkpoint(l);
 
+    if (l->l_type != F_UNLCK) {
+        syscall_restart_note_request();
+    }
     if (is(l, F_WRLCK, SHM_WRITE, 1)) {
         look_for_claim(d);
     }
@@ -459,6 +462,9 @@ static int lock_main(struct syscall_db *d, int fd, const struct flock *l)
 {
     int answer;
 
+    if (l->l_type != F_UNLCK) {
+        syscall_restart_note_request();
+    }
     if (!atomic_load_explicit(&d->managed, memory_order_relaxed) &&
         d->allowed != SYSCALL_MAY_WRITE && syscall_db_is_first_lock(l)) {
         answer = admit(d, fd);

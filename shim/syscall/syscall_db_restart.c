@@ -19,6 +19,8 @@
 
 /* This counter includes the calling thread's last refusal; or it is NULL. */
 static _Thread_local atomic_int *counted;
+/* The thread has not requested a lock since that refusal. */
+static _Thread_local bool may_sleep;
 
 /* ---- the driver ---------------------------------------------------------- */
 
@@ -131,13 +133,19 @@ void syscall_restart_note_refusal(struct syscall_db *d, bool is_outage)
         (*r->unslept)++;
     }
     counted = r->unslept;
+    may_sleep = true;
     r->refused_us = clock_us();
     add_mapping(r);
 }
 
+void syscall_restart_note_request(void)
+{
+    may_sleep = false;
+}
+
 void syscall_restart_note_sleep(void)
 {
-    if (counted != NULL) {
+    if (counted != NULL && may_sleep) {
         (*counted)--;
         counted = NULL;
     }
@@ -187,6 +195,7 @@ bool syscall_restart_admits_writer(struct syscall_db *d)
     } else {
         (*r->unslept)++;
         counted = r->unslept;
+        may_sleep = true;
     }
     return false;
 }

@@ -47,6 +47,10 @@ struct syscall_restart {
 /* The calling thread was refused the write lock. */
 void syscall_restart_note_refusal(struct syscall_db *d, bool is_outage);
 
+/* The calling thread requests a lock. A busy handler would have slept before
+ * that, so the library's own sleeps during the request do not count. */
+void syscall_restart_note_request(void);
+
 /* The calling thread sleeps as a busy handler does. */
 void syscall_restart_note_sleep(void);
 

@@ -34,6 +34,7 @@ def serve(path, lines, answers):
         name, sql = line.rstrip("\\n").split(" ", 1)
         if name not in connections:
             connections[name] = sqlite3.connect(path, timeout=20, isolation_level=None)
+            connections[name].create_function("usleep", 1, ctypes.CDLL(None).usleep)
         try:
             connections.pop(name).close() if sql == "close" else connections[name].execute(sql).fetchall()
             print("ok", file=answers, flush=True)
@@ -143,6 +144,13 @@ class Preloaded(Failures):
         self.start("sqlx")
         self.time_out()
         self.assertContinues()
+
+    def test_a_sleep_after_the_next_request_does_not_hide_the_timeout(self):
+        self.start("sqlite-jdbc")
+        self.time_out()
+        for statement in COUNT, "SELECT usleep(1000)":
+            self.assertEqual(self.run_sql(statement), "ok")
+        self.assertRestarts("sqlite-jdbc")
 
 
 class Waiting(Failures):
