@@ -8,7 +8,9 @@
  *
  * A call on a handle that is not open returns NO_HANDLE, so every subset of a
  * list of calls is valid. With EXTENSION, the program loads that library and
- * opens the databases in its working directory with vfs=marmot. */
+ * opens the databases in its working directory with vfs=marmot.
+ *
+ * With $RETURNING_FIRST, it imitates item 5 of permitted.py on plain files. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -129,9 +131,94 @@ static int open_database(const char *path, int flags, sqlite3 **db)
                                    sql_bytes, NULL, NULL);
 }
 
+/* The rows of a statement that has already ended, one on each line. */
+static struct stored {
+    sqlite3_stmt *stmt;
+    char *text, *next;
+} stored[CONNECTIONS * CURSORS + 1];
+
+/* A null statement finds a free entry. */
+static struct stored *find_stored(const sqlite3_stmt *stmt)
+{
+    for (size_t i = 0; i < sizeof stored / sizeof *stored; i++) {
+        if (stored[i].stmt == stmt) {
+            return &stored[i];
+        }
+    }
+    return NULL;
+}
+
+static sqlite3_stmt *without_rows(sqlite3_stmt *stmt)
+{
+    struct stored *s = find_stored(stmt);
+
+    if (s != NULL) {
+        free(s->text);
+        *s = (struct stored){0};
+    }
+    return stmt;
+}
+
+/* Counts the write locks on files that the cluster would replicate. */
+static int write_locks(sqlite3 *db)
+{
+    static const char *const schemas[] = {"main", "aux"};
+    int count = 0;
+
+    for (int i = 0; i < 2; i++) {
+        count += sqlite3_txn_state(db, schemas[i]) == SQLITE_TXN_WRITE;
+    }
+    return count;
+}
+
+/* Returns SQLITE_ROW if the statement has succeeded. */
+static int store_rows(sqlite3_stmt *stmt)
+{
+    struct stored *s = find_stored(NULL);
+    FILE *out = stdout;
+    int rc = SQLITE_ROW;
+    size_t size;
+
+    require(s != NULL && (stdout = open_memstream(&s->text, &size)) != NULL,
+            "store the rows");
+    for (; rc == SQLITE_ROW; rc = sqlite3_step(stmt)) {
+        print_row(stmt);
+        putchar('\n');
+    }
+    fclose(stdout);
+    stdout = out;
+    s->stmt = stmt;
+    s->next = s->text;
+    return rc == SQLITE_DONE ? SQLITE_ROW : rc;
+}
+
+static int print_next_row(sqlite3_stmt *stmt)
+{
+    sqlite3 *db = sqlite3_db_handle(stmt);
+    struct stored *s = find_stored(stmt);
+    int locks = write_locks(db);
+    int rc = s != NULL ? SQLITE_ROW : sqlite3_step(stmt);
+
+    if (s == NULL && rc == SQLITE_ROW && getenv("RETURNING_FIRST") != NULL &&
+        sqlite3_get_autocommit(db) && write_locks(db) > locks &&
+        !sqlite3_stmt_readonly(stmt)) {
+        rc = store_rows(stmt);
+        s = find_stored(stmt);
+    }
+    if (rc != SQLITE_ROW || (s != NULL && *s->next == '\0')) {
+        return rc == SQLITE_ROW ? SQLITE_DONE : rc;
+    }
+    if (s != NULL) {
+        fputs(strsep(&s->next, "\n"), stdout);
+    } else {
+        print_row(stmt);
+    }
+    return SQLITE_ROW;
+}
+
 static int finalize(sqlite3_stmt **stmt)
 {
-    int rc = sqlite3_finalize(*stmt);
+    int rc = sqlite3_finalize(without_rows(*stmt));
 
     *stmt = NULL;
     return rc;
@@ -141,13 +228,12 @@ static int finalize(sqlite3_stmt **stmt)
 static int step(sqlite3_stmt *stmt, int rows)
 {
     for (int i = 0; i < rows; i++) {
-        int rc = sqlite3_step(stmt);
+        int rc = stmt == NULL ? sqlite3_step(stmt) : print_next_row(stmt);
 
         if (rc != SQLITE_ROW) {
-            sqlite3_reset(stmt);
+            sqlite3_reset(without_rows(stmt));
             return rc;
         }
-        print_row(stmt);
     }
     return SQLITE_ROW;
 }
@@ -202,7 +288,7 @@ static int do_close(struct connection *c, char **args)
 
     (void)args;
     for (int i = 0; i < CURSORS; i++) {
-        printf("%d;", sqlite3_finalize(c->cursors[i]));
+        printf("%d;", finalize(&c->cursors[i]));
     }
     printf("%d;", sqlite3_blob_close(c->blob));
     printf("%d;", sqlite3_backup_finish(c->backup));
@@ -245,7 +331,7 @@ static int do_step(struct connection *c, char **args)
 
 static int do_reset(struct connection *c, char **args)
 {
-    return sqlite3_reset(*cursor(c, args[0]));
+    return sqlite3_reset(without_rows(*cursor(c, args[0])));
 }
 
 static int do_finalize(struct connection *c, char **args)

@@ -20,6 +20,8 @@ LINK_FLAGS = {
     "builtin": ["-l:libsqlite3.a", "-lm", "-lz", "-ldl"],
     "static": ["-static", "-lsqlite3", "-lm", "-lz", "-ldl"],
 }
+# This stands for a method. It is plain SQLite with item 5 of permitted.py.
+RETURNING_FIRST = "returning-first"
 # This directory has libraries that were built with AddressSanitizer, and `marmot`.
 SANITIZED = os.environ.get("MARMOT_SANITIZED")
 
@@ -50,7 +52,9 @@ def launch(program, method):
     }.get(method, [program])
     preloads = [libraries / marmot.PRELOAD.name] * (method in ("preload", "compiled-in"))
     env = marmot.environment(False, MARMOT_BEGIN=os.environ.get("MARMOT_BEGIN"))
-    if SANITIZED and method:
+    if method == RETURNING_FIRST:
+        env["RETURNING_FIRST"] = "1"
+    elif SANITIZED and method:
         preloads.append(libraries / "libasan.so")
         env["UBSAN_OPTIONS"] = log = f"log_path={libraries}/report"
         # The executor leaks the connections that it discards. Marmot's library comes

@@ -10,7 +10,7 @@ import time
 import marmot
 import tenants
 from calls import FILES, LOCAL, Call, Connection, Result
-from executors import METHODS, ExecutionError, Executor
+from executors import METHODS, RETURNING_FIRST, ExecutionError, Executor
 from permitted import BLOCKED_MS, REFUSAL_SECONDS
 
 import pane
@@ -100,7 +100,8 @@ class Plain:
     """Runs all connections in one process that does not have Marmot's library."""
 
     def __init__(self, testbed, method, prefix):
-        self.executor = testbed.executor(METHODS[method], testbed.plain)
+        variant = RETURNING_FIRST if method == "preload" else None
+        self.executor = testbed.executor(METHODS[method], testbed.plain, variant)
         self.directory, self.prefix = testbed.plain, prefix
 
     def execute(self, calls):
