@@ -33,7 +33,9 @@ const struct driver drivers[DRIVERS] = {
                      .remedy =
                          "let a supervisor restart it. To avoid restarts, give "
                          "HikariCP 7 an SQLExceptionOverride that returns "
-                         "MUST_EVICT, and set MARMOT_AFTER_FAILURE=continue"},
+                         "MUST_EVICT, and set MARMOT_AFTER_FAILURE=continue. "
+                         "With a shared SQLite or the extension, omit "
+                         "transaction_mode=IMMEDIATE"},
     [DRIVER_BETTER_SQLITE3] =
         {.name = "better-sqlite3",
          .library = "better_sqlite3.node",
