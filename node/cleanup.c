@@ -435,7 +435,7 @@ static void remove_store(struct options *o)
         "members",       "members.new",       "databases",
         "databases.new", "addresses",         "addresses.new",
         "founding",      "founding.new",      MEMBER_MOVING_FILE,
-        KEY_FILE_NAME,   KEY_FILE_NAME ".new"};
+        KEY_FILE_NAME,   (KEY_FILE_NAME ".new")};
     char path[PATH_MAX + 32];
 
     (void)member_record_each(o->raft_path, forget_member, o);

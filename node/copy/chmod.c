@@ -18,9 +18,9 @@ static uint32_t intersect(uint32_t a, uint32_t b)
     return a == 0 ? b : b == 0 ? a : a & b;
 }
 
-static bool is_within(uint32_t mode, uint32_t limit)
+static bool is_within(uint32_t inner, uint32_t outer)
 {
-    return intersect(mode, limit) == mode;
+    return intersect(inner, outer) == inner;
 }
 
 /* In other states, the file may be foreign or about to be replaced. It is then
