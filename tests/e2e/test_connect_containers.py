@@ -17,7 +17,7 @@ PROGRAMS = {
     info*) cat /mnt/answers/info;;
     "compose config"*) cat /mnt/answers/plain || cat /mnt/answers/config;;
     *" --env-file "*) echo '{"services": {"q": {"command": ["", ":"]}}}';;
-    *" config "*) cat /mnt/answers/config;;
+    *" config "*) : <compose.yaml; cat /mnt/answers/config;;
     ps*label=marmot.connect=test) echo 0a1b;;
     rm*) echo "$*" >>/mnt/removed;;
     ps*Label*) cat /mnt/answers/labels;;
@@ -33,6 +33,7 @@ class Containers(MachineCase):
         super().setUp()
         self.type(f"{RELEASE} && /mnt/release/bin/marmot init -user shop localhost")
         self.type("mkdir -p /run/systemd/system answers /srv/app/data && touch /srv/app/compose.yaml")
+        self.type("chmod 755 /srv")
         for name, script in PROGRAMS.items():
             self.write(f"/usr/local/bin/{name}", f"#!/bin/sh\nexec 2>/dev/null\n{script}\nexit 0")
             self.type(f"chmod +x /usr/local/bin/{name}")
@@ -86,7 +87,7 @@ class Containers(MachineCase):
         self.type("touch /srv/app/.env")
         for path in "/srv/app/compose.yaml", "/srv/app/.env", "/srv/app", "/srv":
             self.type(f"chown shop {path}")
-            self.assertRefused(f"{COMPOSE} /data/a.db", "run any command as root")
+            self.assertRefused(f"{COMPOSE} /data/a.db", "which Docker Compose reads as root")
             self.type(f"chown root {path}")
 
     def test_a_volume_behind_a_link_of_the_application_is_refused(self):

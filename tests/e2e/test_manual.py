@@ -123,7 +123,7 @@ class Typed(MachineCase):
 
     def test_a_secret(self):
         self.follow("PEERS.md#one-secret-for-all-nodes")
-        self.reader.start("marmot -db-path /tmp/app.db -secret-file /etc/marmot/secret")
+        self.reader.start("marmot -node-id 1 -db-path /tmp/app.db -secret-file /etc/marmot/secret")
         self.reader.wait_for_nodes()
 
     def test_a_staging_copy(self):

@@ -16,9 +16,8 @@ class ReadYourWrites(ReadsCase):
         marmot.make_database(cluster[1].path(), "CREATE TABLE rows(tag, n)")
         for node in cluster.nodes:
             node.start(*["-write-through"] * (node.id == 5))
-        cluster[4].wait_ready()
-        cluster.session(4).sql(COUNT)  # Nobody has read on the other nodes.
-        self.writes(cluster.session(1), INSERT, 0)
+        self.assertSees(cluster[4], [(0,)], COUNT)  # Nobody has read on the other nodes.
+        self.writes(cluster.session(1), "INSERT INTO rows VALUES('', 0)")
         self.assertWaitsFor(cluster[1], {2, 3, 5})
         self.assertEqual(pane.command("promote", 4, node=cluster[1]).returncode, 0)
         self.assertWaitsFor(cluster[1], {2, 3, 4, 5})

@@ -23,7 +23,7 @@ def txid(node):
 
 class Streams(Case):
     def setUp(self):
-        self.nodes = self.rows_cluster()
+        self.nodes = self.rows_cluster(flags=["-read-your-writes", "auto"])
         self.writer = self.nodes.session(1)
         self.writes(self.writer, "INSERT INTO rows VALUES('', 0)")
 

@@ -144,5 +144,5 @@ class Publishing(Tenants):
             node.wait_log(f" publishing db=t{k}.db ")
         self.assertEqual(tenants.children(node), [])
         self.insert(node, "t1")
-        node.wait_log("^started t1.db$")
+        node.wait_log("publish_output db=t1.db text=started t1.db$")
         self.assertEqual(len(tenants.children(node)), 1)

@@ -35,7 +35,7 @@ static void only_what_people_want_to_see(void **state)
     log_warn("anything", "why=\"a\nb\"");
     recent_events_list(see, &s);
     assert_int_equal(s.n, 2);
-    assert_string_equal(s.text[0], "warning anything why=\"a?b\" +0");
+    assert_string_equal(s.text[0], "warning anything why=\"a\\nb\" +0");
     assert_string_equal(s.text[1], "info leader shard=3 node=2 +0");
 }
 
