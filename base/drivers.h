@@ -25,8 +25,8 @@ struct driver {
     const char *mark;     /* Its executable or library contains this text. */
     bool loses_track;     /* It needs a ROLLBACK to succeed after a failure. */
     bool ignores_timeout; /* It also loses track if BEGIN times out. */
-    /* It cannot recover if ROLLBACK or ROLLBACK TO fails, so Marmot lets its
-     * transactions fail only at COMMIT. */
+    /* It cannot recover if ROLLBACK or ROLLBACK TO fails, so it never joins a
+     * group commit, which can fail a transaction before its COMMIT. */
     bool needs_rollbacks;
     const char *bug; /* The upstream report, or NULL. */
     /* What happens if its SQLite is compiled in, and the safe setting. */

@@ -92,6 +92,15 @@ int columns_finalize(const struct copy_calls *c, struct sqlite3_stmt *statement)
     return call(c->finalize, statement);
 }
 
+#define DEFINE_CHANGES(type, name, arg)                                     \
+    type columns_##name(const struct copy_calls *c, struct sqlite3 *db)     \
+    {                                                                       \
+        type count = c->name != NULL ? c->name(db) : 0;                     \
+                                                                            \
+        return c->rows != NULL ? (type)c->rows->changes(db, count) : count; \
+    }
+CHANGES_FUNCTIONS(DEFINE_CHANGES, )
+
 /* ---- the exported functions ---------------------------------------------- */
 
 /* A scan calls these for every value, so the usual path is a few loads and one
@@ -141,3 +150,14 @@ COLUMN_FUNCTIONS(EXPORT_COLUMN, )
                                    : find_##name(statement, CALLER);         \
     }
 ROW_FUNCTIONS(EXPORT_OTHER, )
+
+#define EXPORT_CHANGES(type, name, arg)                               \
+    EXPORT type sqlite3_##name(struct sqlite3 *);                     \
+    type sqlite3_##name(struct sqlite3 *db)                           \
+    {                                                                 \
+        struct copy_calls unknown;                                    \
+                                                                      \
+        return columns_##name(                                        \
+            owner_calls(db, CALLER, "sqlite3_" #name, &unknown), db); \
+    }
+CHANGES_FUNCTIONS(EXPORT_CHANGES, )

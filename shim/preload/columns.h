@@ -14,6 +14,9 @@
 #define DECLARE_OTHER(name, arg)                   \
     int columns_##name(const struct copy_calls *c, \
                        struct sqlite3_stmt *statement);
+#define DECLARE_CHANGES(type, name, arg) \
+    type columns_##name(const struct copy_calls *c, struct sqlite3 *db);
+CHANGES_FUNCTIONS(DECLARE_CHANGES, )
 COLUMN_FUNCTIONS(DECLARE_COLUMN, )
 ROW_FUNCTIONS(DECLARE_OTHER, )
 

@@ -174,7 +174,7 @@ static const struct {
     {"sqlite3_db_filename", offsetof(struct copy_calls, begin.db_filename)},
     {"sqlite3_db_readonly", offsetof(struct copy_calls, begin.db_readonly)},
     COLUMN_FUNCTIONS(PREFIXED_CALL, column_)
-        VALUE_FUNCTIONS(PREFIXED_CALL, value_) ROW_FUNCTIONS(CALL, )};
+        VALUE_FUNCTIONS(PREFIXED_CALL, value_) ROW_FUNCTIONS(CALL, ) CHANGES_FUNCTIONS(PREFIXED_CALL, )};
 #define CALL_NAMES (sizeof call_names / sizeof call_names[0])
 
 static void set_call(struct copy_calls *calls, size_t i, void *function)

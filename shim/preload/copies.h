@@ -56,6 +56,8 @@ struct copy_begin {
     VALUE_FUNCTIONS(X, arg) X(struct sqlite3_value *, value, arg)
 #define ROW_FUNCTIONS(X, arg) \
     X(data_count, arg) X(stmt_busy, arg) X(reset, arg) X(finalize, arg)
+#define CHANGES_FUNCTIONS(X, arg) \
+    X(int, changes, arg) X(long long, changes64, arg)
 // clang-format on
 
 #define COLUMN_MEMBER(type, name, arg) \
@@ -63,6 +65,7 @@ struct copy_begin {
 #define VALUE_MEMBER(type, name, arg) \
     type (*value_##name)(struct sqlite3_value * value);
 #define ROW_MEMBER(name, arg) step_fn *name;
+#define CHANGES_MEMBER(type, name, arg) type (*name)(struct sqlite3 * db);
 
 /* The functions of one copy that statements.c and columns.c interpose. */
 struct copy_calls {
@@ -76,6 +79,7 @@ struct copy_calls {
     COLUMN_FUNCTIONS(COLUMN_MEMBER, )
     VALUE_FUNCTIONS(VALUE_MEMBER, )
     ROW_FUNCTIONS(ROW_MEMBER, )
+    CHANGES_FUNCTIONS(CHANGES_MEMBER, )
     struct copy_begin begin;
     const struct guest_rows *rows;       /* NULL without libmarmot.so. */
     const struct guest_results *results; /* NULL without libmarmot.so. */

@@ -79,6 +79,7 @@ int sqlite3_open_v2(const char *name, struct sqlite3 **db, int flags,
 
 #define COLUMN_NAME(type, name, arg) , "sqlite3_column_" #name
 #define ROW_NAME(name, arg) , "sqlite3_" #name
+#define CHANGES_NAME(type, name, arg) ROW_NAME(name, )
 
 /* The functions before FIRST_WITH_RESULTS open a database. */
 static const char *const wrapped_names[] = {
@@ -90,7 +91,7 @@ static const char *const wrapped_names[] = {
     "sqlite3_get_table",
     "sqlite3_blob_open",
     "sqlite3_serialize" COLUMN_FUNCTIONS(COLUMN_NAME, )
-        ROW_FUNCTIONS(ROW_NAME, )};
+        ROW_FUNCTIONS(ROW_NAME, ) CHANGES_FUNCTIONS(CHANGES_NAME, )};
 
 enum {
     FIRST_WITH_RESULTS = 3,
@@ -115,7 +116,13 @@ static struct copy *wrapped[WRAPPED_COPIES];
     {                                                             \
         return columns_##name(copy_calls(wrapped[n]), statement); \
     }
-#define DEFINE_WRAPPERS(n)                                                    \
+#define DEFINE_CHANGES(type, name, n) \
+    static type name##_##n(struct sqlite3 *db) \
+    { \
+        return columns_##name(copy_calls(wrapped[n]), db); \
+    }
+#define DEFINE_WRAPPERS(n) \
+    CHANGES_FUNCTIONS(DEFINE_CHANGES, n)                                                    \
     COLUMN_FUNCTIONS(DEFINE_COLUMN, n)                                        \
     ROW_FUNCTIONS(DEFINE_ROW, n)                                              \
     static int open_##n(const char *name, struct sqlite3 **db)                \
@@ -168,12 +175,13 @@ static struct copy *wrapped[WRAPPED_COPIES];
     }
 #define COLUMN_WRAPPER(type, name, n) , (void *)column_##name##_##n
 #define ROW_WRAPPER(name, n) , (void *)name##_##n
+#define CHANGES_WRAPPER(type, name, n) ROW_WRAPPER(name, n)
 #define WRAPPERS(n)                                                \
     (void *)open_##n, (void *)open16_##n, (void *)open_v2_##n,     \
         (void *)step_##n, (void *)exec_##n, (void *)get_table_##n, \
         (void *)blob_open_##n,                                     \
         (void *)serialize_##n COLUMN_FUNCTIONS(COLUMN_WRAPPER, n)  \
-            ROW_FUNCTIONS(ROW_WRAPPER, n)
+            ROW_FUNCTIONS(ROW_WRAPPER, n) CHANGES_FUNCTIONS(CHANGES_WRAPPER, n)
 
 DEFINE_WRAPPERS(0)
 DEFINE_WRAPPERS(1)

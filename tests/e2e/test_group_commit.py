@@ -242,6 +242,22 @@ class Behind(ChainCase):
         self.chain()
         self.assertHeldAndLost(ALL)
 
+    def test_after_rollback_to_the_rest_of_a_lost_transaction_cannot_commit(self):
+        for end in "COMMIT", "ROLLBACK", "BEGIN":
+            self.chain()
+            self.second.sql("SAVEPOINT part")
+            self.assertHeldAndLost(ALL)
+            self.assertRefused(self.second, "ROLLBACK TO part", "SQLITE_ERROR")
+            for statement in "SAVEPOINT next", "ROLLBACK TO next", "RELEASE next":
+                self.second.sql(statement)
+            self.assertRefused(self.second, "DELETE FROM rows", "SQLITE_ABORT_ROLLBACK")
+            if end == "COMMIT":
+                self.assertRefused(self.second, end, "SQLITE_ERROR")
+            for statement in ("BEGIN", "COMMIT") if end == "BEGIN" else ("ROLLBACK",):
+                self.second.sql(statement)
+            self.writes(self.second, "INSERT INTO rows VALUES('later', 1)")
+            self.assertWhole(self.nodes, {("other", 1), ("later", 1)})
+
     def test_a_constraint_does_not_fail_on_a_row_that_never_commits(self):
         self.chain()
         self.assertHeldAndLost("INSERT INTO rows(rowid, tag) VALUES(1, 'second')")

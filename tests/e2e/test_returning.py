@@ -56,6 +56,15 @@ step()
 seen.append([c.sqlite3_finalize(s), c.sqlite3_finalize(None), c.sqlite3_close(db)])
 print(json.dumps({"seen": repr(seen), "committed": committed}))
 """
+COUNTER = """
+import sqlite3, sys
+db = sqlite3.connect(sys.argv[1], 20, isolation_level=None)
+db.executemany("INSERT INTO rows VALUES('job', ?)", [(n,) for n in range(5)])
+jobs = db.execute("DELETE FROM rows WHERE tag = 'job' RETURNING n")
+for row in jobs:
+    db.execute("INSERT INTO rows VALUES('done', ?)", row)
+print(jobs.rowcount, db.execute("DELETE FROM rows WHERE n < 0").rowcount)
+"""
 WAYS = "linked", "dlsym"
 
 
@@ -87,6 +96,10 @@ class Returning(Case):
             node = self.rows_cluster(1)[1]
             node.process.signals.add(signal.SIGKILL)
             self.assertEqual(read(node.path(), way, node.process.pid).split(), ["4", "0", "4"])
+
+    def test_writes_between_the_rows_do_not_change_the_count(self):
+        done = marmot.run([marmot.PYTHON, "-c", COUNTER, self.rows_cluster(1)[1].path()], preload=True)
+        self.assertEqual(done.stdout.split(), ["5", "0"])
 
     def test_inside_a_transaction_nothing_commits(self):
         cluster = self.rows_cluster(1)

@@ -10,9 +10,8 @@ INSERT = "INSERT INTO rows VALUES('lost', 1)"
 NONE_ACTIVE = "no transaction is active"
 # Reads lines of "CONNECTION SQL", and answers each with one line.
 PROGRAM = """
-import ctypes, os, sqlite3, sys
-path, options, extension, thread = sys.argv[1:]
-ctypes.CDLL(None).prctl(15, thread.encode())
+import os, sqlite3, sys
+path, options, extension = sys.argv[1:]
 if extension:
     loader = sqlite3.connect(":memory:")
     loader.enable_load_extension(True)
@@ -43,11 +42,11 @@ class Preloaded(Case):
     def setUp(self):
         self.node = self.rows_cluster(1)[1]
 
-    def start(self, options="", thread="python"):
+    def start(self, options=""):
         options += "&vfs=marmot" * bool(self.extension)
         self.program = self.enterContext(
             marmot.spawn(
-                [marmot.PYTHON, "-c", PROGRAM, self.node.path(), options, self.extension, thread],
+                [marmot.PYTHON, "-c", PROGRAM, self.node.path(), options, self.extension],
                 env=marmot.environment(not self.extension),
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
@@ -124,13 +123,8 @@ class Preloaded(Case):
         self.crash_node()
         return self.run_sql(" ".join(large.split()))
 
-    def test_a_large_transaction_that_fails_midway_can_be_rolled_back(self):
+    def test_the_savepoints_of_a_large_transaction_last_until_its_commit(self):
         self.start()
-        self.assertEqual(self.spill_after_a_crash(), "disk I/O error")
-        self.assertEqual(self.run_sql("ROLLBACK"), "ok")
-
-    def test_the_savepoints_of_sqlx_last_until_its_commit(self):
-        self.start(thread="sqlx-sqlite-worker-0")
         self.assertEqual(self.spill_after_a_crash(), "ok open")
         self.assertEqual(self.run_sql("ROLLBACK TO inner_part"), "ok open")
         self.assertEqual(self.run_sql(INSERT), "ok open")

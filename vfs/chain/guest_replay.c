@@ -9,14 +9,22 @@ struct replay {
     size_t count, capacity;
     size_t columns; /* It is 0 while the rows are being copied. */
     size_t row;     /* The index of the current row's first value. */
+    int changes;
 };
 
 struct pointer_table guest_replays;
+_Thread_local struct guest_replay_count guest_replay_count;
 
 void guest_replay_end(sqlite3_stmt *statement)
 {
     struct replay *r = pointer_table_take(&guest_replays, statement);
 
+    if (r != NULL && r->columns > 0) {
+        sqlite3 *connection = sqlite3_db_handle(statement);
+
+        guest_replay_count = (struct guest_replay_count){
+            connection, r->changes, sqlite3_total_changes(connection)};
+    }
     if (r != NULL) {
         for (size_t i = 0; i < r->count; i++) {
             sqlite3_value_free(r->values[i]);
@@ -87,6 +95,7 @@ int guest_replay_begin(sqlite3_stmt *statement,
         return rc;
     }
     r->columns = (size_t)columns;
+    r->changes = sqlite3_changes(connection);
     return SQLITE_ROW;
 }
 
@@ -128,4 +137,15 @@ int guest_replay_columns(sqlite3_stmt *statement)
     const struct replay *r = find(statement);
 
     return r != NULL ? (int)r->columns : 0;
+}
+
+/* The total shows whether another thread has used the connection since. */
+long long guest_replay_changes(sqlite3 *connection, long long reported)
+{
+    const struct guest_replay_count *c = &guest_replay_count;
+
+    return c->connection == connection && connection != NULL &&
+                   c->total == sqlite3_total_changes(connection)
+               ? c->changes
+               : reported;
 }

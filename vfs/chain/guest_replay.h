@@ -16,6 +16,20 @@
 /* The statements that are being replayed. Only this module changes it. */
 extern struct pointer_table guest_replays;
 
+/* SQLite counts a statement's changes when it ends, so a write between the
+ * replayed rows would hide them. This has the count of the replay that has just
+ * ended in this thread. */
+extern _Thread_local struct guest_replay_count {
+    const struct sqlite3 *connection; /* It is NULL if there is none. */
+    int changes, total;
+} guest_replay_count;
+
+/* Call this before any other statement runs. */
+static inline void guest_replay_forget_changes(void)
+{
+    guest_replay_count.connection = NULL;
+}
+
 /* Call this when the step that has locked a replicated database returns a row.
  * Returns the result that the program gets instead. `run` makes the further
  * steps. */
@@ -31,5 +45,6 @@ struct sqlite3_value *guest_replay_value(struct sqlite3_stmt *statement,
                                          int column);
 int guest_replay_columns(struct sqlite3_stmt *statement);
 void guest_replay_end(struct sqlite3_stmt *statement);
+long long guest_replay_changes(struct sqlite3 *connection, long long reported);
 
 #endif

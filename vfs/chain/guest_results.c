@@ -149,6 +149,8 @@ static int fail(step_fn *step, sqlite3 *connection, sqlite3_stmt *statement)
 {
     bool is_explicit = guest_rollback_is_explicit(connection, statement);
     struct guest_db *db = main_database(connection);
+    bool may_abort = db != NULL && db->rollback.has_begin &&
+                     !sqlite3_get_autocommit(connection);
     sqlite3_stmt *pin = NULL;
     int rc;
 
@@ -168,6 +170,7 @@ static int fail(step_fn *step, sqlite3 *connection, sqlite3_stmt *statement)
     sqlite3_finalize(pin);
     if (is_explicit && db != NULL) {
         guest_rollback_grant(db);
+        db->rollback.may_abort = may_abort;
     }
     return SQLITE_INTERRUPT;
 }
@@ -242,6 +245,15 @@ static int step_with_spare(step_fn *step, sqlite3_stmt *statement)
     return rc;
 }
 
+static void note_boundary(sqlite3 *connection)
+{
+    struct guest_db *db = main_database(connection);
+
+    if (db != NULL) {
+        db->rollback.has_begin = !sqlite3_get_autocommit(connection);
+    }
+}
+
 static int rows_step(step_fn *step, sqlite3_stmt *statement, bool may_replay)
 {
     struct call outer = call, made;
@@ -253,6 +265,7 @@ static int rows_step(step_fn *step, sqlite3_stmt *statement, bool may_replay)
     if (rc != 0) {
         return rc;
     }
+    guest_replay_forget_changes();
     if (outer.connection == connection) {
         return step(statement); /* part of another statement, as in FTS5 */
     }
@@ -261,6 +274,10 @@ static int rows_step(step_fn *step, sqlite3_stmt *statement, bool may_replay)
                                               : step(statement);
     made = call;
     call = outer;
+    if (rc != SQLITE_ROW && sqlite3_column_count(statement) == 0 &&
+        guest_rollback_is_boundary(statement)) {
+        note_boundary(connection);
+    }
     if (made.lost || atomic_load(&chained_writers) > 0) {
         rc = hold(step, statement, rc, made.lost);
     }
@@ -331,6 +348,7 @@ static int results_before_read(step_fn *step, sqlite3 *connection,
     if (call.connection == connection) {
         return SQLITE_OK;
     }
+    guest_replay_forget_changes();
     guest_rollback_trace(connection);
     if (atomic_load(&chained_writers) == 0) {
         return SQLITE_OK;
@@ -386,5 +404,6 @@ const struct guest_results marmot_results_v1 = {
 
 __attribute__((visibility("default")))
 const struct guest_rows marmot_rows_v1 = {
-    rows_step, &guest_replays, guest_replay_value, guest_replay_columns,
-    guest_replay_end};
+    rows_step,          &guest_replays,
+    guest_replay_value, guest_replay_columns,
+    guest_replay_end,   guest_replay_changes};

@@ -65,6 +65,8 @@ struct guest_rows {
     int (*columns)(struct sqlite3_stmt *statement);
     /* Precedes sqlite3_reset and sqlite3_finalize. */
     void (*end)(struct sqlite3_stmt *statement);
+    /* Corrects the result of sqlite3_changes, also after the last replay. */
+    long long (*changes)(struct sqlite3 *connection, long long reported);
 };
 #define GUEST_ROWS_SYMBOL "marmot_rows_v1"
 extern const struct guest_rows marmot_rows_v1;

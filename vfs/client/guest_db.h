@@ -23,6 +23,7 @@
 #include "vfs/client/guest_local.h"
 #include "vfs/client/guest_new.h"
 #include "vfs/client/guest_reserve.h"
+#include "vfs/client/guest_rollback.h"
 #include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_sqlite.h"
 #include "vfs/client/outage_wait.h"
@@ -78,6 +79,7 @@ struct guest_db {
     struct guest_chain chain;
     struct guest_checkpoint checkpoint;
     struct guest_reserve reserve;
+    struct guest_rollback rollback;
 
     struct guest_client client;
     struct guest_busy busy; /* The connection's busy handler. */

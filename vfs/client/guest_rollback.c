@@ -50,11 +50,18 @@ bool guest_rollback_is_explicit(sqlite3 *connection, sqlite3_stmt *statement)
     return !sqlite3_get_autocommit(connection) || ends_transaction(statement);
 }
 
+bool guest_rollback_is_boundary(sqlite3_stmt *statement)
+{
+    return after_first(statement, "begin") != NULL ||
+           ends_transaction(statement);
+}
+
 /* ---- earning and losing -------------------------------------------------- */
 
 void guest_rollback_grant(struct guest_db *db)
 {
     guest_rollback_cancel(db);
+    db->rollback = (struct guest_rollback){0};
     (void)pointer_table_add(&guest_rollback_spares, *db->client.user, db);
 }
 
@@ -114,10 +121,35 @@ static bool open_empty_transaction(sqlite3 *connection)
                         NULL) == SQLITE_OK;
 }
 
+/* Returns true if `statement` runs in an aborted transaction. Otherwise that
+ * transaction is over, so a COMMIT fails and a BEGIN succeeds. */
+static bool keep_aborted(struct guest_db *db, sqlite3_stmt *statement)
+{
+    sqlite3 *connection = sqlite3_db_handle(statement);
+    bool is_open = !sqlite3_get_autocommit(connection);
+
+    if (db->rollback.is_aborted && is_open &&
+        guest_rollback_is_boundary(statement)) {
+        db->rollback.is_aborted = false;
+        (void)sqlite3_exec(connection, "ROLLBACK", NULL, NULL, NULL);
+        guest_rollback_grant(db);
+    } else if (!is_open) {
+        db->rollback.is_aborted = db->rollback.may_abort &&
+                                  !is_rollback(statement) &&
+                                  after_first(statement, "rollback") != NULL &&
+                                  open_empty_transaction(connection);
+    }
+    return db->rollback.is_aborted;
+}
+
 void guest_rollback_prepare(sqlite3_stmt *statement)
 {
     sqlite3 *connection = sqlite3_db_handle(statement);
+    struct guest_db *db = pointer_table_get(&guest_rollback_spares, connection);
 
+    if (db == NULL || keep_aborted(db, statement)) {
+        return;
+    }
     if (!sqlite3_get_autocommit(connection) ||
         !sqlite3_stmt_readonly(statement) ||
         (is_rollback(statement) && open_empty_transaction(connection))) {

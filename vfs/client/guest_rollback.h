@@ -12,6 +12,13 @@
  * 2. Neither does a transaction of which a part is known to have committed.
  * 3. Any write and any new transaction uses the spare rollback up.
  *
+ * A group commit can fail a transaction in the middle. If the program then runs
+ * ROLLBACK TO, it believes that the transaction goes on, and its later writes
+ * would commit without the earlier ones. The empty transaction is therefore
+ * opened at once, and is *aborted*: it cannot take the write lock, and its
+ * COMMIT fails. That needs a transaction from BEGIN, because a program that
+ * began with SAVEPOINT would never end it.
+ *
  * The preloaded library shows each statement to guest_rollback_prepare(). If
  * it does not see a connection's calls, a trace callback does that instead, and
  * replaces the program's own callback. */
@@ -22,6 +29,13 @@
 #include "vfs/client/pointer_table.h"
 
 struct guest_db;
+
+/* This is a member of struct guest_db. */
+struct guest_rollback {
+    bool has_begin; /* The present transaction began with BEGIN. */
+    bool may_abort; /* ROLLBACK TO would open an aborted transaction. */
+    bool is_aborted;
+};
 
 /* The connections that have a spare rollback. Only this module changes it. */
 extern struct pointer_table guest_rollback_spares;
@@ -38,6 +52,10 @@ bool guest_rollback_is_explicit(sqlite3 *connection, sqlite3_stmt *statement);
 
 /* Gives a spare rollback to the connection that is using `db`. */
 void guest_rollback_grant(struct guest_db *db);
+
+/* Returns true if `statement` begins or ends a transaction, but is no SAVEPOINT
+ * or RELEASE. */
+bool guest_rollback_is_boundary(sqlite3_stmt *statement);
 
 /* Call this when a method of the VFS returns `rc` for a managed database, and
  * no part of the transaction has committed. `is_interposed` is true if the

@@ -7,16 +7,12 @@
 
 #include <string.h>
 
-#include "base/drivers.h"
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "vfs/capture/guest_deferred.h"
 #include "vfs/capture/guest_resum.h"
 #include "vfs/client/guest_code.h"
 #include "vfs/client/guest_log.h"
-
-/* Frames between two looks at whether the node is still there. */
-#define FRAMES_BETWEEN_LOOKS 64u
 
 /* A restarted node stays away from the WAL because of our lock in the -shm. If
  * that file was deleted, the node appends to the WAL through a new one. */
@@ -84,13 +80,11 @@ int guest_wal_put_frames(struct guest_db *db, const uint8_t *bytes, size_t len,
     return rc;
 }
 
+/* If the node is gone, only the commit fails. An error here would end the
+ * transaction and its savepoints, and a program that goes on after ROLLBACK TO
+ * would commit the rest alone. */
 static int write_frame(struct guest_db *db, const struct capture_answer *a)
 {
-    if (db->capture.count % FRAMES_BETWEEN_LOOKS == FRAMES_BETWEEN_LOOKS - 1 &&
-        (db->compiled_in || !driver_needs_rollbacks()) &&
-        !guest_client_alive(&db->client)) {
-        return SQLITE_IOERR_WRITE; /* the commit would fail anyway */
-    }
     return db->defers ? SQLITE_OK
                       : guest_wal_put_frames(db, a->bytes, a->len, a->offset);
 }
