@@ -6,6 +6,7 @@
  * it whenever it is about to act on the file. If the two differ, the node
  * discards the content and closes the sessions, as a restart would. */
 #include <stdio.h>
+#include <sys/stat.h>
 
 #include "base/bytes.h"
 #include "base/err.h"
@@ -124,6 +125,7 @@ bool slot_file_wake(struct conn *c)
 int slot_file_create(struct database *db, char *why, size_t size)
 {
     struct uuid random;
+    struct stat st;
     int rv = uuid_random(&random) != 0 ? ERR_IO : map_slot(db, true);
 
     if (rv != 0) {
@@ -132,6 +134,8 @@ int slot_file_create(struct database *db, char *why, size_t size)
         file_system_blame(db->path, why, size);
         return rv;
     }
+    /* A program can replace the file before the watcher first looks at it. */
+    db->files.slot = fstat(db->slot_fd, &st) == 0 ? st.st_ino : 0;
     slot_reset(db->slot, db->env->start);
     db->slot->seal = db->own_slot.seal = get_le64(random.b + 8);
     db->next_session = get_le32(random.b) & 0x3fffffffu;

@@ -9,6 +9,26 @@ INSERT = "INSERT INTO rows VALUES('a', 1)"
 COUNT = "SELECT count(*) FROM rows"
 NOTICED = " W socket_gone .*overwritten"
 
+# The connection makes the node map the slot file that it creates after the drop.
+RESTORE = """
+import os, pathlib, socket, sqlite3, sys, time
+file, slot = pathlib.Path(sys.argv[1]), pathlib.Path(sys.argv[1] + "-marmot-slot")
+db = sqlite3.connect(file, isolation_level=None)
+db.execute("BEGIN IMMEDIATE")
+copies = {path: path.read_bytes() for path in (slot, file)}
+db.close()
+file.unlink()
+with socket.socket(socket.AF_UNIX) as session:
+    while session.connect_ex(f"{file}-marmot"):
+        time.sleep(0.001)
+    time.sleep(0.001)
+    slot.unlink()
+    for path, content in copies.items():
+        path.write_bytes(content)
+    time.sleep(1)
+    sqlite3.connect(file, timeout=20, isolation_level=None).execute("DELETE FROM rows")
+"""
+
 
 class RestoredSlotFile(Case):
     def setUp(self):
@@ -55,6 +75,11 @@ class RestoredSlotFile(Case):
         for _ in range(2):
             self.nodes.session(1).sql(INSERT)
         self.assertSees(self.node, [(3,)], COUNT)
+
+    def test_a_program_deletes_and_restores_the_whole_directory(self):
+        marmot.run([marmot.PYTHON, "-c", RESTORE, self.node.path()], preload=True).check_returncode()
+        self.writes(self.nodes.session(1), INSERT)
+        self.assertSees(self.node, [(1,)], COUNT)
 
     def test_an_open_transaction_still_excludes_other_writers(self):
         writer, other = self.nodes.session(1), self.nodes.session(1, busy_ms=200)

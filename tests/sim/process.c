@@ -155,9 +155,10 @@ void process_free(struct sim_node *n)
 
 /* ---- sessions, in place of node/sessions/server.c ------------------------ */
 
-int process_listen(const struct database *db, char *why, size_t size)
+int process_listen(struct database *db, char *why, size_t size)
 {
     char path[PATH_MAX + 32];
+    struct stat st;
     int fd, slot;
 
     snprintf(path, sizeof path, "%s-marmot", db->path);
@@ -171,6 +172,7 @@ int process_listen(const struct database *db, char *why, size_t size)
     slot = open(path, O_RDWR | O_CREAT, 0660);
     (void)!ftruncate(slot, sizeof *db->slot);
     fs_as_program = false;
+    db->files.slot = fstat(slot, &st) == 0 ? st.st_ino : 0;
     close(slot);
     return fd;
 }

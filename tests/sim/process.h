@@ -22,6 +22,6 @@ void process_free(struct sim_node *n);
 
 /* Creates the socket and the slot file of a database. Returns the socket's
  * descriptor, or -errno with a message in `why`. */
-int process_listen(const struct database *db, char *why, size_t size);
+int process_listen(struct database *db, char *why, size_t size);
 
 #endif

@@ -287,7 +287,6 @@ static void look_at_socket(struct node *n, struct database *db)
 
     if (db->files.socket == 0 && db->server != NULL) {
         db->files.socket = socket;
-        db->files.slot = slot;
     }
     if (socket != 0 && socket == db->files.socket && slot != 0 &&
         slot == db->files.slot) {
