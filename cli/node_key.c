@@ -51,7 +51,8 @@ static int take_file_key(const char *path, const char *digest,
     snprintf(why, size,
              "cannot read the node's key from %s: %s. Run the command where "
              "the node runs, as root or the node's user, or set AUTH_KEY to "
-             "the key. If that file was changed or deleted, restart the node",
+             "the last word of that file. If that file was changed or deleted, "
+             "restart the node",
              path,
              rv == 0 || rv == ERR_CORRUPT ? "the file has other content"
                                           : err_str(rv));
