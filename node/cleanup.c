@@ -432,9 +432,9 @@ static int forget_member(void *arg, const char *name)
 static void remove_store(struct options *o)
 {
     static const char *const files[] = {
-        "members",       "members.new",       "databases",
-        "databases.new", "addresses",         "addresses.new",
-        "founding",      "founding.new",      MEMBER_MOVING_FILE,
+        "members",       "members.new",         "databases",
+        "databases.new", "addresses",           "addresses.new",
+        "founding",      "founding.new",        MEMBER_MOVING_FILE,
         KEY_FILE_NAME,   (KEY_FILE_NAME ".new")};
     char path[PATH_MAX + 32];
 

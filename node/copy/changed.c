@@ -40,6 +40,13 @@ void changed_forget_file(struct database *db)
     db->files.inode = 0;
 }
 
+void changed_note_slot_file(struct database *db, int fd)
+{
+    struct stat st;
+
+    db->files.slot = fstat(fd, &st) == 0 ? st.st_ino : 0;
+}
+
 void changed_forget_path(struct database *db)
 {
     db->files.inode = db->files.socket = 0;

@@ -61,4 +61,8 @@ bool changed_refuses_commit(struct session *s);
  * and has no writer. */
 bool file_has_come(const struct database *db);
 
+/* Call this when the node has created the slot file `fd`. A program can replace
+ * that file before the watcher first looks at it. */
+void changed_note_slot_file(struct database *db, int fd);
+
 #endif

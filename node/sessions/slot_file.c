@@ -6,13 +6,13 @@
  * it whenever it is about to act on the file. If the two differ, the node
  * discards the content and closes the sessions, as a restart would. */
 #include <stdio.h>
-#include <sys/stat.h>
 
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/sidecar.h"
+#include "node/copy/changed.h"
 #include "node/copy/socket_path.h"
 #include "node/sessions/server_internal.h"
 #include "replication/commit/slot_kept.h"
@@ -125,7 +125,6 @@ bool slot_file_wake(struct conn *c)
 int slot_file_create(struct database *db, char *why, size_t size)
 {
     struct uuid random;
-    struct stat st;
     int rv = uuid_random(&random) != 0 ? ERR_IO : map_slot(db, true);
 
     if (rv != 0) {
@@ -134,8 +133,7 @@ int slot_file_create(struct database *db, char *why, size_t size)
         file_system_blame(db->path, why, size);
         return rv;
     }
-    /* A program can replace the file before the watcher first looks at it. */
-    db->files.slot = fstat(db->slot_fd, &st) == 0 ? st.st_ino : 0;
+    changed_note_slot_file(db, db->slot_fd);
     slot_reset(db->slot, db->env->start);
     db->slot->seal = db->own_slot.seal = get_le64(random.b + 8);
     db->next_session = get_le32(random.b) & 0x3fffffffu;

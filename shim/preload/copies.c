@@ -152,6 +152,7 @@ static void load_extension(struct copy *c, const char *path)
 }
 
 #define CALL(name, arg) {"sqlite3_" #name, offsetof(struct copy_calls, name)},
+#define TYPED_CALL(type, name, arg) CALL(name, )
 #define PREFIXED_CALL(type, name, prefix) CALL(prefix##name, )
 
 static const struct {
@@ -174,7 +175,8 @@ static const struct {
     {"sqlite3_db_filename", offsetof(struct copy_calls, begin.db_filename)},
     {"sqlite3_db_readonly", offsetof(struct copy_calls, begin.db_readonly)},
     COLUMN_FUNCTIONS(PREFIXED_CALL, column_)
-        VALUE_FUNCTIONS(PREFIXED_CALL, value_) ROW_FUNCTIONS(CALL, ) CHANGES_FUNCTIONS(PREFIXED_CALL, )};
+        VALUE_FUNCTIONS(PREFIXED_CALL, value_) ROW_FUNCTIONS(CALL, )
+            CHANGES_FUNCTIONS(TYPED_CALL, )};
 #define CALL_NAMES (sizeof call_names / sizeof call_names[0])
 
 static void set_call(struct copy_calls *calls, size_t i, void *function)

@@ -116,13 +116,13 @@ static struct copy *wrapped[WRAPPED_COPIES];
     {                                                             \
         return columns_##name(copy_calls(wrapped[n]), statement); \
     }
-#define DEFINE_CHANGES(type, name, n) \
-    static type name##_##n(struct sqlite3 *db) \
-    { \
+#define DEFINE_CHANGES(type, name, n)                      \
+    static type name##_##n(struct sqlite3 *db)             \
+    {                                                      \
         return columns_##name(copy_calls(wrapped[n]), db); \
     }
-#define DEFINE_WRAPPERS(n) \
-    CHANGES_FUNCTIONS(DEFINE_CHANGES, n)                                                    \
+#define DEFINE_WRAPPERS(n)                                                    \
+    CHANGES_FUNCTIONS(DEFINE_CHANGES, n)                                      \
     COLUMN_FUNCTIONS(DEFINE_COLUMN, n)                                        \
     ROW_FUNCTIONS(DEFINE_ROW, n)                                              \
     static int open_##n(const char *name, struct sqlite3 **db)                \
@@ -181,7 +181,8 @@ static struct copy *wrapped[WRAPPED_COPIES];
         (void *)step_##n, (void *)exec_##n, (void *)get_table_##n, \
         (void *)blob_open_##n,                                     \
         (void *)serialize_##n COLUMN_FUNCTIONS(COLUMN_WRAPPER, n)  \
-            ROW_FUNCTIONS(ROW_WRAPPER, n) CHANGES_FUNCTIONS(CHANGES_WRAPPER, n)
+            ROW_FUNCTIONS(ROW_WRAPPER, n)                          \
+                CHANGES_FUNCTIONS(CHANGES_WRAPPER, n)
 
 DEFINE_WRAPPERS(0)
 DEFINE_WRAPPERS(1)

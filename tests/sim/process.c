@@ -10,6 +10,7 @@
 #include "base/out_of_memory.h"
 #include "node/catalog/attached_list.h"
 #include "node/cluster/move.h"
+#include "node/copy/changed.h"
 #include "node/copy/socket_path.h"
 #include "node/core/catalog.h"
 #include "node/events.h"
@@ -158,7 +159,6 @@ void process_free(struct sim_node *n)
 int process_listen(struct database *db, char *why, size_t size)
 {
     char path[PATH_MAX + 32];
-    struct stat st;
     int fd, slot;
 
     snprintf(path, sizeof path, "%s-marmot", db->path);
@@ -172,7 +172,7 @@ int process_listen(struct database *db, char *why, size_t size)
     slot = open(path, O_RDWR | O_CREAT, 0660);
     (void)!ftruncate(slot, sizeof *db->slot);
     fs_as_program = false;
-    db->files.slot = fstat(slot, &st) == 0 ? st.st_ino : 0;
+    changed_note_slot_file(db, slot);
     close(slot);
     return fd;
 }
