@@ -10,7 +10,6 @@ from project_route import Projects, service
 UNIT = "[Service]\nUser=shop\nRestart=no\nExecStart={}\n"
 DATABASE = "/srv/shop/shop.db"
 PROGRAM = f"/usr/local/bin/orders {DATABASE} 8000"
-KILL_NODE = "systemctl kill -s KILL --kill-whom=main marmot"
 
 
 class DriverRestarts(Projects):
@@ -40,7 +39,8 @@ class DriverRestarts(Projects):
     def check_exit(self, host, database=DATABASE):
         """The transaction fails when the node is back, so the companion comes too late."""
         self.assertEqual(self.ask(host, "/begin"), "ok")
-        host.type(f"{KILL_NODE}; sleep 6")
+        host.kill_node("marmot")
+        host.type("sleep 6")
         self.assertEqual(self.ask(host, "/commit"), "disk I/O error")
         self.assertEqual(self.ask(host, "/add"), "")
         self.assertReturns(host, "exits with status 75")
