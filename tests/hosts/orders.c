@@ -51,6 +51,10 @@ int main(int argc, char **argv)
         if (read(client, request, sizeof request - 1) > 0) {
             dprintf(client, "HTTP/1.0 200 OK\r\n\r\n%s", answer(db, request));
         }
+        /* Closing with an unread body would reset the connection. */
+        shutdown(client, SHUT_WR);
+        while (read(client, request, sizeof request) > 0) {
+        }
         close(client);
     }
 }
