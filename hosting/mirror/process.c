@@ -252,6 +252,8 @@ int mirror_process_run(int argc, char **argv, mirror_load_cb *load)
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     prctl(PR_SET_NAME, MIRROR_PROCESS_NAME);
     output_escape_streams();
+    /* Its polls, also on standbys, must not reserve the write lock. */
+    setenv("MARMOT_BEGIN", "off", 1);
     for (int i = 2; i + 1 < argc; i += 2) {
         mirror_flags_add(&flags, argv[i], argv[i + 1]);
     }

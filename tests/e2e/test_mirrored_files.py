@@ -12,6 +12,8 @@ from methods import METHODS, session_with
 from mirrored_files import PROGRAM, FilesCase, start_node
 from small_disk import SmallDisk
 
+import pane
+
 
 def contents(found):
     return {path: content for path, (_, content) in found.items()}
@@ -20,6 +22,17 @@ def contents(found):
 class Files(FilesCase):
     def test_random_operations_with_switchovers_and_a_killed_host(self):
         self.run_seeds(range(1, 4), faults=["kill"])
+
+    def test_idle_mirrors_leave_the_write_lock_alone(self):
+        cluster, samples = self.hosts(), []
+        self.running(cluster)
+
+        def has_been_free():
+            found = [d for node in cluster.nodes for d in pane.status(node)["databases"]]
+            samples.append([d["writing"]["lease_here"] for d in found if d["internal"]])
+            return samples[-20:] == [[False] * 3] * 20
+
+        self.assertTrue(marmot.eventually(has_been_free, every=0.05), samples[-20:])
 
     def test_the_named_host_supplies_the_files_beside_an_existing_database(self):
         cluster = self.hosts()
