@@ -240,7 +240,7 @@ static int64_t store_file(struct mirror *m, struct hint *h)
         return 0;
     }
     index_row_describe(&row, &f);
-    fd = tree_open_file(&m->tree, h->path);
+    fd = tree_open_to_read(&m->tree, &f);
     stored = fd >= 0 && extend_entry(m, &f, fd, &e);
     if (fd >= 0) {
         close(fd);

@@ -222,12 +222,13 @@ static int64_t signature_of(const struct stat *st)
     return (int64_t)(XXH64(fields, len, 0) | 1);
 }
 
-/* Returns false if the file of `st` has left its name meanwhile. */
+/* Returns false if the file of `st` has left its name meanwhile. An empty name
+ * stands for `parent` itself. */
 static bool identify(int parent, const char *name, const struct stat *st,
                      int64_t *identity)
 {
     struct linux_statx x = {.stx_ino = st->st_ino};
-    bool exists = linux_statx(parent, name, AT_SYMLINK_NOFOLLOW,
+    bool exists = linux_statx(parent, name, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH,
                               LINUX_STATX_INO | LINUX_STATX_BTIME, &x) == 0 ||
                   errno != ENOENT;
     const int64_t fields[] = {(int64_t)x.stx_ino, x.stx_btime_sec,
@@ -264,6 +265,24 @@ bool tree_stat(const struct tree *t, const char *path, struct tree_file *f)
     close_if_open(parent);
     f->signature = signature_of(&f->st);
     return f->error == 0;
+}
+
+int tree_open_to_read(const struct tree *t, const struct tree_file *f)
+{
+    int fd = tree_open_file(t, f->path);
+    struct tree_file now;
+
+    if (fd < 0) {
+        tree_stat(t, f->path, &now);
+        return now.identity == f->identity ? fd : -EAGAIN;
+    }
+    if (fstat(fd, &now.st) == 0 && S_ISREG(now.st.st_mode) &&
+        identify(fd, "", &now.st, &now.identity) &&
+        now.identity == f->identity) {
+        return fd;
+    }
+    close(fd);
+    return -EAGAIN;
 }
 
 int tree_open_to_extend(const struct tree *t, const struct tree_file *f)

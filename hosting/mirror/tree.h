@@ -66,6 +66,9 @@ bool tree_stat(const struct tree *t, const char *path, struct tree_file *f);
 /* These return a descriptor or -errno. */
 int tree_open_file(const struct tree *t, const char *path);
 int tree_open_directory(const struct tree *t, const char *path);
+/* Opens the regular file `f`, which may have changed. If it has left its path,
+ * the error is EAGAIN. */
+int tree_open_to_read(const struct tree *t, const struct tree_file *f);
 /* Opens the regular file `f` for writing, unless it has changed. */
 int tree_open_to_extend(const struct tree *t, const struct tree_file *f);
 /* Opens the directory that contains `path`, and points *name into `path`. */

@@ -153,7 +153,7 @@ static int begin_file(struct mirror *m, struct upload *u)
             u->row.since_ms = m->now_ms; /* It queues behind the objects. */
             return EAGAIN;
         }
-        u->fd = tree_open_file(&m->tree, f.path);
+        u->fd = tree_open_to_read(&m->tree, &f);
         if (u->fd < 0) {
             return -u->fd;
         }

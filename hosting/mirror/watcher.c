@@ -35,7 +35,7 @@
 
 struct watch {
     struct hash_link by_id; /* The hash is the watch descriptor. */
-    struct hash_link by_inode;
+    struct hash_link by_inode, by_path;
     struct list link;
     int id;
     ino_t inode;
@@ -66,6 +66,7 @@ void watcher_close(struct watcher *w)
     }
     hash_table_close(&w->watches_by_id);
     hash_table_close(&w->watches_by_inode);
+    hash_table_close(&w->watches_by_path);
     hash_table_close(&w->hints_by_path);
     hash_table_close(&w->hints_by_identity);
     heat_close(&w->heat);
@@ -91,9 +92,31 @@ static void forget_watch(struct watcher *w, int id)
     if (watch != NULL) {
         hash_table_remove(&w->watches_by_id, &watch->by_id);
         hash_table_remove(&w->watches_by_inode, &watch->by_inode);
+        hash_table_remove(&w->watches_by_path, &watch->by_path);
         list_remove(&watch->link);
         free(watch);
         budget.held--;
+    }
+}
+
+static void remove_watch(struct watcher *w, int id)
+{
+    (void)inotify_rm_watch(w->fd, id);
+    forget_watch(w, id);
+}
+
+/* A watch follows its directory, but reports under the former path. A write
+ * there would make a closed file of the path's next directory look open. If the
+ * directory is still in the tree, the scan of its new path watches it again. */
+static void remove_former_watch(struct watcher *w, const char *path)
+{
+    for_each_hashed (l, &w->watches_by_path, hash_text(path)) {
+        const struct watch *watch = LIST_ENTRY(l, struct watch, by_path);
+
+        if (strcmp(watch->path, path) == 0) {
+            remove_watch(w, watch->id);
+            return;
+        }
     }
 }
 
@@ -129,10 +152,7 @@ static void return_watches(struct watcher *w)
     size_t count = w->watches_by_id.count / 2;
 
     for (size_t i = 0; i < count && i < RETURNED_MAX; i++) {
-        int id = LIST_ENTRY(w->watches.prev, struct watch, link)->id;
-
-        (void)inotify_rm_watch(w->fd, id);
-        forget_watch(w, id);
+        remove_watch(w, LIST_ENTRY(w->watches.prev, struct watch, link)->id);
     }
     budget.allowed = budget.held;
 }
@@ -179,12 +199,14 @@ void watcher_add_directory(struct watcher *w, int fd, const char *path)
         return;
     }
     forget_watch(w, id);
+    remove_former_watch(w, path);
     watch = must_alloc(sizeof *watch + strlen(path) + 1);
     watch->id = id;
     watch->inode = st.st_ino;
     memcpy(watch->path, path, strlen(path) + 1);
     hash_table_put(&w->watches_by_id, &watch->by_id, (uint32_t)id);
     hash_table_put(&w->watches_by_inode, &watch->by_inode, (uint32_t)st.st_ino);
+    hash_table_put(&w->watches_by_path, &watch->by_path, hash_text(path));
     list_push(&w->watches, &watch->link);
     budget.held++;
 }

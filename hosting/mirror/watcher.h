@@ -57,7 +57,7 @@ struct hint {
 struct watcher {
     int fd; /* It is -1 if inotify is not available. */
     const struct directory_rules *rules;
-    struct hash_table watches_by_id, watches_by_inode;
+    struct hash_table watches_by_id, watches_by_inode, watches_by_path;
     struct hash_table hints_by_path, hints_by_identity;
     struct list watches, hints;
     /* Changes may have been missed. The caller must then scan. */
@@ -89,7 +89,8 @@ void watcher_close(struct watcher *w);
  */
 void watcher_begin_scan(struct watcher *w);
 
-/* Watches the open directory `fd`, or records its new path. */
+/* Watches the open directory `fd`, or records its new path. An earlier
+ * directory of that path is no longer watched. */
 void watcher_add_directory(struct watcher *w, int fd, const char *path);
 
 /* Reads the events that have arrived, without waiting. Returns true if a file

@@ -219,6 +219,58 @@ static void a_replaced_file_does_not_wait_for_an_unrelated_one(void **state)
     sh("grep -q new b/state");
 }
 
+static int countdown;
+
+static int move_at_statement(unsigned event, void *arg, void *s, void *text)
+{
+    (void)event;
+    (void)arg;
+    (void)s;
+    (void)text;
+    if (--countdown == 0) {
+        sh("mv a/x a2/y && mkdir a/x");
+    }
+    return 0;
+}
+
+/* Each round moves the file one SQL statement later. One of these moments lies
+ * between the upload's stat() and its open(). */
+static void a_directory_takes_the_name_of_a_file_that_is_read(void **state)
+{
+    (void)state;
+    begin_with("truncate -s 1000 a/x");
+    for (int moment = 1;; moment++) {
+        sh("touch a/x");
+        countdown = moment;
+        sqlite3_trace_v2(a->mirror->db.sql.db, SQLITE_TRACE_STMT,
+                         move_at_statement, NULL);
+        commit(a, LANE_LARGE);
+        sqlite3_trace_v2(a->mirror->db.sql.db, 0, NULL, NULL);
+        if (countdown > 0) {
+            assert_true(moment > 1);
+            break;
+        }
+        commit(a, LANE_LARGE);
+        sh("rmdir a/x && mv a2/y a/x");
+        commit(a, LANE_LARGE);
+    }
+}
+
+static void a_write_in_a_moved_directory_hides_no_closed_file(void **state)
+{
+    int fd;
+
+    (void)state;
+    start(a);
+    change("mkdir -p a/d/sub && echo old >a/d/sub/x");
+    fd = open("a/d/sub/x", O_WRONLY | O_APPEND | O_CLOEXEC);
+    sh("mv a/d gone && mkdir -p a/d/sub && echo new >a/d/sub/x");
+    step(a);
+    assert_int_equal(write(fd, "more", 4), 4);
+    commit_and_take_over();
+    close(fd);
+}
+
 /* That index has inode numbers in place of identities, and no departures. */
 static void an_index_of_version_1_2_0_still_detects_a_move(void **state)
 {
@@ -261,6 +313,8 @@ int main(void)
         TEST(a_move_survives_a_restart_of_the_mirror),
         TEST(a_directory_without_watches_can_be_the_target),
         TEST(a_replaced_file_does_not_wait_for_an_unrelated_one),
+        TEST(a_directory_takes_the_name_of_a_file_that_is_read),
+        TEST(a_write_in_a_moved_directory_hides_no_closed_file),
         TEST(an_index_of_version_1_2_0_still_detects_a_move),
     };
 
