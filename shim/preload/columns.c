@@ -105,7 +105,8 @@ CHANGES_FUNCTIONS(DEFINE_CHANGES, )
 
 /* A scan calls these for every value, so the usual path is a few loads and one
  * jump. Everything else is in a function of its own. */
-static bool is_usual(const struct sqlite3_stmt *statement)
+__attribute__((always_inline)) static inline bool is_usual(
+    const struct sqlite3_stmt *statement)
 {
     return owner_is_last(owner_of(statement)) && !may_replay(owner_last.calls);
 }

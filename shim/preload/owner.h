@@ -21,9 +21,9 @@ extern _Thread_local struct owner {
 
 /* Returns the connection of a statement, or the VFS of a connection. Both have
  * been the first member since SQLite 3.5. */
-static inline const void *owner_of(const void *object)
+static inline void *owner_of(const void *object)
 {
-    const void *member = NULL;
+    void *member = NULL;
 
     if (object != NULL) {
         memcpy((void *)&member, object, sizeof member);

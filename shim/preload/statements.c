@@ -39,7 +39,8 @@ int statements_step(const struct copy_calls *c, struct sqlite3_stmt *statement)
         return SQLITE_MISUSE;
     }
     if (c->rows != NULL) {
-        return c->rows->step(c->step, statement, exec_depth == 0);
+        return c->rows->step(c->step, owner_of(statement), statement,
+                             exec_depth == 0);
     }
     return c->results != NULL ? c->results->step(c->step, statement)
                               : c->step(statement);

@@ -258,6 +258,13 @@ class Behind(ChainCase):
             self.writes(self.second, "INSERT INTO rows VALUES('later', 1)")
             self.assertWhole(self.nodes, {("other", 1), ("later", 1)})
 
+    def test_a_lost_transaction_from_a_savepoint_needs_no_rollback(self):
+        self.chain(begin=("SAVEPOINT whole", "INSERT INTO rows VALUES('second', 2)"))
+        self.assertHeldAndLost(ALL)
+        self.assertRefused(self.second, "ROLLBACK TO whole", "SQLITE_ERROR")
+        self.writes(self.second, "INSERT INTO rows VALUES('later', 1)")
+        self.assertWhole(self.nodes, {("other", 1), ("later", 1)})
+
     def test_a_constraint_does_not_fail_on_a_row_that_never_commits(self):
         self.chain()
         self.assertHeldAndLost("INSERT INTO rows(rowid, tag) VALUES(1, 'second')")

@@ -25,7 +25,8 @@ class ChainCase(FailCase):
         for node in self.others:
             node.process.send_signal(number)
 
-    def chain(self, node_rules=None, rules=None, **options):
+    def chain(self, node_rules=None, rules=None, begin=("BEGIN IMMEDIATE",), **options):
+        self.begin = begin  # Its last statement takes the write lock.
         self.nodes = cluster = self.fail_cluster()
         self.node, *self.others = cluster.nodes
         if node_rules:
@@ -41,7 +42,9 @@ class ChainCase(FailCase):
         """The lease lasts 0.3 s, which a busy machine may let pass."""
         self.writes(self.first, "DELETE FROM rows")
         self.first.script("BEGIN IMMEDIATE; INSERT INTO rows VALUES('first', 1)")
-        self.second.send("sql", sql="BEGIN IMMEDIATE")
+        for statement in self.begin[:-1]:
+            self.second.sql(statement)
+        self.second.send("sql", sql=self.begin[-1])
         self.assertTrue(eventually(self.one_waits))
         self.signal_others(signal.SIGSTOP)
         self.first.send("sql", sql="COMMIT")

@@ -27,7 +27,9 @@ extern _Thread_local struct guest_replay_count {
 /* Call this before any other statement runs. */
 static inline void guest_replay_forget_changes(void)
 {
-    guest_replay_count.connection = NULL;
+    if (pointer_table_was_used(&guest_replays)) {
+        guest_replay_count.connection = NULL;
+    }
 }
 
 /* Call this when the step that has locked a replicated database returns a row.

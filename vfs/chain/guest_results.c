@@ -149,7 +149,7 @@ static int fail(step_fn *step, sqlite3 *connection, sqlite3_stmt *statement)
 {
     bool is_explicit = guest_rollback_is_explicit(connection, statement);
     struct guest_db *db = main_database(connection);
-    bool may_abort = db != NULL && db->rollback.has_begin &&
+    bool may_abort = db != NULL && !db->rollback.lacks_begin &&
                      !sqlite3_get_autocommit(connection);
     sqlite3_stmt *pin = NULL;
     int rc;
@@ -245,19 +245,47 @@ static int step_with_spare(step_fn *step, sqlite3_stmt *statement)
     return rc;
 }
 
-static void note_boundary(sqlite3 *connection)
+/* Returns false for most queries and writes, at little cost for each row. */
+static bool may_begin_transaction(sqlite3_stmt *statement)
 {
-    struct guest_db *db = main_database(connection);
+    const char *sql = sqlite3_sql(statement);
+    int first = sql != NULL ? sql[0] | 0x20 : 'x';
 
-    if (db != NULL) {
-        db->rollback.has_begin = !sqlite3_get_autocommit(connection);
+    return first == 's' ? (sql[1] | 0x20) == 'a'
+                        : first == 'b' || ((first < 'a' || first > 'z') &&
+                                           !sqlite3_stmt_busy(statement));
+}
+
+/* Records how a transaction begins. Most programs never begin one with
+ * SAVEPOINT, so their BEGIN does not look the database up. */
+static void note_first_step(sqlite3 *connection, sqlite3_stmt *statement)
+{
+    static atomic_bool has_seen_savepoint;
+    bool is_savepoint = guest_rollback_has_keyword(statement, "savepoint");
+    struct guest_db *db;
+
+    if ((is_savepoint || (atomic_load(&has_seen_savepoint) &&
+                          guest_rollback_has_keyword(statement, "begin"))) &&
+        sqlite3_get_autocommit(connection) &&
+        (db = main_database(connection)) != NULL) {
+        atomic_store(&has_seen_savepoint, true);
+        db->rollback.lacks_begin = is_savepoint;
     }
 }
 
-static int rows_step(step_fn *step, sqlite3_stmt *statement, bool may_replay)
+/* Otherwise the compiler calls __tls_get_addr() for each use of `call`. */
+static struct call *own_call(void)
 {
-    struct call outer = call, made;
-    sqlite3 *connection = sqlite3_db_handle(statement);
+    struct call *address = &call;
+
+    __asm__("" : "+r"(address));
+    return address;
+}
+
+static int rows_step(step_fn *step, sqlite3 *connection,
+                     sqlite3_stmt *statement, bool may_replay)
+{
+    struct call *own = own_call(), outer = *own, made;
     int rc = pointer_table_is_empty(&guest_replays)
                  ? 0
                  : guest_replay_step(statement);
@@ -269,15 +297,14 @@ static int rows_step(step_fn *step, sqlite3_stmt *statement, bool may_replay)
     if (outer.connection == connection) {
         return step(statement); /* part of another statement, as in FTS5 */
     }
-    call = (struct call){.connection = connection, .statement = statement};
+    if (may_begin_transaction(statement)) {
+        note_first_step(connection, statement);
+    }
+    *own = (struct call){.connection = connection, .statement = statement};
     rc = guest_rollback_has_spare(connection) ? step_with_spare(step, statement)
                                               : step(statement);
-    made = call;
-    call = outer;
-    if (rc != SQLITE_ROW && sqlite3_column_count(statement) == 0 &&
-        guest_rollback_is_boundary(statement)) {
-        note_boundary(connection);
-    }
+    made = *own;
+    *own = outer;
     if (made.lost || atomic_load(&chained_writers) > 0) {
         rc = hold(step, statement, rc, made.lost);
     }
@@ -289,7 +316,7 @@ static int rows_step(step_fn *step, sqlite3_stmt *statement, bool may_replay)
 
 static int results_step(step_fn *step, sqlite3_stmt *statement)
 {
-    return rows_step(step, statement, false);
+    return rows_step(step, sqlite3_db_handle(statement), statement, false);
 }
 
 static int report(sqlite3 *connection, int rc, char **message)

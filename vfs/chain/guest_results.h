@@ -56,7 +56,8 @@ extern const struct guest_results marmot_results_v1;
  * functions (guest_replay.h). */
 struct guest_rows {
     /* Replaces guest_results.step. Unless `may_replay`, no replay begins. */
-    int (*step)(step_fn *step, struct sqlite3_stmt *statement, bool may_replay);
+    int (*step)(step_fn *step, struct sqlite3 *connection,
+                struct sqlite3_stmt *statement, bool may_replay);
     /* While this table is empty, the functions below have no effect. */
     const struct pointer_table *replays;
     /* Returns a value of the replayed row, or NULL if there is none. */

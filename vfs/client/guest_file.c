@@ -420,6 +420,10 @@ static int file_shm_lock(sqlite3_file *file, int slot, int count, int flags)
     if (f->kind != GUEST_MAIN) {
         return f->real->pMethods->xShmLock(f->real, slot, count, flags);
     }
+    /* A tail call saves each read a mispredicted return. */
+    if (slot != WRITE && ((flags & SQLITE_SHM_UNLOCK) != 0 || !is_managed(f))) {
+        return guest_shm_lock(f->db, slot, count, flags);
+    }
     if (slot == WRITE && f->db->rollback.is_aborted &&
         (flags & SQLITE_SHM_LOCK) != 0) {
         return SQLITE_ABORT_ROLLBACK;

@@ -50,10 +50,9 @@ bool guest_rollback_is_explicit(sqlite3 *connection, sqlite3_stmt *statement)
     return !sqlite3_get_autocommit(connection) || ends_transaction(statement);
 }
 
-bool guest_rollback_is_boundary(sqlite3_stmt *statement)
+bool guest_rollback_has_keyword(sqlite3_stmt *statement, const char *keyword)
 {
-    return after_first(statement, "begin") != NULL ||
-           ends_transaction(statement);
+    return after_first(statement, keyword) != NULL;
 }
 
 /* ---- earning and losing -------------------------------------------------- */
@@ -129,7 +128,8 @@ static bool keep_aborted(struct guest_db *db, sqlite3_stmt *statement)
     bool is_open = !sqlite3_get_autocommit(connection);
 
     if (db->rollback.is_aborted && is_open &&
-        guest_rollback_is_boundary(statement)) {
+        (ends_transaction(statement) ||
+         after_first(statement, "begin") != NULL)) {
         db->rollback.is_aborted = false;
         (void)sqlite3_exec(connection, "ROLLBACK", NULL, NULL, NULL);
         guest_rollback_grant(db);

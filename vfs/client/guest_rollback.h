@@ -32,8 +32,8 @@ struct guest_db;
 
 /* This is a member of struct guest_db. */
 struct guest_rollback {
-    bool has_begin; /* The present transaction began with BEGIN. */
-    bool may_abort; /* ROLLBACK TO would open an aborted transaction. */
+    bool lacks_begin; /* The last transaction began with SAVEPOINT. */
+    bool may_abort;   /* ROLLBACK TO would open an aborted transaction. */
     bool is_aborted;
 };
 
@@ -53,9 +53,8 @@ bool guest_rollback_is_explicit(sqlite3 *connection, sqlite3_stmt *statement);
 /* Gives a spare rollback to the connection that is using `db`. */
 void guest_rollback_grant(struct guest_db *db);
 
-/* Returns true if `statement` begins or ends a transaction, but is no SAVEPOINT
- * or RELEASE. */
-bool guest_rollback_is_boundary(sqlite3_stmt *statement);
+/* Returns true if the statement's first word is `keyword`, in lower case. */
+bool guest_rollback_has_keyword(sqlite3_stmt *statement, const char *keyword);
 
 /* Call this when a method of the VFS returns `rc` for a managed database, and
  * no part of the transaction has committed. `is_interposed` is true if the

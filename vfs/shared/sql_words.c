@@ -13,7 +13,7 @@ const char *sql_skip_until(const char *at, const char *end)
 /* SQLite treats a byte order mark as white space. */
 const char *sql_skip_space(const char *at)
 {
-    for (;;) {
+    while (*at < 'A' || *at > 'z') {
         at += strspn(at, " \t\n\v\f\r");
         if (strncmp(at, "--", 2) == 0) {
             at = sql_skip_until(at, "\n");
@@ -22,9 +22,10 @@ const char *sql_skip_space(const char *at)
         } else if (strncmp(at, "\xef\xbb\xbf", 3) == 0) {
             at += 3;
         } else {
-            return at;
+            break;
         }
     }
+    return at;
 }
 
 static bool is_name_character(unsigned char c)
