@@ -341,7 +341,7 @@ static void a_commit_whose_node_went_away_before_it_may_be_repeated(
     fixture_free(f);
 }
 
-static void a_spilling_transaction_whose_node_went_away_is_an_io_error(
+static void a_spilling_transaction_whose_node_went_away_fails_at_commit(
     void **state)
 {
     struct fixture *f = fixture_new(SETUP);
@@ -357,8 +357,8 @@ static void a_spilling_transaction_whose_node_went_away_is_an_io_error(
                 "WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 "
                 "FROM n WHERE i < 300) INSERT INTO t(v) "
                 "SELECT randomblob(2000) FROM n"),
-        SQLITE_IOERR_WRITE);
-    try_sql(db, "ROLLBACK");
+        SQLITE_OK);
+    assert_int_equal(try_sql(db, "COMMIT"), SQLITE_ABORT_ROLLBACK);
     assert_unharmed(f, db, 1);
     sqlite3_close(db);
     fixture_free(f);
@@ -422,7 +422,7 @@ int main(void)
         cmocka_unit_test(
             a_commit_whose_node_went_away_before_it_may_be_repeated),
         cmocka_unit_test(
-            a_spilling_transaction_whose_node_went_away_is_an_io_error),
+            a_spilling_transaction_whose_node_went_away_fails_at_commit),
         cmocka_unit_test(a_write_on_a_silent_node_is_busy),
         cmocka_unit_test(a_silent_node_does_not_stretch_a_busy_timeout),
     };
