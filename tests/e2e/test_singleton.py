@@ -309,6 +309,7 @@ class Singleton(Case):
         self.supervise(cluster[1])
         for old, command in (1, "demote"), (2, "remove"):
             self.assertRole(cluster[old], code=200)
+            self.assertRole(cluster[3], standbys=0)  # A demoted host no longer counts.
             self.supervise(cluster[old + 1])
             self.assertRole(cluster[3], standbys=1)
             self.succeeds(cluster[3], command, old)
