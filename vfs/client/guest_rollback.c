@@ -60,7 +60,7 @@ bool guest_rollback_has_keyword(sqlite3_stmt *statement, const char *keyword)
 void guest_rollback_grant(struct guest_db *db)
 {
     guest_rollback_cancel(db);
-    db->rollback = (struct guest_rollback){0};
+    db->rollback.may_abort = db->rollback.is_aborted = false;
     (void)pointer_table_add(&guest_rollback_spares, *db->client.user, db);
 }
 

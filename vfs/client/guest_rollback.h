@@ -53,7 +53,7 @@ bool guest_rollback_is_explicit(sqlite3 *connection, sqlite3_stmt *statement);
 /* Gives a spare rollback to the connection that is using `db`. */
 void guest_rollback_grant(struct guest_db *db);
 
-/* Returns true if the statement's first word is `keyword`, in lower case. */
+/* Returns true if the statement's first word is the lowercase `keyword`. */
 bool guest_rollback_has_keyword(sqlite3_stmt *statement, const char *keyword);
 
 /* Call this when a method of the VFS returns `rc` for a managed database, and
