@@ -16,9 +16,9 @@ Keep this list consistent with "Differences from one SQLite file" in TRANSACTION
 
 For 1, the test runs marmot_wait before it continues on another node. For 4, the
 generator requests no other mode. For 5, executor.c does the same on the plain side.
-The code below implements 2 and 3. A `trace` is
-the list of steps up to the one that differs. commits(schema) returns, for each step,
-whether it committed to that schema on the plain side.
+The code below implements 2 and 3. A `trace` is the list of steps up to the one that
+differs. commits(schema) returns, for each step, whether it committed to that schema
+on the plain side.
 """
 
 import re
