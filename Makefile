@@ -73,9 +73,9 @@ ROLE       := $(call sources,hosting/forward hosting/role)
 SHIM       := $(call sources,shim) $(ROLE) \
               base/elf_look.c base/interception.c base/program_file.c
 # Only marmot-nats links libnats.
-SINKS      := $(addprefix cdc/sinks/,feed.c streams.c url.c subject.c)
-SINKS_NATS := $(filter-out $(SINKS),$(call sources,cdc/sinks))
-NODE       := $(filter-out $(VFS_CLIENT) $(ROLE) $(SINKS_NATS) cdc/sinks/subject.c, \
+SINKS      := $(addprefix changes/sinks/,feed.c streams.c url.c subject.c)
+SINKS_NATS := $(filter-out $(SINKS),$(call sources,changes/sinks))
+NODE       := $(filter-out $(VFS_CLIENT) $(ROLE) $(SINKS_NATS) changes/sinks/subject.c, \
               $(call sources,node $(USES_node))) vfs/client/guest_socket.c
 
 # The objects of sources in $(2): obj, or ext for guests, which reach SQLite
@@ -153,7 +153,7 @@ NODE_OBJECTS := $(call obj,$(filter-out base/version.c,$(NODE))) $(BUILD)/versio
 $(BUILD)/marmot: $(NODE_OBJECTS)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-NATS_OBJECTS := $(call obj,$(SINKS_NATS) $(SINKS) cdc/rows/line.c base/buf.c \
+NATS_OBJECTS := $(call obj,$(SINKS_NATS) $(SINKS) changes/rows/line.c base/buf.c \
                 base/escape.c base/fd_passing.c) $(BUILD)/version.o
 $(BUILD)/marmot-nats: $(NATS_OBJECTS)
 	$(CC) $(LDFLAGS) -o $@ $^ $(NATS_LIBS) -lpthread

@@ -1,27 +1,27 @@
 # The layers of the source tree. The Makefile links each unit test with the
 # modules that its own module uses, and scripts/check-layers enforces the rest.
 
-MODULES := base wire archive cdc vfs shim hosting consensus pane cli replication node
+MODULES := base wire archive changes vfs shim hosting consensus pane cli replication node
 
 # The modules that each module may use, in link order.
 USES_base        :=
 USES_wire        := base
 USES_archive     := wire base
-USES_cdc         := base
+USES_changes     := base
 USES_vfs         := wire base
 USES_shim        := vfs wire base
 USES_hosting     := shim vfs wire base
 USES_consensus   := wire base
 USES_pane        := base
-USES_cli         := pane archive cdc hosting vfs wire base
+USES_cli         := pane archive changes hosting vfs wire base
 USES_replication := vfs wire base
-USES_node        := replication cli pane consensus archive cdc hosting vfs wire base
+USES_node        := replication cli pane consensus archive changes hosting vfs wire base
 
 # The directories of a module, lowest first. A directory may use those before
 # it. Directories joined by "+" may use each other, and "." is the module's own
 # directory. Every directory of node/ may include node/node.h.
 ORDER_archive     := .+released
-ORDER_cdc         := rows sinks
+ORDER_changes     := rows sinks
 ORDER_vfs         := shared file+file/image client+capture+chain
 ORDER_shim        := . syscall names preload run
 ORDER_hosting     := contract forward role mirror systemd companion

@@ -257,8 +257,8 @@ model:
 FUZZ_SECONDS ?= 60
 FUZZ_FLAGS = $(CFLAGS) -Wno-everything -O1 -fsanitize=fuzzer,address,undefined
 FUZZED := $(patsubst %.c,$(BUILD)/fuzz/obj/%.o,pane/access.c pane/route.c \
-    consensus/store/store_record.c $(filter-out base/sqlite_check.c cdc/rows/columns.c, \
-    $(call sources,base wire cdc/rows)))
+    consensus/store/store_record.c $(filter-out base/sqlite_check.c changes/rows/columns.c, \
+    $(call sources,base wire changes/rows)))
 
 $(FUZZED): $(BUILD)/fuzz/obj/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 	@mkdir -p $(@D)

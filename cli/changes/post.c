@@ -13,10 +13,10 @@
 
 #include "base/clock.h"
 #include "base/version.h"
-#include "cdc/rows/line.h"
-#include "cdc/sinks/feed.h"
-#include "cdc/sinks/streams.h"
-#include "cdc/sinks/url.h"
+#include "changes/rows/line.h"
+#include "changes/sinks/feed.h"
+#include "changes/sinks/streams.h"
+#include "changes/sinks/url.h"
 #include "cli/changes/changes.h"
 
 #define DELAY_MAX_S 60u

@@ -7,7 +7,7 @@
 #include <time.h>
 
 #include "base/err.h"
-#include "cdc/rows/columns.h"
+#include "changes/rows/columns.h"
 #include "hosting/contract/mirror_control.h"
 
 #define HELD_BYTES_MAX (256u << 10)

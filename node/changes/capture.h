@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "base/log_once.h"
-#include "cdc/rows/diff.h"
+#include "changes/rows/diff.h"
 #include "node/changes/event_log.h"
 #include "node/changes/reader.h"
 #include "node/changes/skip.h"

@@ -5,7 +5,7 @@
 
 #include <dirent.h>
 
-#include "cdc/rows/line.h"
+#include "changes/rows/line.h"
 #include "node/changes/changes.h"
 
 #define RETRY_US 10000u /* A failed page read is retried after this delay. */

@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
-#include "cdc/rows/json.h"
+#include "changes/rows/json.h"
 
 #define EVENT_LOG_FILE_BYTES (64u << 20)
 #define EVENT_LOG_NAME "%020" PRIu64 ".jsonl"

@@ -6,7 +6,7 @@
 #include <xxhash.h>
 
 #include "base/out_of_memory.h"
-#include "cdc/sinks/url.h"
+#include "changes/sinks/url.h"
 #include "node/changes/capture.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"

@@ -16,7 +16,7 @@
 #ifndef NODE_PUBLISH_H
 #define NODE_PUBLISH_H
 
-#include "cdc/rows/line.h"
+#include "changes/rows/line.h"
 #include "node/changes/backlog.h"
 #include "node/changes/changes_internal.h"
 #include "node/changes/sink.h"

@@ -6,7 +6,7 @@
 
 #include "base/backoff.h"
 #include "base/log.h"
-#include "cdc/sinks/url.h"
+#include "changes/sinks/url.h"
 #include "node/changes/capture.h"
 #include "node/changes/publish.h"
 

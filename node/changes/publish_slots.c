@@ -1,7 +1,7 @@
 /* A receiver serves a limited number of databases at a time. While others wait,
  * a database gives up its slot when it has nothing to send, when its turn is
  * over, or when its delivery is failing. */
-#include "cdc/sinks/url.h"
+#include "changes/sinks/url.h"
 #include "node/changes/publish.h"
 
 #define TURN_US 2000000u

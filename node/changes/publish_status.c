@@ -1,5 +1,5 @@
 /* Describes the receivers of -publish for the control pane. */
-#include "cdc/sinks/url.h"
+#include "changes/sinks/url.h"
 #include "node/changes/publish.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"

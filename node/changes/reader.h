@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
-#include "cdc/rows/line.h"
+#include "changes/rows/line.h"
 
 /* The range of events that are durable. */
 struct lines_shown {

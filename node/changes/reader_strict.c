@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "cdc/rows/json.h"
+#include "changes/rows/json.h"
 
 #define CHUNK_BYTES ((size_t)96 << 10)
 #define RENAMED ",\"renamed_from\":\""

@@ -1,9 +1,9 @@
 /* The one process that sends the events of all databases to a web server or to
- * NATS (cdc/sinks/streams.h). */
+ * NATS (changes/sinks/streams.h). */
 #ifndef NODE_CHANGES_SENDER_H
 #define NODE_CHANGES_SENDER_H
 
-#include "cdc/sinks/streams.h"
+#include "changes/sinks/streams.h"
 #include "node/node.h"
 
 struct sender_process;

@@ -13,8 +13,8 @@
 #include "base/err.h"
 #include "base/flags.h"
 #include "base/log.h"
-#include "cdc/rows/json.h"
-#include "cdc/sinks/url.h"
+#include "changes/rows/json.h"
+#include "changes/sinks/url.h"
 #include "node/changes/follow.h"
 #include "node/changes/sink_program.h"
 

@@ -10,8 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cdc/sinks/streams.h"
-#include "cdc/sinks/url.h"
+#include "changes/sinks/streams.h"
+#include "changes/sinks/url.h"
 
 #define ARGS_MAX 6
 #define VARIABLES_MAX 5u

@@ -9,7 +9,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/new_file.h"
-#include "cdc/rows/line.h"
+#include "changes/rows/line.h"
 
 void skip_close(struct skip *s)
 {

@@ -8,7 +8,7 @@
 
 #include <jansson.h>
 
-#include "cdc/rows/schema.h"
+#include "changes/rows/schema.h"
 #include "node/options/options.h"
 
 struct skip {

@@ -3,7 +3,7 @@
 #ifndef NODE_TXN_PAGES_H
 #define NODE_TXN_PAGES_H
 
-#include "cdc/rows/pages.h"
+#include "changes/rows/pages.h"
 #include "replication/copy/versions.h"
 
 struct txn_pages {

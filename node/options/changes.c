@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cdc/sinks/url.h"
+#include "changes/sinks/url.h"
 #include "node/options/values.h"
 
 #define PUBLISH_MAX 16

@@ -8,7 +8,7 @@
 #include "base/err.h"
 #include "base/flags.h"
 #include "base/text.h"
-#include "cdc/sinks/url.h"
+#include "changes/sinks/url.h"
 
 static int take_value(struct parse *p, const struct node_flag *flag,
                       const char *text)

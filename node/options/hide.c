@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cdc/sinks/url.h"
+#include "changes/sinks/url.h"
 
 /* `offset` is where the URL begins in the argument. */
 static void hide(char **argument, size_t offset)

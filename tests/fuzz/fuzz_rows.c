@@ -1,5 +1,5 @@
 /* Any bytes as the pages of a database before and after a transaction. */
-#include "cdc/rows/json.h"
+#include "changes/rows/json.h"
 #include "tests/fuzz/fuzz.h"
 
 #define PAGE 512u
