@@ -26,7 +26,7 @@ ORDER_vfs         := shared file+file/image client+capture+chain
 ORDER_shim        := . syscall names preload run
 ORDER_hosting     := contract forward role mirror systemd companion
 ORDER_consensus   := store transport event .
-ORDER_cli         := . changes archive dev setup/host setup/paths setup/units companion setup
+ORDER_cli         := . changes archive dev hosting/host hosting/paths hosting/units hosting/companion hosting
 ORDER_replication := fsm .+copy+lease+commit
 ORDER_node        := core peers options changes copy+import transfer sessions catalog+directory archive copy/control cluster files admin .
 
@@ -36,4 +36,4 @@ DISPATCHERS := cli/commands.c cli/import.c cli/singleton.c cli/status.c cli/veri
 # Each of these is the only header of its directory that others may include.
 PUBLIC_HEADERS += node/changes/changes.h cli/changes/changes.h
 PUBLIC_HEADERS += node/archive/archiver.h cli/archive/archive.h
-PUBLIC_HEADERS += cli/dev/dev.h cli/setup/setup.h
+PUBLIC_HEADERS += cli/dev/dev.h cli/hosting/setup.h

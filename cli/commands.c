@@ -7,13 +7,13 @@
 #include "cli/archive/archive.h"
 #include "cli/changes/changes.h"
 #include "cli/cli.h"
-#include "cli/companion/companion.h"
 #include "cli/dashboard.h"
 #include "cli/dev/dev.h"
 #include "cli/files.h"
+#include "cli/hosting/companion/companion.h"
+#include "cli/hosting/setup.h"
 #include "cli/internal.h"
 #include "cli/scaler.h"
-#include "cli/setup/setup.h"
 
 #define ANY INT_MAX /* The command checks its arguments itself. */
 #define CLIENT (COMMAND_ASKS_NODE | COMMAND_TOLERANT)

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "base/local_files.h"
-#include "cli/companion/companion.h"
+#include "cli/hosting/companion/companion.h"
 #include "cli/internal.h"
 #include "cli/node_name.h"
 #include "cli/scratch.h"

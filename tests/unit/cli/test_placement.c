@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/setup/paths/placement.h"
+#include "cli/hosting/paths/placement.h"
 #include "tests/unit/folder.h"
 
 /* Returns the mode of a parked database after its move below a directory. */

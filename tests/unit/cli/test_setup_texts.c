@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/setup/host/node_service.h"
-#include "cli/setup/host/settings.h"
-#include "cli/setup/host/token.h"
+#include "cli/hosting/host/node_service.h"
+#include "cli/hosting/host/settings.h"
+#include "cli/hosting/host/token.h"
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/system.h"
 #include "hosting/systemd/variables.h"

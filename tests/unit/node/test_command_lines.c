@@ -16,9 +16,9 @@
 
 #include "cli/cli.h"
 #include "cli/commands.h"
+#include "cli/hosting/host/node_service.h"
+#include "cli/hosting/host/settings.h"
 #include "cli/internal.h"
-#include "cli/setup/host/node_service.h"
-#include "cli/setup/host/settings.h"
 #include "hosting/mirror/options.h"
 #include "node/options/options.h"
 #include "node/options/table.h"

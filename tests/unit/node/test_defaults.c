@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "cli/host_node.h"
-#include "cli/setup/host/settings.h"
+#include "cli/hosting/host/settings.h"
 #include "node/options/options.h"
 
 #define CONTAINER "-node-id=1", "-db-dir=/d", "-archive=/backups", "-exec=shop"

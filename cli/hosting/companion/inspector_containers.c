@@ -1,0 +1,464 @@
+/* The engines' commands cost an idle host too much. Compose and Podman are
+ * therefore asked only when their files have changed, and Docker through its
+ * socket. The memo has an array of the application's containers:
+ *
+ *   unit     the index of its unit, or of the first one of its project
+ *   image    the name of its image
+ *   project  the directory of its Compose project, and `service` its name there
+ *   named    whether `unit` is its own
+ *   added    instead of the others: a service that marmot connect has not seen
+ *   podman   the words that run Podman for Quadlet, `id` its image's id, and
+ *            `checked` whether it has a health check */
+#include <curl/curl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include "base/buf.h"
+#include "cli/hosting/companion/inspector.h"
+#include "cli/hosting/units/compose.h"
+#include "cli/hosting/units/quadlet.h"
+#include "hosting/systemd/drop_in.h"
+
+#define DOCKER_SOCKET "/run/docker.sock"
+#define DOCKER_S 15L
+#define ANSWER_BYTES_MAX (16u << 20)
+#define LABEL "com.docker.compose."
+#define PODMAN_IMAGES "/var/lib/containers/storage/*-images/images.json"
+#define PODMAN_HEALTH \
+    "/run/containers/storage/overlay-containers/%s/healthcheck.log"
+/* A project can include files from other directories. */
+#define MEMO_S 900
+
+bool inspector_is_container(const struct unit *u)
+{
+    return compose_is_unit(u->name) || quadlet_is_unit(u);
+}
+
+static unsigned unit_of(const json_t *entry)
+{
+    return (unsigned)json_integer_value(json_object_get(entry, "unit"));
+}
+
+/* The name of an image can have values from private files, so only the journal
+ * gets it. */
+static void blame_image(struct inspector *i, const json_t *entry)
+{
+    const char *service = container_text(entry, "service");
+
+    i->is_incomplete = true;
+    system_fail("the image %s is missing", container_text(entry, "image"));
+    system_fail(
+        "the image of %s is missing, as after docker system prune. Pull or "
+        "load it on that host",
+        service[0] != '\0' ? service : i->units[unit_of(entry)].name);
+    inspector_blame(i, unit_of(entry));
+}
+
+static void add_version(struct inspector *i, const char *id)
+{
+    i->version += XXH32(id, strlen(id), 0);
+}
+
+/* ---- Docker -------------------------------------------------------------- */
+
+static size_t take_answer(char *bytes, size_t size, size_t count, void *answer)
+{
+    return buf_append(answer, bytes, size * count) == 0 ? size * count : 0;
+}
+
+/* Returns the HTTP status, or 0 without an answer. */
+static long ask_docker(const char *method, const char *path, json_t **out)
+{
+    CURL *curl = curl_easy_init();
+    struct buf answer;
+    long status = 0;
+
+    buf_init(&answer, ANSWER_BYTES_MAX);
+    curl_easy_setopt(curl, CURLOPT_UNIX_SOCKET_PATH, DOCKER_SOCKET);
+    curl_easy_setopt(curl, CURLOPT_PROXY, "");
+    curl_easy_setopt(curl, CURLOPT_URL,
+                     kept_format("http://localhost%s", path));
+    curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, method);
+    curl_easy_setopt(curl, CURLOPT_TIMEOUT, DOCKER_S);
+    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, take_answer);
+    curl_easy_setopt(curl, CURLOPT_WRITEDATA, &answer);
+    if (curl_easy_perform(curl) == CURLE_OK) {
+        curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
+    }
+    *out = json_loadb((const char *)answer.data, answer.len, 0, NULL);
+    curl_easy_cleanup(curl);
+    buf_close(&answer);
+    return status;
+}
+
+static bool is_silent(void)
+{
+    return system_fail(
+        "Docker does not answer, so the application's images cannot be "
+        "checked. Start and enable docker.service on that host");
+}
+
+/* Returns the running containers, or NULL. A connection to the socket would
+ * start a Docker that someone has stopped. */
+static json_t *list_running(void)
+{
+    json_t *all = NULL;
+
+    if (!system_exists("/run/docker.pid")) {
+        const struct unit *u = unit_read("docker.service");
+
+        if (u == NULL || (strcmp(u->load, "not-found") != 0 &&
+                          strcmp(u->active, "active") != 0)) {
+            return NULL;
+        }
+    }
+    return ask_docker("GET", "/containers/json", &all) == 200 ? all : NULL;
+}
+
+static bool has_release(const json_t *container)
+{
+    const json_t *mounts = json_object_get(container, "Mounts");
+
+    for (size_t k = 0; k < json_array_size(mounts); k++) {
+        if (strcmp(container_text(json_array_get(mounts, k), "Destination"),
+                   INSTALL_PREFIX) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool belongs_to(const json_t *container, const json_t *entry)
+{
+    const json_t *labels = json_object_get(container, "Labels");
+
+    return json_equal(json_object_get(labels, LABEL "project.working_dir"),
+                      json_object_get(entry, "project")) &&
+           json_equal(json_object_get(labels, LABEL "service"),
+                      json_object_get(entry, "service")) &&
+           strcmp(container_text(labels, LABEL "oneoff"), "False") == 0;
+}
+
+/* docker compose --file starts a container without Marmot, also on a standby.
+ */
+static void check_running(struct inspector *i, const json_t *entry,
+                          const json_t *container)
+{
+    unsigned index = unit_of(entry);
+    json_t *ignored;
+
+    if (!json_is_true(json_object_get(entry, "named"))) {
+        return;
+    }
+    if (has_release(container)) {
+        if (strstr(container_text(container, "Status"), "(unhealthy)") !=
+            NULL) {
+            i->out->faults[index] = UNIT_FAULT_UNHEALTHY;
+        }
+    } else if (i->order->is_idle && i->application->units[index].singleton) {
+        (void)ask_docker(
+            "POST",
+            kept_format("/containers/%s/stop", container_text(container, "Id")),
+            &ignored);
+    } else {
+        i->out->faults[index] = UNIT_FAULT_LACKS_MARMOT;
+    }
+}
+
+static void check_docker(struct inspector *i, const json_t *entry,
+                         const json_t *running)
+{
+    json_t *image;
+    long status = ask_docker(
+        "GET", kept_format("/images/%s/json", container_text(entry, "image")),
+        &image);
+
+    if (status == 200) {
+        add_version(i, container_text(image, "Id"));
+    } else if (status == 404) {
+        blame_image(i, entry);
+    } else {
+        is_silent();
+        inspector_doubt(i);
+    }
+    for (size_t k = 0; k < json_array_size(running); k++) {
+        if (belongs_to(json_array_get(running, k), entry)) {
+            check_running(i, entry, json_array_get(running, k));
+        }
+    }
+}
+
+static json_t *describe_service(const struct compose *p, const char *service,
+                                unsigned index, bool is_named)
+{
+    const char *image = container_text(
+        json_object_get(json_object_get(p->config, "services"), service),
+        "image");
+
+    if (image[0] == '\0') {
+        image =
+            kept_format("%s-%s", container_text(p->config, "name"), service);
+    }
+    return json_pack("{s:i, s:s, s:s, s:s, s:b}", "unit", (int)index, "image",
+                     image, "project", p->directory, "service", service,
+                     "named", is_named);
+}
+
+/* Marmot's file lists the other services that run with the application. Before
+ * version 1.2.0 it had only the named ones, and no service extended another. */
+static void describe_others(const struct inspector *i, const struct compose *p,
+                            unsigned index, json_t *all)
+{
+    const char *own = kept(system_read_text(compose_path(p, p->own))), *service;
+    json_t *settings;
+
+    json_object_foreach(json_object_get(p->config, "services"), service,
+                        settings)
+    {
+        if (own != NULL &&
+            strstr(own, kept_format("\n  \"%s\":", service)) != NULL &&
+            !application_find_unit(i->application, compose_unit(p, service))) {
+            json_array_append_new(all,
+                                  describe_service(p, service, index, false));
+        } else if (own != NULL && strstr(own, "\n    extends:") != NULL &&
+                   strstr(own, kept_format("\n  \"%s\":", service)) == NULL) {
+            json_array_append_new(all, json_pack("{s:s}", "added", service));
+        }
+    }
+}
+
+/* ---- Podman -------------------------------------------------------------- */
+
+static struct list podman(const json_t *entry, const char *const words[])
+{
+    const json_t *engine = json_object_get(entry, "podman");
+    struct list argv = {0};
+
+    for (size_t k = 0; k < json_array_size(engine); k++) {
+        list_append(&argv, WORDS(json_string_value(json_array_get(engine, k))));
+    }
+    list_append(&argv, words);
+    return argv;
+}
+
+/* quadlet_one_off() replaces the environment. */
+static json_t *describe_quadlet(const struct container *c, unsigned index)
+{
+    char **variables = environ;
+    struct list argv = {0}, no_flags = {.items = (const char *[]){NULL}};
+    json_t *engine = json_array();
+    bool is_read = quadlet_one_off(c, true, &no_flags, &argv);
+
+    environ = variables;
+    if (!is_read || list_has(&argv, "--rootfs")) {
+        return is_read ? json_null() : NULL;
+    }
+    for (unsigned k = 0; k < c->engine.count; k++) {
+        json_array_append_new(engine, json_string(c->engine.items[k]));
+    }
+    return json_pack("{s:i, s:s, s:o, s:b}", "unit", (int)index, "image",
+                     argv.items[argv.count - 1], "podman", engine, "checked",
+                     strstr(list_join(&argv, " "), " --health-cmd") != NULL);
+}
+
+/* Returns false if Podman cannot tell. Sets `id` to "" for a missing image. */
+static bool find_image(json_t *entry)
+{
+    const char *name = container_text(entry, "image"), *said;
+    const json_t *image = json_array_get(
+        kept_json(system_ask(
+            NULL, podman(entry, WORDS("image", "inspect", name)).items)),
+        0);
+    struct list argv = {0};
+
+    json_object_set_new(entry, "id", json_string(container_text(image, "Id")));
+    if (json_object_get(image, "Healthcheck") != NULL) {
+        json_object_set_new(entry, "checked", json_true());
+    }
+    if (image != NULL) {
+        return true;
+    }
+    list_append(&argv, WORDS("sh", "-c", "\"$@\"; echo $?", "-"));
+    list_append(&argv, podman(entry, WORDS("image", "exists", name)).items);
+    said = kept(system_ask(NULL, argv.items));
+    return (said != NULL && strcmp(said, "1") == 0) ||
+           system_fail(
+               "Podman does not answer, so the application's images cannot be "
+               "checked. Try podman images on that host");
+}
+
+/* The unit's main process is conmon, and its child is in the container. */
+static bool lacks_release(const struct unit *u)
+{
+    const char *children = kept(
+        system_read_text(kept_format("/proc/%1$s/task/%1$s/children", u->pid)));
+    const char *root =
+        kept_format("/proc/%d/root", children != NULL ? atoi(children) : 0);
+
+    return !system_exists(kept_format("%s" INSTALL_PREFIX, root)) &&
+           system_exists(kept_format("%s/.", root));
+}
+
+/* Returns false if Podman's own record shows that the container is not
+ * unhealthy. The option -c of conmon has the container's id. */
+static bool may_be_unhealthy(const struct unit *u)
+{
+    FILE *words = fopen(kept_format("/proc/%s/cmdline", u->pid), "re");
+    const char *record = NULL;
+    bool is_id = false;
+    char *word = NULL;
+    size_t size = 0;
+
+    if (words == NULL) {
+        return true;
+    }
+    while (record == NULL && getdelim(&word, &size, '\0', words) > 0) {
+        if (is_id) {
+            record = kept(system_read_text(kept_format(PODMAN_HEALTH, word)));
+        }
+        is_id = strcmp(word, "-c") == 0;
+    }
+    free(word);
+    fclose(words);
+    return record == NULL || strstr(record, "unhealthy") != NULL;
+}
+
+static void check_podman(struct inspector *i, json_t *entry)
+{
+    unsigned index = unit_of(entry);
+    const struct unit *u = &i->units[index];
+    json_int_t stamp = inspector_stamp(PODMAN_IMAGES);
+    const char *unhealthy;
+
+    if (stamp == 0 ||
+        stamp != json_integer_value(json_object_get(entry, "stamp"))) {
+        if (!find_image(entry)) {
+            inspector_doubt(i);
+            return;
+        }
+        json_object_set_new(entry, "stamp", json_integer(stamp));
+    }
+    add_version(i, container_text(entry, "id"));
+    if (container_text(entry, "id")[0] == '\0') {
+        blame_image(i, entry);
+    }
+    if (strcmp(u->active, "active") != 0) {
+        return;
+    }
+    if (lacks_release(u)) {
+        i->out->faults[index] = UNIT_FAULT_LACKS_MARMOT;
+    } else if (json_is_true(json_object_get(entry, "checked")) &&
+               may_be_unhealthy(u)) {
+        unhealthy = kept(system_ask(
+            NULL,
+            podman(entry,
+                   WORDS("ps", "-q", "--filter=health=unhealthy",
+                         kept_format("--filter=label=PODMAN_SYSTEMD_UNIT=%s",
+                                     u->name)))
+                .items));
+        if (unhealthy != NULL && unhealthy[0] != '\0') {
+            i->out->faults[index] = UNIT_FAULT_UNHEALTHY;
+        }
+    }
+}
+
+/* ---- the application's containers ---------------------------------------- */
+
+/* Returns NULL after it has recorded a problem. */
+static json_t *describe_all(struct inspector *i)
+{
+    struct compose *project = NULL;
+    json_t *all = json_array();
+
+    for (unsigned k = 0; k < i->application->n_units; k++) {
+        bool is_first = project == NULL;
+        struct container *c;
+        json_t *entry = NULL;
+
+        if (!inspector_is_container(&i->units[k]) ||
+            strcmp(i->units[k].load, "loaded") != 0) {
+            continue;
+        }
+        if (container_find(&i->units[k], &project, &c)) {
+            entry = c->project != NULL
+                        ? describe_service(project, c->service, k, true)
+                        : describe_quadlet(c, k);
+        }
+        if (entry == NULL) {
+            system_fail("%s could not start: %s", i->units[k].name,
+                        system_last_failure());
+            inspector_blame(i, k);
+            return NULL;
+        }
+        json_array_append_new(all, entry);
+        if (is_first && project != NULL) {
+            describe_others(i, project, k, all);
+        }
+    }
+    return all;
+}
+
+/* Returns the directory of the application's Compose project, or NULL. */
+static const char *project_directory(const struct inspector *i)
+{
+    for (unsigned k = 0; k < i->application->n_units; k++) {
+        if (compose_is_unit(i->units[k].name) &&
+            i->units[k].working_directory[0] == '/') {
+            return i->units[k].working_directory;
+        }
+    }
+    return NULL;
+}
+
+static const json_t *known_containers(struct inspector *i, const char *project)
+{
+    json_int_t stamp = inspector_stamp(LOAD_STAMP) + time(NULL) / MEMO_S;
+
+    if (project != NULL) {
+        stamp +=
+            inspector_stamp(kept_format("%s/{.,.env,*.env,*.y*ml}", project));
+    }
+    if (stamp != json_integer_value(json_object_get(i->memo, "stamp")) ||
+        i->order->is_drill) {
+        json_t *all = describe_all(i);
+
+        json_object_set_new(i->memo, "containers",
+                            all != NULL ? all : json_null());
+        json_object_set_new(i->memo, "stamp",
+                            json_integer(all != NULL ? stamp : 0));
+        i->is_incomplete |= all == NULL;
+    }
+    return json_object_get(i->memo, "containers");
+}
+
+void inspector_check_containers(struct inspector *i)
+{
+    const char *project = project_directory(i);
+    const json_t *running = project != NULL ? list_running() : NULL, *all;
+
+    if (project != NULL && running == NULL) {
+        is_silent();
+        inspector_doubt(i);
+        return;
+    }
+    all = known_containers(i, project);
+    for (size_t k = 0; k < json_array_size(all); k++) {
+        json_t *entry = json_array_get(all, k);
+
+        if (json_object_get(entry, "podman") != NULL) {
+            check_podman(i, entry);
+        } else if (json_object_get(entry, "project") != NULL) {
+            check_docker(i, entry, running);
+        } else if (json_object_get(entry, "added") != NULL) {
+            system_fail(
+                "the project has the new service %s, which lacks Marmot and "
+                "can start on a standby. Repeat marmot connect on that host",
+                container_text(entry, "added"));
+            inspector_warn(i);
+        }
+    }
+}

@@ -1,0 +1,361 @@
+#include "cli/hosting/host/install.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/sendfile.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/probe.h"
+#include "cli/library.h"
+#include "hosting/systemd/list.h"
+#include "hosting/systemd/system.h"
+
+#define PACKAGE_PROGRAM "/usr/bin/marmot"
+#define PROGRAM INSTALL_PREFIX "/bin/marmot"
+#define PROGRAM_LINK "/usr/local/bin/marmot"
+#define UNITS_IN_TARBALL "/systemd/"
+#define UNITS "/etc/systemd/system/"
+#define DEFAULT_UNIT "marmot.service"
+#define NAMED_UNIT "marmot@.service"
+#define OPEN_DIRECTORIES 16
+
+bool install_has_package(void)
+{
+    return system_exists("/usr/share/marmot/marmot.conf");
+}
+
+bool install_find_release(struct release *out)
+{
+    char self[PATH_MAX] = "", unit[PATH_MAX + 32];
+    size_t len;
+
+    (void)!readlink("/proc/self/exe", self, sizeof self - 1);
+    len = strlen(self);
+    *out = (struct release){.is_package = install_has_package()};
+    if (out->is_package) {
+        return strcmp(self, PACKAGE_PROGRAM) == 0 ||
+               system_fail(
+                   "this host has the Debian package of Marmot. Use its "
+                   "program, " PACKAGE_PROGRAM ", and upgrade it with apt");
+    }
+    snprintf(
+        out->top, sizeof out->top, "%.*s",
+        (int)(len > strlen("/bin/marmot") ? len - strlen("/bin/marmot") : 0),
+        self);
+    snprintf(unit, sizeof unit, "%s" UNITS_IN_TARBALL DEFAULT_UNIT, out->top);
+    return (out->top[0] != '\0' && system_exists(unit)) ||
+           system_fail(
+               "%s is neither in an unpacked tarball nor from the Debian "
+               "package. Build one with make tarball or make deb",
+               self);
+}
+
+const char *install_program(void)
+{
+    return install_has_package() ? PACKAGE_PROGRAM : PROGRAM;
+}
+
+/* The loader chooses the tarball's library for each libc (cli/library.c). */
+bool install_library(char out[PATH_MAX])
+{
+    if (!install_has_package()) {
+        snprintf(out, PATH_MAX,
+                 INSTALL_PREFIX "/lib/by-libc/$PLATFORM/" LIBRARY_PRELOAD);
+        return true;
+    }
+    return library_find(LIBRARY_PRELOAD, out, PATH_MAX) == 0 ||
+           system_fail("%s is missing. Install the package again", out);
+}
+
+/* ---- copying ------------------------------------------------------------- */
+
+static mode_t installed_mode(const struct stat *st)
+{
+    return (st->st_mode & S_IXUSR) != 0 ? 0755 : 0644;
+}
+
+static int copy_file(const char *from, const char *draft, const struct stat *st)
+{
+    int in = open(from, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), out, rv = 0;
+    ssize_t sent;
+
+    if (in < 0) {
+        return -errno;
+    }
+    out = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+               installed_mode(st));
+    do {
+        sent = out < 0 ? -1 : sendfile(out, in, NULL, INT_MAX);
+    } while (sent > 0);
+    if (sent < 0 || fsync(out) != 0) {
+        rv = -errno;
+    }
+    if (out >= 0) {
+        close(out);
+    }
+    close(in);
+    return rv;
+}
+
+static int copy_link(const char *from, const char *draft)
+{
+    char target[PATH_MAX] = "";
+
+    return readlink(from, target, sizeof target - 1) > 0 &&
+                   symlink(target, draft) == 0
+               ? 0
+               : -errno;
+}
+
+static bool has_same_bytes(const char *a, const char *b)
+{
+    FILE *one = fopen(a, "re"), *other = fopen(b, "re");
+    bool same = one != NULL && other != NULL;
+
+    while (same && !feof(one)) {
+        char x[BUFSIZ], y[BUFSIZ];
+        size_t len = fread(x, 1, sizeof x, one);
+
+        same = !ferror(one) && fread(y, 1, sizeof y, other) == len &&
+               memcmp(x, y, len) == 0;
+    }
+    if (one != NULL) {
+        fclose(one);
+    }
+    if (other != NULL) {
+        fclose(other);
+    }
+    return same;
+}
+
+static bool is_installed(const char *from, const struct stat *st,
+                         const char *to)
+{
+    char x[PATH_MAX] = "", y[PATH_MAX] = "";
+    struct stat present;
+
+    if (S_ISLNK(st->st_mode)) {
+        return readlink(from, x, sizeof x - 1) > 0 &&
+               readlink(to, y, sizeof y - 1) > 0 && strcmp(x, y) == 0;
+    }
+    return stat(to, &present) == 0 &&
+           (S_ISDIR(st->st_mode) ||
+            ((present.st_mode & 07777) == installed_mode(st) &&
+             present.st_uid == 0 && has_same_bytes(from, to)));
+}
+
+/* nftw() passes no argument to its function. */
+static const char *release_top;
+static bool has_copied;
+
+static int copy_entry(const char *from, const struct stat *st, int type,
+                      struct FTW *walk)
+{
+    char to[PATH_MAX], draft[PATH_MAX + 8];
+    int rv;
+
+    (void)walk;
+    snprintf(to, sizeof to, INSTALL_PREFIX "%s", from + strlen(release_top));
+    snprintf(draft, sizeof draft, "%s.new", to);
+    if (is_installed(from, st, to)) {
+        return 0;
+    }
+    has_copied = true;
+    if (system_is_dry_run()) {
+        return 0;
+    }
+    if (type == FTW_D) {
+        rv = mkdir(to, 0755) == 0 || errno == EEXIST ? 0 : -errno;
+    } else {
+        (void)unlink(draft);
+        rv = type == FTW_SL ? copy_link(from, draft)
+                            : copy_file(from, draft, st);
+        rv = rv == 0 && rename(draft, to) != 0 ? -errno : rv;
+    }
+    return rv != 0 &&
+           !system_fail("cannot copy %s to %s: %s", from, to, strerror(-rv));
+}
+
+static int remove_if_obsolete(const char *path, const struct stat *st, int type,
+                              struct FTW *walk)
+{
+    char *shipped =
+        system_format("%s%s", release_top, path + strlen(INSTALL_PREFIX));
+
+    (void)st;
+    (void)type;
+    (void)walk;
+    if (probe_path(shipped) == ERR_NOT_FOUND) {
+        (void)system_remove(path);
+    }
+    free(shipped);
+    return 0;
+}
+
+/* Other obsolete files stay, because a unit or the user may still need them. */
+static void remove_obsolete_pages(void)
+{
+    (void)nftw(INSTALL_PREFIX "/docs", remove_if_obsolete, OPEN_DIRECTORIES,
+               FTW_PHYS | FTW_DEPTH);
+    (void)nftw(INSTALL_PREFIX "/share/man", remove_if_obsolete,
+               OPEN_DIRECTORIES, FTW_PHYS | FTW_DEPTH);
+}
+
+static bool copy_tree(const char *top)
+{
+    if (strcmp(top, INSTALL_PREFIX) == 0) {
+        return true;
+    }
+    release_top = top;
+    if ((!system_is_dry_run() && mkdir("/opt", 0755) != 0 && errno != EEXIST) ||
+        nftw(top, copy_entry, OPEN_DIRECTORIES, FTW_PHYS) != 0) {
+        return system_fail("cannot install %s in " INSTALL_PREFIX, top);
+    }
+    if (has_copied) {
+        system_report("Copied", "copy",
+                      kept_format("%s to " INSTALL_PREFIX, top));
+    }
+    remove_obsolete_pages();
+    return true;
+}
+
+/* Another program of that name stays. */
+static void link_program(void)
+{
+    char target[PATH_MAX] = "";
+
+    if (!system_exists(PROGRAM_LINK) &&
+        (system_is_dry_run() || symlink(PROGRAM, PROGRAM_LINK) == 0)) {
+        system_report("Wrote", "write", PROGRAM_LINK);
+    } else if (readlink(PROGRAM_LINK, target, sizeof target - 1) < 0 ||
+               strcmp(target, PROGRAM) != 0) {
+        puts("Warning: " PROGRAM_LINK
+             " is not a link to this installation. Run " PROGRAM " instead.");
+    }
+}
+
+/* The unit of the installed release tells whether the user has edited it. */
+static bool write_unit(const struct release *r, const char *name)
+{
+    char path[2 * PATH_MAX], unit[PATH_MAX], installed[PATH_MAX];
+    char *shipped, *present, *former;
+    bool done = true;
+
+    snprintf(path, sizeof path, "%s" UNITS_IN_TARBALL "%s", r->top, name);
+    snprintf(unit, sizeof unit, UNITS "%s", name);
+    snprintf(installed, sizeof installed, INSTALL_PREFIX UNITS_IN_TARBALL "%s",
+             name);
+    shipped = system_read_text(path);
+    present = system_read_text(unit);
+    former = system_read_text(installed);
+    if (shipped == NULL) {
+        done = system_fail("cannot read %s. Unpack the tarball again", path);
+    } else if (present == NULL ||
+               (former != NULL && strcmp(present, former) == 0)) {
+        done = system_write(unit, shipped);
+    } else if (strcmp(present, shipped) != 0) {
+        printf("Kept the edited %s. This release's unit is %s.\n", unit, path);
+    }
+    free(former);
+    free(present);
+    free(shipped);
+    return done;
+}
+
+bool install_files(const struct release *r)
+{
+    if (r->is_package) {
+        return true;
+    }
+    if (!write_unit(r, DEFAULT_UNIT) || !write_unit(r, NAMED_UNIT) ||
+        !copy_tree(r->top)) {
+        return false;
+    }
+    link_program();
+    return true;
+}
+
+bool install_is_running(const struct release *r, const char *pid)
+{
+    return has_same_bytes(
+        kept_format("/proc/%s/exe", pid),
+        r->is_package ? PACKAGE_PROGRAM : kept_format("%s/bin/marmot", r->top));
+}
+
+bool install_is_same_version(const struct release *r)
+{
+    char *installed = system_ask(NULL, WORDS(install_program(), "version"));
+    char *own = system_ask(NULL, WORDS("/proc/self/exe", "version"));
+    bool same = r->is_package || (installed != NULL && own != NULL &&
+                                  strcmp(installed, own) == 0);
+
+    free(own);
+    free(installed);
+    return same;
+}
+
+bool install_check_same(const struct release *r)
+{
+    return install_is_same_version(r) ||
+           system_fail(
+               "the other nodes of this host run another version of "
+               "Marmot. Run %s/bin/marmot upgrade first, or use the "
+               "installed program, " PROGRAM,
+               r->top);
+}
+
+/* ---- removing ------------------------------------------------------------ */
+
+static int remove_entry(const char *path, const struct stat *st, int type,
+                        struct FTW *walk)
+{
+    (void)st;
+    (void)type;
+    (void)walk;
+    if (strcmp(path, PROGRAM) != 0) {
+        (void)remove(path);
+    }
+    return 0;
+}
+
+/* Files that the user has put beside the tarball's entries stay. */
+static void remove_entries(void)
+{
+    static const char *const entries[] = {
+        "bin",       "lib",     "share",           "systemd",
+        "licenses",  "docs",    "container",       "CHANGELOG.md",
+        "README.md", "LICENSE", "CONTRIBUTING.md", "SECURITY.md"};
+    char path[PATH_MAX];
+
+    for (size_t i = 0; i < sizeof entries / sizeof *entries; i++) {
+        snprintf(path, sizeof path, INSTALL_PREFIX "/%s", entries[i]);
+        (void)nftw(path, remove_entry, OPEN_DIRECTORIES, FTW_PHYS | FTW_DEPTH);
+    }
+}
+
+/* The program goes last, so that an interrupted removal can be repeated. */
+bool install_remove(void)
+{
+    char target[PATH_MAX] = "";
+
+    if (install_has_package()) {
+        return true;
+    }
+    if (!system_remove(UNITS DEFAULT_UNIT) ||
+        !system_remove(UNITS NAMED_UNIT)) {
+        return false;
+    }
+    if (!system_is_dry_run()) {
+        remove_entries();
+    }
+    (void)!readlink(PROGRAM_LINK, target, sizeof target - 1);
+    return (strcmp(target, PROGRAM) != 0 || system_remove(PROGRAM_LINK)) &&
+           system_remove(PROGRAM) && system_remove(INSTALL_PREFIX "/bin") &&
+           system_remove(INSTALL_PREFIX);
+}

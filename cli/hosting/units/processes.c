@@ -1,0 +1,107 @@
+#include "cli/hosting/units/processes.h"
+
+#include <glob.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/drivers.h"
+
+/* A process that has exited has empty files. */
+static const char *read_file(const char *pid, const char *name)
+{
+    const char *text =
+        kept(system_read_text(kept_format("/proc/%s/%s", pid, name)));
+
+    return text != NULL ? text : "";
+}
+
+/* Returns the first value of a line of /proc/PID/status, or "". */
+static const char *status_value(const char *pid, const char *key)
+{
+    const char *at =
+        strstr(read_file(pid, "status"), kept_format("\n%s:\t", key));
+
+    at = at != NULL ? strchr(at, '\t') + 1 : "";
+    return kept_format("%.*s", (int)strcspn(at, "\t\n"), at);
+}
+
+static struct list list_processes(const struct unit *service)
+{
+    const size_t skipped = strlen("/proc/");
+    struct list pids = {0};
+    const char **parents;
+    glob_t all = {0};
+
+    if (atoi(service->pid) == 0) {
+        return pids;
+    }
+    (void)glob("/proc/[0-9]*", GLOB_NOSORT, NULL, &all);
+    parents = kept_alloc(all.gl_pathc * sizeof *parents);
+    for (size_t i = 0; i < all.gl_pathc; i++) {
+        parents[i] = status_value(all.gl_pathv[i] + skipped, "PPid");
+    }
+    list_add(&pids, service->pid);
+    for (unsigned k = 0; k < pids.count; k++) {
+        for (size_t i = 0; i < all.gl_pathc; i++) {
+            if (strcmp(parents[i], pids.items[k]) == 0) {
+                list_add(&pids, kept_format("%s", all.gl_pathv[i] + skipped));
+            }
+        }
+    }
+    globfree(&all);
+    return pids;
+}
+
+bool processes_map(const struct unit *service, const char *text)
+{
+    struct list pids = list_processes(service);
+
+    for (unsigned i = 0; i < pids.count; i++) {
+        if (driver_process_maps(atoi(pids.items[i]), text)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct list processes_users(const struct unit *service)
+{
+    struct list pids = list_processes(service), users = {0};
+
+    for (unsigned i = 0; i < pids.count; i++) {
+        const char *user = status_value(pids.items[i], "Uid");
+
+        if (user[0] != '\0') {
+            list_add(&users, user);
+        }
+    }
+    return users;
+}
+
+/* systemd uses the unified hierarchy, or else one with its own name. */
+static const char *cgroup_of(const char *pid)
+{
+    const char *text = kept_format("\n%s", read_file(pid, "cgroup"));
+    const char *line = strstr(text, "\n0::/");
+
+    line = line != NULL ? line : strstr(text, ":name=systemd:/");
+    line = line != NULL ? strchr(line, '/') : "";
+    return kept_format("%.*s", (int)strcspn(line, "\n"), line);
+}
+
+/* A new process is in init.scope until systemd has moved it to the service. */
+const char *processes_find_scope(const struct unit *service)
+{
+    struct list pids = list_processes(service);
+
+    for (unsigned i = 0; i < pids.count; i++) {
+        const char *cgroup = cgroup_of(pids.items[i]);
+
+        if (unit_is(cgroup, ".scope") &&
+            strcmp(basename(cgroup), "init.scope") != 0 &&
+            strstr(cgroup, kept_format("/%s/", service->id)) == NULL) {
+            return basename(cgroup);
+        }
+    }
+    return NULL;
+}
