@@ -14,12 +14,12 @@
 #include "node/core/send.h"
 #include "node/core/work.h"
 #include "node/directory/location.h"
+#include "node/hosting/files_barrier.h"
+#include "node/hosting/singleton_fence.h"
 #include "node/sessions/drain.h"
-#include "node/sessions/files_barrier.h"
 #include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server.h"
-#include "node/sessions/singleton_fence.h"
 #include "wire/features.h"
 
 static uint64_t env_now(void *data)

@@ -2,7 +2,7 @@
  *
  * A transaction or a catalog change can carry a *stamp*, which is the epoch
  * that its proposer saw. The shard rejects the entry if its epoch has risen
- * since. node/sessions/singleton_fence.h builds on this. Pure. */
+ * since. node/hosting/singleton_fence.h builds on this. Pure. */
 #ifndef WIRE_EPOCH_H
 #define WIRE_EPOCH_H
 

@@ -59,7 +59,7 @@
  *   SINGLETON                ->   SINGLETON_STATE | REFUSED  (earlier releases)
  *   GENERATION                    (no answer) this session is of that instance
  *
- * The mirror of -files (node/sessions/files_barrier.h), without a HELLO:
+ * The mirror of -files (node/hosting/files_barrier.h), without a HELLO:
  *
  *   MIRROR                        (no answer) it has stored these tickets
  *                            <-   TICKET   store all that is closed by now

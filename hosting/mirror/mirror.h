@@ -43,7 +43,7 @@ bool mirror_is_idle(const struct mirror *m, int64_t now_ms);
 /* Returns true if a closed file is not stored, and no commit waits for it. */
 bool mirror_lacks_exempt_file(const struct mirror *m);
 
-/* Takes a ticket of the node (node/sessions/files_barrier.h), or 0 to forget
+/* Takes a ticket of the node (node/hosting/files_barrier.h), or 0 to forget
  * all. Returns false if it takes steps to store the ticket's files. */
 bool mirror_take_ticket(struct mirror *m, uint64_t ticket, int64_t now_ms);
 /* Returns the newest ticket whose files in this lane are stored, or 0. */

@@ -1,5 +1,5 @@
 /* The mirror's connection to its node, for the tickets of
- * node/sessions/files_barrier.h. No function waits for the node. */
+ * node/hosting/files_barrier.h. No function waits for the node. */
 #ifndef HOSTING_MIRROR_NODE_LINK_H
 #define HOSTING_MIRROR_NODE_LINK_H
 

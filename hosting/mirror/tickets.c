@@ -1,4 +1,4 @@
-/* Returns the node's tickets (node/sessions/files_barrier.h) for one directory.
+/* Returns the node's tickets (node/hosting/files_barrier.h) for one directory.
  *
  * Each lane has at most one ticket in progress:
  *

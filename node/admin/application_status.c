@@ -11,7 +11,7 @@
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/directory/unconnected.h"
-#include "node/sessions/local_databases.h"
+#include "node/hosting/local_databases.h"
 #include "pane/application.h"
 #include "pane/conditions.h"
 #include "replication/lease/lease.h"

@@ -13,7 +13,7 @@
 struct changes {
     DIR *lock; /* This is the directory of -changes. */
     int error; /* The directory could not be used the last time; or 0. */
-    struct list readers;           /* follow.c owns this list. */
+    struct list readers;           /* subscription.c owns this list. */
     struct publishing *publishing; /* publish.c owns this. */
     /* problems.c owns these totals over all databases. */
     struct list unreadable; /* These captures have an unreadable table. */

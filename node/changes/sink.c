@@ -15,8 +15,8 @@
 #include "base/log.h"
 #include "changes/rows/json.h"
 #include "changes/sinks/url.h"
-#include "node/changes/follow.h"
 #include "node/changes/sink_program.h"
+#include "node/changes/subscription.h"
 
 #define BLOCK_BYTES 65536u
 #define LINE_BYTES 800u

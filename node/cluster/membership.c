@@ -17,9 +17,9 @@
 #include "node/cluster/address_cache.h"
 #include "node/cluster/locator.h"
 #include "node/cluster/rejoin.h"
-#include "node/cluster/singleton_commands.h"
 #include "node/core/members.h"
 #include "node/directory/aliases.h"
+#include "node/hosting/singleton_commands.h"
 #include "replication/fsm/registry.h"
 
 /* A node that follows group 0 reads a new member within this time. */

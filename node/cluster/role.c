@@ -7,9 +7,9 @@
 
 #include "base/err.h"
 #include "node/cluster/membership.h"
-#include "node/cluster/singleton_commands.h"
 #include "node/copy/redundancy.h"
 #include "node/core/members.h"
+#include "node/hosting/singleton_commands.h"
 #include "replication/fsm/registry.h"
 
 static bool votes_in(const struct node *n, unsigned shard, uint64_t id)

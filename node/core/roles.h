@@ -37,7 +37,7 @@ struct role {
     bool has_news; /* The supervisors of this host have yet to be woken. */
     struct role_host hosts[NODES_MAX];
     struct crash_loop crashes;
-    /* node/sessions/singleton_fence.c raises the epochs for this holder. */
+    /* node/hosting/singleton_fence.c raises the epochs for this holder. */
     struct role_fence {
         struct uuid db;
         uint64_t generation, instance;
@@ -46,7 +46,7 @@ struct role {
         uint64_t done_us; /* All were applied by this time; or 0. */
         bool raised[SHARDS_MAX];
     } fence;
-    /* node/sessions/files_barrier.c owns this. Its times are those of now_us.
+    /* node/hosting/files_barrier.c owns this. Its times are those of now_us.
      */
     struct files_barrier {
         uint64_t
@@ -64,7 +64,7 @@ struct role {
         unsigned n_held;
         uint64_t overtaken; /* So many commits have stopped waiting. */
     } files;
-    /* node/sessions/singleton*.c own what concerns this host's supervisor. */
+    /* node/hosting/singleton*.c own what concerns this host's supervisor. */
     struct role_local {
         uint64_t
             renaming_until_us; /* The program is not restarted before then. */

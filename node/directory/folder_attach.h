@@ -35,7 +35,7 @@ struct folder {
     bool overflowed;              /* Some changes are not in that queue. */
     struct folder_queue requests; /* locked files that programs asked for */
     struct folder_queue skipped;  /* files that are not replicated */
-    struct folder_queue unhosted; /* hosting.c owns these database names. */
+    struct folder_queue unhosted; /* folder_host.c owns these names. */
     bool released;                /* One of them may have a free path now. */
     struct other_files others;    /* The last walk found these. */
     char excluded[FOLDER_FILE_BYTES]; /* It is replicated despite a pattern. */

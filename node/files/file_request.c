@@ -17,7 +17,7 @@
 #include "node/directory/subdirs_upgrade.h"
 #include "node/directory/unconnected.h"
 #include "node/files/file_check.h"
-#include "node/sessions/singleton_fence.h"
+#include "node/hosting/singleton_fence.h"
 
 #define POLL_MS 5u
 #define PROGRESS_US 1000000u

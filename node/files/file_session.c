@@ -13,7 +13,7 @@
 #include "base/out_of_memory.h"
 #include "node/directory/location.h"
 #include "node/files/file_request.h"
-#include "node/sessions/singleton.h"
+#include "node/hosting/singleton.h"
 #include "vfs/shared/path.h"
 #include "vfs/shared/rights.h"
 

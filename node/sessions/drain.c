@@ -2,9 +2,9 @@
 
 #include "base/log.h"
 #include "node/core/catalog.h"
+#include "node/hosting/files_barrier.h"
+#include "node/hosting/singleton.h"
 #include "node/node.h"
-#include "node/sessions/files_barrier.h"
-#include "node/sessions/singleton.h"
 #include "replication/commit/slot_kept.h"
 
 /* Returns true if the process has been in a write transaction since before the

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/log.h"
-#include "node/sessions/local_databases.h"
+#include "node/hosting/local_databases.h"
 #include "node/sessions/refused_programs.h"
 #include "wire/session.h"
 

@@ -9,7 +9,7 @@
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
 #include "node/core/roles.h"
-#include "node/sessions/singleton_fence.h"
+#include "node/hosting/singleton_fence.h"
 #include "tests/cluster/calm.h"
 #include "tests/sim/singleton.h"
 #include "wire/features.h"

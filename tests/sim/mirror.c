@@ -8,7 +8,7 @@
  * are stored, unless the mirror has been late meanwhile. */
 #include <inttypes.h>
 
-#include "node/sessions/files_barrier.h"
+#include "node/hosting/files_barrier.h"
 #include "replication/commit/slot.h"
 #include "tests/sim/check.h"
 #include "tests/sim/singleton.h"

@@ -2,7 +2,7 @@
 
 #include "base/out_of_memory.h"
 #include "node/core/features.h"
-#include "node/sessions/singleton.h"
+#include "node/hosting/singleton.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/wrap.h"
 #include "wire/features.h"

@@ -2,7 +2,7 @@
  * databases.
  *
  * The supervisors decide with hosting/role/candidate.c, and the nodes answer
- * with node/sessions/singleton.c. The second session of each database belongs
+ * with node/hosting/singleton.c. The second session of each database belongs
  * to the program, and writes only while an instance runs on its host. While
  * faults happen, the supervisors' clocks run at different rates, supervisors
  * pause, and programs survive their SIGKILL. One node may announce its features

@@ -1,7 +1,7 @@
-/* Replaces node/sessions/singleton_fence.c at link time, with one mutant for
+/* Replaces node/hosting/singleton_fence.c at link time, with one mutant for
  * each of its two rules and one for release 1.0.0, which had neither. */
 #include "node/core/features.h"
-#include "node/sessions/singleton_fence.h"
+#include "node/hosting/singleton_fence.h"
 #include "tests/sim/sim.h"
 
 static bool has_feature(const struct node *n, uint64_t feature)
@@ -23,7 +23,7 @@ bool real_fence_raise(struct node *n, struct role *r, char *why, size_t size);
 #define read_index_confirm confirm
 #define singleton_fence_raise real_fence_raise
 /* NOLINTNEXTLINE(bugprone-suspicious-include) */
-#include "node/sessions/singleton_fence.c"
+#include "node/hosting/singleton_fence.c"
 #undef singleton_fence_raise
 
 bool singleton_fence_raise(struct node *n, struct role *r, char *why,

@@ -3,7 +3,7 @@
  * If such a database is at a connected path (base/connected_paths.h), a mount
  * or a claim is missing, and the database is refused. Any other one is *local*:
  * it works as without Marmot, but its commits are reported, because the user
- * may have forgotten to connect it (node/sessions/local_databases.h).
+ * may have forgotten to connect it (node/hosting/local_databases.h).
  *
  * A report has the file's *identity*, which changes when the file is recreated
  * or its schema changes. Every backup does one of the two, so only ordinary

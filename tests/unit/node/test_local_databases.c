@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/sessions/local_databases.h"
+#include "node/hosting/local_databases.h"
 #include "wire/session.h"
 
 enum { HOUR_S = 3600, DAY_S = 24 * HOUR_S };

@@ -4,8 +4,8 @@
  * /health?singleton=. A host that runs the program tolerates brief waits, and a
  * standby tolerates none. Whatever makes the active host unfit would thus also
  * make a standby unfit, so the role cannot circle. */
-#ifndef NODE_SESSIONS_SINGLETON_FITNESS_H
-#define NODE_SESSIONS_SINGLETON_FITNESS_H
+#ifndef NODE_HOSTING_SINGLETON_FITNESS_H
+#define NODE_HOSTING_SINGLETON_FITNESS_H
 
 #include "node/core/roles.h"
 

@@ -1,4 +1,4 @@
-#include "node/sessions/singleton_fitness.h"
+#include "node/hosting/singleton_fitness.h"
 
 #include <errno.h>
 #include <stdio.h>

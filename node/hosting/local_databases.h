@@ -5,8 +5,8 @@
  * between 10 seconds and 12 hours apart, and stays so for an hour. A backup or
  * a short-lived scratch file is never in use. The list belongs to the process.
  * Call the functions on the loop. */
-#ifndef NODE_SESSIONS_LOCAL_DATABASES_H
-#define NODE_SESSIONS_LOCAL_DATABASES_H
+#ifndef NODE_HOSTING_LOCAL_DATABASES_H
+#define NODE_HOSTING_LOCAL_DATABASES_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,7 +1,7 @@
 /* Tells without a round trip that a mirror has nothing to store, which is so
  * for most commits. FILES_IDLE_MARK in wire/session.h describes the means. */
-#ifndef NODE_SESSIONS_MIRROR_WATCH_H
-#define NODE_SESSIONS_MIRROR_WATCH_H
+#ifndef NODE_HOSTING_MIRROR_WATCH_H
+#define NODE_HOSTING_MIRROR_WATCH_H
 
 #include <stdbool.h>
 

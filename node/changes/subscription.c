@@ -1,4 +1,4 @@
-#include "node/changes/follow.h"
+#include "node/changes/subscription.h"
 
 #include <errno.h>
 #include <inttypes.h>

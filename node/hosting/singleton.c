@@ -1,4 +1,4 @@
-#include "node/sessions/singleton.h"
+#include "node/hosting/singleton.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -7,10 +7,10 @@
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/core/members.h"
-#include "node/sessions/files_barrier.h"
+#include "node/hosting/files_barrier.h"
+#include "node/hosting/singleton_fence.h"
+#include "node/hosting/singleton_fitness.h"
 #include "node/sessions/freshness.h"
-#include "node/sessions/singleton_fence.h"
-#include "node/sessions/singleton_fitness.h"
 #include "replication/commit/idle_writer.h"
 #include "replication/lease/lease.h"
 #include "wire/features.h"

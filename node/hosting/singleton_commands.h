@@ -2,8 +2,8 @@
  *
  * Each call proposes at most one step, and the client repeats its request. The
  * functions return 0, or an error with a message in `why`. */
-#ifndef NODE_CLUSTER_SINGLETON_COMMANDS_H
-#define NODE_CLUSTER_SINGLETON_COMMANDS_H
+#ifndef NODE_HOSTING_SINGLETON_COMMANDS_H
+#define NODE_HOSTING_SINGLETON_COMMANDS_H
 
 #include "node/node.h"
 

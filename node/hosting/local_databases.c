@@ -1,4 +1,4 @@
-#include "node/sessions/local_databases.h"
+#include "node/hosting/local_databases.h"
 
 #include <stdio.h>
 #include <stdlib.h>

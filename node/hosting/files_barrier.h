@@ -22,8 +22,8 @@
  *
  * The commits of other programs on the active host, such as `marmot exec`, wait
  * in the role's database and in those that the singleton has written. */
-#ifndef NODE_SESSIONS_FILES_BARRIER_H
-#define NODE_SESSIONS_FILES_BARRIER_H
+#ifndef NODE_HOSTING_FILES_BARRIER_H
+#define NODE_HOSTING_FILES_BARRIER_H
 
 #include "node/core/roles.h"
 

@@ -1,4 +1,4 @@
-#include "node/sessions/mirror_watch.h"
+#include "node/hosting/mirror_watch.h"
 
 #include <sys/epoll.h>
 

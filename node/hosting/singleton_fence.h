@@ -22,8 +22,8 @@
  * instances that it knows to be deposed. It stamps the other writes
  * provisionally, so that the first successor with the feature excludes them
  * too (wire/provisional.h). */
-#ifndef NODE_SESSIONS_SINGLETON_FENCE_H
-#define NODE_SESSIONS_SINGLETON_FENCE_H
+#ifndef NODE_HOSTING_SINGLETON_FENCE_H
+#define NODE_HOSTING_SINGLETON_FENCE_H
 
 #include "node/core/roles.h"
 

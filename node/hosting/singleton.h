@@ -7,8 +7,8 @@
  *
  * A supervisor repeats its request a few times a second. The node wakes it
  * sooner when the role changes, or when the host has become current. */
-#ifndef NODE_SESSIONS_SINGLETON_H
-#define NODE_SESSIONS_SINGLETON_H
+#ifndef NODE_HOSTING_SINGLETON_H
+#define NODE_HOSTING_SINGLETON_H
 
 #include "node/node.h"
 

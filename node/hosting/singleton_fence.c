@@ -1,4 +1,4 @@
-#include "node/sessions/singleton_fence.h"
+#include "node/hosting/singleton_fence.h"
 
 #include <stdio.h>
 

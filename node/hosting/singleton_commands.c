@@ -1,4 +1,4 @@
-#include "node/cluster/singleton_commands.h"
+#include "node/hosting/singleton_commands.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,11 +1,11 @@
-#include "node/sessions/files_barrier.h"
+#include "node/hosting/files_barrier.h"
 
 #include <stdio.h>
 #include <sys/param.h>
 
 #include "base/invariant.h"
 #include "node/core/catalog.h"
-#include "node/sessions/mirror_watch.h"
+#include "node/hosting/mirror_watch.h"
 #include "node/sessions/read_index.h"
 #include "replication/lease/lease.h"
 
