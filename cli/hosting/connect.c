@@ -42,34 +42,34 @@ struct connect {
     struct plan plan;
     struct edits edits;
     struct interruption interruption;
-    struct list affected; /* These are the old and the new units. */
-    struct list omitted;  /* These leave the application, and stay stopped. */
+    struct strings affected; /* These are the old and the new units. */
+    struct strings omitted; /* These leave the application, and stay stopped. */
     enum application_state state;
 };
 
 static void list_units(struct connect *k)
 {
     const struct plan *p = &k->plan;
-    struct list own = p->units;
+    struct strings own = p->units;
 
-    list_add(&own, connected_companion(p->application.name));
+    strings_add(&own, connected_companion(p->application.name));
     k->affected = own;
     for (const struct connected *c = p->formers; c != NULL; c = c->next) {
-        struct list former = connected_all_units(c);
+        struct strings former = connected_all_units(c);
 
-        list_add_all(&k->affected, &former);
+        strings_add_all(&k->affected, &former);
     }
-    k->omitted = list_without(&k->affected, &own);
+    k->omitted = strings_without(&k->affected, &own);
 }
 
 /* ---- the steps ----------------------------------------------------------- */
 
 static bool stop_application(struct connect *k)
 {
-    struct list stopping = k->affected;
+    struct strings stopping = k->affected;
 
     if (hosting_stops_node(&k->plan.hosting)) {
-        list_add(&stopping, node_service_node()->unit);
+        strings_add(&stopping, node_service_node()->unit);
     }
     return interruption_note(&k->interruption, &stopping) &&
            (!k->plan.mirrored.changes_on_holder ||
@@ -96,13 +96,13 @@ static bool prove(const struct plan *p)
     return done;
 }
 
-static struct list units_to_run(const struct application *a, bool has_role)
+static struct strings units_to_run(const struct application *a, bool has_role)
 {
-    struct list units = {0};
+    struct strings units = {0};
 
     for (unsigned i = 0; i < a->n_units; i++) {
         if ((has_role || !a->units[i].singleton) && !a->units[i].on_demand) {
-            list_add(&units, a->units[i].name);
+            strings_add(&units, a->units[i].name);
         }
     }
     return units;
@@ -112,9 +112,9 @@ static struct list units_to_run(const struct application *a, bool has_role)
 static bool start_units(const struct connect *k)
 {
     const struct application *a = &k->plan.application;
-    struct list companion = {0}, everywhere = units_to_run(a, false);
+    struct strings companion = {0}, everywhere = units_to_run(a, false);
 
-    list_add(&companion, connected_companion(a->name));
+    strings_add(&companion, connected_companion(a->name));
     unit_reset_failed(&k->affected);
     return unit_command("start", &companion) && reservation_end(a->name) &&
            unit_command("start", &everywhere);
@@ -241,19 +241,19 @@ static bool is_connected(struct connect *k)
 static bool confirm(struct connect *k)
 {
     const struct plan *p = &k->plan;
-    struct list wanted = units_to_run(
-                    &p->application,
-                    system_exists(kept_format("/run/" COMPANION_PREFIX
-                                              "%s/" COMPANION_ACTIVE,
-                                              p->application.name))),
-                active = {0}, stopped = {0};
+    struct strings wanted = units_to_run(
+                       &p->application,
+                       system_exists(kept_format("/run/" COMPANION_PREFIX
+                                                 "%s/" COMPANION_ACTIVE,
+                                                 p->application.name))),
+                   active = {0}, stopped = {0};
 
     if (!unit_select(&wanted, unit_is_active, &active) ||
         !edits_apply(&k->edits) || !permissions_update(&p->hosting.user)) {
         return false;
     }
     if (k->state != APPLICATION_STOPPED) {
-        stopped = list_without(&wanted, &active);
+        stopped = strings_without(&wanted, &active);
     }
     if (system_count_changes() + k->edits.enabled.count + stopped.count == 0) {
         printf(SETUP_UNCHANGED "%s is already connected in this way.\n",
@@ -290,8 +290,8 @@ static void restart_companion(struct connect *k)
 
     k->state = APPLICATION_UNKNOWN;
     if (k->plan.formers != NULL && k->plan.formers->is_singleton &&
-        list_has(&k->interruption.active, unit) &&
-        unit_command("start", &(struct list){&unit, 1}) &&
+        strings_has(&k->interruption.active, unit) &&
+        unit_command("start", &(struct strings){&unit, 1}) &&
         reservation_end(k->plan.application.name)) {
         (void)await_companion(k);
     }
@@ -305,7 +305,7 @@ static bool undo(struct connect *k)
     bool undone;
 
     puts("Undoing the changes.");
-    (void)interruption_exempt(&k->interruption, &(struct list){0});
+    (void)interruption_exempt(&k->interruption, &(struct strings){0});
     undone = interruption_stop(&k->affected);
     retire_new_role(k);
     (void)mirrored_request(&p->mirrored, &p->user, false);
@@ -315,7 +315,7 @@ static bool undo(struct connect *k)
     if (undone) {
         restart_companion(k);
     }
-    return interruption_end(&k->interruption, &(struct list){0}) && undone;
+    return interruption_end(&k->interruption, &(struct strings){0}) && undone;
 }
 
 static void report_failure(const struct connect *k, bool undone)
@@ -346,19 +346,19 @@ static void report_failure(const struct connect *k, bool undone)
 static void report_units(const struct plan *p)
 {
     const struct application *a = &p->application;
-    struct list paths = {0}, disabled = {0};
+    struct strings paths = {0}, disabled = {0};
 
     for (unsigned i = 0; i < p->paths.count; i++) {
         struct app_path path = app_path_parse(p->paths.items[i]);
 
         if (!app_path_is_own(path)) {
-            list_add(&paths, path.path);
+            strings_add(&paths, path.path);
         }
     }
     for (const struct service *s = p->services;
          s < p->services + p->service_count; s++) {
         printf("%s is connected to %s through %s.\n", s->name,
-               list_join(&paths, ", "),
+               strings_join(&paths, ", "),
                s->is_wrapped ? "marmot run" : "LD_PRELOAD");
     }
     for (unsigned i = 0; i < a->n_units; i++) {
@@ -367,19 +367,20 @@ static void report_units(const struct plan *p)
                                    : unit_read(a->units[i].name);
 
         if (u != NULL && strcmp(u->file_state, "disabled") == 0) {
-            list_add(&disabled, a->units[i].name);
+            strings_add(&disabled, a->units[i].name);
         }
     }
     if (disabled.count > 0) {
         printf("To start it at boot, run: systemctl enable %s\n",
-               list_join(&disabled, " "));
+               strings_join(&disabled, " "));
     }
 }
 
 static void report_removals(const struct connect *k)
 {
-    const struct list *released = &k->plan.hosting.released;
-    struct list units = list_without(&k->plan.former_units, &k->plan.units);
+    const struct strings *released = &k->plan.hosting.released;
+    struct strings units =
+        strings_without(&k->plan.former_units, &k->plan.units);
 
     for (unsigned i = 0; i < units.count; i++) {
         printf("%s is disconnected, stopped and disabled.\n", units.items[i]);
@@ -415,18 +416,18 @@ static void report_users(const struct plan *p)
  * may be installed on a standby later. */
 static void report_conditions(void)
 {
-    struct list names = {0};
+    struct strings names = {0};
     json_t *status = node_service_status();
     const json_t *all =
         json_object_get(json_object_get(status, "health"), "conditions");
     char room[32];
 
-    list_append(&names, WORDS("application-differs", "application-fault",
-                              "application-outdated", "files-failed"));
+    strings_append(&names, WORDS("application-differs", "application-fault",
+                                 "application-outdated", "files-failed"));
     for (size_t i = 0; i < json_array_size(all); i++) {
         const json_t *one = json_array_get(all, i);
 
-        if (list_has(&names, show_text(one, "name", room))) {
+        if (strings_has(&names, show_text(one, "name", room))) {
             printf("Warning: %s.\n", show_text(one, "text", room));
         }
     }
@@ -466,7 +467,7 @@ static bool connect_units(struct connect *k)
 
     interruption_init(&k->interruption, k->plan.application.name);
     if (!plan_complete(&k->plan) || !edits_init(&k->edits, &k->plan)) {
-        (void)interruption_end(&k->interruption, &(struct list){0});
+        (void)interruption_end(&k->interruption, &(struct strings){0});
         return false;
     }
     list_units(k);
@@ -498,7 +499,7 @@ bool setup_connect(const struct call *c)
         return false;
     }
     if (system_is_dry_run() && k->plan.containers != NULL) {
-        struct list words = plan_path_words(&k->plan);
+        struct strings words = plan_path_words(&k->plan);
 
         plan_preview_local(&k->plan, &words);
         plan_preview_containers(&k->plan);

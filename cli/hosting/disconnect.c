@@ -17,9 +17,9 @@
 
 /* Disables the application's units, and lists them in *units. Version 1.0.0
  * does not record the timers and sockets of a service. */
-static bool disable(const struct connected *c, struct list *units)
+static bool disable(const struct connected *c, struct strings *units)
 {
-    struct list enabled = {0};
+    struct strings enabled = {0};
 
     *units = connected_all_units(c);
     if (!members_add_triggers(units, &c->units) ||
@@ -37,7 +37,7 @@ static bool remove_files(const struct connected *c)
 {
     const char *state =
         kept_format("/var/lib/" COMPANION_PREFIX "%s", c->description.name);
-    struct list files = connected_files(c);
+    struct strings files = connected_files(c);
     bool done = !connected_has_companion(c) ||
                 (system_remove(kept_format("%s/" COMPANION_STOPPED, state)) &&
                  system_remove(kept_format("%s/" COMPANION_HISTORY, state)) &&
@@ -71,7 +71,7 @@ static void warn_of_users(const struct connected *c, struct app_path path)
 /* systemctl cannot disable a unit of Quadlet. */
 static void report_units(const struct connected *c)
 {
-    struct list others = {0};
+    struct strings others = {0};
 
     for (unsigned i = 0; i < c->units.count; i++) {
         const char *unit = c->units.items[i];
@@ -88,12 +88,12 @@ static void report_units(const struct connected *c)
                 "compose up recreates them without Marmot.\n",
                 unit);
         } else {
-            list_add(&others, unit);
+            strings_add(&others, unit);
         }
     }
     if (others.count > 0) {
         printf("%s %s disconnected, stopped and disabled.\n",
-               list_join(&others, ", "), others.count == 1 ? "is" : "are");
+               strings_join(&others, ", "), others.count == 1 ? "is" : "are");
     }
 }
 
@@ -142,18 +142,18 @@ static bool allow_separate_files(void)
 static bool release_paths(const struct connected *all,
                           const struct connected *c, const char *settings)
 {
-    struct list needed = {0}, node = {0};
+    struct strings needed = {0}, node = {0};
     struct interruption interruption;
     struct hosting h = {0};
     bool done;
 
     for (; all != NULL; all = all->next) {
         if (all != c) {
-            list_add_all(&needed, &all->paths);
+            strings_add_all(&needed, &all->paths);
         }
     }
     h.released = hosting_unneeded(&c->paths, &needed, settings);
-    list_add(&node, node_service_node()->unit);
+    strings_add(&node, node_service_node()->unit);
     interruption_init(&interruption,
                       kept_format("%s+node", c->description.name));
     if (h.released.count == 0) {
@@ -166,7 +166,7 @@ static bool release_paths(const struct connected *all,
     node_service_try_to_catch_up();
     done = hosting_release(&h) && allow_separate_files();
     return node_service_start() &&
-           interruption_end(&interruption, &(struct list){0}) && done;
+           interruption_end(&interruption, &(struct strings){0}) && done;
 }
 
 /* The files go last, so that an interrupted command can be repeated. */
@@ -177,7 +177,7 @@ bool setup_disconnect(const struct call *call)
     const struct connected *c = connected_find(all, call->argv[0]);
     struct interruption killed_connect;
     struct account user;
-    struct list units;
+    struct strings units;
 
     if (settings == NULL) {
         return false;
@@ -204,7 +204,7 @@ bool setup_disconnect(const struct call *call)
 bool disconnect_stop_all(void)
 {
     for (const struct connected *c = connected_list(); c != NULL; c = c->next) {
-        struct list units = connected_all_units(c);
+        struct strings units = connected_all_units(c);
 
         if (!interruption_stop(&units)) {
             return false;
@@ -216,7 +216,7 @@ bool disconnect_stop_all(void)
 bool disconnect_forget_all(void)
 {
     for (const struct connected *c = connected_list(); c != NULL; c = c->next) {
-        struct list units;
+        struct strings units;
 
         if (!disable(c, &units) || !remove_files(c)) {
             return false;

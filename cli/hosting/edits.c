@@ -69,20 +69,20 @@ static const char *drop_in(const struct plan *p,
 /* The node does not require a mount. It reports a missing path, keeps voting,
  * and serves the path as soon as that appears. */
 static void print_mounts(FILE *out, const struct plan *p,
-                         const struct list *directories)
+                         const struct strings *directories)
 {
-    struct list mounts = {0};
+    struct strings mounts = {0};
 
     for (unsigned i = 0; i < directories->count; i++) {
         const char *mount = unit_mounting(directories->items[i]);
 
         if (mount != NULL) {
-            list_add(&mounts, mount);
+            strings_add(&mounts, mount);
         }
     }
     for (unsigned i = 0; i < p->container_paths.count; i++) {
         if (unit_is(p->container_paths.items[i], ".mount")) {
-            list_add(&mounts, basename(p->container_paths.items[i]));
+            strings_add(&mounts, basename(p->container_paths.items[i]));
         }
     }
     fputs("[Unit]\n", out);
@@ -94,13 +94,13 @@ static void print_mounts(FILE *out, const struct plan *p,
 static const char *node_drop_in(const struct plan *p)
 {
     const struct account *user = &p->hosting.user;
-    struct list directories = {0};
+    struct strings directories = {0};
     struct draft d;
 
     for (unsigned i = 0; i < p->hosting.count; i++) {
         if (!app_path_is_own(p->hosting.paths[i].path)) {
-            list_add(&directories,
-                     app_path_directory(p->hosting.paths[i].path));
+            strings_add(&directories,
+                        app_path_directory(p->hosting.paths[i].path));
         }
     }
     begin(&d);
@@ -139,12 +139,13 @@ static void add(struct edits *e, const char *path, const char *text)
 static void add_files(struct edits *e, const struct plan *p)
 {
     const struct application *a = &p->application;
-    struct list omitted = list_without(&p->former_units, &p->units), old = {0};
+    struct strings omitted = strings_without(&p->former_units, &p->units),
+                   old = {0};
 
     for (const struct connected *c = p->formers; c != NULL; c = c->next) {
-        struct list files = connected_files(c);
+        struct strings files = connected_files(c);
 
-        list_add_all(&old, &files);
+        strings_add_all(&old, &files);
     }
     e->all = kept_alloc((old.count + a->n_units + a->n_container_files + 3) *
                         sizeof *e->all);
@@ -169,25 +170,25 @@ static void add_files(struct edits *e, const struct plan *p)
 
 static bool add_units(struct edits *e, const struct plan *p)
 {
-    struct list own = {0}, enabled = {0}, omitted = {0};
+    struct strings own = {0}, enabled = {0}, omitted = {0};
 
-    list_add(&own, connected_companion(p->application.name));
+    strings_add(&own, connected_companion(p->application.name));
     for (const struct container *c = p->containers; c != NULL; c = c->next) {
         if (c->project != NULL) {
-            list_add(&own, c->unit);
+            strings_add(&own, c->unit);
         }
     }
     for (const struct connected *c = p->formers; c != NULL; c = c->next) {
-        struct list all = connected_all_units(c);
+        struct strings all = connected_all_units(c);
 
-        list_add_all(&omitted, &all);
+        strings_add_all(&omitted, &all);
     }
-    omitted = list_without(&omitted, &p->units);
-    omitted = list_without(&omitted, &own);
+    omitted = strings_without(&omitted, &p->units);
+    omitted = strings_without(&omitted, &own);
     if (!unit_select(&own, unit_is_enabled, &enabled)) {
         return false;
     }
-    e->enabled = list_without(&own, &enabled);
+    e->enabled = strings_without(&own, &enabled);
     return unit_select(&omitted, unit_is_enabled, &e->disabled);
 }
 
@@ -271,7 +272,7 @@ bool edits_apply(const struct edits *e)
 
 bool edits_revert(const struct edits *e)
 {
-    struct list enabled = {0};
+    struct strings enabled = {0};
     bool done = unit_select(&e->enabled, unit_is_enabled, &enabled) &&
                 unit_command("-q --no-reload disable", &enabled);
 

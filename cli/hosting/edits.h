@@ -13,7 +13,7 @@ struct edit {
 struct edits {
     struct edit *all;
     unsigned count;
-    struct list enabled, disabled; /* These units change at boot. */
+    struct strings enabled, disabled; /* These units change at boot. */
 };
 
 /* Composes the files, and reads what they replace. */

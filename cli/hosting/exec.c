@@ -27,9 +27,9 @@
 static const struct unit *service_of(const struct connected *c,
                                      const char *word)
 {
-    struct list units = {0};
+    struct strings units = {0};
 
-    if (list_has(&c->units, unit_with_suffix(word))) {
+    if (strings_has(&c->units, unit_with_suffix(word))) {
         const struct unit *named = unit_read(unit_with_suffix(word));
 
         if (named == NULL || unit_is(named->name, ".service")) {
@@ -37,7 +37,7 @@ static const struct unit *service_of(const struct connected *c,
         }
         units = unit_words(named->triggers);
     }
-    list_add_all(&units, &c->units);
+    strings_add_all(&units, &c->units);
     for (unsigned i = 0; i < units.count; i++) {
         if (unit_is(units.items[i], ".service")) {
             return unit_read(units.items[i]);
@@ -69,7 +69,7 @@ static bool find_user(const struct unit *service, struct account *out)
 static bool make_runtime_directories(const struct unit *service,
                                      const struct account *user)
 {
-    struct list names = unit_words(service->runtime_directory);
+    struct strings names = unit_words(service->runtime_directory);
     bool done = true;
 
     for (unsigned i = 0; done && i < names.count; i++) {
@@ -119,7 +119,8 @@ static void warn_on_standby(const struct application *a)
     }
 }
 
-static bool run(int count, char *const words[], const struct list *environment)
+static bool run(int count, char *const words[],
+                const struct strings *environment)
 {
     const char **argv = kept_alloc((size_t)(count + 4) * sizeof *argv);
 
@@ -136,7 +137,7 @@ static bool run(int count, char *const words[], const struct list *environment)
 static bool run_as_service(const struct unit *service, const char *instance,
                            int count, char *const words[])
 {
-    struct list environment = {0};
+    struct strings environment = {0};
     struct account user;
 
     if (!find_user(service, &user) ||

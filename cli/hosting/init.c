@@ -17,7 +17,7 @@
 #include "cli/hosting/host/token.h"
 #include "cli/hosting/new_node.h"
 #include "cli/hosting/setup.h"
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 #include "hosting/systemd/system.h"
 
 /* ---- token --------------------------------------------------------------- */

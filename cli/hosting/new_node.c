@@ -16,7 +16,7 @@
 #include "cli/hosting/host/token.h"
 #include "cli/hosting/permissions.h"
 #include "cli/hosting/setup.h"
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 #include "hosting/systemd/system.h"
 #include "hosting/systemd/unit.h"
 
@@ -175,16 +175,16 @@ static bool check_present(const struct call *c, const struct token_content *t,
 /* useradd would warn of a number outside the range of its kind of user. */
 static bool add_user(const char *user)
 {
-    struct list argv = {0};
+    struct strings argv = {0};
 
-    list_append(&argv,
-                WORDS("useradd", "-r", "-U", "-d", node_service_node()->state,
-                      "-s", "/usr/sbin/nologin"));
-    list_append(&argv, is_number(user)
-                           ? WORDS("-K", "SYS_UID_MIN=1", "-K",
-                                   kept_format("SYS_UID_MAX=%s", user), "-u",
-                                   user, kept_format("marmot-%s", user))
-                           : WORDS(user));
+    strings_append(
+        &argv, WORDS("useradd", "-r", "-U", "-d", node_service_node()->state,
+                     "-s", "/usr/sbin/nologin"));
+    strings_append(&argv, is_number(user)
+                              ? WORDS("-K", "SYS_UID_MIN=1", "-K",
+                                      kept_format("SYS_UID_MAX=%s", user), "-u",
+                                      user, kept_format("marmot-%s", user))
+                              : WORDS(user));
     return system_run(NULL, argv.items);
 }
 

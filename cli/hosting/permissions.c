@@ -27,22 +27,22 @@ static const char *group_name(const struct account *node)
                      : kept_format("%u", (unsigned)node->gid);
 }
 
-static void add_if_other(struct list *users, const char *name,
+static void add_if_other(struct strings *users, const char *name,
                          const struct account *node)
 {
     struct account user;
 
     if (name != NULL && system_find_account(name, &user) && user.uid != 0 &&
         user.uid != node->uid) {
-        list_add(users, kept_format("%s", user.name));
+        strings_add(users, kept_format("%s", user.name));
     }
 }
 
 /* Returns the other users that /etc/group lists for the node's group. */
-static struct list added_members(const struct account *node)
+static struct strings added_members(const struct account *node)
 {
     const struct group *g = getgrgid(node->gid);
-    struct list users = {0};
+    struct strings users = {0};
 
     for (size_t i = 0; g != NULL && g->gr_mem[i] != NULL; i++) {
         add_if_other(&users, g->gr_mem[i], node);
@@ -50,15 +50,15 @@ static struct list added_members(const struct account *node)
     return users;
 }
 
-static struct list all_members(const struct account *node)
+static struct strings all_members(const struct account *node)
 {
-    struct list users = added_members(node);
+    struct strings users = added_members(node);
 
     setpwent();
     for (const struct passwd *p; (p = getpwent()) != NULL;) {
         if (p->pw_gid == node->gid && p->pw_uid != 0 &&
             p->pw_uid != node->uid) {
-            list_add(&users, kept_format("%s", p->pw_name));
+            strings_add(&users, kept_format("%s", p->pw_name));
         }
     }
     endpwent();
@@ -67,7 +67,8 @@ static struct list all_members(const struct account *node)
 
 /* Finds the other users whose connected services get the node's group. */
 static bool find_service_users(const struct connected *c,
-                               const struct account *node, struct list *users)
+                               const struct account *node,
+                               struct strings *users)
 {
     for (; c != NULL; c = c->next) {
         add_if_other(users, c->description.user, node);
@@ -88,7 +89,7 @@ static bool find_service_users(const struct connected *c,
 /* Versions up to 1.1.0 gave a secret to the node's group. Another group is the
  * administrator's choice. */
 static bool close_secret(const char *path, const struct account *node,
-                         const struct list *readers, const char *remedy)
+                         const struct strings *readers, const char *remedy)
 {
     struct stat st;
 
@@ -100,7 +101,7 @@ static bool close_secret(const char *path, const struct account *node,
         printf(
             "Warning: these users could read %s through the group %s: %s. "
             "%s.\n",
-            path, group_name(node), list_join(readers, ", "), remedy);
+            path, group_name(node), strings_join(readers, ", "), remedy);
     } else {
         printf(
             "The group %s could read %s, but no other local account is in that "
@@ -111,12 +112,12 @@ static bool close_secret(const char *path, const struct account *node,
 }
 
 static bool close_secrets(const struct account *node,
-                          const struct list *service_users)
+                          const struct strings *service_users)
 {
     const struct host_node *n = node_service_node();
-    struct list readers = all_members(node);
+    struct strings readers = all_members(node);
 
-    list_add_all(&readers, service_users);
+    strings_add_all(&readers, service_users);
     return close_secret(
                n->secret, node, &readers,
                "When all hosts are upgraded, replace the secret, and any keys "
@@ -198,37 +199,37 @@ static bool set_directories(unsigned mode, const struct account *node)
 
 static bool update_directories(const struct account *node,
                                bool has_applications,
-                               const struct list *service_users)
+                               const struct strings *service_users)
 {
     const struct host_node *n = node_service_node();
     bool has_own_account = strcmp(node->name, n->stem) == 0;
     unsigned mode =
         has_own_account || service_users->count > 0 ? MODE_SHARED : MODE_CLOSED;
-    struct list members = all_members(node), ours = {0};
+    struct strings members = all_members(node), ours = {0};
     const char *present;
 
-    members = list_without(&members, service_users);
+    members = strings_without(&members, service_users);
     if (mode == MODE_SHARED && !has_own_account && members.count > 0) {
         printf(
             "Warning: a service of %s needs the node's group %s, so these "
             "users can also read and write the databases in %s: %s. To prevent "
             "that, give each application its own node.\n",
             service_users->items[0], group_name(node), n->state,
-            list_join(&members, ", "));
+            strings_join(&members, ", "));
     }
-    list_append(&ours,
-                WORDS(record(MODE_CLOSED, node), record(MODE_SHARED, node)));
+    strings_append(&ours,
+                   WORDS(record(MODE_CLOSED, node), record(MODE_SHARED, node)));
     /* Without an application, users were added to the group to use -db-dir. */
     if (mode == MODE_SHARED || has_applications ||
         added_members(node).count == 0) {
-        list_add(&ours, basic_record(MODE_SHARED, node));
+        strings_add(&ours, basic_record(MODE_SHARED, node));
     }
     present = kept(system_read_text(record_path()));
     if (present == NULL && errno != ENOENT) {
         return system_fail("cannot read %s: %s", record_path(),
                            strerror(errno));
     }
-    if (present == NULL || list_has(&ours, present)) {
+    if (present == NULL || strings_has(&ours, present)) {
         return set_directories(mode, node);
     }
     printf(
@@ -243,7 +244,7 @@ static bool update_directories(const struct account *node,
 bool permissions_update(const struct account *user)
 {
     const struct connected *first = connected_list();
-    struct list service_users = {0};
+    struct strings service_users = {0};
     bool done = find_service_users(first, user, &service_users) &&
                 close_secrets(user, &service_users) &&
                 update_directories(user, first != NULL, &service_users);

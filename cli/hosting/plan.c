@@ -28,10 +28,10 @@ static const char *unit_of(const struct plan *p, const char *word)
 
 /* The last argument is a path even without a slash, unless it has the suffix of
  * a unit and follows another path. */
-static struct list arguments(const struct plan *p, bool are_paths)
+static struct strings arguments(const struct plan *p, bool are_paths)
 {
     const struct call *c = p->call;
-    struct list words = {0};
+    struct strings words = {0};
     bool has_path = false;
 
     for (int i = 0; i < c->argc; i++) {
@@ -43,25 +43,25 @@ static struct list arguments(const struct plan *p, bool are_paths)
 
         has_path = has_path || is_path;
         if (is_path == are_paths) {
-            list_add(&words, is_path ? word : unit_of(p, word));
+            strings_add(&words, is_path ? word : unit_of(p, word));
         }
     }
     return words;
 }
 
-struct list plan_path_words(const struct plan *p)
+struct strings plan_path_words(const struct plan *p)
 {
     return arguments(p, true);
 }
 
-static struct list only_one_units(const struct plan *p)
+static struct strings only_one_units(const struct plan *p)
 {
     const struct call *c = p->call;
-    struct list units = {0};
+    struct strings units = {0};
 
     for (unsigned i = 0; i < c->flag_count; i++) {
         if (strcmp(c->flags[i].row->text.name, "only-one") == 0) {
-            list_add(&units, unit_of(p, c->flags[i].value));
+            strings_add(&units, unit_of(p, c->flags[i].value));
         }
     }
     return units;
@@ -72,7 +72,7 @@ static struct list only_one_units(const struct plan *p)
 /* The unit of a Compose service need not exist yet. */
 static bool check_units(const struct plan *p)
 {
-    const struct list *units = &p->units;
+    const struct strings *units = &p->units;
     bool fits = units->count <= APPLICATION_UNITS_MAX ||
                 system_fail("an application can have at most %d units",
                             APPLICATION_UNITS_MAX);
@@ -91,15 +91,15 @@ static void find_formers(struct plan *p)
     for (struct connected *c = connected_list(), *next; c != NULL; c = next) {
         next = c->next;
         c->next = NULL;
-        if (list_without(&c->units, &p->units).count == c->units.count) {
+        if (strings_without(&c->units, &p->units).count == c->units.count) {
             *others = c;
             others = &c->next;
             continue;
         }
         *formers = c;
         formers = &c->next;
-        list_add_all(&p->former_units, &c->units);
-        list_add_all(&p->former_paths, &c->paths);
+        strings_add_all(&p->former_units, &c->units);
+        strings_add_all(&p->former_paths, &c->paths);
     }
 }
 
@@ -107,7 +107,7 @@ static void find_formers(struct plan *p)
 static bool check_formers(const struct plan *p)
 {
     for (const struct connected *c = p->formers; c != NULL; c = c->next) {
-        struct list omitted = list_without(&c->units, &p->units);
+        struct strings omitted = strings_without(&c->units, &p->units);
 
         if (omitted.count > 0 && c != p->formers) {
             return system_fail(
@@ -121,9 +121,9 @@ static bool check_formers(const struct plan *p)
     return true;
 }
 
-static struct list singleton_units(const struct plan *p)
+static struct strings singleton_units(const struct plan *p)
 {
-    struct list units = only_one_units(p);
+    struct strings units = only_one_units(p);
 
     if (call_has(p->call, "singleton")) {
         return p->units;
@@ -135,7 +135,7 @@ static struct list singleton_units(const struct plan *p)
         }
         for (unsigned i = 0; i < c->description.n_units; i++) {
             if (c->description.units[i].singleton) {
-                list_add(&units, c->description.units[i].name);
+                strings_add(&units, c->description.units[i].name);
             }
         }
     }
@@ -144,7 +144,7 @@ static struct list singleton_units(const struct plan *p)
 
 static bool describe_units(struct plan *p)
 {
-    struct list singletons = singleton_units(p);
+    struct strings singletons = singleton_units(p);
     struct application *a = &p->application;
     bool done = members_add_services(&singletons) &&
                 members_add_triggers(&singletons, &p->units);
@@ -153,7 +153,7 @@ static bool describe_units(struct plan *p)
         struct application_unit *u = &a->units[a->n_units++];
 
         u->name = p->units.items[i];
-        u->singleton = list_has(&singletons, u->name);
+        u->singleton = strings_has(&singletons, u->name);
         done = members_find_on_demand(u->name, &p->units, &u->on_demand);
     }
     p->is_singleton = application_count_singletons(a) == a->n_units;
@@ -206,7 +206,7 @@ static bool check_name(const struct plan *p)
 
         if (unit_is(unit, ".service") &&
             strcmp(plan_name_of(unit), name) == 0) {
-            loses_namesake = !list_has(&p->units, unit);
+            loses_namesake = !strings_has(&p->units, unit);
         }
     }
     return p->is_singleton || !loses_namesake ||
@@ -267,7 +267,7 @@ static bool check_systemd(void)
 bool plan_units(struct plan *p, const struct call *c)
 {
     const char *project = call_value(c, "compose");
-    struct list only_one;
+    struct strings only_one;
 
     *p = (struct plan){.call = c, .settings = kept(node_service_settings())};
     if (p->settings != NULL && settings_are_of_witness(p->settings)) {
@@ -283,17 +283,17 @@ bool plan_units(struct plan *p, const struct call *c)
     }
     p->units = arguments(p, false);
     only_one = only_one_units(p);
-    list_add_all(&p->units, &only_one);
+    strings_add_all(&p->units, &only_one);
     if (!system_reload_units(node_service_node()->unit) || !check_units(p) ||
         !members_add_services(&p->units)) {
         return false;
     }
     find_formers(p);
     if (call_has(c, "add")) {
-        struct list named = p->units;
+        struct strings named = p->units;
 
         p->units = p->former_units;
-        list_add_all(&p->units, &named);
+        strings_add_all(&p->units, &named);
     }
     if (!members_add_triggers(&p->units, &p->former_units)) {
         return false;
@@ -481,10 +481,10 @@ static bool is_holder(struct plan *p)
 static bool plan_hosting(struct plan *p)
 {
     const char *keep = call_value(p->call, "keep");
-    struct list needed = p->paths;
+    struct strings needed = p->paths;
 
     for (const struct connected *c = p->others; c != NULL; c = c->next) {
-        list_add_all(&needed, &c->paths);
+        strings_add_all(&needed, &c->paths);
     }
     p->hosting.released =
         hosting_unneeded(&p->former_paths, &needed, p->settings);
@@ -504,7 +504,7 @@ static bool plan_hosting(struct plan *p)
 
 bool plan_complete(struct plan *p)
 {
-    struct list words = plan_path_words(p);
+    struct strings words = plan_path_words(p);
 
     return describe_units(p) && take_flags(p) && check_name(p) &&
            hosting_find_user(&p->hosting.user) && plan_containers(p, &words) &&

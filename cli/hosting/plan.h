@@ -21,10 +21,10 @@ struct plan {
     const char *settings; /* This is the node's configuration. */
     struct connected *formers, *others;
     /* These are those of all former applications together. */
-    struct list former_units, former_paths;
+    struct strings former_units, former_paths;
 
     struct application application;
-    struct list units;
+    struct strings units;
     struct service *services;
     unsigned service_count;
     struct compose *compose; /* Its services are among the units; or NULL. */
@@ -33,21 +33,22 @@ struct plan {
     struct volumes volumes;
     bool has_programs; /* A service runs outside a container. */
     /* The containers need these files, with these contents. */
-    struct list container_paths, container_texts;
+    struct strings container_paths, container_texts;
     bool is_singleton;   /* All units are singleton units. */
     struct account user; /* The companion works as this user. */
 
-    struct list given;   /* The command line has these paths. */
-    struct list spelled; /* The same, but with their symbolic links. */
-    struct list named; /* These were written as NAME=PATH, and lack the name. */
-    struct list paths; /* These include kept ones, and Marmot's own. */
+    struct strings given;   /* The command line has these paths. */
+    struct strings spelled; /* The same, but with their symbolic links. */
+    struct strings
+        named; /* These were written as NAME=PATH, and lack the name. */
+    struct strings paths; /* These include kept ones, and Marmot's own. */
     struct app_path role;
     bool role_is_new;    /* The cluster has not had this singleton. */
     bool runs_elsewhere; /* Another host has the role. */
     bool is_reserved;    /* A killed command has stopped it (reservation.h). */
     struct hosting hosting;
     struct mirrored mirrored;
-    struct list reported; /* plan_report_local() has named these paths. */
+    struct strings reported; /* plan_report_local() has named these paths. */
 };
 
 /* plan.c: Finds the units and the application's name. */
@@ -58,14 +59,14 @@ bool plan_units(struct plan *p, const struct call *c);
 const char *plan_name_of(const char *unit);
 
 /* plan.c: Returns the arguments that are paths. */
-struct list plan_path_words(const struct plan *p);
+struct strings plan_path_words(const struct plan *p);
 
 /* plan.c: Completes the plan. */
 bool plan_complete(struct plan *p);
 
 /* plan_paths.c: Finds the application's paths among `words`, and then chooses
  * the databases for the role and the files. */
-bool plan_paths(struct plan *p, const struct list *words);
+bool plan_paths(struct plan *p, const struct strings *words);
 bool plan_role(struct plan *p);
 
 /* plan_access.c: Checks that the node and the services can write the paths. */
@@ -76,7 +77,7 @@ bool plan_find_containers(struct plan *p);
 
 /* plan_containers.c: Inspects the containers.
  * Replaces the paths in `words` and those of -files with paths of this host. */
-bool plan_containers(struct plan *p, struct list *words);
+bool plan_containers(struct plan *p, struct strings *words);
 /* Composes their files, after plan_paths(). */
 bool plan_container_files(struct plan *p);
 void plan_preview_containers(struct plan *p);
@@ -94,6 +95,6 @@ bool plan_local(struct plan *p);
 void plan_report_local(struct plan *p);
 
 /* plan_local.c: The same for a dry run with containers, after plan_units(). */
-void plan_preview_local(struct plan *p, const struct list *words);
+void plan_preview_local(struct plan *p, const struct strings *words);
 
 #endif

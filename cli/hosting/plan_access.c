@@ -132,7 +132,7 @@ static bool check_workers(const struct plan *p, const struct service *s,
                           struct app_path path)
 {
     const struct account *node = &p->hosting.user;
-    struct list users = processes_users(s->unit);
+    struct strings users = processes_users(s->unit);
     struct stat st;
     gid_t group;
 
@@ -166,7 +166,7 @@ bool plan_check_access(const struct plan *p)
 
     for (unsigned i = 0; done && i < p->given.count; i++) {
         struct app_path path = app_path_parse(p->given.items[i]);
-        bool is_new = !list_has(&p->former_paths, p->given.items[i]);
+        bool is_new = !strings_has(&p->former_paths, p->given.items[i]);
 
         done = check_node(p, path) &&
                proof_check_writers(p->services, p->service_count, path.path);

@@ -61,7 +61,7 @@ static bool translate(const struct plan *p, struct volumes *v,
 }
 
 static bool translate_all(const struct plan *p, struct volumes *v,
-                          struct list *words)
+                          struct strings *words)
 {
     struct mirror_flags *files = p->call->files;
     bool done = true;
@@ -79,31 +79,31 @@ static bool translate_all(const struct plan *p, struct volumes *v,
 
 /* ---- files --------------------------------------------------------------- */
 
-static struct list former_files(const struct plan *p)
+static struct strings former_files(const struct plan *p)
 {
-    struct list files = {0};
+    struct strings files = {0};
 
     for (const struct connected *c = p->formers; c != NULL; c = c->next) {
-        struct list own = connected_files(c);
+        struct strings own = connected_files(c);
 
-        list_add_all(&files, &own);
+        strings_add_all(&files, &own);
     }
     return files;
 }
 
 static void add_file(struct plan *p, const char *path, const char *text)
 {
-    if (!list_has(&p->container_paths, path)) {
-        list_append(&p->container_paths, WORDS(path));
-        list_append(&p->container_texts, WORDS(text));
+    if (!strings_has(&p->container_paths, path)) {
+        strings_append(&p->container_paths, WORDS(path));
+        strings_append(&p->container_texts, WORDS(text));
     }
 }
 
-static bool add_own_file(struct plan *p, const struct list *formers,
+static bool add_own_file(struct plan *p, const struct strings *formers,
                          const char *path, const char *text)
 {
     add_file(p, path, kept_format(DROP_IN_HEADER "%s", text));
-    if (!system_exists(path) || list_has(formers, path)) {
+    if (!system_exists(path) || strings_has(formers, path)) {
         return true;
     }
     return drop_in_has_mark(path)
@@ -116,15 +116,15 @@ static bool add_own_file(struct plan *p, const struct list *formers,
                              path);
 }
 
-static bool add_project(struct plan *p, const struct list *formers)
+static bool add_project(struct plan *p, const struct strings *formers)
 {
     const struct compose *project = p->compose;
     const char *env = kept_format("%s/.env", project->directory);
-    struct list paths = {0}, texts = {0};
+    struct strings paths = {0}, texts = {0};
     struct stat st;
 
-    list_add(&paths, compose_path(project, project->own));
-    list_add(&texts, project_override(&p->project));
+    strings_add(&paths, compose_path(project, project->own));
+    strings_add(&texts, project_override(&p->project));
     project_add_units(&p->project, &paths, &texts);
     for (unsigned i = 0; i < paths.count; i++) {
         if (!add_own_file(p, formers, paths.items[i], texts.items[i])) {
@@ -145,7 +145,7 @@ static bool add_project(struct plan *p, const struct list *formers)
 /* A former volume stays mounted, because the plan may keep its paths. */
 static bool add_files(struct plan *p, const struct volumes *v)
 {
-    struct list formers = former_files(p);
+    struct strings formers = former_files(p);
     bool done = p->compose == NULL || add_project(p, &formers);
 
     for (const struct container *c = p->containers; done && c; c = c->next) {
@@ -172,7 +172,7 @@ static bool add_files(struct plan *p, const struct volumes *v)
 static void find_volumes(struct plan *p)
 {
     const struct call *c = p->call;
-    struct list formers = former_files(p);
+    struct strings formers = former_files(p);
 
     p->volumes = (struct volumes){.application = p->application.name,
                                   .node = &p->hosting.user,
@@ -212,7 +212,7 @@ static void report_containers(const struct plan *p)
     }
 }
 
-bool plan_containers(struct plan *p, struct list *words)
+bool plan_containers(struct plan *p, struct strings *words)
 {
     for (struct container *c = p->containers; c != NULL; c = c->next) {
         if (!container_inspect(c)) {
@@ -231,10 +231,10 @@ bool plan_containers(struct plan *p, struct list *words)
 bool plan_container_files(struct plan *p)
 {
     for (struct container *c = p->containers; c != NULL; c = c->next) {
-        list_add(&c->variables, plan_paths_variable(p, c));
+        strings_add(&c->variables, plan_paths_variable(p, c));
     }
     for (struct container *c = p->project.writers; c != NULL; c = c->next) {
-        list_add(&c->variables, plan_paths_variable(p, c));
+        strings_add(&c->variables, plan_paths_variable(p, c));
     }
     return add_files(p, &p->volumes);
 }

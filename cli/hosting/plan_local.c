@@ -20,12 +20,12 @@ static const char *seen_from(const struct container *c, const char *path)
 
 const char *plan_paths_variable(const struct plan *p, const struct container *c)
 {
-    struct list paths = p->paths;
+    struct strings paths = p->paths;
     char *text;
     size_t size;
     FILE *out = drop_in_open(&text, &size);
 
-    list_add_all(&paths, &p->spelled);
+    strings_add_all(&paths, &p->spelled);
     for (unsigned i = 0; i < paths.count; i++) {
         struct app_path path = app_path_parse(paths.items[i]);
         const char *seen = seen_from(c, path.path);
@@ -54,20 +54,21 @@ static bool is_connected_in(const struct plan *p, const struct container *c,
 
 /* The companion sees a container's files at the mount points of its volumes. */
 static void add_host_paths(const struct plan *p, const struct container *c,
-                           const char *path, struct list *all)
+                           const char *path, struct strings *all)
 {
     for (unsigned i = 0; c != NULL && i < p->paths.count; i++) {
         const char *top = app_path_directory(app_path_parse(p->paths.items[i]));
         const char *seen = seen_from(c, top);
 
         if (seen != NULL && app_path_is_below(path, seen)) {
-            list_add(all, kept_format("%s%s", top, path + strlen(seen)));
+            strings_add(all, kept_format("%s%s", top, path + strlen(seen)));
         }
     }
 }
 
 /* The library reports resolved paths. A container's links are not known. */
-static bool add_local(const struct plan *p, const char *word, struct list *all)
+static bool add_local(const struct plan *p, const char *word,
+                      struct strings *all)
 {
     char *path = kept_format("%s", word);
     bool is_connected = false;
@@ -82,7 +83,7 @@ static bool add_local(const struct plan *p, const char *word, struct list *all)
     for (size_t len = strlen(path); len > 1 && path[len - 1] == '/';) {
         path[--len] = '\0';
     }
-    list_add(all, path);
+    strings_add(all, path);
     for (unsigned i = 0; i < p->service_count; i++) {
         is_connected |= is_connected_in(p, p->services[i].container, path);
         add_host_paths(p, p->services[i].container, path, all);
@@ -99,12 +100,12 @@ bool plan_local(struct plan *p)
 {
     const struct call *c = p->call;
     struct application *a = &p->application;
-    struct list all = {0};
+    struct strings all = {0};
 
     for (const struct connected *former = p->formers;
          former != NULL && call_has(c, "add"); former = former->next) {
         for (unsigned i = 0; i < former->description.n_locals; i++) {
-            list_add(&all, former->description.locals[i]);
+            strings_add(&all, former->description.locals[i]);
         }
     }
     for (unsigned i = 0; i < c->flag_count; i++) {
@@ -145,7 +146,7 @@ static void report(struct plan *p, const struct local_state *found)
     for (unsigned i = 0; i < found->directories.count; i++) {
         const char *directory = found->directories.items[i];
 
-        if (!list_has(&p->reported, directory)) {
+        if (!strings_has(&p->reported, directory)) {
             printf(
                 "Note: %s has files that other hosts do not get: %s. To mirror "
                 "them, add %s%s.\n",
@@ -163,7 +164,7 @@ static void report(struct plan *p, const struct local_state *found)
             "copy, add -local PATH.");
     }
     for (unsigned i = 0; i < found->databases.count; i++) {
-        if (!list_has(&p->reported, found->databases.items[i])) {
+        if (!strings_has(&p->reported, found->databases.items[i])) {
             printf(
                 "Warning: %s also uses the database %s, which is not "
                 "replicated. Repeat the command with that path, or with "
@@ -171,8 +172,8 @@ static void report(struct plan *p, const struct local_state *found)
                 found->writers.items[i], found->databases.items[i]);
         }
     }
-    list_add_all(&p->reported, &found->directories);
-    list_add_all(&p->reported, &found->databases);
+    strings_add_all(&p->reported, &found->directories);
+    strings_add_all(&p->reported, &found->databases);
 }
 
 void plan_report_local(struct plan *p)
@@ -184,7 +185,7 @@ void plan_report_local(struct plan *p)
 }
 
 /* Without its volumes, a plan knows only the paths of the command line. */
-void plan_preview_local(struct plan *p, const struct list *words)
+void plan_preview_local(struct plan *p, const struct strings *words)
 {
     struct application *a = &p->application;
 

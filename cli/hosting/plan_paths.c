@@ -68,7 +68,7 @@ static bool parse_word(const char *word, const struct account *node,
     return true;
 }
 
-static const char *name_in(const struct list *paths, const char *path)
+static const char *name_in(const struct strings *paths, const char *path)
 {
     for (unsigned i = 0; i < paths->count; i++) {
         struct app_path known = app_path_parse(paths->items[i]);
@@ -100,7 +100,7 @@ static const char *derive_name(const char *path, const char *top)
 
 static bool give_name(struct plan *p, struct app_path *file, const char *top)
 {
-    struct list hosted = app_path_files(p->settings);
+    struct strings hosted = app_path_files(p->settings);
     const char *known = name_in(&hosted, file->path);
 
     known = known != NULL ? known : name_in(&p->former_paths, file->path);
@@ -112,7 +112,7 @@ static bool give_name(struct plan *p, struct app_path *file, const char *top)
             "disconnect first",
             file->path, known);
     } else {
-        list_add(&p->named, file->path);
+        strings_add(&p->named, file->path);
     }
     return (file->name != NULL && database_name_valid(file->name) &&
             !folder_names_is_hashed(file->name)) ||
@@ -144,11 +144,11 @@ static void add_spelling(struct plan *p, const char *word, const char *name)
         path[--len] = '\0';
     }
     if (path[0] == '/') {
-        list_add(&p->spelled, app_path_text((struct app_path){path, name}));
+        strings_add(&p->spelled, app_path_text((struct app_path){path, name}));
     }
 }
 
-static bool take_words(struct plan *p, const struct list *words)
+static bool take_words(struct plan *p, const struct strings *words)
 {
     struct app_path *paths = kept_alloc(words->count * sizeof *paths);
     bool valid = true;
@@ -160,7 +160,7 @@ static bool take_words(struct plan *p, const struct list *words)
         valid = paths[i].name == NULL ||
                 give_name(p, &paths[i], next_top(p, paths, words->count));
         if (valid) {
-            list_add(&p->given, app_path_text(paths[i]));
+            strings_add(&p->given, app_path_text(paths[i]));
             add_spelling(p, words->items[i], paths[i].name);
         }
     }
@@ -169,7 +169,7 @@ static bool take_words(struct plan *p, const struct list *words)
 
 /* ---- the former paths ---------------------------------------------------- */
 
-static bool is_within(const char *text, const struct list *paths)
+static bool is_within(const char *text, const struct strings *paths)
 {
     for (unsigned i = 0; i < paths->count; i++) {
         if (app_path_is_below(app_path_parse(text).path,
@@ -192,7 +192,7 @@ static bool keeps_former_paths(const struct plan *p)
 }
 
 /* New paths may be further databases, or wrong paths to the former ones. */
-bool plan_paths(struct plan *p, const struct list *words)
+bool plan_paths(struct plan *p, const struct strings *words)
 {
     bool overlaps = call_has(p->call, "add") || p->formers == NULL;
 
@@ -207,7 +207,7 @@ bool plan_paths(struct plan *p, const struct list *words)
         overlaps = overlaps || is_covered;
         if (!app_path_is_own(app_path_parse(former)) &&
             (is_covered || keeps_former_paths(p))) {
-            list_add(&p->paths, former);
+            strings_add(&p->paths, former);
         }
     }
     for (unsigned i = 0; i < p->given.count; i++) {
@@ -264,7 +264,7 @@ static struct app_path files_named_after(const struct plan *p, const char *name)
 static struct app_path files_database(const struct plan *p)
 {
     struct app_path files = files_named_after(p, p->role.name);
-    struct list names = renamed_names(p->role.name);
+    struct strings names = renamed_names(p->role.name);
 
     for (unsigned i = 0; i < names.count && !renamed_path(files.name); i++) {
         files = files_named_after(p, names.items[i]);
@@ -293,8 +293,8 @@ static const struct connected *holder_among(const struct plan *p,
 }
 
 struct roles {
-    struct list all;
-    struct list elsewhere; /* Their units run on another host. */
+    struct strings all;
+    struct strings elsewhere; /* Their units run on another host. */
 };
 
 static struct roles cluster_roles(void)
@@ -307,13 +307,13 @@ static struct roles cluster_roles(void)
     for (size_t i = 0; i < json_array_size(singletons); i++) {
         const json_t *role = json_array_get(singletons, i);
         const char *name = kept_format("%s", show_text(role, "name", room));
-        struct list names = renamed_names(name);
+        struct strings names = renamed_names(name);
 
         for (unsigned k = 0; k < names.count; k++) {
-            list_add(&roles.all, names.items[k]);
+            strings_add(&roles.all, names.items[k]);
             if (json_is_true(json_object_get(role, "running")) &&
                 strcmp(show_text(role, "here", room), "active") != 0) {
-                list_add(&roles.elsewhere, names.items[k]);
+                strings_add(&roles.elsewhere, names.items[k]);
             }
         }
     }
@@ -337,7 +337,7 @@ static bool check_former_roles(const struct plan *p)
 }
 
 /* This host's former role comes first, and then one that other hosts use. */
-static bool choose_singleton_role(struct plan *p, const struct list *roles)
+static bool choose_singleton_role(struct plan *p, const struct strings *roles)
 {
     const struct connected *rival = NULL;
     int best = -1;
@@ -345,7 +345,7 @@ static bool choose_singleton_role(struct plan *p, const struct list *roles)
     for (unsigned i = 0; i < p->paths.count; i++) {
         struct app_path role = role_of(p, p->paths.items[i]);
         int rank = holder_among(p, p->formers, role) != NULL ? 2
-                   : list_has(roles, role.name)              ? 1
+                   : strings_has(roles, role.name)           ? 1
                                                              : 0;
 
         if (rank > best) {
@@ -364,14 +364,15 @@ static bool choose_singleton_role(struct plan *p, const struct list *roles)
     return check_former_roles(p);
 }
 
-static bool choose_own_role(struct plan *p, const struct list *roles)
+static bool choose_own_role(struct plan *p, const struct strings *roles)
 {
     const char *name = kept_format("%s.role", p->application.name);
 
     for (unsigned i = 0; i < p->given.count; i++) {
         struct app_path role = role_of(p, p->given.items[i]);
 
-        if (list_has(roles, role.name) && !holder_among(p, p->others, role)) {
+        if (strings_has(roles, role.name) &&
+            !holder_among(p, p->others, role)) {
             return system_fail(
                 "the cluster runs this application as a singleton. Add "
                 "-singleton, or first stop %s on all hosts and run marmot "
@@ -380,23 +381,24 @@ static bool choose_own_role(struct plan *p, const struct list *roles)
         }
     }
     /* Another host may have named the services in another order. */
-    for (unsigned i = 0; i < p->service_count && !list_has(roles, name); i++) {
+    for (unsigned i = 0; i < p->service_count && !strings_has(roles, name);
+         i++) {
         const char *other =
             kept_format("%s.role", plan_name_of(p->services[i].name));
 
-        name = list_has(roles, other) ? other : name;
+        name = strings_has(roles, other) ? other : name;
     }
     /* app.role is the name for a singleton's directory. */
     p->role =
         app_path_own(strcmp(name, DIRECTORY_ROLE) != 0 ? name : "app.all.role");
-    p->role_is_new = !list_has(roles, p->role.name);
+    p->role_is_new = !strings_has(roles, p->role.name);
     return true;
 }
 
 static bool check_only_one(const struct plan *p, const struct roles *roles)
 {
     return application_count_singletons(&p->application) > 0 ||
-           !list_has(&roles->elsewhere, p->role.name) ||
+           !strings_has(&roles->elsewhere, p->role.name) ||
            system_fail(
                "other hosts run a unit of this application on only one host. "
                "Add the same -only-one, or first stop %s on all hosts and run "
@@ -442,14 +444,14 @@ bool plan_role(struct plan *p)
               : choose_own_role(p, &roles.all) && check_only_one(p, &roles))) {
         return false;
     }
-    p->runs_elsewhere = list_has(&roles.elsewhere, p->role.name);
+    p->runs_elsewhere = strings_has(&roles.elsewhere, p->role.name);
     if (flags->count == 0 && call_has(p->call, "add") && p->formers != NULL) {
         flags = &p->formers->description.files;
     }
     files = files_database(p);
-    list_add(&p->paths, app_path_text(p->role));
+    strings_add(&p->paths, app_path_text(p->role));
     if (flags->count > 0) {
-        list_add(&p->paths, app_path_text(files));
+        strings_add(&p->paths, app_path_text(files));
     }
     return mirrored_parse(&p->mirrored, flags,
                           p->is_singleton ? p->role.path : NULL, files.path,

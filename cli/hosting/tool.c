@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "hosting/contract/tool_control.h"
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 #include "hosting/systemd/system.h"
 
 #define QUIET_MS 5000

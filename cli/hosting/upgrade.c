@@ -100,17 +100,17 @@ static struct host_node *nodes_to_restart(const struct call *c, unsigned *count)
 /* Units on all hosts do not depend on their companion. */
 static void advise_restart(const struct application *a)
 {
-    struct list services = {0};
+    struct strings services = {0};
 
     for (const struct application_unit *u = a->units; u < a->units + a->n_units;
          u++) {
         if (!u->singleton && unit_is(u->name, ".service") && !u->on_demand) {
-            list_add(&services, u->name);
+            strings_add(&services, u->name);
         }
     }
     if (services.count > 0) {
         printf("To load the new library, run: systemctl try-restart %s\n",
-               list_join(&services, " "));
+               strings_join(&services, " "));
     }
 }
 

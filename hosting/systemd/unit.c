@@ -63,15 +63,16 @@ const char *unit_mounting(const char *path)
 
 #define PROPERTY_NAME(field, property) "," property
 
-const struct unit *unit_read_all(const struct list *names)
+const struct unit *unit_read_all(const struct strings *names)
 {
     static const char properties[] = UNIT_PROPERTIES(PROPERTY_NAME);
     struct unit *all = kept_alloc(names->count * sizeof *all);
-    struct list argv = {0};
+    struct strings argv = {0};
     char *text;
 
-    list_append(&argv, WORDS("systemctl", "show", "-p", properties + 1, "--"));
-    list_append(&argv, names->items);
+    strings_append(&argv,
+                   WORDS("systemctl", "show", "-p", properties + 1, "--"));
+    strings_append(&argv, names->items);
     text = kept(system_ask(NULL, argv.items));
     for (unsigned i = 0; i < names->count; i++) {
         if (!properties_parse(&text, &all[i])) {
@@ -88,9 +89,9 @@ const struct unit *unit_read_all(const struct list *names)
 
 const struct unit *unit_read(const char *name)
 {
-    struct list names = {0};
+    struct strings names = {0};
 
-    list_add(&names, name);
+    strings_add(&names, name);
     return unit_read_all(&names);
 }
 
@@ -107,15 +108,15 @@ const char *unit_manager_property(const char *name)
     return value;
 }
 
-struct list unit_words(const char *value)
+struct strings unit_words(const char *value)
 {
     size_t size = strlen(value) + 1;
     char *word = kept_alloc(size);
-    struct list words = {0};
+    struct strings words = {0};
 
     while (properties_next_word(&value, word, size)) {
         if (word[0] != '\0') {
-            list_add(&words, kept_format("%s", word));
+            strings_add(&words, kept_format("%s", word));
         }
     }
     return words;
@@ -133,8 +134,8 @@ bool unit_is_enabled(const struct unit *u)
     return strcmp(u->file_state, "enabled") == 0;
 }
 
-bool unit_select(const struct list *units, bool (*test)(const struct unit *u),
-                 struct list *out)
+bool unit_select(const struct strings *units,
+                 bool (*test)(const struct unit *u), struct strings *out)
 {
     for (unsigned i = 0; i < units->count; i++) {
         const struct unit *u = unit_read(units->items[i]);
@@ -143,7 +144,7 @@ bool unit_select(const struct list *units, bool (*test)(const struct unit *u),
             return false;
         }
         if (test(u)) {
-            list_add(out, u->name);
+            strings_add(out, u->name);
         }
     }
     return true;
@@ -153,11 +154,11 @@ const char *unit_lines(const struct unit *service)
 {
     const char *own = kept_format(UNIT_DROP_IN_FORMAT, service->name),
                *lines = "";
-    struct list files = {0}, drop_ins = unit_words(service->drop_ins);
+    struct strings files = {0}, drop_ins = unit_words(service->drop_ins);
 
-    list_add_split(&files, service->fragment, "\n");
-    list_add_all(&files, &drop_ins);
-    files = list_without(&files, &(struct list){&own, 1});
+    strings_add_split(&files, service->fragment, "\n");
+    strings_add_all(&files, &drop_ins);
+    files = strings_without(&files, &(struct strings){&own, 1});
     for (unsigned i = 0; i < files.count; i++) {
         char *text = system_read_text(files.items[i]);
 
@@ -173,23 +174,23 @@ const char *unit_lines(const struct unit *service)
     return lines;
 }
 
-bool unit_command(const char *words, const struct list *units)
+bool unit_command(const char *words, const struct strings *units)
 {
-    struct list argv = {0};
+    struct strings argv = {0};
 
-    list_add(&argv, "systemctl");
-    list_add_split(&argv, words, " ");
-    list_add_all(&argv, units);
+    strings_add(&argv, "systemctl");
+    strings_add_split(&argv, words, " ");
+    strings_add_all(&argv, units);
     return units->count == 0 || system_run(NULL, argv.items);
 }
 
 /* The command fails for a unit that systemd has unloaded. */
-void unit_reset_failed(const struct list *units)
+void unit_reset_failed(const struct strings *units)
 {
-    struct list argv = {0};
+    struct strings argv = {0};
 
-    list_add_split(&argv, "sh,-c,systemctl reset-failed \"$@\" 2>&1,-", ",");
-    list_add_all(&argv, units);
+    strings_add_split(&argv, "sh,-c,systemctl reset-failed \"$@\" 2>&1,-", ",");
+    strings_add_all(&argv, units);
     if (units->count > 0 && !system_is_dry_run()) {
         free(system_ask(NULL, argv.items));
     }

@@ -12,7 +12,7 @@
 #include "hosting/systemd/user_path.h"
 #include "hosting/systemd/variables.h"
 
-static void add_terminal(struct list *all)
+static void add_terminal(struct strings *all)
 {
     static const char *const names[] = {"TERM", "COLORTERM", "NO_COLOR",
                                         "COLUMNS", "LINES"};
@@ -26,7 +26,7 @@ static void add_terminal(struct list *all)
     }
 }
 
-static void add_account(struct list *all, const struct account *user)
+static void add_account(struct strings *all, const struct account *user)
 {
     const struct passwd *entry = getpwuid(user->uid);
 
@@ -36,7 +36,7 @@ static void add_account(struct list *all, const struct account *user)
     variables_set(all, "LOGNAME", user->name);
 }
 
-static void add_directories(struct list *all, const struct unit *u)
+static void add_directories(struct strings *all, const struct unit *u)
 {
     const char *credentials = kept_format("/run/credentials/%s", u->id);
     const struct {
@@ -49,13 +49,13 @@ static void add_directories(struct list *all, const struct unit *u)
         {"CONFIGURATION_DIRECTORY", "/etc/", u->configuration_directory}};
 
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
-        struct list names = unit_words(kinds[i].names);
+        struct strings names = unit_words(kinds[i].names);
         const char *separator = kept_format(":%s", kinds[i].parent);
 
         if (names.count > 0) {
             variables_set(all, kinds[i].variable,
                           kept_format("%s%s", kinds[i].parent,
-                                      list_join(&names, separator)));
+                                      strings_join(&names, separator)));
         }
     }
     if (system_exists(credentials)) {
@@ -64,7 +64,7 @@ static void add_directories(struct list *all, const struct unit *u)
 }
 
 /* `line` is "PATTERN (ignore_errors=yes)", or the same with "no". */
-static bool add_files(struct list *all, const char *line,
+static bool add_files(struct strings *all, const char *line,
                       const struct account *user)
 {
     const char *option = strrchr(line, ' ');
@@ -93,13 +93,13 @@ static bool add_files(struct list *all, const char *line,
 }
 
 bool unit_environment_own(const struct unit *service,
-                          const struct account *user, struct list *all)
+                          const struct account *user, struct strings *all)
 {
-    struct list files = {0}, unset = unit_words(service->unset_environment);
+    struct strings files = {0}, unset = unit_words(service->unset_environment);
     bool done = true;
 
     variables_parse_words(all, service->environment);
-    list_add_split(&files, service->environment_files, "\n");
+    strings_add_split(&files, service->environment_files, "\n");
     for (unsigned i = 0; done && i < files.count; i++) {
         const char *line = files.items[i];
 
@@ -113,7 +113,7 @@ bool unit_environment_own(const struct unit *service,
 }
 
 bool unit_environment(const struct unit *service, const struct account *user,
-                      struct list *all)
+                      struct strings *all)
 {
     const char *defaults = unit_manager_property("Environment");
 

@@ -12,10 +12,10 @@
  * The application's user may have chosen the values, so they must not enter the
  * environment of a process with more privileges than the service. */
 bool unit_environment(const struct unit *service, const struct account *user,
-                      struct list *all);
+                      struct strings *all);
 
 /* The same for only the variables that the unit's own settings give. */
 bool unit_environment_own(const struct unit *service,
-                          const struct account *user, struct list *all);
+                          const struct account *user, struct strings *all);
 
 #endif

@@ -11,7 +11,7 @@
 
 #include "base/out_of_memory.h"
 #include "hosting/mirror/path.h"
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 
 #define LINKS_MAX 40
 

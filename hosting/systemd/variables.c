@@ -25,7 +25,7 @@ static bool is_named(const char *variable, const char *name)
     return strncmp(variable, name, len) == 0 && variable[len] == '=';
 }
 
-const char *variables_get(const struct list *all, const char *name)
+const char *variables_get(const struct strings *all, const char *name)
 {
     for (unsigned i = 0; i < all->count; i++) {
         if (is_named(all->items[i], name)) {
@@ -35,23 +35,23 @@ const char *variables_get(const struct list *all, const char *name)
     return NULL;
 }
 
-void variables_unset(struct list *all, const char *word)
+void variables_unset(struct strings *all, const char *word)
 {
     for (unsigned i = 0; i < all->count; i++) {
         if (is_named(all->items[i], word) || strcmp(all->items[i], word) == 0) {
-            *all = list_without(all, &(struct list){&all->items[i], 1});
+            *all = strings_without(all, &(struct strings){&all->items[i], 1});
             return;
         }
     }
 }
 
-void variables_set(struct list *all, const char *name, const char *value)
+void variables_set(struct strings *all, const char *name, const char *value)
 {
     variables_unset(all, name);
-    list_add(all, kept_format("%s=%s", name, value));
+    strings_add(all, kept_format("%s=%s", name, value));
 }
 
-void variables_parse_words(struct list *all, const char *source)
+void variables_parse_words(struct strings *all, const char *source)
 {
     char *text = kept_format("%s", source);
 
@@ -126,7 +126,7 @@ static char *read_value(char *value)
     return next;
 }
 
-void variables_parse_file(struct list *all, const char *source)
+void variables_parse_file(struct strings *all, const char *source)
 {
     char *text = kept_format("%s", source);
 

@@ -105,14 +105,15 @@ static bool is_permanent(const struct service *s, const char *path)
     const char *const created[] = {u->state_directory, u->cache_directory,
                                    u->logs_directory};
     static const char *const parents[] = {"/var/lib", "/var/cache", "/var/log"};
-    struct list tops = {0};
+    struct strings tops = {0};
 
-    list_append(&tops, WORDS("/run", "/var/run", "/tmp", "/var/tmp"));
+    strings_append(&tops, WORDS("/run", "/var/run", "/tmp", "/var/tmp"));
     for (size_t k = 0; k < sizeof created / sizeof *created; k++) {
-        struct list names = unit_words(created[k]);
+        struct strings names = unit_words(created[k]);
 
         for (unsigned n = 0; n < names.count; n++) {
-            list_add(&tops, kept_format("%s/%s", parents[k], names.items[n]));
+            strings_add(&tops,
+                        kept_format("%s/%s", parents[k], names.items[n]));
         }
     }
     return !local_files_covers(tops.items, tops.count, path);
@@ -167,14 +168,14 @@ static uint32_t digest_program(struct inspector *i, const struct service *s,
 /* A deployment often switches a link, such as current -> releases/7. */
 static uint32_t digest_links(const struct service *s)
 {
-    struct list words = {0}, directories = {0};
+    struct strings words = {0}, directories = {0};
     uint32_t sum = 0;
 
-    list_add_split(&words, kept(drop_in_values(s->lines, "ExecStart")),
-                   " \t\n\"'=");
-    list_add(&directories, s->unit->working_directory);
+    strings_add_split(&words, kept(drop_in_values(s->lines, "ExecStart")),
+                      " \t\n\"'=");
+    strings_add(&directories, s->unit->working_directory);
     for (unsigned k = 0; k < words.count; k++) {
-        list_add(&directories, dirname(kept_format("%s", words.items[k])));
+        strings_add(&directories, dirname(kept_format("%s", words.items[k])));
     }
     for (unsigned k = 0; k < directories.count; k++) {
         const char *given = directories.items[k];
@@ -190,7 +191,7 @@ static uint32_t digest_links(const struct service *s)
 
 static bool check_programs(struct inspector *i, const struct service *s)
 {
-    struct list programs = service_programs(s, "ExecStart");
+    struct strings programs = service_programs(s, "ExecStart");
 
     for (unsigned k = 0; k < programs.count; k++) {
         const char *name = programs.items[k];
@@ -215,16 +216,16 @@ static bool check_programs(struct inspector *i, const struct service *s)
 static bool check_environment(const struct service *s)
 {
     struct unit u = *s->unit;
-    struct list files = {0}, permanent = {0}, variables = {0};
+    struct strings files = {0}, permanent = {0}, variables = {0};
     const char *preload;
 
-    list_add_split(&files, u.environment_files, "\n");
+    strings_add_split(&files, u.environment_files, "\n");
     for (unsigned k = 0; k < files.count; k++) {
         if (is_permanent(s, files.items[k])) {
-            list_add(&permanent, files.items[k]);
+            strings_add(&permanent, files.items[k]);
         }
     }
-    u.environment_files = list_join(&permanent, "\n");
+    u.environment_files = strings_join(&permanent, "\n");
     if (!unit_environment_own(&u, &s->user, &variables)) {
         return false;
     }
@@ -239,10 +240,10 @@ static bool check_environment(const struct service *s)
 }
 
 static void add_requirements(const struct inspector *i, unsigned index,
-                             struct list *names)
+                             struct strings *names)
 {
     const struct unit *u = &i->units[index];
-    struct list words = unit_words(
+    struct strings words = unit_words(
         kept_format("%s %s %s", u->required, u->requisite, u->binds_to));
 
     for (unsigned k = 0; k < words.count; k++) {
@@ -251,7 +252,7 @@ static void add_requirements(const struct inspector *i, unsigned index,
             strcmp(words.items[k], "-.mount") != 0 &&
             !unit_is_template(i->application->units[index].name) &&
             application_find_unit(i->application, words.items[k]) == NULL) {
-            list_add(names, words.items[k]);
+            strings_add(names, words.items[k]);
         }
     }
 }
@@ -260,10 +261,10 @@ static void blame_dependents(struct inspector *i, const char *required,
                              const char *fault)
 {
     for (unsigned k = 0; k < i->application->n_units; k++) {
-        struct list names = {0};
+        struct strings names = {0};
 
         add_requirements(i, k, &names);
-        if (list_has(&names, required)) {
+        if (strings_has(&names, required)) {
             system_fail(
                 "%1$s requires %2$s, which %3$s. See systemctl status %2$s",
                 i->units[k].name, required, fault);
@@ -278,7 +279,7 @@ static void blame_dependents(struct inspector *i, const char *required,
 static void check_requirements(struct inspector *i)
 {
     json_int_t stamp = inspector_stamp(LOAD_STAMP);
-    struct list names = {0};
+    struct strings names = {0};
     const struct unit *all;
 
     for (unsigned k = 0; k < i->application->n_units; k++) {
@@ -431,16 +432,16 @@ static void check_own_files(struct inspector *i)
 /* systemd shows only the instances of a template. */
 static const struct unit *read_units(const struct application *a)
 {
-    struct list names = {0};
+    struct strings names = {0};
 
     for (unsigned k = 0; k < a->n_units; k++) {
         const char *name = a->units[k].name;
 
-        list_append(&names,
-                    WORDS(unit_is_template(name)
-                              ? kept_format("%smarmot%s", unit_stem(name),
-                                            strrchr(name, '.'))
-                              : name));
+        strings_append(&names,
+                       WORDS(unit_is_template(name)
+                                 ? kept_format("%smarmot%s", unit_stem(name),
+                                               strrchr(name, '.'))
+                                 : name));
     }
     return unit_read_all(&names);
 }

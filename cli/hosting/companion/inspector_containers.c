@@ -233,15 +233,16 @@ static void describe_others(const struct inspector *i, const struct compose *p,
 
 /* ---- Podman -------------------------------------------------------------- */
 
-static struct list podman(const json_t *entry, const char *const words[])
+static struct strings podman(const json_t *entry, const char *const words[])
 {
     const json_t *engine = json_object_get(entry, "podman");
-    struct list argv = {0};
+    struct strings argv = {0};
 
     for (size_t k = 0; k < json_array_size(engine); k++) {
-        list_append(&argv, WORDS(json_string_value(json_array_get(engine, k))));
+        strings_append(&argv,
+                       WORDS(json_string_value(json_array_get(engine, k))));
     }
-    list_append(&argv, words);
+    strings_append(&argv, words);
     return argv;
 }
 
@@ -249,12 +250,12 @@ static struct list podman(const json_t *entry, const char *const words[])
 static json_t *describe_quadlet(const struct container *c, unsigned index)
 {
     char **variables = environ;
-    struct list argv = {0}, no_flags = {.items = (const char *[]){NULL}};
+    struct strings argv = {0}, no_flags = {.items = (const char *[]){NULL}};
     json_t *engine = json_array();
     bool is_read = quadlet_one_off(c, true, &no_flags, &argv);
 
     environ = variables;
-    if (!is_read || list_has(&argv, "--rootfs")) {
+    if (!is_read || strings_has(&argv, "--rootfs")) {
         return is_read ? json_null() : NULL;
     }
     for (unsigned k = 0; k < c->engine.count; k++) {
@@ -262,7 +263,7 @@ static json_t *describe_quadlet(const struct container *c, unsigned index)
     }
     return json_pack("{s:i, s:s, s:o, s:b}", "unit", (int)index, "image",
                      argv.items[argv.count - 1], "podman", engine, "checked",
-                     strstr(list_join(&argv, " "), " --health-cmd") != NULL);
+                     strstr(strings_join(&argv, " "), " --health-cmd") != NULL);
 }
 
 /* Returns false if Podman cannot tell. Sets `id` to "" for a missing image. */
@@ -273,7 +274,7 @@ static bool find_image(json_t *entry)
         kept_json(system_ask(
             NULL, podman(entry, WORDS("image", "inspect", name)).items)),
         0);
-    struct list argv = {0};
+    struct strings argv = {0};
 
     json_object_set_new(entry, "id", json_string(container_text(image, "Id")));
     if (json_object_get(image, "Healthcheck") != NULL) {
@@ -282,8 +283,8 @@ static bool find_image(json_t *entry)
     if (image != NULL) {
         return true;
     }
-    list_append(&argv, WORDS("sh", "-c", "\"$@\"; echo $?", "-"));
-    list_append(&argv, podman(entry, WORDS("image", "exists", name)).items);
+    strings_append(&argv, WORDS("sh", "-c", "\"$@\"; echo $?", "-"));
+    strings_append(&argv, podman(entry, WORDS("image", "exists", name)).items);
     said = kept(system_ask(NULL, argv.items));
     return (said != NULL && strcmp(said, "1") == 0) ||
            system_fail(

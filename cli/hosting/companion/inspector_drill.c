@@ -52,17 +52,17 @@ static bool read_service(const struct unit *u, struct compose **project,
 static void keep_end(const char *text, char out[DRILL_LOG_BYTES])
 {
     char *rest = kept_format("%s", text);
-    struct list lines = {0};
+    struct strings lines = {0};
     size_t len = 0;
 
     for (const char *line; (line = strsep(&rest, "\n")) != NULL;) {
-        list_append(&lines, WORDS(kept(output_line(line))));
+        strings_append(&lines, WORDS(kept(output_line(line))));
         len += strlen(lines.items[lines.count - 1]) + 1;
     }
     for (; len > DRILL_LOG_BYTES && lines.count > 1; lines.count--) {
         len -= strlen(*lines.items++) + 1;
     }
-    snprintf(out, DRILL_LOG_BYTES, "%s", list_join(&lines, "\n"));
+    snprintf(out, DRILL_LOG_BYTES, "%s", strings_join(&lines, "\n"));
     /* A single line may have been cut within a character. */
     if (lines.count == 1) {
         escape_text(out, DRILL_LOG_BYTES);
@@ -86,17 +86,18 @@ static const char *ask_container(const struct inspector *i,
                                  const struct container *c)
 {
     const json_t *container = local_state_container(c);
-    struct list argv = {0};
+    struct strings argv = {0};
     const char *lines;
 
     if (container == NULL) {
         return "";
     }
-    list_append(&argv, WORDS("sh", "-c", "\"$@\" 2>&1", "-"));
-    list_append(&argv, c->engine.items);
-    list_append(&argv, WORDS("logs", "--tail", LOG_LINES,
-                             kept_format("--since=%" PRIu64, i->order->since_s),
-                             container_text(container, "Id")));
+    strings_append(&argv, WORDS("sh", "-c", "\"$@\" 2>&1", "-"));
+    strings_append(&argv, c->engine.items);
+    strings_append(&argv,
+                   WORDS("logs", "--tail", LOG_LINES,
+                         kept_format("--since=%" PRIu64, i->order->since_s),
+                         container_text(container, "Id")));
     lines = kept(system_ask(NULL, argv.items));
     return lines != NULL ? lines : "";
 }
@@ -158,16 +159,16 @@ static bool commit_everywhere(const struct application *a,
 /* Returns the lines that the test commit or the client library has printed. */
 static const char *own_lines(const char *text)
 {
-    struct list all = {0}, own = {0};
+    struct strings all = {0}, own = {0};
 
-    list_add_split(&all, text, "\n");
+    strings_add_split(&all, text, "\n");
     for (unsigned k = 0; k < all.count; k++) {
         if (strncmp(all.items[k], "marmot: ", strlen("marmot: ")) == 0 ||
             strncmp(all.items[k], "marmot[", strlen("marmot[")) == 0) {
-            list_add(&own, all.items[k]);
+            strings_add(&own, all.items[k]);
         }
     }
-    return list_join(&own, "\n");
+    return strings_join(&own, "\n");
 }
 
 static void test_commits(struct inspector *i, const struct service *services,
@@ -192,14 +193,14 @@ static void list_local_state(struct inspector *i,
 {
     struct local_state found =
         local_state_find(i->application, services, count);
-    struct list parts = found.databases;
+    struct strings parts = found.databases;
 
     for (unsigned k = 0; k < found.directories.count; k++) {
-        list_add(&parts, kept_format("%s in %s", found.names.items[k],
-                                     found.directories.items[k]));
+        strings_add(&parts, kept_format("%s in %s", found.names.items[k],
+                                        found.directories.items[k]));
     }
     snprintf(i->out->local_files, sizeof i->out->local_files, "%s",
-             list_join(&parts, "; "));
+             strings_join(&parts, "; "));
     escape_text(i->out->local_files, sizeof i->out->local_files);
 }
 

@@ -13,7 +13,7 @@
 #include "base/err.h"
 #include "base/probe.h"
 #include "cli/library.h"
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 #include "hosting/systemd/system.h"
 
 #define PACKAGE_PROGRAM "/usr/bin/marmot"

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/addresses.h"
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 
 #define CONNECT_MS 3000
 
@@ -139,14 +139,14 @@ bool peers_is_other(const char *list, const char *ip)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
                                    .ai_flags = AI_NUMERICHOST};
-    struct list hosts = {0};
+    struct strings hosts = {0};
     struct addrinfo *wanted;
     bool is_other = false;
 
     if (getaddrinfo(ip, PEER_PORT, &hints, &wanted) != 0) {
         return false;
     }
-    list_add_split(&hosts, is_local(wanted) ? "" : list, ", ");
+    strings_add_split(&hosts, is_local(wanted) ? "" : list, ", ");
     for (unsigned i = 0; !is_other && i < hosts.count; i++) {
         char host[ADDRESS_MAX];
 

@@ -73,15 +73,15 @@ const char *app_path_top(const char *settings)
     return top != NULL ? top : node_service_node()->databases;
 }
 
-struct list app_path_files(const char *settings)
+struct strings app_path_files(const char *settings)
 {
-    struct list files = {0};
+    struct strings files = {0};
     struct text text;
 
     if (text_open(&text, kept_format("%s", settings), strlen(settings)) == 0) {
         for (char *line, *value; (line = text_next(&text)) != NULL;) {
             if (strcmp(text_setting(line, &value), "db-path") == 0) {
-                list_add(&files, value);
+                strings_add(&files, value);
             }
         }
     }
@@ -90,9 +90,9 @@ struct list app_path_files(const char *settings)
 
 static bool has_line(struct app_path p, const char *settings)
 {
-    struct list files = app_path_files(settings);
+    struct strings files = app_path_files(settings);
 
-    return p.name != NULL && list_has(&files, app_path_text(p));
+    return p.name != NULL && strings_has(&files, app_path_text(p));
 }
 
 bool app_path_is_hosted(struct app_path p, const char *settings)

@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 
 struct app_path {
     const char *path; /* It is absolute, and has no symbolic links. */
@@ -35,7 +35,7 @@ bool app_path_is_own(struct app_path p);
 const char *app_path_top(const char *settings);
 
 /* Returns the values of -db-path. */
-struct list app_path_files(const char *settings);
+struct strings app_path_files(const char *settings);
 
 /* Returns true if the configuration makes the node host `p`. */
 bool app_path_is_hosted(struct app_path p, const char *settings);

@@ -17,7 +17,7 @@
 
 bool hosting_find_user(struct account *out)
 {
-    struct list groups = {0};
+    struct strings groups = {0};
     bool found = node_service_user(out);
 
     if (node_service_has_systemd()) {
@@ -34,30 +34,32 @@ bool hosting_find_user(struct account *out)
     return found;
 }
 
-static struct list hosts_of(const struct list *paths, const char *settings)
+static struct strings hosts_of(const struct strings *paths,
+                               const char *settings)
 {
-    struct list directories = {0}, files = {0};
+    struct strings directories = {0}, files = {0};
 
     for (unsigned i = 0; i < paths->count; i++) {
         struct app_path host =
             app_path_host(app_path_parse(paths->items[i]), settings);
 
         if (strcmp(host.path, node_service_node()->databases) != 0) {
-            list_add(host.name == NULL ? &directories : &files,
-                     app_path_text(host));
+            strings_add(host.name == NULL ? &directories : &files,
+                        app_path_text(host));
         }
     }
-    list_add_all(&directories, &files);
+    strings_add_all(&directories, &files);
     return directories;
 }
 
-struct list hosting_unneeded(const struct list *former,
-                             const struct list *needed, const char *settings)
+struct strings hosting_unneeded(const struct strings *former,
+                                const struct strings *needed,
+                                const char *settings)
 {
-    struct list all = hosts_of(former, settings);
-    struct list staying = hosts_of(needed, settings);
+    struct strings all = hosts_of(former, settings);
+    struct strings staying = hosts_of(needed, settings);
 
-    return list_without(&all, &staying);
+    return strings_without(&all, &staying);
 }
 
 static void place(struct placement *p, struct app_path path,
@@ -67,10 +69,10 @@ static void place(struct placement *p, struct app_path path,
     placement_exclude(p, settings);
 }
 
-bool hosting_is_incomplete(const struct list *paths, const char *settings,
+bool hosting_is_incomplete(const struct strings *paths, const char *settings,
                            const struct account *user)
 {
-    struct list hosts = hosts_of(paths, settings);
+    struct strings hosts = hosts_of(paths, settings);
 
     for (unsigned i = 0; i < hosts.count; i++) {
         struct app_path path = app_path_parse(hosts.items[i]);
@@ -141,10 +143,10 @@ static void place_all(struct hosting *h, const char *settings)
     }
 }
 
-bool hosting_init(struct hosting *h, const struct list *paths,
+bool hosting_init(struct hosting *h, const struct strings *paths,
                   const char *settings)
 {
-    struct list hosts = hosts_of(paths, settings);
+    struct strings hosts = hosts_of(paths, settings);
 
     h->paths = kept_alloc(hosts.count * sizeof *h->paths);
     for (unsigned i = 0; i < hosts.count; i++) {
@@ -221,7 +223,7 @@ static bool check_import(const struct hosting *h, struct hosted_path *p,
 }
 
 bool hosting_check_rows(struct hosting *h, const char *keep,
-                        const struct list *named)
+                        const struct strings *named)
 {
     bool agrees = true;
 
@@ -236,7 +238,7 @@ bool hosting_check_rows(struct hosting *h, const char *keep,
         p->placement.imports =
             !p->cluster_had_it || (keep != NULL && strcmp(keep, "local") == 0);
         if (!p->cluster_had_it &&
-            !check_import(h, p, list_has(named, p->path.path))) {
+            !check_import(h, p, strings_has(named, p->path.path))) {
             return false;
         }
         if (p->cluster_had_it && keep == NULL &&

@@ -23,8 +23,8 @@ struct hosted_path {
 };
 
 struct hosting {
-    struct account user;  /* The node runs as this user. */
-    struct list released; /* These paths leave the node. */
+    struct account user;     /* The node runs as this user. */
+    struct strings released; /* These paths leave the node. */
     struct hosted_path *paths;
     unsigned count;
     bool has_released, has_hosted; /* These steps have begun. */
@@ -35,22 +35,23 @@ bool hosting_find_user(struct account *out);
 
 /* Returns what the node must release for the `former` paths, unless one of the
  * `needed` paths relies on it. A directory comes first. */
-struct list hosting_unneeded(const struct list *former,
-                             const struct list *needed, const char *settings);
+struct strings hosting_unneeded(const struct strings *former,
+                                const struct strings *needed,
+                                const char *settings);
 
 /* Returns true if the node's copies have not all reached these paths. */
-bool hosting_is_incomplete(const struct list *paths, const char *settings,
+bool hosting_is_incomplete(const struct strings *paths, const char *settings,
                            const struct account *user);
 
 /* Checks that the configuration can take `paths`. `h` has its user already. */
-bool hosting_init(struct hosting *h, const struct list *paths,
+bool hosting_init(struct hosting *h, const struct strings *paths,
                   const char *settings);
 
 /* Decides whose rows the new paths get. The node must be current. `keep` is the
  * value of -keep, and the user has written the paths in `named` as NAME=PATH.
  */
 bool hosting_check_rows(struct hosting *h, const char *keep,
-                        const struct list *named);
+                        const struct strings *named);
 
 /* Returns true if this host gives the cluster its rows. */
 bool hosting_imports(const struct hosting *h);

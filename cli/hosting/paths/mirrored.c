@@ -94,13 +94,13 @@ void mirrored_spare_uploads(struct mirrored *m, struct hosting *h)
 
             if (strcmp(root, p->path.path) != 0 &&
                 app_path_is_below(root, p->path.path)) {
-                list_add(&trial.mirrored, root);
+                strings_add(&trial.mirrored, root);
             }
         }
         if (trial.mirrored.count > 0 &&
             (placement_has_local(&trial) || placement_has_parked(&trial))) {
             p->placement = trial;
-            list_add_all(&m->spared, &trial.mirrored);
+            strings_add_all(&m->spared, &trial.mirrored);
         }
     }
 }
@@ -145,7 +145,7 @@ void mirrored_compare(struct mirrored *m, const struct application *former,
     }
     for (unsigned i = 0; i < before->count; i++) {
         if (!has_root(&m->options, before->roots[i].name)) {
-            list_add(&m->removed, before->roots[i].path);
+            strings_add(&m->removed, before->roots[i].path);
         }
     }
     m->changes_on_holder = is_holder && (differs || m->removed.count > 0);

@@ -10,15 +10,15 @@ struct mirrored {
     struct mirror_options options;
     const char *resolved[MIRROR_DIRECTORIES_MAX]; /* These have no links. */
     bool imports[MIRROR_DIRECTORIES_MAX];
-    struct list spared; /* The node must not import their SQLite files. */
+    struct strings spared; /* The node must not import their SQLite files. */
 
     /* The singleton was active on this host, with other directories. */
     bool changes_on_holder;
     /* This host has the current files of these directories, and the mirror has
      * older files of those that are stale. */
     bool supplies[MIRROR_DIRECTORIES_MAX], is_stale[MIRROR_DIRECTORIES_MAX];
-    const char *database; /* The node has the files database there now. */
-    struct list removed;  /* These directories are no longer mirrored. */
+    const char *database;   /* The node has the files database there now. */
+    struct strings removed; /* These directories are no longer mirrored. */
 };
 
 /* Checks the flags, and writes them to `out` with absolute paths and with

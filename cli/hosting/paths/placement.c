@@ -40,7 +40,7 @@ static const char *parked_file(struct app_path path, const char *settings)
 {
     const char *tops[] = {node_service_node()->databases,
                           app_path_top(settings)};
-    struct list names = renamed_names(path.name);
+    struct strings names = renamed_names(path.name);
     const char *copy = names.count > 1 ? renamed_path(path.name) : NULL;
     char *file = kept_alloc(FOLDER_FILE_BYTES);
 
@@ -83,13 +83,13 @@ void placement_init(struct placement *p, struct app_path path,
 
 void placement_exclude(struct placement *p, const char *settings)
 {
-    struct list files = app_path_files(settings);
+    struct strings files = app_path_files(settings);
 
     for (unsigned i = 0; p->is_directory && i < files.count; i++) {
         struct app_path file = app_path_parse(files.items[i]);
 
-        list_add(&p->excluded, file.path);
-        list_add(&p->excluded, parked_path(file, settings));
+        strings_add(&p->excluded, file.path);
+        strings_add(&p->excluded, parked_path(file, settings));
     }
 }
 
@@ -147,7 +147,7 @@ static bool visit_file(const struct walk *w, const char *path)
     return (rest > 0 &&
             folder_names_classify(local + strlen(w->placement->local) + 1) !=
                 FOLDER_FILE_DATABASE) ||
-           list_has(&w->placement->excluded, path) || !is_database(path) ||
+           strings_has(&w->placement->excluded, path) || !is_database(path) ||
            is_upload(w->placement, local, parked) ||
            w->visit(w->placement, local, parked);
 }

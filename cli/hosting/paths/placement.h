@@ -19,8 +19,8 @@ struct placement {
     const char *local, *parked; /* Both are files, or both are directories. */
     const char *saved; /* This command gives saved copies this suffix. */
     /* A SQLite file in these directories is an upload unless it is parked. */
-    struct list mirrored;
-    struct list excluded; /* These files do not belong to the directory. */
+    struct strings mirrored;
+    struct strings excluded; /* These files do not belong to the directory. */
     /* A local database that the cluster lacks is imported, and not saved. */
     bool imports;
 };

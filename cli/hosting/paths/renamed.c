@@ -18,20 +18,20 @@ static json_t *from_status(const char *key)
     return json_object_get(status, key);
 }
 
-struct list renamed_names(const char *name)
+struct strings renamed_names(const char *name)
 {
     json_t *formers = from_status("former_names"), *value;
     const char *current = json_string_value(json_object_get(formers, name));
-    struct list names = {0};
+    struct strings names = {0};
     const char *former;
 
     current = current != NULL ? current : name;
-    list_add(&names, current);
+    strings_add(&names, current);
     json_object_foreach(formers, former, value)
     {
         if (json_is_string(value) &&
             strcmp(json_string_value(value), current) == 0) {
-            list_add(&names, former);
+            strings_add(&names, former);
         }
     }
     return names;

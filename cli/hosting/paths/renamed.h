@@ -13,7 +13,7 @@ void renamed_load(void);
 
 /* Returns all names of the database that has or had `name`. The current name is
  * the first. */
-struct list renamed_names(const char *name);
+struct strings renamed_names(const char *name);
 
 /* Returns the path of the node's copy of that database, or NULL. */
 const char *renamed_path(const char *name);

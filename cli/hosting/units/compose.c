@@ -45,7 +45,7 @@ static bool add_first(struct compose *p, const char *const names[])
     for (; *names != NULL; names++) {
         if (system_exists(compose_path(p, *names)) &&
             !drop_in_has_mark(compose_path(p, *names))) {
-            list_add(&p->files, *names);
+            strings_add(&p->files, *names);
             return true;
         }
     }
@@ -58,17 +58,17 @@ static const char *file_flags(const struct compose *p, bool is_connected)
 {
     return kept_format("%s%s%s-f %s%s%s", p->name ? "-p " : "",
                        p->name ? p->name : "", p->name ? " " : "",
-                       list_join(&p->files, " -f "), is_connected ? " -f " : "",
-                       is_connected ? p->own : "");
+                       strings_join(&p->files, " -f "),
+                       is_connected ? " -f " : "", is_connected ? p->own : "");
 }
 
-struct list compose_docker(const struct compose *p, const char *words)
+struct strings compose_docker(const struct compose *p, const char *words)
 {
-    struct list argv = p->engine;
+    struct strings argv = p->engine;
     char *rest = kept_format("%s", words);
 
     for (const char *word; (word = strsep(&rest, " ")) != NULL;) {
-        list_append(&argv, WORDS(word[0] != '\0' ? word : NULL));
+        strings_append(&argv, WORDS(word[0] != '\0' ? word : NULL));
     }
     return argv;
 }
@@ -160,7 +160,7 @@ static bool find_files(struct compose *p)
         return answer != NULL && refuse_project(p, "its .env");
     }
     if (listed[0] != '\0') {
-        list_add_split(&p->files, listed, separator);
+        strings_add_split(&p->files, listed, separator);
     } else if (add_first(
                    p, WORDS("compose.yaml", "compose.yml", "docker-compose.yml",
                             "docker-compose.yaml"))) {
@@ -168,7 +168,7 @@ static bool find_files(struct compose *p)
                                        "docker-compose.override.yml",
                                        "docker-compose.override.yaml"));
     }
-    if (!system_is_plain(list_join(&p->files, ":"))) {
+    if (!system_is_plain(strings_join(&p->files, ":"))) {
         return system_fail(
             "%s has no compose.yaml or docker-compose.yml. If its files have "
             "other names, list them in its .env without spaces, as in "
@@ -181,7 +181,7 @@ static bool find_files(struct compose *p)
 
         p->env = kept_format(
             "%s%s" ENV_MARK "COMPOSE_FILE=%s%s" LISTED_FILE "\n", env,
-            has_end ? "" : "\n", list_join(&p->files, separator), separator);
+            has_end ? "" : "\n", strings_join(&p->files, separator), separator);
     }
     return true;
 }
@@ -222,15 +222,16 @@ static bool check_files(const struct compose *p)
             system_fail(
                 "docker compose reads other files in %s than %s. List them in "
                 "its .env, as in COMPOSE_FILE=a.yaml:b.yaml",
-                p->directory, list_join(&p->files, " and ")));
+                p->directory, strings_join(&p->files, " and ")));
 }
 
 void compose_init(struct compose *p, const char *directory)
 {
     *p = (struct compose){.directory = directory};
-    list_append(&p->engine, WORDS("env", "-i", "-C", directory, "HOME=/root",
-                                  kept_format("PATH=%s", SYSTEM_PATH),
-                                  kept_format("PWD=%s", directory), "docker"));
+    strings_append(&p->engine,
+                   WORDS("env", "-i", "-C", directory, "HOME=/root",
+                         kept_format("PATH=%s", SYSTEM_PATH),
+                         kept_format("PWD=%s", directory), "docker"));
 }
 
 bool compose_read_config(struct compose *p)
@@ -245,11 +246,11 @@ bool compose_read_config(struct compose *p)
         return refuse_project(p, "its Compose files and env files");
     }
     p->name = container_text(p->config, "name");
-    p->services = (struct list){0};
+    p->services = (struct strings){0};
     services = json_object_get(p->config, "services");
     for (void *at = json_object_iter(services); at != NULL;
          at = json_object_iter_next(services, at)) {
-        list_add(&p->services, json_object_iter_key(at));
+        strings_add(&p->services, json_object_iter_key(at));
     }
     return true;
 }
@@ -291,12 +292,12 @@ json_t *compose_containers(const struct compose *p)
                                 "oneoff=False --filter=label=" COMPOSE_LABEL
                                 "project=%s",
                                 p->name)));
-    struct list argv = compose_docker(p, "container inspect");
+    struct strings argv = compose_docker(p, "container inspect");
 
     if (text == NULL || text[0] == '\0') {
         return text != NULL ? kept_json(strdup("[]")) : NULL;
     }
-    list_add_split(&argv, text, "\n");
+    strings_add_split(&argv, text, "\n");
     return kept_json(system_ask(NULL, argv.items));
 }
 
@@ -350,7 +351,7 @@ bool compose_is_unit(const char *unit)
 
 bool compose_find(struct container *c, struct compose **project)
 {
-    const struct list *names;
+    const struct strings *names;
 
     if (*project == NULL &&
         !compose_open(c->properties->working_directory, project)) {
@@ -368,32 +369,33 @@ bool compose_find(struct container *c, struct compose **project)
            system_fail(
                "the project in %s has no such service. Name one of: %s. If "
                "the service has a profile, set COMPOSE_PROFILES in .env",
-               c->project->directory, list_join(names, ", "));
+               c->project->directory, strings_join(names, ", "));
 }
 
 /* Returns the values of the template `format` for the service's containers. */
-static struct list ask_existing(const struct container *c, const char *format)
+static struct strings ask_existing(const struct container *c,
+                                   const char *format)
 {
-    struct list argv = compose_docker(
+    struct strings argv = compose_docker(
         c->project,
         kept_format("ps -a --filter=label=" COMPOSE_LABEL "oneoff=False "
                     "--filter=label=" COMPOSE_LABEL "service=%s",
                     c->service));
-    struct list values = {0};
+    struct strings values = {0};
     const char *text;
 
-    list_append(&argv, WORDS(kept_format("--filter=label=" COMPOSE_LABEL
-                                         "project.working_dir=%s",
-                                         c->project->directory),
-                             "--format", format));
+    strings_append(&argv, WORDS(kept_format("--filter=label=" COMPOSE_LABEL
+                                            "project.working_dir=%s",
+                                            c->project->directory),
+                                "--format", format));
     text = kept(system_ask(NULL, argv.items));
-    list_add_split(&values, text != NULL ? text : "", ",\n");
+    strings_add_split(&values, text != NULL ? text : "", ",\n");
     return values;
 }
 
 const char *compose_container_id(const struct container *c)
 {
-    struct list ids = ask_existing(c, "{{.ID}}");
+    struct strings ids = ask_existing(c, "{{.ID}}");
 
     return ids.count > 0 ? ids.items[0] : NULL;
 }
@@ -401,21 +403,21 @@ const char *compose_container_id(const struct container *c)
 bool compose_check_existing(const struct container *c)
 {
     const struct compose *p = c->project;
-    struct list known = {0};
-    struct list used = ask_existing(c, "{{.Label \"" COMPOSE_LABEL
-                                       "project\"}},"
-                                       "{{.Label \"" COMPOSE_LABEL
-                                       "project.config_files\"}},"
-                                       "{{.Label \"" COMPOSE_LABEL
-                                       "project.environment_file\"}}");
+    struct strings known = {0};
+    struct strings used = ask_existing(c, "{{.Label \"" COMPOSE_LABEL
+                                          "project\"}},"
+                                          "{{.Label \"" COMPOSE_LABEL
+                                          "project.config_files\"}},"
+                                          "{{.Label \"" COMPOSE_LABEL
+                                          "project.environment_file\"}}");
 
-    list_append(&known, WORDS(p->name, compose_path(p, ".env"),
-                              compose_path(p, OVERRIDE_FILE),
-                              compose_path(p, LISTED_FILE)));
+    strings_append(&known, WORDS(p->name, compose_path(p, ".env"),
+                                 compose_path(p, OVERRIDE_FILE),
+                                 compose_path(p, LISTED_FILE)));
     for (unsigned i = 0; i < p->files.count; i++) {
-        list_add(&known, compose_path(p, p->files.items[i]));
+        strings_add(&known, compose_path(p, p->files.items[i]));
     }
-    used = list_without(&used, &known);
+    used = strings_without(&used, &known);
     return used.count == 0 ||
            system_fail(
                "the container of %s was created with %s, which a plain docker "
@@ -424,15 +426,15 @@ bool compose_check_existing(const struct container *c)
                c->service, used.items[0], compose_path(p, ".env"));
 }
 
-struct list compose_one_off(const struct container *c, bool is_connected,
-                            const struct list *flags)
+struct strings compose_one_off(const struct container *c, bool is_connected,
+                               const struct strings *flags)
 {
-    struct list argv = compose_docker(
+    struct strings argv = compose_docker(
         c->project,
         kept_format("compose %s run --no-deps --env=" UNIT_LOCK_VARIABLE "=",
                     file_flags(c->project, is_connected)));
 
-    list_append(&argv, flags->items);
-    list_append(&argv, WORDS(c->service));
+    strings_append(&argv, flags->items);
+    strings_append(&argv, WORDS(c->service));
     return argv;
 }

@@ -15,13 +15,13 @@
 
 struct compose {
     const char *directory, *name;
-    struct list engine; /* These words run docker as the units do. */
-    struct list files;  /* These are the user's, relative to the directory. */
-    const char *own;    /* This is Marmot's file, relative to the directory. */
-    const char *env;    /* This is the next content of .env; or NULL. */
-    const char *store;  /* Docker keeps its volumes below this directory. */
-    json_t *config;     /* Compose has resolved it from the user's files. */
-    struct list services; /* These are the enabled services of `config`. */
+    struct strings engine; /* These words run docker as the units do. */
+    struct strings files; /* These are the user's, relative to the directory. */
+    const char *own;   /* This is Marmot's file, relative to the directory. */
+    const char *env;   /* This is the next content of .env; or NULL. */
+    const char *store; /* Docker keeps its volumes below this directory. */
+    json_t *config;    /* Compose has resolved it from the user's files. */
+    struct strings services; /* These are the enabled services of `config`. */
     struct compose_trust trust;
 };
 
@@ -41,7 +41,7 @@ const char *compose_path(const struct compose *p, const char *file);
 const char *compose_env_without_own(const char *text);
 
 /* Returns the command for docker with `words`, which spaces separate. */
-struct list compose_docker(const struct compose *p, const char *words);
+struct strings compose_docker(const struct compose *p, const char *words);
 
 /* Runs docker compose with `words`, and with Marmot's file if `is_connected`.
  */
@@ -78,7 +78,7 @@ const char *compose_container_id(const struct container *c);
 bool compose_check_existing(const struct container *c);
 
 /* Returns the words up to the command of a one-off container. */
-struct list compose_one_off(const struct container *c, bool is_connected,
-                            const struct list *flags);
+struct strings compose_one_off(const struct container *c, bool is_connected,
+                               const struct strings *flags);
 
 #endif

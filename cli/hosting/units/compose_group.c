@@ -47,8 +47,8 @@ struct runner {
 
 bool compose_group_has(const struct compose_group *g, const char *service)
 {
-    return g->only.count > 0 ? list_has(&g->only, service)
-                             : !list_has(&g->except, service);
+    return g->only.count > 0 ? strings_has(&g->only, service)
+                             : !strings_has(&g->except, service);
 }
 
 static const char *runtime_file(const struct compose_group *g,
@@ -71,16 +71,16 @@ enum {
     WORD_COUNT
 };
 
-static const char *word_of(const struct list *l)
+static const char *word_of(const struct strings *l)
 {
-    return l->count > 0 ? list_join(l, ",") : "-";
+    return l->count > 0 ? strings_join(l, ",") : "-";
 }
 
-static struct list list_of(const char *word)
+static struct strings list_of(const char *word)
 {
-    struct list l = {0};
+    struct strings l = {0};
 
-    list_add_split(&l, strcmp(word, "-") != 0 ? word : "", ",");
+    strings_add_split(&l, strcmp(word, "-") != 0 ? word : "", ",");
     return l;
 }
 
@@ -130,7 +130,7 @@ static const char *own_preload(const struct compose *p, const char *service)
         compose_setting(p, service, "environment"), "LD_PRELOAD"));
     const char *image = json_string_value(compose_setting(p, service, "image"));
     const json_t *config;
-    struct list argv;
+    struct strings argv;
 
     if (own != NULL) {
         return own;
@@ -150,10 +150,10 @@ static const char *running_entry(const struct compose_group *g,
 {
     const char *preload;
 
-    if (!list_has(&p->services, service)) {
+    if (!strings_has(&p->services, service)) {
         return "{image: removed, profiles: [marmot-removed]}";
     }
-    if (!list_has(&g->with_marmot, service)) {
+    if (!strings_has(&g->with_marmot, service)) {
         return "{}";
     }
     preload = container_preload(own_preload(p, service));
@@ -208,14 +208,14 @@ static bool run_docker(const struct runner *r, const char *words)
 /* Returns the arguments of docker compose that select the group. */
 static const char *selection(const struct runner *r)
 {
-    struct list services = {0};
+    struct strings services = {0};
 
     for (unsigned i = 0; i < r->project.services.count; i++) {
         if (compose_group_has(&r->group, r->project.services.items[i])) {
-            list_add(&services, r->project.services.items[i]);
+            strings_add(&services, r->project.services.items[i]);
         }
     }
-    return list_join(&services, " ");
+    return strings_join(&services, " ");
 }
 
 /* An old container may belong to a network that has been pruned. The new one
@@ -252,17 +252,17 @@ static bool has_ended(const json_t *container)
 }
 
 /* Finds the containers of the group that have not ended. */
-static bool find_running(const struct runner *r, struct list *ids)
+static bool find_running(const struct runner *r, struct strings *ids)
 {
     const json_t *all = compose_containers(&r->project);
 
-    *ids = (struct list){0};
+    *ids = (struct strings){0};
     for (size_t i = 0; i < json_array_size(all); i++) {
         const json_t *c = json_array_get(all, i);
 
         if (!has_ended(c) &&
             compose_group_has(&r->group, compose_label(c, "service"))) {
-            list_add(ids, container_text(c, "Id"));
+            strings_add(ids, container_text(c, "Id"));
         }
     }
     return all != NULL;
@@ -272,7 +272,7 @@ static bool find_running(const struct runner *r, struct list *ids)
  * and all of them if it cannot read the files. */
 static bool stop(struct runner *r)
 {
-    struct list ids;
+    struct strings ids;
 
     if (find_running(r, &ids) && ids.count > 0 &&
         compose_read_config(&r->project)) {
@@ -281,7 +281,7 @@ static bool stop(struct runner *r)
     }
     return find_running(r, &ids) &&
            (ids.count == 0 ||
-            run_docker(r, kept_format("stop %s", list_join(&ids, " "))));
+            run_docker(r, kept_format("stop %s", strings_join(&ids, " "))));
 }
 
 static int exit_code(const json_t *container)
@@ -301,13 +301,13 @@ static bool has_failed(const json_t *container)
 /* The next start replaces the containers, and with them their logs. */
 static void print_log(const struct runner *r, const json_t *container)
 {
-    struct list argv = {0};
+    struct strings argv = {0};
     char *text;
 
-    list_append(&argv, WORDS("sh", "-c", "\"$@\" 2>&1", "-"));
-    list_append(&argv, r->project.engine.items);
-    list_append(&argv,
-                WORDS("logs", "--tail=12", container_text(container, "Id")));
+    strings_append(&argv, WORDS("sh", "-c", "\"$@\" 2>&1", "-"));
+    strings_append(&argv, r->project.engine.items);
+    strings_append(&argv,
+                   WORDS("logs", "--tail=12", container_text(container, "Id")));
     text = kept(system_ask(NULL, argv.items));
     printf(LOG_PREFIX "%s has exited with status %d. Its last lines:\n",
            compose_label(container, "service"), exit_code(container));
@@ -392,7 +392,7 @@ static bool has_lost_service(const struct runner *r, const json_t *all,
         if (has_ended(c) &&
             age_s(compose_state(c, "FinishedAt")) < ended_s + STABLE_S &&
             compose_group_has(&r->group, service) &&
-            !list_has(&r->group.servers, service) &&
+            !strings_has(&r->group.servers, service) &&
             !compose_is_job(&r->project, service)) {
             return true;
         }
@@ -508,7 +508,7 @@ static bool is_terminated(const struct runner *r)
 }
 
 /* A step has a process of its own, so that SIGTERM can interrupt it, and so
- * that its memory is freed (hosting/systemd/list.h). */
+ * that its memory is freed (hosting/systemd/strings.h). */
 static enum result take(struct runner *r, enum result (*step)(struct runner *))
 {
     pid_t child = fork_with_signals();
@@ -530,7 +530,7 @@ static enum result take(struct runner *r, enum result (*step)(struct runner *))
 /* Returns a pipe with a line for each container that starts or ends, or -1. */
 static int open_events(const struct runner *r, pid_t *writer)
 {
-    struct list argv = compose_docker(
+    struct strings argv = compose_docker(
         &r->project,
         kept_format("events --since=%lld --format=. --filter=event=start "
                     "--filter=event=die --filter=event=destroy "

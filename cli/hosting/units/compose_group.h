@@ -30,12 +30,12 @@
 #define COMPOSE_LOG_PRIORITY "4"
 
 struct compose_group {
-    const char *name;  /* It follows the prefix in the names of both units. */
-    struct list known; /* Marmot's override file has these services. */
-    struct list with_marmot, servers;
+    const char *name; /* It follows the prefix in the names of both units. */
+    struct strings known; /* Marmot's override file has these services. */
+    struct strings with_marmot, servers;
     /* The group has the services of `only`, or else all but `except`. */
-    struct list only, except;
-    struct list singleton; /* It has the name of a singleton, or is empty. */
+    struct strings only, except;
+    struct strings singleton; /* It has the name of a singleton, or is empty. */
 };
 
 bool compose_group_has(const struct compose_group *g, const char *service);

@@ -61,10 +61,10 @@ static void read_description(struct connected **first, const char *path)
     c->description = a;
     c->is_singleton = application_count_singletons(&a) == a.n_units;
     for (unsigned i = 0; i < a.n_units; i++) {
-        list_add(&c->units, a.units[i].name);
+        strings_add(&c->units, a.units[i].name);
     }
     for (unsigned i = 0; i < a.n_paths; i++) {
-        list_add(&c->paths, a.paths[i]);
+        strings_add(&c->paths, a.paths[i]);
     }
 }
 
@@ -74,13 +74,13 @@ static struct connected *service_of_record(struct connected **first,
     struct connected *c = *first;
 
     while (c != NULL &&
-           (connected_has_companion(c) || !list_has(&c->units, unit))) {
+           (connected_has_companion(c) || !strings_has(&c->units, unit))) {
         c = c->next;
     }
     if (c == NULL) {
         c = append(first);
         c->description.name = unit_stem(unit);
-        list_add(&c->units, unit);
+        strings_add(&c->units, unit);
     }
     return c;
 }
@@ -107,8 +107,8 @@ static void read_record(struct connected **first, const char *path)
     p.name = p.name[0] != '\0' ? p.name : NULL;
     c = service_of_record(first, unit);
     c->is_singleton = strstr(text, "\nX-MarmotSingleton=yes") != NULL;
-    list_add(&c->paths, app_path_text(p));
-    list_add(&c->records, kept_format("%s", path));
+    strings_add(&c->paths, app_path_text(p));
+    strings_add(&c->records, kept_format("%s", path));
 }
 
 static void read_all(struct connected **first, const char *pattern,
@@ -141,7 +141,7 @@ const struct connected *connected_find(const struct connected *first,
     const struct connected *named = NULL;
 
     for (const struct connected *c = first; c != NULL; c = c->next) {
-        if (list_has(&c->units, unit_with_suffix(word))) {
+        if (strings_has(&c->units, unit_with_suffix(word))) {
             return c;
         }
         if (named == NULL && strcmp(c->description.name, word) == 0) {
@@ -167,36 +167,37 @@ bool connected_check_address(const struct application *a)
                a->check, target.tcp.ip);
 }
 
-struct list connected_all_units(const struct connected *c)
+struct strings connected_all_units(const struct connected *c)
 {
-    struct list units = {0};
+    struct strings units = {0};
 
     if (connected_has_companion(c)) {
-        list_add(&units, connected_companion(c->description.name));
+        strings_add(&units, connected_companion(c->description.name));
     }
-    list_add_all(&units, &c->units);
+    strings_add_all(&units, &c->units);
     return units;
 }
 
-struct list connected_files(const struct connected *c)
+struct strings connected_files(const struct connected *c)
 {
     const char *name = c->description.name;
-    struct list files = {0};
+    struct strings files = {0};
 
     for (unsigned i = 0; i < c->units.count; i++) {
-        list_add(&files, kept_format(UNIT_DROP_IN_FORMAT, c->units.items[i]));
+        strings_add(&files,
+                    kept_format(UNIT_DROP_IN_FORMAT, c->units.items[i]));
     }
     for (unsigned i = 0; i < c->description.n_container_files; i++) {
         if (drop_in_has_mark(c->description.container_files[i])) {
-            list_add(&files, c->description.container_files[i]);
+            strings_add(&files, c->description.container_files[i]);
         }
     }
     if (connected_has_companion(c)) {
-        list_add(&files,
-                 kept_format(UNIT_DIRECTORY "/%s", connected_companion(name)));
-        list_add(&files, connected_node_drop_in(name));
-        list_add(&files, connected_description(name));
+        strings_add(&files, kept_format(UNIT_DIRECTORY "/%s",
+                                        connected_companion(name)));
+        strings_add(&files, connected_node_drop_in(name));
+        strings_add(&files, connected_description(name));
     }
-    list_add_all(&files, &c->records);
+    strings_add_all(&files, &c->records);
     return files;
 }

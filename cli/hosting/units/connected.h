@@ -8,14 +8,14 @@
 #define CLI_HOSTING_UNITS_CONNECTED_H
 
 #include "hosting/companion/application.h"
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 
 struct connected {
     struct application description;
-    struct list units;
-    struct list paths;   /* See app_path_parse(). */
-    struct list records; /* These are the files of version 1.0.0. */
-    bool is_singleton;   /* All of its units are singleton units. */
+    struct strings units;
+    struct strings paths;   /* See app_path_parse(). */
+    struct strings records; /* These are the files of version 1.0.0. */
+    bool is_singleton;      /* All of its units are singleton units. */
     struct connected *next;
 };
 
@@ -41,10 +41,10 @@ const char *connected_node_drop_in(const char *name);
 bool connected_check_address(const struct application *a);
 
 /* Returns the units, after the companion if there is one. */
-struct list connected_all_units(const struct connected *c);
+struct strings connected_all_units(const struct connected *c);
 
 /* Returns all files that belong to the application. If they are removed
  * in this order, the application is listed until the last one is gone. */
-struct list connected_files(const struct connected *c);
+struct strings connected_files(const struct connected *c);
 
 #endif

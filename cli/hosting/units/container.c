@@ -30,9 +30,9 @@ const char *container_text(const json_t *object, const char *key)
 
 json_t *container_ask(const struct container *c, const char *const words[])
 {
-    struct list argv = c->engine;
+    struct strings argv = c->engine;
 
-    list_append(&argv, words);
+    strings_append(&argv, words);
     return kept_json(system_ask(NULL, argv.items));
 }
 
@@ -53,19 +53,20 @@ const char *container_advice(void)
 /* A job that enters a running container with exec starts none. */
 static bool starts_container(const char *lines)
 {
-    struct list engines = {0}, words = {0};
+    struct strings engines = {0}, words = {0};
     bool has_engine = false;
 
-    list_add_split(&engines,
-                   "docker podman nerdctl docker-compose podman-compose", " ");
-    list_add_split(&words, kept(drop_in_values(lines, "ExecStart")),
-                   " \t\n\"';");
+    strings_add_split(
+        &engines, "docker podman nerdctl docker-compose podman-compose", " ");
+    strings_add_split(&words, kept(drop_in_values(lines, "ExecStart")),
+                      " \t\n\"';");
     for (unsigned i = 0; i < words.count; i++) {
-        has_engine = has_engine || list_has(&engines, basename(words.items[i]));
+        has_engine =
+            has_engine || strings_has(&engines, basename(words.items[i]));
     }
     return has_engine &&
-           (list_has(&words, "run") || list_has(&words, "start") ||
-            list_has(&words, "up") || list_has(&words, "play"));
+           (strings_has(&words, "run") || strings_has(&words, "start") ||
+            strings_has(&words, "up") || strings_has(&words, "play"));
 }
 
 bool container_find(const struct unit *unit, struct compose **project,
@@ -106,22 +107,22 @@ static bool execute(void *arg)
 {
     const struct one_off *o = arg;
     const struct container *c = o->container;
-    struct list flags = {0}, argv = {0};
+    struct strings flags = {0}, argv = {0};
 
-    list_append(&flags, o->flags);
-    list_add(&flags, "--entrypoint=");
-    list_add(&flags, o->has_input ? "--interactive" : "--interactive=false");
+    strings_append(&flags, o->flags);
+    strings_add(&flags, "--entrypoint=");
+    strings_add(&flags, o->has_input ? "--interactive" : "--interactive=false");
     if (o->has_input && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO)) {
-        list_add(&flags, "--tty");
+        strings_add(&flags, "--tty");
     } else if (c->project != NULL) {
-        list_add(&flags, "-T");
+        strings_add(&flags, "-T");
     }
     if (c->project != NULL) {
         argv = compose_one_off(c, o->is_connected, &flags);
     } else if (!quadlet_one_off(c, o->is_connected, &flags, &argv)) {
         return false;
     }
-    list_append(&argv, o->argv);
+    strings_append(&argv, o->argv);
     signal(SIGHUP, SIG_DFL);
     signal(SIGPIPE, SIG_DFL);
     execvp(argv.items[0], (char *const *)argv.items);
@@ -148,13 +149,13 @@ bool container_exec(const struct container *c, uid_t uid, char *const argv[])
 /* Returns true if the engine succeeds with `words`, and hides its output. */
 static bool try_engine(const struct container *c, const char *const words[])
 {
-    struct list argv = {0};
+    struct strings argv = {0};
     const char *said;
 
-    list_append(&argv,
-                WORDS("sh", "-c", "\"$@\" >/dev/null 2>&1; echo $?", "-"));
-    list_append(&argv, c->engine.items);
-    list_append(&argv, words);
+    strings_append(&argv,
+                   WORDS("sh", "-c", "\"$@\" >/dev/null 2>&1; echo $?", "-"));
+    strings_append(&argv, c->engine.items);
+    strings_append(&argv, words);
     said = kept(system_ask(NULL, argv.items));
     return said != NULL && strcmp(said, "0") == 0;
 }
@@ -167,13 +168,14 @@ static const char *inspected_name(void)
 /* This includes the containers that a killed command has left. */
 static void remove_inspected(const struct container *c)
 {
-    struct list argv = {0}, ids = {0};
+    struct strings argv = {0}, ids = {0};
     const char *said;
 
-    list_append(&argv, c->engine.items);
-    list_append(&argv, WORDS("ps", "-aq", ("--filter=label=" INSPECTED_LABEL)));
+    strings_append(&argv, c->engine.items);
+    strings_append(&argv,
+                   WORDS("ps", "-aq", ("--filter=label=" INSPECTED_LABEL)));
     said = kept(system_ask(NULL, argv.items));
-    list_add_split(&ids, said != NULL ? said : "", "\n");
+    strings_add_split(&ids, said != NULL ? said : "", "\n");
     for (unsigned i = 0; i < ids.count; i++) {
         (void)try_engine(c, WORDS("rm", "-f", "-v", ids.items[i]));
     }
@@ -209,9 +211,9 @@ void container_add_settings(struct container *c, const json_t *config)
 {
     const json_t *timeout = json_object_get(config, "StopTimeout");
 
-    list_add(&c->volumes, RELEASE_VOLUME);
-    list_add(&c->volumes,
-             kept_format("%1$s:%1$s:ro", node_service_node()->sockets));
+    strings_add(&c->volumes, RELEASE_VOLUME);
+    strings_add(&c->volumes,
+                kept_format("%1$s:%1$s:ro", node_service_node()->sockets));
     c->stop_timeout_s = json_integer_value(timeout) > 0
                             ? (unsigned)json_integer_value(timeout)
                             : CONTAINER_STOP_TIMEOUT_S;
@@ -225,7 +227,7 @@ static bool choose_settings(struct container *c, const json_t *config)
         container_preload(own != NULL && system_is_plain(own) ? own : NULL);
 
     if (preload != NULL && c->project == NULL) {
-        list_add(&c->variables, preload);
+        strings_add(&c->variables, preload);
     }
     container_add_settings(c, config);
     return preload != NULL;

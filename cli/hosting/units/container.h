@@ -14,7 +14,7 @@
 #include <jansson.h>
 
 #include "cli/hosting/host/install.h"
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 #include "hosting/systemd/unit.h"
 
 #define CONTAINER_INIT INSTALL_PREFIX "/bin/marmot-run"
@@ -26,15 +26,15 @@ struct compose;
 struct container {
     const char *unit; /* It is NULL for a service that was not named. */
     const struct unit *properties; /* They were read before any change. */
-    struct list engine;            /* These words run docker or podman. */
+    struct strings engine;         /* These words run docker or podman. */
 
     const struct compose *project; /* It is NULL for Quadlet. */
     const char *service;           /* This is its name in the project. */
 
     /* container_inspect() fills the remaining fields. */
-    json_t *mounts;        /* These are in the form of docker inspect. */
-    struct list volumes;   /* Marmot adds these, as SOURCE:TARGET:ro. */
-    struct list variables; /* Marmot adds these, as NAME=VALUE. */
+    json_t *mounts;           /* These are in the form of docker inspect. */
+    struct strings volumes;   /* Marmot adds these, as SOURCE:TARGET:ro. */
+    struct strings variables; /* Marmot adds these, as NAME=VALUE. */
     unsigned stop_timeout_s;
 
     struct container *next;

@@ -14,40 +14,40 @@ void interruption_init(struct interruption *i, const char *name)
     *i = (struct interruption){
         .path = kept_format("/run/marmot.interrupted-%s", name)};
     text = kept(system_read_text(i->path));
-    list_add_split(&i->active, text != NULL ? text : "", "\n");
+    strings_add_split(&i->active, text != NULL ? text : "", "\n");
 }
 
-static bool save(const char *path, const struct list *units)
+static bool save(const char *path, const struct strings *units)
 {
     return system_write_quietly(path,
-                                kept_format("%s\n", list_join(units, "\n")));
+                                kept_format("%s\n", strings_join(units, "\n")));
 }
 
-static bool add_triggers(struct list *units)
+static bool add_triggers(struct strings *units)
 {
     for (unsigned k = 0, count = units->count; k < count; k++) {
         const struct unit *u = unit_read(units->items[k]);
-        struct list triggers;
+        struct strings triggers;
 
         if (u == NULL) {
             return false;
         }
         triggers = unit_words(u->triggered_by);
-        list_add_all(units, &triggers);
+        strings_add_all(units, &triggers);
     }
     return true;
 }
 
-bool interruption_note(struct interruption *i, const struct list *units)
+bool interruption_note(struct interruption *i, const struct strings *units)
 {
-    struct list all = *units;
+    struct strings all = *units;
 
     if (!add_triggers(&all)) {
         return false;
     }
     for (unsigned k = 0; k < all.count; k++) {
         const struct unit *u = unit_read(all.items[k]);
-        struct list dependents;
+        struct strings dependents;
 
         if (u == NULL) {
             return false;
@@ -55,17 +55,18 @@ bool interruption_note(struct interruption *i, const struct list *units)
         dependents = unit_words(
             kept_format("%s %s %s %s %s", u->required_by, u->requisite_of,
                         u->bound_by, u->consists_of, u->propagates_stop_to));
-        list_add_all(&all, &dependents);
+        strings_add_all(&all, &dependents);
         if (unit_is_active(u)) {
-            list_add(&i->active, u->name);
+            strings_add(&i->active, u->name);
         }
     }
     return save(i->path, &i->active);
 }
 
-bool interruption_exempt(const struct interruption *i, const struct list *units)
+bool interruption_exempt(const struct interruption *i,
+                         const struct strings *units)
 {
-    struct list rest = list_without(&i->active, units);
+    struct strings rest = strings_without(&i->active, units);
 
     return save(i->path, &rest);
 }
@@ -76,9 +77,9 @@ static bool is_companion(const char *unit)
 }
 
 /* A companion goes first, because it would restart its units. */
-bool interruption_stop(const struct list *units)
+bool interruption_stop(const struct strings *units)
 {
-    struct list all = *units, companions = {0}, others = {0};
+    struct strings all = *units, companions = {0}, others = {0};
 
     if (!add_triggers(&all)) {
         return false;
@@ -95,7 +96,7 @@ bool interruption_stop(const struct list *units)
         if (!system_is_dry_run() && unit_is_active(u)) {
             printf("Stopping %s.\n", u->name);
         }
-        list_add(is_companion(u->name) ? &companions : &others, u->name);
+        strings_add(is_companion(u->name) ? &companions : &others, u->name);
     }
     return unit_command("-q stop", &companions) &&
            unit_command("-q stop", &others);
@@ -105,9 +106,9 @@ bool interruption_stop(const struct list *units)
  * BindsTo= cannot start if this host has become a standby. */
 static bool should_wait_for(const struct unit *u)
 {
-    struct list needed =
+    struct strings needed =
         unit_words(kept_format("%s %s", u->binds_to, u->requisite));
-    struct list active = {0};
+    struct strings active = {0};
 
     return strcmp(u->type, "oneshot") != 0 &&
            unit_select(&needed, unit_is_active, &active) &&
@@ -125,7 +126,7 @@ static bool start(const char *unit)
         return true;
     }
     return unit_command(should_wait_for(u) ? "start" : "start --no-block",
-                        &(struct list){&unit, 1});
+                        &(struct strings){&unit, 1});
 }
 
 /* A socket refuses to start while its service runs. */
@@ -134,9 +135,10 @@ static unsigned turn_of(const char *unit)
     return is_companion(unit) ? 0 : unit_is(unit, ".socket") ? 1 : 2;
 }
 
-bool interruption_end(const struct interruption *i, const struct list *exempt)
+bool interruption_end(const struct interruption *i,
+                      const struct strings *exempt)
 {
-    struct list units = list_without(&i->active, exempt);
+    struct strings units = strings_without(&i->active, exempt);
     bool done = true;
 
     if (system_is_dry_run()) {

@@ -22,8 +22,8 @@ struct survey {
     const struct application *application;
     const struct service *service;
     /* The replicated and mirrored paths, as the service sees them. */
-    struct list covered;
-    struct list searched; /* These directories of the host are done. */
+    struct strings covered;
+    struct strings searched; /* These directories of the host are done. */
     /* The present directory on the host, and in the service. */
     const char *source, *target;
     bool only_own; /* Only the files of the service's user count there. */
@@ -43,14 +43,14 @@ static void cover(struct survey *s, const char *text)
     const char *path = app_path_parse(text).path;
     const char *inside = c != NULL ? volumes_path_inside(c, path) : NULL;
 
-    list_add(&s->covered, inside != NULL ? inside : path);
+    strings_add(&s->covered, inside != NULL ? inside : path);
 }
 
 static void list_covered(struct survey *s)
 {
     const struct application *a = s->application;
 
-    s->covered = (struct list){0};
+    s->covered = (struct strings){0};
     for (unsigned i = 0; i < a->n_paths; i++) {
         /* A connected directory replicates only its databases. */
         if (app_path_parse(a->paths[i]).name != NULL) {
@@ -127,7 +127,7 @@ static void search(struct survey *s, const char *source, const char *target)
 
     if (local_files_covers(s->searched.items, s->searched.count, source) ||
         is_covered(s, target)) {
-        list_add(&s->covered, target);
+        strings_add(&s->covered, target);
         return;
     }
     s->source = source;
@@ -135,11 +135,11 @@ static void search(struct survey *s, const char *source, const char *target)
     local_files_list(source,
                      &(struct local_files_search){DIRECTORY_MS, skips, s},
                      names, sizeof names);
-    list_add(&s->searched, source);
-    list_add(&s->covered, target);
+    strings_add(&s->searched, source);
+    strings_add(&s->covered, target);
     if (names[0] != '\0') {
-        list_append(&s->found.directories, WORDS(target));
-        list_append(&s->found.names, WORDS(kept_format("%s", names)));
+        strings_append(&s->found.directories, WORDS(target));
+        strings_append(&s->found.names, WORDS(kept_format("%s", names)));
     }
 }
 
@@ -150,7 +150,7 @@ static void search_unit(struct survey *s)
     const struct unit *u = s->service->unit;
     const char *working =
         u->working_directory + strspn(u->working_directory, "!");
-    struct list states = unit_words(u->state_directory);
+    struct strings states = unit_words(u->state_directory);
 
     s->only_own = false;
     for (unsigned i = 0; i < a->n_paths; i++) {
@@ -200,15 +200,15 @@ static void add_open_file(struct survey *s, const char *path)
 {
     const char *directory = dirname(kept_format("%s", path));
 
-    list_add(&s->covered, directory[1] != '\0' ? directory : path);
-    list_append(&s->found.directories, WORDS(directory));
-    list_append(&s->found.names, WORDS(strrchr(path, '/') + 1));
+    strings_add(&s->covered, directory[1] != '\0' ? directory : path);
+    strings_append(&s->found.directories, WORDS(directory));
+    strings_append(&s->found.names, WORDS(strrchr(path, '/') + 1));
 }
 
 /* The mode of a descriptor's link shows whether it is open for writing.
  * `connected` is s->covered before the search of the directories. */
 static void examine(struct survey *s, const char *process,
-                    const struct list *connected)
+                    const struct strings *connected)
 {
     glob_t links = {0};
 
@@ -230,11 +230,12 @@ static void examine(struct survey *s, const char *process,
                 local_files_includes(reachable)) {
                 add_open_file(s, kept_format("%s", path));
             }
-        } else if (!marker_is_beside(reachable) && !list_has(connected, path) &&
+        } else if (!marker_is_beside(reachable) &&
+                   !strings_has(connected, path) &&
                    !is_in_connected_directory(s, path) &&
-                   !list_has(&s->found.databases, path)) {
-            list_add(&s->found.databases, kept_format("%s", path));
-            list_append(&s->found.writers, WORDS(s->service->name));
+                   !strings_has(&s->found.databases, path)) {
+            strings_add(&s->found.databases, kept_format("%s", path));
+            strings_append(&s->found.writers, WORDS(s->service->name));
         }
     }
     globfree(&links);
@@ -242,7 +243,7 @@ static void examine(struct survey *s, const char *process,
 
 /* `cgroup` is a text that the cgroups of the service's processes contain. */
 static void search_processes(struct survey *s, const char *cgroup,
-                             const struct list *connected)
+                             const struct strings *connected)
 {
     glob_t processes = {0};
 
@@ -262,10 +263,10 @@ static void search_processes(struct survey *s, const char *cgroup,
 
 const json_t *local_state_container(const struct container *c)
 {
-    struct list argv = c->engine;
+    struct strings argv = c->engine;
     const char *id;
 
-    list_append(
+    strings_append(
         &argv,
         WORDS("ps", "-aql",
               kept_format("--filter=label=PODMAN_SYSTEMD_UNIT=%s", c->unit)));
@@ -283,7 +284,7 @@ static void search_service(struct survey *s, const struct service *service)
     struct service own = *service;
     struct container container;
     const json_t *existing = NULL;
-    struct list connected;
+    struct strings connected;
 
     if (service->container != NULL) {
         container = *service->container;

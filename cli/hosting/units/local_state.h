@@ -12,9 +12,9 @@
 /* The paths are as the services see them. */
 struct local_state {
     /* Each directory has the names in `names`, as in "key, uploads/". */
-    struct list directories, names;
+    struct strings directories, names;
     /* These SQLite files are open for writing, in the services `writers`. */
-    struct list databases, writers;
+    struct strings databases, writers;
 };
 
 /* Of `a`, only the paths, the local paths and the flags of -files are used. */

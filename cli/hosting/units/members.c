@@ -53,10 +53,10 @@ bool members_check(const char *unit)
 }
 
 /* Adds the services that `unit` starts, unless it is a service itself. */
-static bool add_started(struct list *services, const char *unit)
+static bool add_started(struct strings *services, const char *unit)
 {
     const struct unit *u;
-    struct list started;
+    struct strings started;
 
     if (unit_is(unit, ".service")) {
         return true;
@@ -68,13 +68,13 @@ static bool add_started(struct list *services, const char *unit)
     started = unit_words(u->triggers);
     for (unsigned i = 0; i < started.count; i++) {
         if (unit_is(started.items[i], ".service")) {
-            list_add(services, started.items[i]);
+            strings_add(services, started.items[i]);
         }
     }
     return true;
 }
 
-bool members_add_services(struct list *units)
+bool members_add_services(struct strings *units)
 {
     bool done = true;
 
@@ -85,36 +85,36 @@ bool members_add_services(struct list *units)
 }
 
 /* TriggeredBy= lacks the units that systemd has had no reason to load. */
-static bool find_triggers(const struct unit *service, const struct list *known,
-                          struct list *out)
+static bool find_triggers(const struct unit *service,
+                          const struct strings *known, struct strings *out)
 {
-    struct list others = *known;
+    struct strings others = *known;
 
     if (!unit_is(service->name, ".service")) {
         return true;
     }
     *out = unit_words(service->triggered_by);
-    list_add(&others, kept_format("%s.timer", unit_stem(service->name)));
-    list_add(&others, kept_format("%s.socket", unit_stem(service->name)));
-    list_add(&others, kept_format("%s.path", unit_stem(service->name)));
+    strings_add(&others, kept_format("%s.timer", unit_stem(service->name)));
+    strings_add(&others, kept_format("%s.socket", unit_stem(service->name)));
+    strings_add(&others, kept_format("%s.path", unit_stem(service->name)));
     for (unsigned i = 0; i < others.count; i++) {
-        struct list started = {0};
+        struct strings started = {0};
 
         if (!add_started(&started, others.items[i])) {
             return false;
         }
-        if (list_has(&started, service->name)) {
-            list_add(out, others.items[i]);
+        if (strings_has(&started, service->name)) {
+            strings_add(out, others.items[i]);
         }
     }
     return true;
 }
 
-bool members_add_triggers(struct list *units, const struct list *known)
+bool members_add_triggers(struct strings *units, const struct strings *known)
 {
     for (unsigned i = 0; i < units->count; i++) {
         const struct unit *member = unit_read(units->items[i]);
-        struct list triggers = {0};
+        struct strings triggers = {0};
 
         if (member == NULL || !find_triggers(member, known, &triggers)) {
             return false;
@@ -125,9 +125,9 @@ bool members_add_triggers(struct list *units, const struct list *known)
             if (u == NULL) {
                 return false;
             }
-            if (list_has(known, u->name) || unit_is_enabled(u) ||
+            if (strings_has(known, u->name) || unit_is_enabled(u) ||
                 unit_is_active(u)) {
-                list_add(units, u->name);
+                strings_add(units, u->name);
             }
         }
     }
@@ -135,19 +135,19 @@ bool members_add_triggers(struct list *units, const struct list *known)
 }
 
 /* A socket that is not in use leaves its service an ordinary one. */
-bool members_find_on_demand(const char *unit, const struct list *units,
+bool members_find_on_demand(const char *unit, const struct strings *units,
                             bool *out)
 {
     const struct unit *u = unit_read(unit);
     bool is_oneshot, is_triggered = false;
-    struct list triggers = {0};
+    struct strings triggers = {0};
 
     if (u == NULL || !find_triggers(u, units, &triggers)) {
         return false;
     }
     is_oneshot = strcmp(u->type, "oneshot") == 0;
     for (unsigned i = 0; i < triggers.count; i++) {
-        is_triggered = is_triggered || list_has(units, triggers.items[i]) ||
+        is_triggered = is_triggered || strings_has(units, triggers.items[i]) ||
                        !unit_is(triggers.items[i], ".socket");
     }
     *out = is_triggered

@@ -4,7 +4,7 @@
 #ifndef CLI_HOSTING_UNITS_MEMBERS_H
 #define CLI_HOSTING_UNITS_MEMBERS_H
 
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 #include "hosting/systemd/unit.h"
 
 /* Fails with a message unless systemd has loaded `unit`, and an application can
@@ -12,15 +12,15 @@
 bool members_check(const char *unit);
 
 /* Adds the services that timers, sockets and paths in `units` start. */
-bool members_add_services(struct list *units);
+bool members_add_services(struct strings *units);
 
 /* Adds the timers, sockets and paths that start a service in `units`, if they
  * are enabled, active or in `known`. */
-bool members_add_triggers(struct list *units, const struct list *known);
+bool members_add_triggers(struct strings *units, const struct strings *known);
 
 /* Sets *out if `unit` runs only when something asks for it. `units` are all
  * units of its application. */
-bool members_find_on_demand(const char *unit, const struct list *units,
+bool members_find_on_demand(const char *unit, const struct strings *units,
                             bool *out);
 
 /* Returns the TimeoutStopSec= that the service itself sets, or 0. */

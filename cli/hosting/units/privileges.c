@@ -16,13 +16,13 @@
 /* nftw() passes no argument to its function. */
 static struct {
     size_t root_len;
-    struct list with_capabilities, with_ids;
+    struct strings with_capabilities, with_ids;
 } found;
 
 static int visit(const char *path, const struct stat *st, int kind,
                  struct FTW *at)
 {
-    struct list *list = NULL;
+    struct strings *list = NULL;
 
     (void)at;
     if (kind != FTW_F || !S_ISREG(st->st_mode) || (st->st_mode & 0111) == 0) {
@@ -35,7 +35,7 @@ static int visit(const char *path, const struct stat *st, int kind,
     }
     if (list != NULL && list->count <= NAMES_MAX &&
         system_is_plain(path + found.root_len)) {
-        list_add(list, kept_format("%s", path + found.root_len));
+        strings_add(list, kept_format("%s", path + found.root_len));
     }
     return 0;
 }
@@ -80,7 +80,7 @@ static bool is_unaffected(const char *status)
 }
 
 /* Returns false if the search is incomplete. */
-static bool search(const char *init, struct list *out)
+static bool search(const char *init, struct strings *out)
 {
     const char *root = kept_format("%s/root/.", init);
     bool is_complete;
@@ -90,14 +90,14 @@ static bool search(const char *init, struct list *out)
     is_complete =
         nftw(root, visit, OPEN_DIRECTORIES, FTW_PHYS | FTW_MOUNT) == 0;
     *out = found.with_capabilities;
-    list_add_all(out, &found.with_ids);
+    strings_add_all(out, &found.with_ids);
     return is_complete;
 }
 
 void privileges_report(const struct container *c)
 {
     const char *init = find_init(c);
-    struct list programs = {0};
+    struct strings programs = {0};
     bool has_more;
 
     if (init != NULL && (is_unaffected(text_of(init, "status")) ||
@@ -110,7 +110,8 @@ void privileges_report(const struct container *c)
         "Note: under Marmot, set-user-id programs and file capabilities give "
         "no privileges in %s.%s%s%s\n",
         c->project != NULL ? c->service : c->unit,
-        programs.count > 0 ? " That affects " : "", list_join(&programs, ", "),
+        programs.count > 0 ? " That affects " : "",
+        strings_join(&programs, ", "),
         has_more             ? " and others."
         : programs.count > 0 ? "."
                              : "");

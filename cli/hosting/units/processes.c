@@ -25,10 +25,10 @@ static const char *status_value(const char *pid, const char *key)
     return kept_format("%.*s", (int)strcspn(at, "\t\n"), at);
 }
 
-static struct list list_processes(const struct unit *service)
+static struct strings list_processes(const struct unit *service)
 {
     const size_t skipped = strlen("/proc/");
-    struct list pids = {0};
+    struct strings pids = {0};
     const char **parents;
     glob_t all = {0};
 
@@ -40,11 +40,12 @@ static struct list list_processes(const struct unit *service)
     for (size_t i = 0; i < all.gl_pathc; i++) {
         parents[i] = status_value(all.gl_pathv[i] + skipped, "PPid");
     }
-    list_add(&pids, service->pid);
+    strings_add(&pids, service->pid);
     for (unsigned k = 0; k < pids.count; k++) {
         for (size_t i = 0; i < all.gl_pathc; i++) {
             if (strcmp(parents[i], pids.items[k]) == 0) {
-                list_add(&pids, kept_format("%s", all.gl_pathv[i] + skipped));
+                strings_add(&pids,
+                            kept_format("%s", all.gl_pathv[i] + skipped));
             }
         }
     }
@@ -54,7 +55,7 @@ static struct list list_processes(const struct unit *service)
 
 bool processes_map(const struct unit *service, const char *text)
 {
-    struct list pids = list_processes(service);
+    struct strings pids = list_processes(service);
 
     for (unsigned i = 0; i < pids.count; i++) {
         if (driver_process_maps(atoi(pids.items[i]), text)) {
@@ -64,15 +65,15 @@ bool processes_map(const struct unit *service, const char *text)
     return false;
 }
 
-struct list processes_users(const struct unit *service)
+struct strings processes_users(const struct unit *service)
 {
-    struct list pids = list_processes(service), users = {0};
+    struct strings pids = list_processes(service), users = {0};
 
     for (unsigned i = 0; i < pids.count; i++) {
         const char *user = status_value(pids.items[i], "Uid");
 
         if (user[0] != '\0') {
-            list_add(&users, user);
+            strings_add(&users, user);
         }
     }
     return users;
@@ -92,7 +93,7 @@ static const char *cgroup_of(const char *pid)
 /* A new process is in init.scope until systemd has moved it to the service. */
 const char *processes_find_scope(const struct unit *service)
 {
-    struct list pids = list_processes(service);
+    struct strings pids = list_processes(service);
 
     for (unsigned i = 0; i < pids.count; i++) {
         const char *cgroup = cgroup_of(pids.items[i]);

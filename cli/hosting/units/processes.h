@@ -6,7 +6,7 @@
 #include "hosting/systemd/unit.h"
 
 /* Returns the numbers of their users. */
-struct list processes_users(const struct unit *service);
+struct strings processes_users(const struct unit *service);
 
 /* Returns the name of a scope for which one has left the service, or NULL. */
 const char *processes_find_scope(const struct unit *service);

@@ -70,9 +70,9 @@ static void add_own_mounts(json_t *mounts, const struct compose *p,
 json_t *project_mounts(const struct compose *compose, const char *service)
 {
     json_t *mounts = kept_json(strdup("[]"));
-    struct list owners = {0};
+    struct strings owners = {0};
 
-    list_add(&owners, service);
+    strings_add(&owners, service);
     for (unsigned i = 0; i < owners.count; i++) {
         char *mode = kept_format("%s", owners.items[i]);
         const char *owner = strsep(&mode, ":");
@@ -81,7 +81,7 @@ json_t *project_mounts(const struct compose *compose, const char *service)
 
         add_own_mounts(mounts, compose, owner, may_write);
         for (size_t k = 0; k < json_array_size(lent); k++) {
-            list_add(
+            strings_add(
                 &owners,
                 kept_format("%s%s", json_string_value(json_array_get(lent, k)),
                             may_write ? "" : ":ro"));
@@ -208,8 +208,8 @@ static const char *treatment(const struct project *p, const char *service)
 
 void project_print(const struct project *p)
 {
-    const struct list *services = &p->compose->services;
-    struct list local = {0};
+    const struct strings *services = &p->compose->services;
+    struct strings local = {0};
 
     printf("The services of the project %s run where the application runs:\n",
            p->compose->name);
@@ -224,7 +224,7 @@ void project_print(const struct project *p)
             const json_t *mount = json_array_get(mounts, k);
 
             if (holds_data(mount) && !is_connected(p, mount)) {
-                list_add(
+                strings_add(
                     &local,
                     kept_format("%s of %s",
                                 container_text(mount, "Destination"), service));
@@ -237,7 +237,7 @@ void project_print(const struct project *p)
             "A host that gets the role back still has the old content of its "
             "named volumes and bind mounts. Give a cache a tmpfs or an "
             "anonymous volume.\n",
-            list_join(&local, ", "));
+            strings_join(&local, ", "));
     }
 }
 
@@ -295,7 +295,7 @@ static unsigned stop_timeout_s(const struct project *p, unsigned index)
 /* Most hosts would lack the dependency of such a service. */
 static bool check_dependencies(const struct project *p, const char *service)
 {
-    const struct list *only = &p->groups[1].only;
+    const struct strings *only = &p->groups[1].only;
     const json_t *needs = compose_setting(p->compose, service, "depends_on");
 
     for (unsigned i = 0; !find_in(p->named, service) && i < only->count; i++) {
@@ -320,12 +320,12 @@ static bool find_running(struct project *p)
         const struct unit *u = unit_read(compose_unit(p->compose, service));
 
         if (u == NULL || system_exists(cleaner_path(group_name(u->name)))) {
-            p->running = (struct list){0};
+            p->running = (struct strings){0};
             return u != NULL;
         }
         if (strcmp(compose_state(c, "Status"), "running") == 0 &&
-            list_has(&p->compose->services, service) && !unit_is_active(u)) {
-            list_add(&p->running, service);
+            strings_has(&p->compose->services, service) && !unit_is_active(u)) {
+            strings_add(&p->running, service);
         }
     }
     return all != NULL ||
@@ -334,13 +334,13 @@ static bool find_running(struct project *p)
 
 bool project_plan(struct project *p, const struct application *a)
 {
-    struct list singletons = {0};
+    struct strings singletons = {0};
     bool has_others = false, done = true;
 
     for (const struct container *c = p->named; c != NULL; c = c->next) {
         if (c->project != NULL &&
             application_find_unit(a, c->unit)->singleton) {
-            list_add(&singletons, c->service);
+            strings_add(&singletons, c->service);
         } else {
             has_others = has_others || c->project != NULL;
         }
@@ -353,8 +353,8 @@ bool project_plan(struct project *p, const struct application *a)
 
         if (c->project != NULL && p->groups[index].name == NULL) {
             p->groups[index].name = group_name(c->unit);
-            if (list_has(&singletons, c->service)) {
-                list_add(&p->groups[index].singleton, a->name);
+            if (strings_has(&singletons, c->service)) {
+                strings_add(&p->groups[index].singleton, a->name);
             }
             c->stop_timeout_s = stop_timeout_s(p, index);
         }
@@ -366,12 +366,12 @@ bool project_plan(struct project *p, const struct application *a)
         const char *service = p->compose->services.items[i];
         struct compose_group *g = &p->groups[group_index(p, service)];
 
-        list_add(&g->known, service);
+        strings_add(&g->known, service);
         if (container_of(p, service) != NULL) {
-            list_add(&g->with_marmot, service);
+            strings_add(&g->with_marmot, service);
         }
         if (is_server(p, service)) {
-            list_add(&g->servers, service);
+            strings_add(&g->servers, service);
         }
         done = check_dependencies(p, service);
     }
@@ -430,8 +430,8 @@ static const char *follower_text(const struct container *c,
         c->service, runner_of(g), c->project->directory);
 }
 
-void project_add_units(const struct project *p, struct list *paths,
-                       struct list *texts)
+void project_add_units(const struct project *p, struct strings *paths,
+                       struct strings *texts)
 {
     for (const struct container *c = p->named; c != NULL; c = c->next) {
         unsigned index = c->project != NULL ? group_index(p, c->service) : 0;
@@ -441,20 +441,21 @@ void project_add_units(const struct project *p, struct list *paths,
         if (c->project == NULL) {
             continue;
         }
-        list_add(paths, kept_format(UNIT_DIRECTORY "/%s", c->unit));
-        list_append(texts, WORDS(kept_format(
-                               "%s\n[Install]\nWantedBy=multi-user.target\n",
-                               is_runner ? runner_text(p, index)
-                                         : follower_text(c, g))));
+        strings_add(paths, kept_format(UNIT_DIRECTORY "/%s", c->unit));
+        strings_append(texts, WORDS(kept_format(
+                                  "%s\n[Install]\nWantedBy=multi-user.target\n",
+                                  is_runner ? runner_text(p, index)
+                                            : follower_text(c, g))));
         if (!is_runner) {
             continue;
         }
-        list_add(paths, cleaner_path(g->name));
-        list_add(paths, kept_format(UNIT_DIRECTORY
-                                    "/docker.service.d/" COMPOSE_CLEANER_PREFIX
-                                    "%s.conf",
-                                    g->name));
-        list_append(
+        strings_add(paths, cleaner_path(g->name));
+        strings_add(
+            paths,
+            kept_format(UNIT_DIRECTORY
+                        "/docker.service.d/" COMPOSE_CLEANER_PREFIX "%s.conf",
+                        g->name));
+        strings_append(
             texts, WORDS(kept_format("[Unit]\nDescription=Cleanup after %s\n%s",
                                      c->unit, process_text(p, g, "clean")),
                          kept_format("[Unit]\nWants=%s\n",
@@ -463,12 +464,12 @@ void project_add_units(const struct project *p, struct list *paths,
 }
 
 static void print_items(FILE *out, const char *key, const char *const first[],
-                        const struct list *more)
+                        const struct strings *more)
 {
-    struct list all = {0};
+    struct strings all = {0};
 
-    list_append(&all, first);
-    list_add_all(&all, more);
+    strings_append(&all, first);
+    strings_add_all(&all, more);
     fprintf(out, "    %s:\n", key);
     for (unsigned i = 0; i < all.count; i++) {
         fprintf(out, "      - %s\n", compose_group_quote(all.items[i]));
@@ -486,7 +487,7 @@ static void print_service(FILE *out, const struct project *p,
 
     fprintf(out, "  \"%s\":\n    extends: {file: %s, service: \"%s\"}\n",
             service, compose_group_state_file(g), service);
-    if (list_has(&g->servers, service)) {
+    if (strings_has(&g->servers, service)) {
         fputs("    restart: \"no\"\n", out);
     } else if (policy != NULL && strcmp(policy, "always") == 0) {
         /* Otherwise Docker would start it on a standby after each boot. */
@@ -554,7 +555,7 @@ bool project_create(const struct project *p)
 bool project_restore(const struct project *p)
 {
     return p->running.count == 0 ||
-           compose_command(
-               p->compose, false,
-               kept_format("up -d --no-deps %s", list_join(&p->running, " ")));
+           compose_command(p->compose, false,
+                           kept_format("up -d --no-deps %s",
+                                       strings_join(&p->running, " ")));
 }

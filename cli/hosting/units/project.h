@@ -16,9 +16,9 @@ struct project {
     const struct compose *compose;
     struct container *named; /* The list can also have Quadlet's containers. */
     struct container *writers; /* These get Marmot, and have no unit. */
-    struct list sources;       /* These directories are connected volumes. */
+    struct strings sources;    /* These directories are connected volumes. */
     struct compose_group groups[2]; /* The second has the -only-one services. */
-    struct list running;            /* These services ran without a unit. */
+    struct strings running;         /* These services ran without a unit. */
 };
 
 /* Returns the mounts that Compose would give `service`, in the form of docker
@@ -35,8 +35,8 @@ void project_print(const struct project *p);
 bool project_plan(struct project *p, const struct application *a);
 
 /* Appends the paths and texts of the project's units. */
-void project_add_units(const struct project *p, struct list *paths,
-                       struct list *texts);
+void project_add_units(const struct project *p, struct strings *paths,
+                       struct strings *texts);
 
 /* Returns the text of Marmot's override file. */
 const char *project_override(const struct project *p);

@@ -287,7 +287,7 @@ static const char *copy_of(const struct service *s, const char *vfs,
 /* This includes the copies that a killed command has left. */
 static void remove_copies(void)
 {
-    struct list names = {0};
+    struct strings names = {0};
     glob_t found = {0};
 
     (void)glob(TEST_PREFIX "*", 0, NULL, &found);
@@ -297,8 +297,8 @@ static void remove_copies(void)
         if (text == NULL || strstr(text, TEST_MARK) == NULL) {
             continue;
         }
-        list_add(&names,
-                 kept_format("%s", strrchr(found.gl_pathv[i], '/') + 1));
+        strings_add(&names,
+                    kept_format("%s", strrchr(found.gl_pathv[i], '/') + 1));
         (void)unlink(found.gl_pathv[i]);
     }
     unit_reset_failed(&names);
@@ -376,7 +376,7 @@ bool proof_rehearse(const struct service *s, bool has_directories)
 bool proof_check_writers(const struct service *services, unsigned count,
                          const char *path)
 {
-    struct list denied = {0};
+    struct strings denied = {0};
     const char *copy = NULL;
 
     if (system_is_dry_run() || !system_exists(path)) {
@@ -387,13 +387,13 @@ bool proof_check_writers(const struct service *services, unsigned count,
             run_copy(s, PROOF_NO_COMMIT, path, &copy) != LACKS_ACCESS) {
             return true;
         }
-        list_add(&denied, s->name);
+        strings_add(&denied, s->name);
     }
     node_service_print_journal(copy);
     return system_fail(
         "%s cannot be written with the user and restrictions of %s. Check the "
         "path, its permissions, and ReadWritePaths=",
-        path, list_join(&denied, " or "));
+        path, strings_join(&denied, " or "));
 }
 
 static const char *vfs_of(const struct service *s)

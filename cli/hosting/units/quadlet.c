@@ -37,10 +37,10 @@ bool quadlet_is_unit(const struct unit *u)
 }
 
 /* systemctl show would not tell a space in a word from one between words. */
-static struct list command_of(const char *unit)
+static struct strings command_of(const char *unit)
 {
     const char *object = "/org/freedesktop/systemd1/unit/";
-    struct list words = {0};
+    struct strings words = {0};
     const json_t *answer, *argv;
 
     for (const char *at = unit; *at != '\0'; at++) {
@@ -57,7 +57,8 @@ static struct list command_of(const char *unit)
     argv =
         json_array_get(json_array_get(json_object_get(answer, "data"), 0), 1);
     for (size_t i = 0; i < json_array_size(argv); i++) {
-        list_append(&words, WORDS(json_string_value(json_array_get(argv, i))));
+        strings_append(&words,
+                       WORDS(json_string_value(json_array_get(argv, i))));
     }
     return words;
 }
@@ -77,12 +78,12 @@ static bool check_version(const struct container *c)
 
 bool quadlet_find(struct container *c)
 {
-    struct list words = command_of(c->unit);
+    struct strings words = command_of(c->unit);
     struct account user;
 
     for (unsigned i = 0; i < words.count && strcmp(words.items[i], "run") != 0;
          i++) {
-        list_append(&c->engine, WORDS(words.items[i]));
+        strings_append(&c->engine, WORDS(words.items[i]));
     }
     if (c->engine.count == words.count || c->engine.count == 0) {
         return system_fail(
@@ -99,9 +100,9 @@ bool quadlet_find(struct container *c)
             "cannot share. Move User= from [Service] to [Container]",
             c->unit);
     }
-    if (!list_has(&words, "--cgroups=split") &&
-        !list_has(&words, "--cgroups=disabled") && !list_has(&words, "split") &&
-        !list_has(&words, "disabled")) {
+    if (!strings_has(&words, "--cgroups=split") &&
+        !strings_has(&words, "--cgroups=disabled") &&
+        !strings_has(&words, "split") && !strings_has(&words, "disabled")) {
         return system_fail(
             "the container of %s runs outside its unit, where the companion "
             "cannot kill it. Remove CgroupsMode=",
@@ -112,7 +113,8 @@ bool quadlet_find(struct container *c)
 
 bool quadlet_prepare(const struct container *c)
 {
-    struct list needed = unit_words(c->properties->required), resources = {0};
+    struct strings needed = unit_words(c->properties->required),
+                   resources = {0};
 
     for (unsigned i = 0; i < needed.count; i++) {
         const struct unit *u = unit_read(needed.items[i]);
@@ -122,7 +124,7 @@ bool quadlet_prepare(const struct container *c)
         }
         if (unit_is(u->source, ".volume") || unit_is(u->source, ".network") ||
             unit_is(u->source, ".image") || unit_is(u->source, ".build")) {
-            list_add(&resources, needed.items[i]);
+            strings_add(&resources, needed.items[i]);
         }
     }
     return unit_command("start", &resources);
@@ -135,21 +137,21 @@ static bool is_among(const char *names, const char *flag)
 }
 
 /* systemd would replace each ${NAME} when it starts the command. */
-static void append_expanded(struct list *out, const char *word)
+static void append_expanded(struct strings *out, const char *word)
 {
     char why[256];
     const char *expanded = kept(environment_expand(word, why, sizeof why));
 
-    list_append(out, WORDS(expanded != NULL ? expanded : word));
+    strings_append(out, WORDS(expanded != NULL ? expanded : word));
 }
 
 bool quadlet_one_off(const struct container *c, bool is_connected,
-                     const struct list *flags, struct list *out)
+                     const struct strings *flags, struct strings *out)
 {
-    struct list words = command_of(c->unit);
+    struct strings words = command_of(c->unit);
     unsigned at = c->engine.count + 1;
     bool is_ours = false;
-    struct list environment = {0};
+    struct strings environment = {0};
     struct account root;
 
     if (!service_find_user(c->properties, &root) ||
@@ -158,7 +160,7 @@ bool quadlet_one_off(const struct container *c, bool is_connected,
     }
     environ = (char **)environment.items;
     *out = c->engine;
-    list_append(out, WORDS("run"));
+    strings_append(out, WORDS("run"));
     while (at + 1 < words.count && words.items[at][0] == '-') {
         const char *flag = words.items[at];
         unsigned end =
@@ -178,7 +180,7 @@ bool quadlet_one_off(const struct container *c, bool is_connected,
             "each flag as --NAME=VALUE",
             c->unit);
     }
-    list_append(out, flags->items);
+    strings_append(out, flags->items);
     append_expanded(out, words.items[at]);
     return true;
 }
@@ -193,6 +195,6 @@ const char *quadlet_text(const struct container *c)
 {
     return kept_format("[Container]\nPodmanArgs=" FIRST_ARGUMENT
                        " --init --volume=%s --env=%s " LAST_ARGUMENT "\n",
-                       list_join(&c->volumes, " --volume="),
-                       list_join(&c->variables, " --env="));
+                       strings_join(&c->volumes, " --volume="),
+                       strings_join(&c->variables, " --env="));
 }

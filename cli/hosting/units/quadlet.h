@@ -19,7 +19,7 @@ bool quadlet_prepare(const struct container *c);
 /* Writes the words up to the command of a one-off container. This process gets
  * the unit's environment in place of its own, so it must only execute them. */
 bool quadlet_one_off(const struct container *c, bool is_connected,
-                     const struct list *flags, struct list *out);
+                     const struct strings *flags, struct strings *out);
 
 /* These return the drop-in for the .container file. */
 const char *quadlet_path(const struct container *c);

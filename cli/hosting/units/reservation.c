@@ -9,7 +9,7 @@
 #include "cli/hosting/host/node_service.h"
 #include "cli/internal.h"
 #include "hosting/companion/application.h"
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 
 #define STEP_US 100000u
 #define COMPANION_MS 30000u

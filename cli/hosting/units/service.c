@@ -23,7 +23,7 @@
 bool service_find_user(const struct unit *u, struct account *out)
 {
     const char *user = u->user, *group = u->group;
-    struct list more = unit_words(u->more_groups);
+    struct strings more = unit_words(u->more_groups);
     bool found =
         system_find_account(user[0] != '\0' ? user : "root", out) ||
         system_fail(
@@ -44,10 +44,10 @@ bool service_find_user(const struct unit *u, struct account *out)
 
 /* A name with a specifier is not found later, and so counts as an unknown
  * program. */
-struct list service_programs(const struct service *s, const char *key)
+struct strings service_programs(const struct service *s, const char *key)
 {
     char *rest = kept(drop_in_values(s->lines, key));
-    struct list programs = {0};
+    struct strings programs = {0};
 
     for (char *line; (line = strsep(&rest, "\n")) != NULL;) {
         bool is_quoted;
@@ -58,7 +58,7 @@ struct list service_programs(const struct service *s, const char *key)
         line += strspn(line, DROP_IN_COMMAND_PREFIXES);
         line[strcspn(line, is_quoted ? "\"'" : " \t")] = '\0';
         if (line[0] != '\0') {
-            list_add(&programs, line);
+            strings_add(&programs, line);
         }
     }
     return programs;
@@ -99,7 +99,7 @@ static enum loading ask_doctor(const struct service *s, const char *program)
     return loading;
 }
 
-static enum loading worst_of(const struct service *s, struct list programs)
+static enum loading worst_of(const struct service *s, struct strings programs)
 {
     enum loading worst = LOADS_LIBRARY;
 
@@ -112,7 +112,7 @@ static enum loading worst_of(const struct service *s, struct list programs)
 }
 
 /* Returns the file capabilities of the programs, as a mask. */
-static uint64_t capabilities_of(struct list programs)
+static uint64_t capabilities_of(struct strings programs)
 {
     uint64_t mask = 0;
 
@@ -133,22 +133,22 @@ static uint64_t capabilities_of(struct list programs)
  * marmot run the program keeps only those that its parent has already. */
 static const char *capabilities_to_keep(const struct service *s, uint64_t mask)
 {
-    struct list numbers = {0};
+    struct strings numbers = {0};
 
     if (strcmp(s->unit->no_new_privileges, "yes") == 0) {
         return NULL;
     }
     for (unsigned bit = 0; bit < 64; bit++) {
         if ((mask >> bit & 1) != 0) {
-            list_add(&numbers, kept_format("%u", bit));
+            strings_add(&numbers, kept_format("%u", bit));
         }
     }
-    return numbers.count > 0 ? list_join(&numbers, " ") : NULL;
+    return numbers.count > 0 ? strings_join(&numbers, " ") : NULL;
 }
 
 /* Only a static program can have a signal handler that interrupts its commits.
  * Those of Go never do. */
-static bool needs_tracing(struct list programs)
+static bool needs_tracing(struct strings programs)
 {
     for (unsigned i = 0; i < programs.count; i++) {
         struct elf_look look;
@@ -163,7 +163,7 @@ static bool needs_tracing(struct list programs)
     return false;
 }
 
-static bool check_kernel(const struct service *s, struct list programs,
+static bool check_kernel(const struct service *s, struct strings programs,
                          const char *library)
 {
     for (unsigned i = 0;
@@ -191,10 +191,10 @@ static bool forks(const struct service *s)
 
 /* Under marmot run, a daemon is not systemd's child, so systemd does not learn
  * how it has ended. A start script is therefore not enough to wrap a daemon. */
-static bool needs_wrapping(const struct service *s, struct list programs)
+static bool needs_wrapping(const struct service *s, struct strings programs)
 {
-    struct list helpers = service_programs(s, "ExecStartPre");
-    struct list later = service_programs(s, "ExecStartPost");
+    struct strings helpers = service_programs(s, "ExecStartPre");
+    struct strings later = service_programs(s, "ExecStartPost");
     enum loading loading = worst_of(s, programs);
     char daemon[PATH_MAX];
 
@@ -206,7 +206,7 @@ static bool needs_wrapping(const struct service *s, struct list programs)
                    NULL &&
                ask_doctor(s, daemon) == NEEDS_RUN;
     }
-    list_add_all(&helpers, &later);
+    strings_add_all(&helpers, &later);
     return worst_of(s, helpers) == NEEDS_RUN;
 }
 
@@ -248,7 +248,7 @@ bool service_init(struct service *s, const char *name, const char *paths,
 {
     char library[PATH_MAX];
     struct drop_in d = {.library = library, .paths = paths};
-    struct list programs;
+    struct strings programs;
     uint64_t capabilities;
 
     if (!service_read(s, unit_read(name))) {
@@ -299,12 +299,12 @@ bool service_init_container(struct service *s, const struct container *c)
 /* A library is seen only while the service runs. */
 static bool uses_driver(const struct service *s, const struct driver *driver)
 {
-    struct list programs = service_programs(s, "ExecStart");
+    struct strings programs = service_programs(s, "ExecStart");
 
     if (driver->library != NULL) {
         return processes_map(s->unit, driver->library);
     }
-    list_add(&programs, kept_format("/proc/%s/exe", s->unit->pid));
+    strings_add(&programs, kept_format("/proc/%s/exe", s->unit->pid));
     for (unsigned i = 0; i < programs.count; i++) {
         struct elf_look look;
         char path[PATH_MAX];

@@ -28,7 +28,7 @@ bool service_read(struct service *s, const struct unit *u);
 
 /* Returns the programs that the commands of `key`, such as "ExecStart", start.
  */
-struct list service_programs(const struct service *s, const char *key);
+struct strings service_programs(const struct service *s, const char *key);
 
 /* Fails if the loaded service cannot be connected to a node of `node`, or would
  * lose one of its settings. `paths` assigns MARMOT_PATHS. Changes nothing. */

@@ -189,16 +189,16 @@ static void add_units(struct volumes *v, const char *source, const char *point)
 {
     const char *disk = unit_mounting(source);
 
-    list_add(&v->paths, unit_path(point));
-    list_add(
+    strings_add(&v->paths, unit_path(point));
+    strings_add(
         &v->texts,
         kept_format("[Mount]\nWhat=%s\nWhere=%s\nType=none\nOptions=bind\n",
                     source, point));
     if (disk != NULL) {
-        list_add(&v->paths, kept_format(UNIT_DIRECTORY "/%s.d/%s.conf", disk,
-                                        unit_of_mount(point)));
-        list_add(&v->texts,
-                 kept_format("[Unit]\nWants=%s\n", unit_of_mount(point)));
+        strings_add(&v->paths, kept_format(UNIT_DIRECTORY "/%s.d/%s.conf", disk,
+                                           unit_of_mount(point)));
+        strings_add(&v->texts,
+                    kept_format("[Unit]\nWants=%s\n", unit_of_mount(point)));
     }
 }
 
@@ -222,10 +222,10 @@ static bool attach(struct volumes *v, const char *source, const char *point)
             return false;
         }
     }
-    if (!list_has(&v->paths, unit)) {
+    if (!strings_has(&v->paths, unit)) {
         add_units(v, source, point);
     }
-    list_add(&v->points, point);
+    strings_add(&v->points, point);
     return adopt_if_empty(point, v->node);
 }
 
@@ -259,7 +259,7 @@ static bool is_name_taken(const struct volumes *v, const struct container *c,
 
             if (strcmp(name_of(other), name_of(mount)) == 0 &&
                 strcmp(source, container_text(mount, "Source")) != 0 &&
-                list_has(&v->sources, source)) {
+                strings_has(&v->sources, source)) {
                 return true;
             }
         }
@@ -354,7 +354,7 @@ void volumes_note(struct volumes *v, const char *path)
 
     if (!app_path_is_below(path, VOLUMES_DIRECTORY) &&
         locate(v->containers, path, &at)) {
-        list_add(&v->sources, container_text(at.mount, "Source"));
+        strings_add(&v->sources, container_text(at.mount, "Source"));
     }
 }
 
@@ -366,8 +366,8 @@ void volumes_note_unit(struct volumes *v, const char *file)
 
     if (line != NULL) {
         line = strchr(line, '=') + 1;
-        list_add(&v->sources,
-                 kept_format("%.*s", (int)strcspn(line, "\n"), line));
+        strings_add(&v->sources,
+                    kept_format("%.*s", (int)strcspn(line, "\n"), line));
     }
 }
 

@@ -18,9 +18,9 @@ struct volumes {
     const char *application;
     const struct account *node;
     const struct container *containers; /* They have been inspected. */
-    struct list sources;      /* These directories are the connected volumes. */
-    struct list points;       /* volumes_translate() has used these. */
-    struct list paths, texts; /* These mount units keep the mounts. */
+    struct strings sources; /* These directories are the connected volumes. */
+    struct strings points;  /* volumes_translate() has used these. */
+    struct strings paths, texts; /* These mount units keep the mounts. */
 };
 
 /* Adds the volume that has `path` to v->sources, if there is one. */

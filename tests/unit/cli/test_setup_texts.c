@@ -198,13 +198,13 @@ static void an_environment_is_read_as_systemd_does(void **state)
     char file[] =
         "# A=0\n;A=0\n A = 1 2 \r\nno value\nB=\"x\n\\\"y\\n\"\nC='\\$' \n"
         "export D=1\nE=a\\\nb\\ \nF=it's #1\nG=";
-    struct list all = {0};
+    struct strings all = {0};
 
     (void)state;
     variables_parse_words(&all, words);
-    assert_string_equal(list_join(&all, "|"), "A=1|B=x \"y\" $z\n|C=");
+    assert_string_equal(strings_join(&all, "|"), "A=1|B=x \"y\" $z\n|C=");
     variables_parse_file(&all, file);
-    assert_string_equal(list_join(&all, "|"),
+    assert_string_equal(strings_join(&all, "|"),
                         "A=1 2|B=x\n\"y\\n|C=\\$|E=ab |F=it's #1|G=");
 }
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "hosting/systemd/file_trace.h"
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 #include "tests/unit/folder.h"
 
 static bool may_only_look_up(const void *name, const char *path,

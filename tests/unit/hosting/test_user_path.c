@@ -1,7 +1,7 @@
 /* Which paths the application's user controls. */
 #include <unistd.h>
 
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 #include "hosting/systemd/user_path.h"
 #include "tests/unit/folder.h"
 

@@ -1,4 +1,4 @@
-#include "hosting/systemd/list.h"
+#include "hosting/systemd/strings.h"
 
 #include <string.h>
 
@@ -35,7 +35,7 @@ void *kept_alloc(size_t size)
     return memory;
 }
 
-bool list_has(const struct list *l, const char *item)
+bool strings_has(const struct strings *l, const char *item)
 {
     for (unsigned i = 0; i < l->count; i++) {
         if (strcmp(l->items[i], item) == 0) {
@@ -46,7 +46,7 @@ bool list_has(const struct list *l, const char *item)
 }
 
 /* The items move each time, so a copy of a list never changes. */
-void list_append(struct list *l, const char *const words[])
+void strings_append(struct strings *l, const char *const words[])
 {
     for (; *words != NULL; words++) {
         const char **items = kept_alloc((l->count + 2) * sizeof *items);
@@ -59,44 +59,46 @@ void list_append(struct list *l, const char *const words[])
     }
 }
 
-void list_add(struct list *l, const char *item)
+void strings_add(struct strings *l, const char *item)
 {
-    if (!list_has(l, item)) {
-        list_append(l, WORDS(item));
+    if (!strings_has(l, item)) {
+        strings_append(l, WORDS(item));
     }
 }
 
-void list_add_all(struct list *l, const struct list *more)
+void strings_add_all(struct strings *l, const struct strings *more)
 {
     for (unsigned i = 0; i < more->count; i++) {
-        list_add(l, more->items[i]);
+        strings_add(l, more->items[i]);
     }
 }
 
-void list_add_split(struct list *l, const char *text, const char *separators)
+void strings_add_split(struct strings *l, const char *text,
+                       const char *separators)
 {
     char *rest = kept_format("%s", text);
 
     for (const char *part; (part = strsep(&rest, separators)) != NULL;) {
         if (part[0] != '\0') {
-            list_add(l, part);
+            strings_add(l, part);
         }
     }
 }
 
-struct list list_without(const struct list *l, const struct list *other)
+struct strings strings_without(const struct strings *l,
+                               const struct strings *other)
 {
-    struct list rest = {0};
+    struct strings rest = {0};
 
     for (unsigned i = 0; i < l->count; i++) {
-        if (!list_has(other, l->items[i])) {
-            list_add(&rest, l->items[i]);
+        if (!strings_has(other, l->items[i])) {
+            strings_add(&rest, l->items[i]);
         }
     }
     return rest;
 }
 
-const char *list_join(const struct list *l, const char *separator)
+const char *strings_join(const struct strings *l, const char *separator)
 {
     const char *text = l->count > 0 ? l->items[0] : "";
 

@@ -1,8 +1,8 @@
 /* Texts and lists of texts that last until the command exits. A setup command
  * runs briefly, and passes the same names and paths through all of its steps,
  * so nobody frees them. A long-running process must not use this module. */
-#ifndef HOSTING_SYSTEMD_LIST_H
-#define HOSTING_SYSTEMD_LIST_H
+#ifndef HOSTING_SYSTEMD_STRINGS_H
+#define HOSTING_SYSTEMD_STRINGS_H
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -22,26 +22,28 @@ void *kept_alloc(size_t size) __attribute__((returns_nonnull));
 #define kept_format(...) kept(system_format(__VA_ARGS__))
 
 /* A zeroed list is empty. Otherwise a NULL follows the last item. */
-struct list {
+struct strings {
     const char **items;
     unsigned count;
 };
 
-bool list_has(const struct list *l, const char *item);
+bool strings_has(const struct strings *l, const char *item);
 
 /* Appends the borrowed `item`, unless the list has it. */
-void list_add(struct list *l, const char *item);
-void list_add_all(struct list *l, const struct list *more);
+void strings_add(struct strings *l, const char *item);
+void strings_add_all(struct strings *l, const struct strings *more);
 
 /* Appends the borrowed `words`, even those that the list has. */
-void list_append(struct list *l, const char *const words[]);
+void strings_append(struct strings *l, const char *const words[]);
 
 /* Adds the parts of `text` between the characters of `separators`. */
-void list_add_split(struct list *l, const char *text, const char *separators);
+void strings_add_split(struct strings *l, const char *text,
+                       const char *separators);
 
 /* Returns the items of `l` that `other` lacks. */
-struct list list_without(const struct list *l, const struct list *other);
+struct strings strings_without(const struct strings *l,
+                               const struct strings *other);
 
-const char *list_join(const struct list *l, const char *separator);
+const char *strings_join(const struct strings *l, const char *separator);
 
 #endif
