@@ -1,3 +1,16 @@
+/* The full check is PRAGMA integrity_check. This host's SQLite can differ from
+ * the application's, so three of its failures do not mean that the file is
+ * corrupt:
+ *
+ * - The schema needs a function or collation that only the application has.
+ *   PRAGMA quick_check then runs with placeholder collations, and only errors
+ *   in the b-trees or the free list count.
+ * - This SQLite cannot parse the schema, but can read sqlite_master. A newer
+ *   version may have written the file, so it passes with a warning.
+ * - Every error is about a computed index: one that is partial, or that uses an
+ *   expression, a virtual column or a collation other than BINARY. The
+ *   application may compute it differently, so the file passes with a
+ *   warning. */
 #include "cli/check_file.h"
 
 #include <limits.h>

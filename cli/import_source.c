@@ -1,3 +1,16 @@
+/* A source is read in one of two ways. An uncompressed database in a regular
+ * file is copied together with its WAL or journal (copy_database.h). Any other
+ * source is read as a stream, and decompressed if it is in gzip format. The
+ * first block of the stream shows whether it is a database, which is written
+ * out unchanged, or an SQL dump, which is executed (sql_dump.h).
+ *
+ * A stream cannot include a WAL or journal. A streamed database is therefore
+ * refused if it comes from a file that has one with content.
+ *
+ * Validation checks that the private file has all the pages that its header
+ * counts, truncates it to that size, and sets WAL mode in the header. It then
+ * compares the page size with the target's, and checks the content
+ * (check_file.h). */
 #include "cli/import_source.h"
 
 #include <endian.h>

@@ -1,5 +1,11 @@
-/* The summary at the top of `marmot status`. A line is omitted if the node is
- * too old to report its data. */
+/* Formats the "overview" object of a node's /status for `marmot status`.
+ *
+ * The verdict comes first: the node's own summary of the cluster's health, as a
+ * state and a message. The next lines show how many nodes are connected and how
+ * many more may fail, optionally the databases, the commit rate and the disk
+ * space, and the members' versions if they differ. Recent events are printed as
+ * a separate table. A line is omitted if the node is too old to report its
+ * data. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

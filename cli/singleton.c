@@ -1,4 +1,18 @@
-/* marmot switchover and retire, and the singleton role in other commands. */
+/* marmot switchover and retire, and the singleton role in other commands.
+ *
+ * A singleton is an application that runs on one host at a time. That host
+ * holds the role, and the others are standbys. The role's generation increases
+ * whenever a host takes it. A switchover polls the node's /health throughout:
+ *
+ * 1. Repeat the request until the role shows it. The request names the current
+ *    generation, so it cannot move the role twice.
+ * 2. Wait for a new generation. If the request disappears first, no standby has
+ *    accepted the role, and the command fails.
+ * 3. Check that the intended host has the role, and wait until the program has
+ *    run there for 5 s.
+ *
+ * Retiring removes the singleton from a database. The command repeats that
+ * request until the node reports that it is done. */
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>

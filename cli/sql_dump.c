@@ -1,3 +1,12 @@
+/* The text arrives in arbitrary pieces, and is collected line by line. A small
+ * scanner tracks quotes and comments. When a line ends with a semicolon outside
+ * them and sqlite3_complete() agrees, the collected statements are executed.
+ * The first error ends the import, and is reported with its line number.
+ *
+ * A dump is not trusted. An authorizer refuses ATTACH, VACUUM and functions
+ * that load code, and ignores pragmas that do not affect the content. A dump
+ * also fails if it contains ROLLBACK, ends inside a statement or a transaction,
+ * or creates no table. */
 #include "cli/sql_dump.h"
 
 #include <ctype.h>

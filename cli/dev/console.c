@@ -1,3 +1,12 @@
+/* Reads one command per line, such as "sql a SELECT 1" or "kill b", and runs it
+ * on one of the three hosts (hosts.h). While the console waits for input, it
+ * shows the programs' output and reports processes that have exited.
+ *
+ * "sql" and "status" run in a child process, so each line of SQL has its own
+ * connection. After "kill", "stop" or "start", the console waits until the
+ * running nodes are healthy, provided that they are a majority. If all three
+ * are running, it also verifies that their copies of each database are
+ * identical. */
 #include "cli/dev/console.h"
 
 #include <sqlite3.h>

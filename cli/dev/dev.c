@@ -1,3 +1,16 @@
+/* Sets up the cluster of marmot dev, runs the console, and cleans up.
+ *
+ * 1. Create a temporary directory with a subdirectory for each host, the
+ *    cluster's secret, and one control pane key for all nodes.
+ * 2. If the user has named a database, copy it to the first host. The other
+ *    hosts get it by replication.
+ * 3. Choose the ports, and start the dashboard.
+ * 4. Start the three nodes, and wait until each is healthy and has that
+ *    database.
+ * 5. Start the user's program, if any, on every host, and run the console.
+ *
+ * When the console returns or a step fails, all processes are killed and the
+ * directory is deleted. */
 #include "cli/dev/dev.h"
 
 #include <errno.h>

@@ -1,3 +1,14 @@
+/* Starts, watches and stops the processes of each host. Every node and program
+ * runs below a keeper, a process that also kills its descendants (keeper.h).
+ *
+ * A node listens on 127.0.0.1, bootstraps the cluster with the other two, and
+ * logs to a file in its host's directory. The user's program runs under marmot
+ * run, with {db}, {dir} and {port} in its arguments replaced by the host's
+ * values. Its output arrives through a pipe, and is printed line by line after
+ * the host's name.
+ *
+ * A process that exits is reported, but not restarted. An orderly stop sends
+ * SIGTERM, and kills the process if it is still running after 10 s. */
 #include "cli/dev/hosts.h"
 
 #include <errno.h>
