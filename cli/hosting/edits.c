@@ -1,3 +1,15 @@
+/* An edit is a path with its new content and its former content, so the same
+ * list can be applied in order and reverted in reverse order. The list has:
+ *
+ * 1. The removal of the drop-ins of units that leave the application.
+ * 2. The application's description (hosting/companion/application.h).
+ * 3. The companion's unit, a drop-in for each of the application's units, and
+ *    the files for its containers.
+ * 4. A drop-in that lets the node's unit write the application's directories.
+ * 5. The removal of all other files of the applications that the plan replaces.
+ *
+ * Units that leave are disabled before the edits. The companion and the units
+ * of Compose services are enabled after them. */
 #include "cli/hosting/edits.h"
 
 #include <errno.h>

@@ -1,4 +1,14 @@
-/* marmot init, join and token. */
+/* marmot init, join and token.
+ *
+ * A token is one word with all that a host needs to join a cluster: the shared
+ * settings, the secret, the node's name and user, and the keys of the archive
+ * (host/token.h). init builds that content from its arguments, and join decodes
+ * it from a token. Both then set up the node from it (new_node.h), and wait
+ * until the node is healthy or lacks only the other hosts. init ends by
+ * printing the token. marmot token builds it again from the node's files.
+ *
+ * A repeated init keeps the secret and the ports, because other hosts may
+ * already have them. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,3 +1,17 @@
+/* What is already on the host decides between three cases:
+ *
+ * - The node has a Raft log, and a configuration from marmot init or join. The
+ *   role, the secret and the user must match the command's. The configuration
+ *   stays, and only the installed files and the permissions are repaired.
+ * - There is a configuration that someone else has written, or data of an
+ *   earlier node without its configuration. The command fails.
+ * - Otherwise the node has no cluster yet, and is created. The command finds
+ *   this host among the peers, finds or adds the user, installs the release,
+ *   and stops the node if anything has changed. It then writes the secrets, and
+ *   the configuration last.
+ *
+ * Finally the unit is enabled and started. Without systemd, the command prints
+ * how to start the node. */
 #include "cli/hosting/new_node.h"
 
 #include <glob.h>

@@ -1,3 +1,17 @@
+/* A plan is built in two stages. The first finds the units: those on the
+ * command line, the services that they start, and with -add those of the former
+ * applications. The application keeps a former name, takes the name that the
+ * same units have on other hosts, or is named after its first service.
+ *
+ * The second stage completes the plan, and stops at the first failure:
+ *
+ * 1. Decide which units are singleton units, and check the flags.
+ * 2. Inspect the containers, and resolve the database paths.
+ * 3. Decide how each service gets Marmot, and check its access to the paths.
+ * 4. Wait until the node is current, and choose the database for the role and
+ *    the user for the companion.
+ * 5. Decide which paths the node hosts and releases, and whether this host or
+ *    the cluster supplies the rows and the mirrored files. */
 #include "cli/hosting/plan.h"
 
 #include <stdio.h>

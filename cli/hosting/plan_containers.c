@@ -1,4 +1,16 @@
-/* The part of a plan for services that run in containers (container.h). */
+/* The part of a plan for services that run in containers (units/container.h).
+ *
+ * 1. Find the units that run a container of Docker Compose or Quadlet.
+ * 2. Inspect each container to learn its mounts. A volume is connected if it
+ *    has a database path or a -files directory. Other services of the Compose
+ *    project that can write such a volume get Marmot too.
+ * 3. Translate those paths into paths at which the node reaches the volumes
+ *    (units/volumes.h).
+ * 4. Compose the files to write: Compose's override file and units, the files
+ *    for Quadlet, and the volumes' mount units. The plan fails if one of them
+ *    exists and does not belong to an application that the plan replaces.
+ *
+ * A dry run starts no container, so it can show only a part of this. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>

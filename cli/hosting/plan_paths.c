@@ -1,9 +1,17 @@
-/* The paths of a plan, and Marmot's own databases.
+/* Finds the paths of a plan, and chooses Marmot's own databases.
  *
- * All hosts must choose the same database for the role, including those that
- * version 1.0.0 has set up. A singleton therefore takes it from a path, as that
- * version did: a database file holds the role itself, and a directory has the
- * database app.role. An application that runs on all hosts has NAME.role. */
+ * Each path is a directory of databases, or a file with a name in the cluster.
+ * The name comes from NAME=PATH, from an earlier connect, or from the path. A
+ * former path stays if it lies within a new one, with -add, or if the command
+ * has the form of version 1.0.0: one service and one path.
+ *
+ * Every application has a role, which is stored in a database, and -files adds
+ * a files database that is named after that one. All hosts must choose the same
+ * database for the role, including those that version 1.0.0 has set up. A
+ * singleton therefore takes it from a path, as that version did: a database
+ * file holds the role itself, and a directory has the database app.role. Among
+ * several paths, this host's former choice comes first, and then that of other
+ * hosts. An application that runs on all hosts has NAME.role. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>

@@ -1,10 +1,18 @@
-/* marmot companion: splits into the controller (controller.h) and the
- * supervisor (hosting/role/workload.h), and connects the first to systemd.
+/* marmot companion, the service that starts and stops an application's units.
  *
- * Three things kill the singleton units before the lease ends. The supervisor
- * asks for it. If that is dead or paused, the controller does it by itself. If
- * the controller is dead, the unit's ExecStopPost= does it, and systemd's
- * watchdog, which follows the lease, kills a controller that is paused. */
+ * It forks into two processes, which share a socket. The supervisor runs as the
+ * application's user, and holds the singleton's lease
+ * (hosting/role/workload.h). The controller stays root, carries out the
+ * supervisor's requests (hosting/companion/controller.h), and reports to
+ * systemd. This file has the controller's event loop.
+ *
+ * The singleton units must be killed before the lease ends, whatever fails:
+ *
+ * 1. Normally the supervisor asks the controller to kill them.
+ * 2. If the supervisor is dead or paused, the controller does it unasked.
+ * 3. If the controller is dead, the unit's ExecStopPost= does it.
+ * 4. If the controller is paused, systemd's watchdog kills it, which leads to
+ *    case 3. The watchdog's timeout is set from the time left on the lease. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

@@ -1,3 +1,19 @@
+/* The part of marmot drill that talks to the node. Every wait polls /drill each
+ * 100 ms. The last answer is the view: the holder of the role, and the state
+ * that each host's companion reports. The request carries the drill's token,
+ * which asks every companion for an inspection.
+ *
+ * A move to a host has two phases:
+ *
+ * 1. Repeat a switchover request until that host has the role.
+ * 2. Wait until the application is confirmed there, which means that it has
+ *    worked for several seconds (hosting/companion/inspection.h). The move
+ *    fails if the role goes elsewhere, the application has failed for 8 s, or
+ *    -timeout passes.
+ *
+ * A trial is a move to a host under test, as opposed to a move back. The pause
+ * of a move lasts from when the old host was last seen with the role until the
+ * application runs on the new one. */
 #include <inttypes.h>
 #include <poll.h>
 #include <stdarg.h>

@@ -1,3 +1,20 @@
+/* Runs one inspection. It checks that Marmot's drop-ins are in place, that the
+ * required units can be loaded, and that each service has its working
+ * directory, its programs and LD_PRELOAD. It also checks that the main process
+ * of a running service has loaded Marmot. The results are:
+ *
+ * - A problem, which is a message for the user. It is an obstacle if it would
+ *   keep the singleton from working. The first obstacle is reported, or else
+ *   the first problem.
+ * - A fault for each running unit that lacks Marmot, is unhealthy, or must
+ *   restart after an outage.
+ * - A doubt, if systemd or a container engine did not answer.
+ * - The version: a sum of digests of the services' settings, programs, symbolic
+ *   links and images, or 0 if a part is missing.
+ *
+ * The memo is a JSON object that carries expensive results to the next
+ * inspection. Each is stored with a stamp, a hash of file metadata, and is
+ * computed again when the stamp changes. */
 #include "cli/hosting/companion/inspector.h"
 
 #include <errno.h>

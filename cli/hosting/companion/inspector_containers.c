@@ -1,6 +1,13 @@
-/* The engines' commands cost an idle host too much. Compose and Podman are
- * therefore asked only when their files have changed, and Docker through its
- * socket. The memo has an array of the application's containers:
+/* Inspects the containers of an application. Each image must exist on this
+ * host, and its id counts toward the application's version. A running container
+ * must have Marmot's files mounted, and must not fail its health check. If a
+ * container of a Compose singleton runs without Marmot while no singleton unit
+ * may run, it is stopped.
+ *
+ * The engines' commands are too expensive to run at every inspection. Compose
+ * and Podman are therefore asked when their files have changed, and Docker is
+ * asked through its socket. The memo (inspector.c) caches an array of the
+ * application's containers, for at most 15 minutes:
  *
  *   unit     the index of its unit, or of the first one of its project
  *   image    the name of its image

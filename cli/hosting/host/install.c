@@ -1,3 +1,16 @@
+/* A release is either the Debian package, whose files this module never
+ * changes, or the unpacked tarball that contains the running program.
+ *
+ * Installing a tarball has three steps, and each skips what is already in
+ * place:
+ *
+ * 1. Write marmot.service and marmot@.service to /etc/systemd/system. A unit
+ *    that differs from the installed release's was edited by the user, and
+ *    stays.
+ * 2. Copy the tree to /opt/marmot. Each file is written as NAME.new, synced and
+ *    renamed.
+ * 3. Link /usr/local/bin/marmot to the installed program, unless that name is
+ *    taken. */
 #include "cli/hosting/host/install.h"
 
 #include <errno.h>

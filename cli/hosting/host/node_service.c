@@ -1,3 +1,15 @@
+/* Controls the selected node through systemctl, and observes it through its
+ * control pane. The node's user is recorded in a drop-in of its unit.
+ *
+ * A node is current if it has a ready or empty copy of every database of the
+ * cluster, and /health?age=0 shows no problem with replication. A wait polls
+ * the node every 200 ms, and ends in the first of these cases:
+ *
+ * 1. The node is current.
+ * 2. After 3 s, the cluster still waits for hosts, but for no more than the
+ *    caller accepts.
+ * 3. The node does not answer, and systemd reports that it has failed.
+ * 4. The timeout passes. It starts again while the node fetches a database. */
 #include "cli/hosting/host/node_service.h"
 
 #include <ctype.h>

@@ -1,3 +1,13 @@
+/* Every function that needs a host's addresses resolves its name again.
+ *
+ * To tell whether an address belongs to this machine, the module connects a UDP
+ * socket to it, which sends nothing. The address is local if the kernel chooses
+ * the same address as the source, or if it is an IPv4 loopback address.
+ *
+ * A host that has not answered is diagnosed with a TCP connection to its peer
+ * port. If the host accepts it, its node may have another token. If it refuses,
+ * no node runs there yet. Any other result points to a host that is down, or to
+ * a firewall. */
 #include "cli/hosting/host/peers.h"
 
 #include <errno.h>

@@ -1,3 +1,12 @@
+/* A configuration has one setting per line, as a flag's name and its value. It
+ * begins with a comment that marks it as written by marmot init or join, and
+ * then has two parts. The shared settings are the same on all hosts, and travel
+ * in the join token (token.h). The host's own settings are its addresses, its
+ * role and the paths of its files.
+ *
+ * The user may edit the file, so nothing relies on the position of a line.
+ * Shared settings are recognized by their names, and a change to one setting
+ * keeps all other lines and comments. */
 #include "cli/hosting/host/settings.h"
 
 #include <stdio.h>

@@ -1,3 +1,15 @@
+/* The mirror replicates the files of these directories by storing them in the
+ * files database. marmot connect must decide for each directory whether this
+ * host or the cluster has the right files.
+ *
+ * This host imports a directory if the files database lacks it, or if this host
+ * supplies it. A host supplies a directory that is added while the singleton is
+ * active there. It also supplies one that it has mirrored before, if all
+ * databases come from this host and the singleton runs nowhere else. What the
+ * files database has of a supplied directory is stale, and is discarded first.
+ *
+ * The command copies no files. It requests an import by creating the file
+ * .marmot-import in the directory, and the mirror does the rest. */
 #include "cli/hosting/paths/mirrored.h"
 
 #include <errno.h>

@@ -1,3 +1,13 @@
+/* Most operations walk the local or the parked tree, and visit each database as
+ * a pair of paths: the local one, and the parked one with the same relative
+ * name. A single file is a tree with one entry. The walk skips files without a
+ * SQLite header, excluded files, and uploads, which are SQLite files in a
+ * mirrored directory that the cluster does not have as databases.
+ *
+ * An interrupted command must lose no database. A copy is therefore written
+ * under a temporary name, synced and renamed, and a move deletes its source
+ * only after that. A rename links the database and its WAL or journal to their
+ * new names before it removes the old ones. */
 #include "cli/hosting/paths/placement.h"
 
 #include <errno.h>

@@ -1,3 +1,8 @@
+/* An application is connected once marmot connect has written its description,
+ * a file that lists its units and paths (hosting/companion/application.h). The
+ * list is built from all descriptions of the node, and then from the records of
+ * version 1.0.0, which are grouped by service. A file that cannot be read is
+ * skipped with a warning. */
 #include "cli/hosting/units/connected.h"
 
 #include <glob.h>

@@ -1,3 +1,16 @@
+/* A service is wrapped if its drop-in starts its commands through marmot run.
+ * marmot doctor, run as the service's user, tells whether a program loads the
+ * library, needs marmot run, or cannot be judged. A service is wrapped if:
+ *
+ * - a program of ExecStart= needs marmot run, or has file capabilities while
+ *   the service is not root, because the loader then ignores LD_PRELOAD;
+ * - it has Type=forking, and its running daemon needs marmot run; or
+ * - it has another type, and a program of ExecStart= cannot be judged, or one
+ *   of ExecStartPre= or ExecStartPost= needs marmot run.
+ *
+ * The decision can miss what a script starts. After the start, a forking
+ * service that is not wrapped is therefore checked for the library in its
+ * daemon. */
 #include "cli/hosting/units/service.h"
 
 #include <endian.h>
