@@ -1,20 +1,26 @@
-/* SQLite takes its snapshot before it requests the write lock. Its intent to
- * write is known only when it retries from its busy handler, so a view begins
+/* Runs a transaction in a *chain*, on top of transactions that are not
+ * committed yet. The node *offers* a writer its turn, with the pages of those
+ * transactions and a *ticket*. The writer takes the ticket from shared memory
+ * in place of the write lock. If the offer has expired or was withdrawn, SQLite
+ * gets SQLITE_BUSY_SNAPSHOT.
+ *
+ * SQLite takes its snapshot before it requests the write lock. Its intent to
+ * write is known only when it retries from its busy handler, so the view begins
  * at that retry:
  *
- *   SQLite                              here
- *   locks a read mark                   really; the view begins
- *   sees another header, unlocks        the real lock stays
- *   begins anew, locks, reads page 1
- *   asks for the write lock             the ticket is taken
- *   writes the commit frame             PROPOSE, and the wait for the answer
- *   unlocks, the read mark last         the view ends, the real lock goes
+ *   SQLite                         this module
+ *   locks a read mark              keeps the real lock, begins the view
+ *   sees a new header, unlocks     still keeps the real lock
+ *   retries, locks, reads page 1   answers from the view
+ *   requests the write lock        takes the ticket
+ *   writes the commit frame        (the library proposes, and waits)
+ *   unlocks, the read mark last    ends the view, releases the real lock
  *
  * A connection whose last transaction was chained skips the failed attempt on
  * the real file, if its statement is known to write (guest_chain_rejoin).
  *
- * What the view shows may never be committed. A transaction that proposes fails
- * with it; any other result waits for the outcome (guest_results.h). */
+ * The pages in the view may never be committed. A transaction that proposes
+ * then fails too. Any other result waits for the outcome (guest_results.h). */
 #include "vfs/chain/guest_chain.h"
 
 #include "base/clock.h"

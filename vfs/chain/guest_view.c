@@ -1,3 +1,16 @@
+/* Implements a view with two mappings of each block of the wal-index. The
+ * node's applier and other connections change the *shared* mapping. SQLite gets
+ * a second address, behind which this module can put private memory. The
+ * *offer* holds the pages of the earlier transactions in the chain.
+ *
+ * 1. Under the lock of a read mark, record which frames of the real WAL belong
+ *    to the snapshot.
+ * 2. Make the first block private, and publish the header of an empty WAL
+ *    there. Each header is different, so SQLite discards its page cache.
+ * 3. Read each page from the offer, or else from the snapshot's frames, or else
+ *    from the database file.
+ * 4. Make further blocks private as SQLite's frames reach them.
+ * 5. At the end, close the scratch file and publish another empty header. */
 #include "vfs/chain/guest_view.h"
 
 #include <stdlib.h>

@@ -1,3 +1,17 @@
+/* A file is *fresh as of* a time if it has every commit that was acknowledged
+ * before then. A transaction needs a file that is fresh as of its first
+ * attempt, less the age that MARMOT_READ allows. The check tries three sources
+ * in order:
+ *
+ * 1. The latest such time that this connection has already learned.
+ * 2. The time that the node publishes in the slot file (slot_word.h).
+ * 3. A SESSION_WAIT request. A positive answer makes the file fresh as of the
+ *    time at which the request was sent.
+ *
+ * Steps 2 and 3 repeat until the wait times out, also while no node is running,
+ * and the read is then refused. A compiled-in SQLite waits only POLL_MS, and
+ * its next attempt resumes the pending request. The time that each thread needs
+ * is therefore remembered between attempts. */
 #include "vfs/client/guest_fresh.h"
 
 #include <errno.h>

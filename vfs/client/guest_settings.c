@@ -1,3 +1,12 @@
+/* Copies the variables into `at_load` from a constructor. Both
+ * libmarmot-preload.so and libmarmot.so contain this code. The latter loads
+ * later, so it starts from the preloaded library's copy, and takes only the
+ * missing values from the environment.
+ *
+ * The two libraries can be of different releases. Each group of fields that was
+ * added to the struct therefore begins with a magic number. If that number is
+ * wrong, the preloaded library lacks the group, and its variables are read from
+ * the environment. */
 #include "vfs/client/guest_settings.h"
 
 #include <stdio.h>

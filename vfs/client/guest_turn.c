@@ -1,8 +1,19 @@
-/* Asking for the write lock, waiting for it, and giving it back.
+/* Requests the write lock from the node, waits for it, and releases it.
  *
- * Contract with the node, beyond wire/session.h: when LOCK has been answered
- * before PARK arrives, the node does not answer PARK. So a session that has
- * sent both takes the first answer that is no OFFER. */
+ * 1. The session sends LOCK. While no other session writes, it waits here for
+ *    the answer, normally for up to FIRST_LOCK_WAIT_MS.
+ * 2. Without an answer it sends PARK. A *parked* session has a place in the
+ *    node's queue, and waits in SQLite's busy handler. If another session
+ *    writes and the node supports group commit, one QUEUE replaces both
+ *    messages.
+ * 3. At its turn, the session is *offered* the lock, or a place in a chain
+ *    (guest_chain.c). It takes the offer at SQLite's next attempt.
+ * 4. The session releases the lock in shared memory (slot_word.h), and sends
+ *    UNLOCK only if that is required. If it has *kept* the lock, it can retake
+ *    it without a message until the node takes it back.
+ *
+ * The node does not answer a PARK if it has already granted the LOCK. A session
+ * that has sent both therefore takes the first answer that is not an offer. */
 #include <errno.h>
 #include <sys/socket.h>
 #include <time.h>

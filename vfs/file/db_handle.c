@@ -1,4 +1,18 @@
-/* The lock bytes are those of SQLite's file format and WAL format. */
+/* Implements the handle with F_OFD_SETLK on the bytes that SQLite's file format
+ * and WAL format define:
+ *
+ *   database   PENDING_BYTE   held briefly, while a shared lock is taken
+ *              SHARED_FIRST   a range that each connection locks as shared
+ *   -shm       SHM_LOCKS_AT   eight *slots*: write, checkpoint, and others
+ *              SHM_USERS_AT   locked as shared by each user of the -shm
+ *
+ * No request waits: a conflict returns SQLITE_BUSY. The first xShmMap opens the
+ * -shm. If the file has no other user, it is truncated, because its content may
+ * be left from a crash.
+ *
+ * Shared locks on the first two slots keep other connections from writing and
+ * checkpointing. Copies of the descriptors can hold these locks while the node
+ * restarts (lock_store.h, lock_keeper.h). */
 #include "vfs/file/db_handle.h"
 
 #include <errno.h>

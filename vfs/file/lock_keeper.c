@@ -1,3 +1,14 @@
+/* The locks belong to open file descriptions, so they pass to the keeper with
+ * copies of the descriptors of the database and its -shm.
+ *
+ * 1. The stopping node finds the processes that have a database open in
+ *    /proc/locks. If one may lack the library, the node copies the descriptors
+ *    and locks the byte KEPT_AT.
+ * 2. The node runs its own executable as the keeper, with those copies.
+ * 3. The next node sees KEPT_AT. It takes a shared lock on the write slot, so
+ *    that writers stay blocked, and then locks the byte WANTED_AT.
+ * 4. The keeper polls every 10 ms, sees WANTED_AT, and releases all its locks
+ *    on that database. The node waits up to a second for that. */
 #include "vfs/file/lock_keeper.h"
 
 #include <errno.h>

@@ -1,5 +1,16 @@
 /* Both descriptors of a database are stored under one name, which begins with
- * PREFIX. sd_notify(3) and sd_listen_fds(3) describe the protocol. */
+ * PREFIX. sd_notify(3) and sd_listen_fds(3) describe the protocol. A new node
+ * takes the locks over in these steps:
+ *
+ * 1. It pairs the inherited descriptors by name, and reduces their locks to
+ *    those of an idle node. It closes a pair that is incomplete, or whose
+ *    database has no valid header.
+ * 2. When it opens a database, it finds the pair by the inode of the -shm. The
+ *    new handle takes a shared lock on the write slot before the pair releases
+ *    its own, so no writer gets in between.
+ * 3. If the open succeeds, the handle's descriptors replace the pair in the
+ *    store. If it fails, the pair locks writers out again.
+ * 4. At the end of its start, the node releases the pairs that are left. */
 #include "vfs/file/lock_store.h"
 
 #include <fcntl.h>

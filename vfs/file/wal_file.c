@@ -1,4 +1,12 @@
-/* SQLite takes no locks on a -wal, so closing its descriptor releases none. */
+/* Wraps a file of the base VFS, so that an idle database needs no descriptor
+ * for its WAL. The handle is *awake* while that file is open. While it *rests*,
+ * the file is closed, and a *pin* (a memory mapping) keeps the content alive.
+ * SQLite takes no locks on a -wal, so closing the descriptor releases none.
+ *
+ * A read, write, truncation or sync wakes the handle, provided that the path
+ * still names the same inode. The pin is dropped once no call is in progress.
+ * If the handle cannot wake, reads come from the pin, and the other three
+ * operations return SQLITE_BUSY. */
 #include "vfs/file/wal_file.h"
 
 #include <errno.h>

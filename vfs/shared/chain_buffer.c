@@ -1,3 +1,15 @@
+/* The buffer has two rings: one of records, and one of page numbers and images.
+ * Each record names a range of the second ring. A record is *needed* while its
+ * txid is above `sure_txid`, which the local file has reached.
+ *
+ * 1. The node *seeds* the buffer with one record for the whole chain so far.
+ * 2. A writer walks the needed records from the newest to the oldest, and
+ *    copies the newest image of each page into its own memory.
+ * 3. The writer appends its own record and pages, unless they would overwrite
+ *    needed pages. It notifies the node only if no other writer has done so
+ *    since the node last asked for a notice.
+ * 4. The node copies each record out, and advances `sure_txid` as the file
+ *    catches up, which frees the space of older records. */
 #include "vfs/shared/chain_buffer.h"
 
 #include <stdlib.h>
