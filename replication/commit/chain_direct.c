@@ -1,14 +1,19 @@
-/* Turns that the writers of a chain pass to each other (vfs/shared/turn_word.h
- * and chain_buffer.h).
+/* Lets the writers of a group commit (chain.h) pass the turn to each other,
+ * without waiting for the node. The *turn word* in shared memory says which
+ * session may write (vfs/shared/turn_word.h). That session stores its
+ * transaction as a *record* in the chain buffer (vfs/shared/chain_buffer.h).
  *
- * An invitation opens the turn word. From then on the node learns of turns
- * afterwards, and treats each record as a turn that it had offered and a
- * PROPOSE. It keeps the word open only while it could offer a turn itself and
- * its own queue is empty.
+ * 1. The node copies the chain's pages into the buffer, reserves the turn for
+ *    one session, and *opens* the word, so that others may take later turns.
+ * 2. Each writer appends a record, and passes the turn on.
+ * 3. The node learns of these turns afterwards. It treats each record as a turn
+ *    that it had offered, followed by a PROPOSE message.
+ * 4. The node closes the word when it could not offer a turn itself, when a
+ *    session waits in its own queue, or when the chain is idle.
  *
- * A session passes the turn only behind a transaction that can extend a chain.
- * If the node refuses that transaction anyway, its successors fail with it.
- * An invalid record ends its session, as an invalid message does. */
+ * A session passes the turn only after a transaction that can extend a chain.
+ * If the node refuses that transaction anyway, its successors fail with it. An
+ * invalid record ends its session, as an invalid message does. */
 #include "base/invariant.h"
 #include "replication/database.h"
 #include "replication/lease/lease.h"

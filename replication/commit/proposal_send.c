@@ -1,8 +1,19 @@
 /* Decides when the entries of proposals are sent to the leader.
  *
- * The parts of a large transaction are proposed only as fast as the log accepts
- * them, about a second ahead. Parts that wait for the log delay other large
- * transactions, and are lost if the leader changes. */
+ * A *proposal* is a transaction that awaits its verdict. Its log entries are
+ * zero or more *parts*, which only carry pages, and a final ENTRY_TXN. A part
+ * is *staged* once the state machine has it. Proposals are sent in order, and
+ * the next one waits while:
+ *
+ * - the shard has no leader;
+ * - it has parts, and the state machine has not reached its base position;
+ * - the next writer of its chain may finish in time to share the sync; or
+ * - it is a singleton's, and lacks its epoch stamp or its mirrored files.
+ *
+ * Parts are sent only about a second ahead of the log, at the rate so far.
+ * Parts that wait for the log delay other large transactions, and are lost if
+ * the leader changes. After such a change, or a timeout without progress, a
+ * proposal and its successors are sent again, except for the staged parts. */
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/hash_table.h"

@@ -1,5 +1,14 @@
-/* The states of a database's sessions, and lookups of sessions and
- * proposals. */
+/* The state changes of a database's sessions, and lookups of sessions and
+ * proposals. session.h has the diagram of the states.
+ *
+ * A session that has requested the write lock is WAITING while it blocks on the
+ * answer, and PARKED while it sleeps in SQLite's busy handler. A parked session
+ * may never return, so it is only OFFERED the lock, or INVITED into a group
+ * commit. If it misses an offer, it leaves the queue, together with all parked
+ * sessions that have stopped repeating their requests.
+ *
+ * The proposals of a database are ordered: first the one that was made under
+ * the write lock, if any, and then those of the chain. */
 #include <assert.h>
 #include <string.h>
 

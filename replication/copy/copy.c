@@ -1,4 +1,16 @@
-/* What each reported fact, and each action that begins, does to the copy. */
+/* Updates struct copy when another module reports a fact, or when the node
+ * begins an action of plan.h. Nothing here reads or writes the file.
+ *
+ * A *scan* hashes all pages of the file. A *version* is one committed state:
+ * its position in the log, its checksum and its size. The file is *located*
+ * when it is known to have a version. Accepted transactions that it lacks are
+ * *pending*. A *gap* is a range of transactions that the file lacks and the
+ * local log no longer has. Only a *fetch* of pages from another node closes it.
+ *
+ * A copy is normally scanned in OPENING, located in PLACING, and then follows
+ * the log in READY. A fetch that patches the file returns to PLACING. A fetch
+ * that installs a new file returns to OPENING, so that the file is scanned. If
+ * a program changes the files of a watched copy, the copy enters RESTORING. */
 #include "replication/copy/copy.h"
 
 #include <stdio.h>

@@ -1,3 +1,16 @@
+/* A *job* is work that may change the file, such as an append or a checkpoint.
+ * A *reader*, such as a backup, uses a snapshot. Either can begin only if:
+ *
+ * 1. no job is running;
+ * 2. the node can claim the write lock, except for a background job;
+ * 3. for a job that replaces the file, no reader is left; and
+ * 4. for a reader, the file's version is known (but see ACCESS_SCANNED).
+ *
+ * If a session is writing, the claim fails, and no other session gets the lock
+ * in that step, so writers cannot starve the request. A job that replaces the
+ * file *revokes* the readers: it asks them to stop, unless they end by
+ * themselves. Queued requests are tried in order in each step, and fail after
+ * GATE_PATIENCE_US unless they have chosen to wait for a long job. */
 #include "replication/copy/gate.h"
 
 #include "base/err.h"

@@ -1,5 +1,21 @@
-/* The tables "First contact" and "Files that change beneath the node" of
- * ARCHITECTURE.md, as code. */
+/* Chooses the next action for a copy. A removal comes first, and otherwise the
+ * state decides (copy.h):
+ *
+ * - OPENING: scan the file.
+ * - PLACING, ENROLLING: continue an import, or wait until the log is read. Then
+ *   *enroll* a database that the cluster does not know, follow the log if the
+ *   file is a version in it, and otherwise fetch pages from another node. If
+ *   the cluster's database is empty, the file becomes its content.
+ * - READY: deal with a gap in the log, an outdated scan and corrupt pages, in
+ *   that order. Otherwise keep applying the log.
+ * - RESTORING: a program has changed the files. Write them back from the open
+ *   descriptors, or start again if the content was overwritten. Only in a
+ *   cluster of one node does the program's file become the database.
+ * - FETCHING: continue the transfer.
+ * - REFUSED: wait until the file changes.
+ *
+ * ARCHITECTURE.md describes the cases under "First contact" and "Files that
+ * change beneath the node". */
 #include "replication/copy/plan.h"
 
 #include "base/backoff.h"
