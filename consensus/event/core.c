@@ -1,8 +1,15 @@
-/* Passes each event to C-Raft and carries out the resulting update.
+/* Drives C-Raft, which does no I/O itself. It takes an *event*, such as a
+ * message, a timeout or a completed write, and returns an *update*. For each
+ * event, core_step():
  *
- * The update's writes are queued at once, and the store performs them in order.
- * A message that depends on a write waits until that write is durable (send.c,
- * flow.c). A completed write is the next event. */
+ * 1. queues the update's writes, which the store performs in order;
+ * 2. sends its messages, except that a message which depends on a write waits
+ *    until that write is durable (send.c, flow.c); and
+ * 3. applies the entries that are both committed and on the local disk.
+ *
+ * Incoming messages first pass the checks of repair.c and rules.c, which may
+ * drop or split them. If C-Raft fails on any event but a proposal or a transfer
+ * of leadership, the shard stops and reports a fatal error. */
 #include <stdio.h>
 
 #include "base/clock.h"

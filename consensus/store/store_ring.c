@@ -1,4 +1,9 @@
-/* A record cannot be mistaken for another, because its checksum covers the
+/* A *record* holds a batch of log writes in whole blocks, and never wraps
+ * around the end of the file. Records are later replayed into store.db, and
+ * `kept` is the block of the last record that store.db has. The store's *start*
+ * is a number that grows each time the store is opened.
+ *
+ * A record cannot be mistaken for another, because its checksum covers the
  * store's start and the block number, which keeps growing when the ring wraps.
  * Records are consecutive, each is synced before the next is written, and a
  * block is reused only when store.db durably has its content. So the records
