@@ -1,3 +1,18 @@
+/* Builds and installs the seccomp filter, a BPF program. To *stop* a call is to
+ * suspend it until the supervisor answers (SECCOMP_RET_USER_NOTIF).
+ *
+ * A filter sees the registers of a call, but neither paths nor the files behind
+ * descriptors. The descriptor's number therefore tells what kind of file it is.
+ * A *band* is the last quarter of the numbers below a limit, and has four
+ * *regions*, in this order:
+ *
+ *   MAIN   database files; locks, writes, syncs and truncations are stopped
+ *   SHM    -shm files; locks are stopped
+ *   WAL    -wal files; writes, syncs and truncations are stopped
+ *   LIFE   descriptors that show the node that a session is alive
+ *
+ * The preloaded library marks the calls that it has already decided, with
+ * OPEN_UNSUPERVISED or NAMES_OWN_CALL, so that the filter can let them pass. */
 #include "shim/filter.h"
 
 #include <errno.h>

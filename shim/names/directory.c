@@ -1,7 +1,14 @@
-/* Renaming, importing and removing a subdirectory that has databases.
+/* Renames, imports and removes a subdirectory of -db-dir that has databases.
+ * The cluster's catalog knows files, not directories.
  *
- * The catalog knows files, not directories. A directory is therefore renamed
- * entry by entry, and the entries are moved back if one of them fails. */
+ * To rename such a directory, this module creates the target, renames each
+ * entry by itself (rename.c), and removes the source. If that fails, it moves
+ * the entries back. If that fails too, or an entry's rename ended with EIO, the
+ * call returns EIO, and both directories may have files.
+ *
+ * A directory from outside is renamed as a whole, and the node is then asked to
+ * import each SQLite file in it. A directory that has had databases is removed
+ * locally first, and the node is then notified for the other hosts. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,15 @@
-/* The module calls an import through an entry of its global offset table. The
- * relocations name the function of each entry (elf(5)). */
+/* Changes which functions a loaded ELF module calls, by rewriting the addresses
+ * that the dynamic loader has filled in.
+ *
+ * A module calls an imported function through an entry of its *global offset
+ * table*. Its *relocations* give the address of each entry and the name of its
+ * function (elf(5)). This file finds the module among the loaded objects, walks
+ * its two relocation tables, and stores the new address in each entry that
+ * matches. If the loader has made the entry's page read-only (RELRO), the page
+ * is made writable for that store.
+ *
+ * A function pointer in the module's data has another type of relocation.
+ * imports_redirect() leaves it unchanged, and imports_remain() reports it. */
 #include "shim/preload/imports.h"
 
 #include <dlfcn.h>

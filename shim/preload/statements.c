@@ -1,7 +1,17 @@
-/* LD_PRELOAD: routes the calls that return query results through libmarmot.so,
- * which may have to hold a result back (vfs/chain/guest_results.h).
- * The calls that compile SQL go through begin.h.
- * owner.h finds the copy of SQLite that a call belongs to. */
+/* Interposes the SQLite functions that compile SQL or return results. A process
+ * can have several copies of SQLite, so each function first finds the copy that
+ * owns the connection (owner.h), and then calls that copy.
+ *
+ * In a group commit, a result can depend on a transaction that may still fail,
+ * so libmarmot.so may have to hold it back (vfs/chain/guest_results.h). If that
+ * library serves the copy:
+ *
+ * - it runs sqlite3_step(), sqlite3_serialize(), and sqlite3_exec() without a
+ *   callback; and
+ * - the other calls that read first wait until the connection's cached pages
+ *   are committed, and fail if that commit fails.
+ *
+ * SQL text and new statements also pass through begin.h. */
 #include "shim/preload/statements.h"
 
 #include <stdbool.h>

@@ -1,3 +1,19 @@
+/* Answers the system calls that the filter has stopped (shim/filter.h). Opens,
+ * renames, deletes, sleeps and sigaction() go to their own modules. Locks,
+ * writes, syncs and truncations are handled here:
+ *
+ * 1. The descriptor's number tells whether it is a database, a -shm or a -wal.
+ * 2. The descriptor leads to its *use*: one database in one process (served.h).
+ *    A call on an unrelated file normally passes. A call on a managed file that
+ *    cannot be served fails.
+ * 3. The lock request or the data is copied from the program's memory.
+ * 4. The use's syscall_db decides, with the program's identity (caller.h) and
+ *    the supervisor's own descriptors of the files.
+ * 5. The reply reports success or an error, or lets the kernel run the call.
+ *
+ * Syncs and truncations of a -wal succeed without effect, because the node
+ * makes them. If the program's SQLite has Marmot's VFS, all these calls
+ * pass. */
 #include "shim/run/calls.h"
 
 #include <errno.h>

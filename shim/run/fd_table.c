@@ -1,3 +1,16 @@
+/* Maps each descriptor that a program under `marmot run` has received to its
+ * *use*: one database in one process. The table has a list for each descriptor
+ * number, with one record per process. A record also has the identity of the
+ * file, because the program can close the descriptor and reuse its number.
+ *
+ * close() is not intercepted, so a *sweep* checks the descriptors every 2 s. A
+ * use ends with its last descriptor. Neither is fork() intercepted, so a lookup
+ * that finds no record of the process falls back to another process's record of
+ * the same number and file.
+ *
+ * A *liveness descriptor* shows the node that a session is alive. It does not
+ * keep its use from ending, and a later use in that process reuses its
+ * number. */
 #include "shim/run/fd_table.h"
 
 #include <stdlib.h>

@@ -1,3 +1,17 @@
+/* Decides about an open() that the filter has stopped:
+ *
+ * 1. Read the name from the program's memory. Most files are clearly unrelated
+ *    to any database, and the call then passes at once.
+ * 2. With the program's identity (caller.h), find out whether the file is a
+ *    managed database, or its -wal or -shm.
+ * 3. If so, open the file here, and install the descriptor in the program under
+ *    a number from the file's region (shim/filter.h). The filter then stops the
+ *    program's locks and writes on it. The descriptor is recorded in the
+ *    process's *use* of the database (served.h).
+ *
+ * An open fails if it would truncate a hosted database, or would let the
+ * program write locally to a database that must be replicated. SQLite retries
+ * most failed opens read-only, so EISDIR is returned where it must not. */
 #include "shim/run/open_call.h"
 
 #include <errno.h>

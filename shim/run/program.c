@@ -1,3 +1,13 @@
+/* Reads the state of another process from /proc, and its memory with
+ * process_vm_readv(), or from /proc/TID/mem if that call is forbidden.
+ *
+ * Without CAP_SYS_PTRACE, even root can inspect only processes with its own
+ * user and group. If an access fails with EACCES, the calling thread therefore
+ * takes the file system ids of the process, repeats the access, and changes
+ * back.
+ *
+ * The process can exit or reuse a descriptor at any time. A function that
+ * returns true "only if" something is certain returns false when in doubt. */
 #include "shim/run/program.h"
 
 #include <elf.h>

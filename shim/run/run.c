@@ -1,3 +1,17 @@
+/* Starts the processes that run.h describes, in this order:
+ *
+ * 1. The front blocks all signals, and forks the supervisor.
+ * 2. The supervisor forks the program's process, and reports its pid.
+ * 3. That process installs the filter, and sends the supervisor the *listener*:
+ *    the descriptor on which stopped calls arrive. The supervisor confirms once
+ *    it knows that it can read the process's memory.
+ * 4. The process waits until the front has started the sentinels, restores the
+ *    original signal mask, and executes the program.
+ *
+ * Step 3 is skipped where the filter cannot be used (unfiltered.h). If the
+ * program cannot be started, the exit status is 126, or 127 if it is not found.
+ * The supervisor reports the program's stops and its exit through a pipe. If
+ * that pipe closes first, the front kills every process that has a session. */
 #include "shim/run/run.h"
 
 #include <errno.h>

@@ -1,3 +1,15 @@
+/* Keeps the list of *uses*. A use is one database in one process under `marmot
+ * run`. It has the session with the node (a syscall_db), the identity with
+ * which the process opened the file, and the supervisor's own descriptors.
+ *
+ * A use begins when a process opens a file of the database, or first uses a
+ * descriptor that it has inherited. A child thus gets a session of its own.
+ * Later calls find the use by their descriptor (fd_table.h), and mark it busy
+ * until served_done(). If the process opens a renamed database under its new
+ * name, its older descriptors move to the new use.
+ *
+ * served_look() ends a use that is not busy once its process has exited, or has
+ * closed all its descriptors and no write lock is held on its behalf. */
 #include "shim/run/served.h"
 
 #include <errno.h>

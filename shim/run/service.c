@@ -1,3 +1,13 @@
+/* The *relay* is a datagram socket that replaces NOTIFY_SOCKET in the child's
+ * environment. The kernel names the sender of each notification that arrives
+ * there, and the sender decides what happens:
+ *
+ * - The child's notification is forwarded by this process, with any
+ *   descriptors. If MAINPID= names the child, it is changed to name this
+ *   process.
+ * - A notification of another descendant is forwarded by a short-lived process,
+ *   so that the unit's NotifyAccess= still applies to it.
+ * - Any other notification is discarded. */
 #include "shim/run/service.h"
 
 #include <errno.h>

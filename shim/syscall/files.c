@@ -1,3 +1,16 @@
+/* Maps the descriptors of a compiled-in SQLite to their syscall_db, and passes
+ * it their locks, writes, syncs and truncations. A -wal or -shm is recognized
+ * by its name when it is opened, and a database file at SQLite's first lock.
+ * Code that has Marmot's VFS is *covered*, and its files are not tracked.
+ *
+ * All descriptors of one database in a process share a reference-counted
+ * syscall_db, the *door*, which is freed when the last of them closes. A child
+ * of fork() gets its own door at its first lock or write on an inherited
+ * descriptor. If a renamed database is opened under its new name, the older
+ * descriptors move to the door of that name.
+ *
+ * The table has two levels, and its chunks are never freed, so a lookup needs
+ * no lock. One mutex serializes the changes. */
 #include "shim/syscall/files.h"
 
 #include <errno.h>

@@ -1,12 +1,18 @@
-/* Programs that have an SQLite of their own, but call libc for their files:
- * better-sqlite3, sqlite-jdbc, wheels, cgo, Rust's "bundled".
+/* Interposes libc's file functions for programs that have their own SQLite
+ * compiled in, such as better-sqlite3, sqlite-jdbc, Python wheels, cgo and
+ * Rust's "bundled" feature.
  *
- * Only the files that SQLite opens are tracked: files that end in -wal or -shm,
- * and those that the program locks as SQLite does. Everything else passes
- * unless it would write to a managed database (guard.h).
+ * Only SQLite's files are *tracked* (files.h): those whose names end in -wal or
+ * -shm, and those that the program locks as SQLite does. A lock, write, sync or
+ * truncation of a tracked file goes to its syscall_db, which either carries it
+ * out, fails it, or lets it pass to libc. Calls on other files pass, unless
+ * they would write to a managed database (guard.h).
  *
- * An SQLite that has our VFS is left alone (files_is_covered): the VFS calls
- * libc for its files, too. */
+ * A short sleep after a refused write lock is taken to be SQLite's busy
+ * handler, and ends early when the node offers the lock.
+ *
+ * Marmot's VFS also calls libc, so an SQLite that has the VFS is recognized by
+ * the caller's address and left alone (files_is_covered). */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
