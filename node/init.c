@@ -1,3 +1,13 @@
+/* The init process blocks its signals, reads them from a signalfd, and exits
+ * with the first failing status of the node or the application.
+ *
+ * While the application runs, signals go to it and not to the node. When it
+ * exits, its leftovers, the processes that it has left running, get SIGTERM.
+ * The node is stopped only when they are gone, because they may still commit.
+ * If the node exits first, the application gets SIGTERM. In both cases,
+ * whatever remains of the application is killed after 10 s.
+ *
+ * Without a running application, SIGTERM and SIGINT go to the node. */
 #include "node/init.h"
 
 #include <errno.h>

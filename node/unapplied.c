@@ -1,3 +1,15 @@
+/* Each shard's snapshot and log are replayed into a state machine in memory,
+ * which writes no file. For every database, that gives the first version that
+ * the log has and the newest one. A file is then identified by its checksum.
+ *
+ * A file is behind if its checksum is not the newest, but belongs to the first
+ * version, to a transaction in the log, or to an earlier version that its
+ * member file has noted.
+ *
+ * A file has a gap if the log cannot bring it up to date. Either the file is
+ * missing or empty, and the log does not start from an empty database. Or the
+ * file has the noted version, which is older than the first version, and no
+ * shard's log has the transactions in between. */
 #include "node/unapplied.h"
 
 #include <stdlib.h>

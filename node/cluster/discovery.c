@@ -1,5 +1,18 @@
-/* Stores the decisions of a node that is searching for its cluster, and reports
- * what it is waiting for. */
+/* Carries out the decisions of bootstrap_plan.h for a node that is searching
+ * for its cluster, and reports what the node is waiting for.
+ *
+ * The node first loads or creates its store id, the id of its Raft directory.
+ * It then listens at -bind, and queries the hosts of -peers in rounds
+ * (survey.h), until it can do one of two things:
+ *
+ * - Create a cluster. The node stores its promise, the set of initial members,
+ *   before it announces it. When all of them have promised the same set, that
+ *   set becomes the member list.
+ * - Join a cluster that answers. Unless the node has made a promise, it first
+ *   records that it has asked to join, so that it never helps to create another
+ *   cluster, even after a restart. The cluster's answer has the member list.
+ *
+ * A failure to write either record ends the search with an error. */
 #include "node/cluster/discovery_internal.h"
 
 #include <inttypes.h>

@@ -1,3 +1,20 @@
+/* A copy is in step if commits on other nodes wait until it shows them. After
+ * each step of a database, this module decides whether the local copy asks for
+ * that. The copy must be usable, and in use according to -read-your-writes:
+ *
+ * - always: every copy is in use.
+ * - serving: the same, except on a standby, where a program must have used the
+ *   file recently (node/copy/readers.h).
+ * - auto: the node must be a voter, and a program must have used the file
+ *   recently. The round trip to the shard's leader must also be below 5 ms.
+ *
+ * A node with a copy in use is eager: leaders send it each new commit index at
+ * once. A standby is eager only while such a copy is being written.
+ *
+ * The protocol's messages are records, which are queued for each peer and sent
+ * at the end of the loop's turn. A copy that delays a commit too long is
+ * expelled. If its node is also silent, all of that node's copies are expelled
+ * at once. When a link comes up, both ends announce their copies again. */
 #include "node/cluster/in_step.h"
 
 #include <stdio.h>

@@ -1,5 +1,19 @@
 /* The job that opens and scans the local file, and the errors that are reported
- * if the file cannot be opened. */
+ * if the file cannot be opened. On a worker thread, the job does the following:
+ *
+ * 1. Classify the file, and convert it from rollback mode to WAL mode if the
+ *    caller has asked for that.
+ * 2. Open a file in WAL mode. A file that no node has served yet is validated,
+ *    and one that the cluster may import is synced.
+ * 3. If an earlier sync has failed, write the files again.
+ * 4. Compute the checksum, from the hashes that the last stop has saved or else
+ *    by reading every page.
+ *
+ * A malformed file that the cluster can replace is saved under another name
+ * after repeated failures, and then counts as missing. Back on the loop, the
+ * result goes to the copy's state machine. A failure blocks the copy with its
+ * reason: a lock, a full disk, permissions, a system error or unreadable
+ * content. */
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "node/copy/found_file.h"

@@ -1,3 +1,14 @@
+/* A look at a database makes two comparisons. The first is between the files at
+ * its path and those that the node has open, and finds a file that was deleted,
+ * emptied or replaced, or that has lost its -wal or -shm. The second uses the
+ * stamp, the node's record of how it left the file (vfs/file/stamp.h), and
+ * finds a write to the file itself. If a file cannot be examined, nothing is
+ * concluded.
+ *
+ * A session names the device and inode of the file that it has opened. It is
+ * refused unless that file is at the path, and each commit is preceded by a new
+ * look. While the node has not opened a new database yet, the inode of the
+ * session's file stands in for the open file. */
 #include "node/copy/changed.h"
 
 #include <stdio.h>

@@ -1,3 +1,11 @@
+/* The claim of a -db-path is a socket beside the file on which nobody listens,
+ * just as a stopped node leaves it.
+ *
+ * The claim of -db-dir is a file in that directory. It includes the
+ * subdirectories unless it is empty, as the claim of version 1.2.0 is
+ * (subdirs_upgrade.h). A second file has the patterns of -db-exclude. Both are
+ * written under a temporary name, synced and renamed. The directory and each
+ * included subdirectory also get a mark (vfs/shared/managed.h). */
 #include "node/directory/folder_claim.h"
 
 #include <errno.h>

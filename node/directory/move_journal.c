@@ -1,3 +1,18 @@
+/* The member file is the node's record of which database a local file holds,
+ * and at which path. The sidecars are the -wal, -shm and -journal. A move has
+ * these steps:
+ *
+ * 1. Write the journal, with the old path, the new path and the file's inode.
+ * 2. Lock out new readers, save any file at the target, and rename the
+ *    database.
+ * 3. Rename the sidecars, remove the old socket and slot file, and sync both
+ *    directories.
+ * 4. Rename the journal to the member file.
+ *
+ * If a sidecar cannot be renamed, the files move back. If that or step 4 fails,
+ * the node stops, because only the journal connects the files. After a crash
+ * the move is always completed; the inode shows whether step 2 is still to be
+ * done. */
 #include "node/directory/move_journal.h"
 
 #include <errno.h>

@@ -1,3 +1,13 @@
+/* A saved copy is the file of a dropped or replaced database, which the node
+ * has kept under another name. A sweep looks for saved copies in -db-dir and
+ * beside the other hosted databases. It deletes one with its sidecars if the
+ * ctime of each is older than -saved-keep, and no node's socket is beside it.
+ * The sweep then deletes expired change events.
+ *
+ * Only one sweep runs at a time. The next begins after a quarter of the
+ * retention time, or after an hour if that is sooner. A stop has to wait for a
+ * sweep, so a sweep that has deleted something ends after 2 s, and the next one
+ * begins at once. */
 #include "node/files/expiry.h"
 
 #include <dirent.h>

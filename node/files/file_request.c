@@ -1,3 +1,15 @@
+/* Each request has a timer that runs its present phase every 5 ms:
+ *
+ * - CHECKING repeats file_check() until it gives a result or a catalog change.
+ *   It fails with EBUSY after 10 s, plus time for any copy that must be
+ *   transferred first.
+ * - PROPOSED waits for the shard's verdict. A rejection leads back to CHECKING
+ *   during the first 10 s. An unknown outcome gives EIO.
+ * - APPLYING waits until this node has renamed or removed its own files, and
+ *   fails with EIO after 20 s.
+ * - CONFIRMING sends the peers the effect: the database's id with its new name
+ *   and path, or without a path after a drop. A peer confirms when its catalog
+ *   and its files agree with that. The call succeeds even if some do not. */
 #include "node/files/file_request.h"
 
 #include <errno.h>

@@ -1,4 +1,15 @@
-/* This file decides nothing about the copy: replication/copy/plan.c does. */
+/* Connects the node to copy_plan() in replication/copy/plan.c, which makes all
+ * decisions about a local copy. A step does the following:
+ *
+ * 1. Let other modules report what they know, and collect the facts.
+ * 2. Ask copy_plan() for the next action. Before the file would be fetched or
+ *    treated as unknown, search the logs for its state, and plan again if that
+ *    search succeeds.
+ * 3. Wait instead if the action must queue behind those of other databases, or
+ *    if it cannot get the access to the file that it needs.
+ * 4. Run the action's handler, and make its state transition.
+ *
+ * This repeats until the state of the copy stays the same. */
 #include "node/copy/control/step.h"
 
 #include "node/archive/archiver.h"
