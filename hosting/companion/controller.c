@@ -1,3 +1,18 @@
+/* Starts and stops an application's units with systemctl, as the supervisor
+ * requests. The request has a goal (run, stop or kill) and a deadline, which
+ * comes from the lease of the singleton role. Each step does the following:
+ *
+ * 1. It moves the run towards the goal (see the table of phases below). Once
+ *    the deadline has passed, the goal is to kill, so the units end in time
+ *    even if the supervisor hangs.
+ * 2. It stops or starts the other units if maintenance has begun or ended.
+ * 3. It continues the inspection (inspection.h), and restarts a unit whose
+ *    driver has lost track of a transaction.
+ * 4. It asks systemd about the units after an event or an interval, and repeats
+ *    a stop or a kill that has had no effect yet.
+ * 5. It updates the report for the supervisor.
+ *
+ * A *sweep* kills every process that is left in the singleton units. */
 #include "hosting/companion/controller.h"
 
 #include <fcntl.h>

@@ -1,3 +1,11 @@
+/* A *step* is one kind of command, such as "systemctl stop", with the set of
+ * arguments that are pending for it. All those arguments go to one process, and
+ * only one process runs at a time. When it has ended, the first pending step of
+ * enum systemctl_step begins, so kills and stops precede starts and queries.
+ *
+ * The output is read from a pipe without blocking. A step that is interrupted
+ * is killed, and its arguments become pending again. A step that fails is not
+ * repeated here: the controller sees from its next query what is left to do. */
 #include "hosting/companion/systemctl.h"
 
 #include <errno.h>

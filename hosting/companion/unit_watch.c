@@ -1,3 +1,19 @@
+/* Derives the health of each unit from successive outputs of `systemctl show`:
+ *
+ *   UP         it runs, awaits an ordinary restart, or is a finished job
+ *   STARTING   it is starting or stopping
+ *   DOUBTFUL   an on-demand unit has failed, has a fault or cannot be loaded
+ *   STOPPED    it has run, and someone has stopped or masked it
+ *   DOWN       it has failed or exited, keeps crashing, or has a fault
+ *
+ * A *fault* is a problem that an inspection has found in a running unit. An
+ * *invocation* is one start of a unit. systemd may restart a unit before a
+ * query has seen its result. That invocation is then *missed*, and the journal
+ * tells whether it crashed. A unit *keeps crashing* after three failures
+ * without 20 s of stable running in between.
+ *
+ * The module also sorts the units for a start: by After=, and otherwise sockets
+ * first, then services, then timers and paths. */
 #include "hosting/companion/unit_watch.h"
 
 #include <stdlib.h>

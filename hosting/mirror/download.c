@@ -1,6 +1,18 @@
-/* Makes the local files equal to the mirror. A local file is replaced or
- * deleted only if the index shows that the mirror has had it. Any other file is
- * saved first. */
+/* Makes the local files equal to the *mirror*, the replicated database of files
+ * (files_db.h). It reads the mirror's changes in the order of their versions,
+ * in batches, and applies each *entry*:
+ *
+ * 1. For a deletion, it removes the path.
+ * 2. If the local file has the same content, it sets only the attributes.
+ * 3. If a large file has only grown, it appends the new bytes in place.
+ * 4. Otherwise it writes a temporary file, and renames that into place.
+ *
+ * The local index (index.h) then records the result. A local file is replaced
+ * or deleted only if the index shows that the mirror has had it. Any other file
+ * is saved first (saved.h).
+ *
+ * While the program may be running, no file is changed. The entry is only
+ * recorded, so that the next scan stores the local file in its place. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

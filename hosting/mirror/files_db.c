@@ -1,3 +1,14 @@
+/* Stores mirrored directories in SQLite tables. An *entry* describes one file,
+ * directory or link. A deletion is an entry with mode 0, so a standby finds all
+ * changes by reading the entries above the last version that it has applied.
+ *
+ * A file's content is split into *chunks* of at most 512 KiB, and its entry
+ * lists their keys. The key is normally the chunk's hash, so equal chunks of a
+ * directory are stored once. Each chunk counts the references from entries. A
+ * chunk without any is *garbage*, which files_db_collect() deletes in batches.
+ *
+ * Errors are recorded in a shared struct failure (failure.h), so a sequence of
+ * statements needs only one check at its end. */
 #include "hosting/mirror/files_db.h"
 
 #include <stdio.h>

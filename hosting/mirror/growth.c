@@ -1,18 +1,19 @@
 /* Stores the bytes that are appended to a file which stays open.
  *
  * An open file *grows* if the mirror lacks it, or has only its beginning. Its
- * entry then keeps its whole chunks, and ends in small pieces, so that a
- * version costs little more than its new bytes. inotify does not say where a
- * file was written. Each check therefore compares the first piece, the last one
- * and some others in turn. A file that differs is left to the rule of scan.c
- * for open files that rest.
+ * entry in the mirror then keeps its whole *chunks* of 512 KiB, and ends in
+ * *pieces* of 16 KiB, so that a version costs little more than its new bytes.
+ * inotify does not say where a file was written. A check once a second
+ * therefore compares the first piece, the last one and some others in turn. A
+ * file that differs was changed in place, and scan.c stores it once it stops
+ * changing.
  *
  * Stores such as LevelDB append the names of their closed files to an open
  * manifest. Two rules keep the mirror of such a directory usable:
  *
- * 1. Appended bytes follow the closed files of their directory.
- * 2. Deletions and replacements there follow the bytes that were appended
- *    before them. Until then, the open file is *owed* (watcher.h). */
+ * 1. Appended bytes are stored after the closed files of their directory.
+ * 2. Deletions and replacements there are stored after the bytes that were
+ *    appended before them. Until then, the open file is *owed* (watcher.h). */
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>

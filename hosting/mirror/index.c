@@ -1,3 +1,17 @@
+/* The index has three tables:
+ *
+ * - `files` has a row for each known path. A row's *signature* is a hash of the
+ *   file's status, by which a scan notices a change without reading the file.
+ *   Its *digest* identifies the mirror's entry. Its state says whether the
+ *   mirror has the file, or in which queue the change waits.
+ * - `position` has one row, which says how far this host has followed the
+ *   mirror, and whether it ran the program last.
+ * - `departures` has the paths that a stored file has left, for example by a
+ *   rename (moves.c).
+ *
+ * Mirrored files are not synced. After a reboot, the signatures of the newest
+ * ones are therefore invalidated, so that their content is compared again. A
+ * corrupt index is deleted. */
 #include "hosting/mirror/index.h"
 
 #include <assert.h>

@@ -1,19 +1,21 @@
-/* Decides in which direction the files move.
+/* Decides in which direction the files move between a local directory and the
+ * *mirror*, its copy in a replicated database.
  *
- * While the program runs, its directory is right: the mirror stores whatever
- * happens there, and changes nothing. At any other time the mirror is right,
- * and local differences are saved and undone. Only a change of the mounts is
- * not the program's doing; it ends the mirroring for that run.
+ * While the program runs, its directory is authoritative: every change there is
+ * stored in the mirror, and no local file is touched. At any other time the
+ * mirror is authoritative, and local differences are saved and undone. A change
+ * of the mounts is not the program's work, so it ends the mirroring for that
+ * run.
  *
- * Before the program starts, its host claims the directory with a commit, and
- * applies all earlier commits. It is then the "source" until it sees a commit
- * of another host, and keeps the changes that it has queued. A claim needs a
- * valid lease, and records the role's generation. Every other transaction must
- * directly follow the host's own last commit, so a deposed host stores nothing
- * once its successor has claimed the directory.
+ * Before the program starts, its host *claims* the directory with a commit, and
+ * applies all earlier commits. The host is then the *source* until it sees a
+ * commit of another host, and keeps the changes that it has queued. A claim
+ * needs a valid lease, and records the role's generation. Every other
+ * transaction must directly follow the host's own last commit, so a deposed
+ * host stores nothing once its successor has claimed the directory.
  *
- * After a crash, any file may be half written, so no further change is queued.
- */
+ * After a crash of the program, any file may be half written, so no further
+ * change is queued. The table of stages below has the details. */
 #include "hosting/mirror/mirror.h"
 
 #include <errno.h>

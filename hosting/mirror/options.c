@@ -1,3 +1,11 @@
+/* Collects and checks the flags of the mirror. They are first kept as pairs of
+ * a name and a value, which also become the command line of the mirror process.
+ *
+ * Each -files flag adds a *root*: a directory, and the name under which all
+ * hosts know it. The name is the path's last component, unless the flag has the
+ * form NAME=DIR. Paths are made absolute, but links are not resolved. Two roots
+ * must have different names, and one may contain the other only if that is
+ * excluded. The files database is DB.files unless -files-db is given. */
 #include "hosting/mirror/options.h"
 
 #include <stdio.h>

@@ -1,4 +1,14 @@
-/* The texts by which `marmot status` reports a mirror as degraded. */
+/* Describes a directory's problems after each step, for `marmot status`. The
+ * report has one text for each kind of problem, and keeps the first one found:
+ *
+ *   failed    the steps have failed for 3 s, or the disk takes no writes
+ *   skipped   a file is not mirrored, or differs from the active host's
+ *   lagging   changes wait or go unapplied for 30 s, or inotify fails
+ *   saved     local files that the mirror lacks were moved to saved/
+ *
+ * Two flags also affect the supervisor. `incomplete` means that the mirror
+ * lacks a file of this host. `lacks_space` makes the host offer its role to a
+ * standby. */
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,3 +1,17 @@
+/* The main loop of the mirror process. Its standard input is a socket on which
+ * the supervisor sends *requests* with the state of the program. Each round:
+ *
+ * 1. reads the newest request, and ties new database connections to the
+ *    program's instance, so that both lose the right to write together;
+ * 2. gives each directory one step (mirror.h), and reports to the supervisor;
+ * 3. returns the tickets whose files are stored in every directory; and
+ * 4. waits up to 100 ms for a request, a ticket or a file event, unless work is
+ *    left.
+ *
+ * The node sends a *ticket* when a commit of the program waits for the files
+ * that were closed before it (node/hosting/files_barrier.h). The process blocks
+ * all signals, because it must outlive the program. When the socket closes, it
+ * queues the program's last changes in the index, and exits. */
 #include "hosting/mirror/process.h"
 
 #include <errno.h>

@@ -1,3 +1,16 @@
+/* Reads and changes the files of a mirrored directory, in which the application
+ * may create any link at any time. A path is therefore resolved one component
+ * at a time, from the descriptor of the top directory, with O_NOFOLLOW and a
+ * check of the device.
+ *
+ * Two hashes describe a file. Its *signature* covers its status, and changes
+ * with every version. Its *identity* covers the inode number and the birth
+ * time, and survives writes and renames.
+ *
+ * New content is written to a *draft*, a temporary file in the same directory,
+ * which is then renamed into place. If this user owns a directory but may not
+ * write to it, the directory is made writable for the change. Once the shared
+ * failure is set, no further change begins, and a pending draft is deleted. */
 #include "hosting/mirror/tree.h"
 
 #include <errno.h>

@@ -1,8 +1,19 @@
-/* Stores the queued changes in the mirror.
+/* Stores the changes that scan.c has queued in the index. One transaction of
+ * the files database takes, in this order:
+ *
+ * 1. a batch of small files, which have at most one chunk of 512 KiB;
+ * 2. the next two chunks of one large file;
+ * 3. the bytes that were appended to open files (growth.c); and
+ * 4. the deletions that are due.
  *
  * Transactions stay small, so that they delay neither the application's commits
  * nor the next small file. A large file therefore takes several. Its entry
- * follows its last chunk, and only if the file has not changed meanwhile. */
+ * follows its last chunk, and only if the file has not changed meanwhile. A
+ * file that has changed goes back to the scan. If a file cannot be stored, it
+ * is *refused*, and its earlier entry is marked as outdated.
+ *
+ * A deletion waits for the files that were queued around the same time, because
+ * one of them may be a copy of the deleted file. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

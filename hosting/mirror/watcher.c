@@ -1,4 +1,11 @@
-/* All processes of a user share one limit of inotify watches, and the node may
+/* Keeps one inotify watch for each directory, and merges all events of a path
+ * into one *hint*. A hint is normally due 200 ms after its last event, but no
+ * later than 600 ms after its first event or the file's first close. If the
+ * file is still open for writing when it is examined, the hint remains and is
+ * due again within a second. If the kernel's queue overflows, or there are too
+ * many hints, `needs_scan` asks the caller to list all files.
+ *
+ * All processes of a user share one limit of inotify watches, and the node may
  * run as this user. So a mirror process takes at most three quarters of the
  * limit, and returns some of its watches if the user has none left. The caller
  * scans periodically while a directory is not watched. */

@@ -1,3 +1,15 @@
+/* Checks whether the application answers. An *attempt* connects to a TCP port
+ * or a Unix socket, and must finish within 5 s. A port without an address is
+ * tried on both 127.0.0.1 and ::1.
+ *
+ * - An HTTP check sends its request, skips interim (1xx) answers, and passes if
+ *   the status is below 400. It then reads the rest of the answer.
+ * - Any other check passes once it is connected. A container engine's proxy
+ *   accepts every connection, so behind one the server must send something, or
+ *   keep the connection open for 0.5 s.
+ *
+ * The next attempt follows 2 s after a success, 0.1 s after a failure to
+ * connect, and 1 s after any other failure. */
 #include "hosting/role/check.h"
 
 #include <errno.h>

@@ -1,3 +1,17 @@
+/* A *keeper* thread starts the mirror process, and restarts it a second after
+ * each exit. The supervisor sends it the current *phase* over a socket, at each
+ * change and twice a second, and the process reports whether it is ready:
+ *
+ * 1. STANDBY: the program does not run here.
+ * 2. STARTING: the host has the role. The program waits at a *gate*, an
+ *    eventfd, until the mirror is ready.
+ * 3. RUNNING: the gate is open, and the mirror stores the program's files.
+ * 4. STOPPING: the program has exited. The run ends when the mirror is ready
+ *    again, has been silent for 30 s, or the lease has ended.
+ *
+ * If the last files may not have been stored, the run is *incomplete*. An
+ * exiting supervisor then prints a warning, and fails unless the program has
+ * crashed. */
 #include "hosting/role/mirror_link.h"
 
 #include <errno.h>

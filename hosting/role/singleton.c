@@ -1,10 +1,20 @@
-/* The supervisor of `marmot run -singleton` and of a companion: it runs a
- * workload (workload.h) only while this host has the role.
+/* The supervisor of `marmot run -singleton` and of a companion. It runs a
+ * *workload*, which is a program or a set of units (workload.h), only while
+ * this host has the *role*: a lease that one host of the cluster holds at a
+ * time. Each iteration of its loop:
  *
- * The supervisor asks its node for the role, and lets candidate.h decide. It
- * asks when it or the node has news, and otherwise a few times a second.
- * Nothing here waits for the node near the end of the lease, so the signals
- * come on time even if it hangs. */
+ * 1. starts the workload if this host has just got the role;
+ * 2. asks the workload to stop if the lease is about to end, a switchover has
+ *    begun or a restart is needed, and kills it at its deadline;
+ * 3. updates the mirror of -files, the port of -forward and the health check;
+ * 4. sends the node its state, with the change of the role that candidate.h
+ *    proposes, when there is news and otherwise a few times a second; and
+ * 5. waits for the answer, a signal or another event.
+ *
+ * After a stop of its own, the supervisor continues as a standby. If the
+ * workload exits by itself, the supervisor releases the role and exits with the
+ * same status. Nothing here waits for the node near the end of the lease, so
+ * the signals come on time even if the node hangs. */
 #include <errno.h>
 #include <inttypes.h>
 #include <libgen.h>

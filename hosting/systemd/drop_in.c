@@ -1,3 +1,16 @@
+/* Writes the *drop-in* of a service: a file whose settings systemd applies
+ * after those of the unit's own files. Those files are first reduced to
+ * *lines*, the KEY=VALUE assignments of their [Service] sections.
+ *
+ * The drop-in puts Marmot's library first in LD_PRELOAD, and extends the unit's
+ * restrictions of address families and system calls only if it has any. If the
+ * service needs `marmot run`, the drop-in *wraps* its commands: it clears
+ * ExecStartPre=, ExecStart= and ExecStartPost=, and repeats each command behind
+ * that program. A command with the prefix "@" or "|" cannot be wrapped.
+ *
+ * The drop-in thus copies parts of the unit. It records their checksum, the
+ * *basis*, so that a later edit of the unit shows that the drop-in is
+ * outdated. */
 #include "hosting/systemd/drop_in.h"
 
 #include <inttypes.h>

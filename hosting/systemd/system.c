@@ -1,3 +1,14 @@
+/* The file and user operations of the commands that set up a host.
+ *
+ * A command can be repeated safely, because an operation first checks whether
+ * the host already is as wanted. If so, it changes and prints nothing.
+ * Otherwise it prints one line and counts a change, which a dry run also does.
+ * The "quietly" variants neither check nor print.
+ *
+ * A file is written as NAME.marmot.new in the same directory, gets its owner
+ * and mode, is synced, and is then renamed into place. Its directory is opened
+ * with path_open(), which refuses a link that a user other than root can
+ * replace. */
 #include "hosting/systemd/system.h"
 
 #include <errno.h>
