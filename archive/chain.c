@@ -1,3 +1,16 @@
+/* A chain is the list of the LTX files in one directory of an archive, sorted
+ * by the point at which each file ends (archive/index.h defines "point"). The
+ * files are grouped in levels: level 0 has the pages of one interval, level 1
+ * those of many intervals, and level 9 full copies.
+ *
+ * A listing gives each file's size and, from its name, its range of points. The
+ * time is in the file's header, which costs a request and is therefore read
+ * only on demand. A file whose header is corrupt or missing stays in the list,
+ * marked as bad.
+ *
+ * Times ascend from file to file, except at a clock step, where a file is dated
+ * before its predecessor. A search by time runs a binary search in each run of
+ * files between two steps, and then compares the runs' candidates. */
 #include "archive/chain.h"
 
 #include <errno.h>

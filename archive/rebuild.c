@@ -1,6 +1,18 @@
-/* Pages reach the sink before their file's CRC is known. If a file turns out to
- * be unusable, it is marked as bad and the rebuild starts again with a plan
- * that avoids it. */
+/* A plan is a full copy followed by the incremental files that lead to one
+ * point (archive/plan.h). The sink is the caller's receiver of pages. A rebuild
+ * has these steps:
+ *
+ * 1. Find the newest point that is not after the target. Fail if a lost file
+ *    could have been closer to the target, or if the archive had fallen behind
+ *    at the target's time.
+ * 2. Make a plan for that point, and download its files in order. Each page
+ *    goes to the sink as soon as it is decoded, before the file's CRC is known.
+ * 3. After each file that Marmot wrote, compare the database's checksum with
+ *    the one in the file's header. One hash per page keeps that checksum
+ *    current.
+ * 4. If a file is missing, corrupt or does not match, mark it as bad and return
+ *    to step 2. If no plan reaches the point any more, fail and name the last
+ *    point that can be reached. */
 #include "archive/rebuild.h"
 
 #include <errno.h>

@@ -1,5 +1,14 @@
-/* Each line is a JSON object. Tables of fields drive both directions, and a
- * number that is zero is left out. */
+/* A record is one stored version of the index (archive/index.h). Each of its
+ * lines is a JSON object: first the label, with the format number and the
+ * checksum of the other lines, then the header, and then one line per row.
+ *
+ * A base is a record that has all rows. Any other record has only the rows that
+ * changed since its base, and is decoded on top of that base: a row replaces
+ * the one with the same serial, or is appended. The result must have the number
+ * of rows that the header states.
+ *
+ * The same tables of fields drive the encoder and the decoder. The encoder
+ * omits fields that are zero or empty, and the decoder ignores unknown keys. */
 #include "archive/record.h"
 
 #include <inttypes.h>

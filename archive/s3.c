@@ -1,3 +1,15 @@
+/* Implements the operations of archive/storage.h as S3 requests, which
+ * s3_request.c signs, sends and retries.
+ *
+ * An object of up to 64 MiB is stored with one PUT. A larger one needs a
+ * multipart upload: begin the upload, send the parts in order, and complete it.
+ * If a part or the completion fails, the upload is aborted, and the caller gets
+ * the original error. For a conditional write, the condition applies to the
+ * completion, because the object appears only then.
+ *
+ * A listing uses ListObjectsV2, and follows the continuation tokens to the last
+ * page. A successful answer to an upload or a listing is an error if it lacks
+ * what S3 would send, because the endpoint may be some other web server. */
 #include "archive/s3.h"
 
 #include <errno.h>

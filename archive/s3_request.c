@@ -1,7 +1,18 @@
-/* Every upload has a Content-MD5, even an empty one: Object Lock requires a
- * checksum, and some servers ignore the signed SHA-256.
- * Redirects are not followed, so requests go only to the configured endpoint.
- */
+/* Sends one request with libcurl. The body is hashed once, and the settings are
+ * read again, so that changed keys apply at once. Each attempt then renews the
+ * role's keys if necessary, signs the request and sends it. An attempt fails if
+ * no byte moves for 30 s, or for 10 minutes in a `slow` request.
+ *
+ * After a network error or a temporary error of the server, the request is
+ * repeated with a pause that doubles each time, up to storage.attempts
+ * attempts. A download resumes with a Range header, so the callback gets each
+ * byte once, and any progress resets the count of failures. If the server
+ * rejects a role's keys, they are replaced once.
+ *
+ * If OpenSSL offers MD5, every upload has a Content-MD5, even an empty one:
+ * Object Lock requires a checksum, and some servers ignore the signed SHA-256.
+ * Redirects are not followed, so requests go only to the configured
+ * endpoint. */
 #include "archive/s3_request.h"
 
 #include <ctype.h>

@@ -1,6 +1,16 @@
-/* Every renewal, successful or not, schedules the next one after half of the
- * keys' remaining life. That bridges an outage of the service, and also suits a
- * service that returns the same keys until shortly before they expire. */
+/* A role is an AWS identity without permanent keys. One of three services
+ * issues temporary keys for it:
+ *
+ *   web identity  STS exchanges a token from a file for keys.
+ *   container     The agent of ECS or EKS returns keys for one GET request.
+ *   instance      The EC2 metadata service returns a session token, then the
+ *                 role's name, and then its keys.
+ *
+ * A session caches the keys. The next renewal is due after half of the keys'
+ * remaining life, but after at least 1 s and at most 15 minutes. This also
+ * holds after a failed renewal, as long as the keys are valid. The schedule
+ * bridges an outage of the service, and suits a service that returns the same
+ * keys until shortly before they expire. */
 #include "archive/s3_role.h"
 
 #include <ctype.h>

@@ -1,3 +1,13 @@
+/* One table maps each AWS_* variable to its field. A source of credentials is
+ * either a pair of keys or a role (archive/s3_role.h). Loading has these steps:
+ *
+ * 1. Parse the keys file, if there is one.
+ * 2. Apply the environment over the defaults. If the file selects a source,
+ *    skip the environment's credentials, so that two identities never mix.
+ * 3. Apply the file's values.
+ * 4. Validate the result, and choose the first source that is set: keys, a web
+ *    identity, a container's role, or the instance's role. If that source is
+ *    incomplete, fail instead of trying the next one. */
 #include "archive/s3_settings.h"
 
 #include <arpa/inet.h>

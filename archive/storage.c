@@ -1,3 +1,16 @@
+/* The part of a storage that is common to both backends. The URL selects the
+ * backend, directory.c or s3.c, and most calls go straight to its operations.
+ *
+ * A conditional write stores an object only if its key is free. If the backend
+ * reports a conflict, the existing object may come from a repetition of the
+ * same request. storage_create() therefore downloads the object and compares it
+ * with the local bytes, and reports success if they are equal.
+ *
+ * Not every store enforces the condition. The probe finds out by writing one
+ * new key twice: a store that enforces the condition rejects the second write.
+ *
+ * Waits run in slices of 20 ms. Each slice checks for cancellation and updates
+ * `active_us`, which shows other threads that the call is not stuck. */
 #include "archive/storage.h"
 
 #include <errno.h>

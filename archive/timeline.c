@@ -1,3 +1,19 @@
+/* archive/index.h defines "record", "row" and "timeline". A base is a record
+ * that has all rows. Other records have only the rows that changed since their
+ * base, so a read needs at most two objects, and the last base is cached.
+ *
+ * An append creates the record with the next number by a conditional write, so
+ * only one of two competing writers succeeds. If the storage does not enforce
+ * the condition, the writer checks for the record before and after a plain
+ * write, and every record is a base. After every 20th record, all but about the
+ * last 100 are deleted.
+ *
+ * A poll asks for the records after a known one, by number. It lists the
+ * timeline instead if it is several records behind, or if the known record has
+ * been deleted or replaced.
+ *
+ * A head is a timeline that no timeline's newest record rejects. A recovery
+ * uses the only head, or the one head that the operator names. */
 #include "archive/timeline.h"
 
 #include <inttypes.h>

@@ -1,3 +1,17 @@
+/* A released history is one that version 0.9.0 or earlier wrote, without an
+ * index (archive/released/history.h). To adopt it is to add an index row that
+ * refers to its files, which stay where they are.
+ *
+ * Adoption runs only if the index has no record yet, or if the manifest shows
+ * that a released version may have written since. It looks up the current
+ * history of each name, and adds a row if that history is newer than what the
+ * index has for the database. The new row supersedes the recoverable rows of
+ * that database and of that name.
+ *
+ * Expiry deletes the histories of each name from the oldest on, and stops at
+ * the first one that is recent, is still needed or has no usable about.json.
+ * The JSON documents of a name, and finally those of the whole archive, are
+ * deleted when no history remains below them. */
 #include "archive/released/adoption.h"
 
 #include <fnmatch.h>

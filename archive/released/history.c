@@ -1,3 +1,15 @@
+/* Reads the histories of an archive that has no index.
+ *
+ * A history's about.json says which cluster wrote it, when it began and ended,
+ * and what its origin is. The origin names the parent, which is the history
+ * that came before it. If the history began with the parent's content, the
+ * origin also has the fork point: the txid and checksum of that content.
+ *
+ * To load the histories of a name, the module lists the name's subdirectories,
+ * reads the about.json of each, and sorts the results with the newest first. If
+ * about.json is missing or corrupt, the history is dated by its first LTX file.
+ * Such a directory is skipped if it has no files, or if they belong to the
+ * index. lineage.c then decides which history is the current one. */
 #include "archive/released/history.h"
 
 #include <errno.h>

@@ -1,3 +1,19 @@
+/* A child takes over from its parent unless the parent has outlived it, that
+ * is, was still in use after the child began. As a rule, a history matters
+ * unless it is unused: it has not ended, has no child that matters, and has
+ * either no files or only the content of a parent that has outlived it. The
+ * heads are found in one pass, from the newest history to the oldest:
+ *
+ * 1. Infer the history's parent if about.json does not record an origin.
+ * 2. The history is a head if it matters, no child that matters has taken over
+ *    from it, and its cluster has not reused the name after the history ended.
+ * 3. If the history matters, continues a parent that the operator chose, and
+ *    did not begin beside a running cluster, no older history is a head.
+ *
+ * A recovery uses the history that the operator's choice selects, or else the
+ * only head. Without a choice, it is refused if there are several heads, or if
+ * the only one has not ended and began beside a running cluster. It is also
+ * refused if a newer history has no usable about.json. */
 #include "archive/released/lineage.h"
 
 #include <inttypes.h>
