@@ -1,3 +1,15 @@
+/* A transaction can be larger than the host's memory, so large payloads can be
+ * spilled to disk. A payload is AWAKE while it is in ordinary memory, MOVING
+ * while one thread spills it, and RESTS afterwards.
+ *
+ * To spill a payload, the thread writes the whole memory pages inside its
+ * allocation to an unnamed file, and maps that file over them. The address and
+ * the content stay the same, but the kernel can now evict the pages. If the
+ * file cannot be written, the payload stays awake. A spilled payload is freed
+ * by a background thread, because that deletes its file.
+ *
+ * Only payloads of at least LARGE_BYTES are spilled, and only while their total
+ * in memory exceeds AWAKE_BYTES. The log retains some of them anyway. */
 #include "base/payload.h"
 
 #include <assert.h>

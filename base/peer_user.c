@@ -1,11 +1,15 @@
-/* The kernel is asked about the one socket (sock_diag(7)). Where it cannot be,
- * /proc/net/tcp says the same, but to read that takes a look at a table that
- * grows with the memory: 10 ms on a host of 16 GB, and the node's loop waits.
+/* Finds the user that owns the other end of a local TCP connection, by looking
+ * up the socket whose addresses are the reverse of ours.
  *
- * A socket has the inode 0 before it is accepted and after it is closed, and
- * the kernel may then report root as its user. An answer can also combine the
- * user of one moment with the inode of the next. So a user counts only if two
- * answers in a row agree, and both have an inode. */
+ * The lookup uses sock_diag(7), which asks the kernel about that one socket. If
+ * that interface is unavailable, it searches /proc/net/tcp and tcp6. That is
+ * only the fallback, because the kernel then scans a table that grows with the
+ * host's memory, which blocks the node's loop for 10 ms on a host with 16 GB.
+ *
+ * A socket has inode 0 before it is accepted and after it is closed, and the
+ * kernel may then report root as its user. One answer can also combine the user
+ * of one moment with the inode of the next. A user is therefore accepted only
+ * if two consecutive answers agree and both have an inode. */
 #include "base/peer_user.h"
 
 #include <arpa/inet.h>
