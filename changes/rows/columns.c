@@ -1,3 +1,14 @@
+/* Derives what is needed to decode a table's records. With the CREATE statement
+ * in the schema of an in-memory database, SQLite's pragmas give:
+ *
+ * 1. The stored columns. Virtual generated columns are left out.
+ * 2. Each column's affinity, which follows from its declared type.
+ * 3. Each column's value in rows that predate it. A second in-memory database
+ *    adds the column to a table with one row, and reads that row back.
+ * 4. Each column's field, which is its position in the record. A WITHOUT ROWID
+ *    table has the order of its primary key index.
+ * 5. The identity of a row: the rowid if the primary key is an alias of it, the
+ *    key if there is any other primary key, and otherwise the content. */
 #include "changes/rows/columns.h"
 
 #include <errno.h>

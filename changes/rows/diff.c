@@ -1,3 +1,15 @@
+/* A transaction has two sides: the database before it and the database after
+ * it. Between transactions, the module keeps the schema and a map from each
+ * table page to its parent (tree.h). For each transaction, it does this:
+ *
+ * 1. Mark the written pages and their ancestors in the map.
+ * 2. If page 1 shows a new schema, read that schema and pair its tables with
+ *    the old ones.
+ * 3. Compare the two sides of each table (table_diff.c). With a new schema,
+ *    dropped tables come first, then renamed ones, and then the others. If a
+ *    table's rows are no longer identified in the same way, all its old rows
+ *    are deleted and all its new rows are created.
+ * 4. Clear the marks, and keep the new schema for the next transaction. */
 #include "changes/rows/diff.h"
 
 #include <errno.h>

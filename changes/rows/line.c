@@ -1,3 +1,16 @@
+/* Every event that json.c writes ends like this, where the keys in brackets are
+ * optional:
+ *
+ *   ,"source":{"db":D[,"since":N][,"table":T],
+ *              "txid":N,"row":N,"rows":N,"history":H}}
+ *
+ * The place is the part from "txid" on, and gives the event's position in the
+ * stream. It has a bounded length, so the parser finds it in the last bytes of
+ * the line. The origin is the database and the table, which the parser reads
+ * backwards from the place, key by key.
+ *
+ * The table filter unescapes the origin and matches it against each pattern. It
+ * passes an event that it cannot parse, or for which it runs out of memory. */
 #include "changes/rows/line.h"
 
 #include <ctype.h>

@@ -1,3 +1,15 @@
+/* Rows are matched by 128-bit hashes of their key and of their record, so only
+ * the hashes, the rowid and the location of each row are kept in memory. After
+ * the caller has added the rows of both sides, pairing has three steps:
+ *
+ * 1. If the table's record layout is unchanged, sort the rows by content, and
+ *    remove each old row together with an equal new one.
+ * 2. Sort the rest by key. An old and a new row with the same key are an
+ *    update. Any other old row is a delete, and any other new row an insert.
+ * 3. Report the results to the caller, which loads the rows again.
+ *
+ * A slice is the set of keys whose hashes begin with the same bits. If the rows
+ * do not fit in memory, the caller matches one slice at a time. */
 #include "changes/rows/match.h"
 
 #include <errno.h>

@@ -1,3 +1,14 @@
+/* In SQLite's file format, a row is stored as a record: a header with one
+ * serial type for each value, which gives the value's kind and size, followed
+ * by the values. The b-tree cell holds the start of the record, and a chain of
+ * overflow pages holds the rest.
+ *
+ * A record that fits in its cell is borrowed from the page, and a longer one is
+ * copied into one buffer. If it exceeds ROW_BYTES_MAX, a binary search over the
+ * header finds the largest value size at which the record fits. Each larger
+ * value is replaced by its hash, and gets the serial type RECORD_TYPE_OMITTED.
+ * A comparison of two records therefore still detects a change in that
+ * value. */
 #include "changes/rows/row.h"
 
 #include <errno.h>

@@ -1,3 +1,13 @@
+/* Reads the schema directly from the pages of one side of a transaction,
+ * without opening the database:
+ *
+ * 1. Take the text encoding, the application id and the schema cookie from page
+ *    1. SQLite changes the cookie whenever the schema changes.
+ * 2. Walk the b-tree of sqlite_schema, and collect the tables other than
+ *    SQLite's own. A table without a root page is a virtual table.
+ * 3. Remove the shadow tables, in which virtual tables store their data.
+ * 4. Have the caller's reader parse each remaining CREATE statement. If it
+ *    cannot, the table stays in the schema, marked as `unreadable`. */
 #include "changes/rows/schema.h"
 
 #include <errno.h>

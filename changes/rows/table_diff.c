@@ -1,7 +1,15 @@
-/* Two cursors walk the changed parts of the old and the new tree in rowid
- * order. Rows that are equal at the same rowid drop out. The other rows are
- * emitted at once if the rowid is the key, and are paired in memory otherwise.
- */
+/* Two cursors walk the parts in which the table's old and new b-trees differ
+ * (tree.h), in rowid order. If the record layout has changed, they walk the
+ * whole trees. Rows that are equal at the same rowid drop out. What happens to
+ * the other rows depends on the table:
+ *
+ * - If the rowid is the primary key, or the table exists on only one side, each
+ *   row is emitted at once.
+ * - Otherwise the rows are collected and paired in memory (match.h). Beyond
+ *   `matched_max` rows, a table without a key is paired in portions. A table
+ *   with a key is walked again for each slice of its keys' hashes.
+ * - If the table's CREATE statement cannot be parsed, the first difference ends
+ *   the walk, and one `lost` change is emitted. */
 #include "changes/rows/table_diff.h"
 
 #include <errno.h>

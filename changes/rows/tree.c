@@ -1,3 +1,17 @@
+/* A page is marked as changed if the transaction wrote it or a page below it. A
+ * part is either an unchanged subtree, or the rows of one changed page. The
+ * difference between a table's old and new b-trees is found in three steps:
+ *
+ * 1. Walk down the old tree through the changed pages. List the changed pages
+ *    that hold rows, and list and mark each unchanged subtree without reading
+ *    it.
+ * 2. Walk down the new tree in the same way, and update the map on the way. If
+ *    an unchanged subtree has the mark, both trees share it, so clear the mark
+ *    and do not list the subtree.
+ * 3. Remove the shared subtrees from the first list.
+ *
+ * Each walk is limited in depth and in pages, so a tree with a cycle gives
+ * ERR_CORRUPT. */
 #include "changes/rows/tree.h"
 
 #include <errno.h>

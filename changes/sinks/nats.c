@@ -1,5 +1,16 @@
 /* marmot-nats URL: sends change events from standard input to NATS, and prints
- * the txid up to which they are delivered. Nodes run it for -publish. */
+ * the txid up to which they are delivered. Nodes run it for -publish.
+ *
+ * A sender is one connection, which serves one database at a time. For each
+ * batch of events (feed.h), it connects if necessary, checks that the JetStream
+ * stream has not lost acknowledged messages (tail.c), and publishes the batch
+ * (stream.c). After a failure it reports the cause, closes the connection and
+ * tries again, with pauses of up to 5 s, until it succeeds or the node has
+ * gone.
+ *
+ * With MARMOT_STREAMS, one process serves all databases of a receiver with a
+ * pool of senders (streams.h), and another thread repeats the check for lost
+ * messages every 5 s. Otherwise it serves only the database in MARMOT_DB. */
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>

@@ -1,10 +1,17 @@
-/* Publishes events as NATS messages.
+/* Publishes each change event as one NATS message. An event that is too large
+ * for the server is replaced by a gap event.
+ *
+ * With core NATS, a batch is sent and then flushed, and a failure repeats the
+ * whole batch. With a JetStream stream, each event should be stored only once.
+ * It is skipped if the cursor (cursor.c) shows that the stream has it already.
+ * Otherwise it is sent with an id, by which the server drops duplicates. Its
+ * header Marmot-Safe has the txid up to which the stream is then complete.
  *
  * A message to a stream is sent only after the previous one is stored. A server
  * may refuse one message and accept the next, for example when the stream is
  * nearly full. The Nats-Expected-* headers could prevent that in a pipeline,
- * but nats-server 2.9 stores them and then stalls every mirror of the stream.
- */
+ * but nats-server 2.9 stores them and then stalls every mirror of the
+ * stream. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
