@@ -1,5 +1,18 @@
-/* Finds the files for a restore in the index. The rows give the database that
- * had a name at a time, and the headers of its files give the state. */
+/* Finds the files for a restore in the archive's index. archive/index.h defines
+ * "timeline", "row" and "history". The target is the time or txid to restore,
+ * or the newest state. The live history is the one to which the running cluster
+ * archives the database.
+ *
+ * 1. Choose the timeline: the one that -history names, or else the only one
+ *    that is not rejected. If several remain, use the cluster's own with a
+ *    warning, unless that one began beside older data.
+ * 2. Choose the database: the one that -history names, or else the one that had
+ *    the name at the target's time, the live one, or the last of that name.
+ * 3. Load the database's histories from the newest to the oldest, until one has
+ *    a state for the target.
+ * 4. If none has, fail if the database should have had a file by then.
+ *    Otherwise try the database that had the name before, unless the target is
+ *    a txid. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

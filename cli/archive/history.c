@@ -1,4 +1,17 @@
-/* marmot history URL [DB]: what an archive can restore. It needs no node. */
+/* marmot history URL [DB]: lists what an archive can restore. It needs no node.
+ *
+ * A history is the set of files of one database (archive/index.h), and a range
+ * is a span of its states that can be restored without a missing file. The
+ * command builds one JSON object for each history:
+ *
+ * 1. If the archive has no index, or also has older data, it searches the
+ *    directories. The URL may name a Litestream replica, one history, one
+ *    database or a whole archive (archive/released/).
+ * 2. It adds the histories in the index, for every timeline, and uses the index
+ *    to correct the state of those from step 1.
+ *
+ * The ranges come from the files' names and a few headers, so the command does
+ * not verify the files' content. The table has one line for each range. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

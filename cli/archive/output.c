@@ -1,5 +1,13 @@
-/* A database is rebuilt in a temporary file, which is then handed to
- * restore_run() or renamed. A failure leaves the database unchanged. */
+/* The last stage of a restore from an archive. The selected files are applied
+ * to a temporary file (archive/rebuild.h), so a failed download leaves the
+ * destination unchanged. The result then goes to one of two places:
+ *
+ * - With -o, the file is synced and given its final name. A database from
+ *   Litestream must first pass an integrity check, because its files have no
+ *   checksum of the whole database.
+ * - Otherwise restore_run() imports the file into the cluster. Before that, the
+ *   node is asked to archive the database's present state, so that the command
+ *   can print the txid that undoes the restore. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

@@ -1,4 +1,20 @@
-/* Chooses the history and the files that a restore reads. */
+/* Chooses the history and the files that a restore reads from an archive
+ * without an index. archive/released/history.h and lineage.h define "history",
+ * "parent" and "head". The target is the time or txid to restore, or the newest
+ * state.
+ *
+ * 1. Start with the history that -history names, or else with the one that the
+ *    live database writes, or else with the name's only head.
+ * 2. While that history has no state for the target, go back to its parent. If
+ *    the child began with the parent's content, use the parent's files only up
+ *    to the fork point. A search by txid never goes back.
+ * 3. If step 2 has reached another database that did not have the name at that
+ *    time either, return to the first database.
+ * 4. A renamed database has its earlier files under its old name. Follow the
+ *    renames backwards, and keep the latest state that fits the target.
+ *
+ * If the files for the target have expired or are missing, the restore fails.
+ * It does not substitute the state of an older history. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

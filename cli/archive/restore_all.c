@@ -1,5 +1,16 @@
-/* marmot restore -all. One failure does not keep the other databases from being
- * restored. */
+/* marmot restore -all, from an archive: restores every database that existed at
+ * the target, either into the cluster or, with -o, into a directory. A failure
+ * is counted, and does not keep the other databases from being restored.
+ *
+ * The command restores each name once, from the last row of the index that
+ * covers the target. Files databases, which hold the mirrored files of -files,
+ * come last. For a target time, pairing.h chooses states in which the files and
+ * the other databases belong together. If the target predates the index, the
+ * command instead searches the directory of each name (released_select.c).
+ *
+ * In a cluster, the content replaces the same database, even if that has
+ * another name by now, or else the database that has the name. If there is
+ * neither, the database is created in -db-dir. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,20 @@
 /* marmot post URL: sends change events from standard input to a web server, and
  * prints the txid up to which the server has accepted them. Nodes run it for
- * -publish. */
+ * -publish.
+ *
+ * Each batch of events (changes/sinks/feed.h) is sent by POST as lines of JSON,
+ * with an HMAC of the body if MARMOT_HOOK_KEY is set. The answer decides what
+ * follows:
+ *
+ * - Any 2xx status accepts the events.
+ * - After status 413, the limit for a body becomes half the refused size, and
+ *   bodies end between transactions where possible. If a single event is
+ *   refused without Retry-After, a gap is sent in its place.
+ * - After any other failure, the request is repeated until the node has gone.
+ *   The pause grows to 60 s, or follows Retry-After.
+ *
+ * A gap tells the receiver that it has missed events. A strict receiver gets it
+ * as a request with the header X-Marmot-Gap and an empty body. */
 #include <arpa/inet.h>
 #include <curl/curl.h>
 #include <inttypes.h>
