@@ -1,10 +1,20 @@
-/* -archive-restore. The node reads the index once, and no database is enrolled
- * before that. For each row that the cluster lacks, it hosts the row's file
- * under the row's name. copy_plan() then schedules the download, and the file
- * is enrolled like any other.
+/* -archive-restore. A wanted row is a row of the index whose database the
+ * cluster lacks (wanted.h). The steps are:
  *
- * Several nodes do this at once and get equal files. If the cluster learns the
- * name meanwhile, the work is cancelled and the copy is fetched from a peer. */
+ * 1. Read the index. The indexer does that for the node's own archive, and this
+ *    file for -archive-restore-from. No database is enrolled before that.
+ * 2. Attach the file of each wanted row in -db-dir, under the row's name. A
+ *    database of -db-path is attached already.
+ * 3. When copy_plan() schedules it, download the database in one of
+ *    AUTO_RESTORES_MAX threads. An existing file is replaced only if it has no
+ *    tables; other content that differs from the archive is reported as a
+ *    failure.
+ * 4. Once the file has the row's checksum, it is enrolled like any other.
+ *
+ * A failed download is repeated after a second if the storage is unavailable,
+ * and otherwise after a minute. Several nodes do all this at once and get equal
+ * files. If the cluster learns the name meanwhile, the download is cancelled
+ * and the copy is fetched from a peer. */
 #include "node/archive/auto_restore.h"
 
 #include <inttypes.h>

@@ -1,4 +1,18 @@
-/* The last uploads and the last record of a stopping node. */
+/* Draining is the archiver's last work in an orderly stop. It makes the pending
+ * uploads due at once, and ignores -archive-rate. The node then waits until
+ * those uploads and the record that names them are stored. It also checks once
+ * more that an archive directory still has its files, and that no other writer
+ * has displaced a single container.
+ *
+ * Without -exec, the node drains only the databases for which it is
+ * responsible, and gives up after 2 s, or 3 s if a record is pending. Another
+ * node or the next start archives the rest.
+ *
+ * With -exec, the disk may vanish with the container, so the node drains every
+ * database that it can. It waits for 25 s, and longer while the backlog keeps
+ * shrinking. If it has to give up, it exits with status 1.
+ *
+ * At the end, all remaining tasks are cancelled. */
 #include "node/archive/drain.h"
 
 #include "base/invariant.h"

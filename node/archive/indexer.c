@@ -1,5 +1,21 @@
-/* A task is a survey, or a poll that may be followed by an append. Any node may
- * append, because nodes can host different databases. */
+/* The indexer keeps the table, which is the node's copy of the newest record,
+ * in step with the archive (archiver.c defines the terms). Any node may append
+ * records, because nodes can host different databases. Whenever the indexer's
+ * one task is idle, a tick does the following:
+ *
+ * 1. If the last task found a newer record, let standing.c decide whose it is.
+ * 2. If a survey is wanted, as at the start, run it and do nothing else.
+ * 3. If a record is due, draft it (draft.c).
+ * 4. If there is a draft or a poll is due, start an update. It polls, and
+ *    appends the draft only if it finds no newer record. It then saves the
+ *    bookmark.
+ *
+ * If another writer was first, the draft is discarded and made again. If the
+ * timeline has disappeared, a survey follows. Other errors are retried after a
+ * pause.
+ *
+ * An upload is admitted only after this process has appended a record, the
+ * database's row is stored, and a recent poll has found no other writer. */
 #include "node/archive/indexer.h"
 
 #include <inttypes.h>

@@ -1,3 +1,18 @@
+/* A survey reads the newest record of every timeline (archiver.c defines the
+ * terms). It then looks for a timeline that this cluster has used: the one that
+ * a peer writes, the one in the bookmark, or the deepest with the cluster's id.
+ *
+ * - If there is one, its newest record is the result. The record's cluster id
+ *   and the bookmark show whether this cluster wrote it, inherits it from an
+ *   earlier cluster, or has lost the timeline to another.
+ * - If there is none, the result is the timeline that a recovery would use,
+ *   with the histories of archive/released/ added. If several compete and
+ *   -archive-restore=ID names none, the archive is ambiguous, and a recovery
+ *   fails.
+ *
+ * The survey also fails in two cases that suggest a mistake: if a directory has
+ * lost the index that the bookmark refers to, as after a failed mount, and if a
+ * recovery finds no index but other backups under the URL. */
 #include "node/archive/survey.h"
 
 #include <stdio.h>

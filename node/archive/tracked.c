@@ -1,6 +1,21 @@
 /* Every node with -archive tracks every database by its id, so that it can take
- * over. The shards are read independently, so the events of a database that has
- * moved can arrive out of order. */
+ * over the uploads. For each commit, it records the txid, the time and the
+ * checksum, and stamps the written pages with the txid. It also records when
+ * the database was created, renamed and dropped. The shards are read
+ * independently, so the events of a database that has moved can arrive out of
+ * order, and an older position is ignored.
+ *
+ * The log has no times, so an event gets a period, which ends when this node
+ * applies it. The period's start depends on how the event arrives:
+ *
+ * - Normally the start equals the end.
+ * - In a replayed log or a snapshot, the start is unknown.
+ * - In a leader gap, from the loss of a shard's leader until a second after the
+ *   next is known, a commit may be as old as the gap. A creation, rename or
+ *   drop may be as old as the last time at which the archive was complete.
+ *
+ * The queries use these periods to find the time since which a row of the index
+ * lacks commits. */
 #include "node/archive/tracked.h"
 
 #include <sys/param.h>

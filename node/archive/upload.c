@@ -1,11 +1,20 @@
-/* The stages of an upload:
+/* An upload stores one LTX file with a database's newest state. It has four
+ * stages:
  *
- *   check ----> the gate grants a snapshot --> spool --> store
- *   (thread)              (loop)              (thread)  (thread)
+ * 1. Check, in a thread. Confirm that the previous file exists, unless that is
+ *    known; if it is missing, the new file will be a full one. Delete the
+ *    unrecorded files of an earlier cluster.
+ * 2. Snapshot, on the loop. Once the local copy grants a snapshot, choose the
+ *    file's level and pages (schedule.h).
+ * 3. Spool, in a thread. Encode the file, in memory or on disk. The snapshot
+ *    ends here, so a slow storage never holds up checkpoints.
+ * 4. Store, in a thread. Write the file to the archive, normally only if its
+ *    key is free.
  *
- * The snapshot ends with the spooling, so a slow store never holds up the
- * checkpoints. Any failure ends the upload, and the next file covers more. The
- * file counts once a record of the index names it. */
+ * The file is part of the archive only once a record of the index names it. Any
+ * failure ends the upload, and the next file covers its pages too. A failure of
+ * the storage also pauses all uploads. Only one upload at a time may be too
+ * large to spool in memory, and other large ones are deferred. */
 #include "node/archive/upload.h"
 
 #include <inttypes.h>

@@ -1,3 +1,14 @@
+/* A wanted row is a row of the index (archive/index.h) that an earlier cluster
+ * wrote, and whose name this cluster lacks. The list is loaded once, after the
+ * node has read the index, and auto_restore.c works through it.
+ *
+ * A local database finds its row by its file in -db-dir, or else by its name. A
+ * -db-path that still uses a former name finds the row of the renamed database.
+ *
+ * A row is retired when the cluster enrolls its name, or when the index shows
+ * that the database has since been dropped or renamed. If the enrolled database
+ * has the content that this node downloaded, it inherits the download's page
+ * stamps, so that its next upload need not be a full copy. */
 #include "node/archive/wanted.h"
 
 #include <sys/param.h>

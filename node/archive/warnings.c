@@ -1,6 +1,13 @@
-/* Derives the archive's warnings from the archiver's state. The other files
- * record what they have found, and nothing clears a warning: holds() decides at
- * each request whether the cause remains. */
+/* Derives the archive's warnings from the archiver's state. A finding is a fact
+ * that another file has recorded, such as the time at which it missed a file.
+ * Nothing clears a finding: holds() decides at each request whether the cause
+ * remains. A warning is logged when it begins to hold, and is shown as a
+ * condition of the node for as long as it holds.
+ *
+ * A failure is an error of the indexer or of an upload. The last one of each
+ * kind is kept, and each kind is logged at most every 10 minutes. The indexer's
+ * failure lasts until the indexer succeeds, and that of an upload until its
+ * database has left the backlog. The node then logs archive_resumed. */
 #include "node/archive/warnings.h"
 
 #include <inttypes.h>
