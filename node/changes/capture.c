@@ -1,3 +1,19 @@
+/* Connects the row decoder (changes/rows/diff.h) to the event log
+ * (event_log.h). A call handles a batch of transactions in these steps:
+ *
+ * 1. Scan the database, unless the decoder already knows the state before the
+ *    batch.
+ * 2. Make the log end at that state. Remove any later events, and write a gap
+ *    event for any transactions that are missing.
+ * 3. Decode each transaction and append its events, or one "none" event if it
+ *    changed no row. Every event has the transaction's number of events, so
+ *    they are held in memory until the last is known. If they exceed
+ *    HELD_BYTES_MAX, the transaction is decoded a second time instead.
+ * 4. Sync the log once for the whole batch.
+ *
+ * After an error, all events of the batch are discarded. If the rows could not
+ * be decoded, a gap takes their place at once. After a write error, the gap
+ * follows when the log can be written again. */
 #include "node/changes/capture.h"
 
 #include <errno.h>

@@ -1,3 +1,20 @@
+/* Decides when the events of each database are written. jobs.c runs that work.
+ * Three txids describe the progress:
+ *
+ *   upto        Transactions up to here may become visible in the database,
+ *               because their events are written or given up.
+ *   lines.last  The events are durable up to here. If it is below `upto`, a gap
+ *               event or a detached job (jobs.c) supplies the rest.
+ *   shown.last  Readers may read up to here. It advances only when the database
+ *               file has the transaction, so a query finds the event's rows.
+ *
+ * Each step of a database opens its event log if necessary, and follows a
+ * rename. It then writes the events for which a commit is waiting, or else a
+ * gap that is due, or else lets the decoder scan the database in advance.
+ *
+ * Events never block commits for long. A job is detached after a writer has
+ * waited 3 s. If no job can start for 5 s, or the event log cannot be opened,
+ * `upto` advances without events, and those transactions become a gap. */
 #include "node/changes/changes.h"
 
 #include <errno.h>

@@ -1,3 +1,17 @@
+/* Each event is one line of JSON, which ends with its txid, its index in the
+ * transaction and the transaction's number of events. The files therefore need
+ * no index: a binary search finds a txid, and a scan from the end finds the
+ * last complete transaction. Each line also names its history, which identifies
+ * the database and the cluster to which the txids belong.
+ *
+ * Appended events pass through three states: buffered in `out`, written but
+ * `pending`, and synced. Only a sync advances `last`. After a failure, the file
+ * is truncated to its synced size.
+ *
+ * A new file begins when the newest has reached 64 MiB or a quarter of the size
+ * limit, and only if nothing is unsynced, so no transaction spans two files.
+ * After a sync, the oldest files are deleted until the log fits the limit, but
+ * the newest file always stays. */
 #include "node/changes/event_log.h"
 
 #include <dirent.h>

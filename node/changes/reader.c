@@ -1,3 +1,20 @@
+/* The reader finds the file for the next txid by the files' names, and its
+ * offset by a binary search. It then copies the events in chunks, file after
+ * file, up to the end that the writer has shown. If the next events have
+ * expired, it returns ERR_NOT_FOUND.
+ *
+ * A step is a group of events that covers several transactions at once, as
+ * after a node has fetched a full copy. A client that is in the middle of that
+ * range cannot apply the step, and gets a gap event instead. A file that is
+ * missing between two others becomes a gap too. There are three modes:
+ *
+ * - By default, the output is server-sent events, with an optional table
+ *   filter.
+ * - A raw reader, for -publish, emits plain lines, and turns every step into a
+ *   gap. It can be made to stop before a gap, which is then called a hole, so
+ *   that another node can deliver those events instead.
+ * - A strict reader is a raw reader that emits only row events
+ *   (reader_strict.c). */
 #include "node/changes/reader.h"
 
 #include <dirent.h>

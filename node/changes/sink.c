@@ -1,3 +1,19 @@
+/* A sink connects a reader of the event files (subscription.h) to a program.
+ * For exec:, the program is a child process with three pipes. Otherwise it is a
+ * socket to the receiver's shared sender (changes/sinks/streams.h).
+ *
+ * The sink writes one block of events at a time, and reads the next only when
+ * that write has finished, so a slow program causes no buffering here. It
+ * tracks two txids: `given`, up to which it has sent events, and `said`, up to
+ * which the program has acknowledged them. An acknowledgement beyond `given` is
+ * ignored.
+ *
+ * If the first events have expired, the program gets a gap event in their
+ * place. A strict program, which accepts only row events, is told of the gap
+ * when it starts instead, and must acknowledge it.
+ *
+ * To stop a child, the sink sends SIGTERM to its process group, and SIGKILL 5 s
+ * later. The sink is freed when the last of its handles has closed. */
 #include "node/changes/sink.h"
 
 #include <errno.h>

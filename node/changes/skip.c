@@ -1,3 +1,18 @@
+/* A pattern names DB.TABLE or DB.TABLE.COLUMN. A table or column is skipped,
+ * and thus left out of the events, if a pattern matches it under any present or
+ * former name. Each new schema is processed in these steps:
+ *
+ * 1. If the node has not seen every schema since the last one, infer the
+ *    renames by comparing the tables with their stored descriptions.
+ * 2. Record the former names of the skipped tables and columns that were
+ *    renamed, and match the patterns. A table is also skipped if all its
+ *    columns are.
+ * 3. Find the tables that may be copies of a table with skipped data, by their
+ *    names and columns, and let them skip the same. Repeat this until nothing
+ *    changes.
+ * 4. Keep a description of the tables for the next schema.
+ *
+ * In doubt, the module skips too much rather than disclose a value. */
 #include "node/changes/skip.h"
 
 #include <errno.h>

@@ -1,3 +1,17 @@
+/* Delivers stored change events to HTTP clients and to the receivers of
+ * -publish. Each subscription has a reader (reader.h) with a buffer, which the
+ * consumer empties with follow_read(). If the buffer is empty and newer events
+ * may be shown, a worker thread refills it from the event files, and the
+ * consumer is then woken. A subscription that is closed meanwhile is freed
+ * afterwards.
+ *
+ * A history identifies the database and the cluster to which the txids belong.
+ * The stream ends if the database's name passes to another history, the
+ * database leaves the node, the next events are no longer stored, or the node
+ * stops.
+ *
+ * At most LISTENERS_MAX HTTP clients are served at once. After 10 s without
+ * output, a client gets a comment that keeps its connection open. */
 #include "node/changes/subscription.h"
 
 #include <errno.h>
