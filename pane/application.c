@@ -1,3 +1,14 @@
+/* An application is a set of units that `marmot connect` has connected to
+ * Marmot. The node lists each one with its state on this host and on the other
+ * members. This file formats that list as JSON and as metrics, and keeps no
+ * state.
+ *
+ * It also decides whether /health lets a load balancer use this host. Only the
+ * applications of the highest rank count: servers before other services, and
+ * services before jobs. An application that only other hosts have is ignored,
+ * unless this host still awaits `marmot connect`. If none of those that count
+ * takes requests, the status is "standby" if all are standbys, and otherwise
+ * says that the host is not serving. */
 #include "pane/application.h"
 
 #include <inttypes.h>

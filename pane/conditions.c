@@ -1,3 +1,13 @@
+/* A condition is one kind of problem, and an occurrence is one case of it, such
+ * as one database that lags. A set counts all occurrences of each condition,
+ * and keeps the messages of the first CONDITION_MESSAGES_MAX.
+ *
+ * The conditions are numbered by severity, so the first one that holds gives
+ * the verdict: unhealthy, degraded, or healthy if it is only a warning or a
+ * notice. The reason for an unhealthy verdict is the condition's fixed cause.
+ * For a degraded one, it is the first sentence of the first message, with the
+ * number of further occurrences. /health fails with the first condition that
+ * has a failing status in condition_table.c. */
 #include "pane/conditions.h"
 
 #include <ctype.h>

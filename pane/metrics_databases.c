@@ -1,4 +1,14 @@
-/* The metrics of databases and of the receivers of their change events. */
+/* The Prometheus metrics of databases and of the receivers of their change
+ * events.
+ *
+ * The text format groups the samples by metric, while the node lists its state
+ * by database. The databases are therefore copied first, and each metric then
+ * makes one pass over the copies. Most metrics are entries of a table that
+ * names a field of struct pane_database.
+ *
+ * At most `databases_max` databases get series of their own, but the totals
+ * always cover all. If the node has more databases than that, the same limit
+ * applies to the series of receivers, and those with a problem come first. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
