@@ -1,3 +1,17 @@
+/* A change is a log entry that alters the catalog, for example by enrolling,
+ * dropping or renaming a database. Its token identifies it, and its base is a
+ * counter that the proposer saw, by which the state machine detects a stale
+ * change. The verdict is the state machine's decision.
+ *
+ * Every action is encoded as the same array of 16 fields. A RENAME may add its
+ * file. Other actions may add the permissions, and an ENROLL may add its path
+ * after those. The encoder and the decoder apply the same check of the fields
+ * that the action needs, and fail with ERR_CORRUPT.
+ *
+ * The encoded catalog state has a ring with the verdicts of the latest
+ * commands, and the release counts. A release count says how often a name in
+ * one hash bucket has become free. The recent drops are not part of this
+ * encoding. */
 #include "wire/catalog.h"
 
 #include "base/err.h"

@@ -1,5 +1,18 @@
-/* The file's CRC covers each page uncompressed, and every other byte before the
- * CRC as it is stored. */
+/* An LTX file has four sections:
+ *
+ * 1. A header of 100 bytes.
+ * 2. The pages. Each has its number, flags, and its image as a length and an
+ *    LZ4 block. Older Litestream files have an LZ4 frame instead. Six zero
+ *    bytes end the section.
+ * 3. An index with the number, offset and size of each page, as varints. A zero
+ *    byte ends it.
+ * 4. A trailer with the index's length, a database checksum that Marmot leaves
+ *    zero, and the file's CRC-64.
+ *
+ * The CRC covers each page uncompressed, and every other byte before the CRC as
+ * it is stored. The reader is a state machine that takes one item for each
+ * call, so a file can be decoded as it arrives. It checks that the pages ascend
+ * and that a full file has them all, and uses the index only for the CRC. */
 #include "wire/ltx.h"
 
 #include <assert.h>

@@ -1,3 +1,17 @@
+/* A singleton is an application that runs on one host at a time, and its
+ * supervisor is the process that competes for that role on each host. The
+ * details are encoded in this order, and each text ends with a zero byte:
+ *
+ * 1. A head of 12 bytes. It begins with a zero byte, which ends the message's
+ *    own text for a release that does not know the details.
+ * 2. The texts: the address of -forward, the failure, the local files, and one
+ *    for each kind of problem.
+ * 3. The application's name, and 10 bytes with its state, flags and digests.
+ * 4. Optionally the holder's name, and after it the companion's observations.
+ *
+ * An earlier release sends fewer parts, so the decoder accepts input that ends
+ * between two of them, and leaves the remaining fields zero. It ignores any
+ * bytes after the last part that it knows. */
 #include "wire/singleton_details.h"
 
 #include <string.h>
