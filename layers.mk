@@ -28,7 +28,7 @@ ORDER_hosting     := contract forward role mirror systemd companion
 ORDER_consensus   := store transport event .
 ORDER_cli         := . changes archive dev hosting/host hosting/paths hosting/units hosting/companion hosting
 ORDER_replication := fsm .+copy+lease+commit
-ORDER_node        := core peers options changes copy+import transfer sessions+hosting catalog+directory archive copy/control cluster files admin .
+ORDER_node        := options core peers changes copy+import transfer sessions+hosting catalog+directory archive copy/control cluster files admin .
 
 # These files hand a command, or a part of one, to a directory above their own.
 DISPATCHERS := cli/commands.c cli/import.c cli/singleton.c cli/status.c cli/verify.c

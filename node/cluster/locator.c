@@ -12,7 +12,7 @@
 #include "node/cluster/membership.h"
 #include "node/cluster/rejoin.h"
 #include "node/core/members.h"
-#include "node/core/peer_addresses.h"
+#include "node/options/peer_addresses.h"
 
 /* The node searches in each of the first seconds, and then at this interval. */
 #define SEARCH_EVERY_S 5u

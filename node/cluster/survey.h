@@ -8,7 +8,7 @@
 
 #include "consensus/transport/address.h"
 #include "consensus/transport/conn.h"
-#include "node/core/peer_addresses.h"
+#include "node/options/peer_addresses.h"
 
 struct survey;
 

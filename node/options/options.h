@@ -67,7 +67,7 @@ struct options {
     struct option_member members[NODES_MAX]; /* sorted by id, this node too */
     unsigned n_members;
     char join[1024];  /* "host:port,..."; empty: not given */
-    char peers[1024]; /* node/core/peer_addresses.h; empty: not given */
+    char peers[1024]; /* node/options/peer_addresses.h; empty: not given */
     unsigned expect;  /* With -peers, it is at least 1. */
     bool expect_given;
     bool only_joins; /* -expect is 0. */

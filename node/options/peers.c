@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/core/peer_addresses.h"
+#include "node/options/peer_addresses.h"
 #include "node/options/values.h"
 
 #define EXPECT_DEFAULT 3u

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "consensus/transport/address.h"
-#include "node/core/peer_addresses.h"
+#include "node/options/peer_addresses.h"
 
 #define HEADER 12
 #define REFUSED 5

@@ -1,4 +1,4 @@
-#include "node/core/peer_addresses.h"
+#include "node/options/peer_addresses.h"
 
 #include <arpa/inet.h>
 #include <arpa/nameser.h>

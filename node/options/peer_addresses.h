@@ -3,8 +3,8 @@
  *   _marmot._tcp.example.com    the hosts and ports of its SRV records
  *   example.com, example.com:1  all addresses of the name; port 8610
  *   10.0.0.1:8610               itself */
-#ifndef NODE_CORE_PEER_ADDRESSES_H
-#define NODE_CORE_PEER_ADDRESSES_H
+#ifndef NODE_OPTIONS_PEER_ADDRESSES_H
+#define NODE_OPTIONS_PEER_ADDRESSES_H
 
 #include <netinet/in.h>
 #include <stdbool.h>
