@@ -13,10 +13,13 @@
 #include "node/archive/archiver.h"
 #include "node/catalog/binding.h"
 #include "node/catalog/db_group.h"
+#include "node/catalog/descriptors.h"
 #include "node/catalog/dropped.h"
 #include "node/changes/changes.h"
 #include "node/cluster/admission.h"
+#include "node/cluster/in_step.h"
 #include "node/cluster/leases.h"
+#include "node/cluster/locator.h"
 #include "node/cluster/may_leave.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
@@ -36,9 +39,12 @@
 #include "node/import/pending.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
+#include "node/peers/reports.h"
+#include "node/sessions/read_index.h"
 #include "node/transfer/images.h"
 #include "node/turn.h"
 #include "replication/commit/fence.h"
+#include "replication/commit/outcomes.h"
 #include "replication/commit/proposals.h"
 #include "replication/copy/file_position.h"
 #include "replication/copy/log_tail.h"
@@ -173,7 +179,7 @@ static void on_accepted(void *data, struct machine_db *m,
     struct database *db = m->local;
 
     archiver_accepted(g, m, a);
-    outcomes_accepted(&g->node->outcomes, m, &g->node->env);
+    outcomes_accepted(g->node->outcomes, m, &g->node->env);
     if (db == NULL) {
         known_positions_accepted(g, m, &a->txn->token);
         reports_mark(g->node, g->group, &m->uuid);
@@ -262,7 +268,8 @@ void events_init_group(struct node *n, unsigned group)
     list_init(&g->unread);
     machine_init(&g->machine, &g->events);
     g->machine.group = group;
-    read_index_init(&g->read);
+    g->read = read_index_new();
+    g->reports = reports_new();
     leases_init(g);
 }
 
@@ -274,12 +281,8 @@ int events_init(struct node *n)
         mmap(NULL, SHARDS_MAX * sizeof *n->group, PROT_READ | PROT_WRITE,
              MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
-    list_init(&n->file_requests);
     n->file_call = file_session_begin;
-    outcomes_init(&n->outcomes);
-    in_step_init(n);
-    descriptors_init(n);
-    pace_init(n);
+    descriptors_read_limits(&n->limits);
     n->group = room == MAP_FAILED ? NULL : room;
     if (n->group == NULL || db_env_fill(n) != 0) {
         return -ENOMEM;
@@ -293,21 +296,19 @@ int events_init(struct node *n)
 void events_close(struct node *n)
 {
     catalog_requests_close(n);
-    catalog_close(n);
     roles_close(n);
     aliases_close(n);
-    in_step_close(n);
     if (n->group == NULL) {
         return;
     }
     for (unsigned i = 0; i < n->options->shards; i++) {
         machine_close(&n->group[i].machine);
         lease_table_clear(&n->group[i].leases);
-        reports_close(&n->group[i].reports);
+        free(n->group[i].read);
+        reports_free(n->group[i].reports);
         known_positions_forget(&n->group[i]);
         log_tail_forget(&n->group[i].unread);
     }
-    outcomes_close(&n->outcomes);
     munmap(n->group, SHARDS_MAX * sizeof *n->group);
     n->group = NULL;
 }
@@ -524,7 +525,7 @@ static void on_identified(struct node *n, const char *address,
 
 static void on_again(struct node *n)
 {
-    n->exit_status = NODE_AGAIN;
+    node_note_ending(n, ENDING_AGAIN);
     stop_begin(n);
 }
 
@@ -545,14 +546,14 @@ static void fill_flags(const struct node *n, struct groups_options *g)
                                  .write_through = o->write_through,
                                  .members = n->members,
                                  .n_members = n->n_members,
-                                 .registered = n->roster.n > 0,
-                                 .joined = n->roster.joining,
-                                 .cluster = n->roster.cluster,
+                                 .registered = n->roster->n > 0,
+                                 .joined = n->roster->joining,
+                                 .cluster = n->roster->cluster,
                                  .log_bytes_max = LOG_BYTES_MAX,
                                  .log_bytes_keep = o->max_log_bytes,
                                  .log_entries_keep = o->max_log_entries};
-    if (n->roster.joining || n->founds) {
-        g->new_store = n->roster.store;
+    if (n->roster->joining || n->founds) {
+        g->new_store = n->roster->store;
     }
 }
 

@@ -2,9 +2,11 @@
 
 #include <stdlib.h>
 
+#include "node/admin/recent.h"
 #include "node/admin/verify.h"
 #include "node/archive/archiver.h"
 #include "node/changes/changes.h"
+#include "node/cluster/in_step.h"
 #include "node/cluster/leases.h"
 #include "node/cluster/lock_delay.h"
 #include "node/cluster/membership.h"

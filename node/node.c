@@ -12,6 +12,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "node/admin/node_conditions.h"
+#include "node/admin/node_health.h"
 #include "node/admin/recent_events.h"
 #include "node/admin/status.h"
 #include "node/archive/archiver.h"
@@ -19,20 +20,24 @@
 #include "node/changes/changes.h"
 #include "node/cluster/address_cache.h"
 #include "node/cluster/founders.h"
+#include "node/cluster/locator.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/move.h"
 #include "node/cluster/waiting.h"
 #include "node/copy/control/file_watch.h"
 #include "node/copy/known_positions.h"
+#include "node/copy/readers.h"
 #include "node/core/catalog.h"
 #include "node/core/notify.h"
 #include "node/core/owner.h"
 #include "node/directory/folder.h"
 #include "node/events.h"
 #include "node/import/staging.h"
+#include "node/parts.h"
 #include "node/process.h"
 #include "node/sessions/server.h"
 #include "node/transfer/images.h"
+#include "node/transfer/transfers.h"
 #include "node/turn.h"
 #include "replication/copy/log_tail.h"
 
@@ -46,9 +51,7 @@ static void on_told_to_stop(void *arg)
 
     notify_stopping();
     archiver_expect_stop(n);
-    if (n->exit_status == NODE_AGAIN) {
-        n->exit_status = 0;
-    }
+    node_note_ending(n, ENDING_REQUESTED);
     stop_delay_begin(n);
 }
 
@@ -95,7 +98,7 @@ static int start_all(struct node *n, char *why, size_t size)
         snprintf(why, size, "out of memory or random numbers");
         return -ENOMEM;
     }
-    if (o->role_twice && n->roster.n == 0) {
+    if (o->role_twice && n->roster->n == 0) {
         snprintf(why, size, "-role is given twice: remove one");
         return -EINVAL;
     }
@@ -107,7 +110,8 @@ static int start_all(struct node *n, char *why, size_t size)
         file_watch_init(n);
         rv = folder_watch(n, why, size);
     }
-    if (rv == 0 && n->pane_source.of == NULL) { /* find_members may have */
+    if (rv == 0 &&
+        n->watch->pane_source.of == NULL) { /* find_members may have */
         rv = status_start(n, why, size);
     }
     if (rv == 0) {
@@ -156,7 +160,7 @@ static int find_members(struct node *n, char *why, size_t size)
 static void init_handles(struct node *n)
 {
     wake_init(n, node_turn);
-    loop_meter_start(&n->loop_meter, n->loop);
+    loop_meter_start(&n->watch->loop_meter, n->loop);
     move_init(n);
     readers_start(n);
     watch_start(n, node_second);
@@ -169,7 +173,7 @@ static void close_handles(struct node *n)
     changes_stop(n);
     locator_close(n);
     wake_close(n);
-    loop_meter_close(&n->loop_meter);
+    loop_meter_close(&n->watch->loop_meter);
     folder_close(n);
     file_watch_close(n);
     readers_stop(n);
@@ -226,26 +230,23 @@ int node_run(const struct options *options)
     char why[TEXT_MAX + 512];
 
     recent_events_start();
+    node_parts_init(&n);
     n.own_options = *options;
     n.options = &n.own_options;
-    n.image_pace.bytes_per_s = options->image_rate;
+    n.transfers->pace.bytes_per_s = options->image_rate;
     uv_loop_init(&loop);
     n.loop = &loop;
     if (find_members(&n, why, sizeof why) != 0) {
         log_error("fatal", "%s", why);
         uv_loop_close(&loop);
+        node_parts_close(&n);
         return 1;
     }
     n.started_us = clock_us();
-
-    list_init(&n.other_names);
-
-    list_init(&n.verifies);
-    list_init(&n.growths);
     init_handles(&n);
     if (start_all(&n, why, sizeof why) != 0) {
         log_error("fatal", "%s", why);
-        n.exit_status = 1;
+        node_note_ending(&n, ENDING_FAILURE);
         for_each_database (db, &n) {
             server_stop(db);
         }
@@ -260,7 +261,7 @@ int node_run(const struct options *options)
         }
         uv_run(&loop, UV_RUN_DEFAULT);
         log_info("stopped", "node=%" PRIu64 " status=%d", n.options->node_id,
-                 n.exit_status);
+                 node_exit_status(&n));
     }
     n.groups_stopped = true;
     stop_panes(&n);
@@ -268,5 +269,6 @@ int node_run(const struct options *options)
     archiver_free(&n);
     free_all(&n);
     uv_loop_close(&loop);
-    return n.exit_status;
+    node_parts_close(&n);
+    return node_exit_status(&n);
 }

@@ -18,6 +18,7 @@
 #include "cli/node_choice.h"
 #include "cli/node_name.h"
 #include "consensus/store/recover.h"
+#include "node/cluster/roster.h"
 #include "node/import/recover_from.h"
 #include "node/incomplete.h"
 #include "node/node.h"

@@ -87,7 +87,7 @@ static void close_files(struct node *n)
     for_each_database (db, n) {
         saved_hashes_write(n, db);
         if (db->apply != NULL && applier_owns_path(db)) {
-            apply_keep_locks(db->apply, n->exit_status != NODE_AGAIN);
+            apply_keep_locks(db->apply, node_exit_status(n) != NODE_AGAIN);
         }
         if (many && has_empty_wal(db)) {
             applier_release(db);

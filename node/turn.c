@@ -8,12 +8,15 @@
 #include "base/log.h"
 #include "node/archive/archiver.h"
 #include "node/catalog/attached_list.h"
+#include "node/catalog/descriptors.h"
 #include "node/catalog/detach.h"
 #include "node/catalog/former_name.h"
 #include "node/catalog/rename.h"
 #include "node/changes/changes.h"
 #include "node/cluster/founders.h"
+#include "node/cluster/in_step.h"
 #include "node/cluster/leases.h"
+#include "node/cluster/locator.h"
 #include "node/cluster/lock_delay.h"
 #include "node/cluster/membership.h"
 #include "node/copy/applier.h"
@@ -27,6 +30,7 @@
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
 #include "node/core/notify.h"
+#include "node/core/pace.h"
 #include "node/core/roles.h"
 #include "node/directory/relocate.h"
 #include "node/directory/unconnected.h"
@@ -40,6 +44,7 @@
 #include "node/messages.h"
 #include "node/new_groups.h"
 #include "node/sessions/freshness.h"
+#include "node/sessions/read_index.h"
 #include "node/sessions/server.h"
 #include "node/stop.h"
 #include "node/transfer/copies.h"
@@ -116,7 +121,7 @@ static bool has_failed_alone(const struct database *db)
 
 static void say_ready(struct node *n)
 {
-    if (n->ready_said || n->groups == NULL || n->exit_status != 0) {
+    if (n->ready_said || n->groups == NULL || node_exit_status(n) != 0) {
         return;
     }
     /* The cursor rests on the database that was not ready the last time. */

@@ -3,6 +3,7 @@
 #define NODE_ADMIN_APPLICATION_STATUS_H
 
 #include "node/node.h"
+#include "pane/pane.h"
 
 /* This is pane_source.applications. */
 void application_list(struct node *n,

@@ -5,6 +5,7 @@
 #include "node/admin/verify.h"
 #include "node/archive/archiver.h"
 #include "node/changes/changes.h"
+#include "node/core/group_state.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"
 #include "replication/commit/slot_kept.h"

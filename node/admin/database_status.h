@@ -3,6 +3,7 @@
 #define NODE_ADMIN_DATABASE_STATUS_H
 
 #include "node/node.h"
+#include "pane/pane.h"
 
 /* Calls `each` once, with the present state of `db`. */
 void status_describe(struct node *n, struct database *db,

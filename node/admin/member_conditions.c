@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "node/core/group_state.h"
 #include "node/core/members.h"
 #include "pane/conditions.h"
 #include "replication/fsm/registry.h"

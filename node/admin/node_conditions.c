@@ -7,10 +7,14 @@
 #include "consensus/view.h"
 #include "node/admin/application_status.h"
 #include "node/admin/member_conditions.h"
+#include "node/admin/node_health.h"
 #include "node/admin/overview.h"
 #include "node/admin/singleton_status.h"
 #include "node/archive/archiver.h"
+#include "node/catalog/descriptors.h"
 #include "node/changes/changes.h"
+#include "node/cluster/in_step.h"
+#include "node/cluster/roster.h"
 #include "node/copy/control/file_watch.h"
 #include "node/copy/redundancy.h"
 #include "node/copy/replaced.h"
@@ -40,7 +44,7 @@ static void check_bootstrap(const struct node *n, struct conditions *found)
 {
     const struct options *o = n->options;
 
-    for (unsigned i = 0; n->roster.n > 0 && i < o->n_members; i++) {
+    for (unsigned i = 0; n->roster->n > 0 && i < o->n_members; i++) {
         uint64_t id = o->members[i].id;
         const struct groups_member *m = member_find(n, id);
         if (m != NULL && id != o->node_id &&
@@ -256,7 +260,7 @@ enum pane_health node_conditions(struct node *n, struct conditions *found)
         check_copies(n, found);
     }
     check_links(n, found);
-    n->pane_source.sinks(n, "", 0, check_receiver, found);
+    n->watch->pane_source.sinks(n, "", 0, check_receiver, found);
     program_conditions(n, found);
     refused_programs_conditions(found);
     singleton_conditions(n, found);

@@ -11,6 +11,7 @@
 #include "consensus/view.h"
 #include "node/admin/blocked_writers.h"
 #include "node/admin/member_conditions.h"
+#include "node/admin/node_health.h"
 #include "node/archive/archiver.h"
 #include "node/catalog/attached_list.h"
 #include "node/catalog/db_group.h"
@@ -18,6 +19,7 @@
 #include "node/cluster/founders.h"
 #include "node/core/activity.h"
 #include "node/core/catalog.h"
+#include "node/core/disks.h"
 #include "node/core/members.h"
 #include "node/core/notify.h"
 #include "node/directory/folder.h"
@@ -36,7 +38,7 @@
 static void look_at_groups(struct node *n, uint64_t now)
 {
     for (unsigned i = 0; n->groups != NULL && i < n->options->shards; i++) {
-        uint64_t *since = &n->watch.group[i].no_quorum_us;
+        uint64_t *since = &n->watch->no_quorum_us[i];
         if (groups_quorum_fresh(n->groups, i)) {
             *since = 0;
         } else if (*since == 0) {
@@ -52,9 +54,8 @@ static unsigned without_quorum(const struct node *n, uint64_t now, uint64_t us)
 {
     unsigned i = 0;
 
-    while (i < n->options->shards &&
-           (n->watch.group[i].no_quorum_us == 0 ||
-            now - n->watch.group[i].no_quorum_us < us)) {
+    while (i < n->options->shards && (n->watch->no_quorum_us[i] == 0 ||
+                                      now - n->watch->no_quorum_us[i] < us)) {
         i++;
     }
     return i;
@@ -132,7 +133,7 @@ static void report_trouble(const struct node *n, const struct database *db,
     if (shares_node_fault(n, db, d, found)) {
         return;
     }
-    if (!d->ill && n->watch.settled) {
+    if (!d->ill && n->watch->settled) {
         conditions_add(found, CONDITION_DATABASE_WAITING,
                        "database %s has had a problem for less than 5 s: %s",
                        db->name, d->why);
@@ -166,7 +167,7 @@ static bool diagnose(const struct node *n, struct database *db,
     }
     health_look(db, d);
     return d->trouble == TROUBLE_NONE ||
-           !health_is_dispensable(db, !n->watch.settled);
+           !health_is_dispensable(db, !n->watch->settled);
 }
 
 /* Returns true if each needed database has been healthy since the start. */
@@ -219,7 +220,7 @@ static void check_start(struct node *n, bool databases_settled,
         groups_why_no_quorum(n->groups, shard, why, sizeof why);
     } else if (!is_joining(n, why, sizeof why) && n->ready_said &&
                databases_settled) {
-        n->watch.settled = true;
+        n->watch->settled = true;
         return;
     }
     conditions_add(found, CONDITION_STARTING, "%s", why);
@@ -268,7 +269,7 @@ static void say_way_out(const struct node *n, unsigned shard, char *why,
 
 static bool is_stopping(const struct node *n)
 {
-    return n->stopping || n->watch.stop_delay.begun;
+    return n->stopping || n->stop_delayed;
 }
 
 /* A node that was removed in its absence learns of it only from a refusal. That
@@ -376,7 +377,7 @@ enum pane_health watch_conditions(struct node *n, struct conditions *found)
                        "is not renewed. Check the archive");
     }
     databases_settled = check_databases(n, found);
-    if (!n->watch.settled && conditions_failing(found) == CONDITIONS) {
+    if (!n->watch->settled && conditions_failing(found) == CONDITIONS) {
         check_start(n, databases_settled, found);
     }
     if (conditions_failing(found) == CONDITIONS &&
@@ -395,7 +396,7 @@ bool watch_is_loading(const struct node *n)
     bool cut_off = without_quorum(n, n->env.now_us(n->env.data),
                                   HEALTH_PATIENCE_US) < n->options->shards;
 
-    if (n->watch.settled || is_stopping(n)) {
+    if (n->watch->settled || is_stopping(n)) {
         return false;
     }
     for_each_active (db, n) {
@@ -414,7 +415,7 @@ bool watch_is_loading(const struct node *n)
 
 bool watch_reads_work(struct node *n, char *why, size_t size)
 {
-    const struct former *missing = unattached_after(n, &n->watch.missing);
+    const struct former *missing = unattached_after(n, &n->unattached);
 
     if (why_out_of_service(n, why, size) != CONDITIONS ||
         unconnected_has_file(n, why, size) ||
@@ -435,7 +436,7 @@ bool watch_reads_work(struct node *n, char *why, size_t size)
         }
     }
     /* Until a new node has read the log, it does not know its databases. */
-    return n->watch.settled || !list_empty(&n->databases) ||
+    return n->watch->settled || !list_empty(&n->databases) ||
            !is_joining(n, why, size);
 }
 
@@ -473,15 +474,15 @@ static void release_application(struct node *n)
 {
     char why[TEXT_MAX];
 
-    if (n->options->exec[0] == '\0' || n->watch.exec_released) {
+    if (n->options->exec[0] == '\0' || n->exec_released) {
         return;
     }
     if (watch_health(n, why, sizeof why) < PANE_STARTING &&
         !awaits_database(n, why, sizeof why)) {
-        n->watch.exec_released = true;
+        n->exec_released = true;
         archiver_note_restored(n);
         notify_init();
-    } else if (n->watch.exec_waited_s++ % EXEC_LOG_S == 0) {
+    } else if (n->watch->exec_waited_s++ % EXEC_LOG_S == 0) {
         log_info("exec_waiting", "why=\"%s\"", why);
     }
 }
@@ -504,7 +505,7 @@ static void on_time(uv_timer_t *timer)
 {
     struct node *n = timer->data;
 
-    n->watch.second(n);
+    n->watch->second(n);
     report_to_manager(n);
     release_application(n);
     recent_look(n);
@@ -516,16 +517,15 @@ static void on_time(uv_timer_t *timer)
 
 void watch_start(struct node *n, void (*second)(struct node *n))
 {
-    list_init(&n->watch.missing);
-    uv_timer_init(n->loop, &n->watch.timer);
-    n->watch.second = second;
-    n->watch.timer.data = n;
-    uv_timer_start(&n->watch.timer, on_time, LOOK_MS, LOOK_MS);
+    uv_timer_init(n->loop, &n->watch->timer);
+    n->watch->second = second;
+    n->watch->timer.data = n;
+    uv_timer_start(&n->watch->timer, on_time, LOOK_MS, LOOK_MS);
 }
 
 void watch_close(struct node *n)
 {
-    uv_close((uv_handle_t *)&n->watch.timer, NULL);
+    uv_close((uv_handle_t *)&n->watch->timer, NULL);
     stop_delay_close(n);
     attached_list_forget(n);
 }

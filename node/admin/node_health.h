@@ -11,27 +11,23 @@
 #include "node/admin/pane_files.h"
 #include "node/admin/recent.h"
 #include "node/admin/stop_delay.h"
+#include "node/core/loop_meter.h"
 #include "pane/pane.h"
 
 struct node;
 
-/* Part of struct node. */
+/* The state of node/admin/. */
 struct watch {
     uv_timer_t timer;
     bool settled; /* all was well once since the start */
-    struct watch_group {
-        uint64_t no_quorum_us; /* it cannot commit since then; 0: it can */
-        unsigned syncing; /* before_forgetting.c: files that are being synced */
-        bool report_due;  /* A file was synced since the last report. */
-        uint64_t log_bytes; /* The size of all logs when its snapshot began. */
-    } group[SHARDS_MAX];
-    struct list missing; /* attached_list.c: to be kept, and not here */
-    bool list_outdated;  /* attached_list.c has failed to write its file. */
-    uint64_t peers[NODES_MAX]; /* who was in reach, 0: nobody more */
+    /* Each shard cannot commit since then; 0 if it can. */
+    uint64_t no_quorum_us[SHARDS_MAX];
+    struct pane_source pane_source;
+    struct loop_meter loop_meter;
+    struct list verifies;
     struct recent recent;
     struct pane_files pane_files;
     struct stop_delay stop_delay;
-    bool exec_released; /* The application of -exec may start. */
     unsigned exec_waited_s;
     void (*second)(struct node *n);
 };

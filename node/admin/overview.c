@@ -29,7 +29,7 @@ static uint64_t cluster_state(struct node *n, unsigned shard)
 
 static void note_changes(struct node *n)
 {
-    struct totals *t = &n->catalog.totals;
+    struct totals *t = &n->catalog->totals;
 
     for (unsigned shard = 0; shard < n->options->shards; shard++) {
         uint64_t state = cluster_state(n, shard);
@@ -88,7 +88,7 @@ static void take_share(void *arg, const struct pane_database *d)
  * list, and is looked at by every call. */
 static void record_changes(struct node *n, struct summary *s)
 {
-    struct totals *t = &n->catalog.totals;
+    struct totals *t = &n->catalog->totals;
     struct recording r = {.node = n, .summary = s};
     struct list *next;
 
@@ -117,7 +117,7 @@ static unsigned count_internal(const struct node *n)
 
 static void read_totals(const struct node *n, struct summary *s)
 {
-    const struct totals *t = &n->catalog.totals;
+    const struct totals *t = &n->catalog->totals;
 
     s->total = catalog_count(n);
     s->internal = list_empty(&n->roles) ? 0 : count_internal(n);
@@ -167,7 +167,7 @@ static void list_in_order(struct lister *l, enum grade c)
 
 static void list_problems(struct lister *l, enum grade c)
 {
-    const struct list *all = &l->node->catalog.totals.by_grade[c];
+    const struct list *all = &l->node->catalog->totals.by_grade[c];
 
     for (struct list *at = all->next; at != all && l->left > 0; at = at->next) {
         l->left--;

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/probe.h"
 #include "consensus/transport/certificate.h"
+#include "node/admin/node_health.h"
 #include "node/node.h"
 
 #define LOOK_US 2000000u
@@ -75,7 +76,7 @@ static void stat_files(const struct node *n, struct stat out[2])
 int pane_files_read(struct node *n, char **certificate, char **key, char *why,
                     size_t size)
 {
-    struct pane_files *f = &n->watch.pane_files;
+    struct pane_files *f = &n->watch->pane_files;
     char path[2][PATH_MAX + 16], *text[2] = {NULL, NULL};
     int64_t expires;
     int rv;
@@ -138,7 +139,7 @@ static bool has_changed(const struct node *n, const struct pane_files *f)
 
 static void renew(struct node *n)
 {
-    struct pane_files *f = &n->watch.pane_files;
+    struct pane_files *f = &n->watch->pane_files;
     char *certificate, *key, why[PATH_MAX + 512];
     int rv = pane_files_read(n, &certificate, &key, why, sizeof why);
 
@@ -163,7 +164,7 @@ static void renew(struct node *n)
 
 void pane_files_look(struct node *n)
 {
-    struct pane_files *f = &n->watch.pane_files;
+    struct pane_files *f = &n->watch->pane_files;
     uint64_t now = n->env.now_us(n);
 
     if (!f->used || n->pane == NULL || n->stopping ||

@@ -10,7 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "node/admin/node_health.h"
 #include "node/core/catalog.h"
+#include "node/core/disks.h"
 #include "node/core/members.h"
 #include "node/core/send.h"
 #include "node/node.h"
@@ -33,7 +35,7 @@ static uint64_t total(const struct histogram *h)
 /* Adds what has happened since the last call to the present slice. */
 static void count_commits(struct node *n)
 {
-    struct recent_sums *sums = &n->watch.recent.sums;
+    struct recent_sums *sums = &n->watch->recent.sums;
 
     for_each_active (db, n) {
         uint64_t next = db->m == NULL ? 0 : db->m->position.txid + 1;
@@ -43,15 +45,15 @@ static void count_commits(struct node *n)
         sums->local += total(times);
         sums->local_us += times->sum_us;
         db->admin.uncounted_txid = next;
-        histogram_merge(&n->watch.recent.commit_times, times);
+        histogram_merge(&n->watch->recent.commit_times, times);
         *times = (struct histogram){.sum_us = 0};
     }
 }
 
 static void end_slice(struct node *n)
 {
-    struct pane_recent *r = &n->watch.recent.shown;
-    struct recent_sums *sums = &n->watch.recent.sums;
+    struct pane_recent *r = &n->watch->recent.shown;
+    struct recent_sums *sums = &n->watch->recent.sums;
     struct pane_slice slice = {
         .commits = sums->commits,
         .latency_us = sums->local == 0 ? 0 : sums->local_us / sums->local};
@@ -86,7 +88,7 @@ static void send_version(struct node *n, bool all)
 void recent_heard_version(struct node *n, uint64_t peer, const void *text,
                           size_t len)
 {
-    struct recent *r = &n->watch.recent;
+    struct recent *r = &n->watch->recent;
     unsigned at = NODES_MAX;
 
     for (unsigned i = 0; i < len; i++) {
@@ -117,8 +119,8 @@ const char *recent_version(const struct node *n, uint64_t id)
         return version_text;
     }
     for (unsigned i = 0; i < NODES_MAX; i++) {
-        if (n->watch.recent.versions[i].node == id) {
-            return n->watch.recent.versions[i].version;
+        if (n->watch->recent.versions[i].node == id) {
+            return n->watch->recent.versions[i].version;
         }
     }
     return "";
@@ -128,7 +130,7 @@ const char *recent_version(const struct node *n, uint64_t id)
 
 void recent_look(struct node *n)
 {
-    struct recent *r = &n->watch.recent;
+    struct recent *r = &n->watch->recent;
     uint64_t now = n->env.now_us(n);
 
     if (n->groups == NULL || n->stopping) {

@@ -3,6 +3,7 @@
 #define NODE_ADMIN_SINGLETON_STATUS_H
 
 #include "node/node.h"
+#include "pane/pane.h"
 
 void singleton_describe(const struct database *db, struct pane_singleton *out);
 

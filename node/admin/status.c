@@ -16,6 +16,7 @@
 #include "node/admin/application_status.h"
 #include "node/admin/database_status.h"
 #include "node/admin/node_conditions.h"
+#include "node/admin/node_health.h"
 #include "node/admin/overview.h"
 #include "node/admin/recent.h"
 #include "node/admin/recent_events.h"
@@ -30,6 +31,7 @@
 #include "node/copy/redundancy.h"
 #include "node/core/applications.h"
 #include "node/core/catalog.h"
+#include "node/core/disks.h"
 #include "node/core/features.h"
 #include "node/hosting/singleton_commands.h"
 #include "node/import/staging.h"
@@ -56,7 +58,7 @@ static void see_node(struct node *n, struct pane_node *out)
     out->replica = n->env.replica;
     out->starting = watch_is_loading(n);
     out->uptime_us = clock_us() - n->started_us;
-    out->longest_turn_us = n->loop_meter.longest_us;
+    out->longest_turn_us = n->watch->loop_meter.longest_us;
     out->bind = o->bind;
     out->advertise = o->advertise;
     if (o->db_dir[0] != '\0' && realpath(o->db_dir, out->db_dir) == NULL) {
@@ -72,7 +74,7 @@ static void see_node(struct node *n, struct pane_node *out)
     out->sessions = n->n_sessions;
     out->single_copies = redundancy_single_copies(n, NULL, 0);
     out->log_bytes_max = o->max_log_bytes;
-    out->pane_expires = n->watch.pane_files.expires;
+    out->pane_expires = n->watch->pane_files.expires;
     if (n->groups != NULL) {
         out->peers_expire = groups_view_expires(n->groups);
         out->log_bytes = groups_log_bytes(n->groups);
@@ -86,7 +88,7 @@ static void see_counters(struct node *n, struct pane_counters *out)
     if (n->groups != NULL) {
         histogram_merge(&out->store_syncs, groups_view_syncs(n->groups));
     }
-    histogram_merge(&out->commits, &n->watch.recent.commit_times);
+    histogram_merge(&out->commits, &n->watch->recent.commit_times);
     for_each_active (db, n) {
         histogram_merge(&out->commits, &db->stats.commit_times);
     }
@@ -142,10 +144,9 @@ static void see_databases(struct node *n, const char *name,
 
 static const struct pane_recent *see_recent(struct node *n)
 {
-    struct pane_recent *shown = &n->watch.recent.shown;
+    struct pane_recent *shown = &n->watch->recent.shown;
 
-    shown->n_disks = n->disks.found.count;
-    shown->disks = n->disks.found.each;
+    shown->disks = disks_found(n, &shown->n_disks);
     return shown;
 }
 
@@ -208,7 +209,7 @@ static int log_restored(struct node *n, const char *name, const char *saved,
 
 static void fill_source(struct node *n)
 {
-    n->pane_source = (struct pane_source){
+    n->watch->pane_source = (struct pane_source){
         .of = n,
         .node = see_node,
         .reads_work = watch_reads_work,
@@ -254,7 +255,7 @@ static void fill_source(struct node *n)
         .backup_head = backup_head,
         .backup_read = backup_read,
         .backup_close = backup_close};
-    changes_serve(&n->pane_source);
+    changes_serve(&n->watch->pane_source);
 }
 
 static int start_pane(struct node *n, char *why, size_t size)
@@ -268,7 +269,7 @@ static int start_pane(struct node *n, char *why, size_t size)
                              .key_directory = o->raft_path,
                              .compat = o->pane_compat,
                              .database_metrics = o->database_metrics,
-                             .source = &n->pane_source};
+                             .source = &n->watch->pane_source};
     char *certificate, *pane_key;
     int rv;
 
@@ -289,7 +290,7 @@ static int start_pane(struct node *n, char *why, size_t size)
     }
     if (rv == 0) {
         log_info("pane", "http%s://%s/ for=%s",
-                 n->watch.pane_files.used ? "s" : "", o->pane,
+                 n->watch->pane_files.used ? "s" : "", o->pane,
                  key != NULL ? "who-has-the-key" : "this-host-only");
     }
     return rv;
@@ -302,7 +303,7 @@ static int start_monitor(struct node *n, char *why, size_t size)
                              .bind = o->monitor,
                              .monitor = true,
                              .database_metrics = o->database_metrics,
-                             .source = &n->pane_source};
+                             .source = &n->watch->pane_source};
     int rv = pane_start(&p, &n->monitor, why, size);
 
     if (rv == 0) {

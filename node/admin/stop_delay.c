@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/log.h"
+#include "node/admin/node_health.h"
 #include "node/core/roles.h"
 
 static void on_delay_over(uv_timer_t *timer)
@@ -44,10 +45,10 @@ static bool is_only_server(const struct node *n)
 
 void stop_delay_begin(struct node *n)
 {
-    struct stop_delay *d = &n->watch.stop_delay;
+    struct stop_delay *d = &n->watch->stop_delay;
     uint64_t delay_ms = n->options->stop_delay_ms;
 
-    if (delay_ms == 0 || d->begun || n->stopping || is_only_server(n)) {
+    if (delay_ms == 0 || n->stop_delayed || n->stopping || is_only_server(n)) {
         stop_begin(n);
         return;
     }
@@ -56,7 +57,7 @@ void stop_delay_begin(struct node *n)
              " why=\"/health reports 503 first. Send the signal "
              "again to stop now\"",
              delay_ms);
-    d->begun = true;
+    n->stop_delayed = true;
     uv_timer_init(n->loop, &d->timer);
     d->timer.data = n;
     uv_timer_start(&d->timer, on_delay_over, delay_ms, 0);
@@ -64,12 +65,8 @@ void stop_delay_begin(struct node *n)
 
 void stop_delay_close(struct node *n)
 {
-    if (!n->watch.stop_delay.begun) {
+    if (!n->stop_delayed) {
         return;
     }
-    uv_close((uv_handle_t *)&n->watch.stop_delay.timer, NULL);
-    if (n->exit_status == NODE_AGAIN) {
-        n->exit_status =
-            0; /* the signal overrides a restart during the delay */
-    }
+    uv_close((uv_handle_t *)&n->watch->stop_delay.timer, NULL);
 }

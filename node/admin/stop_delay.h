@@ -9,8 +9,7 @@
 struct node;
 
 struct stop_delay {
-    uv_timer_t timer; /* Initialized once `begun` is true. */
-    bool begun;
+    uv_timer_t timer; /* Initialized once node.stop_delayed is true. */
 };
 
 /* Begins the orderly stop after the delay. It begins at once at a second call,

@@ -8,6 +8,7 @@
 
 #include "base/err.h"
 #include "consensus/view.h"
+#include "node/admin/node_health.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/core/send.h"
@@ -18,7 +19,7 @@
 #define SILENT_US 10000000u /* a node that reads tells how far it is */
 
 struct pane_verify {
-    struct list link; /* in node->verifies */
+    struct list link; /* in node->watch->verifies */
     struct node *node;
     struct uuid db;
     unsigned group;
@@ -115,7 +116,7 @@ int verify_open(struct node *n, const char *name, void (*wake)(void *arg),
     memcpy(&v->id, random.b, sizeof v->id);
     v->wake = wake;
     v->arg = arg;
-    list_push(&n->verifies, &v->link);
+    list_push(&n->watch->verifies, &v->link);
     uv_timer_init(n->loop, &v->timer);
     v->timer.data = v;
     uv_timer_start(&v->timer, on_tick, TICK_MS, TICK_MS);
@@ -132,7 +133,8 @@ void verify_heard(struct node *n, uint64_t peer, const void *payload,
     if (verify_answer_decode(payload, len, &a) != 0) {
         return;
     }
-    for (struct list *l = n->verifies.next; l != &n->verifies; l = l->next) {
+    for (struct list *l = n->watch->verifies.next; l != &n->watch->verifies;
+         l = l->next) {
         struct pane_verify *v = LIST_ENTRY(l, struct pane_verify, link);
         if (v->id != a.id) {
             continue;
@@ -164,8 +166,8 @@ void verify_progress(const struct node *n, const struct database *db,
                      uint64_t *read, uint64_t *pages)
 {
     *read = *pages = 0;
-    for (const struct list *l = n->verifies.next; l != &n->verifies;
-         l = l->next) {
+    for (const struct list *l = n->watch->verifies.next;
+         l != &n->watch->verifies; l = l->next) {
         const struct pane_verify *v = LIST_ENTRY(l, struct pane_verify, link);
         if (db->m != NULL && uuid_equal(&v->db, &db->m->uuid)) {
             add_progress(v, db->copy.at.pages, read, pages);

@@ -4,6 +4,7 @@
 #define NODE_ADMIN_VERIFY_H
 
 #include "node/node.h"
+#include "pane/pane.h"
 
 /* MESSAGE_VERIFY_ANSWER. */
 void verify_heard(struct node *n, uint64_t peer, const void *payload,

@@ -5,6 +5,8 @@
 #define NODE_ARCHIVE_ARCHIVER_H
 
 #include "node/node.h"
+#include "pane/pane.h"
+#include "replication/fsm/state_machine.h"
 
 /* ---- outside the event loop ---- */
 

@@ -100,7 +100,7 @@ static void begin(struct archiver *a)
         options_is_single_container(a->node->options)) {
         timing_poll_now(a);
     }
-    if (a->node->watch.exec_released) {
+    if (a->node->exec_released) {
         folder_scan_now(a->node);
     }
 }
@@ -109,7 +109,7 @@ static void begin(struct archiver *a)
  */
 static const struct database *find_unenrolled(const struct archiver *a)
 {
-    if (!a->node->watch.exec_released) {
+    if (!a->node->exec_released) {
         return NULL;
     }
     for_each_active (db, a->node) {
@@ -183,7 +183,7 @@ static void give_up(struct archiver *a, const char *missing)
                   "renames. Keep this node's volume, start it again with the "
                   "archive available, and run marmot verify -archive\"",
                   missing != NULL ? missing : "-");
-        a->node->exit_status = 1;
+        node_note_ending(a->node, ENDING_FAILURE);
     } else if (indexer_is_pending(a) && a->indexer.failures > 0) {
         log_warn(
             "archive_upkeep_failed",
@@ -232,7 +232,7 @@ bool archiver_drain(struct node *n)
     if (a == NULL || a->stopped) {
         return true;
     }
-    if (a->url[0] != '\0' && n->groups != NULL && n->exit_status == 0) {
+    if (a->url[0] != '\0' && n->groups != NULL && node_exit_status(n) == 0) {
         if (a->drain_us == 0) {
             begin(a);
         }
@@ -241,13 +241,13 @@ bool archiver_drain(struct node *n)
         }
         peers_send(a);
     }
-    if (n->exit_status == 0 && has_application(a) && !n->watch.exec_released &&
+    if (node_exit_status(n) == 0 && has_application(a) && !n->exec_released &&
         auto_restore_problem(a) != NULL) {
         log_error("fatal",
                   "the application has not started, because -archive-restore "
                   "has failed: %s",
                   auto_restore_problem(a));
-        n->exit_status = 1;
+        node_note_ending(n, ENDING_FAILURE);
     }
     a->drain_us = archiver_now_us(a);
     drain_finish(a);

@@ -4,6 +4,7 @@
 
 #include "base/application_files.h"
 #include "node/archive/state.h"
+#include "node/core/group_state.h"
 #include "node/sessions/read_index.h"
 #include "replication/lease/lease.h"
 

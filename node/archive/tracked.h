@@ -7,6 +7,7 @@
 #include "node/archive/stamps.h"
 #include "node/archive/states.h"
 #include "node/node.h"
+#include "replication/fsm/state_machine.h"
 #include "wire/archived.h"
 
 struct archiver;

@@ -210,8 +210,8 @@ void attach_to_directory(const struct node *n, struct database *db,
 {
     db->since_start = first_scan;
     db->origin = ORIGIN_DIRECTORY;
-    db->catalog.predates_join = db->since_start && n->roster.joining &&
-                                db->catalog.binding == BINDING_NEW;
+    db->catalog.predates_join =
+        db->since_start && n->joins && db->catalog.binding == BINDING_NEW;
     if (db->catalog.predates_join && !was_hosted) {
         /* After another start, the file will have a socket. */
         managed_set_cluster(db->path, &(struct uuid){{0}});

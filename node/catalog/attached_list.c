@@ -61,7 +61,7 @@ static int add_or_queue(struct node *n, struct former *f)
             (void)attach_path(f->path, real);
             missing->follows = member_file_followed(n, f->name, real);
         }
-        list_push(&n->watch.missing, &missing->link);
+        list_push(&n->unattached, &missing->link);
         log_error("not_attached", "db=%s why=\"%s\"", f->name, f->why);
     }
     return rv;
@@ -101,11 +101,11 @@ void attached_list_retry(struct node *n)
 {
     struct list *next;
 
-    if (n->watch.list_outdated) {
+    if (n->attached_list_outdated) {
         (void)attached_list_write(n);
     }
-    for (struct list *l = n->watch.missing.next;
-         !n->stopping && l != &n->watch.missing; l = next) {
+    for (struct list *l = n->unattached.next;
+         !n->stopping && l != &n->unattached; l = next) {
         struct former *f = LIST_ENTRY(l, struct former, link);
         next = l->next;
         if (catalog_find(n, f->name) != NULL || add(n, f) == 0) {
@@ -120,8 +120,7 @@ bool attached_list_give_up(struct node *n, const char *name, const char *path)
     bool found = false;
     struct list *next;
 
-    for (struct list *l = n->watch.missing.next; l != &n->watch.missing;
-         l = next) {
+    for (struct list *l = n->unattached.next; l != &n->unattached; l = next) {
         struct former *f = LIST_ENTRY(l, struct former, link);
 
         next = l->next;
@@ -150,7 +149,7 @@ void attached_list_forget(struct node *n)
 {
     struct list *l;
 
-    while ((l = list_pop(&n->watch.missing)) != NULL) {
+    while ((l = list_pop(&n->unattached)) != NULL) {
         free(LIST_ENTRY(l, struct former, link));
     }
 }
@@ -196,14 +195,14 @@ int attached_list_write(struct node *n)
 {
     int rv = write_list(n);
 
-    if (rv != 0 && !n->watch.list_outdated) {
+    if (rv != 0 && !n->attached_list_outdated) {
         log_warn("databases_file",
                  "why=\"cannot write %s/databases: %s. The node tries again "
                  "every second; a restart before that uses the old list of "
                  "attached databases\"",
                  n->options->raft_path, err_str(rv));
     }
-    n->watch.list_outdated = rv != 0;
+    n->attached_list_outdated = rv != 0;
     return rv;
 }
 
@@ -281,7 +280,7 @@ int attached_list_load(struct node *n, char *why, size_t size)
     }
     rv = attached_list_read(o->raft_path, add_listed, n, why, size);
     if (rv == 0 && flag_rv == ERR_MISMATCH && node_has_one_database(n)) {
-        snprintf(why, size, "%s", unattached_after(n, &n->watch.missing)->why);
+        snprintf(why, size, "%s", unattached_after(n, &n->unattached)->why);
         return flag_rv;
     }
     return rv;

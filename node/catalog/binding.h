@@ -12,6 +12,7 @@
 #define NODE_CATALOG_BINDING_H
 
 #include "node/node.h"
+#include "replication/database.h"
 
 /* Call this when `db` is attached, or has lost its database. It sets the state
  * from the member file, and binds `db` if a shard has its database. */

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/attached_list.h"
+#include "node/catalog/descriptors.h"
 #include "node/catalog/detach.h"
 #include "node/core/catalog.h"
 

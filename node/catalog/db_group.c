@@ -16,6 +16,7 @@
 #include "node/copy/before_forgetting.h"
 #include "node/copy/known_positions.h"
 #include "node/core/catalog.h"
+#include "node/sessions/read_index.h"
 #include "replication/commit/proposals.h"
 #include "replication/copy/file_position.h"
 #include "replication/lease/lease.h"
@@ -149,15 +150,15 @@ bool db_group_absence_is_certain(struct node *n)
         return false;
     }
     for (unsigned i = 0; i < n->options->shards; i++) {
-        certain &=
-            read_index_confirm(&n->group[i], n->catalog.departure_us + 1, NULL);
+        certain &= read_index_confirm(&n->group[i],
+                                      n->catalog->departure_us + 1, NULL);
     }
     return certain;
 }
 
 void db_group_note_departure(struct node *n)
 {
-    n->catalog.departure_us = lease_clock_us(&n->env);
+    n->catalog->departure_us = lease_clock_us(&n->env);
 }
 
 /* The database stays in limbo until the destination's log has been read. */

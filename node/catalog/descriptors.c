@@ -12,6 +12,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/out_of_memory.h"
 #include "node/changes/changes.h"
 #include "node/core/catalog.h"
 #include "node/sessions/server.h"
@@ -35,29 +36,37 @@
 #define MAPPINGS_IDLE 2u
 #define MAPPINGS_OWN (2ull * SESSIONS_MAX)
 
-static void read_limits(struct descriptors *d)
+struct descriptors {
+    struct list open; /* Databases that can rest, least recently used first. */
+    struct list mapped; /* Likewise, those whose -shm may be resident. */
+    unsigned n_open;
+    uint32_t ticks;
+};
+
+struct descriptors *descriptors_new(void)
+{
+    struct descriptors *d = must_alloc(sizeof *d);
+
+    list_init(&d->open);
+    list_init(&d->mapped);
+    return d;
+}
+
+void descriptors_read_limits(struct process_limits *l)
 {
     FILE *f = fopen("/proc/sys/vm/max_map_count", "re");
     struct rlimit limit;
 
-    d->limit =
+    l->files =
         getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < INT32_MAX
             ? limit.rlim_cur
             : INT32_MAX;
     if (f != NULL) {
-        if (fscanf(f, "%" SCNu64, &d->mappings) != 1) {
-            d->mappings = INT32_MAX;
+        if (fscanf(f, "%" SCNu64, &l->mappings) != 1) {
+            l->mappings = INT32_MAX;
         }
         fclose(f);
     }
-}
-
-void descriptors_init(struct node *n)
-{
-    n->descriptors = (struct descriptors){.mappings = INT32_MAX};
-    list_init(&n->descriptors.open);
-    list_init(&n->descriptors.mapped);
-    read_limits(&n->descriptors);
 }
 
 /* ---- resting ------------------------------------------------------------- */
@@ -73,7 +82,7 @@ static void leave_open(struct node *n, struct database *db)
 {
     if (!list_empty(&db->descriptors.open)) {
         list_remove(&db->descriptors.open);
-        n->descriptors.n_open--;
+        n->descriptors->n_open--;
     }
 }
 
@@ -83,14 +92,14 @@ void descriptors_forget(struct node *n, struct database *db)
     list_remove(&db->descriptors.mapped);
 }
 
-static uint64_t most_open(const struct descriptors *d)
+static uint64_t most_open(const struct process_limits *l)
 {
-    return OPEN_MIN + d->limit / OPEN_PARTS;
+    return OPEN_MIN + l->files / OPEN_PARTS;
 }
 
 static struct database *oldest(const struct node *n)
 {
-    return LIST_ENTRY(n->descriptors.open.next, struct database,
+    return LIST_ENTRY(n->descriptors->open.next, struct database,
                       descriptors.open);
 }
 
@@ -109,7 +118,7 @@ static void rest(struct node *n, struct database *db)
 
 void descriptors_step(struct node *n, struct database *db)
 {
-    struct descriptors *d = &n->descriptors;
+    struct descriptors *d = n->descriptors;
 
     descriptors_forget(n, db);
     if (is_in_use(db)) {
@@ -118,7 +127,7 @@ void descriptors_step(struct node *n, struct database *db)
     db->descriptors.used_tick = d->ticks;
     list_push(&d->open, &db->descriptors.open);
     list_push(&d->mapped, &db->descriptors.mapped);
-    if (++d->n_open > most_open(d)) {
+    if (++d->n_open > most_open(&n->limits)) {
         rest(n, oldest(n));
     }
 }
@@ -154,9 +163,9 @@ void descriptors_checked(struct database *db)
 
 void descriptors_tick(struct node *n)
 {
-    struct descriptors *d = &n->descriptors;
+    struct descriptors *d = n->descriptors;
 
-    read_limits(d);
+    descriptors_read_limits(&n->limits);
     d->ticks++;
     if (n->ready_said || d->ticks >= INHERITED_TICKS) {
         lock_store_release_inherited();
@@ -165,8 +174,9 @@ void descriptors_tick(struct node *n)
            d->ticks - oldest(n)->descriptors.used_tick >= REST_TICKS) {
         rest(n, oldest(n));
     }
-    release_indexes(
-        d, d->n_open > most_open(d) / 2 ? CROWDED_RELEASE_TICKS : REST_TICKS);
+    release_indexes(d, d->n_open > most_open(&n->limits) / 2
+                           ? CROWDED_RELEASE_TICKS
+                           : REST_TICKS);
 }
 
 /* ---- limits -------------------------------------------------------------- */
@@ -177,27 +187,27 @@ static uint64_t share(uint64_t all, uint64_t kept, unsigned each)
 }
 
 /* Returns how many databases the node may host, and describes the limit. */
-static uint64_t most_databases(const struct descriptors *d, bool exists,
+static uint64_t most_databases(const struct process_limits *l, bool exists,
                                char *why, size_t size)
 {
-    uint64_t reserve = (exists ? 1 : 2) * (d->limit / RESERVE_PARTS);
+    uint64_t reserve = (exists ? 1 : 2) * (l->files / RESERVE_PARTS);
     uint64_t by_files =
-        share(d->limit, DESCRIPTORS_OWN + reserve, DESCRIPTORS_IDLE);
+        share(l->files, DESCRIPTORS_OWN + reserve, DESCRIPTORS_IDLE);
     uint64_t by_mappings = share(
-        d->mappings, exists ? MAPPINGS_OWN / 2 : MAPPINGS_OWN, MAPPINGS_IDLE);
+        l->mappings, exists ? MAPPINGS_OWN / 2 : MAPPINGS_OWN, MAPPINGS_IDLE);
 
     if (by_files <= by_mappings && by_files < DATABASES_MAX) {
         snprintf(why, size,
                  "its limit of %" PRIu64 " open files allows %" PRIu64
                  ". Raise the limit (LimitNOFILE= or ulimit -n)",
-                 d->limit, by_files);
+                 l->files, by_files);
         return by_files;
     }
     if (by_mappings < DATABASES_MAX) {
         snprintf(why, size,
                  "the limit of %" PRIu64 " memory mappings allows %" PRIu64
                  ". Raise the limit (sysctl vm.max_map_count)",
-                 d->mappings, by_mappings);
+                 l->mappings, by_mappings);
         return by_mappings;
     }
     snprintf(why, size, "the maximum is %d. Drop some, or use a second cluster",
@@ -209,7 +219,7 @@ static uint64_t most_databases(const struct descriptors *d, bool exists,
 static unsigned databases_of_shard(const struct node *n, unsigned shard)
 {
     unsigned known = n->group[shard].machine.n_dbs;
-    unsigned hosted = n->catalog.shard_counts[shard];
+    unsigned hosted = n->catalog->shard_counts[shard];
 
     return known > hosted ? known : hosted;
 }
@@ -227,7 +237,7 @@ static void describe_shard(const struct node *n, unsigned shard, char *why,
 
 /* Connections may have taken the descriptors that the budget leaves. The kernel
  * gives out the lowest free number, so all numbers below `fd` are in use. */
-static bool has_spare_descriptors(const struct descriptors *d)
+static bool has_spare_descriptors(const struct process_limits *l)
 {
     int fd = open("/", O_PATH | O_CLOEXEC);
 
@@ -235,7 +245,7 @@ static bool has_spare_descriptors(const struct descriptors *d)
         close(fd);
     }
     return fd >= 0 &&
-           (uint64_t)fd + DESCRIPTORS_OWN / 2 + DESCRIPTORS_IDLE < d->limit;
+           (uint64_t)fd + DESCRIPTORS_OWN / 2 + DESCRIPTORS_IDLE < l->files;
 }
 
 bool descriptors_refuse(const struct node *n, const char *name, bool exists,
@@ -245,7 +255,7 @@ bool descriptors_refuse(const struct node *n, const char *name, bool exists,
     char limit[160];
 
     if (catalog_count(n) >=
-        most_databases(&n->descriptors, exists, limit, sizeof limit)) {
+        most_databases(&n->limits, exists, limit, sizeof limit)) {
         snprintf(why, size, "this node hosts %u databases, and %s",
                  catalog_count(n), limit);
         return true;
@@ -254,12 +264,12 @@ bool descriptors_refuse(const struct node *n, const char *name, bool exists,
         describe_shard(n, shard, why, size);
         return true;
     }
-    if (!has_spare_descriptors(&n->descriptors)) {
+    if (!has_spare_descriptors(&n->limits)) {
         snprintf(why, size,
                  "this node has nearly used up its limit of %" PRIu64
                  " open files. Raise the limit (LimitNOFILE= or ulimit -n), or "
                  "let programs close unused connections",
-                 n->descriptors.limit);
+                 n->limits.files);
         return true;
     }
     return false;
@@ -273,7 +283,7 @@ static bool is_nearly(uint64_t count, uint64_t most)
 void descriptors_conditions(const struct node *n, struct conditions *found)
 {
     char limit[160];
-    uint64_t most = most_databases(&n->descriptors, false, limit, sizeof limit);
+    uint64_t most = most_databases(&n->limits, false, limit, sizeof limit);
     unsigned fullest = 0;
 
     if (is_nearly(catalog_count(n), most)) {

@@ -11,25 +11,17 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/list.h"
-
 #define DESCRIPTORS_IDLE 3u
 
 struct conditions;
 struct database;
 struct node;
+struct process_limits;
 
-/* Part of struct node. */
-struct descriptors {
-    struct list open; /* Databases that can rest, least recently used first. */
-    struct list mapped; /* Likewise, those whose -shm may be resident. */
-    unsigned n_open;
-    uint64_t limit;    /* RLIMIT_NOFILE at the last tick. */
-    uint64_t mappings; /* vm.max_map_count at the last tick. */
-    uint32_t ticks;
-};
-
-void descriptors_init(struct node *n);
+/* Release the result with free(). */
+struct descriptors *descriptors_new(void);
+/* Keeps l->mappings if the kernel's setting cannot be opened. */
+void descriptors_read_limits(struct process_limits *l);
 /* Call this at the end of each step of a database. */
 void descriptors_step(struct node *n, struct database *db);
 /* Call this before a database is freed. */

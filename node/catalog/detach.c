@@ -32,7 +32,9 @@
 
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "node/catalog/descriptors.h"
 #include "node/copy/hard_links.h"
+#include "node/core/pace.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/slot_word.h"
 

@@ -5,6 +5,7 @@
 #ifndef NODE_CHANGES_BACKLOG_H
 #define NODE_CHANGES_BACKLOG_H
 
+#include "base/hash_table.h"
 #include "node/changes/reader.h"
 #include "node/node.h"
 

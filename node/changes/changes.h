@@ -15,6 +15,7 @@
 #define NODE_CHANGES_H
 
 #include "node/node.h"
+#include "pane/pane.h"
 
 /* Creates and locks the directory of -changes. Returns 0, or
  * < 0 with a message in `why`. */

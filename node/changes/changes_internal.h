@@ -7,6 +7,7 @@
 
 #include "changes/rows/line.h"
 #include "node/changes/changes.h"
+#include "replication/database.h"
 
 #define RETRY_US 10000u /* A failed page read is retried after this delay. */
 

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "node/changes/capture.h"
 #include "node/changes/publish.h"
+#include "node/core/catalog.h"
 #include "node/core/wake.h"
 
 /* The node gives up this long after the stop began, unless a receiver has
@@ -93,7 +94,7 @@ void publish_step_drain(struct node *n)
                   "Keep this node's volume, and start it again when the "
                   "receiver is available\"",
                   u.db, u.transactions);
-        n->exit_status = 1;
+        node_note_ending(n, ENDING_FAILURE);
     }
     d->state = DRAIN_DONE;
     node_wake(n, NULL);
@@ -102,7 +103,7 @@ void publish_step_drain(struct node *n)
 bool changes_drain(struct node *n)
 {
     if (n->options->publish.n == 0 || n->options->exec[0] == '\0' ||
-        n->exit_status != 0 || n->groups == NULL) {
+        node_exit_status(n) != 0 || n->groups == NULL) {
         return true;
     }
     publish_open(n);

@@ -14,7 +14,7 @@
 
 static unsigned slots_of(const struct receiver *r)
 {
-    uint64_t programs = r->sender.node->descriptors.limit / DESCRIPTORS_EACH;
+    uint64_t programs = r->sender.node->limits.files / DESCRIPTORS_EACH;
 
     if (!url_is_exec(r->sender.url) || programs < STREAMS_MAX) {
         return STREAMS_MAX;

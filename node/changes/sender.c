@@ -13,6 +13,7 @@
 #include "base/out_of_memory.h"
 #include "base/probe.h"
 #include "node/changes/sink_program.h"
+#include "pane/pane.h"
 
 struct sender_process {
     uv_process_t handle;

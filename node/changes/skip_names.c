@@ -14,6 +14,7 @@
 
 #include "node/changes/capture.h"
 #include "node/changes/changes_internal.h"
+#include "node/core/group_state.h"
 
 /* Database names may contain dots, so each dot of a pattern may end the name.
  * Returns the next dot after `dot`, which is NULL at first, and the name. */

@@ -3,6 +3,7 @@
 #define NODE_FOLLOW_H
 
 #include "node/node.h"
+#include "pane/pane.h"
 
 /* These implement the change streams of struct pane_source. */
 int follow_open(struct node *n, const struct pane_lines_wanted *wanted,

@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "consensus/view.h"
 #include "node/cluster/membership.h"
+#include "node/core/group_state.h"
 #include "node/core/members.h"
 #include "replication/fsm/registry.h"
 #include "wire/packet.h"

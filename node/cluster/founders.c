@@ -6,6 +6,8 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "node/archive/archiver.h"
+#include "node/cluster/roster.h"
+#include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "vfs/shared/managed.h"
 
@@ -60,7 +62,7 @@ void founders_open(struct node *n)
 {
     struct uuid cluster = groups_cluster(n->groups);
 
-    if (n->roster.n > 0 || n->env.voters < 2 || !uuid_is_none(&cluster)) {
+    if (n->roster->n > 0 || n->env.voters < 2 || !uuid_is_none(&cluster)) {
         return;
     }
     if (files_show_cluster(n)) {

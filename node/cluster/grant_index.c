@@ -1,5 +1,6 @@
 #include "node/cluster/grant_index.h"
 
+#include "node/core/group_state.h"
 #include "wire/entry.h"
 
 #define SKIPPED_MAX 32u

@@ -19,6 +19,7 @@
 
 #include <stdio.h>
 
+#include "base/out_of_memory.h"
 #include "node/copy/readers.h"
 #include "node/copy/wal_limit.h"
 #include "node/core/applications.h"
@@ -35,6 +36,24 @@
 /* A standby is eager for this long after a commit to a copy that is in use. */
 #define EAGER_US 1000000u
 
+struct in_step_peer {
+    uint64_t id;            /* 0 if the entry is free. */
+    uint64_t near_until_us; /* The peer counts as nearby until then. */
+    bool near;
+    bool expelled;  /* One of its copies was expelled in this turn. */
+    struct buf out; /* The records of this turn. */
+};
+
+struct in_step {
+    /* A database with any state is in one of these lists. It is a `reader` if
+     * its copy is in use here, and otherwise has peers to wait for. */
+    struct list readers, writers;
+    struct in_step_peer peers[NODES_MAX];
+    bool eager;   /* The peers were told that this node has readers. */
+    bool queued;  /* Some peer has records to be sent. */
+    bool standby; /* No connected application can run on this host now. */
+};
+
 static struct database *database_of(const struct list *l)
 {
     return LIST_ENTRY(l, struct database, reads.active);
@@ -43,28 +62,31 @@ static struct database *database_of(const struct list *l)
 static struct in_step_peer *find_peer(struct node *n, uint64_t id)
 {
     for (unsigned i = 0; i < NODES_MAX; i++) {
-        if (n->in_step.peers[i].id == id) {
-            return &n->in_step.peers[i];
+        if (n->in_step->peers[i].id == id) {
+            return &n->in_step->peers[i];
         }
     }
     return NULL;
 }
 
-void in_step_init(struct node *n)
+struct in_step *in_step_new(void)
 {
-    n->in_step = (struct in_step){.eager = false};
-    list_init(&n->in_step.readers);
-    list_init(&n->in_step.writers);
+    struct in_step *s = must_alloc(sizeof *s);
+
+    list_init(&s->readers);
+    list_init(&s->writers);
     for (unsigned i = 0; i < NODES_MAX; i++) {
-        buf_init(&n->in_step.peers[i].out, PACKET_BYTES_MAX);
+        buf_init(&s->peers[i].out, PACKET_BYTES_MAX);
     }
+    return s;
 }
 
-void in_step_close(struct node *n)
+void in_step_free(struct in_step *s)
 {
     for (unsigned i = 0; i < NODES_MAX; i++) {
-        buf_close(&n->in_step.peers[i].out);
+        buf_close(&s->peers[i].out);
     }
+    free(s);
 }
 
 /* ---- sending ------------------------------------------------------------- */
@@ -82,7 +104,7 @@ void in_step_send(void *data, uint64_t to, const struct visible *record)
     struct node *n = data;
 
     for (unsigned i = 0; i < NODES_MAX; i++) {
-        struct in_step_peer *peer = &n->in_step.peers[i];
+        struct in_step_peer *peer = &n->in_step->peers[i];
 
         if (peer->id == 0 || (to != VISIBLE_TO_ALL && to != peer->id)) {
             continue;
@@ -92,7 +114,7 @@ void in_step_send(void *data, uint64_t to, const struct visible *record)
         }
         (void)visible_encode(record, &peer->out);
         peer->expelled = peer->expelled || record->kind == VISIBLE_EXPELLED;
-        n->in_step.queued = true;
+        n->in_step->queued = true;
     }
 }
 
@@ -100,13 +122,13 @@ static void send_eager(struct node *n, uint64_t to)
 {
     in_step_send(
         n, to,
-        &(struct visible){.kind = VISIBLE_EAGER, .value = n->in_step.eager});
+        &(struct visible){.kind = VISIBLE_EAGER, .value = n->in_step->eager});
 }
 
 static void set_eager(struct node *n, bool eager)
 {
-    if (n->in_step.eager != eager) {
-        n->in_step.eager = eager;
+    if (n->in_step->eager != eager) {
+        n->in_step->eager = eager;
         send_eager(n, VISIBLE_TO_ALL);
         if (n->groups != NULL) {
             groups_set_eager(n->groups, n->env.node_id, eager);
@@ -116,7 +138,7 @@ static void set_eager(struct node *n, bool eager)
 
 static void forget_peer(struct node *n, uint64_t peer, bool expel)
 {
-    const struct list *lists[] = {&n->in_step.readers, &n->in_step.writers};
+    const struct list *lists[] = {&n->in_step->readers, &n->in_step->writers};
 
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         for (struct list *l = lists[i]->next; l != lists[i]; l = l->next) {
@@ -136,7 +158,7 @@ static void expel_if_silent(struct node *n, uint64_t peer)
 
 void in_step_flush(struct node *n)
 {
-    struct in_step *s = &n->in_step;
+    struct in_step *s = n->in_step;
 
     if (!s->standby) {
         set_eager(n, !list_empty(&s->readers));
@@ -185,17 +207,17 @@ static bool is_being_written(const struct database *db)
  * program's commits their batches while no file changes. */
 static void update_standby(struct node *n)
 {
-    struct list *readers = &n->in_step.readers, *l = readers->prev;
+    struct list *readers = &n->in_step->readers, *l = readers->prev;
     bool standby =
         mode_of(n) == READ_YOUR_WRITES_SERVING && applications_all_standby(n);
 
-    if (standby != n->in_step.standby) {
-        n->in_step.standby = standby;
+    if (standby != n->in_step->standby) {
+        n->in_step->standby = standby;
         for_each_database (db, n) {
             node_wake(n, db);
         }
     }
-    if (standby && n->in_step.eager) {
+    if (standby && n->in_step->eager) {
         while (l != readers && !is_being_written(database_of(l))) {
             l = l->prev;
         }
@@ -205,11 +227,11 @@ static void update_standby(struct node *n)
 
 void in_step_tick(struct node *n)
 {
-    struct list *readers = &n->in_step.readers;
+    struct list *readers = &n->in_step->readers;
     bool changed = false;
 
     for (unsigned i = 0; n->groups != NULL && i < NODES_MAX; i++) {
-        struct in_step_peer *peer = &n->in_step.peers[i];
+        struct in_step_peer *peer = &n->in_step->peers[i];
 
         if (peer->id != 0 && measure(n, peer) != peer->near) {
             peer->near = !peer->near;
@@ -252,7 +274,7 @@ static bool is_in_use(struct node *n, struct database *db)
     case READ_YOUR_WRITES_ALWAYS:
         return true;
     case READ_YOUR_WRITES_SERVING:
-        return !n->in_step.standby || readers_check(n, db);
+        return !n->in_step->standby || readers_check(n, db);
     case READ_YOUR_WRITES_AUTO:
         return !n->env.replica && readers_check(n, db);
     default:
@@ -269,12 +291,12 @@ void in_step_database(struct node *n, struct database *db)
     visibility_step(db, in_use && (!if_near || is_near_leader(n, db)));
     list_remove(link);
     if (in_use) {
-        list_push(&n->in_step.readers, link);
-        if (n->in_step.standby && is_being_written(db)) {
+        list_push(&n->in_step->readers, link);
+        if (n->in_step->standby && is_being_written(db)) {
             set_eager(n, true);
         }
     } else if (db->reads.visibility.n_peers > 0) {
-        list_push(&n->in_step.writers, link);
+        list_push(&n->in_step->writers, link);
     }
 }
 
@@ -283,7 +305,7 @@ void in_step_database(struct node *n, struct database *db)
 static void repeat_joins(struct node *n, uint64_t peer)
 {
     const struct visible query = {.kind = VISIBLE_QUERY};
-    struct list *readers = &n->in_step.readers;
+    struct list *readers = &n->in_step->readers;
 
     send_eager(n, peer);
     for (struct list *l = readers->next; l != readers; l = l->next) {
@@ -327,7 +349,7 @@ static void receive_record(struct node *n, uint64_t peer,
     } else {
         visibility_receive(db, peer, record);
         if (db->reads.visibility.n_peers > 0 && list_empty(&db->reads.active)) {
-            list_push(&n->in_step.writers, &db->reads.active);
+            list_push(&n->in_step->writers, &db->reads.active);
         }
     }
 }
@@ -346,7 +368,7 @@ void in_step_receive(struct node *n, uint64_t peer, const void *payload,
 
 void in_step_conditions(const struct node *n, struct conditions *found)
 {
-    const struct list *readers = &n->in_step.readers;
+    const struct list *readers = &n->in_step->readers;
 
     for (const struct list *l = readers->next; l != readers; l = l->next) {
         if (database_of(l)->reads.visibility.state == STEP_OUT) {

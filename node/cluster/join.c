@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/new_file.h"
 #include "node/cluster/join.h"
+#include "node/cluster/roster.h"
 #include "node/cluster/survey.h"
 #include "node/cluster/waiting.h"
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "consensus/transport/address.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/rejoin.h"
@@ -16,6 +17,20 @@
 
 /* The node searches in each of the first seconds, and then at this interval. */
 #define SEARCH_EVERY_S 5u
+
+struct locator {
+    /* Bit i is set if the address in node.roster->members[i] is withheld. */
+    uint64_t withheld;
+    bool moved;       /* This start has another address than the stored one. */
+    unsigned seconds; /* Some member has been missing for this long. */
+    /* Each of the two jobs is NULL unless it is under way. */
+    struct detached *lookup, *comparison;
+};
+
+struct locator *locator_new(void)
+{
+    return must_alloc(sizeof(struct locator));
+}
 
 /* A job can outlive the node, so it has copies of its input. */
 struct list_lookup {
@@ -42,9 +57,9 @@ static bool was_withheld(const struct roster *r, unsigned i)
 
 bool locator_withholds(const struct node *n, const struct groups_member *m)
 {
-    for (unsigned i = 0; i < n->roster.n; i++) {
-        const struct member_info *stored = &n->roster.members[i];
-        if ((n->locator.withheld >> i & 1) != 0 && stored->id == m->id &&
+    for (unsigned i = 0; i < n->roster->n; i++) {
+        const struct member_info *stored = &n->roster->members[i];
+        if ((n->locator->withheld >> i & 1) != 0 && stored->id == m->id &&
             strcmp(stored->address, m->address) == 0) {
             return true;
         }
@@ -54,7 +69,7 @@ bool locator_withholds(const struct node *n, const struct groups_member *m)
 
 static bool list_spells_member(const struct node *n)
 {
-    const struct roster *r = &n->roster;
+    const struct roster *r = n->roster;
 
     for (unsigned i = 0; i < r->n; i++) {
         if (!was_withheld(r, i) &&
@@ -73,14 +88,14 @@ void locator_open(struct node *n)
     if (o->peers[0] == '\0') {
         return;
     }
-    n->locator.withheld = n->roster.withheld;
-    n->locator.moved = strcmp(self->address, o->advertise) != 0;
-    if (n->locator.moved && !list_spells_member(n)) {
+    n->locator->withheld = n->roster->withheld;
+    n->locator->moved = strcmp(self->address, o->advertise) != 0;
+    if (n->locator->moved && !list_spells_member(n)) {
         log_info("address_changed", "from=%s to=%s", self->address,
                  o->advertise);
-        for (unsigned i = 0; i < n->roster.n; i++) {
-            n->locator.withheld |=
-                (uint64_t)(n->roster.members[i].id != self->id) << i;
+        for (unsigned i = 0; i < n->roster->n; i++) {
+            n->locator->withheld |=
+                (uint64_t)(n->roster->members[i].id != self->id) << i;
         }
     }
     for (unsigned i = 0; i < n->n_members; i++) {
@@ -94,16 +109,16 @@ void locator_open(struct node *n)
 
 static void release(struct node *n, uint64_t members)
 {
-    if ((n->locator.withheld & members) != 0) {
-        n->locator.withheld &= ~members;
+    if ((n->locator->withheld & members) != 0) {
+        n->locator->withheld &= ~members;
         membership_release(n);
     }
 }
 
 static void release_connected(struct node *n)
 {
-    for (unsigned i = 0; i < n->roster.n; i++) {
-        const struct member_info *m = &n->roster.members[i];
+    for (unsigned i = 0; i < n->roster->n; i++) {
+        const struct member_info *m = &n->roster->members[i];
         if (groups_is_connected_at(n->groups, m->id, m->address)) {
             release(n, UINT64_C(1) << i);
         }
@@ -131,7 +146,7 @@ static void on_compared(void *job)
 {
     const struct comparison *c = job;
 
-    c->node->locator.comparison = NULL;
+    c->node->locator->comparison = NULL;
     if (c->overlaps && is_running(c->node)) {
         release(c->node, ~c->roster.withheld);
     }
@@ -140,12 +155,12 @@ static void on_compared(void *job)
 static void start_comparison(struct node *n,
                              const struct peer_addresses *listed)
 {
-    struct comparison c = {.node = n, .roster = n->roster, .listed = *listed};
+    struct comparison c = {.node = n, .roster = *n->roster, .listed = *listed};
 
-    if (n->locator.comparison == NULL &&
-        (n->locator.withheld & ~n->roster.withheld) != 0) {
+    if (n->locator->comparison == NULL &&
+        (n->locator->withheld & ~n->roster->withheld) != 0) {
         (void)detached_start(n->loop, &c, sizeof c, compare, on_compared,
-                             &n->locator.comparison);
+                             &n->locator->comparison);
     }
 }
 
@@ -164,7 +179,7 @@ static void on_looked_up(void *job)
     struct node *n = l->node;
     char address[ADDRESS_MAX];
 
-    n->locator.lookup = NULL;
+    n->locator->lookup = NULL;
     if (!is_running(n)) {
         return;
     }
@@ -181,7 +196,7 @@ static void start_lookup(struct node *n)
 
     snprintf(l.names, sizeof l.names, "%s", n->options->peers);
     (void)detached_start(n->loop, &l, sizeof l, look_up, on_looked_up,
-                         &n->locator.lookup);
+                         &n->locator->lookup);
 }
 
 /* A member that has moved alone dials this node. If it does not, it withholds
@@ -189,7 +204,7 @@ static void start_lookup(struct node *n)
 static bool may_follow(const struct node *n, const struct groups_member *m,
                        const struct meet *who)
 {
-    return n->locator.moved || m->withheld ||
+    return n->locator->moved || m->withheld ||
            strcmp(m->address, who->address) == 0;
 }
 
@@ -217,7 +232,7 @@ static bool all_are_connected(const struct node *n)
 
 void locator_tick(struct node *n)
 {
-    struct locator *l = &n->locator;
+    struct locator *l = n->locator;
 
     if (n->options->peers[0] == '\0' || !is_running(n)) {
         return;
@@ -232,10 +247,10 @@ void locator_tick(struct node *n)
 
 void locator_close(struct node *n)
 {
-    if (n->locator.lookup != NULL) {
-        detached_forget(n->locator.lookup);
+    if (n->locator->lookup != NULL) {
+        detached_forget(n->locator->lookup);
     }
-    if (n->locator.comparison != NULL) {
-        detached_forget(n->locator.comparison);
+    if (n->locator->comparison != NULL) {
+        detached_forget(n->locator->comparison);
     }
 }

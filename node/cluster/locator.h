@@ -14,15 +14,8 @@
 
 #include "consensus/groups.h"
 
-/* Part of struct node. Only locator.c changes it. */
-struct locator {
-    /* Bit i is set if the address in node.roster.members[i] is withheld. */
-    uint64_t withheld;
-    bool moved;       /* This start has another address than the stored one. */
-    unsigned seconds; /* Some member has been missing for this long. */
-    /* Each of the two jobs is NULL unless it is under way. */
-    struct detached *lookup, *comparison;
-};
+/* Release the result with free(). */
+struct locator *locator_new(void);
 
 /* Marks the withheld addresses in n->members. Call it after
  * address_cache_open(), and before the groups start. */

@@ -17,9 +17,11 @@
 #include "node/cluster/address_cache.h"
 #include "node/cluster/locator.h"
 #include "node/cluster/rejoin.h"
+#include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/directory/aliases.h"
 #include "node/hosting/singleton_commands.h"
+#include "node/peers/reports.h"
 #include "replication/fsm/registry.h"
 
 /* A node that follows group 0 reads a new member within this time. */
@@ -273,8 +275,8 @@ static void list_told(struct node *n)
 {
     unsigned kept = 0;
 
-    for (unsigned i = 0; i < n->n_told; i++) {
-        const struct member_info from = n->told[i];
+    for (unsigned i = 0; i < n->membership->n_told; i++) {
+        const struct member_info from = n->membership->told[i];
         struct groups_member *m = member_find(n, from.id);
         if (is_read(n, &from) || (m == NULL && n->n_members == NODES_MAX)) {
             continue;
@@ -289,9 +291,9 @@ static void list_told(struct node *n)
         m->told = true;
         memcpy(m->address, from.address, sizeof m->address);
         m->withheld = locator_withholds(n, m);
-        n->told[kept++] = from;
+        n->membership->told[kept++] = from;
     }
-    n->n_told = kept;
+    n->membership->n_told = kept;
 }
 
 /* A member with another Raft directory is a new member with the same id. */
@@ -351,12 +353,12 @@ static void write_roster(struct node *n)
         memcpy(m->address, n->members[i].address, sizeof m->address);
         r.withheld |= (uint64_t)n->members[i].withheld << i;
     }
-    if (memcmp(&r, &n->written, sizeof r) == 0) {
+    if (memcmp(&r, &n->membership->written, sizeof r) == 0) {
         return;
     }
-    n->written = r;
+    n->membership->written = r;
     if (roster_write(n->options->raft_path, &r) != 0) {
-        memset(&n->written, 0, sizeof n->written);
+        memset(&n->membership->written, 0, sizeof n->membership->written);
         log_warn("members_file",
                  "path=%s why=\"cannot be written, so the next start may use "
                  "outdated addresses\"",
@@ -485,12 +487,12 @@ void membership_meet(struct node *n, uint64_t peer)
     (void)groups_send(n->groups, peer, MESSAGE_MEMBERS, 0, "", 0);
 }
 
-/* Returns the index in n->told, or n->n_told. */
+/* Returns the index in n->membership->told, or n->membership->n_told. */
 static unsigned find_told(const struct node *n, uint64_t id)
 {
     unsigned at = 0;
 
-    while (at < n->n_told && n->told[at].id != id) {
+    while (at < n->membership->n_told && n->membership->told[at].id != id) {
         at++;
     }
     return at;
@@ -507,8 +509,9 @@ static void make_room_for_voter(struct node *n)
         if (m->replica && !groups_is_connected(n->groups, m->id)) {
             unsigned at = find_told(n, m->id);
 
-            if (at < n->n_told) {
-                n->told[at] = n->told[--n->n_told];
+            if (at < n->membership->n_told) {
+                n->membership->told[at] =
+                    n->membership->told[--n->membership->n_told];
             }
             groups_forget_member(n->groups, m->id);
             memmove(m, m + 1, (--n->n_members - i) * sizeof *m);
@@ -528,9 +531,9 @@ static void note_told(struct node *n, const struct member_info *m)
 
     at = find_told(n, m->id);
     if (at < NODES_MAX) {
-        n->told[at] = *m;
-        n->n_told += at == n->n_told;
-        n->told_us = n->env.now_us(n->env.data);
+        n->membership->told[at] = *m;
+        n->membership->n_told += at == n->membership->n_told;
+        n->membership->told_us = n->env.now_us(n->env.data);
     }
 }
 
@@ -578,14 +581,14 @@ void membership_told(struct node *n, const void *bytes, size_t len, bool once)
  * registry no longer lists it as departed. */
 void membership_expire_told(struct node *n)
 {
-    if (n->n_told > 0 && n->groups != NULL && !n->stopping &&
-        n->env.now_us(n->env.data) - n->told_us >= TOLD_US &&
+    if (n->membership->n_told > 0 && n->groups != NULL && !n->stopping &&
+        n->env.now_us(n->env.data) - n->membership->told_us >= TOLD_US &&
         n->group[0].caught_up && registry_of(n)->n > 0 &&
         groups_quorum_fresh(n->groups, 0) && groups_is_level(n->groups, 0)) {
         for (unsigned i = 0; i < n->n_members; i++) {
             n->members[i].told = false;
         }
-        n->n_told = 0;
+        n->membership->n_told = 0;
         membership_changed(n);
     }
 }

@@ -2,7 +2,16 @@
 #ifndef NODE_CLUSTER_MEMBERSHIP_H
 #define NODE_CLUSTER_MEMBERSHIP_H
 
+#include "node/cluster/roster.h"
 #include "node/node.h"
+
+/* Only membership.c changes this. */
+struct membership {
+    struct roster written; /* This start has stored it; or it is empty. */
+    struct member_info told[NODES_MAX]; /* Peers have reported these members. */
+    unsigned n_told;
+    uint64_t told_us; /* The last of them was reported then. */
+};
 
 /* Fill n->members before anything else. Returns < 0 with a line in `why`. */
 int membership_find(struct node *n, char *why, size_t size);

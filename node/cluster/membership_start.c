@@ -43,7 +43,7 @@ static void take_other_addresses(struct node *n)
 
 static void take_members(struct node *n)
 {
-    const struct roster *r = &n->roster;
+    const struct roster *r = n->roster;
     const struct options *o = n->options;
 
     n->n_members = r->n > 0 ? r->n : o->n_members;
@@ -118,36 +118,36 @@ static bool is_founder(const struct options *o, const struct roster *r)
 int membership_find(struct node *n, char *why, size_t size)
 {
     struct options *o = &n->own_options;
-    int rv = roster_read(o->raft_path, &n->roster, why, size);
+    int rv = roster_read(o->raft_path, n->roster, why, size);
     unsigned stored, first;
 
     if (rv != 0 && rv != ERR_NOT_FOUND) {
         return rv;
     }
     if (o->peers[0] != '\0') {
-        rv = find_by_peers(o, &n->roster, why, size);
+        rv = find_by_peers(o, n->roster, why, size);
         if (rv != 0) {
             return rv;
         }
-    } else if (n->roster.joining && o->join[0] == '\0') {
+    } else if (n->roster->joining && o->join[0] == '\0') {
         snprintf(why, size,
                  "this node had begun to join a cluster: start it with -join "
                  "again, or with an empty -raft-path (now %s)",
                  o->raft_path);
         return ERR_MISMATCH;
     }
-    if ((rv == ERR_NOT_FOUND || n->roster.joining) && n->roster.n == 0 &&
+    if ((rv == ERR_NOT_FOUND || n->roster->joining) && n->roster->n == 0 &&
         o->join[0] != '\0') {
-        rv = join_cluster(o, &n->roster, why, size);
+        rv = join_cluster(o, n->roster, why, size);
         if (rv != 0) {
             return rv;
         }
     }
-    if (n->roster.n > 0) {
+    if (n->roster->n > 0) {
         /* The store counts: the list may be older. */
         stored = groups_stored(o->raft_path, &first);
         if (stored == 0) {
-            stored = first = n->roster.shards;
+            stored = first = n->roster->shards;
         }
         if (o->shards_given && o->shards != stored && o->shards != first &&
             o->peers[0] == '\0') { /* the command for every host stays */
@@ -164,7 +164,7 @@ int membership_find(struct node *n, char *why, size_t size)
                      stored, o->shards);
         }
         o->shards = stored;
-        if (!is_listed(&n->roster, o->node_id)) {
+        if (!is_listed(n->roster, o->node_id)) {
             snprintf(why, size,
                      "the cluster of -raft-path %s has no node %" PRIu64
                      ": was it another -node-id before? One that was removed "
@@ -174,7 +174,8 @@ int membership_find(struct node *n, char *why, size_t size)
             return ERR_MISMATCH;
         }
     }
-    n->founds = is_founder(o, &n->roster);
+    n->founds = is_founder(o, n->roster);
+    n->joins = n->roster->joining;
     take_members(n);
     return 0;
 }

@@ -28,8 +28,10 @@
 #include "node/cluster/shards.h"
 #include "node/copy/before_forgetting.h"
 #include "node/copy/redundancy.h"
+#include "node/core/group_state.h"
 #include "node/core/members.h"
 #include "node/node.h"
+#include "replication/database.h"
 #include "replication/lease/lease_table.h"
 
 #define LOOK_MS 50u

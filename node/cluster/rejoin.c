@@ -12,6 +12,8 @@
 #include "base/probe.h"
 #include "consensus/refusal.h"
 #include "consensus/store/store_paths.h"
+#include "node/cluster/roster.h"
+#include "node/core/group_state.h"
 #include "replication/fsm/registry.h"
 
 #define PATH_BYTES (PATH_MAX + 96)
@@ -52,7 +54,7 @@ static void restart(struct node *n)
                  "and joins with a new id\"",
                  n->env.node_id);
     }
-    n->exit_status = rv == 0 ? NODE_AGAIN : 1;
+    node_note_ending(n, rv == 0 ? ENDING_AGAIN : ENDING_FAILURE);
     stop_begin(n);
 }
 

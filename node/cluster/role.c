@@ -8,6 +8,7 @@
 #include "base/err.h"
 #include "node/cluster/membership.h"
 #include "node/copy/redundancy.h"
+#include "node/core/group_state.h"
 #include "node/core/members.h"
 #include "node/hosting/singleton_commands.h"
 #include "replication/fsm/registry.h"

@@ -13,6 +13,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "node/cluster/move.h"
+#include "node/core/group_state.h"
 #include "node/node.h"
 
 #define AGAIN_US 300000u

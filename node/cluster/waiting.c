@@ -10,6 +10,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "node/cluster/rejoin.h"
+#include "node/cluster/roster.h"
 #include "node/core/notify.h"
 
 /* After this time `systemctl start` returns although hosts are missing, so that

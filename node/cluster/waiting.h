@@ -6,6 +6,7 @@
 #define NODE_CLUSTER_WAITING_H
 
 #include "node/node.h"
+#include "pane/pane.h"
 
 /* Returns true if this start has to find a cluster first. */
 bool waiting_is_needed(const struct options *o);

@@ -3,6 +3,7 @@
 #define NODE_FILES_APPLIER_H
 
 #include "node/node.h"
+#include "vfs/file/checksum.h"
 
 /* Open (and scan) what is at the path. */
 void applier_open(struct node *n, struct database *db, bool convert);

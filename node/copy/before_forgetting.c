@@ -44,6 +44,7 @@
 #include "node/copy/redundancy.h"
 #include "node/core/catalog.h"
 #include "node/core/job.h"
+#include "node/peers/reports.h"
 #include "replication/copy/file_position.h"
 #include "replication/copy/log_tail.h"
 
@@ -98,10 +99,10 @@ static void sync_done(struct job *job)
     struct sync_job *s = LIST_ENTRY(job, struct sync_job, job);
     struct database *db = job->db;
 
-    job->node->watch.group[s->group].syncing--;
+    job->node->group[s->group].compaction.syncing--;
     if (job->rv == 0) {
         copy_synced(db, &s->upto);
-        job->node->watch.group[db->group].report_due = true;
+        job->node->group[db->group].compaction.report_due = true;
         mark(job->node, db);
     } else if (job->rv == ERR_BUSY) { /* The -wal cannot be opened now. */
         db->forgetting.retry_us = now(db) + RETRY_US;
@@ -121,7 +122,7 @@ static void start_sync(struct node *n, struct database *db)
     }
     s->upto = db->copy.at.position;
     s->group = db->group;
-    n->watch.group[s->group].syncing++;
+    n->group[s->group].compaction.syncing++;
     job_start_concurrent(n, db, &s->job, run_sync, sync_done);
 }
 
@@ -322,7 +323,7 @@ static bool is_overdue(const struct node *n, unsigned group)
     uint64_t bytes = groups_log_bytes(n->groups);
 
     return bytes >= large_log_bytes(n) + o->absent_log_bytes / 4 &&
-           bytes >= n->watch.group[group].log_bytes + o->max_log_bytes;
+           bytes >= n->group[group].compaction.log_bytes + o->max_log_bytes;
 }
 
 /* The file is not synced first, because its job may take hours. */
@@ -481,7 +482,7 @@ void forgetting_review(struct node *n, unsigned group,
         if (m != NULL) {
             review(n, group, m);
         } else {
-            (void)report_list_remove(&g->reports.single_copy, uuid);
+            (void)report_list_remove(&g->reports->single_copy, uuid);
         }
     }
     finish_group(n, group);
@@ -490,7 +491,7 @@ void forgetting_review(struct node *n, unsigned group,
 /* Sends one report after a round of syncs, not one for each file. */
 static void report_syncs(struct node *n, unsigned group)
 {
-    struct watch_group *w = &n->watch.group[group];
+    struct compaction *w = &n->group[group].compaction;
 
     if (!w->report_due || w->syncing > 0 || n->groups == NULL) {
         return;
@@ -537,7 +538,7 @@ void forgetting_begin(struct node *n, unsigned group, bool received)
     struct list *all = &n->group[group].machine.dbs;
 
     n->group[group].forgetting = true;
-    n->watch.group[group].log_bytes = groups_log_bytes(n->groups);
+    n->group[group].compaction.log_bytes = groups_log_bytes(n->groups);
     for (struct list *l = all->next; l != all; l = l->next) {
         struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
         m->filed.wanted = received ? 0 : m->position.txid;

@@ -3,6 +3,7 @@
 #define NODE_FILES_BEFORE_FORGETTING_H
 
 #include "node/node.h"
+#include "wire/report_list.h"
 
 void forgetting_begin(struct node *n, unsigned group, bool received);
 /* Write down where a file stands, as soon as that is durable. */

@@ -7,6 +7,7 @@
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
 #include "node/node.h"
+#include "replication/database.h"
 #include "vfs/file/restricted.h"
 #include "wire/features.h"
 

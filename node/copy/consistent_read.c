@@ -3,6 +3,7 @@
 #include "base/invariant.h"
 #include "node/copy/known_positions.h"
 #include "node/core/work.h"
+#include "replication/database.h"
 
 static struct consistent_read *read_of(struct copy_request *request)
 {

@@ -8,6 +8,7 @@
 #define NODE_COPY_CONSISTENT_READ_H
 
 #include "node/node.h"
+#include "replication/copy/copy.h"
 #include "vfs/file/image/image_source.h"
 
 struct consistent_read {

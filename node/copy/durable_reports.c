@@ -4,6 +4,7 @@
 
 #include "node/core/catalog.h"
 #include "node/core/unattached.h"
+#include "node/peers/reports.h"
 #include "wire/copies.h"
 
 static enum durable_state local_state(const struct node *n, unsigned group,
@@ -93,8 +94,8 @@ void durable_send(struct node *n, unsigned group, bool repeat)
     struct buf record;
 
     buf_init(&record, PACKET_BYTES_MAX);
-    for (unsigned i = 0; i < g->reports.marked.count; i++) {
-        const struct uuid *uuid = &g->reports.marked.reports[i].db;
+    for (unsigned i = 0; i < g->reports->marked.count; i++) {
+        const struct uuid *uuid = &g->reports->marked.reports[i].db;
         const struct machine_db *m = machine_find_uuid(&g->machine, uuid);
         buf_reset(&record);
         if (m != NULL) {

@@ -132,7 +132,7 @@ void hard_links_check(struct node *n, struct database *db)
     DIR *names;
 
     if (db->seen.names == db->files.names_met ||
-        began_us < n->catalog.next_scan_us) {
+        began_us < n->catalog->next_scan_us) {
         return;
     }
     db->files.names_met = db->seen.names;
@@ -154,7 +154,7 @@ void hard_links_check(struct node *n, struct database *db)
     }
     /* Thousands of files may get a link at once, as with cp -al. */
     if (db_now(db) - began_us > SLOW_SCAN_US) {
-        n->catalog.next_scan_us = began_us + 100 * (db_now(db) - began_us);
+        n->catalog->next_scan_us = began_us + 100 * (db_now(db) - began_us);
     }
 }
 

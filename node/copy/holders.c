@@ -16,6 +16,7 @@
 #include "base/err.h"
 #include "node/core/features.h"
 #include "node/core/members.h"
+#include "replication/database.h"
 #include "wire/features.h"
 
 /* Returns the oldest holder that has left the cluster, or 0. */

@@ -9,6 +9,7 @@
 #define NODE_FILES_KNOWN_POSITIONS_H
 
 #include "node/node.h"
+#include "replication/copy/copy.h"
 
 /* Records the states in `snapshot`, which may be empty, and every state that
  * the shard would reach by committing `entries`. */

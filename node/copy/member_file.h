@@ -4,6 +4,7 @@
 #define NODE_FILES_MEMBER_FILE_H
 
 #include "node/node.h"
+#include "replication/copy/copy.h"
 
 /* Records that the local file is part of this cluster. Returns false, with a
  * warning, if the record cannot be written. */

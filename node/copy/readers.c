@@ -8,7 +8,9 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "base/sidecar.h"
+#include "node/core/catalog.h"
 #include "node/node.h"
 #include "replication/commit/programs.h"
 #include "vfs/file/other_users.h"
@@ -20,6 +22,18 @@
 #define UNREAD_US 60000000u
 /* Without a watch, a step checks the locks if it has not for this long. */
 #define UNWATCHED_US 1000000u
+
+/* Opens are not seen until readers_start() has succeeded. */
+struct readers {
+    struct list *buckets; /* Owned: the armed databases, by their watch. */
+    int fd;               /* This is the inotify instance, or -errno. */
+    uv_poll_t poll;
+};
+
+struct readers *readers_new(void)
+{
+    return must_alloc(sizeof(struct readers));
+}
 
 static void note_reader(struct database *db)
 {
@@ -43,7 +57,7 @@ static struct list *bucket_of(const struct readers *all, int watch)
 
 static void on_event(struct node *n, const struct inotify_event *event)
 {
-    struct list *bucket = bucket_of(&n->readers, event->wd);
+    struct list *bucket = bucket_of(n->readers, event->wd);
 
     for (struct list *l = bucket->next; l != bucket; l = l->next) {
         struct database *db =
@@ -67,7 +81,7 @@ static void on_overflow(struct node *n)
     for (unsigned i = 0; i < BUCKETS; i++) {
         struct list *l;
 
-        while ((l = list_pop(&n->readers.buckets[i])) != NULL) {
+        while ((l = list_pop(&n->readers->buckets[i])) != NULL) {
             struct database *db =
                 LIST_ENTRY(l, struct database, reads.readers.link);
 
@@ -81,7 +95,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 {
     struct node *n = poll->data;
     _Alignas(struct inotify_event) char bytes[4096];
-    ssize_t len = read(n->readers.fd, bytes, sizeof bytes);
+    ssize_t len = read(n->readers->fd, bytes, sizeof bytes);
 
     (void)status;
     (void)events;
@@ -118,17 +132,17 @@ static bool arm(struct node *n, struct database *db)
     struct db_readers *r = &db->reads.readers;
     char path[PATH_MAX + 8];
 
-    if (n->readers.buckets == NULL) {
-        r->watch = n->readers.fd;
+    if (n->readers->buckets == NULL) {
+        r->watch = n->readers->fd;
         return false;
     }
     if (!list_empty(&r->link)) {
         return true;
     }
     sidecar_path(path, sizeof path, db->path, SIDECAR_SHM);
-    r->watch = inotify_add_watch(n->readers.fd, path, IN_OPEN | IN_ONESHOT);
+    r->watch = inotify_add_watch(n->readers->fd, path, IN_OPEN | IN_ONESHOT);
     if (r->watch >= 0) {
-        list_push(bucket_of(&n->readers, r->watch), &r->link);
+        list_push(bucket_of(n->readers, r->watch), &r->link);
         return true;
     }
     r->watch = -errno;
@@ -172,7 +186,7 @@ bool readers_check(struct node *n, struct database *db)
 
 void readers_start(struct node *n)
 {
-    struct readers *all = &n->readers;
+    struct readers *all = n->readers;
 
     all->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
     if (all->fd < 0) {
@@ -199,14 +213,14 @@ void readers_start(struct node *n)
 
 void readers_retry(struct node *n)
 {
-    if (n->readers.fd < 0) {
+    if (n->readers->fd < 0) {
         readers_start(n);
     }
 }
 
 void readers_stop(struct node *n)
 {
-    struct readers *all = &n->readers;
+    struct readers *all = n->readers;
 
     if (all->buckets == NULL) {
         return;

@@ -8,20 +8,12 @@
 #define NODE_COPY_READERS_H
 
 #include <stdbool.h>
-#include <uv.h>
-
-#include "base/list.h"
 
 struct database;
 struct node;
 
-/* Part of struct node. All zeros is valid, and means that opens are not seen.
- */
-struct readers {
-    struct list *buckets; /* Owned: the armed databases, by their watch. */
-    int fd;               /* This is the inotify instance, or -errno. */
-    uv_poll_t poll;
-};
+/* Release the result with free(). */
+struct readers *readers_new(void);
 
 void readers_start(struct node *n);
 void readers_stop(struct node *n);

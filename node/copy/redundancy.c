@@ -11,8 +11,11 @@
 
 #include "base/log.h"
 #include "node/copy/durable_reports.h"
+#include "node/core/group_state.h"
 #include "node/core/members.h"
+#include "node/peers/reports.h"
 #include "replication/copy/file_position.h"
+#include "wire/report_list.h"
 
 /* The voters' files, compared with one transaction. */
 struct census {
@@ -202,7 +205,7 @@ static void describe(const struct node *n, unsigned group,
 static void set_single_copy(struct node *n, unsigned group,
                             struct machine_db *m, bool single)
 {
-    struct report_list *set = &n->group[group].reports.single_copy;
+    struct report_list *set = &n->group[group].reports->single_copy;
     char why[512];
 
     if (m->filed.single_copy == single) {
@@ -270,7 +273,7 @@ static bool is_shard_full(const struct node *n, unsigned group)
 
     if (!redundancy_bound_passed(n) ||
         groups_log_bytes(n->groups) <
-            n->watch.group[group].log_bytes + n->options->max_log_bytes) {
+            n->group[group].compaction.log_bytes + n->options->max_log_bytes) {
         return false;
     }
     for (const struct list *l = all->next; l != all; l = l->next) {
@@ -310,7 +313,7 @@ unsigned redundancy_single_copies(const struct node *n, char *why, size_t size)
     unsigned found = 0;
 
     for (unsigned i = 0; n->groups != NULL && i < n->options->shards; i++) {
-        const struct report_list *set = &n->group[i].reports.single_copy;
+        const struct report_list *set = &n->group[i].reports->single_copy;
         for (unsigned k = 0; k < set->count; k++) {
             const struct machine_db *m =
                 machine_find_uuid(&n->group[i].machine, &set->reports[k].db);

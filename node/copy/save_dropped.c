@@ -21,6 +21,7 @@
 #include "base/sidecar.h"
 #include "node/copy/replaced.h"
 #include "node/core/job.h"
+#include "replication/database.h"
 #include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/rescue.h"

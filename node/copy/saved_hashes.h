@@ -4,6 +4,7 @@
 #define NODE_COPY_SAVED_HASHES_H
 
 #include "node/node.h"
+#include "vfs/file/checksum.h"
 
 /* A stop calls the first function for all databases, and then the second one
  * before it closes each file. All files thus wait for one tick of the clock. */

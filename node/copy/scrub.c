@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/copy/consistent_read.h"
+#include "replication/database.h"
 
 #define HOUR_US 3600000000u
 #define STEP_BYTES (4u << 20)

@@ -12,8 +12,10 @@
 #include "base/out_of_memory.h"
 #include "node/copy/consistent_read.h"
 #include "node/copy/scrub.h"
+#include "node/core/group_state.h"
 #include "node/core/send.h"
 #include "node/node.h"
+#include "replication/database.h"
 #include "wire/page.h"
 #include "wire/verify.h"
 

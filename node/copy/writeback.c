@@ -30,6 +30,7 @@
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "node/copy/wal_limit.h"
+#include "node/core/catalog_index.h"
 #include "node/core/job.h"
 #include "replication/commit/slot_kept.h"
 #include "vfs/file/other_users.h"
@@ -314,9 +315,9 @@ static bool is_small(const struct database *db)
 /* Returns how long a small checkpoint has to wait for commits. */
 static uint64_t small_wait_us(const struct node *n, uint64_t now_us)
 {
-    uint64_t since_us = now_us - n->catalog.small_checkpoint_us;
+    uint64_t since_us = now_us - n->catalog->small_checkpoint_us;
 
-    return now_us - n->catalog.wal_grown_us < QUIET_US &&
+    return now_us - n->catalog->wal_grown_us < QUIET_US &&
                    since_us < SMALL_EVERY_US
                ? SMALL_EVERY_US - since_us
                : 0;
@@ -333,7 +334,7 @@ static bool is_its_turn(const struct node *n, const struct database *db)
         return n->writing_back == 0;
     }
     return db->wal.queue == QUEUED_CALLED ||
-           (list_empty(&n->catalog.small_checkpoints) &&
+           (list_empty(&n->catalog->small_checkpoints) &&
             small_wait_us(n, now(db)) == 0);
 }
 
@@ -409,17 +410,17 @@ static void enqueue(struct node *n, struct database *db)
 
     db->wal.queue = large ? QUEUED_LARGE : QUEUED_SMALL;
     list_push(
-        large ? &n->catalog.large_checkpoints : &n->catalog.small_checkpoints,
+        large ? &n->catalog->large_checkpoints : &n->catalog->small_checkpoints,
         &db->wal.queue_link);
 }
 
 void writeback_wake_next(struct node *n)
 {
-    struct list *l = list_first(&n->catalog.large_checkpoints);
+    struct list *l = list_first(&n->catalog->large_checkpoints);
     struct database *db;
     uint64_t wait_us;
 
-    l = l != NULL ? l : list_first(&n->catalog.small_checkpoints);
+    l = l != NULL ? l : list_first(&n->catalog->small_checkpoints);
     if (l == NULL || n->writing_back > 0 || n->stopping) {
         return;
     }
@@ -449,7 +450,7 @@ void writeback_start(struct node *n, struct database *db, enum writeback what)
         return;
     }
     if (is_small(db)) {
-        n->catalog.small_checkpoint_us = now(db);
+        n->catalog->small_checkpoint_us = now(db);
     }
     if (what == WRITEBACK_IDLE) {
         start_copy(n, db, run_idle_copy, idle_copy_done);
@@ -501,8 +502,8 @@ void writeback_step(struct node *n, struct database *db)
         backfilled = 0;
     }
     (void)quiet_us(db, frames);
-    if (wal->grown_us > n->catalog.wal_grown_us) {
-        n->catalog.wal_grown_us = wal->grown_us;
+    if (wal->grown_us > n->catalog->wal_grown_us) {
+        n->catalog->wal_grown_us = wal->grown_us;
     }
     pausing = wal_limit_step(db, frames, backfilled);
     if (wal->serving == wal->served && wal->requested != wal->served) {

@@ -21,7 +21,7 @@ static bool is_healthy(const struct database *db)
 
 void activity_tick(struct node *n)
 {
-    struct list *active = &n->catalog.active, *next;
+    struct list *active = &n->catalog->active, *next;
 
     for (struct list *l = active->next; l != active; l = next) {
         struct database *db = LIST_ENTRY(l, struct database, entry.active);

@@ -20,9 +20,9 @@ static uint32_t hash_uuid(const struct uuid *uuid)
 
 void catalog_init(struct node *n)
 {
-    struct catalog_index *c = &n->catalog;
+    struct catalog_index *c = must_alloc(sizeof *c);
 
-    memset(c, 0, sizeof *c);
+    n->catalog = c;
     list_init(&n->databases);
     list_init(&c->active);
     list_init(&c->unchecked);
@@ -40,10 +40,11 @@ void catalog_init(struct node *n)
 
 void catalog_close(struct node *n)
 {
-    hash_table_close(&n->catalog.by_name);
-    hash_table_close(&n->catalog.by_path);
-    hash_table_close(&n->catalog.by_uuid);
-    hash_table_close(&n->catalog.by_inode);
+    hash_table_close(&n->catalog->by_name);
+    hash_table_close(&n->catalog->by_path);
+    hash_table_close(&n->catalog->by_uuid);
+    hash_table_close(&n->catalog->by_inode);
+    free(n->catalog);
     deadlines_close(&n->wake_times);
 }
 
@@ -58,7 +59,7 @@ static void leave_shard(struct catalog_index *c, struct database *db)
 
 void catalog_reindex(struct node *n, struct database *db)
 {
-    struct catalog_index *c = &n->catalog;
+    struct catalog_index *c = n->catalog;
     const struct uuid *uuid = db->m != NULL                ? &db->m->uuid
                               : uuid_is_none(&db->follows) ? &db->files.proposed
                                                            : &db->follows;
@@ -82,7 +83,7 @@ void catalog_note_lease(struct node *n, struct database *db)
     if (!db->lease.held && (!db->lease.returned || slot_is_free(db))) {
         list_remove(&db->entry.leased);
     } else if (list_empty(&db->entry.leased)) {
-        list_push(&n->catalog.leased[db->entry.shard], &db->entry.leased);
+        list_push(&n->catalog->leased[db->entry.shard], &db->entry.leased);
     }
 }
 
@@ -96,12 +97,12 @@ void catalog_add(struct node *n, struct database *db)
     list_init(&db->descriptors.open);
     list_init(&db->descriptors.mapped);
     list_init(&db->wal.queue_link);
-    list_push(&n->catalog.unchecked, &db->entry.unchecked);
+    list_push(&n->catalog->unchecked, &db->entry.unchecked);
     list_push(&n->databases, &db->link);
-    totals_enter(&n->catalog.totals, &db->entry.totals);
+    totals_enter(&n->catalog->totals, &db->entry.totals);
     db->entry.listed = true;
-    n->catalog.count++;
-    hash_table_put(&n->catalog.by_path, &db->entry.by_path,
+    n->catalog->count++;
+    hash_table_put(&n->catalog->by_path, &db->entry.by_path,
                    hash_text(db->path));
     catalog_reindex(n, db);
     catalog_activate(n, db);
@@ -113,7 +114,7 @@ void catalog_set_path(struct node *n, struct database *db, const char *path)
 
     db->path = memcpy(must_grow(db->path, bytes), path, bytes);
     if (db->entry.listed) {
-        hash_table_put(&n->catalog.by_path, &db->entry.by_path,
+        hash_table_put(&n->catalog->by_path, &db->entry.by_path,
                        hash_text(path));
         catalog_note_change(n, db);
     }
@@ -121,7 +122,7 @@ void catalog_set_path(struct node *n, struct database *db, const char *path)
 
 void catalog_remove(struct node *n, struct database *db)
 {
-    struct catalog_index *c = &n->catalog;
+    struct catalog_index *c = n->catalog;
 
     ASSERT(db->entry.listed && c->count > 0);
     for (unsigned i = 0; i < CURSORS; i++) {
@@ -148,7 +149,7 @@ void catalog_remove(struct node *n, struct database *db)
 
 struct database *catalog_find(const struct node *n, const char *name)
 {
-    for_each_hashed (l, &n->catalog.by_name, hash_text(name)) {
+    for_each_hashed (l, &n->catalog->by_name, hash_text(name)) {
         struct database *db = LIST_ENTRY(l, struct database, entry.by_name);
         if (strcmp(db->name, name) == 0) {
             return db;
@@ -159,7 +160,7 @@ struct database *catalog_find(const struct node *n, const char *name)
 
 struct database *catalog_find_path(const struct node *n, const char *path)
 {
-    for_each_hashed (l, &n->catalog.by_path, hash_text(path)) {
+    for_each_hashed (l, &n->catalog->by_path, hash_text(path)) {
         struct database *db = LIST_ENTRY(l, struct database, entry.by_path);
         if (strcmp(db->path, path) == 0) {
             return db;
@@ -171,7 +172,7 @@ struct database *catalog_find_path(const struct node *n, const char *path)
 struct database *catalog_find_uuid(const struct node *n,
                                    const struct uuid *uuid)
 {
-    for_each_hashed (l, &n->catalog.by_uuid, hash_uuid(uuid)) {
+    for_each_hashed (l, &n->catalog->by_uuid, hash_uuid(uuid)) {
         struct database *db = LIST_ENTRY(l, struct database, entry.by_uuid);
         if (db->m != NULL && uuid_equal(&db->m->uuid, uuid)) {
             return db;
@@ -183,7 +184,7 @@ struct database *catalog_find_uuid(const struct node *n,
 struct database *catalog_find_follower(const struct node *n,
                                        const struct uuid *uuid)
 {
-    for_each_hashed (l, &n->catalog.by_uuid, hash_uuid(uuid)) {
+    for_each_hashed (l, &n->catalog->by_uuid, hash_uuid(uuid)) {
         struct database *db = LIST_ENTRY(l, struct database, entry.by_uuid);
         if (db->m == NULL && (uuid_equal(&db->follows, uuid) ||
                               database_has_proposed(db, uuid))) {
@@ -195,7 +196,7 @@ struct database *catalog_find_follower(const struct node *n,
 
 bool catalog_is_awaited(const struct node *n, const struct uuid *uuid)
 {
-    for_each_hashed (l, &n->catalog.by_uuid, hash_uuid(uuid)) {
+    for_each_hashed (l, &n->catalog->by_uuid, hash_uuid(uuid)) {
         struct database *db = LIST_ENTRY(l, struct database, entry.by_uuid);
         if (!database_is_of_directory(db) &&
             (db->m == NULL ||
@@ -208,14 +209,14 @@ bool catalog_is_awaited(const struct node *n, const struct uuid *uuid)
 
 void catalog_set_inode(struct node *n, struct database *db, uint64_t inode)
 {
-    hash_table_put(&n->catalog.by_inode, &db->entry.by_inode,
+    hash_table_put(&n->catalog->by_inode, &db->entry.by_inode,
                    hash_bytes(&inode, sizeof inode));
 }
 
 struct database *catalog_find_inode(const struct node *n, uint64_t device,
                                     uint64_t inode)
 {
-    for_each_hashed (l, &n->catalog.by_inode,
+    for_each_hashed (l, &n->catalog->by_inode,
                      hash_bytes(&inode, sizeof inode)) {
         struct database *db = LIST_ENTRY(l, struct database, entry.by_inode);
         struct stat st;
@@ -302,7 +303,7 @@ int catalog_report_unknown(const struct node *n, const char *holder,
 
 struct database *catalog_peek(struct node *n, enum catalog_cursor cursor)
 {
-    struct list **at = &n->catalog.cursors[cursor];
+    struct list **at = &n->catalog->cursors[cursor];
 
     if (*at == &n->databases) {
         *at = n->databases.next;
@@ -315,7 +316,7 @@ struct database *catalog_next(struct node *n, enum catalog_cursor cursor)
     struct database *db = catalog_peek(n, cursor);
 
     if (db != NULL) {
-        n->catalog.cursors[cursor] = db->link.next;
+        n->catalog->cursors[cursor] = db->link.next;
     }
     return db;
 }

@@ -6,7 +6,10 @@
 #ifndef NODE_CORE_CATALOG_H
 #define NODE_CORE_CATALOG_H
 
+#include "node/core/catalog_index.h"
+#include "node/core/group_state.h"
 #include "node/node.h"
+#include "replication/database.h"
 
 void catalog_init(struct node *n);
 /* Frees the indexes, but not the databases. */
@@ -28,7 +31,7 @@ void catalog_set_inode(struct node *n, struct database *db, uint64_t inode);
 
 static inline unsigned catalog_count(const struct node *n)
 {
-    return n->catalog.count;
+    return n->catalog->count;
 }
 
 /* The lookups return NULL if this node hosts no such database. */
@@ -91,14 +94,22 @@ struct database *catalog_next(struct node *n, enum catalog_cursor cursor);
 static inline void catalog_activate(struct node *n, struct database *db)
 {
     if (list_empty(&db->entry.active)) {
-        list_push(&n->catalog.active, &db->entry.active);
+        list_push(&n->catalog->active, &db->entry.active);
     }
 }
 
 /* Call this when the status of a database that may be idle has changed. */
 static inline void catalog_note_change(struct node *n, struct database *db)
 {
-    totals_note_change(&n->catalog.totals, &db->entry.totals);
+    totals_note_change(&n->catalog->totals, &db->entry.totals);
+}
+
+static inline struct database *database_after(const struct node *n,
+                                              const struct list *link)
+{
+    return link->next == &n->databases
+               ? NULL
+               : LIST_ENTRY(link->next, struct database, link);
 }
 
 /* The loops declare `db`, which must stay in the list during its iteration.
@@ -111,11 +122,15 @@ static inline void catalog_note_change(struct node *n, struct database *db)
     for (struct database *db = CATALOG_AFTER(head, head, member); db != NULL; \
          db = CATALOG_AFTER(head, &db->entry.member, member))
 
+/* This one is for the start, the stop and listings. */
+#define for_each_database(db, n)                                               \
+    for (struct database *db = database_after(n, &(n)->databases); db != NULL; \
+         db = database_after(n, &db->link))
 #define for_each_in_shard(db, n, shard) \
-    CATALOG_LOOP(db, &(n)->catalog.shards[shard], in_shard)
+    CATALOG_LOOP(db, &(n)->catalog->shards[shard], in_shard)
 #define for_each_leased(db, n, shard) \
-    CATALOG_LOOP(db, &(n)->catalog.leased[shard], leased)
-#define for_each_active(db, n) CATALOG_LOOP(db, &(n)->catalog.active, active)
+    CATALOG_LOOP(db, &(n)->catalog->leased[shard], leased)
+#define for_each_active(db, n) CATALOG_LOOP(db, &(n)->catalog->active, active)
 /* NOLINTEND(bugprone-macro-parentheses) */
 
 #endif

@@ -1,4 +1,4 @@
-/* The state of catalog.c, which is part of struct node. */
+/* The state of catalog.c. */
 #ifndef NODE_CORE_CATALOG_INDEX_H
 #define NODE_CORE_CATALOG_INDEX_H
 

@@ -7,10 +7,27 @@
 #include <sys/stat.h>
 
 #include "base/disk.h"
+#include "base/out_of_memory.h"
 #include "node/core/catalog.h"
 #include "node/core/work.h"
 
 #define WRITE_MS 10000u
+
+struct disks {
+    bool examining;
+    uint64_t write_at_ms; /* A disk that works is next written then. */
+    struct disk_list {
+        unsigned count;
+        struct pane_disk each[PANE_DISKS_MAX];
+        int error;             /* This is 0, -ENOSPC or -EROFS. */
+        char failed[PATH_MAX]; /* This directory of databases has the error. */
+    } found;
+};
+
+struct disks *disks_new(void)
+{
+    return must_alloc(sizeof(struct disks));
+}
 
 struct examination {
     uv_work_t work;
@@ -81,9 +98,9 @@ static void on_examined(uv_work_t *work, int status)
     struct examination *e = work->data;
 
     if (status == 0) {
-        e->node->disks.found = e->list;
+        e->node->disks->found = e->list;
     }
-    e->node->disks.examining = false;
+    e->node->disks->examining = false;
     free(e);
 }
 
@@ -106,17 +123,17 @@ void disks_tick(struct node *n)
     const struct options *o = n->options;
     struct examination *e;
 
-    if (n->disks.examining || (e = calloc(1, sizeof *e)) == NULL) {
+    if (n->disks->examining || (e = calloc(1, sizeof *e)) == NULL) {
         return;
     }
     e->node = n;
     e->work.data = e;
     /* Only singletons justify a write. A commit finds an error by itself. */
     e->tries_writes =
-        !list_empty(&n->roles) &&
-        (n->disks.found.error != 0 || uv_now(n->loop) >= n->disks.write_at_ms);
+        !list_empty(&n->roles) && (n->disks->found.error != 0 ||
+                                   uv_now(n->loop) >= n->disks->write_at_ms);
     if (e->tries_writes) {
-        n->disks.write_at_ms = uv_now(n->loop) + WRITE_MS;
+        n->disks->write_at_ms = uv_now(n->loop) + WRITE_MS;
     }
     add_directory(&e->list, o->raft_path, strlen(o->raft_path));
     add_directory(&e->list, o->db_dir, strlen(o->db_dir));
@@ -126,13 +143,19 @@ void disks_tick(struct node *n)
         add_directory(&e->list, db->path,
                       end == NULL ? 0 : (size_t)(end - db->path));
     }
-    n->disks.examining = true;
+    n->disks->examining = true;
     work_queue(n->loop, &e->work, examine, on_examined);
+}
+
+const struct pane_disk *disks_found(const struct node *n, unsigned *count)
+{
+    *count = n->disks->found.count;
+    return n->disks->found.each;
 }
 
 int disks_error(const struct node *n, char *why, size_t size)
 {
-    const struct disk_list *found = &n->disks.found;
+    const struct disk_list *found = &n->disks->found;
 
     if (found->error != 0) {
         snprintf(why, size, "the disk of %.400s is %s", found->failed,

@@ -10,19 +10,13 @@
 
 struct node;
 
-/* Part of struct node. A zeroed one is valid. */
-struct disks {
-    bool examining;
-    uint64_t write_at_ms; /* A disk that works is next written then. */
-    struct disk_list {
-        unsigned count;
-        struct pane_disk each[PANE_DISKS_MAX];
-        int error;             /* This is 0, -ENOSPC or -EROFS. */
-        char failed[PATH_MAX]; /* This directory of databases has the error. */
-    } found;
-};
+/* Release the result with free(). */
+struct disks *disks_new(void);
 
 void disks_tick(struct node *n);
+
+/* Returns the disks of the last examination, and their number in *count. */
+const struct pane_disk *disks_found(const struct node *n, unsigned *count);
 
 /* Returns 0, or -ENOSPC or -EROFS with a message if the disk of a database
  * takes no writes. */

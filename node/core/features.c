@@ -1,5 +1,6 @@
 #include "node/core/features.h"
 
+#include "node/core/group_state.h"
 #include "node/core/roles.h"
 #include "node/core/send.h"
 #include "node/node.h"

@@ -5,6 +5,7 @@
 #define NODE_CORE_JOB_H
 
 #include "node/node.h"
+#include "replication/copy/gate.h"
 
 struct job {
     uv_work_t work;

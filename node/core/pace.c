@@ -1,5 +1,6 @@
 #include "node/core/pace.h"
 
+#include "base/out_of_memory.h"
 #include "node/node.h"
 #include "replication/copy/file_position.h"
 
@@ -9,19 +10,28 @@
 #define DESCRIPTORS_EACH 64u
 #define STALLED_US 3000000u
 
-void pace_init(struct node *n)
+struct pace {
+    struct pace_queue {
+        struct list waiting, running;
+        unsigned n_running;
+    } queues[PACE_KINDS];
+};
+
+struct pace *pace_new(void)
 {
+    struct pace *p = must_alloc(sizeof *p);
+
     for (unsigned kind = 0; kind < PACE_KINDS; kind++) {
-        list_init(&n->pace.queues[kind].waiting);
-        list_init(&n->pace.queues[kind].running);
-        n->pace.queues[kind].n_running = 0;
+        list_init(&p->queues[kind].waiting);
+        list_init(&p->queues[kind].running);
     }
+    return p;
 }
 
 static bool has_space(const struct node *n, const struct pace_queue *q)
 {
     return q->n_running < RUNNING_MAX &&
-           q->n_running <= n->descriptors.limit / DESCRIPTORS_EACH;
+           q->n_running <= n->limits.files / DESCRIPTORS_EACH;
 }
 
 static void run(struct pace_queue *q, struct database *db)
@@ -36,7 +46,7 @@ static void run(struct pace_queue *q, struct database *db)
 void pace_leave(struct node *n, struct database *db)
 {
     struct pace_ticket *t = &db->entry.pace;
-    struct pace_queue *q = &n->pace.queues[t->kind];
+    struct pace_queue *q = &n->pace->queues[t->kind];
 
     if (t->state == PACE_NONE) {
         return;
@@ -55,7 +65,7 @@ void pace_leave(struct node *n, struct database *db)
 bool pace_admit(struct node *n, struct database *db, enum pace_kind kind)
 {
     struct pace_ticket *t = &db->entry.pace;
-    struct pace_queue *q = &n->pace.queues[kind];
+    struct pace_queue *q = &n->pace->queues[kind];
 
     if (t->kind != kind || !list_empty(&db->sessions)) {
         pace_leave(n, db);
@@ -111,7 +121,7 @@ static bool is_stalled(const struct database *db)
 void pace_tick(struct node *n)
 {
     for (unsigned kind = 0; kind < PACE_KINDS; kind++) {
-        struct list *running = &n->pace.queues[kind].running, *next;
+        struct list *running = &n->pace->queues[kind].running, *next;
         for (struct list *l = running->next; l != running; l = next) {
             struct database *db =
                 LIST_ENTRY(l, struct database, entry.pace.link);

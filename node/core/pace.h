@@ -13,15 +13,8 @@
 struct database;
 struct node;
 
-/* Part of struct node. */
-struct pace {
-    struct pace_queue {
-        struct list waiting, running;
-        unsigned n_running;
-    } queues[PACE_KINDS];
-};
-
-void pace_init(struct node *n);
+/* Release the result with free(). */
+struct pace *pace_new(void);
 
 /* Returns true if the work may begin. Otherwise the database is woken when it
  * may. */

@@ -9,7 +9,7 @@
 
 struct former *unattached_after(const struct node *n, const struct list *link)
 {
-    return link->next == &n->watch.missing
+    return link->next == &n->unattached
                ? NULL
                : LIST_ENTRY(link->next, struct former, link);
 }
@@ -62,7 +62,7 @@ bool unattached_reserves(const struct node *n, const char *name,
 bool node_has_one_database(const struct node *n)
 {
     return n->options->db_dir[0] == '\0' &&
-           catalog_count(n) + list_length(&n->watch.missing) == 1;
+           catalog_count(n) + list_length(&n->unattached) == 1;
 }
 
 bool unattached_may_hide_log(const struct node *n)

@@ -1,6 +1,6 @@
 /* The databases that this node must host, but could not attach so far.
  *
- * They wait in n->watch.missing, which catalog/attached_list.c owns. Those in a
+ * They wait in n->unattached, which catalog/attached_list.c owns. Those in a
  * -db-dir that the node cannot open are not known by name. An unattached file
  * may lack commits that only the Raft log has, so the node still counts as a
  * host of its database. */
@@ -8,6 +8,7 @@
 #define NODE_CORE_UNATTACHED_H
 
 #include "node/node.h"
+#include "replication/database.h"
 
 /* Describes how a database was hosted, or is to be hosted. */
 struct former {
@@ -28,9 +29,9 @@ struct former {
 
 /* Declares `f`, which must stay in the list during its turn.
  * NOLINTBEGIN(bugprone-macro-parentheses) */
-#define for_each_unattached(f, n)                                     \
-    for (struct former *f = unattached_after(n, &(n)->watch.missing); \
-         f != NULL; f = unattached_after(n, &f->link))
+#define for_each_unattached(f, n)                                             \
+    for (struct former *f = unattached_after(n, &(n)->unattached); f != NULL; \
+         f = unattached_after(n, &f->link))
 /* NOLINTEND(bugprone-macro-parentheses) */
 
 struct former *unattached_after(const struct node *n, const struct list *link);

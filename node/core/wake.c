@@ -100,8 +100,6 @@ void node_wake_after(struct node *n, struct database *db, uint64_t us)
 void wake_init(struct node *n, void (*turn)(struct node *n))
 {
     n->turn = turn;
-    catalog_init(n);
-    list_init(&n->roles);
     list_init(&n->awake);
     list_init(&n->backlog);
     list_init(&n->after_sync);
@@ -118,6 +116,18 @@ void wake_close(struct node *n)
 }
 
 /* ---- stopping ------------------------------------------------------------ */
+
+void node_note_ending(struct node *n, enum node_ending ending)
+{
+    if (ending > n->ending) {
+        n->ending = ending;
+    }
+}
+
+int node_exit_status(const struct node *n)
+{
+    return n->ending == ENDING_AGAIN ? NODE_AGAIN : n->ending == ENDING_FAILURE;
+}
 
 void stop_begin(struct node *n)
 {
@@ -142,7 +152,7 @@ void stop_begin(struct node *n)
 void node_fatal(struct node *n, const char *why)
 {
     log_error("fatal", "%s", why);
-    n->exit_status = 1;
+    node_note_ending(n, ENDING_FAILURE);
     stop_begin(n);
 }
 

@@ -30,6 +30,19 @@ void node_wake_after_sync(struct node *n, struct database *db);
  * of the stop, this stays below the 10 s that container runtimes allow. */
 #define DRAIN_TRANSACTIONS_US 5000000u
 
+/* The reasons why a node ends. A later one overrides an earlier one. */
+enum node_ending {
+    ENDING_NONE,
+    ENDING_AGAIN,     /* The process is to start once more. */
+    ENDING_REQUESTED, /* A signal has asked for the stop. */
+    ENDING_FAILURE
+};
+
+/* Records a reason, but does not begin the stop. */
+void node_note_ending(struct node *n, enum node_ending ending);
+/* Returns 0, 1 or NODE_AGAIN, according to the reasons so far. */
+int node_exit_status(const struct node *n);
+
 /* Begins the orderly stop (stop.c). */
 void stop_begin(struct node *n);
 /* Logs an error and begins the orderly stop, with exit status 1. */

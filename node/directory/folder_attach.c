@@ -11,6 +11,7 @@
 #include "node/catalog/allowed_file.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/db_group.h"
+#include "node/catalog/descriptors.h"
 #include "node/catalog/detach.h"
 #include "node/copy/found_file.h"
 #include "node/core/catalog.h"

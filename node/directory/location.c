@@ -14,6 +14,7 @@
 #include "base/probe.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/db_group.h"
+#include "node/core/group_state.h"
 #include "node/directory/folder_attach.h"
 #include "vfs/shared/leftovers.h"
 #include "vfs/shared/managed.h"

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "base/out_of_memory.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
 #include "node/core/catalog.h"
@@ -12,6 +13,19 @@
 #include "node/node.h"
 
 #define QUERIES_PER_TICK 64u
+
+struct unconnected {
+    unsigned next; /* The next queries skip this many databases. */
+    /* This node sent `found`; the own id stands for the archive. It is 0 if
+     * nothing was found. */
+    uint64_t peer;
+    struct file_message found;
+};
+
+struct unconnected *unconnected_new(void)
+{
+    return must_alloc(sizeof(struct unconnected));
+}
 
 static bool is_parked(const struct node *n, const char *path)
 {
@@ -48,8 +62,8 @@ static bool is_unreplicated(const struct node *n, const struct file_message *m)
 
 static bool has_found(const struct node *n)
 {
-    return n->unconnected.peer != 0 &&
-           is_unreplicated(n, &n->unconnected.found);
+    return n->unconnected->peer != 0 &&
+           is_unreplicated(n, &n->unconnected->found);
 }
 
 static void ask(struct node *n, const char *name,
@@ -68,7 +82,7 @@ static void ask(struct node *n, const char *name,
 
 void unconnected_tick(struct node *n, unconnected_locate_cb archived)
 {
-    struct unconnected *u = &n->unconnected;
+    struct unconnected *u = n->unconnected;
     unsigned index = 0;
 
     if (n->options->unconnected_dir[0] == '\0' || n->groups == NULL ||
@@ -108,7 +122,7 @@ static void answer(struct node *n, uint64_t peer,
 void unconnected_receive(struct node *n, uint64_t peer,
                          const struct file_message *m)
 {
-    struct unconnected *u = &n->unconnected;
+    struct unconnected *u = n->unconnected;
 
     if (m->kind == FILE_MESSAGE_LOCATE) {
         answer(n, peer, m);
@@ -122,7 +136,7 @@ void unconnected_receive(struct node *n, uint64_t peer,
 
 bool unconnected_has_file(const struct node *n, char *why, size_t size)
 {
-    const struct unconnected *u = &n->unconnected;
+    const struct unconnected *u = n->unconnected;
 
     if (!has_found(n)) {
         return false;

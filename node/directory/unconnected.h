@@ -16,19 +16,13 @@
 struct database;
 struct node;
 
-/* Part of struct node. */
-struct unconnected {
-    unsigned next; /* The next queries skip this many databases. */
-    /* This node sent `found`; the own id stands for the archive. It is 0 if
-     * nothing was found. */
-    uint64_t peer;
-    struct file_message found;
-};
-
 /* Writes the path where programs have used the database, if that is known. */
 typedef void (*unconnected_locate_cb)(const struct node *n,
                                       const struct database *db, char *path,
                                       size_t size);
+
+/* Release the result with free(). */
+struct unconnected *unconnected_new(void);
 
 /* The node calls this once a second. */
 void unconnected_tick(struct node *n, unconnected_locate_cb archived);

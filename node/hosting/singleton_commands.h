@@ -6,6 +6,7 @@
 #define NODE_HOSTING_SINGLETON_COMMANDS_H
 
 #include "node/node.h"
+#include "pane/pane.h"
 
 /* This is pane_source.change_singleton. */
 int singleton_command(struct node *n, struct pane_singleton_change *change,

@@ -4,6 +4,7 @@
 
 #include "node/core/catalog.h"
 #include "node/core/features.h"
+#include "node/sessions/read_index.h"
 #include "replication/lease/lease.h"
 #include "wire/features.h"
 #include "wire/provisional.h"

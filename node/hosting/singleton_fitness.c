@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "node/core/catalog.h"
+#include "node/core/disks.h"
 #include "node/core/members.h"
 #include "node/core/unattached.h"
 #include "replication/commit/idle_writer.h"
@@ -62,7 +63,7 @@ static bool is_leaving(const struct node *n, bool serving, char *why)
         state = "being removed from the cluster";
     } else if (!db_env_may_write(&n->env)) {
         state = "a read-only replica";
-    } else if (!serving && (n->stopping || n->watch.stop_delay.begun)) {
+    } else if (!serving && (n->stopping || n->stop_delayed)) {
         state = "stopping";
     } else {
         return false;

@@ -12,6 +12,7 @@
 #include "node/copy/applier.h"
 #include "node/core/job.h"
 #include "node/import/pending.h"
+#include "replication/database.h"
 #include "vfs/file/image/image.h"
 
 struct copy_job {

@@ -5,6 +5,7 @@
 
 #include "base/out_of_memory.h"
 #include "node/core/features.h"
+#include "node/core/group_state.h"
 #include "node/core/send.h"
 #include "node/node.h"
 #include "wire/copies.h"
@@ -30,7 +31,12 @@ static void remove_peer(struct peer_reports **link)
     free(peer);
 }
 
-void reports_close(struct shard_reports *r)
+struct shard_reports *reports_new(void)
+{
+    return must_alloc(sizeof(struct shard_reports));
+}
+
+void reports_free(struct shard_reports *r)
 {
     while (r->peers != NULL) {
         remove_peer(&r->peers);
@@ -42,6 +48,7 @@ void reports_close(struct shard_reports *r)
     report_list_close(&r->marked);
     report_list_close(&r->one_copy);
     report_list_close(&r->single_copy);
+    free(r);
 }
 
 static void add_uuid(struct report_list *set, const void *db)
@@ -51,13 +58,13 @@ static void add_uuid(struct report_list *set, const void *db)
 
 void reports_mark(struct node *n, unsigned shard, const struct uuid *db)
 {
-    add_uuid(&n->group[shard].reports.marked, db);
+    add_uuid(&n->group[shard].reports->marked, db);
 }
 
 void reports_mark_all(struct node *n, unsigned shard)
 {
     struct group_state *g = &n->group[shard];
-    const struct report_list *known = &g->reports.own[REPORT_DURABLE];
+    const struct report_list *known = &g->reports->own[REPORT_DURABLE];
     const struct list *all = &g->machine.dbs;
 
     for (unsigned i = 0; i < known->count; i++) {
@@ -73,7 +80,7 @@ void reports_mark_all(struct node *n, unsigned shard)
 void reports_set(struct node *n, unsigned shard, enum report_kind kind,
                  const struct uuid *db, const struct buf *record)
 {
-    struct shard_reports *r = &n->group[shard].reports;
+    struct shard_reports *r = n->group[shard].reports;
 
     if (record->len == 0
             ? report_list_remove(&r->own[kind], db)
@@ -85,7 +92,7 @@ void reports_set(struct node *n, unsigned shard, enum report_kind kind,
 static void send_list(struct node *n, uint64_t peer, unsigned shard,
                       enum report_kind kind, bool whole)
 {
-    const struct shard_reports *r = &n->group[shard].reports;
+    const struct shard_reports *r = n->group[shard].reports;
     uint8_t message = formats[kind].message;
     struct buf out;
 
@@ -103,7 +110,7 @@ static void send_list(struct node *n, uint64_t peer, unsigned shard,
 void reports_send(struct node *n, unsigned shard, enum report_kind kind,
                   bool repeat)
 {
-    struct shard_reports *r = &n->group[shard].reports;
+    struct shard_reports *r = n->group[shard].reports;
 
     if (r->unsent[kind].count == 0 && !repeat) {
         return;
@@ -124,7 +131,7 @@ void reports_send(struct node *n, unsigned shard, enum report_kind kind,
 struct peer_reports *reports_of(const struct node *n, unsigned shard,
                                 uint64_t member)
 {
-    struct peer_reports *peer = n->group[shard].reports.peers;
+    struct peer_reports *peer = n->group[shard].reports->peers;
 
     while (peer != NULL && peer->node != member) {
         peer = peer->next;
@@ -140,8 +147,8 @@ static struct peer_reports *add_peer(struct node *n, unsigned shard,
     if (peer == NULL) {
         peer = must_alloc(sizeof *peer);
         peer->node = member;
-        peer->next = n->group[shard].reports.peers;
-        n->group[shard].reports.peers = peer;
+        peer->next = n->group[shard].reports->peers;
+        n->group[shard].reports->peers = peer;
     }
     return peer;
 }
@@ -160,7 +167,7 @@ uint64_t reports_awaited_us(struct node *n, unsigned shard, uint64_t member)
 void reports_forget(struct node *n, uint64_t member)
 {
     for (unsigned shard = 0; shard < n->options->shards; shard++) {
-        struct peer_reports **link = &n->group[shard].reports.peers;
+        struct peer_reports **link = &n->group[shard].reports->peers;
 
         while (*link != NULL && (*link)->node != member) {
             link = &(*link)->next;

@@ -29,7 +29,6 @@ struct peer_reports {
     uint64_t awaited_us; /* reports_awaited_us() was first called then; or 0. */
 };
 
-/* Part of struct group_state. A zeroed one is valid. */
 struct shard_reports {
     struct report_list own[REPORT_KINDS];
     struct report_list unsent[REPORT_KINDS]; /* These uuids have changed. */
@@ -43,7 +42,8 @@ struct shard_reports {
     struct report_list single_copy; /* node/copy/redundancy.c owns this set. */
 };
 
-void reports_close(struct shard_reports *r);
+struct shard_reports *reports_new(void);
+void reports_free(struct shard_reports *r);
 
 /* Marks one database, or all that the shard has or had, for review in the next
  * tick. */

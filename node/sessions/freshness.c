@@ -4,6 +4,7 @@
 
 #include "base/err.h"
 #include "node/core/catalog.h"
+#include "node/sessions/read_index.h"
 #include "replication/lease/lease.h"
 
 /* The node keeps a file fresh for this long after a program last asked for
@@ -82,7 +83,7 @@ static void serve_demand(struct group_state *g, struct database *db)
     }
     half = f->age_us / 2;
     if (half != 0 && read_index_confirm(g, now > half ? now - half : 1, db)) {
-        db_wake_after(db, g->read.confirmed_us + half - now + 1);
+        db_wake_after(db, g->read->confirmed_us + half - now + 1);
     }
 }
 
@@ -98,15 +99,15 @@ void freshness_step(struct node *n, struct database *db)
     struct db_freshness *f = &db->reads.freshness;
     struct group_state *g = &n->group[db->group];
 
-    advance(db, g->read.confirmed_us);
+    advance(db, g->read->confirmed_us);
     serve_demand(g, db);
     if (!is_behind(db)) {
         list_remove(&f->behind);
     } else if (list_empty(&f->behind)) {
         /* Unless the file is new, it was up to date when that proof was
          * confirmed. */
-        f->behind_us = db->copy.located ? g->read.confirmed_us : 0;
-        list_push(&g->read.behind, &f->behind);
+        f->behind_us = db->copy.located ? g->read->confirmed_us : 0;
+        list_push(&g->read->behind, &f->behind);
     }
 }
 
@@ -114,14 +115,14 @@ void freshness_step(struct node *n, struct database *db)
 static struct database *find_older(struct group_state *g, uint64_t moment_us,
                                    bool only_replicated)
 {
-    const struct list *behind = &g->read.behind;
+    const struct list *behind = &g->read->behind;
 
     for (struct list *l = behind->next; l != behind; l = l->next) {
         struct database *db =
             LIST_ENTRY(l, struct database, reads.freshness.behind);
         const struct db_freshness *f = &db->reads.freshness;
 
-        advance(db, g->node->group[db->group].read.confirmed_us);
+        advance(db, g->node->group[db->group].read->confirmed_us);
         if (f->fresh_us < moment_us && f->behind_us < moment_us &&
             (db->m != NULL || !only_replicated)) {
             return db;
@@ -173,7 +174,7 @@ int freshness_of_database(struct node *n, const char *name, uint64_t moment_us)
                                                       : ERR_BUSY;
     }
     if (read_index_confirm(&n->group[db->group], moment_us, NULL)) {
-        advance(db, n->group[db->group].read.confirmed_us);
+        advance(db, n->group[db->group].read->confirmed_us);
     }
     return db->reads.freshness.fresh_us >= moment_us ? 0 : ERR_BUSY;
 }

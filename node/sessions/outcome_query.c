@@ -1,7 +1,9 @@
 #include "node/sessions/outcome_query.h"
 
+#include "node/core/group_state.h"
 #include "node/core/send.h"
 #include "replication/commit/fence.h"
+#include "replication/commit/outcomes.h"
 
 #define ASK_AGAIN_US 50000u
 
@@ -25,7 +27,7 @@ bool outcome_query(void *node, struct database *db, uint64_t txid,
         .db = db->m != NULL ? db->m->uuid : db->follows, .txid = txid};
     uint64_t now = n->env.now_us(n);
 
-    if (outcomes_find(&n->outcomes, &question.db, txid, out)) {
+    if (outcomes_find(n->outcomes, &question.db, txid, out)) {
         return true;
     }
     if (now - *asked_us >= ASK_AGAIN_US) {
@@ -62,7 +64,7 @@ static bool make_answer(struct node *n, struct outcome_message *q)
         }
         fence_if_undecided(n, i, m, q->txid);
     }
-    return outcomes_find(&n->outcomes, &q->db, q->txid, &q->outcome);
+    return outcomes_find(n->outcomes, &q->db, q->txid, &q->outcome);
 }
 
 void outcome_query_receive(struct node *n, uint64_t peer, unsigned group,
@@ -81,7 +83,7 @@ void outcome_query_receive(struct node *n, uint64_t peer, unsigned group,
         }
         return;
     }
-    if (!outcomes_find(&n->outcomes, &m.db, m.txid, &known)) {
-        outcomes_add(&n->outcomes, &m, n->env.now_us(n));
+    if (!outcomes_find(n->outcomes, &m.db, m.txid, &known)) {
+        outcomes_add(n->outcomes, &m, n->env.now_us(n));
     }
 }

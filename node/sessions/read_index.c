@@ -1,5 +1,7 @@
 #include "node/sessions/read_index.h"
 
+#include "base/out_of_memory.h"
+#include "node/core/group_state.h"
 #include "node/core/send.h"
 #include "node/node.h"
 #include "replication/lease/lease.h"
@@ -15,10 +17,13 @@ static uint64_t now_of(const struct group_state *g)
     return lease_clock_us(&g->node->env);
 }
 
-void read_index_init(struct read_index *r)
+struct read_index *read_index_new(void)
 {
+    struct read_index *r = must_alloc(sizeof *r);
+
     list_init(&r->waiting);
     list_init(&r->behind);
+    return r;
 }
 
 /* ---- as a member --------------------------------------------------------- */
@@ -27,7 +32,7 @@ static void wake_waiting(struct group_state *g)
 {
     struct list *l;
 
-    while ((l = list_pop(&g->read.waiting)) != NULL) {
+    while ((l = list_pop(&g->read->waiting)) != NULL) {
         db_wake(LIST_ENTRY(l, struct database, reads.freshness.waiting));
     }
 }
@@ -35,7 +40,7 @@ static void wake_waiting(struct group_state *g)
 bool read_index_confirm(struct group_state *g, uint64_t moment_us,
                         struct database *db)
 {
-    struct read_index *r = &g->read;
+    struct read_index *r = g->read;
     struct node *n = g->node;
     struct lease_message l = {.stamp = now_of(g)};
 
@@ -61,7 +66,7 @@ bool read_index_confirm(struct group_state *g, uint64_t moment_us,
  * term. Otherwise a member that lags a little would never confirm any. */
 void read_index_packet(struct group_state *g, const struct lease_message *l)
 {
-    struct read_index *r = &g->read;
+    struct read_index *r = g->read;
     uint64_t age = lease_outlived_us(l->us);
 
     if (l->stamp > now_of(g)) {
@@ -81,7 +86,7 @@ void read_index_packet(struct group_state *g, const struct lease_message *l)
 
 void read_index_step(struct group_state *g)
 {
-    struct read_index *r = &g->read;
+    struct read_index *r = g->read;
 
     if (r->answer.since_us == 0 || g->node->groups == NULL ||
         groups_applied(g->node->groups, g->group) < r->answer.index) {
@@ -97,8 +102,8 @@ void read_index_step(struct group_state *g)
 
 void read_index_leader_changed(struct group_state *g)
 {
-    g->read.n_questions = 0;
-    g->read.next_ask_us = 0;
+    g->read->n_questions = 0;
+    g->read->next_ask_us = 0;
     wake_waiting(g);
 }
 
@@ -107,7 +112,7 @@ void read_index_leader_changed(struct group_state *g)
 void read_index_question(struct group_state *g, uint64_t peer,
                          const struct lease_message *l)
 {
-    struct read_index *r = &g->read;
+    struct read_index *r = g->read;
 
     for (unsigned i = 0; i < r->n_questions; i++) {
         if (r->questions[i].peer == peer) {
@@ -125,7 +130,7 @@ void read_index_question(struct group_state *g, uint64_t peer,
 
 bool read_index_answer(struct group_state *g, uint64_t proved_us)
 {
-    struct read_index *r = &g->read;
+    struct read_index *r = g->read;
     unsigned kept = 0;
 
     for (unsigned i = 0; i < r->n_questions; i++) {

@@ -41,7 +41,8 @@ struct read_index {
     } questions[NODES_MAX];
 };
 
-void read_index_init(struct read_index *r);
+/* Release the result with free(). */
+struct read_index *read_index_new(void);
 
 /* ---- as a member ---- */
 

@@ -3,6 +3,7 @@
 #define NODE_SESSIONS_SERVER_H
 
 #include "node/node.h"
+#include "replication/database.h"
 
 /* Listen at `path`-marmot. Returns 0, or < 0 with a line in `why`. */
 int server_start(struct node *n, struct database *db, char *why, size_t size);

@@ -17,6 +17,7 @@
 #include "node/copy/known_positions.h"
 #include "node/core/catalog.h"
 #include "node/node.h"
+#include "node/transfer/transfers.h"
 
 #define BACKUPS_MAX 4u /* per node: each holds a read mark */
 #define CHUNK_BYTES 1048576u
@@ -42,7 +43,7 @@ static struct pane_backup *backup_of(struct consistent_read *r)
 
 static void backup_free(struct pane_backup *b)
 {
-    b->read.node->n_backups--;
+    b->read.node->transfers->n_backups--;
     free(b->bytes);
     free(b);
 }
@@ -109,7 +110,7 @@ static int check(struct node *n, const char *name, char *why, size_t size)
                  obstacle);
         return ERR_BUSY;
     }
-    if (n->n_backups >= BACKUPS_MAX) {
+    if (n->transfers->n_backups >= BACKUPS_MAX) {
         snprintf(why, size, "the limit of %u concurrent backups is reached",
                  BACKUPS_MAX);
         return ERR_BUSY;
@@ -142,7 +143,7 @@ int backup_open(struct node *n, const char *name, void (*wake)(void *arg),
     b->read.awaits_job = true;
     b->read.beside_writer = true;
     b->read.before_log = is_survivor(catalog_find(n, name));
-    n->n_backups++;
+    n->transfers->n_backups++;
     consistent_read_begin(n, catalog_find(n, name), &b->read);
     *out = b;
     return 0;

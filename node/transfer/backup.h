@@ -3,6 +3,7 @@
 #define NODE_IMAGES_BACKUP_H
 
 #include "node/node.h"
+#include "pane/pane.h"
 
 int backup_open(struct node *n, const char *name, void (*wake)(void *arg),
                 void *arg, struct pane_backup **out, char *why, size_t size);

@@ -15,6 +15,8 @@
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/node.h"
+#include "node/peers/reports.h"
+#include "node/transfer/transfers.h"
 #include "wire/copies.h"
 
 #define AGAIN_US 10000000u
@@ -93,7 +95,7 @@ static void compare_with_peers(struct node *n, struct database *db)
 static void count_copies(struct node *n, unsigned group,
                          const struct uuid *uuid)
 {
-    struct report_list *one_copy = &n->group[group].reports.one_copy;
+    struct report_list *one_copy = &n->group[group].reports->one_copy;
     struct database *db = hosted(n, group, uuid);
 
     if (db != NULL && n->n_members > 1 && only_copy(n, db) != 0) {
@@ -129,7 +131,7 @@ unsigned copies_on_one_node(struct node *n, const struct database **first,
     }
     *first = NULL;
     for (unsigned i = 0; i < n->options->shards; i++) {
-        const struct report_list *set = &n->group[i].reports.one_copy;
+        const struct report_list *set = &n->group[i].reports->one_copy;
         count += set->count;
         for (unsigned k = 0; *first == NULL && k < set->count; k++) {
             struct database *db = hosted(n, i, &set->reports[k].db);
@@ -209,7 +211,7 @@ static bool has_new_peer(const struct node *n)
 {
     for (unsigned i = 0; i < n->n_members; i++) {
         uint64_t id = n->members[i].id;
-        if (member_reached(n, id) && !was_there(n->watch.peers, id)) {
+        if (member_reached(n, id) && !was_there(n->transfers->reached, id)) {
             return true;
         }
     }
@@ -218,7 +220,7 @@ static bool has_new_peer(const struct node *n)
 
 static void note_peers(struct node *n)
 {
-    uint64_t *peers = n->watch.peers;
+    uint64_t *peers = n->transfers->reached;
     unsigned count = 0;
 
     memset(peers, 0, NODES_MAX * sizeof *peers);
@@ -243,7 +245,7 @@ static uint64_t hash_members(const struct node *n, unsigned group)
 
 static void update_records(struct node *n, unsigned group)
 {
-    const struct report_list *marked = &n->group[group].reports.marked;
+    const struct report_list *marked = &n->group[group].reports->marked;
     struct buf record;
 
     buf_init(&record, PACKET_BYTES_MAX);
@@ -261,7 +263,7 @@ static void update_records(struct node *n, unsigned group)
 
 static void tell_shard(struct node *n, struct group_state *g, bool new_peer)
 {
-    struct shard_reports *r = &g->reports;
+    struct shard_reports *r = g->reports;
     uint64_t now = n->env.now_us(n), members = hash_members(n, g->group);
     bool repeat = g->machine.n_dbs > 0 && (new_peer || r->repeated_us == 0 ||
                                            now - r->repeated_us >= AGAIN_US);

@@ -36,6 +36,7 @@
 #include "node/copy/scrub.h"
 #include "node/core/send.h"
 #include "node/transfer/images.h"
+#include "node/transfer/transfers.h"
 #include "wire/page.h"
 
 #define SILENT_US 3000000u
@@ -254,7 +255,7 @@ static void ask_pages(struct node *n, struct database *db)
     struct image_fetch *f = db->fetch;
     struct image_message m = {.first = f->next};
     uint32_t left = f->version.pages - f->next + 1;
-    uint64_t wait = image_pace_wait(&n->image_pace, db_now(db));
+    uint64_t wait = image_pace_wait(&n->transfers->pace, db_now(db));
     struct buf hashes;
 
     if (f->asked != 0 || !list_empty(&f->held) || f->next > f->version.pages ||
@@ -597,7 +598,7 @@ void image_fetch_pages(struct node *n, struct database *db, uint64_t peer,
         ask_later(db, AFTER_FAILURE_US);
         return;
     }
-    image_pace_spend(&n->image_pace, db_now(db), m->part_len);
+    image_pace_spend(&n->transfers->pace, db_now(db), m->part_len);
     note_answer(n, db, m->count);
     note_progress(db);
     go_on(n, db);

@@ -5,6 +5,7 @@
 
 #include "node/node.h"
 #include "node/transfer/image_pace.h"
+#include "replication/copy/copy.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_patch.h"
 

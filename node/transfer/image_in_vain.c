@@ -9,6 +9,7 @@
 #include "node/core/members.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/image_fetch.h"
+#include "replication/database.h"
 
 static bool is_somewhere(struct node *n, struct database *db)
 {

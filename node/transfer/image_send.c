@@ -19,6 +19,8 @@
 #include "node/core/send.h"
 #include "node/node.h"
 #include "node/transfer/images.h"
+#include "node/transfer/transfers.h"
+#include "replication/database.h"
 #include "vfs/file/image/image_source.h"
 
 #define READERS_MAX 8u    /* per database: each holds a read mark */
@@ -178,7 +180,7 @@ static void answer(struct transfer *t)
     FAILPOINT("image.send");
     advance(t);
     t->used_us = t->spoke_us = db_now(t->read.db);
-    image_pace_spend(&t->read.node->image_pace, t->used_us, m.part_len);
+    image_pace_spend(&t->read.node->transfers->pace, t->used_us, m.part_len);
     send_image_message(t->read.node, t->peer, MESSAGE_IMAGE_PAGES,
                        t->read.db->group, &m);
 }
@@ -209,11 +211,11 @@ static void serve(struct transfer *t)
 {
     struct database *db = t->read.db;
     struct image_message alive = {.db = t->uuid, .id = t->id};
-    uint64_t wait = image_pace_wait(&t->read.node->image_pace, db_now(db));
+    uint64_t wait = image_pace_wait(&t->read.node->transfers->pace, db_now(db));
 
     if (wait == 0) {
         t->pages_max =
-            image_pace_pages(&t->read.node->image_pace, t->read.page_size);
+            image_pace_pages(&t->read.node->transfers->pace, t->read.page_size);
         if (t->pages_wanted != 0 && t->pages_wanted < t->pages_max) {
             t->pages_max = t->pages_wanted;
         }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "archive/timestamp.h"
+#include "node/core/group_state.h"
 
 static void tell(const char *what, const struct uuid *db, const char *name)
 {

@@ -1,6 +1,7 @@
 /* Former faults of the archiver, which the runs must detect. */
 #include "archive/timestamp.h"
 #include "node/archive/state.h"
+#include "node/core/group_state.h"
 #include "tests/archiver/run.h"
 #include "tests/sim/wrap.h"
 

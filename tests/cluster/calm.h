@@ -2,6 +2,8 @@
 #ifndef TESTS_CLUSTER_CALM_H
 #define TESTS_CLUSTER_CALM_H
 
+#include <stdlib.h>
+
 #include "base/log.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/file_faults.h"

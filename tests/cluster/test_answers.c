@@ -10,6 +10,8 @@
 #include <string.h>
 
 #include "node/cluster/move.h"
+#include "node/core/group_state.h"
+#include "replication/database.h"
 #include "tests/cluster/script.h"
 #include "tests/sim/check_answers.h"
 #include "tests/sim/stage.h"

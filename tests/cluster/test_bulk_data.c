@@ -6,6 +6,8 @@
  * files travel, and of answers to a fetch that no node has begun.
  * tests/e2e/test_bulk_data.py has the real operations. */
 
+#include "node/core/group_state.h"
+#include "replication/database.h"
 #include "tests/cluster/timing.h"
 #include "wire/bulk.h"
 #include "wire/entry.h"

@@ -13,6 +13,8 @@
 #include "node/catalog/commands.h"
 #include "node/cluster/move.h"
 #include "node/core/features.h"
+#include "node/core/group_state.h"
+#include "replication/database.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
 #include "wire/features.h"

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "node/catalog/commands.h"
 #include "node/cluster/move.h"
+#include "replication/database.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
 #include "tests/sim/file_faults.h"

@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "consensus/event/core.h"
+#include "node/core/group_state.h"
 #include "tests/sim/stage.h"
 #include "wire/raft_message.h"
 

@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "node/core/features.h"
+#include "node/core/group_state.h"
 #include "node/messages.h"
 #include "tests/cluster/pass.h"
 #include "wire/features.h"

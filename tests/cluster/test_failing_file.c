@@ -1,6 +1,7 @@
 /* The file of one database fails, and its node keeps running. */
 #include <stdlib.h>
 
+#include "replication/database.h"
 #include "tests/cluster/calm.h"
 #include "tests/sim/fs.h"
 

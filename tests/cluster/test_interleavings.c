@@ -12,6 +12,7 @@
 
 #include "base/log.h"
 #include "node/catalog/commands.h"
+#include "replication/database.h"
 #include "tests/cluster/pass.h"
 #include "tests/seeds.h"
 #include "tests/sim/file_faults.h"

@@ -14,7 +14,9 @@
 #include "node/cluster/move.h"
 #include "node/cluster/role.h"
 #include "node/core/members.h"
+#include "node/peers/reports.h"
 #include "pane/conditions.h"
+#include "replication/database.h"
 #include "tests/cluster/timing.h"
 #include "tests/sim/check.h"
 

@@ -7,6 +7,7 @@
  * MARMOT_SEEDS=N runs N seeds of each test. */
 #include <stdlib.h>
 
+#include "node/transfer/transfers.h"
 #include "replication/copy/file_position.h"
 #include "tests/cluster/calm.h"
 #include "tests/seeds.h"
@@ -48,7 +49,7 @@ static void set_image_rate(struct sim *s, uint64_t bytes_per_s)
 {
     s->plan.image_rate = bytes_per_s;
     for (unsigned i = 0; i < s->n_nodes; i++) {
-        s->nodes[i].node.image_pace.bytes_per_s = bytes_per_s;
+        s->nodes[i].node.transfers->pace.bytes_per_s = bytes_per_s;
     }
 }
 

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "node/copy/consistent_read.h"
+#include "replication/database.h"
 #include "tests/cluster/calm.h"
 
 /* Node B has no writer, so it also appends the stream in batches. */

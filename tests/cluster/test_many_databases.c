@@ -162,7 +162,7 @@ static unsigned count_timers(const struct node *n)
  */
 static bool is_idle(const struct node *n)
 {
-    return list_length(&n->catalog.active) <= 2 * ACTIVITY_SWEEP &&
+    return list_length(&n->catalog->active) <= 2 * ACTIVITY_SWEEP &&
            deadlines_first(&n->wake_times) == NULL && n->writing_back == 0;
 }
 

@@ -13,6 +13,8 @@
 #include "consensus/event/core.h"
 #include "consensus/groups_internal.h"
 #include "node/cluster/membership.h"
+#include "node/core/group_state.h"
+#include "replication/database.h"
 #include "replication/fsm/registry.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
@@ -225,7 +227,8 @@ static void who_was_away_is_told_of_a_leader_that_it_does_not_know(void **state)
     s = away(MUTANT_NONE);
     assert_true(has_caught_up(s, C));
     pass(s, LONG_US);
-    assert_int_equal(s->nodes[C].node.n_told, 0); /* it has read it */
+    assert_int_equal(s->nodes[C].node.membership->n_told,
+                     0); /* it has read it */
     assert_true(check_followed(s));
     sim_free(s);
 }

@@ -12,6 +12,8 @@
 #include "base/log.h"
 #include "node/catalog/commands.h"
 #include "node/cluster/move.h"
+#include "node/core/group_state.h"
+#include "replication/database.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/check.h"
 #include "tests/sim/guest.h"

@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "consensus/event/core.h"
+#include "replication/database.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/stage.h"

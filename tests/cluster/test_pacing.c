@@ -3,6 +3,7 @@
 #include "tests/cluster/timing.h"
 
 #include "consensus/event/core.h"
+#include "replication/database.h"
 #include "tests/sim/wrap.h"
 
 static uint64_t commit_messages;

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 #include <string.h>
 
+#include "replication/database.h"
 #include "tests/cluster/script.h"
 #include "tests/sim/check.h"
 #include "tests/sim/stage.h"

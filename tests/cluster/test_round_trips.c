@@ -1,6 +1,7 @@
 /* What a write costs in round trips, with three voters that are 20 ms apart
  * each way, and mistakes in the protocols that save them. The figures are
  * printed. */
+#include "replication/database.h"
 #include "tests/cluster/timing.h"
 #include "wire/raft_message.h"
 

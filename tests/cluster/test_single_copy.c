@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "node/copy/redundancy.h"
+#include "replication/database.h"
 #include "tests/cluster/pass.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"

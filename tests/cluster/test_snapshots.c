@@ -12,6 +12,7 @@
 #include "consensus/event/core.h"
 #include "consensus/groups_internal.h"
 #include "node/catalog/commands.h"
+#include "replication/database.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/stage.h"

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "replication/database.h"
 
 enum { A, B, WITNESS, REPLICA };
 

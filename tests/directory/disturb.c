@@ -5,6 +5,7 @@
 
 #include "base/sidecar.h"
 #include "node/copy/member_record.h"
+#include "node/core/catalog.h"
 #include "tests/directory/run.h"
 #include "tests/scale/value_db.h"
 

@@ -38,7 +38,7 @@ void sim_node_fatal(struct node *n, const char *why)
 /* These are the limits that the manual asks for. */
 static void raise_limits(struct node *n)
 {
-    n->descriptors.limit = n->descriptors.mappings = 1u << 18;
+    n->limits.files = n->limits.mappings = 1u << 18;
 }
 
 void sim_descriptors_tick(struct node *n)
@@ -104,8 +104,7 @@ void node_boot(struct sim_node *n)
     char why[TEXT_MAX] = "";
     int rv;
 
-    memset(node, 0, sizeof *node);
-    node->options = &node->own_options;
+    process_reset(n);
     fill_options(n, &node->own_options);
     rv = membership_find(node, why, sizeof why);
     rv = rv == 0 ? process_init(n) : rv;

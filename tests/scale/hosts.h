@@ -7,6 +7,7 @@
 #ifndef TESTS_SCALE_HOSTS_H
 #define TESTS_SCALE_HOSTS_H
 
+#include "replication/commit/session.h"
 #include "tests/sim/sim.h"
 
 #define HOSTS 3u

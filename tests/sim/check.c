@@ -15,6 +15,7 @@
 #include <xxhash.h>
 
 #include "base/out_of_memory.h"
+#include "node/core/group_state.h"
 #include "replication/commit/slot_kept.h"
 #include "tests/sim/check.h"
 #include "tests/sim/guest.h"

@@ -5,6 +5,7 @@
 #include "tests/sim/check_answers.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/key_map.h"
+#include "wire/entry.h"
 
 /* A database after one accepted transaction. */
 struct model_state {

@@ -7,6 +7,7 @@
  * or the operator destroys later is the one erased disk, so it still counts. */
 #include <inttypes.h>
 
+#include "replication/fsm/state_machine.h"
 #include "tests/sim/check.h"
 
 static void note_synced(struct sim_node *n, struct model_db *m)

@@ -7,6 +7,7 @@
 
 #include "base/out_of_memory.h"
 #include "replication/copy/health.h"
+#include "replication/database.h"
 #include "tests/sim/check.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"

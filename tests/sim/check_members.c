@@ -12,6 +12,7 @@
 #include <xxhash.h>
 
 #include "consensus/groups_internal.h"
+#include "node/core/group_state.h"
 #include "replication/fsm/registry.h"
 #include "tests/sim/check.h"
 #include "wire/raft_message.h"

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <xxhash.h>
 
+#include "replication/database.h"
 #include "tests/sim/check.h"
 #include "tests/sim/singleton.h"
 

@@ -4,6 +4,7 @@
 #include "replication/lease/lease.h"
 #include "tests/sim/file_faults.h"
 
+#include "node/core/group_state.h"
 #include "tests/sim/sim.h"
 
 #define DOWN_MAX_US (6 * SECOND)

@@ -17,6 +17,7 @@
 #include "base/bytes.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
+#include "replication/database.h"
 #include "tests/sim/sim.h"
 #include "vfs/shared/wal_format.h"
 #include "vfs/shared/wal_index.h"

@@ -22,6 +22,7 @@
 
 #include "cli/import_source.h"
 #include "node/import/pending.h"
+#include "replication/database.h"
 #include "tests/sim/guest.h"
 #include "vfs/file/apply_internal.h"
 

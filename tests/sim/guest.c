@@ -21,6 +21,7 @@
 #include "tests/sim/check_answers.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/singleton.h"
+#include "vfs/shared/turn_word.h"
 
 #define LOCK_WAIT_US (10 * MS)
 #define RESERVE_WAIT_US (8 * MS)

@@ -2,8 +2,10 @@
 #ifndef TESTS_CLUSTER_GUEST_H
 #define TESTS_CLUSTER_GUEST_H
 
+#include "replication/commit/session.h"
 #include "tests/sim/program.h"
 #include "tests/sim/sim.h"
+#include "vfs/shared/chain_buffer.h"
 #include "vfs/shared/db_header.h"
 
 enum guest_state {

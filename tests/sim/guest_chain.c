@@ -7,6 +7,7 @@
 #include "base/err.h"
 #include "tests/sim/check.h"
 #include "vfs/client/guest_code.h"
+#include "vfs/shared/turn_word.h"
 #include "wire/session_failure.h"
 
 static void lay_over(struct guest *g)

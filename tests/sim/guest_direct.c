@@ -7,6 +7,7 @@
 #include "tests/sim/chain_memory.h"
 #include "tests/sim/guest.h"
 #include "vfs/shared/db_header.h"
+#include "vfs/shared/turn_word.h"
 
 static struct slot_page *slot_of(const struct guest *g)
 {

@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/out_of_memory.h"
+#include "replication/database.h"
 #include "tests/sim/check.h"
 #include "tests/sim/file_faults.h"
 #include "vfs/shared/db_header.h"

@@ -1,5 +1,6 @@
 /* MUTANT_NO_FORMER_NAMES: the nodes ignore former names, as version 1.1.0 does.
  */
+#include "replication/fsm/state_machine.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/wrap.h"
 

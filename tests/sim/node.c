@@ -19,6 +19,7 @@
 #include "node/events.h"
 #include "node/stop.h"
 #include "node/transfer/copies.h"
+#include "node/transfer/transfers.h"
 #include "replication/copy/log_tail.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/process.h"
@@ -466,8 +467,7 @@ static bool find_members(struct sim_node *n)
 {
     char why[512];
 
-    memset(&n->node, 0, sizeof n->node);
-    n->node.options = &n->node.own_options;
+    process_reset(n);
     fill_options(n);
     return membership_find(&n->node, why, sizeof why) == 0;
 }
@@ -508,7 +508,7 @@ void node_boot(struct sim_node *n)
     memset(n->applied, 0, sizeof n->applied);
     rv = process_init(n);
     assert(rv == 0);
-    n->node.image_pace.bytes_per_s = n->sim->plan.image_rate;
+    n->node.transfers->pace.bytes_per_s = n->sim->plan.image_rate;
     change_env(n);
     start_databases(n);
     start_groups(n);

@@ -14,6 +14,8 @@
 #include "node/cluster/role.h"
 #include "node/copy/redundancy.h"
 #include "node/core/features.h"
+#include "node/core/group_state.h"
+#include "replication/database.h"
 #include "replication/fsm/registry.h"
 #include "tests/sim/check.h"
 #include "tests/sim/file_faults.h"

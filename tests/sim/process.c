@@ -15,6 +15,7 @@
 #include "node/core/catalog.h"
 #include "node/events.h"
 #include "node/import/staging.h"
+#include "node/parts.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server.h"
 #include "node/turn.h"
@@ -50,6 +51,7 @@ struct sim *world_new(const struct sim_plan *plan)
     for (unsigned i = 0; i < s->n_nodes; i++) {
         s->nodes[i].sim = s;
         s->nodes[i].number = i;
+        node_parts_init(&s->nodes[i].node);
         s->nodes[i].disk.low_us = 500;
         s->nodes[i].disk.high_us = 3 * MS;
     }
@@ -61,6 +63,7 @@ void world_free(struct sim *s)
 {
     net_free(s);
     for (unsigned i = 0; i < s->n_nodes; i++) {
+        node_parts_close(&s->nodes[i].node);
         disk_free(&s->nodes[i].disk);
         directory_clear(&s->nodes[i].data);
     }
@@ -90,6 +93,14 @@ struct sim_node *sim_node_id(struct sim *s, uint64_t id)
 
 /* ---- one life of a node -------------------------------------------------- */
 
+void process_reset(struct sim_node *n)
+{
+    node_parts_close(&n->node);
+    memset(&n->node, 0, sizeof n->node);
+    node_parts_init(&n->node);
+    n->node.options = &n->node.own_options;
+}
+
 int process_init(struct sim_node *n)
 {
     struct node *node = &n->node;
@@ -102,10 +113,6 @@ int process_init(struct sim_node *n)
     node->loop = &n->loop;
     wake_init(node, node_turn);
     move_init(node);
-    list_init(&node->other_names);
-    list_init(&node->verifies);
-    list_init(&node->growths);
-    list_init(&node->watch.missing);
     return events_init(node);
 }
 

@@ -12,6 +12,8 @@ struct sim *world_new(const struct sim_plan *plan);
 /* Frees the world. No node may be running. */
 void world_free(struct sim *s);
 
+/* Discards the memory of the node's last life, including its options. */
+void process_reset(struct sim_node *n);
 /* Begins a life of the node, whose options are filled in. Returns the result of
  * events_init. */
 int process_init(struct sim_node *n);

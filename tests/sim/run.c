@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "consensus/event/core.h"
+#include "replication/database.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/process.h"

@@ -20,9 +20,11 @@
 #include "consensus/groups.h"
 #include "consensus/store/store.h"
 #include "node/cluster/roster.h"
+#include "node/core/catalog.h"
 #include "node/node.h"
 #include "tests/sim/exemptions.h"
 #include "tests/sim/file.h"
+#include "vfs/shared/slot_word.h"
 
 #define SIM_NODES_MAX 8
 #ifndef SIM_SHARDS /* tests/scale/ has more. */

@@ -3,6 +3,7 @@
 #include "base/out_of_memory.h"
 #include "node/core/features.h"
 #include "node/hosting/singleton.h"
+#include "replication/database.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/wrap.h"
 #include "wire/features.h"

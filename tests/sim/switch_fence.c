@@ -2,6 +2,7 @@
  * each of its two rules and one for release 1.0.0, which had neither. */
 #include "node/core/features.h"
 #include "node/hosting/singleton_fence.h"
+#include "node/sessions/read_index.h"
 #include "tests/sim/sim.h"
 
 static bool has_feature(const struct node *n, uint64_t feature)

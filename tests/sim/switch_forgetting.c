@@ -1,6 +1,7 @@
 /* node/copy/before_forgetting.c with its mutants. This object replaces the
  * product's at the link. */
 #include "node/copy/redundancy.h"
+#include "node/core/catalog.h"
 #include "tests/sim/check.h"
 
 static bool is_enough(const struct node *n, unsigned group,

@@ -8,6 +8,7 @@
 #include "base/out_of_memory.h"
 #include "node/admin/verify.h"
 #include "node/transfer/backup.h"
+#include "replication/database.h"
 #include "tests/sim/check.h"
 #include "tests/sim/file_faults.h"
 

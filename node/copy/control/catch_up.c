@@ -16,6 +16,7 @@
 #include "node/copy/member_file.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
+#include "node/core/group_state.h"
 #include "node/directory/location.h"
 #include "node/hosting/singleton.h"
 #include "node/import/local_file.h"

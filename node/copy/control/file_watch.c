@@ -29,6 +29,7 @@
 #include "node/copy/chmod.h"
 #include "node/copy/found_file.h"
 #include "node/copy/hard_links.h"
+#include "node/copy/readers.h"
 #include "node/copy/scrub.h"
 #include "node/copy/socket_path.h"
 #include "node/core/catalog.h"
@@ -81,7 +82,7 @@ struct directory {
 static void check_soon(struct node *n, struct database *db)
 {
     if (list_empty(&db->entry.unchecked)) {
-        list_push(&n->catalog.unchecked, &db->entry.unchecked);
+        list_push(&n->catalog->unchecked, &db->entry.unchecked);
     }
 }
 
@@ -542,7 +543,7 @@ static void on_timer(uv_timer_t *timer)
     }
     list_init(&due); /* A look may ask for another one, in the next tick. */
     for (unsigned i = 0;
-         i < UNCHECKED_STEP && (l = list_pop(&n->catalog.unchecked)) != NULL;
+         i < UNCHECKED_STEP && (l = list_pop(&n->catalog->unchecked)) != NULL;
          i++) {
         list_push(&due, l);
     }

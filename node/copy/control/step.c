@@ -25,6 +25,8 @@
 #include "node/copy/known_positions.h"
 #include "node/copy/save_dropped.h"
 #include "node/copy/scrub.h"
+#include "node/core/group_state.h"
+#include "node/core/pace.h"
 #include "node/directory/aliases.h"
 #include "node/hosting/singleton.h"
 #include "node/import/local_file.h"

@@ -11,6 +11,9 @@
 #include "consensus/groups_internal.h"
 #include "node/archive/draft.h"
 #include "node/archive/state.h"
+#include "node/core/catalog.h"
+#include "node/core/group_state.h"
+#include "node/sessions/read_index.h"
 
 #define TXID 7
 #define TIMELINE 1
@@ -24,6 +27,7 @@ struct fixture {
     struct options options;
     struct groups groups;
     struct group_state shard;
+    struct read_index read;
     struct archive_options settings;
     struct archiver archiver;
     struct machine_db db;
@@ -61,6 +65,7 @@ static int set_up(void **state)
         .progress = {.point = TXID + 1, .time_ms = FILE_MS}};
 
     f->now_us = 100 * SECOND_US;
+    catalog_init(&f->node);
     f->options.shards = 1;
     f->node.options = &f->options;
     f->node.groups = &f->groups;
@@ -71,7 +76,8 @@ static int set_up(void **state)
     f->node.env.quorum_fresh = quorum_fresh;
     f->shard.node = &f->node;
     f->shard.caught_up = true;
-    f->shard.read.confirmed_us = f->now_us;
+    f->shard.read = &f->read;
+    f->read.confirmed_us = f->now_us;
     f->db =
         (struct machine_db){.name = "a.db", .position.txid = TXID, .pages = 1};
     a->node = &f->node;
@@ -95,6 +101,7 @@ static int tear_down(void **state)
     hash_table_close(&f->shard.machine.by_uuid);
     index_close(&f->archiver.indexer.table);
     index_close(&f->draft);
+    catalog_close(&f->node);
     free(f);
     return 0;
 }

@@ -5,8 +5,10 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <stdlib.h>
 
 #include "node/archive/state.h"
+#include "node/core/group_state.h"
 
 #define TXID 7
 #define LONG_AGO_MS 1

@@ -14,6 +14,7 @@
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/core/job.h"
+#include "node/peers/reports.h"
 #include "replication/copy/file_position.h"
 #include "replication/fsm/state_machine_internal.h"
 #include "tests/unit/replication/place.h"
@@ -173,6 +174,8 @@ static int setup(void **state)
     it->node.group = &it->group;
     it->node.options = &it->options;
     it->group.caught_up = true;
+    it->group.reports = reports_new();
+    list_init(&it->node.unattached);
     list_init(&it->group.known_positions);
     list_init(&it->group.machine.dbs);
     catalog_init(&it->node);
@@ -195,7 +198,7 @@ static int teardown(void **state)
     if (it->job != NULL) {
         it->job->done(it->job); /* frees it */
     }
-    reports_close(&it->group.reports);
+    reports_free(it->group.reports);
     free(it);
     return place_teardown(state);
 }

@@ -58,7 +58,7 @@ static void every_database_is_found_until_it_is_removed(void **state)
         assert_ptr_equal(catalog_find_path(&node, all[i].path), db);
         assert_ptr_equal(catalog_find_follower(&node, &all[i].follows), db);
     }
-    assert_int_equal(node.catalog.shard_counts[0], 0);
+    assert_int_equal(node.catalog->shard_counts[0], 0);
     assert_ptr_equal(catalog_next(&node, CURSOR_FILES), &all[1]);
     catalog_remove(&node, &all[3]); /* The cursor points to it. */
     assert_ptr_equal(catalog_next(&node, CURSOR_FILES), &all[5]);

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "node/copy/known_positions.h"
+#include "node/core/group_state.h"
 #include "node/node.h"
 #include "replication/fsm/silent_events.h"
 #include "tests/unit/replication/place.h"
