@@ -19,7 +19,7 @@ USES_node        := replication cli pane consensus archive changes hosting vfs w
 
 # The directories of a module, lowest first. A directory may use those before
 # it. Directories joined by "+" may use each other, and "." is the module's own
-# directory. Every directory of node/ may include node/node.h.
+# directory.
 ORDER_archive     := .+released
 ORDER_changes     := rows sinks
 ORDER_vfs         := shared file+file/image client+capture+chain
@@ -29,6 +29,9 @@ ORDER_consensus   := store transport event .
 ORDER_cli         := . changes archive dev hosting/host hosting/paths hosting/units hosting/companion hosting
 ORDER_replication := fsm .+copy+lease+commit
 ORDER_node        := options core peers changes copy+import transfer sessions+hosting catalog+directory archive copy/control cluster files admin .
+
+# Each of these files belongs to the layer of the directory after its "=".
+LOWERED := node/node.h=node/core
 
 # These files hand a command, or a part of one, to a directory above their own.
 DISPATCHERS := cli/commands.c cli/import.c cli/singleton.c cli/status.c cli/verify.c
