@@ -16,7 +16,7 @@
 #include "base/sidecar.h"
 
 #define MARK_ATTRIBUTE "user.marmot.mirrored"
-#define MARK_DIRECTORY ".marmot-files" /* Version 1.0.0 always has it. */
+#define MARK_DIRECTORY MIRROR_STATE /* Version 1.0.0 always has it. */
 #define DEPTH_MAX 16u
 #define MORE ", ..."
 
@@ -110,11 +110,11 @@ static bool is_code(const char *path)
 static bool is_ignored(const char *path)
 {
     static const char *const patterns[] = {
-        "*-wal",         "*-shm",          "*-journal",       "*-marmot",
-        "*-marmot-slot", "*.marmot-image", "*/.marmot*",      "*.tmp",
-        "*.pid",         "*.lock",         "*/__pycache__/*", NULL};
+        "*/" OWN_PREFIX "*", "*.tmp", "*.pid", "*.lock",
+        "*/__pycache__/*",   NULL};
 
-    return matches_any(path, patterns) ||
+    return sidecar_classify(path, NULL) != SIDECAR_KIND_NONE ||
+           matches_any(path, patterns) ||
            saved_file_matches(strrchr(path, '/') + 1);
 }
 

@@ -11,9 +11,6 @@
     "If the application needs them after a failover, mirror them with " \
     "-singleton and -files DIR, or use shared storage"
 
-/* The state directories of -files have names with this prefix. */
-#define LOCAL_FILES_STATE_PREFIX ".marmot-mirror-"
-
 /* Marks the open directory as mirrored, with an extended attribute. Where that
  * fails, an empty subdirectory is the mark. */
 void local_files_mark_mirrored(int fd);

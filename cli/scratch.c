@@ -8,8 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/sidecar.h"
 #include "cli/copy_database.h"
-#include "wire/restore.h"
 
 #define FILES_MAX 4
 

@@ -17,21 +17,22 @@
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
 #include "vfs/shared/slot_word.h"
-#include "wire/restore.h"
 
-#define HEX_8 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
 #define PAGE_BYTES_MIN 512
 #define SIDECAR_PATH_BYTES (MIRROR_PATH_BYTES + 32)
 
-/* Returns true if `path` ends with `suffix`, and the rest fits `stem`. */
-static bool remove_suffix(const char *path, const char *suffix,
-                          char stem[MIRROR_PATH_BYTES])
+/* Classifies `path` by its suffix. For a sidecar, writes its database's path.
+ */
+static enum sidecar_kind split_sidecar(const char *path,
+                                       char stem[MIRROR_PATH_BYTES])
 {
-    size_t len = strlen(path), cut = strlen(suffix);
+    size_t len = 0;
+    enum sidecar_kind kind = sidecar_classify(path, &len);
 
-    return len > cut && strcmp(path + len - cut, suffix) == 0 &&
-           snprintf(stem, MIRROR_PATH_BYTES, "%.*s", (int)(len - cut), path) <
-               MIRROR_PATH_BYTES;
+    return snprintf(stem, MIRROR_PATH_BYTES, "%.*s", (int)len, path) <
+                   MIRROR_PATH_BYTES
+               ? kind
+               : SIDECAR_KIND_NONE;
 }
 
 static const char *name_of(const char *path)
@@ -41,31 +42,12 @@ static const char *name_of(const char *path)
     return slash != NULL ? slash + 1 : path;
 }
 
-static bool name_matches(const char *path, const char *const patterns[])
-{
-    while (*patterns != NULL && fnmatch(*patterns, name_of(path), 0) != 0) {
-        patterns++;
-    }
-    return *patterns != NULL;
-}
-
 bool mirror_skips_path(const struct directory_rules *rules, const char *path)
 {
-    /* A scan can find these temporary files before they could have a mark. */
-    static const char *const temporary[] = {TREE_DRAFT,
-                                            ".marmot-staged-" HEX_8 "*",
-                                            ".marmot-new-[1-9]*",
-                                            RESTORE_FILE_PREFIX "??????",
-                                            RESTORE_FILE_PREFIX "??????[-.]*",
-                                            CLAIM_FILE ".new",
-                                            RULES_FILE ".new",
-                                            "*-marmot.marmot-image",
-                                            NULL};
-
     return !file_path_is_top(path) &&
            (directory_rules_match(rules, path) ||
-            (strstr(path, ".marmot-") != NULL &&
-             (name_matches(path, temporary) ||
+            (strstr(path, OWN_PREFIX "-") != NULL &&
+             (own_name_matches(name_of(path), OWN_NAME_TEMPORARY) ||
               fnmatch(TREE_IMPORT, path, FNM_LEADING_DIR) == 0 ||
               fnmatch(FILES_DB_TOP, path, FNM_LEADING_DIR) == 0)));
 }
@@ -165,12 +147,9 @@ static bool is_raft_directory(const struct tree *t, const char *path)
 
 static bool is_own_directory(const struct tree *t, const char *path)
 {
-    static const char *const reserved[] = {
-        MIRROR_STATE, LOCAL_FILES_STATE_PREFIX "*", ".marmot-raft",
-        TREE_DISPLACED "[1-9]*-[0-9]*", NULL};
-
-    return name_matches(path, reserved) || strcmp(path, "lost+found") == 0 ||
-           mirror_is_archive(t, path) || is_raft_directory(t, path);
+    return own_name_matches(name_of(path), OWN_NAME_DIRECTORY) ||
+           strcmp(path, "lost+found") == 0 || mirror_is_archive(t, path) ||
+           is_raft_directory(t, path);
 }
 
 size_t mirror_find_own_directory(struct tree *t, const struct tree_file *f)
@@ -260,23 +239,16 @@ bool mirror_is_busy_database(const struct tree *t, const struct tree_file *f)
  * drop this process's locks. */
 static bool is_sidecar(const struct tree *t, const struct tree_file *f)
 {
-    static const char *const suffixes[] = {SIDECAR_WAL, SIDECAR_SHM,
-                                           SIDECAR_JOURNAL};
     char stem[MIRROR_PATH_BYTES];
+    enum sidecar_kind kind = split_sidecar(f->path, stem);
     struct tree_file database;
 
-    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
-        if (remove_suffix(f->path, suffixes[i], stem)) {
-            tree_stat(t, stem, &database);
-            return is_replicated(t, &database) ||
-                   mirror_is_sqlite(t, &database);
-        }
+    if (kind != SIDECAR_KIND_SQLITE && kind != SIDECAR_KIND_SOCKET) {
+        return false;
     }
-    if (remove_suffix(f->path, SIDECAR_SOCKET, stem)) {
-        tree_stat(t, stem, &database);
-        return is_replicated(t, &database);
-    }
-    return false;
+    tree_stat(t, stem, &database);
+    return is_replicated(t, &database) ||
+           (kind == SIDECAR_KIND_SQLITE && mirror_is_sqlite(t, &database));
 }
 
 /* ---- a node's other files ------------------------------------------------ */
@@ -295,8 +267,7 @@ static bool is_slot_or_image(const struct tree *t, const struct tree_file *f)
     char stem[MIRROR_PATH_BYTES];
     struct tree_file database;
 
-    if (!remove_suffix(f->path, SIDECAR_SLOT, stem) &&
-        !remove_suffix(f->path, ".marmot-image", stem)) {
+    if (split_sidecar(f->path, stem) != SIDECAR_KIND_NODE) {
         return false;
     }
     tree_stat(t, stem, &database);

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/local_files.h"
+#include "base/sidecar.h"
 #include "hosting/mirror/path.h"
 
 #define ATTEMPTS_MAX 1000u

@@ -8,15 +8,10 @@
 #include <dirent.h>
 #include <limits.h>
 
+#include "base/sidecar.h"
 #include "hosting/mirror/entry.h"
 #include "hosting/mirror/failure.h"
 #include "vfs/shared/directory_rules.h"
-
-/* This empty file asks the host to supply the first content. */
-#define TREE_IMPORT ".marmot-import"
-/* A new file has this name in its directory until it is whole. The digits
- * are arbitrary, and keep it from replacing a user's file. */
-#define TREE_DRAFT ".marmot-draft-7c1e94b05fd2a638"
 
 struct tree {
     const char *path;
@@ -110,7 +105,6 @@ void tree_end_change(const struct tree_change *c);
  * unreadable, but can rename it within its parent. If `path` is in such a
  * directory, gives that a name that begins with TREE_DISPLACED, reports it, and
  * writes its former path and its new name. Otherwise returns false. */
-#define TREE_DISPLACED ".marmot-saved-"
 bool tree_displace_parent(struct tree *t, const char *path,
                           char directory[MIRROR_PATH_BYTES],
                           char name[NAME_MAX]);

@@ -222,7 +222,7 @@ static int listen_in(int dir, const char *path, int type, const char *marker,
     if (stale < 0) {
         return stale;
     }
-    snprintf(first, sizeof first, "%.*s.marmot-new-%d", len, path,
+    snprintf(first, sizeof first, "%.*s" NEW_SOCKET_PREFIX "%d", len, path,
              (int)getpid());
     (void)unlink(first); /* of a process long ago */
     fd = bind_at(dir, first, type);

@@ -15,6 +15,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "base/sidecar.h"
 #include "cli/import_source.h"
 #include "node/core/features.h"
 #include "node/core/job.h"
@@ -25,7 +26,6 @@
 #include "replication/lease/lease.h"
 #include "vfs/shared/db_header.h"
 #include "wire/features.h"
-#include "wire/restore.h"
 
 #define POLL_US 50000u
 #define RETRY_US 1000000u

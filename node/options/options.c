@@ -8,6 +8,7 @@
 #include "base/err.h"
 #include "base/flags.h"
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "node/options/config_file.h"
 #include "node/options/network.h"
 #include "node/options/values.h"
@@ -114,7 +115,7 @@ static void print_raft_path(const struct options *o, unsigned i,
 
     snprintf(out, PATH_MAX, "%.*s%s", PATH_MAX - 64,
              folder ? o->db_dir : o->dbs[i].path,
-             folder ? "/.marmot-raft" : "-raft");
+             folder ? "/" RAFT_DIRECTORY : "-raft");
 }
 
 /* Beside the first database; or where an earlier start has put it, since what

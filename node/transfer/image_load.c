@@ -14,6 +14,7 @@
 #include "base/local_files.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "base/sidecar.h"
 #include "node/changes/changes.h"
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
@@ -261,7 +262,7 @@ static void run_install(struct job *job)
         return;
     }
     if (db->copy.fetch.mode == FETCH_MODE_COMPARE && !db->copy.record.member) {
-        snprintf(i->other, sizeof i->other, "%s.marmot-image", db->path);
+        snprintf(i->other, sizeof i->other, "%s" SIDECAR_IMAGE, db->path);
         job->rv =
             image_same_content(db->path, i->other, job->text, sizeof job->text);
         i->differs = job->rv == ERR_MISMATCH;

@@ -24,8 +24,6 @@
 #include "vfs/shared/managed.h"
 #include "vfs/shared/uploads.h"
 
-#define STAGED ".marmot-staged-" /* The node ignores such a file. */
-
 /* These files become one database. */
 struct import {
     const char *file;
@@ -273,7 +271,7 @@ static int import_into_directory(const struct import *in, const char *to,
  * not see the file's directory, so the file waits beside the database. */
 static int drop_for(const char *file, const char *to)
 {
-    char *staged = random_sibling(to, STAGED);
+    char *staged = random_sibling(to, STAGED_PREFIX);
     int rv = staged != NULL ? local_rename(file, staged, 0) : -ENOMEM;
 
     if (rv == 0) {
@@ -337,7 +335,8 @@ static void discard(char *staged)
 /* Replaces `database` with a copy of itself that has the log `from`. */
 static int import_again(const char *database, const char *from, const char *to)
 {
-    char *file = random_sibling(to, STAGED), *log = random_sibling(to, STAGED);
+    char *file = random_sibling(to, STAGED_PREFIX),
+         *log = random_sibling(to, STAGED_PREFIX);
     struct import in = {file, log, to + strlen(database)};
     int rv =
         file != NULL && log != NULL ? local_check_rename(from, to, 0) : -ENOMEM;

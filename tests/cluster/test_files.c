@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "base/sidecar.h"
 #include "node/catalog/commands.h"
 #include "node/copy/changed.h"
 #include "node/copy/member_file.h"
@@ -17,7 +18,6 @@
 #include "tests/cluster/calm.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
-#include "wire/restore.h"
 
 static bool is_ill(struct sim *s, unsigned node)
 {

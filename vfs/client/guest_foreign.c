@@ -9,7 +9,6 @@
 #include "vfs/client/guest_report.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
-#include "wire/restore.h"
 
 enum { WRITE = 0, READ0 = 3 };
 

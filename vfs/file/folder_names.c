@@ -52,17 +52,16 @@ enum folder_file folder_names_classify(const char *file)
 {
     const char *slash = strrchr(file, '/');
     const char *base = slash == NULL ? file : slash + 1;
+    enum sidecar_kind kind = sidecar_classify(base, NULL);
 
     if (!is_valid(file)) {
         return FOLDER_FILE_INVALID;
     }
-    if (ends_with(base, SIDECAR_SOCKET) || ends_with(base, SIDECAR_SLOT) ||
-        ends_with(base, ".marmot-image") ||
-        strncmp(base, FOLDER_SOCKET, strlen(FOLDER_SOCKET)) == 0) {
+    if (kind == SIDECAR_KIND_SOCKET || kind == SIDECAR_KIND_NODE ||
+        strncmp(base, OWN_PREFIX, strlen(OWN_PREFIX)) == 0) {
         return FOLDER_FILE_OWN;
     }
-    if (ends_with(base, SIDECAR_WAL) || ends_with(base, SIDECAR_SHM) ||
-        ends_with(base, SIDECAR_JOURNAL)) {
+    if (kind == SIDECAR_KIND_SQLITE) {
         return FOLDER_FILE_SQLITE;
     }
     if (saved_file_matches(base)) {

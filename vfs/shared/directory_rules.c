@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/local_files.h"
+#include "base/sidecar.h"
 #include "vfs/shared/managed.h"
 
 /* The first line. Version 1.2.0 can have another word of the same length. */

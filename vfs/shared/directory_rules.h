@@ -6,10 +6,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define RULES_FILE ".marmot-rules"
+#include "base/sidecar.h"
+
 #define RULES_TEXT_BYTES 2048
-/* This directory is always excluded. -files keeps a local database in it. */
-#define MIRROR_STATE ".marmot-files"
 
 /* A zeroed struct has the defaults. */
 struct directory_rules {

@@ -16,6 +16,7 @@
 #include <stddef.h>
 #include <sys/stat.h>
 
+#include "base/sidecar.h"
 #include "wire/ids.h"
 
 void managed_mark(const char *path);
@@ -31,9 +32,8 @@ bool managed_has_mark(int fd);
 void managed_set_cluster(const char *path, const struct uuid *cluster);
 bool managed_get_cluster(const char *path, struct uuid *out);
 
-/* A directory is claimed while it has this regular file, which is empty or has
- * the text that includes all subdirectories. */
-#define CLAIM_FILE ".marmot-claim"
+/* A directory is claimed while it has the regular file CLAIM_FILE, which is
+ * empty or has this text, which includes all subdirectories. */
 #define CLAIM_SUBDIRECTORIES "subdirectories\n"
 
 /* Returns false if a file with that name and this status is a user's. */

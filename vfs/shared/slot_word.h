@@ -43,11 +43,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/sidecar.h"
 #include "wire/session.h"
 
 #define SLOT_SUFFIX "-slot" /* behind the socket's name */
-/* Of a folder whose databases are all kept, in it. */
-#define FOLDER_SOCKET ".marmot"
 
 /* A reading of clock_us() and clock_boot_us(), or a difference of two. */
 struct slot_clocks {

@@ -38,8 +38,6 @@
 #include "vfs/shared/uploads.h"
 
 #define NAME_BYTES (2 * PATH_MAX + 128)
-/* The node ignores a file with this suffix. */
-#define DRAFT_SUFFIX "-marmot.marmot-image"
 
 /* A database and its logs. */
 static const char *const parts[] = {"", SIDECAR_WAL, SIDECAR_JOURNAL};
@@ -441,7 +439,7 @@ static bool copy(const char *from, const char *to)
     const char *why;
     struct stat st = {0};
 
-    snprintf(draft, sizeof draft, "%s" DRAFT_SUFFIX, to);
+    snprintf(draft, sizeof draft, "%s" SIDECAR_DRAFT, to);
     why = c.fd >= 0 && fstat(c.fd, &st) == 0 ? copy_database(&c)
                                              : strerror(errno);
     progress_end(&progress);

@@ -13,9 +13,8 @@
 #include "vfs/file/checksum.h"
 #include "wire/file_access.h"
 
-#define IMAGE_SUFFIX ".marmot-image"
-/* No database is named "*-marmot", so this is not the image of another one. */
-#define SAVING_SUFFIX SIDECAR_SOCKET IMAGE_SUFFIX
+#define IMAGE_SUFFIX SIDECAR_IMAGE
+#define SAVING_SUFFIX SIDECAR_DRAFT
 
 /* Copied at a time; SQLite's VFS fails writes of 128 KiB and more. */
 #define IMAGE_RUN_BYTES 65536u
