@@ -16,8 +16,15 @@
 #define ANCESTORS_MAX 64
 /* Reading more mappings than this would hold up the loop. */
 #define MAPPINGS_MAX 4096u
-/* The start time is this many fields after the parent in /proc/PID/stat. */
-#define START_FIELD 18
+
+/* The numbers that proc_pid_stat(5) gives to the fields. */
+enum {
+    FIELD_PARENT = 4,
+    FIELD_FLAGS = 9,
+    FIELD_USER_TIME = 14,
+    FIELD_SYSTEM_TIME = 15,
+    FIELD_START = 22
+};
 
 static struct cached {
     pid_t pid;
@@ -28,31 +35,82 @@ static struct cached {
     bool lacks_marmot;
 } cache[CACHED];
 
-bool process_facts_read(int statistics, struct process_facts *out)
+static int open_statistics(pid_t pid)
 {
-    char text[1024] = "", *name, *at;
-    struct stat st;
+    char path[32];
 
-    if (statistics < 0 || fstat(statistics, &st) != 0 ||
-        pread(statistics, text, sizeof text - 1, 0) <= 0) {
+    snprintf(path, sizeof path, "/proc/%d/stat", pid);
+    return open(path, O_RDONLY | O_CLOEXEC);
+}
+
+/* The text is "PID (NAME) STATE PARENT ...". */
+bool process_stat_read(int statistics, struct process_stat *out)
+{
+    uint64_t tick_us = 1000000u / (uint64_t)sysconf(_SC_CLK_TCK);
+    uint64_t fields[FIELD_START + 1] = {0};
+    char text[1024] = "", *name, *name_end, *at;
+
+    if (statistics < 0 || pread(statistics, text, sizeof text - 1, 0) <= 0) {
         return false;
     }
     name = strchr(text, '(');
-    at = strrchr(text, ')'); /* A name can contain any character. */
-    if (name == NULL || at == NULL || at < name || strlen(at) < 4 ||
-        at[2] == 'Z') {
+    name_end = strrchr(text, ')'); /* A name can contain any character. */
+    if (name == NULL || name_end == NULL || name_end < name ||
+        strlen(name_end) < strlen(") S ")) {
         return false;
     }
-    snprintf(out->name, sizeof out->name, "%.*s", (int)(at - name - 1),
-             name + 1);
-    escape_text(out->name, sizeof out->name);
-    out->user = st.st_uid;
-    out->parent = (pid_t)strtol(at + 3, &at, 10);
-    for (int i = 1; i < START_FIELD; i++) {
-        (void)strtoll(at, &at, 10);
+    at = name_end + strlen(") S");
+    for (int i = FIELD_PARENT; i <= FIELD_START; i++) {
+        const char *number = at;
+
+        fields[i] = strtoull(number, &at, 10);
+        if (at == number) {
+            return false;
+        }
     }
-    out->started_us =
-        strtoull(at, NULL, 10) * (1000000u / (uint64_t)sysconf(_SC_CLK_TCK));
+    *out = (struct process_stat){
+        .state = name_end[strlen(") ")],
+        .parent = (pid_t)fields[FIELD_PARENT],
+        .flags = (unsigned)fields[FIELD_FLAGS],
+        .cpu_us =
+            (fields[FIELD_USER_TIME] + fields[FIELD_SYSTEM_TIME]) * tick_us,
+        .started_us = fields[FIELD_START] * tick_us};
+    snprintf(out->name, sizeof out->name, "%.*s", (int)(name_end - name - 1),
+             name + 1);
+    return true;
+}
+
+bool process_stat_get(pid_t pid, struct process_stat *out)
+{
+    int fd = open_statistics(pid);
+    bool found = process_stat_read(fd, out);
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    return found;
+}
+
+pid_t process_stat_parent(pid_t pid)
+{
+    struct process_stat p;
+
+    return process_stat_get(pid, &p) ? p.parent : 0;
+}
+
+bool process_facts_read(int statistics, struct process_facts *out)
+{
+    struct process_stat p;
+    struct stat st;
+
+    if (!process_stat_read(statistics, &p) || p.state == 'Z' ||
+        fstat(statistics, &st) != 0) {
+        return false;
+    }
+    *out = (struct process_facts){
+        .user = st.st_uid, .parent = p.parent, .started_us = p.started_us};
+    memcpy(out->name, p.name, sizeof out->name);
+    escape_text(out->name, sizeof out->name);
     return true;
 }
 
@@ -60,15 +118,13 @@ bool process_facts_read(int statistics, struct process_facts *out)
 static struct cached *look_up(pid_t pid)
 {
     struct cached *c = &cache[(unsigned)pid % CACHED];
-    char path[32];
     int fd;
 
     if (c->pid == pid && clock_ms() < c->until_ms) {
         return c;
     }
     *c = (struct cached){.pid = pid, .until_ms = clock_ms() + CACHE_MS};
-    snprintf(path, sizeof path, "/proc/%d/stat", pid);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
+    fd = open_statistics(pid);
     if (fd >= 0) {
         c->exists = process_facts_read(fd, &c->facts);
         close(fd);

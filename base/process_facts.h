@@ -1,13 +1,34 @@
 /* What /proc shows about a process of this host.
  *
- * Status asks about the same processes for thousands of databases, so the
- * results are cached for a second. Call these functions from one thread. */
+ * The process_stat functions read the kernel's current values. Status asks
+ * about the same processes for thousands of databases, so the process_facts
+ * functions cache their results for a second. Call those from one thread. */
 #ifndef BASE_PROCESS_FACTS_H
 #define BASE_PROCESS_FACTS_H
 
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
+
+/* Fields of /proc/PID/stat, as proc_pid_stat(5) describes them. */
+struct process_stat {
+    char name[16];
+    char state;
+    pid_t parent;
+    unsigned flags;
+    uint64_t cpu_us;     /* The sum of the user time and the system time. */
+    uint64_t started_us; /* This is a time of clock_boot_us(), rounded down. */
+};
+
+/* Returns false if the process is gone, or is hidden from the caller. A zombie
+ * is not gone yet. */
+bool process_stat_get(pid_t pid, struct process_stat *out);
+
+/* The same for a descriptor of /proc/PID/stat, which may be -1. */
+bool process_stat_read(int statistics, struct process_stat *out);
+
+/* Returns the parent of `pid`, or 0 if it has none, is gone or is hidden. */
+pid_t process_stat_parent(pid_t pid);
 
 struct process_facts {
     char name[16];

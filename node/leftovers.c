@@ -3,32 +3,12 @@
 #include <dirent.h>
 #include <signal.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
+#include "base/process_facts.h"
+
 #define ANCESTORS_MAX 256
-
-/* Returns 0 if the process has gone or is hidden. */
-static pid_t parent_of(pid_t pid)
-{
-    char path[32], text[128];
-    const char *name_end;
-    FILE *file;
-
-    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    file = fopen(path, "re");
-    if (file == NULL) {
-        return 0;
-    }
-    text[fread(text, 1, sizeof text - 1, file)] = '\0';
-    fclose(file);
-    name_end = strrchr(text, ')'); /* The text is "PID (NAME) S PARENT ...". */
-    return name_end == NULL || strlen(name_end) < strlen(") S ")
-               ? 0
-               : (pid_t)strtol(name_end + strlen(") S "), NULL, 10);
-}
 
 static bool is_spared(const struct leftovers *l, pid_t pid)
 {
@@ -43,7 +23,7 @@ static bool is_spared(const struct leftovers *l, pid_t pid)
 static bool is_leftover(const struct leftovers *l, pid_t pid)
 {
     for (int i = 0; i < ANCESTORS_MAX && pid > 1 && !is_spared(l, pid); i++) {
-        pid = parent_of(pid);
+        pid = process_stat_parent(pid);
         if (pid == getpid()) {
             return true;
         }

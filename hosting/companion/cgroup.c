@@ -8,32 +8,19 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/process_facts.h"
+
 #define ROOT "/sys/fs/cgroup"
 /* A process can fork between the listing and its signal. */
 #define PASSES 2
-/* In /proc/PID/stat, this many spaces lie between the name and the start. */
-#define SPACES_BEFORE_START 20
 
 /* Returns the latest time at which the process can have started, or 0. */
 static uint64_t start_us(pid_t pid)
 {
     uint64_t tick_us = 1000000u / (uint64_t)sysconf(_SC_CLK_TCK);
-    char path[32], text[1024] = "";
-    const char *at;
-    FILE *file;
+    struct process_stat p;
 
-    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    file = fopen(path, "re");
-    if (file == NULL) {
-        return 0;
-    }
-    (void)!fread(text, 1, sizeof text - 1, file);
-    fclose(file);
-    at = strrchr(text, ')');
-    for (int i = 0; at != NULL && i < SPACES_BEFORE_START; i++) {
-        at = strchr(at + 1, ' ');
-    }
-    return at != NULL ? (strtoull(at, NULL, 10) + 1) * tick_us : 0;
+    return process_stat_get(pid, &p) ? p.started_us + tick_us : 0;
 }
 
 /* A new command is in systemd's session for a moment. Pausing it then could

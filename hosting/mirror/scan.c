@@ -8,13 +8,13 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/process_facts.h"
 #include "base/sidecar.h"
 #include "hosting/mirror/filter.h"
 #include "hosting/mirror/state.h"
 
 /* The kernel sets PF_EXITING before it closes the files of a process. */
 #define PROCESS_EXITING 4u
-#define STAT_FLAGS_FIELD 7 /* This counts from the name in /proc/PID/stat. */
 /* A program may live on without its main thread, or be hidden in /proc. */
 #define EXIT_NEWS_MS 5000
 /* A file that stays open is stored when it has not changed for this long. A
@@ -183,21 +183,9 @@ static bool has_just_changed(const struct stat *st)
 
 static bool is_alive(int32_t pid)
 {
-    char text[256];
-    const char *at = NULL;
-    FILE *file;
+    struct process_stat p;
 
-    snprintf(text, sizeof text, "/proc/%d/stat", (int)pid);
-    file = fopen(text, "re");
-    if (file != NULL) {
-        text[fread(text, 1, sizeof text - 1, file)] = '\0';
-        at = strrchr(text, ')');
-        fclose(file);
-    }
-    for (int i = 0; at != NULL && i < STAT_FLAGS_FIELD; i++) {
-        at = strchr(at + 1, ' ');
-    }
-    return at != NULL && (strtoul(at, NULL, 10) & PROCESS_EXITING) == 0;
+    return process_stat_get(pid, &p) && (p.flags & PROCESS_EXITING) == 0;
 }
 
 bool scan_may_have_crashed(struct mirror *m)

@@ -2,14 +2,13 @@
 #include "node/sessions/program.h"
 
 #include <linux/magic.h>
-#include <stdio.h>
-#include <string.h>
 #include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/fd_passing.h"
+#include "base/process_facts.h"
 #include "node/core/catalog.h"
 #include "node/sessions/server_internal.h"
 #include "pane/conditions.h"
@@ -17,28 +16,6 @@
 
 /* Between a program and the supervisor that speaks for it. */
 #define ANCESTORS_MAX 64
-
-/* The parent of a process; 0: it has none, or cannot be seen. */
-static pid_t parent_of(pid_t pid)
-{
-    char name[32], text[512], *end;
-    FILE *f;
-    int parent = 0;
-
-    snprintf(name, sizeof name, "/proc/%d/stat", pid);
-    f = fopen(name, "re");
-    if (f == NULL) {
-        return 0;
-    }
-    if (fgets(text, sizeof text, f) != NULL) {
-        end = strrchr(text, ')'); /* a name may hold anything */
-        if (end == NULL || sscanf(end + 1, " %*c %d", &parent) != 1) {
-            parent = 0;
-        }
-    }
-    fclose(f);
-    return (pid_t)parent;
-}
 
 uint32_t program_behind(pid_t peer, uint32_t said)
 {
@@ -48,7 +25,7 @@ uint32_t program_behind(pid_t peer, uint32_t said)
         if (pid == peer) {
             return said;
         }
-        pid = parent_of(pid);
+        pid = process_stat_parent(pid);
     }
     return (uint32_t)peer;
 }
@@ -82,21 +59,14 @@ void program_close(struct session *s)
     }
 }
 
-/* Adds the fields utime and stime of proc_pid_stat(5). */
 static bool read_statistics(int fd, uint64_t *cpu_us)
 {
-    char text[512] = "";
-    const char *end = fd >= 0 && pread(fd, text, sizeof text - 1, 0) > 0
-                          ? strrchr(text, ')')
-                          : NULL;
-    unsigned long long user, kernel;
+    struct process_stat p;
 
-    if (end == NULL ||
-        sscanf(end + 1, "%*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %llu %llu",
-               &user, &kernel) != 2) {
+    if (!process_stat_read(fd, &p)) {
         return false;
     }
-    *cpu_us = (user + kernel) * (1000000u / (uint64_t)sysconf(_SC_CLK_TCK));
+    *cpu_us = p.cpu_us;
     return true;
 }
 

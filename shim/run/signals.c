@@ -4,13 +4,13 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/process_facts.h"
 #include "base/signal_relay.h"
 
 #define DELAY_MS_MIN 50
@@ -153,19 +153,10 @@ static void ask_sentinels(struct signals *s)
 /* Returns false only if the process is known to sleep, or to have exited. */
 static bool may_be_running(pid_t pid)
 {
-    char name[32], text[128] = "";
-    const char *state;
-    int fd;
+    struct process_stat p;
 
-    snprintf(name, sizeof name, "/proc/%d/stat", pid);
-    fd = open(name, O_RDONLY | O_CLOEXEC);
-    if (fd >= 0) {
-        (void)!read(fd, text, sizeof text - 1);
-        close(fd);
-    }
-    state = strrchr(text, ')');
-    return state != NULL ? state[2] == 'R' || state[2] == 'D'
-                         : kill(pid, 0) == 0 || errno != ESRCH;
+    return process_stat_get(pid, &p) ? p.state == 'R' || p.state == 'D'
+                                     : kill(pid, 0) == 0 || errno != ESRCH;
 }
 
 /* Returns true if the sender has had its chance to signal the sentinels. A
