@@ -2,9 +2,11 @@
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
+#include <openssl/evp.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "base/auth_key.h"
 #include "base/err.h"
@@ -32,36 +34,27 @@ bool access_equal(const char *given, size_t len, const char *expected)
     return difference == 0;
 }
 
-static int base64_value(char c)
-{
-    static const char letters[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    const char *at = c == '\0' ? NULL : strchr(letters, c);
-
-    return at == NULL ? -1 : (int)(at - letters);
-}
-
+/* OpenSSL decodes only whole groups of four digits, so zeros fill the last. */
 int access_base64(const char *text, char *out, size_t size)
 {
-    unsigned held = 0, bits = 0;
-    size_t n = 0;
-    int value;
+    size_t digits = strcspn(text, "="), len = digits * 3 / 4;
 
-    for (; (value = base64_value(*text)) >= 0; text++) {
-        held = held << 6 | (unsigned)value;
-        bits += 6;
-        if (bits >= 8) {
-            bits -= 8;
-            if (n == size) {
-                return ERR_TOO_BIG;
-            }
-            out[n++] = (char)(held >> bits & 0xff);
+    if (text[digits + strspn(text + digits, "=")] != '\0') {
+        return ERR_CORRUPT;
+    }
+    if (len > size) {
+        return ERR_TOO_BIG;
+    }
+    for (size_t i = 0, n = 0; i < digits; i += 4, n += 3) {
+        unsigned char group[] = "AAAA", bytes[3];
+
+        memcpy(group, text + i, MIN(4, digits - i));
+        if (EVP_DecodeBlock(bytes, group, 4) != 3) {
+            return ERR_CORRUPT;
         }
+        memcpy(out + n, bytes, MIN(3, len - n));
     }
-    while (*text == '=') {
-        text++;
-    }
-    return *text == '\0' ? (int)n : ERR_CORRUPT;
+    return (int)len;
 }
 
 /* Basic credentials: `key` is user:password, or, when it is a header of another

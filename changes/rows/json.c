@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <math.h>
+#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -44,25 +45,16 @@ int json_text(const char *text, size_t len, struct buf *out)
 
 static void put_base64(const uint8_t *bytes, size_t len, struct buf *out)
 {
-    static const char digits[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    uint8_t *at = buf_room(out, (len + 2) / 3 * 4 + 2);
-    size_t n = 0;
+    /* The closing quote replaces the zero byte that OpenSSL appends. */
+    size_t n = (len + 2) / 3 * 4 + 2;
+    uint8_t *at = buf_room(out, n);
 
     if (at == NULL) {
         return;
     }
-    at[n++] = '"';
-    for (size_t i = 0; i < len; i += 3) {
-        uint32_t three = (uint32_t)bytes[i] << 16 |
-                         (i + 1 < len ? (uint32_t)bytes[i + 1] << 8 : 0) |
-                         (i + 2 < len ? bytes[i + 2] : 0);
-        at[n++] = (uint8_t)digits[three >> 18];
-        at[n++] = (uint8_t)digits[three >> 12 & 63];
-        at[n++] = i + 1 < len ? (uint8_t)digits[three >> 6 & 63] : '=';
-        at[n++] = i + 2 < len ? (uint8_t)digits[three & 63] : '=';
-    }
-    at[n++] = '"';
+    at[0] = '"';
+    EVP_EncodeBlock(at + 1, bytes, (int)len);
+    at[n - 1] = '"';
     buf_added(out, n);
 }
 

@@ -302,6 +302,11 @@ static void base64_of_any_padding_is_read(void **state)
     assert_int_equal(access_base64("+/+/", out, sizeof out), 3);
     assert_memory_equal(out, "\xfb\xff\xbf", 3);
     assert_int_equal(access_base64("YWJj YWJj", out, sizeof out), ERR_CORRUPT);
+    assert_int_equal(access_base64("YWI", out, sizeof out), 2);
+    assert_memory_equal(out, "ab", 2);
+    assert_int_equal(access_base64("YWJj    ", out, sizeof out), ERR_CORRUPT);
+    assert_int_equal(access_base64("YWJ-", out, sizeof out), ERR_CORRUPT);
+    assert_int_equal(access_base64("YWJ\xe9", out, sizeof out), ERR_CORRUPT);
     assert_int_equal(access_base64("YQ==YQ==", out, sizeof out), ERR_CORRUPT);
     assert_int_equal(access_base64("YWJjYWJjYWI=", out, sizeof out), 8);
     assert_int_equal(access_base64("YWJjYWJjYWJj", out, sizeof out),
