@@ -13,6 +13,7 @@
  *   warning. */
 #include "cli/check_file.h"
 
+#include <curl/curl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -179,16 +180,13 @@ int check_file(sqlite3 *db, char *why, size_t size)
 
 int open_immutable(const char *path, sqlite3 **db)
 {
-    sqlite3_str *text = sqlite3_str_new(NULL);
-    char *uri;
+    char *escaped = curl_easy_escape(NULL, path, 0);
+    char *uri = escaped == NULL
+                    ? NULL
+                    : sqlite3_mprintf("file:%s?immutable=1", escaped);
     int rv;
 
-    sqlite3_str_appendall(text, "file:");
-    for (; *path != '\0'; path++) {
-        sqlite3_str_appendf(text, "%%%02x", (unsigned char)*path);
-    }
-    sqlite3_str_appendall(text, "?immutable=1");
-    uri = sqlite3_str_finish(text);
+    curl_free(escaped);
     rv = uri == NULL
              ? SQLITE_NOMEM
              : sqlite3_open_v2(uri, db, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI,

@@ -26,22 +26,6 @@ static int post(const struct call *c, const char *path)
     return answer == NULL ? 1 : 0;
 }
 
-/* The path as a value of a query. */
-static void escape(const char *from, char *to)
-{
-    static const char plain[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789/._-";
-
-    for (; *from != '\0'; from++) {
-        if (strchr(plain, *from) != NULL) {
-            *to++ = *from;
-        } else {
-            to += snprintf(to, 4, "%%%02X", (unsigned char)*from);
-        }
-    }
-    *to = '\0';
-}
-
 /* The node may have another working directory. */
 static void make_absolute(const char *path, char *out)
 {
@@ -56,7 +40,7 @@ static void make_absolute(const char *path, char *out)
 
 int databases_attach(const struct call *c)
 {
-    char absolute[2 * PATH_MAX], escaped[6 * PATH_MAX + 1];
+    char absolute[2 * PATH_MAX];
     char path[6 * PATH_MAX + DB_NAME_MAX + 32], name[DB_NAME_MAX + 1];
     const char *equals = c->argc == 1 ? strchr(c->argv[0], '=') : NULL;
 
@@ -67,8 +51,7 @@ int databases_attach(const struct call *c)
     }
     snprintf(name, sizeof name, "%.*s", (int)(equals - c->argv[0]), c->argv[0]);
     make_absolute(equals + 1, absolute);
-    escape(absolute, escaped);
-    snprintf(path, sizeof path, "/attach/%s?path=%s", name, escaped);
+    http_path_query(path, sizeof path, "attach", name, absolute);
     return post(c, path) != 0
                ? 1
                : print_done(

@@ -1,10 +1,12 @@
 /* The requests that commands make, on top of cli/exchange.h. */
+#include <curl/curl.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/out_of_memory.h"
 #include "cli/acting.h"
 #include "cli/exchange.h"
 #include "cli/internal.h"
@@ -198,10 +200,11 @@ json_t *http_status_of(const struct call *c, const char *name)
 void http_path_query(char *out, size_t size, const char *route,
                      const char *name, const char *path)
 {
-    size_t used = (size_t)snprintf(out, size, "/%s/%s?path=", route, name);
+    char *escaped = curl_easy_escape(NULL, path, 0);
 
-    for (; *path != '\0' && used + 4 <= size; path++) {
-        used += (size_t)snprintf(out + used, size - used, "%%%02x",
-                                 (unsigned char)*path);
+    if (escaped == NULL) {
+        out_of_memory(3 * strlen(path));
     }
+    snprintf(out, size, "/%s/%s?path=%s", route, name, escaped);
+    curl_free(escaped);
 }

@@ -125,7 +125,7 @@ struct http_sink {
 /* Returns 0, or 1 after a line on stderr. */
 int http_stream(const struct call *c, const char *path, struct http_sink *sink);
 
-/* Writes "/ROUTE/NAME?path=PATH", which takes 3 bytes for each of `path`. */
+/* Writes "/ROUTE/NAME?path=PATH", with up to 3 bytes for each of `path`. */
 void http_path_query(char *out, size_t size, const char *route,
                      const char *name, const char *path);
 

@@ -71,6 +71,18 @@ static void fail_each(const char *mode, unsigned *countdown)
     sqlite3_close(db);
 }
 
+static void a_path_may_have_the_characters_of_a_uri(void **state)
+{
+    char why[512];
+
+    (void)state;
+    snprintf(path, sizeof path, "%s/a?b#%%41 +\xe9", directory);
+    sqlite3_close(create(""));
+    assert_int_equal(check_path(path, why, sizeof why), 0);
+    assert_int_equal(truncate(path, 8192), 0);
+    assert_int_not_equal(check_path(path, why, sizeof why), 0);
+}
+
 static void a_failed_read_is_not_corruption(void **state)
 {
     (void)state;
@@ -118,6 +130,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             a_failed_read_of_the_wal_is_not_corruption, setup, teardown),
         cmocka_unit_test_setup_teardown(a_failed_allocation_is_not_corruption,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_path_may_have_the_characters_of_a_uri,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(a_lock_is_not_corruption, setup,
                                         teardown),
