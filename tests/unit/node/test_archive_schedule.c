@@ -241,11 +241,12 @@ static void stamps_cover_all_page_numbers(void **state)
     stamps_close(&stamps);
 }
 
-/* Returns the processor time for listing one changed page, 2,000 times. */
+/* Returns the processor time for listing one changed page, 200 times. Other
+ * work on the machine can only add to it, so the best of 50 attempts counts. */
 static clock_t time_of_listing(uint32_t pages)
 {
     struct stamps stamps = {0};
-    clock_t began;
+    clock_t best = 0;
 
     stamps_begin(&stamps, 1);
     for (uint32_t page = 1; page <= pages; page += 64) {
@@ -253,13 +254,17 @@ static clock_t time_of_listing(uint32_t pages)
     }
     stamps_begin(&stamps, 2);
     stamps_set(&stamps, pages);
-    began = clock();
-    for (unsigned i = 0; i < 2000; i++) {
-        assert_int_equal(stamps_list(&stamps, 1, pages, NULL), 1);
+    for (unsigned attempt = 0; attempt < 50; attempt++) {
+        clock_t began = clock(), took;
+
+        for (unsigned i = 0; i < 200; i++) {
+            assert_int_equal(stamps_list(&stamps, 1, pages, NULL), 1);
+        }
+        took = clock() - began;
+        best = best == 0 || (took > 0 && took < best) ? took : best;
     }
-    began = clock() - began;
     stamps_close(&stamps);
-    return began;
+    return best;
 }
 
 /* The event loop lists the stamps for each upload. */
