@@ -238,13 +238,13 @@ help:
 	@echo
 	@echo "Before a commit:"
 	@echo "  format lint            format the C files, and run the linters"
-	@echo "  check                  unit and cluster tests and one real cluster, within two minutes"
+	@echo "  check                  scripts/test: the first tier of the tests, within three minutes"
 	@echo "  test                   unit, cluster and e2e tests, a short run with faults"
 	@echo "  asan tsan              unit and cluster tests under sanitizers"
 	@echo "  compile_commands.json  the compilation database for editors"
 	@echo
 	@echo "Longer tests:"
-	@echo "  long                   the end-to-end tests that take too long for scripts/test"
+	@echo "  long                   the end-to-end tests that take too long for scripts/test -all"
 	@echo "  differential           SEEDS=300 lists of random SQLite calls, on a cluster and on plain files"
 	@echo "  differential-files     SEEDS=300 lists of creates, copies, renames and deletes"
 	@echo "  conformance            SQLite's own tests on replicated databases; FILES=wal selects some"

@@ -134,8 +134,8 @@ sim-coverage: $(BUILD)/coverage/sim $(COVERING)
 unit: $(UNIT) $(CLUSTER)
 
 .PHONY: check
-check: all unit
-	@scripts/test -quick
+check:
+	@scripts/test
 
 # The end-to-end tests need these besides the products.
 .PHONY: test-inputs
@@ -151,7 +151,7 @@ test: all unit failpoint-build
 	scripts/run-tests e2e
 	scripts/run-tests faults
 
-# The end-to-end tests that take too long for scripts/test.
+# The end-to-end tests that take too long for scripts/test -all.
 long: all failpoint-build
 	scripts/run-tests e2e --long
 

@@ -3,10 +3,10 @@
 The suites are the files test_*.py. --short omits their tests that are marked
 @marmot.expensive, and --expensive runs only those. --long adds the files long_*.py.
 
-A pattern selects tests whose name (test_file.Class.test) contains it. Prints
-what each test took, the logs of the nodes behind a failure, and totals; appends
-"e2e PASSED FAILED SKIPPED" to the file named by $MARMOT_COUNTS, and the names of
-failed tests to the file named by $MARMOT_FAILED.
+A pattern selects tests whose name (test_file.Class.test) contains it, and must
+select at least one. Prints what each test took, the logs of the nodes behind a
+failure, and totals; appends "e2e PASSED FAILED SKIPPED" to the file named by
+$MARMOT_COUNTS, and the names of failed tests to the file named by $MARMOT_FAILED.
 
 Without a pattern, several tests run at the same time, since most of them wait
 most of the time; $MARMOT_E2E_WORKERS (8) says how many. What they print comes
@@ -129,6 +129,11 @@ def main(patterns):
         option, *patterns = patterns
     chosen = [test for test in select_tests(pathlib.Path(__file__).parent, option)
               if not patterns or any(p in test.id() for p in patterns)]
+    for pattern in patterns:
+        if not any(pattern in test.id() for test in chosen):
+            print(f"e2e: no test matches {pattern}. If its file exists, "
+                  "check that Python can import it")
+            return 1
     workers = int(os.environ.get("MARMOT_E2E_WORKERS", 1 if patterns else 8))
     started = time.monotonic()
     if workers > 1:

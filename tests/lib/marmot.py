@@ -128,7 +128,7 @@ def eventually(check, timeout=DEADLINE, every=0.05):
 
 
 def expensive(test):
-    """Marks a test or a class that `make long` runs and scripts/test omits."""
+    """Marks a test or a class that `make long` runs and scripts/test -all omits."""
     test.expensive = True
     return test
 
