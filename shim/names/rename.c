@@ -1,4 +1,18 @@
-/* Renaming a file within, into or out of the managed paths. */
+/* Carries out a program's rename() if it involves a replicated database. Other
+ * renames return NAMES_PASS, and go to the kernel unchanged.
+ *
+ * - Within the managed paths, the node renames the database in the cluster.
+ * - Out of them, the node drops the database and saves a copy, which is then
+ *   renamed to the target.
+ * - Into -db-dir, the file is first imported under a temporary name, so that a
+ *   majority has it before it replaces anything. The node then renames it. On
+ *   failure the file is moved back, or the call returns EIO.
+ * - Onto a -db-path, the old database is dropped, and the file is then moved
+ *   there and imported as a new one.
+ *
+ * A *sidecar* is a file beside a database, such as its -wal. The node moves the
+ * sidecars with their database. A *late log* is a -wal or -journal that arrives
+ * after its database was imported. The two are then imported again together. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
