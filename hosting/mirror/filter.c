@@ -1,3 +1,17 @@
+/* The mirror skips files in two stages. By its path alone, it skips an excluded
+ * file and Marmot's temporary files. After examining a file, it also skips:
+ *
+ * - everything in Marmot's own directories, such as a Raft directory, an
+ *   archive or the mirror's state;
+ * - a replicated database, and a copy of it that a node has saved;
+ * - a *sidecar* of any SQLite database: its -wal, -shm or -journal; and
+ * - a node's other files, such as sockets, slot files and claims of -db-dir.
+ *
+ * Weak evidence, such as a directory that has the layout of an archive but no
+ * mark, normally counts only for a path that is not in the index yet.
+ *
+ * A *refused* file is different: it belongs to the application, but its type,
+ * size or path does not fit into the mirror. */
 #include "hosting/mirror/filter.h"
 
 #include <errno.h>

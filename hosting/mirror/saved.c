@@ -1,3 +1,14 @@
+/* Keeps the local files that the mirror would otherwise overwrite or delete.
+ *
+ * The state directory is .marmot-mirror-DB/NAME beside the files database DB.
+ * If that is inside a mirrored directory, the parent of that directory is used
+ * where possible. A lock on it keeps a second mirror process out.
+ *
+ * A file is *saved* by renaming it to saved/LABEL/PATH, where the label is
+ * normally the date and time. A saved file is never overwritten: the label gets
+ * a number instead. Across file systems, the file is copied and synced before
+ * the original is deleted. Saved files are reported until someone removes them,
+ * unless they are all pid or lock files. */
 #include "hosting/mirror/saved.h"
 
 #include <errno.h>

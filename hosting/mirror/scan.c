@@ -1,6 +1,21 @@
-/* Finds the local files that differ from the index, and queues or undoes each
- * difference. Standbys watch their directory too, so a takeover needs no scan.
- */
+/* Finds the local files that differ from the index (index.h). SCAN_RECORD
+ * queues each difference for the mirror, and SCAN_REVERT undoes it. Standbys
+ * watch their directory too, so a takeover needs no full scan.
+ *
+ * A scan examines the *hints*, which are the paths that inotify has reported
+ * (watcher.h). It lists the whole tree if events may have been missed. For each
+ * path:
+ *
+ * 1. A file that matches its row in the index is normally left alone.
+ * 2. A file that filter.h skips is removed from the mirror, if it was there.
+ * 3. A file that cannot be mirrored, such as an SQLite database in use, is
+ *    recorded as *refused*.
+ * 4. A file that is open for writing keeps its hint. It is queued when it is
+ *    closed, or has *rested*: not changed for 5 s, and longer if it is large.
+ * 5. Any other difference is queued or undone.
+ *
+ * The kernel also closes the files of a program that crashes. While the program
+ * may have crashed, a closed file therefore still counts as unfinished. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
