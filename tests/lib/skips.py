@@ -99,6 +99,22 @@ CMOCKA_TESTS = {
     "any_list_means_what_the_kernel_makes_of_it": [not_root, no_access_lists],
     "without_a_file_the_folder_counts": [not_root],
     "who_cannot_be_the_owner_is_named": [not_root, no_access_lists],
+    "a_database_that_is_its_own_parked_copy_stays": [not_root],
+    "a_new_standby_gets_all_owners_and_modes": [not_root],
+    "owners_are_matched_by_name": [not_root],
+    "a_standby_reports_an_owner_that_it_cannot_give": [not_root],
+    "a_directory_that_cannot_be_changed_is_copied_again": [not_root],
+    "root_sets_no_set_id_bit_on_a_file": [not_root],
+    "root_follows_only_links_that_root_has_placed": [not_root],
+    "root_opens_no_database_through_a_late_link": [not_root],
+    "an_unmount_deletes_nothing_and_makes_the_host_unfit": [not_root],
+    "a_restarted_mirror_notices_an_unmount": [not_root],
+    "a_mount_that_is_missing_at_the_start_is_reported": [not_root],
+    "a_second_mount_of_the_same_disk_works": [not_root],
+    "another_file_system_is_reported_with_its_remedy": [not_root],
+    "owners_and_modes_count_also_in_a_private_directory": [not_root],
+    "a_missing_file_belongs_to_those_that_can_create_it": [not_root],
+    "every_link_on_the_way_counts": [not_root],
 }
 
 
