@@ -110,8 +110,8 @@ static bool is_code(const char *path)
 static bool is_ignored(const char *path)
 {
     static const char *const patterns[] = {
-        "*/" OWN_PREFIX "*", "*.tmp", "*.pid", "*.lock",
-        "*/__pycache__/*",   NULL};
+        ("*/" OWN_PREFIX "*"), "*.tmp", "*.pid", "*.lock",
+        "*/__pycache__/*",     NULL};
 
     return sidecar_classify(path, NULL) != SIDECAR_KIND_NONE ||
            matches_any(path, patterns) ||
