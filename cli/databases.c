@@ -41,7 +41,7 @@ static void make_absolute(const char *path, char *out)
 int databases_attach(const struct call *c)
 {
     char absolute[2 * PATH_MAX];
-    char path[6 * PATH_MAX + DB_NAME_MAX + 32], name[DB_NAME_MAX + 1];
+    char query[6 * PATH_MAX + DB_NAME_MAX + 32], name[DB_NAME_MAX + 1];
     const char *equals = c->argc == 1 ? strchr(c->argv[0], '=') : NULL;
 
     if (equals == NULL || equals == c->argv[0] || equals[1] == '\0' ||
@@ -51,8 +51,8 @@ int databases_attach(const struct call *c)
     }
     snprintf(name, sizeof name, "%.*s", (int)(equals - c->argv[0]), c->argv[0]);
     make_absolute(equals + 1, absolute);
-    http_path_query(path, sizeof path, "attach", name, absolute);
-    return post(c, path) != 0
+    http_path_query(query, sizeof query, "attach", name, absolute);
+    return post(c, query) != 0
                ? 1
                : print_done(
                      c, name,
