@@ -1,3 +1,14 @@
+/* Finds the files that an application would lose in a failover, so that Marmot
+ * can warn about them.
+ *
+ * A regular file is local unless its name shows that it is temporary or belongs
+ * to SQLite or Marmot, it has the socket of a replicated database beside it, or
+ * a directory above it carries the mark of -files.
+ *
+ * A listing searches each entry of the top directory depth first, and stops at
+ * the first local file in that entry. It thus names a subdirectory once, and
+ * not each file in it. The search skips program code and Raft directories,
+ * follows no symbolic links, and is limited in depth and time. */
 #include "base/local_files.h"
 
 #include <dirent.h>
