@@ -1,3 +1,14 @@
+/* An event begins with its "op": "c", "u" or "d" for a created, updated or
+ * deleted row, "schema" for a changed table, "gap" for changes that cannot be
+ * determined, and "none" for a transaction without changed rows. A row event
+ * continues with the row "before" and "after". Every event ends with "ts_ms"
+ * and "source". The order of the keys is fixed, because line.c parses the line
+ * from its end.
+ *
+ * JSON cannot show every value as it is. Blobs and invalid text are written as
+ * base64, and values that row.c has left out for their size are omitted. The
+ * lists "base64" and "omitted" name those columns. A real number always has a
+ * decimal point or an exponent, and infinity is written as 1e999. */
 #include "changes/rows/json.h"
 
 #include <errno.h>
