@@ -53,8 +53,7 @@ struct restore {
     char marker[PATH_MAX]; /* This is the node's socket for the path. */
     uint32_t page_size;    /* It is 0 if the database has none yet. */
     uint64_t node;
-    bool in_cluster;  /* The cluster already has the database. */
-    bool node_stages; /* The node can carry out a staged restore. */
+    bool in_cluster; /* The cluster already has the database. */
     bool created; /* This command has created the file, and has not removed it.
                    */
     sqlite3 *loader, *db;

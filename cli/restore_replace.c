@@ -382,20 +382,11 @@ static void warn_of_settings(const struct restore *r,
 void restore_replace(struct restore *r)
 {
     uint64_t bytes = (uint64_t)r->content.pages * r->content.page_size, id = 0;
-    bool needs_staging = bytes > TXN_BYTES_MAX || r->content.encrypted;
-    bool staged =
-        needs_staging || (bytes > ONE_TRANSACTION_BYTES_MAX && r->node_stages);
+    bool staged = bytes > ONE_TRANSACTION_BYTES_MAX || r->content.encrypted;
     struct settings settings = read_settings(r->file);
     sqlite3_backup *b = NULL;
     sqlite3 *from = NULL;
 
-    if (staged && !r->node_stages) {
-        restore_fail(r,
-                     "%s is encrypted or larger than 1 GiB, which earlier "
-                     "releases cannot restore. Upgrade all nodes first",
-                     r->request.label);
-        return;
-    }
     if (staged && r->page_size == 0 && !create_first_page(r)) {
         return;
     }

@@ -181,7 +181,6 @@ bool restore_find_target(struct restore *r)
         return restore_fail(r, "cannot look up %s", r->request.name);
     }
     r->node = show_number(node, "id");
-    r->node_stages = json_is_true(json_object_get(node, "staged_restore"));
     found = database != NULL
                 ? take_existing(r, database) && check_unambiguous(r, directory)
                 : take_new(r, directory) && check_may_create(r, status);

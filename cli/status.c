@@ -100,27 +100,13 @@ static bool print_removed(const json_t *document, bool all)
 }
 
 /* Nobody has to look at it. */
-static bool is_idle(const json_t *group, const json_t *databases)
+static bool is_idle(const json_t *group)
 {
-    json_int_t shard = json_integer_value(json_object_get(group, "shard"));
-    json_t *d;
-    size_t i;
-
-    if (show_number(group, "databases") > 0) {
-        return false;
-    }
-    /* Older nodes do not count them, but list all. */
-    json_array_foreach(databases, i, d)
-    {
-        if (json_integer_value(json_object_get(d, "shard")) == shard) {
-            return false;
-        }
-    }
-    return !json_is_true(json_object_get(group, "by_hand"));
+    return show_number(group, "databases") == 0 &&
+           !json_is_true(json_object_get(group, "by_hand"));
 }
 
-static void print_groups(const json_t *groups, const json_t *databases,
-                         const json_t *peers)
+static void print_groups(const json_t *groups, const json_t *peers)
 {
     char host[NODE_LABEL_BYTES];
     struct table t;
@@ -131,7 +117,7 @@ static void print_groups(const json_t *groups, const json_t *databases,
     table_init(&t, "SHARD LEADER QUORUM TERM COMMIT APPLIED ENTRIES LOG MOVED");
     json_array_foreach(groups, i, g)
     {
-        if (is_idle(g, databases)) {
+        if (is_idle(g)) {
             idle++;
             asleep += !json_is_true(json_object_get(g, "quorum"));
             continue;
@@ -392,7 +378,7 @@ void status_print(const struct call *c, const json_t *document)
     sinks_print(document);
     if (c->all) {
         overview_events(document);
-        print_groups(json_object_get(document, "groups"), databases,
+        print_groups(json_object_get(document, "groups"),
                      json_object_get(document, "peers"));
     }
 }

@@ -7,22 +7,6 @@
 #include "hosting/mirror/owners.h"
 #include "pane/health_words.h"
 
-/* An older node reports only these lists. */
-static void print_warnings(const json_t *health)
-{
-    json_t *one;
-    size_t i;
-
-    json_array_foreach(json_object_get(health, "warnings"), i, one)
-    {
-        printf("warning: %s\n", json_string_value(one));
-    }
-    json_array_foreach(json_object_get(health, "notices"), i, one)
-    {
-        printf("notice: %s\n", json_string_value(one));
-    }
-}
-
 static const json_t *worst_of(const json_t *health)
 {
     return json_array_get(json_object_get(health, "conditions"), 0);
@@ -103,9 +87,6 @@ void status_print_conditions(const json_t *health, bool all)
     bool grouped = false;
     size_t i;
 
-    if (conditions == NULL) {
-        print_warnings(health);
-    }
     json_array_foreach(conditions, i, one)
     {
         print_condition(one, i == 0 && explains_worst(health), all);

@@ -44,15 +44,6 @@ void status_print_singletons(const json_t *document, bool all)
     {
         print_role(document, show_text(one, "name", room), one, all);
     }
-    /* An older node shows a role only as a part of its database. */
-    json_array_foreach(json_object_get(document, "databases"), i, one)
-    {
-        const json_t *role = json_object_get(one, "singleton");
-
-        if (roles == NULL && json_is_object(role)) {
-            print_role(document, show_text(one, "name", room), role, all);
-        }
-    }
 }
 
 /* Adds a text, or the text of a cell. Without `object`, the cell is blank. */

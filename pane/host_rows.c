@@ -279,10 +279,7 @@ static json_t *applications_on(const json_t *status, const json_t *peer,
                                      json_object_get(peer, "id")),
                 .role = find(roles, "name", json_object_get(one, "database"))};
 
-            /* An older node reports only the name of a remote application. */
-            if (json_object_get(one, "others") != NULL) {
-                add_instance(list, text_of(one, "name"), &at, now);
-            }
+            add_instance(list, text_of(one, "name"), &at, now);
         }
     }
     json_array_foreach(roles, i, one)

@@ -1,7 +1,6 @@
 /* The table of hosts in marmot status and on the dashboard.
  *
- * The rows are derived from the document of /status alone, so the command can
- * also compute them for a node of an earlier version. */
+ * The rows are derived from the document of /status alone. */
 #ifndef PANE_HOST_ROWS_H
 #define PANE_HOST_ROWS_H
 
