@@ -24,6 +24,7 @@ struct peer_status {
     bool heard; /* The member has been heard from at least once. */
     uint64_t silent_ms;
     const char *refused; /* why it refuses this node, or "" */
+    const char *too_old; /* Its version if that is too old, or "". */
     const char *secured; /* "psk", "certificate", "no"; "": not connected */
     const char *version; /* The member's version, or "" if not reported. */
     uint64_t sent_bytes, received_bytes;

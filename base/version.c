@@ -1,6 +1,8 @@
 /* This is the only object that changes with every commit. */
 #include "base/version.h"
 
+#include <string.h>
+
 /* The Makefile defines it for the programs, but not for unit tests, so that a
  * commit does not relink all of them. */
 #ifndef MARMOT_VERSION
@@ -10,3 +12,8 @@
 _Static_assert(sizeof MARMOT_VERSION <= VERSION_MAX, "peers would ignore it");
 
 const char version_text[] = MARMOT_VERSION;
+
+bool version_is_too_old(const char *version)
+{
+    return version[0] != '\0' && strverscmp(version, VERSION_OLDEST_PEER) < 0;
+}

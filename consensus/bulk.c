@@ -88,8 +88,8 @@ static uint64_t allowance(const struct member *m)
     const struct bulk *b = &m->bulk;
     uint64_t least = b->confirmed >= b->dequeued ? WINDOW_BYTES_MIN : 0;
 
-    if (!links_reads_fragments(m)) {
-        return links_awaits_report(m) ? 0 : UINT64_MAX;
+    if (!links_has_reported(m)) {
+        return 0;
     }
     return b->window.bytes > in_flight(b) + least
                ? b->window.bytes - in_flight(b)
@@ -127,7 +127,7 @@ bool bulk_is_in_flight(const struct member *m)
 
 bool bulk_is_within_window(const struct member *m, uint64_t ahead)
 {
-    return !links_reads_fragments(m) || ahead < m->bulk.window.bytes;
+    return !links_has_reported(m) || ahead < m->bulk.window.bytes;
 }
 
 bool bulk_is_arriving(const struct member *m)
@@ -155,7 +155,7 @@ static void count_sent(struct member *m, size_t len, bool mark)
 {
     struct bulk *b = &m->bulk;
 
-    if (links_reads_fragments(m)) {
+    if (links_has_reported(m)) {
         b->sent += len;
         if (mark || b->sent - b->marked >= UNMARKED_BYTES_MAX) {
             send_mark(m);

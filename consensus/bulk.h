@@ -8,8 +8,7 @@
  * own stream waits there. Messages outside any stream go straight to the
  * transport.
  *
- * A peer of an earlier release gets whole packets at once. As in the transport,
- * packets are lost when the connection ends. */
+ * As in the transport, packets are lost when the connection ends. */
 #ifndef CONSENSUS_BULK_H
 #define CONSENSUS_BULK_H
 

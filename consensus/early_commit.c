@@ -8,7 +8,6 @@
  * wait for the member's files. */
 #define ROUND_TRIP_MIN_US 250u
 
-/* Nodes of earlier releases have no known round trip, and get no packet. */
 static bool gains_by_announcement(const struct group *g, const struct member *m)
 {
     return m->ready &&

@@ -217,13 +217,13 @@ bool groups_never_leads(const struct groups *g, uint64_t id);
 /* Returns true if member `id` has said that it writes even as a replica. */
 bool groups_writes_through(const struct groups *g, uint64_t id);
 /* Returns the shortest round trip to member `id` in the last seconds, or 0 if
- * none is known. Nodes of earlier releases do not answer. */
+ * none is known. */
 uint64_t groups_round_trip_us(const struct groups *g, uint64_t id);
 /* Returns the round trip to the group's leader or, on the leader, to a majority
  * of its voters. Returns 0 if it is not known. */
 uint64_t groups_distance_us(const struct groups *g, unsigned group);
 /* Returns true if bytes arrive from member `id`, but what it sends now waits in
- * a long queue. For a node of an earlier release, this is assumed. */
+ * a long queue. Without a recent report, this is assumed. */
 bool groups_is_congested(const struct groups *g, uint64_t id);
 /* Returns the voter that leads the group if all is well, or 0. */
 uint64_t groups_usual_leader(const struct groups *g, unsigned group);

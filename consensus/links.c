@@ -6,7 +6,6 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "consensus/groups_internal.h"
-#include "wire/features.h"
 
 #define REPORT_MS 500u
 #define REPORT_VALID_US 1500000u
@@ -199,16 +198,9 @@ bool links_on_probation(const struct member *m)
             groups_now(m->all) - link->steady_ms < probation_ms(link));
 }
 
-bool links_reads_fragments(const struct member *m)
+bool links_has_reported(const struct member *m)
 {
-    return m->link.received_us != 0 &&
-           (m->link.report.flags & LINK_FRAGMENTS) != 0;
-}
-
-/* Every release with this feature sends reports. */
-bool links_awaits_report(const struct member *m)
-{
-    return m->link.received_us == 0 && (m->features & FEATURE_EXTENSION) != 0;
+    return m->link.received_us != 0;
 }
 
 bool links_is_unfit(const struct member *m)

@@ -2,8 +2,7 @@
  * how many members each one hears, and which one fails repeatedly.
  *
  * This steers the placement of leaders and some timing, and exposes clones.
- * Nothing that is committed depends on it. Earlier releases neither send nor
- * read reports. */
+ * Nothing that is committed depends on it. */
 #ifndef CONSENSUS_LINKS_H
 #define CONSENSUS_LINKS_H
 
@@ -58,11 +57,8 @@ bool links_on_probation(const struct member *m);
 /* Returns true if `m` is this node, or is connected and has sent lately. */
 bool links_is_heard(const struct member *m);
 
-/* Returns true if `m` has reported that it reads fragments and marks. */
-bool links_reads_fragments(const struct member *m);
-
-/* Returns true if the first report of this connection is yet to come. */
-bool links_awaits_report(const struct member *m);
+/* Returns true once the first report of this connection has arrived. */
+bool links_has_reported(const struct member *m);
 
 /* Returns true if `m` says that it is stopping or cannot write its log. */
 bool links_is_unfit(const struct member *m);

@@ -60,6 +60,9 @@ void members_ping(struct groups *g)
         if (m->up && now - m->sent_ms >= PING_MS) {
             m->sent_ms = now;
             transport_send(g->transport, m->id, PACKET_PING, 0, NULL, 0);
+            if (m->version.verdict == VERSION_UNKNOWN) {
+                peer_version_ask(m);
+            }
         }
     }
 }
@@ -288,7 +291,8 @@ bool members_accept(void *data, const struct hello *peer, char *why,
     founders_note_hello(m, peer);
     m->compares = (peer->features & HELLO_STANDING) != 0;
     return same_beginning(m, peer, why, size) &&
-           same_plan(g, peer, why, size) && same_store(g, m, peer, why, size);
+           same_plan(g, peer, why, size) && same_store(g, m, peer, why, size) &&
+           peer_version_accept(m, peer, why, size);
 }
 
 /* Nothing else reads the text of a refusal. */
@@ -389,6 +393,14 @@ static bool is_recorded(const struct member *m)
            m->recorded.starts == m->now.starts;
 }
 
+void members_admit(struct member *m)
+{
+    if (m->up && !m->ready && is_recorded(m) &&
+        m->version.verdict == VERSION_SUPPORTED) {
+        become_ready(m);
+    }
+}
+
 /* The record of a peer's store is durable; it may have gone meanwhile. */
 static void recorded(struct store_write *write)
 {
@@ -398,9 +410,7 @@ static void recorded(struct store_write *write)
         m->recorded = write->peer;
     }
     free(write);
-    if (m->up && !m->ready && is_recorded(m)) {
-        become_ready(m);
-    }
+    members_admit(m);
 }
 
 static void record(struct member *m)
@@ -435,8 +445,9 @@ void members_up(void *data, uint64_t peer, const struct hello *hello)
     m->sent_ms = groups_now(g);
     m->now = (struct store_peer){
         .node_id = peer, .store = hello->store, .starts = hello->starts};
+    peer_version_up(m, hello);
     if (is_recorded(m)) {
-        become_ready(m);
+        members_admit(m);
     } else if (g->state <= GROUPS_DRAINING) {
         record(m);
     }

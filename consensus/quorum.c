@@ -182,7 +182,9 @@ static size_t describe(const struct groups *g, const struct member *m,
     }
     silent = transport_silent_ms(g->transport, m->id);
     label(g, m->id, name);
-    if (m->refused[0] != '\0' && !m->ready) {
+    if (m->version.verdict == VERSION_TOO_OLD) {
+        n = snprintf(out, size, ", %s runs version %s", name, m->version.text);
+    } else if (m->refused[0] != '\0' && !m->ready) {
         n = snprintf(out, size, ", %s refuses this node: %s", name, m->refused);
     } else if (silent == UINT64_MAX) {
         n = snprintf(out, size,

@@ -9,7 +9,8 @@ void groups_view_peer(struct groups *g, uint64_t id, struct peer_status *out)
 {
     const struct member *m = g == NULL ? NULL : groups_member(g, id);
 
-    *out = (struct peer_status){.id = id, .refused = "", .secured = ""};
+    *out = (struct peer_status){
+        .id = id, .refused = "", .too_old = "", .secured = ""};
     if (m == NULL) {
         return;
     }
@@ -24,6 +25,7 @@ void groups_view_peer(struct groups *g, uint64_t id, struct peer_status *out)
     out->silent_ms = transport_silent_ms(g->transport, id);
     out->heard = out->silent_ms != UINT64_MAX;
     out->refused = m->ready ? "" : m->refused;
+    out->too_old = m->version.text;
     out->secured = transport_secured(g->transport, id);
     transport_traffic(g->transport, id, &out->sent_bytes, &out->received_bytes);
 }

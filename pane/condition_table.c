@@ -1,6 +1,8 @@
 /* The name, cause, remedy and severity of each condition. */
 #include "pane/conditions.h"
 
+#include "base/version.h"
+
 static const struct condition_info table[CONDITIONS] = {
     [CONDITION_STOPPING] = {"stopping", "this node is stopping",
                             "Send requests to another node",
@@ -143,6 +145,10 @@ static const struct condition_info table[CONDITIONS] = {
                                 "Fix the cause that the member gives",
                                 .severity = SEVERITY_DEGRADED,
                                 .own_advice = true},
+    [CONDITION_PEER_TOO_OLD] =
+        {"peer-too-old",
+         "this node refuses a member that is older than " VERSION_OLDEST_PEER,
+         VERSION_REMEDY, .severity = SEVERITY_DEGRADED},
     [CONDITION_VOTER_MISSING] =
         {"voter-missing",
          "a voter was removed and not replaced, or does not vote yet",

@@ -10,7 +10,10 @@
 #include "wire/ids.h"
 
 #define WIRE_VERSION_MIN 1
-#define WIRE_VERSION_MAX 1
+#define WIRE_VERSION_MAX 2
+/* This version has the same packets as version 1. It only shows that the sender
+ * is newer than release 1.2 (consensus/peer_version.c). */
+#define WIRE_VERSION_CHECKED 2
 #define HELLO_MAGIC "MARMOT-PEER"
 
 struct hello {

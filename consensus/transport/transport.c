@@ -414,7 +414,7 @@ void transport_drop(struct transport *t, uint64_t id)
     const struct peer *p = transport_find(t, id);
 
     if (p != NULL && p->conn != NULL) {
-        conn_fail(p->conn, ERR_CLOSED, "this node accepts no connections now");
+        conn_fail(p->conn, ERR_CLOSED, "this node does not accept it now");
     }
 }
 

@@ -144,6 +144,11 @@ static void check_refusals(const struct node *n, struct conditions *found)
                            "%s refuses this node: %s",
                            member_label(n, peer.id, label), peer.refused);
         }
+        if (peer.too_old[0] != '\0') {
+            conditions_add(found, CONDITION_PEER_TOO_OLD,
+                           "%s runs version %s, which is too old for this node",
+                           member_label(n, peer.id, label), peer.too_old);
+        }
     }
 }
 

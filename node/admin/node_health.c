@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "base/version.h"
 #include "consensus/refusal.h"
 #include "consensus/view.h"
 #include "node/admin/blocked_writers.h"
@@ -234,7 +235,7 @@ static void say_way_out(const struct node *n, unsigned shard, char *why,
 {
     uint64_t ids[NODES_MAX];
     unsigned all = groups_voters(n->groups, shard, ids), here = 0;
-    bool refused = false;
+    bool refused = false, too_old = false;
     size_t used = strlen(why);
 
     for (unsigned i = 0; i < all; i++) {
@@ -242,13 +243,18 @@ static void say_way_out(const struct node *n, unsigned shard, char *why,
         groups_view_peer(n->groups, ids[i], &v);
         here += member_reached(n, ids[i]);
         refused = refused || v.refused[0] != '\0';
+        too_old = too_old || v.too_old[0] != '\0';
     }
     used += (size_t)snprintf(why + used, size - used,
                              ". The databases here may be out of date");
     if (used >= size) {
         return;
     }
-    if (n->env.replica) {
+    if (too_old) {
+        snprintf(why + used, size - used,
+                 ". This node needs version " VERSION_OLDEST_PEER
+                 " or later on the others. " VERSION_REMEDY);
+    } else if (n->env.replica) {
         snprintf(
             why + used, size - used,
             ". This node is a replica: check its connection to the voters");

@@ -107,7 +107,7 @@ static void see_peers(struct node *n,
         p.connected = p.connected || p.self;
         p.replica = m->replica;
         p.leaving = m->leaving;
-        p.version = recent_version(n, m->id);
+        p.version = p.too_old[0] != '\0' ? p.too_old : recent_version(n, m->id);
         each(arg, &p);
     }
 }

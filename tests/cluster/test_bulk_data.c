@@ -271,40 +271,6 @@ static void a_broken_connection_loses_no_entry(void **state)
     finish(&c);
 }
 
-/* Makes every report look like one of release 1.0.0. */
-static bool hides_fragments(struct sim *s, unsigned from, unsigned to,
-                            const struct packet *p)
-{
-    struct link_report r;
-
-    (void)s;
-    (void)from;
-    (void)to;
-    assert_false(p->kind >= PACKET_FRAGMENT && p->kind <= PACKET_ECHO);
-    if (p->kind == PACKET_LINK &&
-        link_report_decode(p->payload, p->len, &r) == 0) {
-        r.flags &= ~LINK_FRAGMENTS;
-        link_report_encode(&r, (uint8_t *)(uintptr_t)p->payload);
-    }
-    return true;
-}
-
-static void a_released_node_gets_whole_packets(void **state)
-{
-    struct scene c = start(3, 40 * MBIT);
-
-    (void)state;
-    c.sim->net.gate = hides_fragments;
-    pass(c.sim, SECOND);
-    c.source = c.follower;
-    for (uint64_t us = 0; us < RUN_US; us += MS) {
-        propose_parts(&c);
-        pass(c.sim, MS);
-    }
-    assert_rate(&c, c.other, 15 * MBIT);
-    finish(&c);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -316,7 +282,6 @@ int main(void)
         cmocka_unit_test(a_long_fast_link_is_filled),
         cmocka_unit_test(commits_overtake_a_fetch),
         cmocka_unit_test(a_broken_connection_loses_no_entry),
-        cmocka_unit_test(a_released_node_gets_whole_packets),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
