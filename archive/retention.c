@@ -207,8 +207,7 @@ int retention_run(struct storage *s, const struct index *x, struct retention *r)
             rv = delete_timeline(&w, &w.all.list[i]);
         }
     }
-    if (rv == 0 && released_may_expire(x, r->before_ms) &&
-        !r->has_released_peer) {
+    if (rv == 0 && released_may_expire(x, r->before_ms)) {
         struct released_expiry e = {.index = x,
                                     .before_ms = r->before_ms,
                                     .is_needed = is_released_needed,

@@ -12,9 +12,8 @@
 
 struct retention {
     int64_t before_ms; /* No restore needs a state from before this time. */
-    bool has_released_peer; /* A member still writes the released layout. */
-    bool needs_space;       /* A write has failed, so old records go too. */
-    uint32_t writer; /* This is the caller's cluster, or 0 if it has none. */
+    bool needs_space;  /* A write has failed, so old records go too. */
+    uint32_t writer;   /* This is the caller's cluster, or 0 if it has none. */
 
     /* retention_run() sets the remaining fields. */
     uint64_t number;  /* It has used this record. */

@@ -10,7 +10,6 @@
 #include "node/cluster/in_step.h"
 #include "node/copy/applier.h"
 #include "node/copy/scrub.h"
-#include "node/core/features.h"
 #include "node/core/send.h"
 #include "node/core/work.h"
 #include "node/directory/location.h"
@@ -20,7 +19,6 @@
 #include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server.h"
-#include "wire/features.h"
 
 static uint64_t env_now(void *data)
 {
@@ -146,11 +144,6 @@ static unsigned env_voters(void *data, unsigned group, uint64_t *ids)
     return hosts;
 }
 
-static bool env_may_return_early(void *data)
-{
-    return features_enabled(data, FEATURE_EARLY_RETURN);
-}
-
 static uint64_t env_distance(void *data, unsigned group)
 {
     struct node *n = data;
@@ -199,7 +192,6 @@ int db_env_fill(struct node *n)
                              .replica = o->replica,
                              .write_through = o->write_through,
                              .distance_us = env_distance,
-                             .may_return_early = env_may_return_early,
                              .voter_ids = n->voter_ids,
                              .times = db_times_default,
                              .now_us = env_now,

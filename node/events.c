@@ -49,7 +49,6 @@
 #include "replication/copy/file_position.h"
 #include "replication/copy/log_tail.h"
 #include "replication/lease/lease.h"
-#include "wire/features.h"
 
 /* Logs that are so many times what they should be. */
 #define PRESSING 4u
@@ -315,14 +314,30 @@ void events_close(struct node *n)
 
 /* ---- from consensus/ ----------------------------------------------------- */
 
+/* These files have waited for the logs to give their database, their position
+ * or their path. */
+static void for_waiting(struct node *n)
+{
+    for_each_database (db, n) {
+        if (db->m == NULL || !db->copy.located || location_is_outdated(n, db)) {
+            node_wake(n, db);
+        }
+    }
+}
+
 static void on_apply(struct node *n, unsigned group, uint64_t index,
                      struct piece entry)
 {
+    bool had_base = features_have_base(n);
+
     (void)index;
     if (machine_apply(&n->group[group].machine, entry) == ERR_VERSION) {
         node_fatal(n,
                    "the log holds an entry of a newer version of marmot: "
                    "upgrade this node");
+    }
+    if (!had_base && features_have_base(n)) {
+        for_waiting(n);
     }
     catalog_requests_check(n);
 }
@@ -333,22 +348,13 @@ static void on_found(struct node *n, unsigned group, struct piece snapshot,
     known_positions_load(&n->group[group], snapshot, entries, count);
 }
 
-/* After a start, only shard 0 tells whether a snapshot may have the drops. */
-static bool may_lose_drops(const struct node *n, unsigned group)
-{
-    return n->group[group].machine.catalog.n_drops > 0 && group != 0 &&
-           !n->group[0].caught_up && !features_enabled(n, FEATURE_VACANCIES);
-}
-
 static int on_snapshot(struct node *n, unsigned group, struct buf *out)
 {
     int rv;
 
-    if (may_lose_drops(n, group) || !forgetting_may_take(n, group)) {
+    if (!forgetting_may_take(n, group)) {
         return ERR_BUSY;
     }
-    n->group[group].machine.stores_drops =
-        features_enabled(n, FEATURE_VACANCIES);
     rv = machine_snapshot(&n->group[group].machine, out);
     if (rv == ERR_BUSY) {
         fence_abandoned(&n->env, group, &n->group[group].machine,
@@ -435,17 +441,6 @@ static bool all_scanned(const struct node *n)
         }
     }
     return true;
-}
-
-/* These files have waited for the logs to give their database, their position
- * or their path. */
-static void for_waiting(struct node *n)
-{
-    for_each_database (db, n) {
-        if (db->m == NULL || !db->copy.located || location_is_outdated(n, db)) {
-            node_wake(n, db);
-        }
-    }
 }
 
 /* In which group a database goes on, and with it from where its file is placed,

@@ -158,7 +158,6 @@ static const struct route kinds[] = {
     [MESSAGE_VERIFY_ANSWER] = {.receive = verify_heard},
     [MESSAGE_FILE_NAME] = {.receive = folder_heard},
     [MESSAGE_VERSION] = {.receive = recent_heard_version},
-    [MESSAGE_ARCHIVED] = {.receive = archiver_heard_released},
     [MESSAGE_PUBLISHERS] = {.receive = on_publishers},
     [MESSAGE_MEMBERS] = {.handle = on_members},
     [MESSAGE_MEMBERS_ONCE] = {.handle = on_members},

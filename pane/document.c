@@ -89,9 +89,9 @@ static json_t *node_of(const struct pane_node *n)
         "log_bytes", integer(n->log_bytes), "log_bytes_max",
         integer(n->log_bytes_max), "adding_shards", n->growing,
         "databases_to_move", integer(n->to_move), "db_dir",
-        string_or_null(n->db_dir), "staged_restore", n->staged_restore,
-        "cluster_databases", integer(n->cluster_databases), "uid",
-        integer(geteuid()), "starting", n->starting);
+        string_or_null(n->db_dir), "staged_restore", true, "cluster_databases",
+        integer(n->cluster_databases), "uid", integer(geteuid()), "starting",
+        n->starting);
 }
 
 /* A member that is not connected cannot report for how long it has lagged. */

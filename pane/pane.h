@@ -54,7 +54,6 @@ struct pane_node {
     char db_dir[PATH_MAX]; /* This is the absolute path of -db-dir, or "". */
     uint64_t cluster_databases; /* This includes those that the node does not
                                    host. */
-    bool staged_restore;        /* All members support staged restores. */
     unsigned shards, sessions;
     unsigned single_copies; /* So many databases are on one disk. */
     bool growing;           /* shards are being added, */
@@ -94,9 +93,7 @@ struct pane_singleton {
     uint64_t generation; /* 0 if the database has never had a singleton. */
     uint64_t commits_before_files;
     bool active_here, standby_here;
-    bool
-        hosts_known; /* All members report, so the next two fields are valid. */
-    bool running;    /* The program runs on a fit host. */
+    bool running; /* The program runs on a fit host. */
     bool
         starting; /* The program does not listen on the port of -forward yet. */
     const char

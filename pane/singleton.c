@@ -42,12 +42,10 @@ static json_t *describe(const struct pane_singleton *role)
         role->active_here    ? "active"
         : role->standby_here ? "standby"
                              : NULL,
-        "running",
-        role->hosts_known ? json_boolean(role->running) : json_null(),
-        "standbys",
-        role->hosts_known ? json_integer(role->standbys) : json_null(),
-        "problem", role->problem, "unfit", unfit_hosts(role), "starting",
-        role->starting, "candidates", candidates(role));
+        "running", json_boolean(role->running), "standbys",
+        json_integer(role->standbys), "problem", role->problem, "unfit",
+        unfit_hosts(role), "starting", role->starting, "candidates",
+        candidates(role));
 }
 
 json_t *singleton_json(const struct pane_singleton *role)
@@ -70,18 +68,14 @@ json_t *singletons_json(const struct pane_source *s)
 
 static void put_running(void *out, const struct pane_singleton *role)
 {
-    if (role->hosts_known) {
-        put(out, "marmot_singleton_running{db=\"%s\"} %d\n", role->name,
-            role->running);
-    }
+    put(out, "marmot_singleton_running{db=\"%s\"} %d\n", role->name,
+        role->running);
 }
 
 static void put_standbys(void *out, const struct pane_singleton *role)
 {
-    if (role->hosts_known) {
-        put(out, "marmot_singleton_standbys{db=\"%s\"} %u\n", role->name,
-            role->standbys);
-    }
+    put(out, "marmot_singleton_standbys{db=\"%s\"} %u\n", role->name,
+        role->standbys);
 }
 
 static void put_generation(void *out, const struct pane_singleton *role)

@@ -162,7 +162,6 @@ struct db_saved {
 
 /* The catalog entries that the copy proposes (node/copy/control/). */
 struct db_enrollment {
-    uint64_t features_until_us; /* A restricted file waits until then. */
     uint64_t entry_sent_us; /* This node last proposed ENROLL or HOLDS then. */
     uint64_t entry_leader;  /* That entry went to this leader. */
     uint64_t drop_sent_us;  /* It last proposed RECREATE or REPLACE then. */

@@ -65,9 +65,6 @@ struct db_env {
     uint64_t (*applied)(void *data, unsigned group);
     /* See groups_distance_us(). NULL stands for an unknown distance. */
     uint64_t (*distance_us)(void *data, unsigned group);
-    /* Returns true if all members have FEATURE_EARLY_RETURN. NULL: they do not.
-     */
-    bool (*may_return_early)(void *data);
     /* Returns true if the node always restores a deleted file, so that no
      * program can create the database again. A NULL pointer means false. */
     bool (*restores_deleted)(void *data);

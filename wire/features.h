@@ -66,6 +66,14 @@
 /* The node reads CHANGE_CHMOD and snapshots of version 10. */
 #define FEATURE_CHMOD (UINT64_C(1) << 21)
 
+/* Every peer has these, because release 1.2.0 does. */
+#define FEATURES_BASE                                                  \
+    (FEATURE_EARLY_RETURN | FEATURE_CATALOG | FEATURE_APPLICATIONS |   \
+     FEATURE_REPORT_CHANGES | FEATURE_KEYED_EVENTS | FEATURE_DURABLE | \
+     FEATURE_FILE_NAMES | FEATURE_PAGE_COPY | FEATURE_EXTENSION |      \
+     FEATURE_FILES | FEATURE_SINGLETON_HOSTS | FEATURE_VACANCIES |     \
+     FEATURE_EPOCHS | FEATURE_MAINTENANCE | FEATURE_FORMER_NAMES)
+
 /* The other bits of the hello's field have other meanings (wire/hello.h). */
 #define FEATURES_IN_HELLO UINT64_C(0xff8)
 

@@ -8,13 +8,6 @@
 #define ID_MARK 0x76697280u
 #define GROUP_BITS 0060u
 
-void file_access_mark_id(const struct file_access *access, struct uuid *id)
-{
-    if (access->mode != 0) {
-        put_le32(id->b, ID_MARK | (access->mode & GROUP_BITS));
-    }
-}
-
 struct file_access file_access_of(const struct file_access *recorded,
                                   const struct uuid *id)
 {

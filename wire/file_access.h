@@ -15,12 +15,8 @@ struct file_access {
     char owner[33];
 };
 
-/* The log cannot carry permissions until every member is known to read them.
- * Until then, the id of a restricted database carries its mode, which older
- * nodes take for random bits. Does nothing for a mode of 0. */
-void file_access_mark_id(const struct file_access *access, struct uuid *id);
 /* Returns `recorded`, or else the mode that the id carries, without an owner.
- */
+ * Releases up to 1.2.0 put it there until all members had connected. */
 struct file_access file_access_of(const struct file_access *recorded,
                                   const struct uuid *id);
 

@@ -12,7 +12,7 @@
 #include "wire/ids.h"
 #include "wire/packet.h"
 
-/* Every kind is in use. A new message is a subtype of MESSAGE_EXTENSION. */
+/* Kind 49 is retired. A new message is a subtype of MESSAGE_EXTENSION. */
 enum message_kind {
     MESSAGE_LEASE_ASK = 32,      /* Asks the leader for the lease. */
     MESSAGE_LEASE_GRANT = 33,    /* The leader grants the lease. */
@@ -31,7 +31,6 @@ enum message_kind {
     MESSAGE_READ_ASK = 46,       /* Asks the leader for its log index. */
     MESSAGE_READ_INDEX = 47,     /* Has that index, and confirms leadership. */
     MESSAGE_VISIBLE = 48,        /* wire/visible.h */
-    MESSAGE_ARCHIVED = 49,       /* Only 0.9.0 and earlier send it. */
     MESSAGE_REPORT_CHANGES = 50, /* wire/report_list.h */
     MESSAGE_REPORT_ASK = 51,     /* Its byte is the kind of list to send. */
     MESSAGE_OUTCOME = 52,        /* wire/outcome.h */

@@ -1,9 +1,9 @@
 /* The stamp (wire/epoch.h) of a proposal that precedes FEATURE_EPOCHS.
  *
  * A shard accepts this stamp until its epoch is first raised, and rejects it
- * from then on. Released nodes must read such an entry, so the stamp is not a
- * field: the entry has its version in a longer encoding of the same number.
- * FORMATS.md, "Epochs and stamps", has the bytes. */
+ * from then on. Only releases up to 1.2.0 write it. It is not a field: the
+ * entry has its version in a longer encoding of the same number. FORMATS.md,
+ * "Epochs and stamps", has the bytes. */
 #ifndef WIRE_PROVISIONAL_H
 #define WIRE_PROVISIONAL_H
 

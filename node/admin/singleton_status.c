@@ -4,12 +4,10 @@
 
 #include "base/err.h"
 #include "node/core/catalog.h"
-#include "node/core/features.h"
 #include "node/core/members.h"
 #include "node/core/roles.h"
 #include "pane/conditions.h"
 #include "replication/lease/lease.h"
-#include "wire/features.h"
 #include "wire/maintenance.h"
 
 /* This is longer than any lease, so a holder that still has the role after
@@ -79,9 +77,6 @@ static struct problem problem_of(const struct node *n, const struct role *r)
                                 "on a fit host, or use marmot retire "
                                 "if the program is no longer needed"};
     }
-    if (!features_enabled(n, FEATURE_SINGLETON_HOSTS)) {
-        return (struct problem){.text = NULL};
-    }
     if (!role_is_served(n, r)) {
         return (struct problem){"runs nowhere", CONDITION_SINGLETON_DOWN,
                                 "See the output of its companion or of marmot "
@@ -105,7 +100,6 @@ static void describe(const struct node *n, const struct role *r,
     out->state = state_of(n, r);
     out->generation = singleton_is_used(&r->state) ? r->state.generation : 0;
     out->node = r->state.phase == SINGLETON_VACANT ? 0 : r->state.node;
-    out->hosts_known = features_enabled(n, FEATURE_SINGLETON_HOSTS);
     out->standbys = role_standbys(n, r);
     out->commits_before_files = r->files.overtaken;
     out->problem = problem_of(n, r).text;

@@ -32,14 +32,12 @@
 #include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/disks.h"
-#include "node/core/features.h"
 #include "node/hosting/singleton_commands.h"
 #include "node/import/staging.h"
 #include "node/node.h"
 #include "node/sessions/freshness.h"
 #include "node/sessions/program_list.h"
 #include "node/transfer/backup.h"
-#include "wire/features.h"
 
 /* ---- the node and its peers ---------------------------------------------- */
 
@@ -64,7 +62,6 @@ static void see_node(struct node *n, struct pane_node *out)
     if (o->db_dir[0] != '\0' && realpath(o->db_dir, out->db_dir) == NULL) {
         out->db_dir[0] = '\0';
     }
-    out->staged_restore = features_enabled(n, FEATURE_PAGE_COPY);
     out->shards = o->shards;
     for (unsigned i = 0; i < o->shards; i++) {
         out->cluster_databases += n->group[i].machine.n_dbs;

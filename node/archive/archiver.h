@@ -75,11 +75,9 @@ void archiver_unlocated(const struct group_state *g,
 void archiver_leader_changed(const struct group_state *g, uint64_t leader);
 
 void archiver_peer(struct node *n, uint64_t peer, bool up);
-/* These receive EXTENSION_ARCHIVE, and MESSAGE_ARCHIVED of a released node. */
+/* Receives EXTENSION_ARCHIVE. */
 void archiver_heard(struct node *n, uint64_t peer, const void *body,
                     size_t len);
-void archiver_heard_released(struct node *n, uint64_t peer, const void *payload,
-                             size_t len);
 /* A peer has reported that it runs with -publish. */
 void archiver_heard_publisher(struct node *n);
 

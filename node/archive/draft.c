@@ -401,11 +401,6 @@ static void begin_header(struct draft *d)
     h->process = k->process;
     h->time_ms = d->now_ms;
     h->every_ms = (int64_t)a->options->every_ms;
-    if (peers_any_released(a) &&
-        !uuid_equal(&h->released_cluster, &h->cluster)) {
-        h->released_cluster = h->cluster;
-        d->result.has_changes |= k->standing == STANDING_OWNER;
-    }
 }
 
 static void finish_header(struct draft *d)

@@ -259,19 +259,3 @@ void archiver_heard_publisher(struct node *n)
         }
     }
 }
-
-/* A peer that writes the layout of archive/released/ gets no offers, so it goes
- * on archiving every database itself. */
-void archiver_heard_released(struct node *n, uint64_t peer, const void *payload,
-                             size_t len)
-{
-    struct archiver *a = writer_of(n);
-    struct archive_peer *p = find_peer(a, peer);
-
-    (void)payload;
-    (void)len;
-    if (p != NULL && !p->is_released) {
-        p->is_released = true;
-        note_catalog_change(a);
-    }
-}

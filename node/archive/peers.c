@@ -6,11 +6,9 @@
 
 #include "base/invariant.h"
 #include "node/archive/state.h"
-#include "node/core/features.h"
 #include "node/core/send.h"
 #include "node/peers/candidate.h"
 #include "wire/extension.h"
-#include "wire/features.h"
 
 #define BATCH_BYTES 65536u
 
@@ -57,16 +55,6 @@ bool peers_is_first(const struct archiver *a)
         }
     }
     return true;
-}
-
-bool peers_any_released(const struct archiver *a)
-{
-    for (unsigned i = 0; i < NODES_MAX; i++) {
-        if (a->peers[i].is_released) {
-            return true;
-        }
-    }
-    return false;
 }
 
 bool peers_any_failing(const struct archiver *a)
@@ -159,7 +147,7 @@ void peers_send(struct archiver *a)
     for (unsigned i = 0; out.err == 0 && i < NODES_MAX; i++) {
         uint64_t id = a->peers[i].id;
 
-        if (id != 0 && features_of_member(a->node, id, FEATURE_EXTENSION)) {
+        if (id != 0) {
             send_to_node(a->node, id, MESSAGE_EXTENSION, 0, &out);
         }
     }

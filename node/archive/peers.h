@@ -13,8 +13,7 @@ struct tracked;
 
 /* A connected member. */
 struct archive_peer {
-    uint64_t id;      /* 0 in an unused entry. */
-    bool is_released; /* The peer writes the layout of archive/released/. */
+    uint64_t id;                /* 0 in an unused entry. */
     struct archive_place place; /* The record that the peer has announced. */
     uint64_t moved_us; /* When it last announced one that this node lacked. */
 };
@@ -23,7 +22,6 @@ struct archive_peer {
 uint64_t peers_archiver_of(const struct archiver *a, const struct tracked *t);
 /* Returns true if no working peer with a lower id uses the archive. */
 bool peers_is_first(const struct archiver *a);
-bool peers_any_released(const struct archiver *a);
 bool peers_any_failing(const struct archiver *a);
 /* Returns true if a peer has announced that record as its own cluster's. */
 bool peers_vouch_for(const struct archiver *a, const struct index_header *h);

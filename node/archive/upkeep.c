@@ -135,11 +135,9 @@ static void dispatch_sweep(struct archiver *a)
     if (!(reclaims || is_due) || !peers_is_first(a)) {
         return;
     }
-    k->retention =
-        (struct retention){.before_ms = before_ms,
-                           .has_released_peer = peers_any_released(a),
-                           .needs_space = reclaims,
-                           .writer = index_writer_of(&cluster)};
+    k->retention = (struct retention){.before_ms = before_ms,
+                                      .needs_space = reclaims,
+                                      .writer = index_writer_of(&cluster)};
     copy_table(a, &k->sweeping);
     if (retention_has_work(&k->sweeping, &k->retention)) {
         k->reclaim_us = reclaims ? after_ms(a, SWEEP_RETRY_MS) : k->reclaim_us;

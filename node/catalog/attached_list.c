@@ -16,13 +16,11 @@
 #include "node/catalog/attach.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog.h"
-#include "node/core/features.h"
 #include "node/directory/folder.h"
 #include "node/directory/location.h"
 #include "node/directory/path_lock.h"
 #include "pane/conditions.h"
 #include "vfs/file/folder_names.h"
-#include "wire/features.h"
 
 #define LIST_PATH_BYTES (PATH_MAX + 32)
 
@@ -71,8 +69,7 @@ static int add_or_queue(struct node *n, struct former *f)
  * the file. */
 static void name_after_file(const struct node *n, struct former *f)
 {
-    if (f->origin == ORIGIN_DIRECTORY && !f->renamed &&
-        features_enabled(n, FEATURE_FILES)) {
+    if (f->origin == ORIGIN_DIRECTORY && !f->renamed) {
         (void)folder_names_encode(location_relative(n, f->path), f->name);
     }
 }

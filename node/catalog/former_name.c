@@ -18,7 +18,7 @@
  * A former name becomes a separate database only on a node that has been given
  * another path for the target.
  *
- * Shards forget old drops, and version 1.1.0 keeps no records. Each voter
+ * Shards forget old drops, and version 1.1.0 kept no records. Each voter
  * therefore writes changed targets back to the records, and adds a record for
  * each of its flags that has an outdated name.
  *
@@ -42,9 +42,7 @@
 #include "node/copy/member_file.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
-#include "node/core/features.h"
 #include "node/import/pending.h"
-#include "wire/features.h"
 
 #define POLL_US 50000u
 /* A node proposes at most this many corrections per shard and second. */
@@ -197,8 +195,7 @@ bool former_name_claim(struct node *n, const struct database *db,
         .state = TARGET_DELETED, .id = *id, .name = db->name};
 
     if (t.state != TARGET_DROPPED || database_is_of_directory(db) ||
-        is_additional(db, catalog_find(n, t.name)) ||
-        !features_enabled(n, FEATURE_FORMER_NAMES)) {
+        is_additional(db, catalog_find(n, t.name))) {
         return true;
     }
     propose(name_target_shard(n, t.name), t.name, &own);
@@ -237,7 +234,6 @@ int former_name_make_room(struct group_state *g, const char *to, char *why,
     unsigned count = m->n_former_names;
 
     if (count < RECORDS_BY_RENAME_MAX ||
-        !features_enabled(g->node, FEATURE_FORMER_NAMES) ||
         (name_target_shard(g->node, to) == g &&
          machine_find_former_name(m, to) != NULL)) {
         return 0;
@@ -340,8 +336,7 @@ void former_name_tick(struct node *n)
     if (n->groups == NULL || n->stopping || !db_group_all_read(n)) {
         return;
     }
-    proposes =
-        db_env_may_write(&n->env) && features_enabled(n, FEATURE_FORMER_NAMES);
+    proposes = db_env_may_write(&n->env);
     for (unsigned i = 0; i < n->options->shards; i++) {
         const struct machine *m = &n->group[i].machine;
 

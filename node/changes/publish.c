@@ -9,9 +9,7 @@
 #include "changes/sinks/url.h"
 #include "node/changes/capture.h"
 #include "node/core/catalog.h"
-#include "node/core/features.h"
 #include "node/core/members.h"
-#include "wire/features.h"
 
 /* Each tick may spend this long writing .sent files. */
 #define SAVE_TICK_US 20000u
@@ -64,7 +62,7 @@ static void decide(struct publisher *p, uint64_t oldest)
     }
     if (!p->leads &&
         (p->node->n_members == 1 || now - p->lower_us > SILENT_US) &&
-        now >= p->not_before_us && !publish_waits_for_upgrade(p)) {
+        now >= p->not_before_us) {
         publish_lead(p);
         publish_keep_awake(p);
     }
@@ -201,26 +199,12 @@ void publish_open(struct node *n)
     publish_load_backlogs(n);
 }
 
-/* A node of an earlier release expects every publisher to report each
- * second. */
-static bool must_wake_all(struct node *n)
-{
-    bool all = publishing(n)->epoch != n->peer_epoch;
-
-    publishing(n)->epoch = n->peer_epoch;
-    for (unsigned i = 0; i < n->n_members; i++) {
-        uint64_t id = n->members[i].id;
-        all |= id != n->env.node_id && member_reached(n, id) &&
-               !features_of_member(n, id, FEATURE_REPORT_CHANGES);
-    }
-    return all;
-}
-
 static void check_sleepers(struct node *n)
 {
     struct list *round = &publishing(n)->round, *l;
 
-    if (must_wake_all(n)) {
+    if (publishing(n)->epoch != n->peer_epoch) {
+        publishing(n)->epoch = n->peer_epoch;
         for (l = round->next; l != round; l = l->next) {
             publish_keep_awake(LIST_ENTRY(l, struct publisher, round));
         }
@@ -236,7 +220,6 @@ static void check_sleepers(struct node *n)
 
 static void step(struct publisher *p)
 {
-    const struct publish_upgrade *u = &p->upgrade;
     uint64_t oldest = publish_stored(p).oldest;
     uint64_t now = p->node->env.now_us(p->node);
 
@@ -244,8 +227,7 @@ static void step(struct publisher *p)
     decide(p, oldest);
     publish_watch(p, oldest);
     publish_save_later(p);
-    if (publish_has_events(p) || now < p->not_before_us + SILENT_US ||
-        (u->node != 0 && publish_waits_for_upgrade(p))) {
+    if (publish_has_events(p) || now < p->not_before_us + SILENT_US) {
         publish_keep_awake(p);
     } else if (now >= p->sleep_us && p->sink == NULL) {
         list_remove(&p->awake);

@@ -26,18 +26,6 @@
 #define HOLE_WAIT_US 10000000u
 #define FINISHED_MAX 4096u
 
-/* Versions without FEATURE_KEYED_EVENTS number events differently. An event
- * that is sent again must keep its number, so publishing stays with such nodes
- * until the last one is upgraded and has delivered the events it wrote before.
- */
-struct publish_upgrade {
-    uint64_t offered_us; /* when such a node last offered to publish */
-    uint64_t node;       /* the last such node that published; 0: none */
-    uint64_t heard_us;   /* when `node` was last heard, in either version */
-    bool upgraded;       /* `node` is back in the new version */
-    uint64_t upto;       /* `node` has no old events after this txid */
-};
-
 /* publish_handover.c owns this state. */
 struct publish_handover {
     bool declines; /* This node leaves the events to the others. */
@@ -125,7 +113,6 @@ struct publisher {
     uint64_t hole;
     uint64_t gap_upto; /* the last hole that was passed for a strict receiver */
     uint64_t passed; /* The last hole that no peer filled ends at this txid. */
-    struct publish_upgrade upgrade;
     struct publish_handover handover;
     uint64_t not_before_us, delay_us;
     /* The program may be silent for this long; 0 means -publish-timeout. */
@@ -209,7 +196,6 @@ void publish_step_handover(struct publisher *p);
 void publish_report(struct node *n);
 /* Remembers the position of a delivered backlog. */
 void publish_note_finished(const struct publisher *p);
-bool publish_waits_for_upgrade(const struct publisher *p);
 
 /* ---- publish_position.c ---- */
 

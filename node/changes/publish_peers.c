@@ -3,52 +3,13 @@
 
 #include "node/changes/publish.h"
 #include "node/core/catalog.h"
-#include "node/core/features.h"
 #include "node/peers/batch.h"
 #include "node/peers/candidate.h"
-#include "wire/features.h"
 #include "wire/publishers.h"
 
-/* A node waits this long for a publisher that is being upgraded. */
-#define UPGRADE_WAIT_US 60000000u
 /* A publisher that waits for a backlog reports the complement of its URL's
- * hash. Earlier releases ignore that as an unknown URL. */
+ * hash. */
 #define HELD(hash) (~(hash))
-
-static void note_version(struct publisher *p, uint64_t peer, bool active)
-{
-    const struct database *db = catalog_find_uuid(p->node, &p->db);
-    struct publish_upgrade *u = &p->upgrade;
-    uint64_t now = p->node->env.now_us(p->node);
-
-    if (!features_of_member(p->node, peer, FEATURE_KEYED_EVENTS)) {
-        u->offered_us = now;
-        u->node = active ? peer : u->node;
-        u->upgraded = u->upgraded && peer != u->node;
-    } else if (peer == u->node && !u->upgraded && db != NULL && db->m != NULL) {
-        u->upgraded = true;
-        u->upto = db->m->position.txid;
-    }
-    if (peer == u->node) {
-        u->heard_us = now;
-    }
-}
-
-bool publish_waits_for_upgrade(const struct publisher *p)
-{
-    const struct publish_upgrade *u = &p->upgrade;
-    uint64_t now = p->node->env.now_us(p->node);
-
-    if (p->leads) {
-        return false;
-    }
-    if (u->offered_us != 0 && now - u->offered_us <= SILENT_US) {
-        return true;
-    }
-    return u->node != 0 &&
-           (u->upgraded ? p->safe < u->upto && now - u->heard_us <= SILENT_US
-                        : now - u->heard_us <= UPGRADE_WAIT_US);
-}
 
 void publish_note_finished(const struct publisher *p)
 {
@@ -99,7 +60,7 @@ void publish_report(struct node *n)
                                             held ? HELD(p->hash) : p->hash,
                                             p->begun ? p->safe : 0, p->leads};
         if ((p->hole == 0 || !p->announced) &&
-            (held || !p->handover.declines) && !publish_waits_for_upgrade(p)) {
+            (held || !p->handover.declines)) {
             (void)publisher_encode(&told, peer_batch_next(&batch));
             p->announced = true;
         }
@@ -135,7 +96,6 @@ void changes_heard(struct node *n, uint64_t peer, const void *payload,
             publish_keep_awake(p); /* The peer must hear from this node. */
         }
         publish_note_offer(p);
-        note_version(p, peer, told.active);
         if (told.txid > 0) {
             publish_is_safe(p, told.txid);
         }

@@ -3,10 +3,8 @@
 #include <string.h>
 
 #include "node/core/catalog.h"
-#include "node/core/features.h"
 #include "node/core/send.h"
 #include "wire/extension.h"
-#include "wire/features.h"
 
 #define CHECK_US 100000u
 /* Shorter transactions are not announced, because their commit ends the wait.
@@ -66,8 +64,7 @@ static void send_writing(struct node *n, const struct database *db,
     buf_append(&out, &db->m->uuid, sizeof db->m->uuid);
     buf_append(&out, &reserved, sizeof reserved);
     for (unsigned i = 0; i < count && out.err == 0; i++) {
-        if (voters[i] != n->env.node_id &&
-            features_of_member(n, voters[i], FEATURE_EXTENSION)) {
+        if (voters[i] != n->env.node_id) {
             send_to_node(n, voters[i], MESSAGE_EXTENSION, db->group, &out);
         }
     }
@@ -123,7 +120,6 @@ void lock_delay_receive(struct node *n, uint64_t peer, const void *body,
     if (db == NULL || list_empty(&db->waiters) || db->lease.held) {
         return;
     }
-    /* Earlier releases send only the uuid. */
     if (len > sizeof uuid && ((const uint8_t *)body)[sizeof uuid] == 1) {
         slot_set_remote_reserved(db->slot, db_now(db) + RESERVED_US);
     } else {

@@ -14,14 +14,12 @@
  * that gets a second node would not write for as long as that takes. */
 #include "node/cluster/may_leave.h"
 #include "node/cluster/leases.h"
-#include "node/core/features.h"
 #include "node/core/group_state.h"
 #include "node/core/members.h"
 #include "node/node.h"
 #include "node/peers/reports.h"
 #include "node/transfer/copies.h"
 #include "replication/copy/file_position.h"
-#include "wire/features.h"
 
 /* A node that keeps a database says so within a second. */
 #define SILENCE_US 3000000u
@@ -36,16 +34,14 @@ enum has_copy { HAS_COPY_NO, HAS_COPY_YES, HAS_COPY_UNKNOWN };
 /* Finds out whether another node can give its copy now, and how far that is.
  *
  * The log lists every node that has ever held the database, so only a report
- * proves that the copy still exists. The exception is a release that sends no
- * reports. Those releases are older than FEATURE_EARLY_RETURN. */
+ * proves that the copy still exists. */
 static enum has_copy can_give(struct node *n, unsigned group,
                               const struct machine_db *m, uint64_t id,
                               uint64_t *txid)
 {
     struct copy_told told;
     bool reported = copies_told(n, group, id, &m->uuid, &told);
-    bool ready = reported ? told.copy.state == COPY_READY
-                          : !features_of_member(n, id, FEATURE_EARLY_RETURN);
+    bool ready = reported && told.copy.state == COPY_READY;
 
     *txid = reported ? told.copy.position.txid : m->position.txid;
     if (id == n->env.node_id || !machine_holds(m, id) ||
@@ -107,8 +103,7 @@ static bool is_fetching(struct node *n, unsigned group, uint64_t id,
            told.copy.state != COPY_REFUSED;
 }
 
-/* What it keeps it has not said yet when it has just come, and an older release
- * never says it. */
+/* A node that has just joined has not reported its databases yet. */
 bool member_may_vote(struct node *n, unsigned group, uint64_t id)
 {
     const struct list *all = &n->group[group].machine.dbs;

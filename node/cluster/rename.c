@@ -11,11 +11,9 @@
 #include "node/cluster/move.h"
 #include "node/cluster/shards.h"
 #include "node/core/catalog.h"
-#include "node/core/features.h"
 #include "node/directory/location.h"
 #include "node/node.h"
 #include "vfs/file/folder_names.h"
-#include "wire/features.h"
 
 /* Is there a leader in reach of what has to agree? */
 static int check_new_name(struct node *n, const char *name, char *why,
@@ -82,8 +80,7 @@ static void keep_path(const struct node *n, const char *name,
     } else if (folder_names_decode(name, decoded)) {
         file = decoded;
     }
-    if (file != NULL && m->path[0] == '\0' && strlen(file) < sizeof out->path &&
-        features_enabled(n, FEATURE_FILES)) {
+    if (file != NULL && m->path[0] == '\0' && strlen(file) < sizeof out->path) {
         memcpy(out->path, file, strlen(file) + 1);
     }
 }
@@ -100,8 +97,7 @@ int move_rename(struct node *n, const char *name, const char *to,
             catalog_change_of(CHANGE_RENAME, machine_find(&g->machine, name));
         snprintf(e.new_name, sizeof e.new_name, "%s", to);
         e.to = target;
-        e.from =
-            features_enabled(n, FEATURE_FORMER_NAMES) ? RENAME_STORES_NAME : 0;
+        e.from = RENAME_STORES_NAME;
         keep_path(n, name, &e.file);
         log_info("rename", "db=%s to=%s shard=%u to_shard=%u", name, to,
                  g->group, target);

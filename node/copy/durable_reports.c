@@ -5,7 +5,6 @@
 #include "node/core/catalog.h"
 #include "node/core/unattached.h"
 #include "node/peers/reports.h"
-#include "wire/copies.h"
 
 static enum durable_state local_state(const struct node *n, unsigned group,
                                       const struct machine_db *m)
@@ -46,25 +45,6 @@ static struct durable local_record(const struct node *n, unsigned group,
     return d;
 }
 
-/* The positions of a MESSAGE_COPIES are applied, but not necessarily synced. */
-static struct durable from_copies(const struct peer_reports *peer,
-                                  const struct machine_db *m)
-{
-    const struct report *r =
-        report_list_find(&peer->lists[REPORT_COPIES], &m->uuid);
-    struct durable d = {.db = m->uuid, .state = DURABLE_UNKNOWN};
-    struct copy_report c;
-
-    if (r != NULL) {
-        copy_decode(r->bytes, 0, &c);
-        d.synced = c.position.txid;
-        d.state = c.state == COPY_READY ? DURABLE_SYNCED : DURABLE_UNKNOWN;
-    } else if (!machine_holds(m, peer->node)) {
-        d.state = DURABLE_NOT_HOSTED;
-    }
-    return d;
-}
-
 struct durable durable_of(const struct node *n, unsigned group,
                           const struct machine_db *m, uint64_t id)
 {
@@ -77,9 +57,6 @@ struct durable durable_of(const struct node *n, unsigned group,
     }
     if (peer == NULL) {
         return d;
-    }
-    if (peer->copies_only) {
-        return from_copies(peer, m);
     }
     r = report_list_find(&peer->lists[REPORT_DURABLE], &m->uuid);
     if (r != NULL) {

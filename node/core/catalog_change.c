@@ -14,7 +14,6 @@
 #include "node/core/features.h"
 #include "node/core/members.h"
 #include "node/node.h"
-#include "wire/features.h"
 
 #define REQUEST_US 20000000u
 
@@ -24,10 +23,9 @@ struct catalog_request {
     unsigned group;
     struct entry_change change;
     uint64_t deadline_us;
-    uint64_t move;    /* The rename has begun the move of this number; or 0. */
-    bool sent_legacy; /* A copy without a verdict may be in the log. */
-    bool decided;     /* Its token has a verdict, and is not sent again. */
-    bool watched;     /* A caller holds the request and will close it. */
+    uint64_t move; /* The rename has begun the move of this number; or 0. */
+    bool decided;  /* Its token has a verdict, and is not sent again. */
+    bool watched;  /* A caller holds the request and will close it. */
     int result;
     char why[3 * DB_NAME_MAX + 256];
     void (*wake)(void *arg);
@@ -36,21 +34,8 @@ struct catalog_request {
 
 /* ---- proposing ----------------------------------------------------------- */
 
-static bool has_tokens(const struct node *n, unsigned group)
-{
-    return n->group[group].machine.catalog.active ||
-           features_enabled(n, FEATURE_CATALOG);
-}
-
 /* ENTRY_ENROLL has no field for a base, so the last six bytes of the id carry
- * the proposer's applied index. Earlier releases send random bytes there, which
- * read as an index far beyond the end of the log. */
-static struct uuid id_with_base(struct uuid id, uint64_t applied)
-{
-    put_le64(id.b + 8, applied << 16 | get_le16(id.b + 8));
-    return id;
-}
-
+ * the proposer's applied index. */
 static uint64_t base_of_id(const struct uuid *id)
 {
     return get_le64(id->b + 8) >> 16;
@@ -71,47 +56,6 @@ bool catalog_may_append(struct node *n, unsigned group, struct piece entry)
            entry_decode(entry.bytes, entry.len, &e) != 0 ||
            !groups_may_have_after(n->groups, group, base_of_id(&e.enroll.db),
                                   may_release_name);
-}
-
-static void encode_legacy(const struct node *n, unsigned group,
-                          const struct entry_change *e, struct buf *out)
-{
-    const struct machine *m = &n->group[group].machine;
-    struct entry_enroll enroll = {.node = e->node,
-                                  .page_size = e->page_size,
-                                  .pages = e->pages,
-                                  .checksum = e->checksum};
-    struct entry_move move = {
-        .db = e->db, .number = m->moves.number + 1, .group = e->to};
-    struct entry_shards grow = {
-        .action = SHARDS_BEGIN, .from = e->from, .to = e->to};
-    struct entry_holds drop = {.db = e->db, .node = e->node};
-
-    if (e->action == CHANGE_ENROLL) {
-        enroll.db = id_with_base(e->token, groups_applied(n->groups, group));
-        memcpy(enroll.name, e->name, sizeof enroll.name);
-        (void)entry_encode_enroll(&enroll, out);
-    } else if (e->action == CHANGE_RENAME) {
-        memcpy(move.name, e->new_name, sizeof move.name);
-        (void)entry_encode_move(&move, out);
-    } else if (e->action == CHANGE_SHARDS) {
-        (void)entry_encode_shards(&grow, out);
-    } else {
-        drop.node |= e->action == CHANGE_DROP ? 0 : DROP_MADE_ANEW;
-        (void)entry_encode_drop(&drop, out);
-    }
-}
-
-/* An entry of the older kind is unconditional, so this node must be up to date
- * and check the change itself. The leader checks an enrollment. */
-static bool may_send_legacy(struct node *n, unsigned group,
-                            const struct entry_change *e)
-{
-    return e->action == CHANGE_ENROLL ||
-           (n->groups != NULL && groups_quorum_fresh(n->groups, group) &&
-            groups_is_level(n->groups, group) &&
-            machine_check_change(&n->group[group].machine, e) ==
-                CHANGE_ACCEPTED);
 }
 
 struct entry_change catalog_change_of(enum change_action action,
@@ -156,15 +100,11 @@ int catalog_propose(struct node *n, unsigned group, struct entry_change *e)
     } else if (e->action != CHANGE_CHMOD) {
         e->base = m->catalog.decided;
     }
-    if (!has_tokens(n, group) && !may_send_legacy(n, group, e)) {
+    if (!features_have_base(n)) {
         return ERR_BUSY;
     }
     buf_init(&out, PACKET_BYTES_MAX);
-    if (has_tokens(n, group)) {
-        encode_change(e, &out);
-    } else {
-        encode_legacy(n, group, e, &out);
-    }
+    encode_change(e, &out);
     return propose_entry(&n->env, group, &out);
 }
 
@@ -253,23 +193,12 @@ static void finish_rejected(struct catalog_request *r,
     finish(r, verdict == CHANGE_BUSY ? ERR_BUSY : ERR_MISMATCH, reason);
 }
 
-/* An entry without a token has no verdict, so look for its effect. */
-static bool took_effect(const struct catalog_request *r)
+static bool has_new_name(const struct catalog_request *r)
 {
     const struct entry_change *e = &r->change;
-    struct node *n = r->node;
-    struct machine *m = &n->group[r->group].machine;
-    const struct machine_db *db;
+    const struct machine_db *db =
+        machine_find(&r->node->group[e->to].machine, e->new_name);
 
-    if (e->action == CHANGE_SHARDS) {
-        return m->shards == e->to;
-    }
-    if (e->action == CHANGE_DROP) {
-        const struct move_left *left = moves_left(&m->moves, &e->db);
-        return machine_find_uuid(m, &e->db) == NULL &&
-               (left == NULL || left->number != m->moves.number);
-    }
-    db = machine_find(&n->group[e->to].machine, e->new_name);
     return db != NULL && uuid_equal(&db->uuid, &e->db);
 }
 
@@ -285,7 +214,7 @@ static enum change_verdict verdict_of(const struct catalog_request *r)
         return verdict;
     }
     if (db == NULL) {
-        return took_effect(r) ? CHANGE_ACCEPTED : CHANGE_MOVING;
+        return has_new_name(r) ? CHANGE_ACCEPTED : CHANGE_MOVING;
     }
     return !db->frozen && m->moves.number == r->move ? CHANGE_NOT_ADOPTED
                                                      : CHANGE_MOVING;
@@ -302,7 +231,7 @@ static void check(struct catalog_request *r)
     if (verdict == CHANGE_MOVING && r->move == 0) {
         r->move = m->moves.number;
     }
-    if (verdict == CHANGE_ACCEPTED || (r->sent_legacy && took_effect(r))) {
+    if (verdict == CHANGE_ACCEPTED) {
         finish(r, 0, "accepted");
     } else if (verdict == 0 && c->decided - e->base > CATALOG_VERDICTS) {
         finish_unknown(r); /* A snapshot has skipped the verdict. */
@@ -312,36 +241,8 @@ static void check(struct catalog_request *r)
                "moved meanwhile. Try again");
     } else if (verdict == 0) {
         r->change.base = c->decided;
-    } else if (verdict != CHANGE_MOVING && !r->sent_legacy) {
+    } else if (verdict != CHANGE_MOVING) {
         finish_rejected(r, verdict);
-    }
-}
-
-/* Releases up to 6c5132bc, which lack FEATURE_VACANCIES, ignore `new_name` in a
- * drop, and keep a path's name only after a RECREATE. That entry fails if a
- * commit comes first, so the drop still follows it. */
-static void send_recreate(struct catalog_request *r)
-{
-    const struct entry_change *e = &r->change;
-    const struct database *db = catalog_find_uuid(r->node, &e->db);
-    struct entry_change recreate = *e;
-
-    if (db == NULL || database_is_of_directory(db) ||
-        features_enabled(r->node, FEATURE_VACANCIES)) {
-        return;
-    }
-    recreate.action = CHANGE_RECREATE;
-    r->sent_legacy |= catalog_propose(r->node, r->group, &recreate) == 0;
-}
-
-static void send_request(struct catalog_request *r)
-{
-    if (r->change.action == CHANGE_DROP && r->change.new_name[0] != '\0') {
-        send_recreate(r);
-    }
-    if (catalog_propose(r->node, r->group, &r->change) == 0 &&
-        !has_tokens(r->node, r->group)) {
-        r->sent_legacy = true;
     }
 }
 
@@ -363,7 +264,7 @@ void catalog_request_begin(struct node *n, unsigned group,
     if (out != NULL) {
         *out = r;
     }
-    send_request(r);
+    (void)catalog_propose(n, r->group, &r->change);
 }
 
 int catalog_request_result(struct catalog_request *r, void (*wake)(void *arg),
@@ -403,7 +304,7 @@ void catalog_requests_tick(struct node *n)
             n->env.now_us(n->env.data) >= r->deadline_us) {
             finish_unknown(r);
         } else if (!r->decided) {
-            send_request(r);
+            (void)catalog_propose(n, r->group, &r->change);
         }
     }
 }

@@ -1,9 +1,5 @@
 /* Proposes catalog changes (wire/catalog.h) and follows commands to their
- * verdict.
- *
- * Until all members support FEATURE_CATALOG, a change is checked on this node
- * and travels as an entry of the older kind, which has no token. The leader
- * also checks an enrollment of that kind. */
+ * verdict. */
 #ifndef NODE_CORE_CATALOG_CHANGE_H
 #define NODE_CORE_CATALOG_CHANGE_H
 
@@ -30,7 +26,8 @@ int catalog_propose(struct node *n, unsigned group, struct entry_change *e);
 
 /* Returns false if the leader must keep `entry` out of the log: it is an
  * ENTRY_ENROLL, and a name may have been released since it was proposed. Every
- * node would accept it, and so bring back a dropped or renamed database. */
+ * node would accept it, and so bring back a dropped or renamed database. Only
+ * nodes of release 1.2.0 propose such an entry, before FEATURES_BASE. */
 bool catalog_may_append(struct node *n, unsigned group, struct piece entry);
 
 /* Proposes a command until it has a verdict, for at most 20 seconds. If `out`

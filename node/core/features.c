@@ -12,6 +12,11 @@ bool features_enabled(const struct node *n, uint64_t feature)
     return (n->group[0].machine.features & feature) == feature;
 }
 
+bool features_have_base(const struct node *n)
+{
+    return features_enabled(n, FEATURES_BASE);
+}
+
 bool features_of_member(const struct node *n, uint64_t id, uint64_t feature)
 {
     return features_enabled(n, feature) ||
@@ -23,8 +28,7 @@ void features_announce(struct node *n, uint64_t peer)
 {
     struct buf out;
 
-    if (peer == n->env.node_id ||
-        !features_of_member(n, peer, FEATURE_EXTENSION)) {
+    if (peer == n->env.node_id) {
         return;
     }
     buf_init(&out, PACKET_BYTES_MAX);
@@ -52,82 +56,62 @@ void features_receive(struct node *n, uint64_t peer, const void *body,
     features_step(n);
 }
 
-/* Returns false if the entry is needed and could not be proposed. */
-static bool enable(const struct node *n, uint64_t features)
+static void enable(const struct node *n, uint64_t features)
 {
     struct buf out;
 
-    if (features_enabled(n, features)) {
-        return true;
+    if (!features_enabled(n, features)) {
+        buf_init(&out, PACKET_BYTES_MAX);
+        (void)entry_encode_features(features, &out);
+        (void)propose_entry(&n->env, 0, &out);
     }
-    buf_init(&out, PACKET_BYTES_MAX);
-    (void)entry_encode_features(features, &out);
-    return propose_entry(&n->env, 0, &out) == 0;
 }
 
-/* Returns false if a member with these features is known to lack `feature`,
- * which is beyond the hello. Its announcement may still be on its way. */
-static bool may_support(uint64_t features, uint64_t feature)
+static bool may_propose(const struct node *n)
 {
-    return (features & ~FEATURES_IN_HELLO) == 0
-               ? (features & FEATURE_EXTENSION) != 0
-               : (features & feature) != 0;
+    return n->groups != NULL && !n->stopping && n->group[0].caught_up &&
+           n->group[0].machine.registry.n > 0 && groups_is_level(n->groups, 0);
 }
 
-/* Returns the features that all members support. Singletons wait for the
- * epochs that fence them, unless a member is known to lack those. */
-static uint64_t common_features(const struct node *n)
-{
-    const struct registry *r = &n->group[0].machine.registry;
-    uint64_t common = features_supported();
-    bool expects_epochs = (common & FEATURE_EPOCHS) != 0;
-
-    for (unsigned i = 0; i < r->n; i++) {
-        uint64_t features = groups_features(n->groups, r->members[i].info.id);
-
-        common &= features;
-        expects_epochs &= may_support(features, FEATURE_EPOCHS);
-    }
-    if (expects_epochs && (common & FEATURE_EPOCHS) == 0) {
-        common &= ~FEATURE_APPLICATIONS;
-    }
-    return common;
-}
-
-/* Only the leader proposes, because only its registry is sure to list every
- * node that votes. */
+/* Only the leader's registry is sure to list every node that votes. */
 void features_step(struct node *n)
 {
     const struct registry *r = &n->group[0].machine.registry;
-    uint64_t common;
+    uint64_t common = features_supported();
 
-    if (n->groups == NULL || n->stopping || !n->group[0].caught_up ||
-        r->n == 0 || groups_leader(n->groups, 0) != n->env.node_id ||
-        !groups_is_level(n->groups, 0)) {
+    if (!may_propose(n) || groups_leader(n->groups, 0) != n->env.node_id) {
         return;
     }
-    common = common_features(n);
-    /* Without FEATURE_CATALOG a member cannot read the entry itself. */
-    if ((common & FEATURE_CATALOG) == 0) {
-        return;
+    for (unsigned i = 0; i < r->n; i++) {
+        common &= groups_features(n->groups, r->members[i].info.id);
     }
-    /* Enabling FEATURE_EXTENSION excludes earlier releases, so it waits until a
-     * later feature needs it. It then gets an entry before that feature,
-     * because those releases cannot decode a bit above 31. The second entry
-     * can be lost, so singletons and their epochs are both in that one. */
-    if ((common & ~FEATURES_IN_HELLO) == 0) {
-        (void)enable(n, common & ~FEATURE_EXTENSION);
-    } else if (enable(n, common & FEATURES_IN_HELLO & ~FEATURE_APPLICATIONS)) {
-        (void)enable(n, common);
+    enable(n, FEATURES_BASE | common);
+}
+
+static bool is_connected_to_majority(const struct node *n)
+{
+    uint64_t voters[NODES_MAX];
+    unsigned count = groups_voters(n->groups, 0, voters), connected = 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        connected += groups_is_connected(n->groups, voters[i]);
     }
+    return connected > count / 2;
 }
 
 void features_tick(struct node *n)
 {
-    if (!features_enabled(n, features_supported() & ~FEATURES_IN_HELLO)) {
+    if (!features_enabled(n, features_supported())) {
         for (unsigned i = 0; i < n->n_members; i++) {
             features_announce(n, n->members[i].id);
         }
     }
     features_step(n);
+    /* A leader of release 1.2.0 waits for every member, so a follower proposes
+     * too. That leader may also serve older nodes, which the entry would stop.
+     * They are not connected to this node, and must not be needed. */
+    if (may_propose(n) && groups_leader(n->groups, 0) != n->env.node_id &&
+        is_connected_to_majority(n)) {
+        enable(n, FEATURES_BASE);
+    }
 }

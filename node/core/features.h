@@ -5,7 +5,10 @@
  * the feature with an entry in the log of shard 0. An enabled feature stays
  * enabled across restarts and while members are down. A program that lacks an
  * enabled feature stops when it reads that entry, so it cannot take part any
- * more. */
+ * more.
+ *
+ * FEATURES_BASE is enabled without that wait, because a node refuses peers that
+ * lack it (consensus/peer_version.h). */
 #ifndef NODE_CORE_FEATURES_H
 #define NODE_CORE_FEATURES_H
 
@@ -19,6 +22,10 @@ struct node;
  * this before you propose a new kind of entry. After a start the result may be
  * false until this node has read the log of shard 0. */
 bool features_enabled(const struct node *n, uint64_t feature);
+
+/* Returns true if FEATURES_BASE is enabled. Catalog changes and singletons wait
+ * for that, because nodes of release 1.2.0 write older entries until then. */
+bool features_have_base(const struct node *n);
 
 /* Returns true if member `id` is known to support `feature`: the feature is
  * enabled, or the member is connected and has announced it. A bit above 11

@@ -12,7 +12,6 @@
 #include "node/core/members.h"
 #include "node/core/send.h"
 #include "replication/lease/lease.h"
-#include "wire/features.h"
 #include "wire/maintenance.h"
 
 #define REPORT_AGAIN_US 500000u
@@ -199,10 +198,6 @@ void role_propose(struct node *n, const struct role *r,
         return;
     }
     e.role.version = r->state.version + 1;
-    /* Earlier releases accept only generation 1 as a database's first. */
-    if (e.role.version == 1 && !features_enabled(n, FEATURE_SINGLETON_HOSTS)) {
-        e.role.generation = 1;
-    }
     buf_init(&out, PACKET_BYTES_MAX);
     (void)entry_encode_singleton(&e, &out);
     (void)propose_entry(&n->env, r->shard, &out);
@@ -229,10 +224,8 @@ bool roles_unavailable(const struct node *n, unsigned shard, char *why,
                      n->removed ? "was removed from the cluster"
                                 : "cannot reach a majority");
         }
-    } else if (!features_enabled(n, FEATURE_APPLICATIONS)) {
-        snprintf(why, size,
-                 "not all nodes are known to support singletons yet. If this "
-                 "lasts, start or upgrade the other nodes");
+    } else if (!features_have_base(n)) {
+        snprintf(why, size, "the cluster has not enabled singletons yet");
     } else {
         return false;
     }
@@ -372,8 +365,7 @@ void role_report(struct node *n, struct role *r,
     for (unsigned i = 0; out.err == 0 && i < n->n_members; i++) {
         uint64_t id = n->members[i].id;
 
-        if (id != n->env.node_id &&
-            features_of_member(n, id, FEATURE_SINGLETON_HOSTS)) {
+        if (id != n->env.node_id) {
             send_to_node(n, id, MESSAGE_EXTENSION, 0, &out);
         }
     }

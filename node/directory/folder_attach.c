@@ -259,14 +259,6 @@ static int attach(struct folder *f, const char *file, const char *name,
     if (is_being_renamed(f->node, name)) {
         return ERR_BUSY;
     }
-    /* Released nodes do not host escaped names. Attaching such a file before a
-     * majority is upgraded would make this node unhealthy. */
-    if (!known && strcmp(file, name) != 0 && !folder_peers_support(f->node)) {
-        snprintf(why, FOLDER_WHY_BYTES,
-                 "a majority of the voters must be running a release that "
-                 "supports this file name. Start or upgrade the other nodes");
-        return ERR_BUSY;
-    }
     if (source != BY_CLUSTER && content == FOLDER_CONTENT_SQLITE &&
         !is_ready_for_import(f, path, name, source)) {
         return ERR_BUSY;
@@ -352,7 +344,7 @@ int folder_consider(struct folder *f, const char *file,
         (source == BY_SCAN && folder_is_left_to_mirror(f, file))) {
         return record(f, file, 0, "");
     }
-    if (is_excluded(f, file)) { /* Only an earlier library asks for it. */
+    if (is_excluded(f, file)) {
         snprintf(why, FOLDER_WHY_BYTES,
                  "it matches -db-exclude. Restart the program with the current "
                  "library");

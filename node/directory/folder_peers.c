@@ -3,10 +3,8 @@
 #include <string.h>
 
 #include "node/core/catalog.h"
-#include "node/core/features.h"
 #include "node/core/members.h"
 #include "node/core/send.h"
-#include "wire/features.h"
 
 enum { QUESTION = '?', ANSWER = '=' };
 
@@ -25,21 +23,6 @@ static void send_text(struct node *n, uint64_t to, char kind, const char *text)
 void folder_peers_ask(struct node *n, const char *name)
 {
     send_text(n, ALL_PEERS, QUESTION, name);
-}
-
-bool folder_peers_support(const struct node *n)
-{
-    unsigned voters = 0, supporting = 0;
-
-    for (unsigned i = 0; i < n->n_members; i++) {
-        const struct groups_member *m = &n->members[i];
-        if (!m->replica) {
-            voters++;
-            supporting += m->id == n->env.node_id ||
-                          features_of_member(n, m->id, FEATURE_FILE_NAMES);
-        }
-    }
-    return supporting > voters / 2;
 }
 
 /* Returns the end of the database's path that encodes to `name`, or "". */
@@ -77,8 +60,7 @@ bool folder_peers_send(struct node *n, uint64_t to,
 {
     struct buf out;
 
-    if (to == n->env.node_id || !member_reached(n, to) ||
-        !features_of_member(n, to, FEATURE_FILES)) {
+    if (to == n->env.node_id || !member_reached(n, to)) {
         return false;
     }
     buf_init(&out, PACKET_BYTES_MAX);

@@ -12,9 +12,6 @@
 /* Asks all peers for the file name of `name`. */
 void folder_peers_ask(struct node *n, const char *name);
 
-/* Returns true if a majority of the voters can host escaped names. */
-bool folder_peers_support(const struct node *n);
-
 /* Handles a message. Returns true if it has written a file name to `file`. The
  * caller must check that name. */
 bool folder_peers_heard(struct node *n, uint64_t peer, const char *message,

@@ -13,7 +13,6 @@
 #include "node/copy/found_file.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
-#include "node/core/features.h"
 #include "node/core/job.h"
 #include "node/core/roles.h"
 #include "node/directory/location.h"
@@ -214,13 +213,6 @@ static bool check_target(struct node *n, const struct database *db,
     const struct entry_change *e = &v->change;
     const struct machine_db *old = catalog_lookup(n, e->new_name);
 
-    if (!features_enabled(n, FEATURE_FILES)) {
-        bool as_released = call->operation == FILE_CHECK_RENAME && old == NULL;
-        return stop(
-            v, as_released ? FILE_LOCAL : FILE_PENDING,
-            "all members must be connected once with this version. Start "
-            "or upgrade all nodes, or remove the ones that are lost");
-    }
     if (shards_active(n) || n->group[db->group].machine.moves.active ||
         (old != NULL && old->frozen)) {
         return stop(v, FILE_PENDING,

@@ -5,7 +5,6 @@
 
 #include "node/core/applications.h"
 #include "node/core/catalog.h"
-#include "node/core/features.h"
 #include "node/core/members.h"
 #include "node/hosting/files_barrier.h"
 #include "node/hosting/singleton_fence.h"
@@ -13,7 +12,6 @@
 #include "node/sessions/freshness.h"
 #include "replication/commit/idle_writer.h"
 #include "replication/lease/lease.h"
-#include "wire/features.h"
 #include "wire/maintenance.h"
 
 /* A host gives up the role after it has been unfit for this long. */
@@ -172,9 +170,7 @@ static void assess_host(struct database *db, struct role *r,
         role_note_application(n, r, &details->application);
         report_host(n, r, asked, details, answer);
     }
-    /* Nodes of earlier releases do not report their standbys. */
-    answer->has_standby = role_standbys(n, r) > 0 ||
-                          !features_enabled(n, FEATURE_SINGLETON_HOSTS);
+    answer->has_standby = role_standbys(n, r) > 0;
     answer->served = role_is_served(n, r);
 }
 

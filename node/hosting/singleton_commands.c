@@ -7,11 +7,9 @@
 #include "base/err.h"
 #include "node/core/applications.h"
 #include "node/core/catalog.h"
-#include "node/core/features.h"
 #include "node/core/members.h"
 #include "node/core/roles.h"
 #include "replication/lease/lease.h"
-#include "wire/features.h"
 #include "wire/maintenance.h"
 
 /* marmot drill repeats its request well within this time. */
@@ -124,12 +122,6 @@ static int set_maintenance(struct node *n, struct role *r,
                  "lists both",
                  r->name);
         return ERR_NOT_FOUND;
-    }
-    if (!features_enabled(n, FEATURE_MAINTENANCE)) {
-        snprintf(why, size,
-                 "not all nodes are known to support maintenance yet. Start or "
-                 "upgrade the other nodes");
-        return ERR_MISMATCH;
     }
     c->done = role_set_maintenance(n, r, c->kind == PANE_STOP);
     return 0;

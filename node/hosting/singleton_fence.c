@@ -6,7 +6,6 @@
 #include "node/core/features.h"
 #include "node/sessions/read_index.h"
 #include "replication/lease/lease.h"
-#include "wire/features.h"
 #include "wire/provisional.h"
 
 #define PROPOSE_AGAIN_US 300000u
@@ -86,8 +85,7 @@ bool singleton_fence_raise(struct node *n, struct role *r, char *why,
         return false;
     }
     first = next_unfenced(n, f, 0);
-    if (!features_enabled(n, FEATURE_EPOCHS) ||
-        (first == n->options->shards && has_all_shards(n))) {
+    if (first == n->options->shards && has_all_shards(n)) {
         f->done_us = f->done_us != 0 ? f->done_us : lease_clock_us(&n->env);
         return true;
     }
@@ -272,28 +270,11 @@ static bool confirm_epoch(struct group_state *g)
  * The shard is then new, or an instance is older than the feature. */
 static bool require_epoch(struct group_state *g)
 {
-    if (g->machine.epoch == 0 && features_enabled(g->node, FEATURE_EPOCHS) &&
-        g->caught_up && is_due(g->node, &g->epoch.due_us)) {
+    if (g->machine.epoch == 0 && features_have_base(g->node) && g->caught_up &&
+        is_due(g->node, &g->epoch.due_us)) {
         propose_epoch(g->node, g->group, &(struct uuid){{1}});
     }
     return g->machine.epoch != 0;
-}
-
-/* Returns true if a copy with this stamp may still be accepted. A provisional
- * stamp survives a move, so it lasts until every shard has an epoch. */
-static bool is_alive(struct node *n, const struct epoch_stamp *stamp,
-                     unsigned shard)
-{
-    bool is_rejected_everywhere = true;
-
-    if (stamp->epoch != STAMP_PROVISIONAL) {
-        return stamp->epoch != 0 && stamp->shard == shard &&
-               stamp->epoch == n->group[shard].machine.epoch;
-    }
-    for (unsigned i = 0; i < n->options->shards; i++) {
-        is_rejected_everywhere &= require_epoch(&n->group[i]);
-    }
-    return !is_rejected_everywhere;
 }
 
 enum stamp_result singleton_stamp_write(void *data,
@@ -305,18 +286,9 @@ enum stamp_result singleton_stamp_write(void *data,
     struct group_state *g = &n->group[shard];
     enum standing standing;
 
-    if (is_alive(n, stamp, shard)) {
-        return STAMP_VALID;
-    }
-    if (!features_enabled(n, FEATURE_EPOCHS) && n->group[0].caught_up) {
-        /* Only the supervisor's report tells whether files must precede, and
-         * a shard that is not read yet can have the writer's role. */
-        if (!has_read_all_shards(n) ||
-            standing_of(n, writer, 0) == STANDING_UNKNOWN) {
-            return STAMP_PENDING;
-        }
-        *stamp = (struct epoch_stamp){STAMP_PROVISIONAL, shard};
-        return STAMP_VALID;
+    if (stamp->epoch != 0 && stamp->shard == shard &&
+        stamp->epoch == g->machine.epoch) {
+        return STAMP_VALID; /* A copy with this stamp may still be accepted. */
     }
     if (!require_epoch(g) || !confirm_epoch(g)) {
         return STAMP_PENDING;

@@ -15,13 +15,7 @@
  * and any earlier stamp is rejected. No clock is involved, and the cost does
  * not depend on the number of databases. A shard that is added later is covered
  * by rule 2 alone. An instance of another singleton gets a new stamp, and its
- * write is proposed again.
- *
- * A role can exist without FEATURE_EPOCHS only if the cluster has had a member
- * of an older release (node/core/features.c). A node then refuses only the
- * instances that it knows to be deposed. It stamps the other writes
- * provisionally, so that the first successor with the feature excludes them
- * too (wire/provisional.h). */
+ * write is proposed again. */
 #ifndef NODE_HOSTING_SINGLETON_FENCE_H
 #define NODE_HOSTING_SINGLETON_FENCE_H
 

@@ -4,13 +4,11 @@
 #include <string.h>
 
 #include "base/out_of_memory.h"
-#include "node/core/features.h"
 #include "node/core/group_state.h"
 #include "node/core/send.h"
 #include "node/node.h"
 #include "wire/copies.h"
 #include "wire/durable.h"
-#include "wire/features.h"
 
 static const struct {
     uint8_t message; /* It carries the whole list. */
@@ -119,8 +117,7 @@ void reports_send(struct node *n, unsigned shard, enum report_kind kind,
         uint64_t id = n->members[i].id;
         if (id != n->env.node_id) {
             send_list(n, id, shard, kind,
-                      r->unsent[kind].count >= r->own[kind].count ||
-                          !features_of_member(n, id, FEATURE_REPORT_CHANGES));
+                      r->unsent[kind].count >= r->own[kind].count);
         }
     }
     report_list_close(&r->unsent[kind]);
@@ -189,9 +186,8 @@ static void put_records(struct report_list *list, const uint8_t *records,
     }
 }
 
-static void take_whole(struct node *n, struct peer_reports *peer,
-                       enum report_kind kind, const struct buf *payload,
-                       struct report_list *changed)
+static void take_whole(struct peer_reports *peer, enum report_kind kind,
+                       const struct buf *payload, struct report_list *changed)
 {
     struct report_list *list = &peer->lists[kind], present = {0};
     int count = formats[kind].count(payload->data, payload->len);
@@ -213,8 +209,6 @@ static void take_whole(struct node *n, struct peer_reports *peer,
     }
     report_list_close(&present);
     peer->has[kind] = true;
-    peer->copies_only = kind == REPORT_COPIES && n->groups != NULL &&
-                        !features_of_member(n, peer->node, FEATURE_DURABLE);
 }
 
 /* Returns false if the updated list differs from the sender's. */
@@ -254,7 +248,7 @@ enum report_kind reports_receive(struct node *n, uint64_t peer, unsigned shard,
     struct report_changes c;
 
     if (kind != REPORT_KINDS) {
-        take_whole(n, from, kind, payload, changed);
+        take_whole(from, kind, payload, changed);
         if (first[kind]) {
             reports_mark_all(n,
                              shard); /* A missing record now has a meaning. */
@@ -265,7 +259,7 @@ enum report_kind reports_receive(struct node *n, uint64_t peer, unsigned shard,
         }
     } else if (report_changes_decode(payload->data, payload->len, &c) == 0 &&
                (kind = kind_of(c.kind)) != REPORT_KINDS &&
-               (first[kind] || from->copies_only ||
+               (first[kind] ||
                 !take_changes(&from->lists[kind], kind, &c, changed))) {
         send_to_node(n, peer, MESSAGE_REPORT_ASK, shard,
                      &(struct buf){.data = &c.kind, .len = 1});

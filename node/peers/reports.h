@@ -2,8 +2,7 @@
  *
  * A node has one record of each kind for each database. It sends the records
  * that have changed, with a digest of all of them. A peer whose digest then
- * differs asks for the whole list. A peer without FEATURE_REPORT_CHANGES is
- * always sent the whole list.
+ * differs asks for the whole list.
  *
  * The last list of a peer stays valid while the peer is down, but not after
  * its removal, because its id may return with an empty disk. */
@@ -25,7 +24,6 @@ struct peer_reports {
     uint64_t node;
     bool has[REPORT_KINDS]; /* A whole list of this kind has arrived. */
     struct report_list lists[REPORT_KINDS];
-    bool copies_only;    /* The peer's release sends no REPORT_DURABLE. */
     uint64_t awaited_us; /* reports_awaited_us() was first called then; or 0. */
 };
 

@@ -8,9 +8,6 @@
 
 /* A question is repeated after this time, in case a packet was lost. */
 #define RETRY_US 50000u
-/* Leaders of earlier releases answer at once with the age of their last proof,
- * and have to be polled. */
-#define POLL_US 2000u
 
 static uint64_t now_of(const struct group_state *g)
 {
@@ -67,20 +64,15 @@ bool read_index_confirm(struct group_state *g, uint64_t moment_us,
 void read_index_packet(struct group_state *g, const struct lease_message *l)
 {
     struct read_index *r = g->read;
-    uint64_t age = lease_outlived_us(l->us);
 
     if (l->stamp > now_of(g)) {
         return;
     }
-    if (age < l->stamp && l->stamp - age > r->confirmed_us &&
+    if (l->stamp > r->confirmed_us &&
         (r->answer.since_us == 0 || l->term != r->answer.term)) {
-        r->answer.since_us = l->stamp - age;
+        r->answer.since_us = l->stamp;
         r->answer.index = l->index;
         r->answer.term = l->term;
-    }
-    if (l->us != 0) {
-        r->next_ask_us = r->asked_us + POLL_US;
-        wake_waiting(g);
     }
 }
 

@@ -148,7 +148,6 @@ struct machine {
     uint64_t epoch;           /* wire/epoch.h; 0 until the first ENTRY_EPOCH. */
     struct moves moves;
     struct catalog_state catalog;
-    bool stores_drops; /* All members can read snapshots with catalog.drops. */
     /* The oldest is first. No verdict depends on them, so nodes may differ. */
     struct former_name *former_names;
     unsigned n_former_names;

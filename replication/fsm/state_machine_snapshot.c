@@ -58,7 +58,6 @@ int machine_snapshot(const struct machine *m, struct buf *out)
         h.chmods = h.chmods || db->chmods != 0;
         h.n_dbs++;
     }
-    h.catalog.n_drops = m->stores_drops ? h.catalog.n_drops : 0;
     h.former_names.all = m->former_names;
     h.former_names.count = m->n_former_names;
     h.former_names.stored = m->stores_former_names;

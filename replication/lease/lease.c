@@ -334,13 +334,6 @@ static void release_if_idle(struct database *db)
     release(db, true);
 }
 
-static bool may_return_early(const struct database *db)
-{
-    const struct db_env *env = db->env;
-
-    return env->may_return_early != NULL && env->may_return_early(env->data);
-}
-
 /* Returns the txid that this node's proposals lead to, if all of them have left
  * for the leader and no session can add another. Otherwise returns 0. */
 static uint64_t last_proposed_txid(const struct database *db)
@@ -369,9 +362,9 @@ static void return_with_commit(struct database *db)
 {
     uint64_t txid = last_proposed_txid(db);
 
-    if (txid != 0 && may_return_early(db) && is_current(db) &&
-        !handover_in_doubt(db) && !is_importing(db) && db->m != NULL &&
-        db->m->page_size != 0 && !db->m->frozen) {
+    if (txid != 0 && is_current(db) && !handover_in_doubt(db) &&
+        !is_importing(db) && db->m != NULL && db->m->page_size != 0 &&
+        !db->m->frozen) {
         uint64_t term = db->lease.term;
 
         send_release(db, txid + 1);

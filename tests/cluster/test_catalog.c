@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "node/catalog/commands.h"
@@ -80,12 +81,13 @@ static void finish(struct sim *s, struct catalog_request *r, int result,
     sim_free(s);
 }
 
-static void a_feature_needs_every_member_once(void **state)
+static void only_later_features_need_every_member_once(void **state)
 {
     struct sim *s = start(2);
 
     (void)state;
-    assert_false(features_enabled(&s->nodes[A].node, FEATURE_CATALOG));
+    assert_true(features_have_base(&s->nodes[A].node));
+    assert_false(features_enabled(&s->nodes[A].node, FEATURE_CHMOD));
     node_start(&s->nodes[C]);
     pass(s, 10 * SECOND);
     for (unsigned k = A; k <= C; k++) {
@@ -94,11 +96,11 @@ static void a_feature_needs_every_member_once(void **state)
     node_start(&s->nodes[A]);
     node_start(&s->nodes[B]);
     pass(s, 10 * SECOND);
-    assert_true(features_enabled(&s->nodes[A].node, FEATURE_CATALOG));
+    assert_true(features_enabled(&s->nodes[A].node, FEATURE_CHMOD));
     sim_free(s);
 }
 
-static void a_drop_works_before_the_feature_is_enabled(void **state)
+static void a_drop_works_although_a_member_has_never_connected(void **state)
 {
     struct sim *s = start(2);
     struct catalog_request *r = NULL;
@@ -109,62 +111,80 @@ static void a_drop_works_before_the_feature_is_enabled(void **state)
         commands_drop(&s->nodes[A].node, sim_places[0], &r, why, sizeof why),
         0);
     node_turn_soon(&s->nodes[A]);
-    pass(s, SECOND);
-    assert_false(s->nodes[A].node.group[0].machine.catalog.active);
     finish(s, r, 0, 1);
 }
 
-static void keep_enrollment(void *data, struct piece entry)
+/* Proposes an enrollment as release 1.2.0 does before it enables features. */
+static struct uuid enroll_as_released(struct node *n, uint8_t attempt,
+                                      uint64_t applied)
 {
-    struct entry e;
-
-    assert_int_equal(entry_decode(entry.bytes, entry.len, &e), 0);
-    if (e.kind == ENTRY_ENROLL && e.enroll.pages > 0) {
-        *(struct entry_enroll *)data = e.enroll;
-    }
-}
-
-/* Releases the name of the imported database before the feature is enabled. A
- * repeated enrollment reaches the leader at once, or when the command has taken
- * effect. `new_name` is NULL for a drop. */
-static void repeat_enrollment_after(const char *new_name, bool at_once)
-{
-    struct sim *s = start(2);
-    struct sim_node *leader = &s->nodes[s->nodes[A].leads[0] != 0 ? A : B];
-    struct node *n = &leader->node;
-    struct catalog_request *r = NULL;
-    struct entry_enroll late = {0};
-    struct entry_change fresh = {.action = CHANGE_ENROLL};
-    char why[TEXT_MAX];
+    struct entry_enroll e = {.db = {{attempt}}, .node = n->env.node_id};
     struct buf out;
 
-    groups_reread(n->groups, 0, keep_enrollment, &late);
-    late.db.b[0] ^= 1; /* Each attempt has its own id. */
-    assert_int_equal(
-        new_name == NULL
-            ? commands_drop(n, late.name, &r, why, sizeof why)
-            : move_rename(n, late.name, new_name, &r, why, sizeof why),
-        0);
-    node_turn_soon(leader);
-    while (!at_once && result_of(r) == CATALOG_PENDING) {
-        pass(s, 10);
-    }
+    put_le64(e.db.b + 8, applied << 16);
+    snprintf(e.name, sizeof e.name, "%s", sim_places[0]);
     buf_init(&out, PACKET_BYTES_MAX);
-    assert_int_equal(entry_encode_enroll(&late, &out), 0);
+    assert_int_equal(entry_encode_enroll(&e, &out), 0);
     assert_int_equal(propose_entry(&n->env, 0, &out), 0);
+    return e.db;
+}
+
+static void release_name(struct node *n, struct uuid db, const char *new_name)
+{
+    struct entry_move move = {.db = db, .number = 1};
+    struct buf out;
+
+    buf_init(&out, PACKET_BYTES_MAX);
+    if (new_name == NULL) {
+        (void)entry_encode_drop(&(struct entry_holds){db, n->env.node_id},
+                                &out);
+    } else {
+        snprintf(move.name, sizeof move.name, "%s", new_name);
+        (void)entry_encode_move(&move, &out);
+    }
+    assert_int_equal(propose_entry(&n->env, 0, &out), 0);
+}
+
+/* A repeated enrollment reaches the leader at once, or when the name has been
+ * released. `new_name` is NULL for a drop. */
+static void repeat_enrollment_after(const char *new_name, bool at_once)
+{
+    struct sim_plan plan = {.seed = 1, .voters = 3, .quiet = true};
+    struct sim *s = sim_new(&plan);
+    struct sim_node *leader;
+    struct machine *m;
+    struct uuid db;
+    uint64_t applied;
+
+    node_start(&s->nodes[A]);
+    node_start(&s->nodes[B]);
+    pass(s, 10 * SECOND);
+    leader = &s->nodes[s->nodes[A].leads[0] != 0 ? A : B];
+    m = &leader->node.group[0].machine;
+    applied = groups_applied(leader->node.groups, 0);
+    db = enroll_as_released(&leader->node, 1, applied);
+    node_turn_soon(leader);
+    pass(s, SECOND);
+    assert_non_null(machine_find_uuid(m, &db));
+    release_name(&leader->node, db, new_name);
+    node_turn_soon(leader);
+    if (!at_once) {
+        pass(s, SECOND);
+    }
+    db = enroll_as_released(&leader->node, 2, applied);
     node_turn_soon(leader);
     pass(s, 3 * SECOND);
-    assert_false(n->group[0].machine.catalog.active);
-    assert_null(machine_find_uuid(&n->group[0].machine, &late.db));
+    assert_false(m->catalog.active);
+    assert_null(machine_find_uuid(m, &db));
 
     /* A node that has seen the command can use the name again. */
     s->plan.mutant = MUTANT_NO_FORMER_NAMES; /* Allow a second database. */
-    memcpy(fresh.name, late.name, sizeof fresh.name);
-    assert_int_equal(catalog_propose(n, 0, &fresh), 0);
+    db = enroll_as_released(&leader->node, 3,
+                            groups_applied(leader->node.groups, 0));
     node_turn_soon(leader);
     pass(s, SECOND);
-    assert_non_null(machine_find(&n->group[0].machine, late.name));
-    finish(s, r, 0, new_name == NULL);
+    assert_non_null(machine_find_uuid(m, &db));
+    sim_free(s);
 }
 
 static void a_late_enrollment_does_not_undo_a_drop(void **state)
@@ -285,8 +305,8 @@ static void a_detach_waits_for_the_verdict_of_the_import(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_feature_needs_every_member_once),
-        cmocka_unit_test(a_drop_works_before_the_feature_is_enabled),
+        cmocka_unit_test(only_later_features_need_every_member_once),
+        cmocka_unit_test(a_drop_works_although_a_member_has_never_connected),
         cmocka_unit_test(a_late_enrollment_does_not_undo_a_drop),
         cmocka_unit_test(a_late_enrollment_does_not_undo_a_rename),
         cmocka_unit_test(a_lost_command_is_repeated),

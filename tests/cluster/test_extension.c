@@ -13,12 +13,11 @@
 #include "tests/cluster/pass.h"
 #include "wire/features.h"
 
-#define LATER (UINT64_C(1) << 12 | UINT64_C(1) << 63)
+#define LATER (UINT64_C(1) << 22 | UINT64_C(1) << 63)
 
 enum { A, B, C };
 
 static uint64_t supported;
-static unsigned extensions_sent;
 
 uint64_t features_supported(void)
 {
@@ -30,7 +29,6 @@ static bool drop_extensions_of_c(struct sim *s, unsigned from, unsigned to,
 {
     (void)s;
     (void)to;
-    extensions_sent += p->kind == MESSAGE_EXTENSION;
     return from != C || p->kind != MESSAGE_EXTENSION;
 }
 
@@ -41,7 +39,6 @@ static struct sim *start(uint64_t features)
 
     log_set_level(LOG_ERROR + 1);
     supported = features;
-    extensions_sent = 0;
     s->net.orderly = false;
     s->net.gate = drop_extensions_of_c;
     for (unsigned k = A; k <= C; k++) {
@@ -54,7 +51,7 @@ static struct sim *start(uint64_t features)
 
 static void a_later_feature_is_enabled_once_all_announce_it(void **state)
 {
-    struct sim *s = start(FEATURES_IN_HELLO | LATER);
+    struct sim *s = start(FEATURES_BASE | LATER);
     const struct node *a = &s->nodes[A].node;
 
     (void)state;
@@ -77,7 +74,7 @@ static void a_node_that_dies_early_withholds_no_feature(void **state)
 {
     (void)state;
     log_set_level(LOG_ERROR + 1);
-    supported = FEATURES_IN_HELLO | LATER;
+    supported = FEATURES_BASE | LATER;
     for (uint64_t seed = 1; seed <= 5; seed++) {
         struct sim_plan plan = {.seed = seed, .voters = 3, .quiet = true};
         struct sim *s = sim_new(&plan);
@@ -99,11 +96,11 @@ static void a_node_that_dies_early_withholds_no_feature(void **state)
 
 static void an_announcement_ends_with_its_connection(void **state)
 {
-    struct sim *s = start(FEATURES_IN_HELLO | LATER);
+    struct sim *s = start(FEATURES_BASE | LATER);
 
     (void)state;
     node_kill(&s->nodes[B], false);
-    supported = FEATURES_IN_HELLO;
+    supported = FEATURES_BASE;
     node_start(&s->nodes[B]);
     pass(s, 10 * SECOND);
     assert_true(
@@ -112,26 +109,9 @@ static void an_announcement_ends_with_its_connection(void **state)
     sim_free(s);
 }
 
-static void the_extension_alone_excludes_no_earlier_release(void **state)
-{
-    struct sim *s = start(FEATURES_IN_HELLO);
-
-    (void)state;
-    assert_int_not_equal(extensions_sent, 0);
-    assert_false(features_enabled(&s->nodes[A].node, FEATURE_EXTENSION));
-    sim_free(s);
-}
-
-static void an_earlier_release_gets_no_extension(void **state)
-{
-    (void)state;
-    sim_free(start(FEATURES_IN_HELLO & ~FEATURE_EXTENSION));
-    assert_int_equal(extensions_sent, 0);
-}
-
 static void unknown_and_short_extensions_are_ignored(void **state)
 {
-    struct sim *s = start(FEATURES_IN_HELLO | LATER);
+    struct sim *s = start(FEATURES_BASE | LATER);
     struct node *a = &s->nodes[A].node;
     uint8_t bytes[] = {1, 0, 255, 255, 255, 255, 255, 255, 255, 255};
 
@@ -156,8 +136,6 @@ int main(void)
         cmocka_unit_test(a_later_feature_is_enabled_once_all_announce_it),
         cmocka_unit_test(a_node_that_dies_early_withholds_no_feature),
         cmocka_unit_test(an_announcement_ends_with_its_connection),
-        cmocka_unit_test(the_extension_alone_excludes_no_earlier_release),
-        cmocka_unit_test(an_earlier_release_gets_no_extension),
         cmocka_unit_test(unknown_and_short_extensions_are_ignored),
     };
 

@@ -7,14 +7,12 @@
 #include "node/catalog/commands.h"
 #include "node/cluster/move.h"
 #include "node/core/catalog_change.h"
-#include "node/core/features.h"
 #include "node/core/group_state.h"
 #include "node/core/roles.h"
 #include "node/hosting/singleton_fence.h"
 #include "replication/database.h"
 #include "tests/cluster/calm.h"
 #include "tests/sim/singleton.h"
-#include "wire/features.h"
 
 #define ROLE 0
 #define STEPS_MAX 400000
@@ -38,18 +36,6 @@ static void commit(struct sim *s, struct guest *g)
         pass(s, 20 * MS);
     }
     assert_true(guest_is_idle(g));
-}
-
-/* The other nodes do not learn of these features of B. */
-static struct sim *cluster_without(uint64_t features)
-{
-    struct sim *s = create(3, 0);
-
-    singleton_hide_features(&s->nodes[B], features, 1000 * SECOND);
-    file_bring_new(file_of(s, A));
-    write_on(start(s), A, 1);
-    assert_converges(s);
-    return s;
 }
 
 /* The instance runs on C, and A and B are standbys. */
@@ -152,55 +138,6 @@ static void a_commit_in_flight_does_not_follow_the_successor(void **state)
         commit(s, program_on(s, candidate_on(s, A)->running ? A : B));
         sim_free(s);
     }
-}
-
-/* The last node is upgraded just as C is cut off. */
-static void a_commit_from_before_the_upgrade_is_fenced_too(void **state)
-{
-    (void)state;
-    for (int hides_role = 0; hides_role <= 1; hides_role++) {
-        struct sim *s = start_on_c(cluster_without(FEATURE_EPOCHS));
-
-        return_late(s, hides_role);
-        pass(s, 0);
-        assert_true(features_enabled(&s->nodes[A].node, FEATURE_EPOCHS));
-        assert_true(!hides_role || s->report.stale > 0);
-        commit(s, program_on(s, candidate_on(s, A)->running ? A : B));
-        sim_free(s);
-    }
-}
-
-static void an_upgrade_fails_no_commit_of_the_instance(void **state)
-{
-    struct sim *s = start_on_c(cluster_without(FEATURE_EPOCHS));
-    struct guest *g = program_on(s, C);
-    uint64_t commits = guest_commits(g);
-
-    (void)state;
-    begin_transaction(s);
-    singleton_show_features(s);
-    cut_off_c(s, true);
-    pass(s, 300 * MS);
-    cut_off_c(s, false);
-    pass(s, 4 * SECOND); /* A simulated link can need 3 s to reconnect. */
-    commit(s, g);
-    assert_true(features_enabled(&s->nodes[C].node, FEATURE_EPOCHS));
-    assert_int_equal(guest_commits(g), commits + 2);
-    sim_free(s);
-}
-
-static void a_new_cluster_runs_no_instance_without_the_fence(void **state)
-{
-    struct sim *s = cluster_without(~FEATURES_IN_HELLO);
-
-    (void)state;
-    supervisor_start(&s->nodes[C], ROLE);
-    pass(s, 5 * SECOND);
-    assert_int_equal(s->report.instances, 0);
-    singleton_show_features(s);
-    pass(s, 3 * SECOND);
-    assert_int_equal(s->report.instances, 1);
-    sim_free(s);
 }
 
 /* C last heard from its supervisor under the former name of the database. */
@@ -519,10 +456,9 @@ static void a_held_commit_does_not_survive_a_takeover(void **state)
     sim_free(s);
 }
 
-/* While a member has release 1.0.0, no epoch makes the commit wait. */
-static void a_restarted_node_of_a_mixed_cluster_waits_for_files(void **state)
+static void a_restarted_node_waits_for_files(void **state)
 {
-    struct sim *s = cluster_without(FEATURE_EPOCHS);
+    struct sim *s = cluster(3, 1);
     struct sim_node *c = &s->nodes[C];
     uint64_t commits;
 
@@ -554,7 +490,7 @@ static bool hide_shard_1_from_c(struct sim *s, unsigned from, unsigned to,
 /* The program writes in shard 0, and its role is in the other one. */
 static void a_role_in_an_unread_shard_holds_a_commit_too(void **state)
 {
-    struct sim *s = cluster_without(FEATURE_EPOCHS);
+    struct sim *s = cluster(3, 1);
     struct sim_node *c = &s->nodes[C];
     unsigned role = 1;
     uint64_t commits;
@@ -587,9 +523,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_commit_in_flight_does_not_follow_the_successor),
-        cmocka_unit_test(a_commit_from_before_the_upgrade_is_fenced_too),
-        cmocka_unit_test(an_upgrade_fails_no_commit_of_the_instance),
-        cmocka_unit_test(a_new_cluster_runs_no_instance_without_the_fence),
         cmocka_unit_test(a_rename_and_a_drop_do_not_hide_the_successor),
         cmocka_unit_test(a_former_name_starts_no_second_instance),
         cmocka_unit_test(each_rule_of_the_fence_is_needed),
@@ -603,7 +536,7 @@ int main(void)
         cmocka_unit_test(a_dead_mirror_delays_one_commit),
         cmocka_unit_test(a_held_commit_outlasts_the_lease_of_its_write_lock),
         cmocka_unit_test(a_held_commit_does_not_survive_a_takeover),
-        cmocka_unit_test(a_restarted_node_of_a_mixed_cluster_waits_for_files),
+        cmocka_unit_test(a_restarted_node_waits_for_files),
         cmocka_unit_test(a_role_in_an_unread_shard_holds_a_commit_too),
     };
 

@@ -33,7 +33,6 @@ class LongRestore(RestoreCase):
 
     def with_rows(self, nodes, rows, **options):
         cluster = self.cluster(nodes, **options)
-        self.wait_staged_restores(cluster[1])
         first = make_large(cluster.folder / "first.db", "t", rows)
         self.succeeds("import", first, "main", node=cluster[1], timeout=900)
         first.unlink()

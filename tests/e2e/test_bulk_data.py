@@ -94,7 +94,6 @@ class SlowLinks(FilesCase, RestoreCase):
     @marmot.expensive
     def test_a_staged_restore(self):
         self.start()
-        self.wait_staged_restores(self.nodes[1])
         self.idle_singleton(self.nodes[3], "large.db", self.path(3))
         backup = self.nodes.folder / "backup.db"
         padding = "CREATE TABLE padding AS SELECT zeroblob(30000000)"

@@ -22,7 +22,6 @@ class DeletedFiles(FailCase, RestoreCase):
 
     def start_traced(self, node):
         self.trace_calls(node, "close")
-        self.wait_staged_restores(node)
         return make_large(node.cluster.folder / "source.db", "t", 35)
 
     def assert_closed_by_another_thread(self, node, name):

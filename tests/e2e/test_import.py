@@ -88,7 +88,7 @@ class Import(RestoreCase):
         cluster[2].start("-changes", cluster[2].folder / "changes")
         for node in cluster[1], cluster[3]:
             node.start()
-        self.wait_staged_restores(cluster[1].wait_ready())
+        cluster[1].wait_ready()
         first = make_large(cluster.folder / "first.db", "t", 35)
         self.succeeds("import", first, node=cluster[1])
         self.assertSees(cluster[2], [(35,)], COUNT)

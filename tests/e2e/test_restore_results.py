@@ -42,7 +42,6 @@ class Results(FailCase, RestoreCase):
         cluster = self.fail_cluster(1)
         node = cluster[1]
         armed = self.restart_with(node, rules)
-        self.wait_staged_restores(node)
         self.writes(cluster.session(1), "DROP TABLE wide")
         file = make_large(cluster.folder / "new.db", "new", megabytes)
         armed.on()
@@ -106,7 +105,7 @@ class Results(FailCase, RestoreCase):
             (node.folder / "dbs").mkdir()
             node.start("-db-dir", node.folder / "dbs")
         for node in cluster.nodes:
-            self.wait_staged_restores(node.wait_ready())
+            node.wait_ready()
         small = make_large(cluster.folder / "small.db", "new", 1)
         self.finish(self.begin(replica, "import", small), "not_done", "on a voter")
         self.assertEqual([*replica.folder.glob("dbs/small.db*")], [])

@@ -224,7 +224,6 @@ class Directories(RestoreCase):
             return marmot.run([marmot.PYTHON, "-c", CIPHER, path, script], True).stdout
 
         node = self.directory_node()
-        self.wait_staged_restores(node)
         live, copy = node.path("dbs/a"), node.folder / "copy.db"
         run(live, "CREATE TABLE t AS SELECT 1 AS a")
         self.succeeds("backup", "a.db", copy, node=node)

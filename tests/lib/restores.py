@@ -3,9 +3,8 @@
 import marmot
 import singleton
 from case import Case
-from marmot import eventually
 
-from pane import command, longest_turn, status
+from pane import command, longest_turn
 
 COUNT = "SELECT count(*) FROM t"
 
@@ -39,6 +38,3 @@ class RestoreCase(Case):
         print(f"longest turns: {turns} s")
         self.assertGreater(min(turns), 0)
         self.assertLess(max(turns), limit)
-
-    def wait_staged_restores(self, node):
-        self.assertTrue(eventually(lambda: status(node)["node"]["staged_restore"]))

@@ -10,9 +10,6 @@
 #include "tests/sim/check.h"
 #include "tests/sim/singleton.h"
 
-/* What the start of a successor has promised about an instance's commits. */
-enum fence { FENCE_NONE, FENCE_MIXED, FENCE_ALL };
-
 static void put(struct map *m, uint64_t key, uint64_t value)
 {
     bool is_new;
@@ -86,7 +83,6 @@ void check_may_start(const struct supervisor *v, const struct singleton *role)
 
         if (m != NULL && !m->dropped && m->instance.key == before &&
             db->copy.at.position.txid < m->instance.txid &&
-            !exempt(s, EXEMPT_MIXED_CLUSTER, v->is_unfenced && i != v->place) &&
             !exempt(s, EXEMPT_FORGOTTEN_DROP,
                     may_be_forgotten(s->check, before))) {
             violation(s,
@@ -122,14 +118,13 @@ void check_started(const struct supervisor *v)
 {
     struct check *c = v->node->sim->check;
     uint64_t key = instance_key(&v->candidate.seen.role);
-    enum fence fence = v->is_unfenced ? FENCE_MIXED : FENCE_ALL;
 
     check_one_role(v);
     c->singleton.place = v->place;
     put(&c->singleton.origins, key, number_of(c, &v->instance.db));
     while ((key = map_get(&c->singleton.predecessors, key)) != 0 &&
-           map_get(&c->singleton.succeeded, key) < fence) {
-        put(&c->singleton.succeeded, key, fence);
+           map_get(&c->singleton.succeeded, key) == 0) {
+        put(&c->singleton.succeeded, key, 1);
     }
 }
 
@@ -147,7 +142,6 @@ void check_instance_accepted(struct sim *s, struct model_db *m, uint64_t token)
 {
     const struct check *c = s->check;
     uint64_t key = map_get(&c->singleton.writers, token);
-    uint64_t fence;
 
     if (key == 0) {
         return;
@@ -156,9 +150,7 @@ void check_instance_accepted(struct sim *s, struct model_db *m, uint64_t token)
     s->report.instance_commits++;
     m->instance.key = key;
     m->instance.txid = m->position.txid;
-    fence = map_get(&c->singleton.succeeded, key);
-    if (fence != FENCE_NONE &&
-        !exempt(s, EXEMPT_MIXED_CLUSTER, fence == FENCE_MIXED) &&
+    if (map_get(&c->singleton.succeeded, key) != 0 &&
         !exempt(s, EXEMPT_FORGOTTEN_DROP, may_be_forgotten(c, key))) {
         violation(s,
                   "%s: transaction %" PRIu64

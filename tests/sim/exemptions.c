@@ -58,12 +58,6 @@ const struct exemption_entry exemptions[EXEMPTIONS] = {
          "A commit stops waiting for a mirror that is dead or exceeds "
          "-files-wait. A metric counts the commit, and status names the "
          "cause."},
-    [EXEMPT_MIXED_CLUSTER] =
-        {"mixed-cluster", 'A',
-         "While a member runs release 1.0.0, a takeover fences only the role's "
-         "database, as in that release. The fence is a write lock, which the "
-         "simulated supervisor does not take. Late commits are replicated like "
-         "any other."},
     [EXEMPT_DROPPED_ROLE] =
         {"dropped-role", 'A',
          "The role's database is dropped and recreated at once. An instance "

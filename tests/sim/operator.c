@@ -20,7 +20,6 @@
 #include "tests/sim/check.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
-#include "wire/features.h"
 #include "wire/placement.h"
 
 #define REMOVAL_US (15 * SECOND) /* a request may still be on its way */
@@ -290,13 +289,6 @@ static void drop(struct sim *s)
     }
 }
 
-/* Until all members have announced the feature, a snapshot loses former names.
- */
-static bool may_rename(const struct sim_node *via)
-{
-    return via != NULL && features_enabled(&via->node, FEATURE_FORMER_NAMES);
-}
-
 /* Does the new name belong to the group that has the old one? */
 static bool stays(const char *name, const char *to)
 {
@@ -312,7 +304,7 @@ static void move_one(struct sim *s)
     const char *name = check_name(s, place);
     char to[DB_NAME_MAX + 1], why[TEXT_MAX];
 
-    if (!may_rename(via) || name == NULL) {
+    if (via == NULL || name == NULL) {
         return;
     }
     do {
@@ -334,8 +326,7 @@ static void rename_one(struct sim *s)
     char to[DB_NAME_MAX + 1], why[TEXT_MAX];
 
     snprintf(to, sizeof to, "%s-%u", sim_places[place], (unsigned)draw(s, 8));
-    if (may_rename(via) && name != NULL &&
-        (s->plan.far_names || stays(name, to)) &&
+    if (via != NULL && name != NULL && (s->plan.far_names || stays(name, to)) &&
         move_rename(&via->node, name, to, NULL, why, sizeof why) == 0) {
         trace(s, via->number + 1, "rename", place, 0, 0);
         node_turn_soon(via);
@@ -363,9 +354,7 @@ static void provoke(struct sim *s, struct sim_node *via,
         return;
     }
     draw_bytes(s, &e.token, sizeof e.token);
-    if (features_enabled(&via->node, FEATURE_CATALOG)) {
-        (void)catalog_propose(&via->node, late->group, &e);
-    }
+    (void)catalog_propose(&via->node, late->group, &e);
 }
 
 static void on_late_change(struct sim *s, void *data)
@@ -398,8 +387,7 @@ static void race(struct sim *s)
     const struct catalog_state *c;
     struct entry_change e;
 
-    if (db == NULL || db->m == NULL ||
-        !features_enabled(&via->node, FEATURE_CATALOG)) {
+    if (db == NULL || db->m == NULL || !features_have_base(&via->node)) {
         return;
     }
     c = &via->node.group[db->group].machine.catalog;
@@ -414,8 +402,7 @@ static void race(struct sim *s)
     snprintf(e.new_name, sizeof e.new_name, "%s-%u", sim_places[place],
              (unsigned)draw(s, 8));
     if (!c->active || db->limbo != NULL ||
-        (e.action == CHANGE_RENAME &&
-         !(may_rename(via) && stays(e.name, e.new_name)))) {
+        (e.action == CHANGE_RENAME && !stays(e.name, e.new_name))) {
         return;
     }
     for (unsigned i = 0; i < 3; i++) {

@@ -376,9 +376,6 @@ static void go(struct sim *s)
     struct sim_node *owner =
         &s->nodes[draw(s, s->plan.voters - s->plan.witness)];
 
-    if (s->plan.singleton) {
-        singleton_delay_features(s);
-    }
     for (unsigned i = 0; i < s->n_nodes; i++) {
         if (s->plan.names && !s->nodes[i].witness) {
             choose_flags(&s->nodes[i]);

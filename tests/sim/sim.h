@@ -578,10 +578,6 @@ struct sim {
     bool forges;       /* leases are forgotten and forged */
     bool unsplit;      /* No transaction is sent in parts. */
     bool faulty, calm; /* faults happen; guests begin nothing by themselves */
-    /* Until then, no node learns of these features of a node (singleton.h). */
-    struct {
-        uint64_t node, features, until_us;
-    } hidden;
     struct db_times times;
     uint64_t rest_us;    /* between two transactions of a guest, at most */
     uint64_t answer_us;  /* that a guest waits for what became of a commit */

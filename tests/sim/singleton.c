@@ -5,15 +5,12 @@
 #include "node/hosting/singleton.h"
 #include "replication/database.h"
 #include "tests/sim/guest.h"
-#include "tests/sim/wrap.h"
-#include "wire/features.h"
 #include "wire/singleton_details.h"
 
 #define ASK_US (100 * MS)
 #define ASK_SOON_US (20 * MS)
 #define CLOCK_RATE_MAX 8
 #define CUT_MAX_US (8 * SECOND)
-#define SILENCE_MAX_US (8 * SECOND)
 #define END_US (40 * SECOND)
 #define RETURN_US (30 * SECOND) /* As in hosting/role/candidate.c. */
 
@@ -29,56 +26,6 @@ static uint64_t clock_of(struct supervisor *v)
     v->clock_us += (s->now_us - v->read_us) * (s->faulty ? v->clock_rate : 1);
     v->read_us = s->now_us;
     return v->clock_us;
-}
-
-/* ---- late features ------------------------------------------------------- */
-
-WRAP(uint64_t, groups_features, (const struct groups *g, uint64_t id));
-
-uint64_t sim_groups_features(const struct groups *g, uint64_t id)
-{
-    const struct sim *s = sim_now;
-    bool hides = id == s->hidden.node && s->now_us < s->hidden.until_us;
-
-    return real_groups_features(g, id) & ~(hides ? s->hidden.features : 0);
-}
-
-void singleton_hide_features(struct sim_node *node, uint64_t features,
-                             uint64_t us)
-{
-    struct sim *s = node->sim;
-
-    s->hidden.node = node->number + 1;
-    s->hidden.features = features;
-    s->hidden.until_us = s->now_us + us;
-}
-
-void singleton_show_features(struct sim *s)
-{
-    s->hidden.until_us = 0;
-    for (unsigned i = 0; i < s->n_nodes; i++) {
-        if (node_listens(&s->nodes[i])) {
-            features_step(&s->nodes[i].node);
-            node_turn_soon(&s->nodes[i]);
-        }
-    }
-}
-
-void singleton_delay_features(struct sim *s)
-{
-    struct sim_node *node = &s->nodes[draw(s, s->plan.voters)];
-
-    if (chance(s, 1, 3)) {
-        singleton_hide_features(node, FEATURE_EPOCHS, s->plan.faults_us);
-    } else if (chance(s, 1, 4)) {
-        singleton_hide_features(node, ~FEATURES_IN_HELLO,
-                                draw(s, SILENCE_MAX_US));
-    }
-}
-
-static bool began_mixed(const struct sim *s)
-{
-    return s->hidden.features == FEATURE_EPOCHS;
 }
 
 /* ---- the program --------------------------------------------------------- */
@@ -148,8 +95,6 @@ void supervisor_told(struct supervisor *v, const struct session_message *m)
     candidate_observe(&v->candidate, &answer, clock_of(v));
     v->candidate.wants_short = details.short_lease;
     if (answer.current && candidate_holds(&v->candidate)) {
-        v->is_unfenced = began_mixed(v->node->sim) &&
-                         !features_enabled(&v->node->node, FEATURE_EPOCHS);
         check_may_start(v, &answer.role);
     }
 }
@@ -202,7 +147,7 @@ void singleton_raise_epoch(struct sim_node *n, unsigned shard)
 {
     struct buf out;
 
-    if (node_listens(n) && features_enabled(&n->node, FEATURE_EPOCHS)) {
+    if (node_listens(n) && features_have_base(&n->node)) {
         buf_init(&out, PACKET_BYTES_MAX);
         (void)entry_encode_epoch(&(struct entry_epoch){.id = {{2}}}, &out);
         (void)propose_entry(&n->node.env, shard, &out);
@@ -243,11 +188,7 @@ void singleton_proposed(const struct guest *g)
     if (g->instance_key == 0 || !s->faulty) {
         return;
     }
-    if (began_mixed(s) && s->now_us < s->hidden.until_us && chance(s, 1, 2)) {
-        /* The upgrade ends while this commit is on its way. */
-        singleton_show_features(s);
-        cut_off(g->node, draw_between(s, CUT_MAX_US / 2, CUT_MAX_US));
-    } else if (chance(s, 1, 6)) {
+    if (chance(s, 1, 6)) {
         singleton_raise_epoch(g->node, (unsigned)draw(s, SIM_SHARDS));
     } else if (chance(s, 1, 15)) {
         cut_off(g->node, draw(s, CUT_MAX_US));

@@ -39,17 +39,8 @@ struct supervisor {
     uint64_t
         exit_at_us; /* The program has got SIGTERM, and exits then; or 0. */
     struct uuid taken_in; /* It last proposed to hold this database's role. */
-    bool is_unfenced;     /* Its node let it start in a mixed cluster. */
     struct sim_mirror mirror; /* It runs if plan.mirror is set. */
 };
-
-/* Hides these features of `node` for `us`. FEATURE_EPOCHS alone stands for
- * release 1.0.0. Call it before the nodes start. */
-void singleton_hide_features(struct sim_node *node, uint64_t features,
-                             uint64_t us);
-void singleton_show_features(struct sim *s);
-/* Hides features in some random runs. */
-void singleton_delay_features(struct sim *s);
 
 /* Starts the supervisor of one host, or those of all hosts. */
 void supervisor_start(struct sim_node *n, unsigned place);

@@ -28,13 +28,10 @@
 #include "vfs/file/image/image.h"
 #include "vfs/file/restricted.h"
 #include "vfs/shared/managed.h"
-#include "wire/features.h"
 
 #define RECORD_AGAIN_US 1000000u
 #define AGAIN_US 1000000u /* An entry that is not seen by then is repeated. */
 #define PERMISSIONS_POLL_US 10000u
-#define FEATURES_WAIT_US 2000000u
-#define PATH_EXTRA_WAIT_US 8000000u /* FEATURE_FILES is enabled later. */
 #define REPLICA_US 10000000u /* A voter has this long to enroll a database. */
 
 /* ---- entries ------------------------------------------------------------- */
@@ -87,7 +84,8 @@ uint64_t catch_up_entry_wait_us(const struct node *n, const struct database *db)
 {
     /* A waiting writer must not create an empty database in the place of a file
      * that has just arrived. */
-    if (db->m == NULL && (!has_home(n, db->name) || may_be_renamed(n, db) ||
+    if (db->m == NULL && (!features_have_base(n) || !has_home(n, db->name) ||
+                          may_be_renamed(n, db) ||
                           (!list_empty(&db->waiters) && file_has_come(db)))) {
         return AGAIN_US / 5;
     }
@@ -98,61 +96,27 @@ uint64_t catch_up_entry_wait_us(const struct node *n, const struct database *db)
     return resend_wait_us(db);
 }
 
-/* A new cluster enables its features shortly after all members have connected.
- */
-static bool awaits_features(struct database *db, uint64_t extra_us)
-{
-    if (db->enrollment.features_until_us == 0) {
-        db->enrollment.features_until_us = db_now(db) + FEATURES_WAIT_US;
-    }
-    return db_now(db) < db->enrollment.features_until_us + extra_us;
-}
-
 /* A renamed database that comes from the archive is not named after its file.
- * Returns false if the enrolment should wait. */
-static bool add_path(struct node *n, struct database *db,
+ */
+static void add_path(struct node *n, struct database *db,
                      struct entry_change *e)
 {
     const char *file = location_of(n, db);
     char name[DB_NAME_MAX + 1];
 
-    if (!folder_names_encode(file, name) ||
-        strlen(file) >= sizeof e->file.path || strcmp(name, db->name) == 0) {
-        return true;
+    if (folder_names_encode(file, name) && strlen(file) < sizeof e->file.path &&
+        strcmp(name, db->name) != 0) {
+        memcpy(e->file.path, file, strlen(file) + 1);
     }
-    if (!features_enabled(n, FEATURE_FILES)) {
-        return !awaits_features(db, PATH_EXTRA_WAIT_US);
-    }
-    memcpy(e->file.path, file, strlen(file) + 1);
-    return true;
 }
 
-/* Returns false if the enrolment should wait. */
-static bool add_permissions(struct node *n, struct database *db,
+static void add_permissions(struct node *n, struct database *db,
                             struct entry_change *e)
 {
     restricted_read(db->path, n->options->db_dir, &e->access);
     if (file_access_of(&e->access, &e->token).mode != e->access.mode) {
         e->token.b[0] = 0; /* The stem has marked an earlier file as private. */
     }
-    if (e->access.mode == 0 || features_enabled(n, FEATURE_APPLICATIONS)) {
-        return true;
-    }
-    if (e->access.owner[0] != '\0' && awaits_features(db, 0)) {
-        return false;
-    }
-    if (e->access.owner[0] != '\0' || db->import != NULL) {
-        log_warn("permissions_not_replicated",
-                 "db=%s mode=%o why=\"some nodes have not run this version "
-                 "yet, so the other copies may get another owner. Check the "
-                 "owner and the mode on each host\"",
-                 db->name, e->access.mode);
-    }
-    if (db->import == NULL) {
-        file_access_mark_id(&e->access, &e->token);
-    }
-    e->access = (struct file_access){0};
-    return true;
 }
 
 /* Each attempt has its own id, so that none can bring back a dropped database.
@@ -177,11 +141,12 @@ void catch_up_enroll(struct node *n, struct database *db)
                              .checksum = db->checksum.sum};
 
     ASSERT(db->m == NULL && !db->env->replica);
-    if (!choose_id(db, &e.token) || !former_name_claim(n, db, &e.token) ||
-        !add_path(n, db, &e) || !add_permissions(n, db, &e)) {
+    if (!choose_id(db, &e.token) || !former_name_claim(n, db, &e.token)) {
         note_proposed(db, ERR_BUSY);
         return;
     }
+    add_path(n, db, &e);
+    add_permissions(n, db, &e);
     if (!binding_propose(n, db, &e.token)) {
         note_proposed(db, 0); /* Each failed write is logged. */
         return;
@@ -205,8 +170,7 @@ static bool enroll_permissions(struct node *n, struct database *db)
 {
     struct entry_change e = {.action = CHANGE_ENROLL, .token = db->m->uuid};
 
-    if (db->m->page_size != 0 || machine_access(db->m).mode != 0 ||
-        !features_enabled(n, FEATURE_APPLICATIONS)) {
+    if (db->m->page_size != 0 || machine_access(db->m).mode != 0) {
         return false;
     }
     restricted_read(db->path, n->options->db_dir, &e.access);

@@ -201,9 +201,6 @@ static void a_drop_is_remembered_until_a_successor_follows(void **state)
     submit(w, next);
     submit(w, drop);
     world_init(&other);
-    assert_int_equal(copy_by_snapshot(w, &other), SNAPSHOT_VERSION_CATALOG);
-    assert_null(machine_find_drop(&other.machine, &drop.db));
-    w->machine.stores_drops = true;
     assert_int_equal(copy_by_snapshot(w, &other), SNAPSHOT_VERSION_DROPS);
     assert_string_equal(machine_find_drop(&other.machine, &drop.db)->name, "a");
     next.token.b[UUID_STEM_BYTES]++;
