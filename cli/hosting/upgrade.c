@@ -81,6 +81,32 @@ static bool check_others(void)
     return fits;
 }
 
+/* The new version would refuse such a member, and a second upgrade would then
+ * take the majority from the old nodes. A stopped node has no status. */
+static bool check_member_versions(void)
+{
+    json_t *status = node_service_status();
+    const json_t *peers = json_object_get(status, "peers");
+    bool fits = true;
+    char room[32];
+
+    for (size_t i = 0; fits && i < json_array_size(peers); i++) {
+        const json_t *peer = json_array_get(peers, i);
+        const char *version =
+            json_string_value(json_object_get(peer, "version"));
+
+        fits = version == NULL || !version_is_too_old(version) ||
+               json_is_true(json_object_get(peer, "self")) ||
+               !json_is_true(json_object_get(peer, "connected")) ||
+               system_fail(
+                   "%s runs version %s, and this version "
+                   "needs " VERSION_OLDEST_PEER " or later. " VERSION_REMEDY,
+                   show_text(peer, "address", room), version);
+    }
+    json_decref(status);
+    return fits;
+}
+
 /* The caller frees the array. */
 static struct host_node *nodes_to_restart(const struct call *c, unsigned *count)
 {
@@ -232,12 +258,12 @@ static bool upgrade_nodes(const struct release *release,
 static bool upgrade(const struct call *c, const struct release *release,
                     const struct host_node *nodes, unsigned count)
 {
-    for (unsigned i = 0; !call_has(c, "yes") && i < count; i++) {
+    for (unsigned i = 0; i < count; i++) {
         bool is_outdated;
 
         node_service_select(&nodes[i]);
-        if (!find_outdated(release, &is_outdated) ||
-            (is_outdated && !check_others())) {
+        if (!check_member_versions() || !find_outdated(release, &is_outdated) ||
+            (is_outdated && !call_has(c, "yes") && !check_others())) {
             return false;
         }
     }
