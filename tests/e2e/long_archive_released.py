@@ -1,6 +1,5 @@
 """Each release writes an archive, which this version restores and continues."""
 
-import subprocess
 
 import marmot
 from archive_renames import RenameCase
@@ -9,11 +8,10 @@ from archive import Minio
 
 
 class Release090(RenameCase):
-    commit = "6c5132bc"
+    version = "0.9.0"
 
     def setUp(self):
-        subprocess.run([marmot.ROOT / "scripts/build-release", self.commit], check=True)
-        self.program = marmot.ROOT / f"build/release-{self.commit}/marmot"
+        self.program = marmot.release(self.version) / "marmot"
         super().setUp()
 
     def start_site(self, cluster):
@@ -54,7 +52,7 @@ class Release090(RenameCase):
 
 
 class EarlierRelease(Release090):
-    commit = "b7f1a39c"
+    version = "0.5.0"
 
 
 class EarlierReleaseInABucket(EarlierRelease):

@@ -60,7 +60,6 @@ class Upgrade(lines.LinesCase):
         keys = itertools.count(10**6, -1)
 
         def write(node, seconds):
-            """The two versions order these rows and key changes differently."""
             with marmot.Session(node.path(), busy_ms=20000) as session:
                 self.writes(session, "CREATE TABLE IF NOT EXISTS t(k TEXT PRIMARY KEY)")
                 for _ in range(10 * seconds):

@@ -1,7 +1,6 @@
 """Real members and renames fill the lists of BOUNDS.md."""
 
 import shutil
-import subprocess
 
 import marmot
 from case import ROWS
@@ -11,7 +10,6 @@ from sharding import names
 
 import pane
 
-RELEASE = "1127a750"  # 1.2.0
 NODES_MAX = 64
 RENAMES_MAX = 1000
 
@@ -37,8 +35,7 @@ class FullLists(MemberCase):
             shutil.rmtree(node.raft)
 
     def test_holders_that_filled_the_list_in_the_previous_release_are_replaced(self):
-        subprocess.run([marmot.ROOT / "scripts/build-release", RELEASE], check=True)
-        self.start(3, marmot.ROOT / f"build/release-{RELEASE}/marmot")
+        self.start(3, marmot.release("1.2.0") / "marmot")
         for first in range(4, NODES_MAX + 1, 8):
             self.add_and_remove_replicas(range(first, first + 8))
         self.hosts[3].kill()

@@ -389,7 +389,6 @@ class Changes(Case):
             done = pane.command("switchover", "main", node.id, node=cluster[1])
             self.assertEqual(done.returncode, 0, done.stdout)
             self.assertActive(node)
-        self.assertIsNone(role(cluster[1])["standbys"])
         for command in "backup", "restore":
             done = pane.command(
                 command, "main", cluster.folder / "b.db", node=cluster[1]

@@ -1,4 +1,4 @@
-"""Whole upgrades under load. `make upgrade` runs them from several releases."""
+"""Whole upgrades under load. `make upgrade` and `make upgrade-stopped` select the release."""
 
 import marmot
 from released import ReleasedCluster
@@ -6,82 +6,103 @@ from released import ReleasedCluster
 import pane
 
 NEW_LIBRARY = {"LD_PRELOAD": marmot.PRELOAD}
-# Every tenth row takes several pages.
-INSERT = "INSERT INTO rows VALUES(?1, ?2, randomblob(iif(?2 % 10, 9, 9000)))"
 
 
-class Upgrade(ReleasedCluster):
+class UnderLoad(ReleasedCluster):
     schema = "CREATE TABLE rows(tag, n, payload); CREATE INDEX tags ON rows(tag, n)"
+    # Every tenth row takes several pages.
+    insert = "INSERT INTO rows VALUES(?1, ?2, randomblob(iif(?2 % 10, 9, 9000)))"
     databases = ("main", "other")
     flags = ("-shards", 2, "-max-log-entries", 64)
 
-    def start_writers(self, node, tag, env=None):
-        for name in self.databases:
-            session = self.released.session(node.id, name, busy_ms=60000, env=env)
-            session.send(
-                "rows_until",
-                tag=f"{tag}{node.id}",
-                sql=INSERT,
-                seconds=3600,
-                rate=50,
-                ends_with=str(self.released.folder / "finish"),
-            )
-            self.writers.append((node, name, f"{tag}{node.id}", session))
-
-    def wait_for_commits(self):
-        """Each writer on a running node commits more than the log keeps."""
-
-        def counts():
-            query = "SELECT count(*) FROM rows WHERE tag = ?"
-            return [
-                marmot.read_plain(node.path(name), query, tag)[0][0]
-                for node, name, tag, _ in self.writers
-                if node.running()
-            ]
-
-        before = counts()
-        grew = marmot.eventually(
-            lambda: all(b > a + 64 for a, b in zip(before, counts(), strict=True)), 120
-        )
-        self.assertTrue(grew, (before, counts()))
-
-    def upgrade(self, stop):
-        cluster, self.writers = self.released, []
-        for node in cluster.nodes:
+    def setUp(self):
+        super().setUp()
+        for node in self.released.nodes:
             self.start_writers(node, "old")
         self.wait_for_commits()
-        for node in cluster.nodes:
-            stop(node)
-            self.wait_for_commits()
-            node.program = marmot.MARMOT
-            node.start().wait_ready()
-            self.start_writers(node, "new", NEW_LIBRARY)
-            self.wait_for_commits()
-        (cluster.folder / "finish").touch()
-        outcomes = [(name, tag, s.receive()) for _, name, tag, s in self.writers]
-        for key in "acknowledged", "unknown":
-            print(f"     {sum(len(o[key]) for _, _, o in outcomes)} commits {key}")
-        self.assertDurable(outcomes)
 
-    def assertDurable(self, outcomes):
+    def upgrade_node(self, node, stop):
+        stop(node)
+        self.wait_for_commits()
+        node.program = marmot.MARMOT
+        node.start().wait_ready()
+        self.start_writers(node, "new", NEW_LIBRARY)
+        self.wait_for_commits()
+
+    def stop_cleanly(self, node):
+        self.assertEqual(node.stop(), 0)
+
+    def assertDurable(self):
         """The rows survive a crash of all nodes, and reach a node that joins."""
-        cluster = self.released
+        cluster, outcomes = self.released, self.finish_writers()
         for node in cluster.nodes:
             node.kill()
         cluster.start()
-        cluster.add(4, cluster.nodes[:1]).start().wait_ready()
+        cluster.add(9, cluster.nodes[:1]).start().wait_ready()
         for name in self.databases:
-            self.writes(cluster.session(4, name), "INSERT INTO rows(n) VALUES(0)")
+            self.writes(cluster.session(9, name), "INSERT INTO rows(n) VALUES(0)")
             self.assertSamePages(cluster, name)
-            self.assertIntact(cluster[4], name)
+            self.assertIntact(cluster[9], name)
         for name, tag, outcome in outcomes:
-            self.assertHolds(cluster[4], tag, outcome, name)
+            for node in cluster.nodes:
+                self.assertHolds(node, tag, outcome, name)
         done = pane.command("verify", node=cluster[1])
         self.assertEqual(done.returncode, 0, done.stdout)
 
+
+class Rolling(UnderLoad):
+    def upgrade(self, stop):
+        for node in self.released.nodes:
+            self.upgrade_node(node, stop)
+        self.assertDurable()
+
     def test_each_node_stops_and_returns_upgraded(self):
-        self.upgrade(lambda node: self.assertEqual(node.stop(), 0))
+        self.upgrade(self.stop_cleanly)
         self.assertEqual(list(self.released.folder.glob("*/*.before-marmot-*")), [])
 
     def test_each_node_is_killed_and_returns_upgraded(self):
         self.upgrade(marmot.Node.kill)
+
+
+class RollingWithoutOneMember(UnderLoad):
+    """Version 1.2.0 enables no feature until that member has connected."""
+
+    absent = 1
+
+    def test_an_upgraded_follower_changes_the_catalog(self):
+        cluster = self.released
+        leader = cluster[pane.placed_leaders(cluster[1])[0]]
+        first, second = (node for node in cluster.nodes if node is not leader)
+        self.assertFalse(pane.status(leader)["node"]["staged_restore"])
+        self.upgrade_node(first, self.stop_cleanly)
+        marmot.make_database(first.path("third"), "CREATE TABLE t AS SELECT 1")
+        for node in first, leader:
+            done = pane.command("attach", f"third={node.path('third')}", node=node)
+            self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertSees(leader, [(1,)], "SELECT * FROM t", "third")
+        self.assertEqual(pane.leaders(first)[0], leader.id)
+        for node in second, leader:
+            self.upgrade_node(node, self.stop_cleanly)
+        absent = cluster.gone.pop()
+        absent.program = marmot.MARMOT
+        cluster.nodes.append(absent.start().wait_ready())
+        self.assertDurable()
+
+
+class Stopped(UnderLoad):
+    """The writers keep the release's library, and run until the nodes are back."""
+
+    def upgrade(self, stop):
+        stop(self.released)
+        for node in self.released.nodes:
+            node.program = marmot.MARMOT
+        self.released.start()
+        self.start_writers(self.released[1], "new", NEW_LIBRARY)
+        self.wait_for_commits()
+        self.assertDurable()
+
+    def test_after_a_clean_stop(self):
+        self.upgrade(lambda cluster: self.assertEqual(cluster.stop(), [0, 0, 0]))
+
+    def test_after_a_kill(self):
+        self.upgrade(lambda cluster: [node.kill() for node in cluster.nodes])

@@ -1,4 +1,4 @@
-"""The data directories of a release open whole. `make upgrade` selects the release."""
+"""The data directories of a release open whole. `make upgrade-stopped` selects the release."""
 
 import unittest
 

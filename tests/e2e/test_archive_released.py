@@ -4,7 +4,6 @@ import glob
 import json
 import pathlib
 import tarfile
-import unittest
 
 import marmot
 from archive_recovery import RecoveryCase
@@ -51,37 +50,3 @@ class Stored(RenameCase):
         for path in self.objects("c.db/**/*.ltx"):
             with self.subTest(path=path), self.without(path):
                 self.assert_never_silently_wrong()
-
-
-@unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
-class Upgrade(RecoveryCase):
-    def released_site(self, *flags):
-        cluster = self.site(3, *flags, start=False)
-        for node in cluster.nodes:
-            node.program = marmot.RELEASE / "marmot"
-        return self.start_site(cluster)
-
-    def test_both_versions_archive_while_the_cluster_is_mixed(self):
-        times = {}
-        for text, flags in ("a", []), ("ab", ["-archive-restore"]):
-            cluster = self.released_site(*flags)
-            times[text] = self.write(cluster[1], text[-1])
-            # A released node hangs if a database arrives while it stops.
-            for node in cluster.nodes:
-                node.wait_log(r"attached db=a\.db")
-            if not flags:
-                cluster.stop()
-        self.assertEqual(self.text(), "ab")
-        # The others keep running: the release cannot restart on Debian 13.
-        cluster[1].stop()
-        cluster[1].program = marmot.MARMOT
-        cluster[1].start("-db-dir", cluster[1].folder / "data").wait_ready()
-        times["abc"] = self.write(cluster[1], "c")
-        for node in cluster[1], cluster[2]:
-            self.command("verify", "-archive", node=node)
-        cluster[1].stop()
-        times["abcd"] = self.write(cluster[2], "d")  # The index lacks this commit.
-        cluster.stop()
-        self.assertEqual(self.text(), "abcd")
-        times["abcde"] = self.write(self.site(1, "-archive-restore")[1], "e")
-        self.assertEqual([self.text("-at", at) for at in times.values()], [*times])

@@ -10,7 +10,6 @@ from contextlib import closing
 from unittest import mock
 
 import marmot
-import released
 from case import ROWS, Case
 
 import pane
@@ -117,30 +116,6 @@ class CleanRestart(RestartCase):
             node.wait_log(rf"scrubbed db={name} pages=\d+ damaged=0")
         # It begins after 5 s, and the last database waits for seven others.
         self.assertGreater(time.monotonic() - started, 5 + 7 * 3 / 16)
-
-
-class GoingBack(released.ReleasedCluster):
-    injects_failures = True
-    schema = f"{ROWS}; INSERT INTO rows VALUES('first', zeroblob({2 * MIB}))"
-
-    def setUp(self):
-        with mock.patch.object(marmot, "FAST_FOLDER", None):
-            super().setUp()
-
-    def restart_as(self, node, program):
-        self.assertEqual(node.stop(), 0)
-        node.program = program
-        node.start().wait_ready()
-
-    def test_the_released_version_leaves_hashes_that_are_not_used(self):
-        node = self.released[3]
-        self.restart_as(node, marmot.MARMOT)
-        self.restart_as(node, self.before)
-        self.writes(self.released.session(1), "UPDATE rows SET tag = 'later'")
-        self.assertSees(node, [("later",)], TAGS)
-        self.restart_as(node, marmot.MARMOT)
-        self.assertIn("hashes_not_used db=main", node.log())
-        self.assertSameFiles(self.released)
 
 
 @marmot.expensive

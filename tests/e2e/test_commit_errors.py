@@ -93,7 +93,5 @@ class CommitErrors(FailCase):
                     "INSERT INTO rows VALUES('rival', 1)")
         with self.assertRaises(marmot.SqlError) as caught:
             old.sql("COMMIT")
-        # Libraries up to release 7e8d81b report the first.
-        self.assertIn(caught.exception.name,
-                      ("SQLITE_IOERR_WRITE", "SQLITE_ABORT_ROLLBACK"))
+        self.assertEqual(caught.exception.name, "SQLITE_ABORT_ROLLBACK")
         self.assertSees(cluster[1], [("rival", 1)], ALL)

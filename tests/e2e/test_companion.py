@@ -5,7 +5,6 @@ import http.client
 import os
 import re
 import signal
-import subprocess
 import time
 import unittest
 
@@ -23,7 +22,6 @@ GENERATIONS = "SELECT DISTINCT generation, node FROM log ORDER BY rowid"
 SOME_WORK = """
 WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100000) SELECT max(i) FROM n
 """
-RELEASE = "fea86da5"
 BOTH = ["web", "worker"]
 # Listens late, and records how long the first client waits for an answer.
 LOSES_FIRST_CONNECTION = "import time; time.sleep(3)" + WEB.replace(
@@ -148,36 +146,6 @@ class Role(Companions):
         wrapped.process.terminate()
         self.assertSees(cluster[3], [(1, 1), (2, 2)], GENERATIONS)
         self.assertEqual(health(cluster[3])[0], 200)  # It has no application.
-
-    @marmot.expensive
-    def test_the_role_moves_to_and_from_a_host_of_the_previous_release(self):
-        subprocess.run([marmot.ROOT / "scripts/build-release", RELEASE], check=True)
-        released = marmot.ROOT / f"build/release-{RELEASE}/marmot"
-        cluster = self.cluster(3, start=False)
-        marmot.make_database(cluster[1].path(), ROWS)
-        cluster[3].program = released
-        first = self.application(start_nodes(cluster)[1]).start()
-        self.assertBecomes(first.state, "running")
-        wrapped = Supervisor(cluster[3], launcher=(released,))
-        self.addCleanup(wrapped.kill)
-        self.assertBecomes(lambda: health(cluster[3]), (200, "healthy"))
-        self.assertBecomes(lambda: health(cluster[1]), (200, "healthy"))
-        refused = pane.command("stop", "shop", node=cluster[1])
-        self.assertIn("upgrade the other nodes", refused.stdout)
-        self.succeeds(cluster[1], "switchover", "shop", "3")
-        self.assertEqual((first.state(), first.running()), ("standby", []))
-
-        cluster[3].stop()
-        cluster[3].program = marmot.MARMOT
-        cluster[3].start().wait_ready()
-        self.assertBecomes(
-            lambda: pane.command("stop", "shop", node=cluster[1]).returncode, 0
-        )
-        time.sleep(5)  # The released supervisor would take a vacant role after 3 s.
-        self.assertEqual(wrapped.pids(), [wrapped.process.pid])
-        wrapped.kill()
-        self.succeeds(cluster[2], "resume", "main")
-        self.assertEqual(first.running(), BOTH)
 
     def test_the_next_host_starts_with_the_mirrored_files(self):
         cluster = self.nodes(2, databases=("main", "files"))

@@ -322,7 +322,7 @@ class SeparateContainers(Case):
 
     @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
     def test_a_writer_with_a_released_library_causes_a_warning(self):
-        cluster, library = self.start(), marmot.RELEASE / "libmarmot-preload.so"
+        cluster, library = self.start(), marmot.release("0.5.0") / "libmarmot-preload.so"
         self.open_transaction(cluster, "env", f"LD_PRELOAD={library}")
 
         def warnings():

@@ -21,7 +21,7 @@ class MistakenForCorrupt(Case):
         cluster = self.cluster(size, start=False)
         marmot.make_database(cluster[1].path(), ROWS)
         for node in cluster.nodes:
-            node.program = marmot.RELEASE / "marmot"
+            node.program = marmot.release("0.5.0") / "marmot"
             node.env = {"LD_LIBRARY_PATH": DEBIAN_13}
         session = cluster.start().session(1)
         for _ in range(30):

@@ -271,9 +271,7 @@ assert os.system("LD_PRELOAD= cp a.bak ../copy") == 0""")
 
     def test_a_later_host_gets_the_path_of_a_renamed_database(self):
         self.start("-max-log-entries", 16)
-        self.program(
-            'os.rename("a.db", "b.db")'
-        )  # It waits for the cluster's features.
+        self.program('os.rename("a.db", "b.db")')
         self.assertEqual(
             pane.command("rename", "b.db", "shop", node=self.nodes[1]).returncode, 0
         )

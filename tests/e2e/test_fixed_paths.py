@@ -3,7 +3,6 @@
 import os
 import socket
 import struct
-import subprocess
 
 import marmot
 from case import Case
@@ -12,7 +11,6 @@ from sharding import names
 
 import pane
 
-COMMIT = "6c5132bc"
 
 
 class FixedPaths(Case):
@@ -74,8 +72,7 @@ class FixedPaths(Case):
 
     @marmot.expensive
     def test_a_node_of_the_previous_release_keeps_its_paths(self):
-        subprocess.run([marmot.ROOT / "scripts/build-release", COMMIT], check=True)
-        self.start("-shards", "2", third=marmot.ROOT / f"build/release-{COMMIT}/marmot")
+        self.start("-shards", "2", third=marmot.release("1.2.0") / "marmot")
         self.replace_and_recreate()
         # A node goes back to that release while its paths are empty.
         self.delete()
@@ -113,20 +110,8 @@ class FixedPaths(Case):
         self.assertEmptyPaths("alpha", "beta")
         self.create(3)
 
-    def await_features(self):
-        """A rename in -db-dir waits for the features that snapshots with drops need."""
-        directory = self.hosts[3].folder / "others"
-        directory.mkdir()
-        self.hosts[3].stop()
-        self.hosts[3].start("-db-dir", directory).wait_ready()
-        with marmot.Session(str(directory / "a"), busy_ms=30000) as session:
-            session.sql("CREATE TABLE t(a)")
-        self.call("mv", directory / "a", directory / "b")
-        self.call("rm", directory / "b")
-
     def miss_in_snapshot(self, action):
         self.start("-shards", "1", "-max-log-entries", "16")
-        self.await_features()
         self.rename("main", "shop")
         self.hosts[3].stop()
         action()

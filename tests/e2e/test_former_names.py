@@ -2,7 +2,6 @@
 
 import itertools
 import os
-import subprocess
 import time
 
 import marmot
@@ -10,8 +9,6 @@ from case import ROWS, Case
 from sharding import names
 
 import pane
-
-RELEASE = "5b649a85"
 
 
 class FormerNames(Case):
@@ -147,15 +144,14 @@ class FormerNames(Case):
         self.assertEqual([*node.folder.glob("own/[a-z]*"), *node.folder.glob("*.before*")], [])
 
     @marmot.expensive
-    def test_a_rename_of_the_previous_release_is_recorded_after_the_upgrade(self):
-        subprocess.run([marmot.ROOT / "scripts/build-release", RELEASE], check=True)
-        self.start(marmot.ROOT / f"build/release-{RELEASE}/marmot")
+    def test_a_rename_of_version_1_1_0_is_recorded_after_the_upgrade(self):
+        self.start(marmot.release("1.1.0") / "marmot")
         self.rename("main", "alpha")
         self.compact()
-        self.hosts[1].program = marmot.MARMOT
+        for node in self.hosts.nodes:
+            node.program = marmot.MARMOT
         self.restart("main", "main")
         self.rename("alpha", "beta")
-        self.hosts[2].program = marmot.MARMOT
         self.restart("main", "main")
         self.assertBecomes(lambda: pane.status(self.hosts[2])["former_names"].get("main"), "beta")
         self.restart("beta", "beta")

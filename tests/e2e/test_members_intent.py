@@ -313,7 +313,7 @@ class NamesWithoutDns(PeersCase):
 @marmot.expensive
 @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
 class WithReleasedNodes(PeersCase):
-    """The hosts from the third on run version 0.5.0."""
+    """The hosts from the third on run the previous release."""
 
     def hosts(self, n):
         cluster = super().hosts(n)

@@ -1,11 +1,9 @@
-"""A rolling upgrade of `-files` from 1.0.0, which kept its state inside the directory."""
+"""An upgrade of `-files` from 1.0.0, which kept its state inside the directory."""
 
-import subprocess
 
 import marmot
 from mirrored_files import FilesCase, start_node, tree
 
-RELEASE = "fea86da5"
 
 
 class Upgrade(FilesCase):
@@ -14,12 +12,6 @@ class Upgrade(FilesCase):
         supervisor.process.terminate()
         supervisor.process.wait(marmot.DEADLINE)
 
-    def upgrade(self, app, node):
-        node.stop()
-        node.program = marmot.MARMOT
-        start_node(node).wait_ready()
-        app.start(node)
-
     def write(self, app, name):
         (app.directory() / name).parent.mkdir(exist_ok=True)
         (app.directory() / name).write_text(name)
@@ -27,12 +19,11 @@ class Upgrade(FilesCase):
             self.assertArrives(app, node)
 
     @marmot.expensive
-    def test_old_and_new_hosts_take_turns_and_nothing_is_lost(self):
-        subprocess.run([marmot.ROOT / "scripts/build-release", RELEASE], check=True)
+    def test_the_state_is_converted_and_nothing_is_lost(self):
         cluster = self.cluster(3, databases=(), start=False, flags=["-db-subdirs"])
         first, second, third = cluster.nodes
         for node in cluster.nodes:
-            node.program = marmot.ROOT / f"build/release-{RELEASE}/marmot"
+            node.program = marmot.release("1.0.0") / "marmot"
         for node in [start_node(node) for node in cluster.nodes]:
             node.wait_ready()
         app = self.running(cluster)
@@ -44,35 +35,30 @@ class Upgrade(FilesCase):
 
         self.stop(app, second)
         (app.directory() / "d/key").write_text("changed meanwhile")
-        self.upgrade(app, second)
         self.write(app, "d/from-old")
-        self.assertFalse(old.exists())
-        self.assertEqual((app.saved(second) / saved).read_text(), "saved by 1.0.0")
-        self.assertVerdict(second, "healthy", f"{app.saved(second)} has files")
-
-        app.switch_to(second)
-        self.write(app, "e/from-new")
-        app.switch_to(first)
-        self.write(app, "e/from-old")
 
         # Version 1.0.0 leaves out an SQLite file, and keeps an edit after a stop.
-        marmot.make_database(
-            app.directory() / "map.gpkg", "CREATE TABLE t(a)", "delete"
-        )
+        marmot.make_database(app.directory() / "map.gpkg", "CREATE TABLE t(a)", "delete")
         app.directory().chmod(0o2751)
-        for node in third, second, first:
+        for node in third, first:
             self.stop(app, node)
         (app.directory() / "d/key").write_text("edited after the stop")
         expected = tree(app.directory())
-        self.upgrade(app, first)
+        cluster.stop()
+        for node in cluster.nodes:
+            node.program = marmot.MARMOT
+            start_node(node)
+        app.start(first.wait_ready())
         self.assertEqual(app.wait_for_start(), expected)
-        self.upgrade(app, third)
-        app.start(second)
+        app.start(second, third)
         for node in second, third:
             self.assertArrives(app, node)
-            self.assertBecomes(
-                lambda n=node: app.directory(n).stat().st_mode & 0o7777, 0o2751
-            )
-        for node in first, third:
+            self.assertBecomes(lambda n=node: app.directory(n).stat().st_mode & 0o7777, 0o2751)
+        self.assertEqual((app.saved(second) / saved).read_text(), "saved by 1.0.0")
+        self.assertVerdict(second, "healthy", f"{app.saved(second)} has files")
+        for node in cluster.nodes:
             self.assertFalse((app.directory(node) / ".marmot-files").exists())
+        for node in first, third:
             self.assertFalse(app.saved(node).exists())
+        app.switch_to(second)
+        self.write(app, "e/from-new")

@@ -98,11 +98,16 @@ class Programs(Case):
         self.assertBecomes(lambda: len(programs(self.node)), 1)
         self.assertNotIn("none", methods(self.node).values())
 
-    def test_a_released_library_has_no_method(self):
+    def test_a_library_reports_its_version_unless_it_is_1_2_0(self):
         library = {"LD_PRELOAD": marmot.RELEASE / marmot.PRELOAD.name}
-        session = self.hosts.session(1, env=library)
-        self.writes(session, INSERT)
-        self.assertEqual(methods(self.node), {session.process.pid: None})
+        old, new = self.hosts.session(1, env=library), self.hosts.session(1)
+        for session in old, new:
+            self.writes(session, INSERT)
+        version = pane.status(self.node)["node"]["version"].partition("+")[0]
+        self.assertEqual(
+            {p["pid"]: (p["method"], p["version"]) for p in programs(self.node)},
+            {old.process.pid: ("vfs", None), new.process.pid: ("vfs", version)},
+        )
 
     def test_the_list_is_limited(self):
         script = "for i in $(seq 65); do (echo \"$1\"; cat <&3) | sqlite3 -cmd '.timeout 20000' $0 & done; wait"

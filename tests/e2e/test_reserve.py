@@ -349,14 +349,6 @@ class Outages(Case):
 class Released(ReleasedCluster):
     schema = SCHEMA
 
-    def test_a_released_node_makes_no_reservation(self):
-        library = {"LD_PRELOAD": marmot.BUILD / "libmarmot-preload.so"}
-        reader = self.released.session(1, busy_ms=30000, env={**RESERVE, **library})
-        self.writes(reader, INSERT)
-        begin_reading(reader)
-        self.writes(self.released.session(1), COUNT)
-        self.assertRefused(reader, COUNT, "SQLITE_BUSY_SNAPSHOT")
-
     def test_a_released_library_waits_for_a_reservation(self):
         node = self.released[1]
         node.stop()

@@ -113,6 +113,27 @@ class WithoutSystemd(MachineCase):
         self.type("ls /opt/marmot/docs/old/B.md && release/bin/marmot upgrade")
         self.assertEqual(self.type("! diff -r release /opt/marmot"), "Only in /opt/marmot: notes\n")
 
+    @marmot.expensive
+    def test_an_upgrade_is_refused_while_a_member_is_too_old(self):
+        self.type(f"{INIT} localhost")
+        self.type("echo >>release/bin/marmot")
+        nodes = [
+            self.reader.start(
+                f"/mnt/build/{marmot.release('1.1.0').name}/marmot -node-id {n} "
+                f"-bind 127.0.0.1:816{n} -bind-pane localhost:600{n} -db-path /srv/{n}.db "
+                f"-bootstrap {3 - n}@127.0.0.1:816{3 - n}"
+            )
+            for n in (1, 2)
+        ]
+        self.assertTrue(marmot.eventually(lambda: self.type("marmot status -all; :").count("1.1.0+") > 2))
+        said = self.type("! release/bin/marmot upgrade -yes")
+        self.assertRegex(said, "8162 runs version 1.1.0.* stop all nodes.* to 1.2.0 first")
+        self.type("! cmp -s release/bin/marmot /opt/marmot/bin/marmot")
+        for node in nodes:
+            node.terminate()
+            node.wait_for(" stopped ")
+        self.type("release/bin/marmot upgrade && cmp release/bin/marmot /opt/marmot/bin/marmot")
+
     def test_a_user_that_is_only_a_number_stays_one_in_the_token(self):
         self.type("/mnt/release/bin/marmot init -user 4321 localhost 192.0.2.1")
         self.type("marmot token > token && marmot uninstall && mv /var/lib/marmot old")

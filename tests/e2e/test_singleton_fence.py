@@ -2,9 +2,7 @@
 
 import signal
 import sqlite3
-import statistics
 import subprocess
-import time
 
 import marmot
 import tenants
@@ -17,7 +15,6 @@ from tenants import Tenants
 
 import pane
 
-RELEASE = "fea86da5"
 ROLE = "role.db"
 ROWS = "SELECT a FROM t ORDER BY a"
 # Prints the instance's variable. The test writes in the program's place.
@@ -43,17 +40,6 @@ class Hosts(Tenants):
             node.start()
         for node in self.hosts.nodes:
             self.assertReady(node, self.count)
-
-    def downgrade_third(self):
-        """Call it before the start. The cluster then cannot enable the fence."""
-        subprocess.run([marmot.ROOT / "scripts/build-release", RELEASE], check=True)
-        self.hosts[3].program = marmot.ROOT / f"build/release-{RELEASE}/marmot"
-
-    def upgrade_third(self):
-        self.hosts[3].stop()
-        self.hosts[3].program = self.hosts[1].program
-        self.assertReady(self.hosts[3].start(), self.count)
-        time.sleep(3)  # Nodes announce and enable features once a second.
 
     def supervise(self, node, *command):
         supervisor = Supervisor(
@@ -176,17 +162,6 @@ class Fence(Hosts):
         self.assertGreater(len({db["shard"] for db in databases}), 2)
         self.lose_writes_in_flight(self.network.links(1))
 
-    @marmot.expensive
-    def test_an_upgrade_fences_the_instance_that_is_running(self):
-        self.create(9)
-        self.downgrade_third()
-        self.start_behind_proxy()
-        # The released node must be able to read all that these commits add to the log.
-        self.writes(self.session(1, "t8", self.old), "CREATE TABLE u(a)")
-        self.writes(self.session(3, "t8", {}), "DROP TABLE u")
-        self.upgrade_third()
-        self.lose_writes_in_flight(self.network.links(1))
-
 
 class Files(Case):
     @marmot.expensive
@@ -223,41 +198,3 @@ class Files(Case):
 
         self.assertTrue(eventually(is_taken, every=0.5))
         self.assertFalse(is_stored("late", 4))
-
-
-class Speed(Hosts):
-    # Each instance prints the time of its first commit.
-    SCRIPT = """sqlite3 "$0" ".timeout 30000" "INSERT INTO t VALUES(1)" &&
-        date "+instance %s.%N"; exec sleep 600"""
-
-    def start_writer(self, node):
-        node.folder.joinpath("singleton.log").write_text("")
-        return self.supervise(node, "sh", "-c", self.SCRIPT, tenants.path(node, "t7"))
-
-    def takeover_seconds(self):
-        """Returns the median time from a SIGTERM to the successor's first commit."""
-        active, seconds = self.start_writer(self.hosts[1]), []
-        self.await_instance(active)
-        for node in [self.hosts[2], self.hosts[1]] * 4:
-            standby = self.start_writer(node)
-            self.assertTrue(eventually(lambda s=standby: "standby" in s.log()))
-            began = time.time()
-            active.process.terminate()
-            self.await_instance(standby)
-            seconds.append(float(instances(standby)[0]) - began)
-            active.process.wait(marmot.DEADLINE)
-            active = standby
-        active.process.terminate()
-        active.process.wait(marmot.DEADLINE)
-        return statistics.median(seconds)
-
-    @marmot.expensive
-    def test_the_fence_of_1000_databases_adds_at_most_a_second(self):
-        self.create(1000)
-        self.downgrade_third()
-        self.start_nodes()
-        without = self.takeover_seconds()
-        self.upgrade_third()
-        fenced = self.takeover_seconds()
-        print(f"\ntakeover: {without:.2f} s without the fence, {fenced:.2f} s with it")
-        self.assertLessEqual(fenced - without, 1)

@@ -1,11 +1,9 @@
 """Subdirectories of -db-dir after an upgrade from 1.2.0, which left them local."""
 
-import subprocess
 
 import marmot
 from managed_paths import WRITE, PathsCase, rows_of
 
-RELEASE = "1127a750"
 CACHE, TENANT = "cache/local.db", "acme/main.db"
 
 
@@ -101,10 +99,9 @@ class Upgrade(PathsCase):
 
     @marmot.expensive
     def test_the_release_is_upgraded_one_node_at_a_time(self):
-        subprocess.run([marmot.ROOT / "scripts/build-release", RELEASE], check=True)
         cluster = self.directories()
         for node in cluster.nodes:
-            node.program = marmot.ROOT / f"build/release-{RELEASE}/marmot"
+            node.program = marmot.release("1.2.0") / "marmot"
             self.make_local(node, CACHE)
         self.make_local(cluster[1], TENANT)
         self.start(cluster.nodes)

@@ -14,7 +14,6 @@ import tenants
 from case import Case
 from released import ReleasedCluster
 
-OLDEST = marmot.ROOT / "build" / "sqlite-3.40.0"
 SECONDS = 300  # The writers stop earlier, when the upgrade is complete.
 
 
@@ -23,8 +22,6 @@ class Upgrade(ReleasedCluster):
         """As a package does: an orderly stop, and a start."""
         self.assertEqual(node.stop(), 0, node.log())
         node.program = program
-        # The release cannot reopen a Raft log with SQLite 3.46, not even its own.
-        node.env = {"LD_LIBRARY_PATH": OLDEST} if program == self.before else {}
         node.start().wait_ready()
 
     def test_node_by_node_and_one_back(self):
@@ -107,10 +104,7 @@ class Tenants(Case):
         ]
         for node in cluster.nodes:
             self.wait_for_more_tenants(cluster[3])
-            # The released node hangs after this log line if a tenant arrived during its stop.
-            node.process.terminate()
-            node.wait_log(rf"stopped node={node.id} status=0")
-            node.kill()
+            self.assertEqual(node.stop(), 0)
             node.program = marmot.MARMOT
             node.start().wait_ready()
         self.wait_for_more_tenants(cluster[3])

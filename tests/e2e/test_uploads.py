@@ -5,7 +5,6 @@ import os
 import pathlib
 import re
 import signal
-import subprocess
 import time
 
 import marmot
@@ -14,7 +13,6 @@ from mirrored_files import UPLOADER, FilesCase, start_node
 
 import pane
 
-RELEASE = "5b649a85"
 START = 'mkdir "$1/${MARMOT_SINGLETON%:*}.$2"'
 NAMES = "SELECT name FROM uploads"
 
@@ -64,19 +62,19 @@ class Failures(UploadsCase):
         self.lose_active_host(app)
 
     @marmot.expensive
-    def test_a_cluster_of_version_1_1_0_upgrades_under_uploads(self):
-        subprocess.run([marmot.ROOT / "scripts/build-release", RELEASE], check=True)
+    def test_supervisors_of_version_1_1_0_are_reported_until_they_restart(self):
         cluster = self.cluster(3, databases=(), start=False)
         for node in cluster.nodes:
-            node.program = marmot.ROOT / f"build/release-{RELEASE}/marmot"
+            node.program = marmot.release("1.1.0") / "marmot"
         for node in [start_node(node) for node in cluster.nodes]:
             node.wait_ready()
         app = self.uploading(cluster)
+        cluster.stop()
         for node in cluster.nodes:
-            node.stop()
             node.program = marmot.MARMOT
-            start_node(node).wait_ready()
-            self.assertLosesNothing(app)
+            start_node(node)
+        self.assertLosesNothing(app)
+        for node in cluster.nodes:
             self.assertVerdict(node, "healthy", "files-not-awaited")
             process = app.supervisors[node].process
             process.terminate()

@@ -31,7 +31,7 @@ MARMOT = pathlib.Path(os.environ.get("MARMOT_NODE", BUILD / "marmot")).resolve()
 PRELOAD = BUILD / "libmarmot-preload.so"
 EXTENSION = BUILD / "libmarmot"  # SQLite adds the suffix
 # scripts/build-release and scripts/python-modules provide these directories.
-RELEASE = pathlib.Path(os.environ.get("MARMOT_BEFORE", ROOT / "build/release")).resolve()
+RELEASE = pathlib.Path(os.environ.get("MARMOT_BEFORE", ROOT / "build/release-1.2.0")).resolve()
 MODULES = ROOT / "build" / "python"
 CHILD = ROOT / "tests" / "lib" / "child.py"
 PYTHON = "/usr/bin/python3" if os.path.exists("/usr/bin/python3") else sys.executable
@@ -113,6 +113,12 @@ def cli(path, *sql, preload=True, timeout_ms=None, timeout=60):
         args += ["-cmd", f".timeout {timeout_ms}"]
     return run([*args, path, *sql], preload, timeout,
                env={"LD_LIBRARY_PATH": ""})
+
+
+def release(version):
+    """Returns the directory with the programs of a release, and builds them if necessary."""
+    subprocess.run([ROOT / "scripts/build-release", version], check=True, stdout=subprocess.DEVNULL)
+    return ROOT / f"build/release-{version}"
 
 
 def eventually(check, timeout=DEADLINE, every=0.05):

@@ -8,22 +8,67 @@ from case import ROWS, Case
 
 @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
 class ReleasedCluster(Case):
-    """Three nodes of the release. Sessions load its library by default."""
+    """Nodes of `version`, or of marmot.RELEASE. Sessions load its library by default."""
 
     slow = True
+    version, voters = None, 3
+    absent = 0  # This many replicas are members, but are not started.
     schema, databases, flags = ROWS, ("main",), ()
+    insert = "INSERT INTO rows VALUES(?, ?)"
 
     def setUp(self):
-        before = marmot.RELEASE
+        before = marmot.release(self.version) if self.version else marmot.RELEASE
         self.addCleanup(setattr, marmot, "PRELOAD", marmot.PRELOAD)
         marmot.PRELOAD = before / "libmarmot-preload.so"
-        self.before = before / "marmot"
-        self.released = self.cluster(3, self.databases, flags=self.flags, start=False)
+        self.before, self.writers = before / "marmot", []
+        self.released = self.cluster(
+            self.voters, self.databases, self.absent, flags=self.flags, start=False
+        )
         for name in self.databases:
             marmot.make_database(self.released[1].path(name), self.schema)
         for node in self.released.nodes:
             node.program = self.before
+        for node in self.released.nodes[self.voters :]:
+            self.released.forget(node)
         self.released.start()
+
+    def start_writers(self, node, tag, env=None):
+        for name in self.databases:
+            session = self.released.session(node.id, name, busy_ms=60000, env=env)
+            session.send(
+                "rows_until",
+                tag=f"{tag}{node.id}",
+                sql=self.insert,
+                seconds=3600,
+                rate=50,
+                ends_with=str(self.released.folder / "finish"),
+            )
+            self.writers.append((node, name, f"{tag}{node.id}", session))
+
+    def wait_for_commits(self):
+        """Each writer on a running node commits more than a short log keeps."""
+
+        def counts():
+            query = "SELECT count(*) FROM rows WHERE tag = ?"
+            return [
+                marmot.read_plain(node.path(name), query, tag)[0][0]
+                for node, name, tag, _ in self.writers
+                if node.running()
+            ]
+
+        before = counts()
+        grew = marmot.eventually(
+            lambda: all(b > a + 64 for a, b in zip(before, counts(), strict=True)), 120
+        )
+        self.assertTrue(grew, (before, counts()))
+
+    def finish_writers(self):
+        """Returns the database, the tag and the outcome of each writer."""
+        (self.released.folder / "finish").touch()
+        outcomes = [(name, tag, s.receive()) for _, name, tag, s in self.writers]
+        for key in "acknowledged", "unknown":
+            print(f"     {sum(len(o[key]) for _, _, o in outcomes)} commits {key}")
+        return outcomes
 
     def assertHolds(self, node, tag, outcome, name="main"):
         """The node has each acknowledged row once, and no refused row."""
