@@ -158,11 +158,12 @@ NATS_OBJECTS := $(call obj,$(SINKS_NATS) $(SINKS) changes/rows/line.c base/buf.c
 $(BUILD)/marmot-nats: $(NATS_OBJECTS)
 	$(CC) $(LDFLAGS) -o $@ $^ $(NATS_LIBS) -lpthread
 
-$(BUILD)/libmarmot.so: $(call ext,$(GUEST)) vfs/client/libmarmot.map
+$(BUILD)/libmarmot.so: $(call ext,$(GUEST)) $(BUILD)/version.o vfs/client/libmarmot.map
 	$(CC) $(LDFLAGS) -shared -Wl,--version-script=vfs/client/libmarmot.map \
 	    -Wl,--no-undefined -Wl,-z,nodelete -o $@ $(filter %.o,$^) -lpthread
 
-$(BUILD)/libmarmot-preload.so: $(call ext,$(SHIM) $(GUEST)) shim/preload.map
+$(BUILD)/libmarmot-preload.so: $(call ext,$(SHIM) $(GUEST)) $(BUILD)/version.o \
+                               shim/preload.map
 	$(CC) $(LDFLAGS) -shared -Wl,--version-script=shim/preload.map \
 	    -Wl,--no-undefined -o $@ $(filter %.o,$^) -ldl -lpthread
 
@@ -251,7 +252,8 @@ help:
 	@echo "  read-your-writes       ROUNDS=10000 writes, each read at once on the other nodes"
 	@echo "  drivers                fifteen SQLite drivers on three nodes and on a plain file"
 	@echo "  recipes                Django, Rails, Gitea and other applications on three nodes"
-	@echo "  upgrade                rolling upgrades under load, from 0.5.0 or FROM=COMMIT"
+	@echo "  upgrade                rolling upgrades under load, from 1.2.0 or FROM=COMMIT"
+	@echo "  upgrade-stopped        upgrades of a stopped cluster, from each release or FROM=VERSION"
 	@echo "  fuzz                   every decoder under libFuzzer, FUZZ_SECONDS=60 each"
 	@echo
 	@echo "Tests with faults:"

@@ -3,6 +3,7 @@
 #define BASE_VERSION_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #define VERSION_MAX 48
 
@@ -14,6 +15,12 @@
 
 /* "0.1.0+412.1215477": the release, the number of commits, and the commit. */
 extern const char version_text[];
+
+/* A release X.Y.Z as the number X * 1000000 + Y * 1000 + Z. */
+#define RELEASE_PART 1000u
+
+/* Returns the release of this build as such a number. */
+uint32_t version_release(void);
 
 /* Returns true if `version` is older than VERSION_OLDEST_PEER. An empty text is
  * an unknown version, and gives false. */

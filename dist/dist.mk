@@ -84,11 +84,12 @@ BUILTIN  := $(filter-out shim/preload/% shim/lookup.c %/libc.c \
             base/real_clock.c,$(SHIM) $(GUEST))
 
 # A quick check, with the ordinary objects, that BUILTIN needs no other file.
-check-builtin: $(call ext,$(BUILTIN) base/real_clock.c)
+check-builtin: $(call ext,$(BUILTIN) base/real_clock.c) $(BUILD)/version.o
 	@$(CC) -shared -Wl,--no-undefined -o $(BUILD)/builtin.so $^ -ldl -lpthread
 
 # As in the shared libraries, only the entry points are visible to the node.
-$(PORTABLE)/client.o: $(BUILTIN:%.c=$(PORTABLE)/glibc/ext/%.o) dist/dist.mk
+$(PORTABLE)/client.o: $(BUILTIN:%.c=$(PORTABLE)/glibc/ext/%.o) \
+                      $(PORTABLE)/glibc/version.o dist/dist.mk
 	ld.lld -r -o $@ $(filter %.o,$^)
 	llvm-objcopy -G sqlite3_marmot_init -G marmot_preload_run -G marmot_preload_supervise \
 	    -G guest_settings_load $@

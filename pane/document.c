@@ -250,6 +250,15 @@ struct programs {
     uint32_t user;
 };
 
+static json_t *release_or_null(uint32_t release)
+{
+    return release == 0
+               ? json_null()
+               : json_sprintf("%u.%u.%u", release / RELEASE_PART / RELEASE_PART,
+                              release / RELEASE_PART % RELEASE_PART,
+                              release % RELEASE_PART);
+}
+
 static void add_program(void *arg, const struct pane_program *p)
 {
     const struct programs *programs = arg;
@@ -257,9 +266,10 @@ static void add_program(void *arg, const struct pane_program *p)
     if (programs->user == SELECTION_EVERY_USER || programs->user == p->user) {
         json_array_append_new(
             programs->list,
-            json_pack("{s:o, s:o, s:o}", "name", string_or_null(p->name), "pid",
-                      p->pid == 0 ? json_null() : integer(p->pid), "method",
-                      string_or_null(p->method)));
+            json_pack("{s:o, s:o, s:o, s:o}", "name", string_or_null(p->name),
+                      "pid", p->pid == 0 ? json_null() : integer(p->pid),
+                      "method", string_or_null(p->method), "version",
+                      release_or_null(p->release)));
     }
 }
 

@@ -201,6 +201,7 @@ struct pane_database {
 struct pane_program {
     const char *name;   /* It is NULL if the node cannot see the process. */
     const char *method; /* It is NULL if the node cannot tell. */
+    uint32_t release;   /* That of its library (base/version.h), or 0. */
     uint32_t pid;       /* It is 0 in another process namespace. */
     uint32_t user;
 };

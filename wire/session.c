@@ -22,6 +22,7 @@ enum {
     TEXT_HEAD_BYTES = 4,
     TICKET_BYTES = 8,
     METHOD_BYTES = 4,
+    RELEASE_BYTES = 4,
     MIRROR_BYTES = 20,
     LINK_BYTES = 64,
     CHAIN_BYTES = LINK_BYTES + 28,
@@ -60,7 +61,6 @@ static const struct shape {
     [SESSION_CHECKPOINT_LOCK] = {true, 0, 0},
     [SESSION_SINGLETON] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_GENERATION] = {true, SESSION_SINGLETON_BYTES, 0},
-    [SESSION_SINGLETON_STATE] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_SUPERVISOR] = {true, SESSION_SUPERVISOR_BYTES, TEXT_MAX},
     [SESSION_SUPERVISOR_STATE] = {true, SESSION_SUPERVISOR_BYTES, TEXT_MAX},
     [SESSION_MIRROR] = {true, MIRROR_BYTES, 0},
@@ -70,6 +70,7 @@ static const struct shape {
     [SESSION_FILE_RESULT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_REPORT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_METHOD] = {true, METHOD_BYTES, 0},
+    [SESSION_RELEASE] = {true, RELEASE_BYTES, 0},
     [SESSION_WELCOME] = {true, WELCOME_BYTES, 0},
     [SESSION_REFUSED] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_GRANT] = {true, POSITION_BYTES, 0},
@@ -210,8 +211,10 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
     case SESSION_METHOD:
         put_le32(p, m->method);
         break;
+    case SESSION_RELEASE:
+        put_le32(p, m->release);
+        break;
     case SESSION_SINGLETON:
-    case SESSION_SINGLETON_STATE:
     case SESSION_GENERATION:
         session_singleton_put(p, &m->singleton);
         break;
@@ -470,8 +473,10 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
     case SESSION_METHOD:
         m->method = get_le32(p);
         return 0;
+    case SESSION_RELEASE:
+        m->release = get_le32(p);
+        return 0;
     case SESSION_SINGLETON:
-    case SESSION_SINGLETON_STATE:
     case SESSION_GENERATION:
         return session_singleton_get(p, &m->singleton);
     case SESSION_SUPERVISOR:

@@ -56,7 +56,7 @@
  * `marmot run -singleton` (wire/singleton.h). None needs a HELLO:
  *
  *   SUPERVISOR               ->   SUPERVISOR_STATE | REFUSED
- *   SINGLETON                ->   SINGLETON_STATE | REFUSED  (earlier releases)
+ *   SINGLETON                ->   REFUSED (from a supervisor that is too old)
  *   GENERATION                    (no answer) this session is of that instance
  *
  * The mirror of -files (node/hosting/files_barrier.h), without a HELLO:
@@ -84,9 +84,10 @@
  * After WELCOME, where the slot file says so:
  *
  *   METHOD                        (no answer) the integration method
+ *   RELEASE                       (no answer) the release of the library
  *
  * On the socket, the node sends CONFLICT as FAILED or REFUSED
- * (session_failure.h). Nodes of releases b3ea596 and 7e8d81b send it unchanged.
+ * (session_failure.h).
  */
 #ifndef WIRE_SESSION_H
 #define WIRE_SESSION_H
@@ -131,6 +132,7 @@ enum session_kind {
     SESSION_FILE = 30,
     SESSION_REPORT = 32,
     SESSION_METHOD,
+    SESSION_RELEASE,
     SESSION_WELCOME = 64,
     SESSION_REFUSED,
     SESSION_GRANT,
@@ -143,8 +145,7 @@ enum session_kind {
     SESSION_TEXT,
     SESSION_CHAIN,
     SESSION_TURN = 76,
-    SESSION_SINGLETON_STATE = 84,
-    SESSION_SUPERVISOR_STATE,
+    SESSION_SUPERVISOR_STATE = 85,
     SESSION_TICKET,
     SESSION_ROLE_CHANGED, /* A supervisor should repeat its request now. */
     SESSION_FILE_RESULT = 90
@@ -274,12 +275,12 @@ struct session_text {
 /* The messages of `marmot run -singleton`. Unused fields are zero. */
 struct session_singleton {
     struct uuid db; /* None if the cluster does not know the database. */
-    /* In the answer, this is the present role. In SINGLETON, the node proposes
+    /* In the answer, this is the present role. In SUPERVISOR, the node proposes
      * it if its version is the next one. */
     struct singleton role;
     uint64_t
         generation; /* The sender's program belongs to it; 0 if none runs. */
-    uint32_t active_ms; /* SINGLETON: the program may serve for this long. */
+    uint32_t active_ms; /* SUPERVISOR: the program may serve for this long. */
     uint64_t node;      /* In the answer, this is the answering node. */
     /* In the answer, the host is fit. In GENERATION, the sender is a helper of
      * the supervisor, and no part of the program. */
@@ -312,7 +313,7 @@ enum files_lane { LANE_SMALL, LANE_LARGE, FILES_LANES };
  * readable while it has handled all events and has no file to store. */
 #define FILES_IDLE_MARK 1u
 /* A descriptor with this mark is readable while the mirror lacks a closed file
- * for which no commit waits. Older nodes take it for an event, and ask. */
+ * for which no commit waits. */
 #define FILES_EXEMPT_MARK 2u
 
 /* The first MIRROR of a connection has no tickets, and registers the mirror. */
@@ -366,8 +367,9 @@ struct session_message {
         struct session_resume resume;
         struct session_link link; /* OUTCOME */
         struct session_chain chain;
-        uint64_t ticket; /* TURN and TICKET */
-        uint32_t method; /* A later version may send other values. */
+        uint64_t ticket;  /* TURN and TICKET */
+        uint32_t method;  /* A later version may send other values. */
+        uint32_t release; /* See version_release(). */
         struct session_text text;
         struct session_file file;
         struct session_singleton singleton;

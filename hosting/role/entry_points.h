@@ -9,8 +9,4 @@
 __attribute__((visibility("default"))) int marmot_preload_supervise(
     const struct singleton_options *options, char *const argv[]);
 
-/* Commands up to 0.9.0 call this function instead. */
-__attribute__((visibility("default"))) int marmot_preload_singleton(
-    const char *database, unsigned stop_timeout_s, char *const argv[]);
-
 #endif

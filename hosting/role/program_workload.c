@@ -176,12 +176,3 @@ int marmot_preload_supervise(const struct singleton_options *options,
     return argv != NULL ? supervise_program(options, argv)
                         : unit_workload_supervise(options);
 }
-
-int marmot_preload_singleton(const char *database, unsigned stop_timeout_s,
-                             char *const argv[])
-{
-    struct singleton_options options = {.database = database,
-                                        .stop_timeout_s = stop_timeout_s};
-
-    return supervise_program(&options, argv);
-}

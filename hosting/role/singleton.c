@@ -322,11 +322,6 @@ static void receive(struct supervisor *s)
     }
     s->is_outage = false;
     candidate_observe(c, &answer, clock_boot_us());
-    /* A node of version 1.0.0 sends no label. */
-    if (details.holder[0] == '\0') {
-        snprintf(details.holder, sizeof details.holder, "node %" PRIu64,
-                 answer.role.node);
-    }
     memcpy(s->holder, details.holder, sizeof s->holder);
     c->wants_short = details.short_lease;
     s->routing.remote = details.forward;

@@ -322,12 +322,6 @@ void singleton_request(struct session *s, const struct session_message *m)
         assess_host(db, r, &m->singleton, &details, &answer.singleton, why);
     }
     propose(db, r, &m->singleton);
-    if (m->kind == SESSION_SINGLETON) {
-        /* This supervisor gives up at once if the host is not ready. */
-        answer.kind = SESSION_SINGLETON_STATE;
-        answer.singleton.ready =
-            db->copy.state == DB_READY && !answer.singleton.unfit;
-    }
     buf_init(&text, TEXT_MAX);
     if (has_details) {
         append_details(n, r, &answer.singleton, &text);

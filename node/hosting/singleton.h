@@ -12,7 +12,7 @@
 
 #include "node/node.h"
 
-/* Answers SESSION_SUPERVISOR or SESSION_SINGLETON. The caller has checked the
+/* Answers SESSION_SUPERVISOR. The caller has checked the
  * user's permissions. */
 void singleton_request(struct session *s, const struct session_message *m);
 

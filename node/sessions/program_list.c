@@ -15,7 +15,7 @@
 
 struct known_program {
     pid_t pid;
-    uint32_t method;
+    uint32_t method, release;
     /* A process that has started after this time only reuses the pid. */
     uint64_t seen_boot_us;
 };
@@ -45,13 +45,16 @@ static void forget_exited(struct program_list *l)
     l->count = kept;
 }
 
-static void remember(struct program_list *l, pid_t pid, uint32_t method)
+static void remember(struct program_list *l, pid_t pid, uint32_t method,
+                     uint32_t release)
 {
-    struct known_program now = {pid, method, clock_boot_us()};
+    struct known_program now = {pid, method, release, clock_boot_us()};
 
     for (unsigned i = 0; i < l->count; i++) {
         if (l->known[i].pid == pid) {
             now.method = method != METHOD_UNKNOWN ? method : l->known[i].method;
+            now.release =
+                method != METHOD_UNKNOWN ? release : l->known[i].release;
             l->known[i] = now;
             return;
         }
@@ -69,22 +72,13 @@ static bool is_of_program(const struct conn *c)
     return c->session.welcomed && c->method != METHOD_NO_PROGRAM;
 }
 
-/* A released library names no method, but only a supervisor connects for
- * another process. */
-static uint32_t method_of(const struct conn *c)
-{
-    return c->method == METHOD_UNKNOWN &&
-                   c->session.seen_pid != (uint32_t)c->peer.pid
-               ? METHOD_RUN
-               : c->method;
-}
-
 void program_list_add(struct session *s)
 {
     const struct conn *c = conn_of(s);
 
     if (is_of_program(c) && s->seen_pid != 0) {
-        remember(&c->server->programs, (pid_t)s->seen_pid, method_of(c));
+        remember(&c->server->programs, (pid_t)s->seen_pid, c->method,
+                 c->release);
     }
 }
 
@@ -163,7 +157,8 @@ static void list_session(struct listing *l, const struct conn *c)
     const struct session *s = &c->session;
     struct pane_program p = {.pid = s->seen_pid,
                              .user = c->peer.uid,
-                             .method = method_name(method_of(c))};
+                             .method = method_name(c->method),
+                             .release = c->release};
     struct process_facts facts;
 
     if (!is_of_program(c) ||
@@ -182,7 +177,8 @@ static void list_known(struct listing *l, const struct known_program *k)
     struct process_facts facts;
     struct pane_program p = {.name = facts.name,
                              .pid = (uint32_t)k->pid,
-                             .method = method_name(k->method)};
+                             .method = method_name(k->method),
+                             .release = k->release};
 
     if (!process_facts_get(k->pid, &facts) ||
         facts.started_us > k->seen_boot_us || !admit(l, k->pid)) {
@@ -211,7 +207,7 @@ void program_list_see(struct node *n, const char *name,
     /* The holder is remembered, because a job often has the file. */
     holder = first_holder(db);
     if (holder != 0) {
-        remember(programs, holder, METHOD_UNKNOWN);
+        remember(programs, holder, METHOD_UNKNOWN, 0);
     }
     for (struct list *s = db->sessions.next; s != &db->sessions; s = s->next) {
         list_session(&l, conn_of(LIST_ENTRY(s, struct session, link)));

@@ -271,6 +271,10 @@ static void on_singleton(struct session *s, const struct session_message *m)
         s->singleton.db = m->singleton.db;
         s->singleton.generation = m->singleton.generation;
         s->is_helper = m->singleton.ready;
+    } else if (m->kind == SESSION_SINGLETON) {
+        session_refuse(s, REASON_VERSION,
+                       "this marmot run is too old for the node. Restart it "
+                       "with the node's version");
     } else if (!c->supervises && conn_may(c) != MAY_WRITE) {
         refuse_user(s, "write");
     } else if (m->kind == SESSION_MIRROR) {
@@ -285,7 +289,7 @@ static void on_singleton(struct session *s, const struct session_message *m)
                        "this node is a read-only replica. Run the program on "
                        "the hosts of voters");
     } else {
-        c->supervises = m->kind == SESSION_SUPERVISOR;
+        c->supervises = true;
         singleton_request(s, m);
     }
 }
@@ -314,6 +318,9 @@ static int session_request(struct session *s, const struct session_message *m)
         return 0;
     case SESSION_METHOD:
         conn_of(s)->method = m->method;
+        return 0;
+    case SESSION_RELEASE:
+        conn_of(s)->release = m->release;
         return 0;
     case SESSION_LOCK:
         on_lock(s, slot_lock);

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/limits.h"
+#include "base/version.h"
 #include "vfs/client/guest_clock.h"
 #include "vfs/client/guest_direct.h"
 #include "vfs/client/guest_fork.h"
@@ -108,8 +109,6 @@ static void attach_slot(struct guest_client *c, uint32_t session)
     }
 }
 
-/* Nodes of earlier releases do not publish their clocks, and are taken to have
- * those of the program. */
 static int measure_clocks(struct guest_client *c)
 {
     struct slot_clocks asked = c->greeted, node, answered;
@@ -139,14 +138,19 @@ static int measure_clocks(struct guest_client *c)
     return 0;
 }
 
-/* The message leaves with the next request, and so costs no system call. */
-static void queue_method(struct guest_client *c)
+/* The messages leave with the next request, and so cost no system call. */
+static void describe_library(struct guest_client *c)
 {
     struct session_message m = {.kind = SESSION_METHOD,
                                 .method = c->hello.method};
 
     if (c->slot != NULL && slot_takes_method(c->slot, c->token.start)) {
         (void)guest_talk_add(c, &m); /* An error stays in c->out. */
+    }
+    if (c->slot != NULL && slot_takes_release(c->slot, c->token.start)) {
+        m = (struct session_message){.kind = SESSION_RELEASE,
+                                     .release = version_release()};
+        (void)guest_talk_add(c, &m);
     }
 }
 
@@ -168,7 +172,7 @@ static int establish(struct guest_client *c, const struct session_hello *hello)
         c->token = (struct token){.node = welcome.node,
                                   .start = welcome.start,
                                   .session = welcome.session};
-        queue_method(c);
+        describe_library(c);
         rc = measure_clocks(c);
     }
     return rc;

@@ -157,7 +157,7 @@ int guest_client_confirm(struct guest_client *c)
         return ERR_CLOSED;
     }
     if (c->slot == NULL || !slot_confirms(c->slot, c->token.start)) {
-        return 0; /* A node of release b3ea596 does not know the request. */
+        return 0; /* The slot file is missing, or is of another start. */
     }
     rc = guest_talk_send(c, &m);
     if (rc == 0) {

@@ -123,18 +123,6 @@ void guest_folder_removed(const char *directory)
     }
 }
 
-/* Nodes of earlier releases do not claim their directory, and accept requests
- * for new files only. */
-static void tell_unclaimed(const char *path, struct request *r)
-{
-    const char *slash = strrchr(path, '/');
-    struct stat st;
-
-    if (slash != NULL && (stat(path, &st) != 0 || st.st_size == 0)) {
-        (void)ask_directory(path, (size_t)(slash + 1 - path), r);
-    }
-}
-
 static bool sees_claim(const char *path, size_t dir_len)
 {
     char name[PATH_MAX + sizeof CLAIM_FILE];
@@ -234,9 +222,6 @@ int guest_folder_open(struct guest_db *db, bool creates)
     int rv;
 
     if (dir_len == 0) {
-        if (creates) {
-            tell_unclaimed(db->path, &r);
-        }
         return 0;
     }
     db->managed = true;

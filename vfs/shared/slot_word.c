@@ -234,10 +234,7 @@ bool slot_is_delayed(const struct slot_page *page, uint64_t offset_us)
 
 bool slot_is_held(const struct slot_page *page, uint64_t offset_us)
 {
-    /* A node of an earlier release leaves a time from before a reboot here. */
-    return is_before(&page->held_until_us, offset_us) &&
-           !is_before(&page->held_until_us,
-                      offset_us + 2000 * (uint64_t)FILES_WAIT_MS_MAX);
+    return is_before(&page->held_until_us, offset_us);
 }
 
 bool slot_has_remote_writer(const struct slot_page *page, uint64_t since_us,
@@ -245,8 +242,7 @@ bool slot_has_remote_writer(const struct slot_page *page, uint64_t since_us,
 {
     uint64_t heard = __atomic_load_n(&page->remote_write_us, __ATOMIC_SEQ_CST);
 
-    /* A node of an earlier release leaves a time from before a reboot here. */
-    return heard > since_us + offset_us && heard <= clock_us() + offset_us;
+    return heard > since_us + offset_us;
 }
 
 void slot_record(struct slot_page *page, uint64_t txid,
@@ -354,6 +350,7 @@ void slot_reset(struct slot_page *page, uint64_t start)
     slot_set_paused(page, 0);
     __atomic_store_n(&page->checkpoint_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->method_start, start, __ATOMIC_SEQ_CST);
+    __atomic_store_n(&page->release_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->reserve_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->turn, 0, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->turn_start, start, __ATOMIC_SEQ_CST);
@@ -581,6 +578,11 @@ bool slot_takes_method(const struct slot_page *page, uint64_t start)
     return __atomic_load_n(&page->method_start, __ATOMIC_SEQ_CST) == start;
 }
 
+bool slot_takes_release(const struct slot_page *page, uint64_t start)
+{
+    return __atomic_load_n(&page->release_start, __ATOMIC_SEQ_CST) == start;
+}
+
 bool slot_is_paused(const struct slot_page *page, uint64_t offset_us)
 {
     return is_before(&page->paused_until_us, offset_us);
@@ -596,8 +598,7 @@ void slot_set_paused(struct slot_page *page, uint64_t until_us)
 bool slot_chains(const struct slot_page *page, uint64_t start)
 {
     return start != 0 &&
-           (__atomic_load_n(&page->chain_start, __ATOMIC_SEQ_CST) == start ||
-            __atomic_load_n(&page->old_chain_start, __ATOMIC_SEQ_CST) == start);
+           __atomic_load_n(&page->chain_start, __ATOMIC_SEQ_CST) == start;
 }
 
 bool slot_passes_turns(const struct slot_page *page, uint64_t start)

@@ -65,15 +65,14 @@ struct slot_page {
         uint64_t txid; /* written last */
         struct wal_state state;
     } record;
-    uint64_t old_chain_start; /* Only release 7e8d81b writes it. */
-    uint64_t ticket;          /* or TICKET_NO_CHAIN, TICKET_GONE */
+    uint64_t retired_1;
+    uint64_t ticket; /* or TICKET_NO_CHAIN, TICKET_GONE */
     /* Equals `start` if the running node maintains `lease_until_us`. */
     uint64_t lease_start;
     /* The end of the node's lease on clock_boot_us(). The other times stay on
      * clock_us(), because released libraries read them. */
     uint64_t lease_until_us;
-    /* The start of a node that makes chains. The library of release 7e8d81b
-     * cannot hold results back, and does not know this field. */
+    /* Equals `start` if the running node makes chains. */
     uint64_t chain_start;
     /* The database file has every commit that was acknowledged on any node
      * before this time of clock_boot_us(). */
@@ -91,7 +90,7 @@ struct slot_page {
     uint64_t checkpoint_start;
     /* A writer that has committed begins nothing new until then. */
     uint64_t paused_until_us;
-    uint64_t old_offers_start; /* Only earlier releases use it. */
+    uint64_t retired_2;
     /* Equals `start` if the running node takes SESSION_QUEUE_DIRECT. */
     uint64_t turn_start;
     uint64_t turn; /* turn_word.h owns it. */
@@ -112,6 +111,8 @@ struct slot_page {
     uint64_t held_until_us;
     /* The node changes this at each look, and so recognizes an old copy. */
     uint64_t seal;
+    /* Equals `start` if the running node takes SESSION_RELEASE. */
+    uint64_t release_start;
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
@@ -178,6 +179,8 @@ bool slot_leave(struct slot_page *page, uint32_t s, bool keep);
 bool slot_confirms(const struct slot_page *page, uint64_t start);
 /* Returns true if this start of the node takes SESSION_METHOD. */
 bool slot_takes_method(const struct slot_page *page, uint64_t start);
+/* Returns true if this start of the node takes SESSION_RELEASE. */
+bool slot_takes_release(const struct slot_page *page, uint64_t start);
 
 /* ---- node ---------------------------------------------------------------- */
 

@@ -380,6 +380,7 @@ static inline void fake_message(struct fake_node *f, int i,
         break;
     case SESSION_REPORT:
     case SESSION_METHOD:
+    case SESSION_RELEASE:
         break;
     default:
         assert(!"a message that no session sends");
