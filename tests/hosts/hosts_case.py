@@ -146,27 +146,18 @@ class Booted(Case):
         host.boot()
         return host
 
-    def install(self, package, released=False):
+    def install(self, package):
         install, copy, start, status = manual.steps("MANUAL-SETUP.md#three-hosts")
         three = [self.boot(package) for _ in range(3)]
         install.on(*three)
         (config,) = manual.blocks("conf")["MANUAL-SETUP.md#three-hosts"]
-        # The old release takes no blanks in a list, and starts all hosts at once.
-        if released:
-            config = config.replace(", ", ",")
         three[0].write("/etc/marmot/marmot.conf", config)
         copy.on(three[0])
-        if released:
-            for host in three:
-                host.reader.begin(start.commands[0])
-            for host in three:
-                host.reader.end()
-        else:
-            start.on(three[0])
-            waiting = three[0].type("systemctl status marmot")
-            self.assertIn('Status: "waiting: 1 of 3 hosts', waiting)
-            self.assertIn("missing: db3.example", three[0].type("marmot status"))
-            start.on(three[1], three[2])
-            status.on(*three)
+        start.on(three[0])
+        waiting = three[0].type("systemctl status marmot")
+        self.assertIn('Status: "waiting: 1 of 3 hosts', waiting)
+        self.assertIn("missing: db3.example", three[0].type("marmot status"))
+        start.on(three[1], three[2])
+        status.on(*three)
         say("installed " + three[0].type("marmot version").strip())
         return three

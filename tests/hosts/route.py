@@ -24,6 +24,7 @@ PACKAGES = "python3 sqlite3 iproute2 strace python3-django gunicorn"
 TOKEN = re.compile(r"^marmot-token-\S+$", re.MULTILINE)
 PAUSE_SECONDS_MAX = 30
 RELEASED = "fea86da5"
+VERSION_1_2 = "1127a750"
 
 
 def make_base():
@@ -72,6 +73,14 @@ def released_tarball(commit=RELEASED):
             shutil.copytree(f"{source}/build/dist", cache, dirs_exist_ok=True)
     (path,) = cache.glob("*.tar.gz")
     return path
+
+
+def upgrade_to_120(members):
+    """An older cluster needs this step before a rolling upgrade."""
+    for host in members:
+        host.path("/root/1.2.0").mkdir()
+        shutil.copy(released_tarball(VERSION_1_2), host.path("/root/1.2.0"))
+        host.type("(cd /root/1.2.0 && tar xf marmot-*.tar.gz && marmot-*/bin/marmot upgrade)")
 
 
 def tarball():

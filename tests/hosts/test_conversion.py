@@ -18,6 +18,7 @@ class Conversion(OneHost):
     @classmethod
     def prepare(cls):
         route.released_tarball()
+        route.released_tarball(route.VERSION_1_2)
 
     def set_up_released(self, names):
         three = [self.boot(number) for number in (1, 2, 3)]
@@ -53,6 +54,7 @@ class Conversion(OneHost):
 
     def convert(self, names, singleton):
         three = self.set_up_released(names)
+        route.upgrade_to_120(three)
         for host in three:
             host.type("new/marmot-*/bin/marmot upgrade")
         for host in three:

@@ -115,9 +115,7 @@ class Upgrade(Case):
         for node in nodes:
             node.start()
         self.wait_ready(nodes)
-        # One begins: the first release with a package had a fault when all did.
-        notes = self.load(nodes[:1])
-        notes.update(self.load(nodes[1:]))
+        notes = self.load(nodes)
         for node in nodes:
             node.install(hosts.package)  # which restarts what runs
             self.assertEqual(node.stop(), 0)

@@ -132,21 +132,18 @@ class Tarball(NamedNodes, route.Route):
 class Released(NamedNodes, route.Route):
     @classmethod
     def prepare(cls):
-        route.released_tarball()
+        route.released_tarball(route.VERSION_1_2)
 
-    def test_a_host_of_the_first_release_exchanges_tokens_with_a_new_one(self):
+    def test_a_host_of_1_2_0_exchanges_tokens_with_a_new_one(self):
         old, new, other = (self.boot(number) for number in (1, 2, 3))
         for host in old, other:
             host.type("rm marmot-*.tar.gz")
-            shutil.copy(route.released_tarball(), host.path("/root"))
+            shutil.copy(route.released_tarball(route.VERSION_1_2), host.path("/root"))
         self.init(old)
         self.join(new)
         self.token = new.type("marmot token")
         self.assertIn("The cluster has 3 voters", self.join(other))
         other.type("grep -x 'bind-monitor 0.0.0.0:6011' /etc/marmot/marmot.conf")
-
-        old.write("/root/token", new.type("marmot init -name blog db1 db2 db3"))
-        self.assertIn("newer version", old.type("! marmot join token"))
 
 
 class Package(NamedNodes, Booted):

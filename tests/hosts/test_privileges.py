@@ -134,20 +134,34 @@ class UpgradeOfOpenHosts(PrivateApplication):
     @classmethod
     def prepare(cls):
         route.released_tarball(VERSION_1_1)
+        route.released_tarball(route.VERSION_1_2)
 
     def old_programs(self, host):
         return host.type("grep -ls '/opt/marmot/.*deleted' /proc/[0-9]*/maps; :").split()
 
-    def test_it_closes_the_files_and_ends_every_old_program(self):
+    def test_a_stopped_upgrade_closes_the_files(self):
         three = self.set_up(3, route.released_tarball(VERSION_1_1))
+        upgrade = "cd /root/new && tar xf marmot-*.tar.gz && marmot-*/bin/marmot upgrade"
+        self.assertIn("stop all nodes", three[0].type(f"! ({upgrade})"))
+        for host in three:
+            self.assertIn("read /etc/marmot/secret", self.reach(host, "nobody"))
+            host.type("systemctl stop marmot-companion-shop marmot")
+        for host in three:
+            host.reader.begin(f"{upgrade} && systemctl start marmot-companion-shop")
+        for host in three:
+            self.assertRegex(host.reader.end(), "Warning: .*nobody.*replace the secret")
+        for host in three:
+            self.assertClosed(host)
+            self.assertVerdict(host, "^healthy")
+
+    def test_a_rolling_upgrade_ends_every_old_program(self):
+        three = self.set_up(3, route.released_tarball(route.VERSION_1_2))
         (upgrade,) = manual.steps("OPERATING.md#upgrade")
         restart = "systemctl restart marmot-companion-shop"
         said = {}
         for host in reversed(three):
-            self.assertIn("read /etc/marmot/secret", self.reach(host, "nobody"))
             host.type("cd /root/new")
             said[host] = upgrade.on(host)
-            self.assertRegex(said[host], "Warning: .*nobody.*replace the secret")
             self.assertClosed(host)
             self.assertVerdict(host, "^healthy")
         (active,) = [host for host in three if states(host, "shop") == ["active"]]

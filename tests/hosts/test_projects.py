@@ -405,6 +405,7 @@ class ProjectOf110(Projects):
     def prepare(cls):
         super().prepare()
         route.released_tarball(cls.release)
+        route.released_tarball(route.VERSION_1_2)
 
     def install_application(self, host):
         super().install_application(host)
@@ -418,6 +419,7 @@ class ProjectOf110(Projects):
         connect = CONNECT.replace("shop /", "shop proxy /")
         for host in both:
             host.type(connect)
+        route.upgrade_to_120(both)
         for host in both:
             host.type("cd /root/next && tar xf marmot-*.tar.gz && marmot-*/bin/marmot upgrade")
         for _ in range(2):

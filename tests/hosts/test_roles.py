@@ -67,18 +67,15 @@ class Roles(Members):
 
 
 class ReleasedHosts(Members):
-    RELEASES = "fea86da5", "5b649a85"
-
     @classmethod
     def prepare(cls):
-        for commit in cls.RELEASES:
-            route.released_tarball(commit)
+        route.released_tarball(route.VERSION_1_2)
 
-    def create_with(self, commit):
+    def test_the_token_of_1_2_0_joins_and_an_upgrade_keeps_the_ids(self):
         """Only db1 runs the release, which prints the token."""
         three = db1, db2, db3 = [self.boot(number) for number in (1, 2, 3)]
         db1.path("/root/old").mkdir()
-        shutil.copy(route.released_tarball(commit), db1.path("/root/old"))
+        shutil.copy(route.released_tarball(route.VERSION_1_2), db1.path("/root/old"))
         self.token = route.TOKEN.search(db1.type(f"(cd old && {MARMOT} init -user shop db1 db2 db3)"))[0]
         self.join_with(db2, "")
         self.assertIn("The cluster has 3 voters", self.join_with(db3, ""))
@@ -88,9 +85,3 @@ class ReleasedHosts(Members):
         db1.type(f"{MARMOT} upgrade")
         for host in three:
             self.assertMembers(host, members)
-
-    def test_the_token_of_1_0_0_joins_and_an_upgrade_keeps_the_ids(self):
-        self.create_with(self.RELEASES[0])
-
-    def test_the_token_of_1_1_0_joins_and_an_upgrade_keeps_the_ids(self):
-        self.create_with(self.RELEASES[1])

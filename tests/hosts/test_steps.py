@@ -256,11 +256,8 @@ class Steps(Booted):
         self.recover_and_leave(db1, db2, db4, db5)
 
     def test_an_upgrade_from_the_released_package_and_a_reboot(self):
-        three = self.install(hosts.old, released=True)
-        # That release had a fault when all hosts created a database at once.
-        self.connect(three[0])
-        self.assertWrite(three[0])
-        self.connect(*three[1:])
+        three = self.install(hosts.old)
+        self.connect(*three)
         self.assertWrite(*three)
         self.upgrade(*three)
         for host in three:

@@ -14,15 +14,12 @@ from hosts import eventually
 from hosts_case import say
 from shop_route import NAMES, SHOP
 
-VERSION_1_1 = "5b649a85"
-
 
 class FromRelease:
     """A subclass has an application in which each upload contains its own name, and has a row."""
 
-    release = VERSION_1_1
+    release = route.VERSION_1_2
     application = unit = connect = restart = database = query = uploads = ""
-    added_flags = ""  # The release lacks these flags of connect.
 
     @classmethod
     def prepare(cls):
@@ -89,7 +86,7 @@ class FromRelease:
             host.type("cd /root/new")
             upgrade.on(host)
             assertSurvives(f"the upgrade of {host.name}")
-        for name, step in ("a restart", self.restart), ("connect", self.connect + self.added_flags):
+        for name, step in ("a restart", self.restart), ("connect", self.connect):
             for host in three:
                 host.type(step)
                 assertSurvives(f"{name} on {host.name}")
@@ -110,12 +107,7 @@ class Units(FromRelease, GalleryRoute):
         "marmot connect -singleton -files /srv/shop/uploads web.service worker.service "
         "nightly.timer /srv/shop/ -check http://localhost:8000/"
     )
-    # VERSIONS.md says to let the jobs end first.
-    restart = (
-        "systemctl stop nightly.timer; "
-        "while systemctl is-active nightly | grep -q activating; do sleep 0.2; done; "
-        "systemctl restart marmot-companion-web"
-    )
+    restart = "systemctl restart marmot-companion-web"
     database, query, uploads = SHOP, NAMES, "/srv/shop/uploads"
 
     def start_on_plain_host(self, three):
@@ -123,13 +115,6 @@ class Units(FromRelease, GalleryRoute):
             host.type("systemctl -q enable web")
         three[0].type("systemctl start web")
         self.upload_to_plain_host(three[0])
-
-
-class UnitOf100(Units):
-    release = route.RELEASED
-    connect = "marmot connect -singleton -files /srv/shop/uploads web.service /srv/shop/"
-    added_flags = " -check http://localhost:8000/"
-    restart = "systemctl restart web"
 
 
 class Compose(FromRelease, project_route.Projects):

@@ -17,6 +17,7 @@ from marmot import ROOT, eventually
 STATE = pathlib.Path(os.environ["STATE"])
 SITE = ROOT / "tests/kubernetes/site"
 RELEASED_CHART = "$PREPARED/released_chart/container/chart"
+CHART_120 = "$PREPARED/release_120/container/chart"
 PATIENCE_S = 300
 (DJANGO,) = manual.blocks("yaml")["KUBERNETES.md#deploy-on-kubernetes"]
 (NTFY,) = manual.blocks("yaml")["KUBERNETES.md#run-a-singleton"]

@@ -1,7 +1,7 @@
 """An application that runs in every pod."""
 
 import clients
-from deployment import DJANGO, RELEASED_CHART, Deployment, alone, without
+from deployment import CHART_120, DJANGO, RELEASED_CHART, Deployment, alone, without
 
 PRIVATE = """import os, sqlite3
 db = sqlite3.connect("/data/private.db", timeout=30, isolation_level=None)
@@ -130,10 +130,12 @@ class Django(Deployment):
         self.sync(RELEASED_CHART, "--set marmot.image=registry.test/marmot:1.0.0")
         self.settle()
         self.client = clients.Django(self.service())
-        with self.planned("rendered upgrade from 1.0.0"):
-            self.assertIn("immutable", self.sync("container/chart", check=False))
-            self.sh("kubectl rollout status statefulset shop")
-        self.assertNotIn("marmot:1.0.0", str(self.get("pod shop-0")["spec"]))
+        for chart, image in (CHART_120, "marmot:1.2.0"), ("container/chart", "marmot"):
+            with self.planned(f"rendered upgrade to {image}"):
+                said = self.sync(chart, f"--set marmot.image=registry.test/{image}", check=False)
+                self.assertIn("immutable", said)
+                self.sh("kubectl rollout status statefulset shop")
+        self.assertNotIn("marmot:1.", str(self.get("pod shop-0")["spec"]))
         self.sync("container/chart", "--set marmot.existingSecret=shop-marmot")
 
     def test_changing_the_port_and_naming_the_secret(self):

@@ -1,7 +1,6 @@
 """The manual's procedures for lost volumes, and for the plain manifests."""
 
 import json
-import os
 import pathlib
 import re
 import subprocess
@@ -116,7 +115,6 @@ class Manifests(Deployment):
         text = pathlib.Path(tree, "container/kubernetes.yaml").read_text("utf-8")
         text = text.replace("image: marmot", f"image: registry.test/{image}")
         text = text.replace("image: shop", "image: registry.test/shop")
-        # The command is a list on one line in 0.9.0, and has a line for each word now.
         words = "--", "gunicorn", "--bind=:8000", f"--env=DATABASE={IN_VOLUME}", "shop"
         text = re.sub(r"--(, |\n +- )shop\b", lambda old: old[1].join(words), text)
         self.write("kubernetes.yaml", text)
@@ -128,24 +126,3 @@ class Manifests(Deployment):
         self.client = clients.Django(self.service())
         with self.planned("deleted pod"):
             self.sh("kubectl delete pod shop-0")
-
-    def test_upgrade_from_0_9_0(self):
-        self.apply(os.environ["PREPARED"] + "/released", "marmot:0.9.0")
-        self.sh(
-            "kubectl expose service marmot --name=shop --port=80 --target-port=8000"
-        )
-        self.client = clients.Django(self.service())
-        self.write("shop.yaml", DJANGO + f"env: {{DATABASE: {IN_VOLUME}}}")
-        self.write(
-            "adopt.yaml",
-            *manual.blocks("yaml")[
-                "VERSIONS.md#move-from-the-manifest-of-version-090"
-            ],
-        )
-        with self.event("upgrade from 0.9.0"):
-            self.follow("VERSIONS.md#move-from-the-manifest-of-version-090")
-        self.assertNotIn(
-            "marmot:0.9.0", str([pod["spec"] for pod in self.get("pods")["items"]])
-        )
-        with self.planned("rollout after the upgrade"):
-            self.upgrade("env.VERSION=2 -f adopt.yaml")

@@ -27,15 +27,6 @@ so the templates treat every value since version 1.0.0 as optional. */}}
 {{ if .Values.singleton }}8611{{ else }}{{ .Values.port }}{{ end }}
 {{- end }}
 
-{{/* A name keeps the old pods reachable while the port changes. Only the pods of
-the manifest of version 0.9.0 need the number, because they do not name the port. */}}
-{{- define "marmot.targetPort" -}}
-{{- $pod := lookup "v1" "Pod" .Release.Namespace (print .Name "-0") }}
-{{- if and $pod (not (include "marmot.hasScaler" $pod)) (not .Values.singleton) }}
-{{- .Values.port }}
-{{- else }}app{{ end }}
-{{- end }}
-
 {{/* Prints a scalar as text. Helm would print a large integer with an exponent. */}}
 {{- define "marmot.string" -}}
 {{ if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}

@@ -9,7 +9,7 @@ spec:
   policyTypes: [Ingress]
   ingress:
   - ports:
-    - port: {{ include "marmot.targetPort" . }}
+    - port: app
     {{- range .Values.service.extraPorts }}
     - {{ dict "port" (.targetPort | default .port) "protocol" (.protocol | default "TCP") | toJson }}
     {{- end }}

@@ -10,7 +10,8 @@ spec:
   ports:
   - name: app
     port: {{ $service.port }}
-    targetPort: {{ include "marmot.targetPort" . }}
+    {{- /* A name keeps the old pods reachable while the port changes. */}}
+    targetPort: app
     {{- with $service.nodePort }}
     nodePort: {{ . }}
     {{- end }}
