@@ -136,8 +136,8 @@ static void release_name(struct node *n, struct uuid db, const char *new_name)
 
     buf_init(&out, PACKET_BYTES_MAX);
     if (new_name == NULL) {
-        (void)entry_encode_drop(&(struct entry_holds){db, n->env.node_id},
-                                &out);
+        (void)entry_encode_drop(
+            &(struct entry_holds){.db = db, .node = n->env.node_id}, &out);
     } else {
         snprintf(move.name, sizeof move.name, "%s", new_name);
         (void)entry_encode_move(&move, &out);

@@ -108,7 +108,6 @@ static bool hide_role_from_c(struct sim *s, unsigned from, unsigned to,
 static void return_late(struct sim *s, bool hides_role)
 {
     begin_transaction(s);
-    singleton_show_features(s);
     cut_off_c(s, true);
     await_successor(s);
     s->net.orderly = !hides_role;

@@ -92,7 +92,7 @@ class Version050(Mistake):
 class BehindVersion120(ReleasedCluster):
     """Of five voters, one has 1.2.0 and leads, and three have 1.1.0."""
 
-    version, voters = "1.1.0", 5
+    version, voters, flags = "1.1.0", 5, ("-shards", 1)
 
     def test_the_upgraded_node_enables_nothing_through_that_leader(self):
         nodes = self.released.nodes

@@ -120,7 +120,7 @@ class WithoutSystemd(MachineCase):
         nodes = [
             self.reader.start(
                 f"/mnt/build/{marmot.release('1.1.0').name}/marmot -node-id {n} "
-                f"-bind 127.0.0.1:816{n} -bind-pane localhost:600{n} -db-path /srv/{n}.db "
+                f"-bind 127.0.0.1:816{n} -bind-pane localhost:{6009 + n} -db-path /srv/{n}.db "
                 f"-bootstrap {3 - n}@127.0.0.1:816{3 - n}"
             )
             for n in (1, 2)
