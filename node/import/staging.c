@@ -17,7 +17,6 @@
 #include "base/log.h"
 #include "base/sidecar.h"
 #include "cli/import_source.h"
-#include "node/core/features.h"
 #include "node/core/job.h"
 #include "node/core/work.h"
 #include "node/import/transaction.h"
@@ -25,7 +24,6 @@
 #include "replication/commit/slot_kept.h"
 #include "replication/lease/lease.h"
 #include "vfs/shared/db_header.h"
-#include "wire/features.h"
 
 #define POLL_US 50000u
 #define RETRY_US 1000000u
@@ -112,12 +110,11 @@ int staging_begin(struct node *n, struct database *db, const char *path,
         snprintf(why, size, "another restore of %s is running", db->name);
         return ERR_MISMATCH;
     }
-    if (!features_enabled(n, FEATURE_PAGE_COPY) || db->m == NULL ||
-        db->m->page_size == 0 || db->owner == NULL) {
+    if (db->m == NULL || db->m->page_size == 0 || db->owner == NULL) {
         snprintf(
             why, size,
             "this node cannot restore %s now: the caller must hold the write "
-            "lock, and all nodes must be upgraded. Use marmot restore",
+            "lock. Use marmot restore",
             db->name);
         return ERR_MISMATCH;
     }

@@ -165,6 +165,9 @@ static void another_shard_waits_for_no_part(void **state)
     struct scene c = start(3, 10 * MBIT);
 
     (void)state;
+    /* The first commit may need a second round trip, for its lease. */
+    guest_ask(c.sim->nodes[c.leader].guests[1]);
+    pass(c.sim, 100 * MS);
     assert_in_range(longest_commit(&c, c.leader, 1), 0, MESSAGE_US);
     finish(&c);
 }

@@ -168,12 +168,14 @@ static void repeat_enrollment_after(const char *new_name, bool at_once)
     assert_non_null(machine_find_uuid(m, &db));
     release_name(&leader->node, db, new_name);
     node_turn_soon(leader);
-    if (!at_once) {
-        pass(s, SECOND);
+    for (unsigned i = 0; !at_once && machine_find(m, sim_places[0]) != NULL;
+         i++) {
+        assert_true(i < 1000);
+        pass(s, MS);
     }
     db = enroll_as_released(&leader->node, 2, applied);
     node_turn_soon(leader);
-    pass(s, 3 * SECOND);
+    pass(s, 100 * MS);
     assert_false(m->catalog.active);
     assert_null(machine_find_uuid(m, &db));
 
@@ -182,7 +184,7 @@ static void repeat_enrollment_after(const char *new_name, bool at_once)
     db = enroll_as_released(&leader->node, 3,
                             groups_applied(leader->node.groups, 0));
     node_turn_soon(leader);
-    pass(s, SECOND);
+    pass(s, 100 * MS);
     assert_non_null(machine_find_uuid(m, &db));
     sim_free(s);
 }

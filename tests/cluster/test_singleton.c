@@ -507,7 +507,7 @@ static void a_role_in_an_unread_shard_holds_a_commit_too(void **state)
     node_kill(c, true);
     s->net.gate = hide_shard_1_from_c;
     node_start(c);
-    for (unsigned i = 0; i < 250; i++) {
+    for (unsigned i = 0; i < 750; i++) {
         if (guest_is_idle(program_on(s, C))) {
             guest_ask(program_on(s, C));
         }

@@ -458,6 +458,9 @@ static void a_failed_append_does_not_hide_a_gap(void **state)
     write_many(t, A, 1);
     put_many(t, A, 1, 100);
     stage_pass(t, 2 * SECOND);
+    for (unsigned i = 0; i < 50 && copy_is_busy(node_db(n, 0)); i++) {
+        stage_pass(t, 10 * MS); /* An attempt to append has the commit. */
+    }
     assert_false(list_empty(&node_db(n, 0)->copy.pending));
     n->pause_in = 1;
     n->pause_us = 20 * SECOND;

@@ -93,7 +93,7 @@ struct world {
     /* Leases: questions that nobody answers by himself, and those of the holder
      * to whoever had granted it. */
     unsigned n_asked, n_renewed, n_released;
-    uint64_t released_epoch;
+    uint64_t released_epoch, released_in_doubt;
 
     uint64_t n_images; /* page images made, so that none is like another */
     bool noisy;        /* and none can be compressed */
@@ -450,6 +450,7 @@ static inline void world_lease_send(void *data, struct database *db,
     if (kind == MESSAGE_LEASE_RELEASE) {
         w->n_released++;
         w->released_epoch = l->epoch & UINT32_MAX;
+        w->released_in_doubt = l->in_doubt;
         if (w->on_release != NULL) {
             w->on_release(w);
         }

@@ -140,14 +140,16 @@ static inline void player_on_grant(struct world *w, struct guest *g,
     assert_int_equal(db->checksum.sum, w->log.sum);
 }
 
-/* Nobody else holds a lease now that was granted before it was accepted. */
+/* Nobody else holds a lease now that was granted before it was accepted, unless
+ * the release has told that holder to wait for this transaction. */
 static inline void check_may_be_told(const struct world *w)
 {
     const struct database *db = &w->db;
     bool here = db->lease.held && w->now_us < db->lease.until_us &&
                 db->lease.term == w->term;
+    bool is_awaited = db->proposal->base.txid + 1 < w->released_in_doubt;
 
-    assert_true(here ||
+    assert_true(here || is_awaited ||
                 w->now_us - db->proposal->accepted_us >= w->env.times.lease_us);
 }
 
@@ -239,6 +241,15 @@ static inline void player_on_release(struct world *w)
 {
     const struct session *owner = w->db.owner;
 
+    /* The next holder waits for these proposals, and no other can follow. */
+    if (w->released_in_doubt > DOUBT_UNBOUNDED) {
+        for (const struct proposal *p = proposal_next(&w->db, NULL); p != NULL;
+             p = proposal_next(&w->db, p)) {
+            assert_true(p->complete && p->base.txid + 1 < w->released_in_doubt);
+        }
+        assert_true(owner == NULL || owner->turn != TURN_OWNED);
+        return;
+    }
     if (owner == NULL) {
         assert_true(slot_is_free(&w->db));
         return;

@@ -209,7 +209,7 @@ static void one_page_too_many_ends_it(void **state)
     assert_int_equal(world_in_flight(w), 3);
 }
 
-static void a_lease_that_is_wanted_ends_it_and_goes_afterwards(void **state)
+static void a_lease_that_is_wanted_ends_it_and_goes_with_it(void **state)
 {
     struct world *w = *state;
     struct guest *first, *second = behind(w, &first), *third = queued(w);
@@ -221,9 +221,10 @@ static void a_lease_that_is_wanted_ends_it_and_goes_afterwards(void **state)
     guest_unlock(w, first, UNLOCK_PUBLISHED);
     guest_last(w, second, 3);
     guest_not_told(third);
-    assert_int_equal(w->n_released, 0);
+    assert_int_equal(w->n_released, 1);
     world_deliver_all(w);
     assert_int_equal(w->n_released, 1);
+    assert_int_equal(w->released_in_doubt, w->db.m->position.txid + 1);
 }
 
 static void no_writer_joins_a_chain_after_a_rename(void **state)
@@ -314,7 +315,7 @@ int main(void)
         TEST(a_batch_leaves_while_the_next_writer_works),
         TEST(a_chain_follows_the_file_until_its_end),
         TEST(one_page_too_many_ends_it),
-        TEST(a_lease_that_is_wanted_ends_it_and_goes_afterwards),
+        TEST(a_lease_that_is_wanted_ends_it_and_goes_with_it),
         TEST(no_writer_joins_a_chain_after_a_rename),
         TEST(sessions_that_say_anything_at_any_time_do_no_harm),
     };

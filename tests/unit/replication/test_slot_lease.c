@@ -431,8 +431,7 @@ static void after_the_quantum_the_other_node_has_its_turn_first(void **state)
     guest_told(b, SESSION_GRANT);
 }
 
-static void a_lease_is_not_given_back_while_a_transaction_is_undecided(
-    void **state)
+static void a_lease_that_is_given_back_names_the_undecided_txid(void **state)
 {
     struct world *w = *state;
     struct guest *g = guest_owner(w);
@@ -443,9 +442,10 @@ static void a_lease_is_not_given_back_while_a_transaction_is_undecided(
     guest_told(g, SESSION_UNKNOWN);
     guest_close(w, g);
     world_pass(w, 60000000);
-    assert_int_equal(w->n_released, 0);
+    assert_int_equal(w->n_released, 1);
     world_deliver_all(w);
     assert_int_equal(w->n_accepted, 1);
+    assert_int_equal(w->released_in_doubt, w->db.m->position.txid + 1);
     assert_int_equal(w->n_released, 1);
 }
 
@@ -656,7 +656,7 @@ int main(void)
         T(a_recall_of_another_grant_is_ignored),
         T(within_the_quantum_the_node_s_own_sessions_go_on),
         T(after_the_quantum_the_other_node_has_its_turn_first),
-        T(a_lease_is_not_given_back_while_a_transaction_is_undecided),
+        T(a_lease_that_is_given_back_names_the_undecided_txid),
         T(a_holder_that_idles_in_a_transaction_loses_the_lease),
         T(a_holder_at_work_keeps_the_lease_however_long_it_takes),
         T(a_holder_that_is_told_committed_holds_nobody_up),

@@ -183,7 +183,7 @@ static void a_rename_replaces_only_if_asked_and_records_the_path(void **state)
     rename.file.replaces = true;
     assert_int_equal(submit(&older, rename), CHANGE_ACCEPTED);
     world_init(&newer);
-    assert_int_equal(copy_by_snapshot(&older, &newer), SNAPSHOT_VERSION_PATHS);
+    assert_int_equal(copy_by_snapshot(&older, &newer), SNAPSHOT_VERSION_DROPS);
     assert_int_equal(newer.machine.n_dbs, 1);
     assert_non_null(machine_find_path(&newer.machine, "shop/b"));
     assert_true(
