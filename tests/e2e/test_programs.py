@@ -139,7 +139,8 @@ class Users(ServiceUserCase):
         with marmot.spawn([*as_user(WEB), *shell], stdin=subprocess.PIPE, text=True) as program:
             print(f"{ROWS}; {INSERT};", file=program.stdin, flush=True)
             self.assertSees(self.hosts[2], [(1,)], READ, "d/a")
-            own = [{"name": "sqlite3", "pid": program.pid, "method": "vfs"}]
+            version = pane.status(self.hosts[1])["node"]["version"].partition("+")[0]
+            own = [{"name": "sqlite3", "pid": program.pid, "method": "vfs", "version": version}]
             for user, expected in (0, own), (SERVICE, own), (WEB, own), (OTHER, []):
                 listed = self.command(user, "status")["databases"][0]["programs"]
                 self.assertEqual(listed, expected, user)
