@@ -1,7 +1,17 @@
-/* The command takes the write lock and saves the old content, so no commit can
- * fall between the saved copy and the restore. It then commits a small file as
- * one ordinary transaction, and hands a large one to the node
- * (replication/commit/staged_restore.h). */
+/* Replaces the content of a database with a validated file, for marmot restore
+ * and marmot import.
+ *
+ * 1. Take the write lock, and check that the name still means this database.
+ * 2. If the database is not empty, an import fails, and a restore saves a copy
+ *    beside it. Because of the lock, no commit falls between the saved copy and
+ *    the restore.
+ * 3. Commit a file of up to 32 MiB as one ordinary transaction, through
+ *    SQLite's backup API. A larger or encrypted file is staged: the node writes
+ *    its pages (replication/commit/staged_restore.h), while the command polls
+ *    the status and passes on an interrupt as a request to cancel.
+ *
+ * The result is unknown if the cluster does not confirm the commit, or if the
+ * node stops reporting on a staged restore. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

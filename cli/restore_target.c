@@ -1,5 +1,16 @@
-/* The database that a restore replaces. The command opens it through the same
- * library as applications do. */
+/* Finds, creates and opens the target of a restore or import: the database
+ * whose content is replaced.
+ *
+ * 1. Look up the name in the node's status. If the node does not know it, an
+ *    import chooses a new path in -db-dir. The marker, which is the node's
+ *    socket beside the database or in -db-dir, must exist on this host. Root
+ *    then acts as the node's user (acting.h).
+ * 2. If the cluster does not have the database yet, create an empty file.
+ * 3. Open the file through the client library, as an application does, and
+ *    check that the library reaches the node that gave the status.
+ *
+ * If the restore fails, a target that the command has created is removed again,
+ * unless another program has added tables to it. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

@@ -1,5 +1,15 @@
-/* Manually attached databases are listed in the file `databases` of the Raft
- * directory, so that they survive a restart. Each line is NAME PATH. */
+/* A database is attached when this node hosts it at a path. It comes from a
+ * flag, from -db-dir or from a command. Those from a command are listed in the
+ * file `databases` of the Raft directory, so that they survive a restart. Each
+ * line is NAME PATH, and the file is rewritten as a whole.
+ *
+ * At the start, the node attaches the databases of the flags, and then those of
+ * the list that no flag has named. If an attachment fails, a description of it
+ * (struct former) waits in n->unattached and is retried every second. Such a
+ * database stays in the file meanwhile.
+ *
+ * After a detach or drop, the path may be due to get a new database, its
+ * successor. That is attached, or queued, in the same way. */
 #include "node/catalog/attached_list.h"
 
 #include <errno.h>

@@ -1,3 +1,13 @@
+/* The catalog says which databases and shards exist. A change to it is a log
+ * entry with a token, which identifies the attempt, and a base, which names the
+ * state that the proposer saw. Every node's state machine accepts or rejects
+ * the entry, and the shard remembers that verdict under the token.
+ *
+ * A request follows one command. It is proposed again every second with the
+ * same token until the shard has a verdict. A rename that starts a move stays
+ * pending until the new shard has adopted or refused the database. The outcome
+ * is unknown if 20 s pass, the node stops, or the shard has decided so many
+ * other changes that it may have forgotten the verdict. */
 #include "node/core/catalog_change.h"
 
 #include <errno.h>

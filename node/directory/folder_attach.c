@@ -1,3 +1,18 @@
+/* A file is considered because a scan has found it, a program has asked for it,
+ * or the cluster has a database for its path. Nothing happens if it is hosted
+ * already. Otherwise these checks run in order:
+ *
+ * 1. The name must be valid and not excluded, unless it comes from the cluster.
+ * 2. The content must be usable as a database. An unusable file at the path of
+ *    one of the cluster's databases is saved under another name, if there are
+ *    other nodes to fetch from.
+ * 3. No other file may have the database's name, and the node must be within
+ *    its limits.
+ * 4. A file to be imported must be complete, and is switched to WAL mode. That
+ *    needs a pause between transactions, so a locked file is tried again later,
+ *    and reported after 10 s.
+ *
+ * The reason for a refusal is recorded in f->skipped. */
 #include "node/directory/folder_attach.h"
 
 #include <fcntl.h>

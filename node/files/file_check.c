@@ -1,3 +1,16 @@
+/* A call passes a series of checks against this node's view of the catalog. The
+ * caller (file_request.c) repeats them until they give a result or a change to
+ * propose. A delete becomes a drop, and needs only the first check. A rename
+ * needs all three:
+ *
+ * - The source is a replicated database that is not being moved, and its shard
+ *   has a majority. For a file that is only local, the result is FILE_LOCAL,
+ *   and the program makes the call itself.
+ * - The target is a valid name in -db-dir that the call may take. The result is
+ *   FILE_OUTSIDE if the catalog cannot give the database that path.
+ * - The content is safe: no write transaction is open, the local file is
+ *   current, and a majority holds the database. A move out of the replicated
+ *   paths needs this check too. */
 #include "node/files/file_check.h"
 
 #include <errno.h>

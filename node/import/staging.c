@@ -1,5 +1,14 @@
-/* Each transaction is a proposal without a session. The next one is built when
- * the local file has the previous one, so at most one is in memory. */
+/* A restore is a series of transactions, each a proposal without a session. The
+ * last one publishes the new content. The next transaction is built when the
+ * local file has the previous one, so at most one is in memory. If the log does
+ * not accept a transaction, it is built again.
+ *
+ * The restore ends when the local file has the last transaction. It ends early
+ * if it is cancelled, a transaction cannot be built, another transaction
+ * commits, the database is dropped or detached, or nothing advances for a
+ * minute. The result is done if the log has accepted the last transaction,
+ * unknown if that was proposed and may still be accepted, and otherwise
+ * failed. */
 #include "node/import/staging.h"
 
 #include <errno.h>
