@@ -36,6 +36,7 @@
 #include "node/directory/location.h"
 #include "node/files/file_session.h"
 #include "node/hosting/singleton_fence.h"
+#include "node/import/pause.h"
 #include "node/import/pending.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
@@ -281,6 +282,7 @@ int events_init(struct node *n)
              MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
     n->file_call = file_session_begin;
+    n->pause_singletons = import_pause;
     descriptors_read_limits(&n->limits);
     n->group = room == MAP_FAILED ? NULL : room;
     if (n->group == NULL || db_env_fill(n) != 0) {

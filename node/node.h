@@ -61,6 +61,8 @@ struct node {
     /* Sessions pass SESSION_FILE up to files/file_session.c. */
     void (*file_call)(struct session *s, int socket,
                       const struct session_file *m);
+    /* Imports call hosting/import_pause.h through this. */
+    bool (*pause_singletons)(struct node *n, struct database *db);
     struct outcomes *outcomes;
     struct in_step *in_step;
     struct readers *readers;

@@ -10,7 +10,6 @@
 #include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
-#include "node/directory/unconnected.h"
 #include "node/hosting/local_databases.h"
 #include "pane/application.h"
 #include "pane/conditions.h"
@@ -100,7 +99,7 @@ static void describe_others(const struct node *n, const struct role *r,
 static bool awaits_connect(struct node *n)
 {
     for_each_active (db, n) {
-        if (unconnected_may_be_in_use(n, db)) {
+        if (!options_is_unconnected(n->options, db->path)) {
             return false;
         }
     }

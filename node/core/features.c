@@ -1,7 +1,6 @@
 #include "node/core/features.h"
 
 #include "node/core/group_state.h"
-#include "node/core/roles.h"
 #include "node/core/send.h"
 #include "node/node.h"
 #include "wire/extension.h"
@@ -43,7 +42,6 @@ void features_receive(struct node *n, uint64_t peer, const void *body,
 {
     uint64_t features;
 
-    roles_greet(n); /* The peer now listens, which it may not have before. */
     if (n->groups == NULL ||
         extension_decode_features(body, len, &features) != 0 ||
         features_of_member(n, peer, features)) {

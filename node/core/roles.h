@@ -85,6 +85,7 @@ struct role {
         uint64_t application_until_us;
         /* marmot drill runs on this host with this token, until that time. */
         uint64_t drill_token, drill_until_us;
+        bool knows_of_stop; /* It was woken because the node stops. */
         bool short_lease;   /* The supervisor may be counting a short lease. */
         bool read_only;     /* The program has lost a connection for writes. */
         struct stat denied; /* It was refused the file with these attributes. */

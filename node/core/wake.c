@@ -1,7 +1,6 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "node/core/catalog.h"
-#include "node/core/roles.h"
 #include "node/node.h"
 #include "replication/commit/slot_kept.h"
 
@@ -142,9 +141,6 @@ void stop_begin(struct node *n)
     log_info("stopping", "node=%llu", (unsigned long long)n->env.node_id);
     for_each_active (db, n) {
         node_wake(n, db);
-    }
-    for_each_role (r, n) {
-        r->has_news = true; /* Its holder must lengthen the lease. */
     }
     node_wake(n, NULL);
 }

@@ -27,17 +27,9 @@ struct unconnected *unconnected_new(void)
     return must_alloc(sizeof(struct unconnected));
 }
 
-static bool is_parked(const struct node *n, const char *path)
-{
-    const char *top = n->options->unconnected_dir;
-    size_t len = strlen(top);
-
-    return len > 0 && strncmp(path, top, len) == 0 && path[len] == '/';
-}
-
 bool unconnected_may_be_in_use(const struct node *n, const struct database *db)
 {
-    return db != NULL && !is_parked(n, db->path);
+    return db != NULL && !options_is_unconnected(n->options, db->path);
 }
 
 /* A database without a flag of its own waits in -db-dir, even if that is the
@@ -55,7 +47,7 @@ static bool is_unreplicated(const struct node *n, const struct file_message *m)
     struct stat st;
 
     sidecar_path(socket, sizeof socket, m->path, SIDECAR_SOCKET);
-    return may_be_waiting(db) && !is_parked(n, m->path) &&
+    return may_be_waiting(db) && !options_is_unconnected(n->options, m->path) &&
            location_relative(n, m->path) == NULL && lstat(m->path, &st) == 0 &&
            S_ISREG(st.st_mode) && probe_path(socket) == ERR_NOT_FOUND;
 }

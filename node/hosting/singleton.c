@@ -361,6 +361,10 @@ void singleton_step(struct node *n)
             r->local.proof_until_us = 0;
             r->has_news = true;
         }
+        if (n->stopping && !r->local.knows_of_stop) {
+            r->local.knows_of_stop = true;
+            r->has_news = true; /* Its holder must lengthen the lease. */
+        }
         if (r->has_news) {
             r->has_news = false;
             wake_supervisors(n, r);

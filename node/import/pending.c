@@ -25,7 +25,6 @@
 #include "node/copy/member_file.h"
 #include "node/core/catalog_change.h"
 #include "node/core/job.h"
-#include "node/import/pause.h"
 #include "node/import/transaction.h"
 #include "replication/lease/lease.h"
 #include "vfs/file/image/image.h"
@@ -299,7 +298,7 @@ struct import_facts import_facts_of(const struct database *db)
 /* A drop that meets a newer commit is rejected, so it needs the lease too. */
 static bool begin_attempt(struct node *n, struct database *db)
 {
-    if ((db->import->needs_pause && !import_pause(n, db)) ||
+    if ((db->import->needs_pause && !n->pause_singletons(n, db)) ||
         !lease_is_good(db) || db_now(db) < db->import->not_before_us) {
         db_wake_after(db, LEASE_AGAIN_US);
         return false;

@@ -128,6 +128,9 @@ void options_log_unknown_variables(void);
 /* What a removed node with these options needs to join its cluster again. */
 const char *options_rejoin_advice(const struct options *o);
 
+/* Returns true if `path` is below -unconnected-dir. */
+bool options_is_unconnected(const struct options *o, const char *path);
+
 /* What peers prove themselves with; `o` keeps the texts. */
 struct secrets_options options_secrets(const struct options *o);
 

@@ -101,6 +101,14 @@ int options_take_unconnected_dir(struct parse *p, const char *text)
     return take_directory(p, "-unconnected-dir", text, p->o->unconnected_dir);
 }
 
+bool options_is_unconnected(const struct options *o, const char *path)
+{
+    size_t len = strlen(o->unconnected_dir);
+
+    return len > 0 && strncmp(path, o->unconnected_dir, len) == 0 &&
+           path[len] == '/';
+}
+
 /* Compares the text of two paths, apart from trailing slashes. */
 static bool same_spelling(const char *a, const char *b)
 {
