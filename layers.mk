@@ -26,7 +26,7 @@ ORDER_vfs         := shared file+file/image client+capture+chain
 ORDER_shim        := . syscall names preload run
 ORDER_hosting     := contract forward role mirror systemd companion
 ORDER_consensus   := store transport event .
-ORDER_cli         := . changes archive dev hosting/host hosting/paths hosting/units hosting/companion hosting
+ORDER_cli         := . changes archive dev hosting/host hosting/mirror hosting/paths hosting/units hosting/companion hosting
 ORDER_replication := fsm .+copy+lease+commit
 ORDER_node        := options core peers changes copy+import transfer sessions+hosting catalog+directory archive copy/control cluster files admin .
 

@@ -53,7 +53,7 @@ struct node {
     struct pace *pace;
     uint64_t scrub_booked_us; /* copy/scrub.c */
     struct disks *disks;
-    struct list roles;                        /* core/roles.c */
+    struct list roles;                        /* hosting/roles.c */
     struct file_watch *file_watch;            /* copy/control/file_watch.c */
     struct catalog_request *catalog_requests; /* core/catalog_change.c */
     struct list file_requests;                /* files/file_request.c */
@@ -96,7 +96,8 @@ struct node {
     unsigned n_scans;          /* So many are under way. */
     struct changes *changes;   /* It is NULL without -changes. */
     struct archiver *archiver; /* It is NULL without -archive. */
-    /* All applications were last seen to be up then (core/applications.h). */
+    /* All applications were last seen to be up then (hosting/applications.h).
+     */
     uint64_t applications_up_us;
     struct watch *watch;
 };

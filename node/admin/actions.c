@@ -17,8 +17,8 @@
 #include "node/copy/redundancy.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
-#include "node/core/roles.h"
 #include "node/core/send.h"
+#include "node/hosting/roles.h"
 #include "node/node.h"
 
 static void prefer(struct node *n, unsigned group,

@@ -1,11 +1,11 @@
 #include "node/admin/database_status.h"
 
 #include "base/application_files.h"
-#include "node/admin/singleton_status.h"
 #include "node/admin/verify.h"
 #include "node/archive/archiver.h"
 #include "node/changes/changes.h"
 #include "node/core/group_state.h"
+#include "node/hosting/singleton_status.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"
 #include "replication/commit/slot_kept.h"

@@ -4,7 +4,7 @@
 
 #include "base/log.h"
 #include "node/admin/node_health.h"
-#include "node/core/roles.h"
+#include "node/hosting/roles.h"
 
 static void on_delay_over(uv_timer_t *timer)
 {

@@ -22,9 +22,9 @@
 #include "base/out_of_memory.h"
 #include "node/copy/readers.h"
 #include "node/copy/wal_limit.h"
-#include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/send.h"
+#include "node/hosting/applications.h"
 #include "node/node.h"
 #include "pane/conditions.h"
 

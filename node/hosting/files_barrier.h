@@ -25,7 +25,7 @@
 #ifndef NODE_HOSTING_FILES_BARRIER_H
 #define NODE_HOSTING_FILES_BARRIER_H
 
-#include "node/core/roles.h"
+#include "node/hosting/roles.h"
 
 /* Takes the report of the supervisor whose program runs. */
 void files_barrier_note_supervisor(struct role *r,

@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
+#include "node/hosting/applications.h"
 #include "node/hosting/files_barrier.h"
 #include "node/hosting/singleton_fence.h"
 #include "node/hosting/singleton_fitness.h"

@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
-#include "node/core/roles.h"
+#include "node/hosting/applications.h"
+#include "node/hosting/roles.h"
 #include "replication/lease/lease.h"
 #include "wire/maintenance.h"
 

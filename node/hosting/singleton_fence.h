@@ -19,7 +19,7 @@
 #ifndef NODE_HOSTING_SINGLETON_FENCE_H
 #define NODE_HOSTING_SINGLETON_FENCE_H
 
-#include "node/core/roles.h"
+#include "node/hosting/roles.h"
 
 /* ---- the successor ---- */
 

@@ -7,7 +7,7 @@
 #ifndef NODE_HOSTING_SINGLETON_FITNESS_H
 #define NODE_HOSTING_SINGLETON_FITNESS_H
 
-#include "node/core/roles.h"
+#include "node/hosting/roles.h"
 
 enum fitness {
     FITNESS_FIT,

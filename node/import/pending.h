@@ -43,7 +43,7 @@ struct pending_import {
     /* The import was recorded before the node started. Otherwise a singleton
      * may have supplied the file itself, and must keep running. */
     bool needs_pause;
-    bool pausing; /* node/import/pause.c has begun to stop the singletons. */
+    bool pausing; /* import_pause() has begun to stop the singletons. */
     bool outrun; /* Another transaction has followed the last attempt's base. */
 };
 

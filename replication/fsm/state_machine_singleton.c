@@ -2,7 +2,7 @@
 #include "replication/fsm/state_machine_internal.h"
 
 /* Only a new generation may have another holder, or end a vacancy. The first
- * entry may continue the role of a dropped database (node/core/roles.h). */
+ * entry may continue the role of a dropped database (node/hosting/roles.h). */
 static bool may_follow(const struct singleton *now,
                        const struct singleton *next)
 {

@@ -8,7 +8,7 @@
 #include "node/cluster/move.h"
 #include "node/core/catalog_change.h"
 #include "node/core/group_state.h"
-#include "node/core/roles.h"
+#include "node/hosting/roles.h"
 #include "node/hosting/singleton_fence.h"
 #include "replication/database.h"
 #include "tests/cluster/calm.h"

@@ -20,7 +20,7 @@
 #include <unistd.h>
 
 #include "base/local_files.h"
-#include "cli/files.h"
+#include "cli/hosting/mirror/files.h"
 #include "cli/library.h"
 #include "hosting/mirror/files_db.h"
 #include "hosting/mirror/path.h"

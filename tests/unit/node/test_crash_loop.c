@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "node/core/crash_loop.h"
+#include "node/hosting/crash_loop.h"
 
 static const char *note(struct crash_loop *c, uint64_t serving, uint64_t failed,
                         uint64_t now_us)

@@ -1,6 +1,6 @@
 /* Describes the singleton roles for the control pane. */
-#ifndef NODE_ADMIN_SINGLETON_STATUS_H
-#define NODE_ADMIN_SINGLETON_STATUS_H
+#ifndef NODE_HOSTING_SINGLETON_STATUS_H
+#define NODE_HOSTING_SINGLETON_STATUS_H
 
 #include "node/node.h"
 #include "pane/pane.h"

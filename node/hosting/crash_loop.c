@@ -1,4 +1,4 @@
-#include "node/core/crash_loop.h"
+#include "node/hosting/crash_loop.h"
 
 #include <stdio.h>
 

@@ -5,10 +5,10 @@
  * those files and their local paths. Everything else comes from the reports of
  * the companions, which the roles store (roles.h). `marmot run -singleton
  * -check` reports in the same way, without a name. */
-#ifndef NODE_CORE_APPLICATIONS_H
-#define NODE_CORE_APPLICATIONS_H
+#ifndef NODE_HOSTING_APPLICATIONS_H
+#define NODE_HOSTING_APPLICATIONS_H
 
-#include "node/core/roles.h"
+#include "node/hosting/roles.h"
 
 /* Returns true if a description declares `path` local. */
 bool applications_have_local(const struct node *n, const char *path);

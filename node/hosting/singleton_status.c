@@ -1,11 +1,11 @@
-#include "node/admin/singleton_status.h"
+#include "node/hosting/singleton_status.h"
 
 #include <string.h>
 
 #include "base/err.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
-#include "node/core/roles.h"
+#include "node/hosting/roles.h"
 #include "pane/conditions.h"
 #include "replication/lease/lease.h"
 #include "wire/maintenance.h"

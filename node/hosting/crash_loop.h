@@ -1,6 +1,6 @@
 /* Counts the failed starts of a singleton's program on all hosts. Pure. */
-#ifndef NODE_CORE_CRASH_LOOP_H
-#define NODE_CORE_CRASH_LOOP_H
+#ifndef NODE_HOSTING_CRASH_LOOP_H
+#define NODE_HOSTING_CRASH_LOOP_H
 
 #include "base/addresses.h"
 #include "wire/singleton_report.h"

@@ -1,6 +1,6 @@
 /* marmot files, and what other commands need of mirrored directories. */
-#ifndef CLI_FILES_H
-#define CLI_FILES_H
+#ifndef CLI_HOSTING_MIRROR_FILES_H
+#define CLI_HOSTING_MIRROR_FILES_H
 
 #include <stdbool.h>
 

@@ -1,6 +1,6 @@
-/* The applications in /health and /status (node/core/applications.h). */
-#ifndef NODE_ADMIN_APPLICATION_STATUS_H
-#define NODE_ADMIN_APPLICATION_STATUS_H
+/* The applications in /health and /status (node/hosting/applications.h). */
+#ifndef NODE_HOSTING_APPLICATION_STATUS_H
+#define NODE_HOSTING_APPLICATION_STATUS_H
 
 #include "node/node.h"
 #include "pane/pane.h"

@@ -1,4 +1,4 @@
-#include "cli/files.h"
+#include "cli/hosting/mirror/files.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,4 +1,4 @@
-#include "node/core/applications.h"
+#include "node/hosting/applications.h"
 
 #include <dirent.h>
 #include <stdlib.h>

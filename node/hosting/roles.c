@@ -1,4 +1,4 @@
-#include "node/core/roles.h"
+#include "node/hosting/roles.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
-#include "node/import/pause.h"
+#include "node/hosting/import_pause.h"
 
 #include "node/core/catalog.h"
-#include "node/core/roles.h"
+#include "node/hosting/roles.h"
 #include "node/import/pending.h"
 
 /* All imports of a node share one pause, so they do not wait for each other. */

@@ -6,12 +6,12 @@
  * new database, while the standbys keep waiting.
  *
  * Records are in memory only. All times are those of the lease clock. */
-#ifndef NODE_CORE_ROLES_H
-#define NODE_CORE_ROLES_H
+#ifndef NODE_HOSTING_ROLES_H
+#define NODE_HOSTING_ROLES_H
 
 #include <sys/stat.h>
 
-#include "node/core/crash_loop.h"
+#include "node/hosting/crash_loop.h"
 #include "node/node.h"
 #include "wire/singleton_report.h"
 

@@ -2,8 +2,8 @@
  *
  * The node holds their roles, as `marmot restore` does (cli/singleton_pause.h).
  * If the node dies, the leases expire and the programs start again. */
-#ifndef NODE_IMPORT_PAUSE_H
-#define NODE_IMPORT_PAUSE_H
+#ifndef NODE_HOSTING_IMPORT_PAUSE_H
+#define NODE_HOSTING_IMPORT_PAUSE_H
 
 #include "node/node.h"
 

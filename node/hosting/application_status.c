@@ -1,4 +1,4 @@
-#include "node/admin/application_status.h"
+#include "node/hosting/application_status.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -7,9 +7,9 @@
 #include "base/clock.h"
 #include "base/probe.h"
 #include "hosting/companion/history.h"
-#include "node/core/applications.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
+#include "node/hosting/applications.h"
 #include "node/hosting/local_databases.h"
 #include "pane/application.h"
 #include "pane/conditions.h"
