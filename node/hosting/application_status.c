@@ -1,3 +1,12 @@
+/* An *application* is a set of units that `marmot connect` has set up, and its
+ * *companion* is the process that watches them on one host. The companions'
+ * reports are stored with the roles (roles.h).
+ *
+ * The listing has the applications that report here, those that only report on
+ * other hosts, and the *silent* ones, which have a description on this host but
+ * no report. The conditions come from each host's own findings, and from
+ * comparing the hosts: an application may be outdated on a standby, connected
+ * with other flags, connected on one host only, or served nowhere. */
 #include "node/hosting/application_status.h"
 
 #include <stdio.h>
@@ -11,6 +20,7 @@
 #include "node/core/members.h"
 #include "node/hosting/applications.h"
 #include "node/hosting/local_databases.h"
+#include "node/hosting/roles.h"
 #include "pane/application.h"
 #include "pane/conditions.h"
 #include "replication/lease/lease.h"

@@ -1,3 +1,8 @@
+/* The descriptions say which applications this host should have, and the
+ * reports say which are running. An application with a description and no
+ * recent report is *silent*. An application is *up* if some host serves it, or
+ * if it is stopped for maintenance. Once a second, the node notes the time if
+ * all known applications are up, so that status can report a lasting outage. */
 #include "node/hosting/applications.h"
 
 #include <dirent.h>
@@ -6,6 +11,7 @@
 
 #include "base/out_of_memory.h"
 #include "hosting/companion/application.h"
+#include "node/hosting/roles.h"
 #include "replication/lease/lease.h"
 #include "wire/maintenance.h"
 
@@ -198,11 +204,18 @@ void applications_tick(struct node *n)
 
 /* ---- drills -------------------------------------------------------------- */
 
+/* marmot drill repeats its request well within this time. */
+#define DRILL_US 3000000u
+
+void application_note_drill(const struct node *n, struct role *r,
+                            uint64_t token)
+{
+    r->drill = (struct role_drill){token, lease_clock_us(&n->env) + DRILL_US};
+}
+
 uint64_t application_own_drill(const struct node *n, const struct role *r)
 {
-    return lease_clock_us(&n->env) < r->local.drill_until_us
-               ? r->local.drill_token
-               : 0;
+    return lease_clock_us(&n->env) < r->drill.until_us ? r->drill.token : 0;
 }
 
 uint64_t application_any_drill(const struct node *n, const struct role *r)

@@ -8,7 +8,15 @@
 #ifndef NODE_HOSTING_APPLICATIONS_H
 #define NODE_HOSTING_APPLICATIONS_H
 
-#include "node/hosting/roles.h"
+#include "node/node.h"
+#include "wire/singleton_report.h"
+
+struct role;
+
+/* `marmot drill` runs on this host with this token, until that time. */
+struct role_drill {
+    uint64_t token, until_us;
+};
 
 /* Returns true if a description declares `path` local. */
 bool applications_have_local(const struct node *n, const char *path);
@@ -37,6 +45,9 @@ void applications_each_known(const struct node *n,
 /* Call once a second. Keeps n->applications_up_us. */
 void applications_tick(struct node *n);
 
+/* Begins a drill on this host, or extends it by a few seconds. */
+void application_note_drill(const struct node *n, struct role *r,
+                            uint64_t token);
 /* Returns the token of a drill that runs on this host, or 0. */
 uint64_t application_own_drill(const struct node *n, const struct role *r);
 /* Returns the token of a drill on any host, or 0. */

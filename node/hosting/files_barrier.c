@@ -6,6 +6,7 @@
 #include "base/invariant.h"
 #include "node/core/catalog.h"
 #include "node/hosting/mirror_watch.h"
+#include "node/hosting/roles.h"
 #include "node/sessions/read_index.h"
 #include "replication/lease/lease.h"
 
@@ -115,10 +116,10 @@ void files_barrier_note_supervisor(struct role *r,
     struct files_barrier *b = &r->files;
     bool takes_tickets = details->knows_events && details->directories > 0;
 
-    if (b->generation != r->local.generation) {
+    if (b->generation != r->supervisor.generation) {
         b->lanes[LANE_SMALL].behind_us = b->lanes[LANE_LARGE].behind_us = 0;
     }
-    b->generation = takes_tickets ? r->local.generation : 0;
+    b->generation = takes_tickets ? r->supervisor.generation : 0;
 }
 
 /* ---- transactions -------------------------------------------------------- */
@@ -140,14 +141,14 @@ static struct role *find_role(const struct node *n, const struct database *db,
         bool matches =
             writer->generation != 0
                 ? writer->generation == r->files.generation &&
-                      uuid_equal(&writer->db, &r->local.origin)
+                      uuid_equal(&writer->db, &r->supervisor.origin)
                 : is_active_here(n, r) && role_is_held(n, r) &&
                       (uuid_equal(&db->m->uuid, &r->db) ||
-                       uuid_equal(&db->instance_origin, &r->local.origin));
+                       uuid_equal(&db->instance_origin, &r->supervisor.origin));
 
         /* After a rename, the record of the former name lingers. */
-        if (matches && (found == NULL ||
-                        r->local.reported_us > found->local.reported_us)) {
+        if (matches && (found == NULL || r->supervisor.reported_us >
+                                             found->supervisor.reported_us)) {
             found = r;
         }
     }

@@ -25,7 +25,29 @@
 #ifndef NODE_HOSTING_FILES_BARRIER_H
 #define NODE_HOSTING_FILES_BARRIER_H
 
-#include "node/hosting/roles.h"
+#include "node/node.h"
+#include "wire/singleton_details.h"
+
+#define FILES_HELD_MAX 32u
+
+struct role;
+
+/* Its times are those of now_us. */
+struct files_barrier {
+    uint64_t generation; /* The mirror of this instance takes tickets. */
+    bool is_registered;  /* Its mirror has sent `wait_us`. */
+    uint64_t wait_us;
+    uint64_t asked_us;  /* This is the last ticket. */
+    uint64_t outage_us; /* A majority was last missing then. */
+    uint64_t held_us;   /* A transaction was last held then. */
+    struct files_progress {
+        uint64_t stored_us; /* The mirror has stored this ticket. */
+        uint64_t behind_us; /* No commit has waited since then; or 0. */
+    } lanes[FILES_LANES];
+    struct uuid held[FILES_HELD_MAX]; /* The next answer wakes these. */
+    unsigned n_held;
+    uint64_t overtaken; /* So many commits have stopped waiting. */
+};
 
 /* Takes the report of the supervisor whose program runs. */
 void files_barrier_note_supervisor(struct role *r,

@@ -1,3 +1,17 @@
+/* A *role* is the right to run a singleton's program. The shard of the role's
+ * database stores it, with a version that each change raises by one. A change
+ * is proposed with the next version, so of two competing changes only the first
+ * takes effect. The *holder* keeps the role by renewing it, and each new holder
+ * gets a higher *generation*.
+ *
+ * This file copies each change from the shard into a record, and notes when it
+ * arrived here. A lease is measured from that local time, so the hosts' clocks
+ * need not agree.
+ *
+ * The hosts also send each other *reports* about their supervisors, outside the
+ * log. A report is repeated every 0.5 s and is valid for 2 s, so a silent host
+ * soon stops counting as a standby. A record is freed when the shard has no
+ * role for it, no lease can be valid, and no report needs it. */
 #include "node/hosting/roles.h"
 
 #include <inttypes.h>
@@ -207,7 +221,7 @@ void role_request_database(struct node *n, struct role *r)
 {
     struct database *db = catalog_find(n, r->name);
 
-    r->local.enroll_until_us = lease_clock_us(&n->env) + ENROLL_US;
+    r->enroll_until_us = lease_clock_us(&n->env) + ENROLL_US;
     if (db != NULL) {
         db_wake(db);
     }
@@ -338,7 +352,7 @@ static void note_crashes(struct node *n, struct role *r, uint64_t id,
 void roles_greet(struct node *n)
 {
     for_each_role (r, n) {
-        r->has_news = r->local.has_new_peer = true;
+        r->has_news = r->has_new_peer = true;
     }
 }
 
@@ -349,7 +363,7 @@ void role_report(struct node *n, struct role *r,
     uint64_t until_us = lease_clock_us(&n->env) + REPORT_VALID_US;
     struct buf out;
 
-    if (until_us - own->until_us < REPORT_AGAIN_US && !r->local.has_new_peer &&
+    if (until_us - own->until_us < REPORT_AGAIN_US && !r->has_new_peer &&
         own->report.serving == report->serving &&
         own->report.details.application.state ==
             report->details.application.state &&
@@ -357,7 +371,7 @@ void role_report(struct node *n, struct role *r,
         (own->report.unfit[0] == '\0') == (report->unfit[0] == '\0')) {
         return;
     }
-    r->local.has_new_peer = false;
+    r->has_new_peer = false;
     *own = (struct role_host){n->env.node_id, until_us, *report};
     note_crashes(n, r, own->node, report);
     buf_init(&out, PACKET_BYTES_MAX);
@@ -419,8 +433,8 @@ void role_note_application(const struct node *n, struct role *r,
                            const struct application_report *report)
 {
     if (report->state != APPLICATION_UNKNOWN) {
-        r->local.application = *report;
-        r->local.application_until_us =
+        r->application = *report;
+        r->application_until_us =
             lease_clock_us(&n->env) + APPLICATION_VALID_US;
     }
 }
@@ -428,9 +442,8 @@ void role_note_application(const struct node *n, struct role *r,
 const struct application_report *role_application(const struct node *n,
                                                   const struct role *r)
 {
-    return lease_clock_us(&n->env) < r->local.application_until_us
-               ? &r->local.application
-               : NULL;
+    return lease_clock_us(&n->env) < r->application_until_us ? &r->application
+                                                             : NULL;
 }
 
 const struct application_report *role_any_companion(const struct node *n,

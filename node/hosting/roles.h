@@ -9,9 +9,11 @@
 #ifndef NODE_HOSTING_ROLES_H
 #define NODE_HOSTING_ROLES_H
 
-#include <sys/stat.h>
-
+#include "node/hosting/applications.h"
 #include "node/hosting/crash_loop.h"
+#include "node/hosting/files_barrier.h"
+#include "node/hosting/singleton.h"
+#include "node/hosting/singleton_fence.h"
 #include "node/node.h"
 #include "wire/singleton_report.h"
 
@@ -21,8 +23,6 @@ struct role_host {
     uint64_t node, until_us;
     struct singleton_report report;
 };
-
-#define FILES_HELD_MAX 32u
 
 struct role {
     struct list link; /* n->roles is sorted by name. */
@@ -37,59 +37,17 @@ struct role {
     bool has_news; /* The supervisors of this host have yet to be woken. */
     struct role_host hosts[NODES_MAX];
     struct crash_loop crashes;
-    /* node/hosting/singleton_fence.c raises the epochs for this holder. */
-    struct role_fence {
-        struct uuid db;
-        uint64_t generation, instance;
-        struct uuid id;   /* Its entries have this id. */
-        uint64_t due_us;  /* They are proposed again at this time. */
-        uint64_t done_us; /* All were applied by this time; or 0. */
-        bool raised[SHARDS_MAX];
-    } fence;
-    /* node/hosting/files_barrier.c owns this. Its times are those of now_us.
-     */
-    struct files_barrier {
-        uint64_t
-            generation;     /* This instance has a mirror that takes tickets. */
-        bool is_registered; /* Its mirror has sent `wait_us`. */
-        uint64_t wait_us;
-        uint64_t asked_us;  /* This is the last ticket. */
-        uint64_t outage_us; /* A majority was last missing then. */
-        uint64_t held_us;   /* A transaction was last held then. */
-        struct files_progress {
-            uint64_t stored_us; /* The mirror has stored this ticket. */
-            uint64_t behind_us; /* No commit has waited since then; or 0. */
-        } lanes[FILES_LANES];
-        struct uuid held[FILES_HELD_MAX]; /* The next answer wakes these. */
-        unsigned n_held;
-        uint64_t overtaken; /* So many commits have stopped waiting. */
-    } files;
-    /* node/hosting/singleton*.c own what concerns this host's supervisor. */
-    struct role_local {
-        uint64_t
-            renaming_until_us; /* The program is not restarted before then. */
-        struct uuid origin;  /* The program has this uuid in its environment. */
-        uint64_t generation; /* The last program belongs to this generation. */
-        struct uuid db; /* This database had the role at its last report. */
-        uint64_t reported_us;
-        bool
-            has_new_peer; /* The next report is sent even if it is unchanged. */
-        uint64_t running_until_us;  /* Its supervisor speaks for the host. */
-        uint64_t active_until_us;   /* The program may get traffic. */
-        uint64_t unfit_since_us;    /* This is 0 while the host is fit. */
-        uint64_t enroll_until_us;   /* The role waits for a database. */
-        uint64_t proof_until_us;    /* Its supervisor waits to be current. */
-        uint64_t log_full_until_us; /* The Raft log was full a moment ago. */
-        /* Unlike `hosts`, this is kept up to date without a majority too. */
-        struct application_report application;
-        uint64_t application_until_us;
-        /* marmot drill runs on this host with this token, until that time. */
-        uint64_t drill_token, drill_until_us;
-        bool knows_of_stop; /* It was woken because the node stops. */
-        bool short_lease;   /* The supervisor may be counting a short lease. */
-        bool read_only;     /* The program has lost a connection for writes. */
-        struct stat denied; /* It was refused the file with these attributes. */
-    } local;
+    bool has_new_peer; /* The next report is sent even if it is unchanged. */
+    uint64_t enroll_until_us; /* The role waits for a database. */
+    /* Unlike `hosts`, this is kept up to date without a majority too. */
+    struct application_report application;
+    uint64_t application_until_us;
+
+    /* Only the file that is named changes each of these parts. */
+    struct role_supervisor supervisor; /* singleton.c */
+    struct role_fence fence;           /* singleton_fence.c */
+    struct files_barrier files;        /* files_barrier.c */
+    struct role_drill drill;           /* applications.c */
 };
 
 static inline struct role *role_after(const struct node *n,

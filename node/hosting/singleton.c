@@ -1,3 +1,18 @@
+/* A *supervisor* is the process that runs a singleton's program on this host:
+ * `marmot run -singleton`, or a companion. It sends a request a few times a
+ * second, and the node answers each one in these steps:
+ *
+ * 1. It refuses the request if the role's shard cannot commit.
+ * 2. It notes which generation runs, and judges whether the host is fit
+ *    (singleton_fitness.h). After 2 s of unfitness, the answer tells the
+ *    supervisor to give up the role.
+ * 3. Before a start or a switchover, it proves that the host is *current*: the
+ *    local files have all acknowledged commits. A new holder first shuts out
+ *    the earlier instances (singleton_fence.h).
+ * 4. It reports the host's state to the other members (roles.h).
+ * 5. It proposes the supervisor's change of the role, if that is based on the
+ *    present version. The supervisor repeats it until it sees the result.
+ * 6. It answers with the role, and with advice on leases and forwarding. */
 #include "node/hosting/singleton.h"
 
 #include <stdio.h>
@@ -7,6 +22,7 @@
 #include "node/core/members.h"
 #include "node/hosting/applications.h"
 #include "node/hosting/files_barrier.h"
+#include "node/hosting/roles.h"
 #include "node/hosting/singleton_fence.h"
 #include "node/hosting/singleton_fitness.h"
 #include "node/sessions/freshness.h"
@@ -37,7 +53,7 @@ static bool note_supervisor(const struct node *n, struct role *r,
                             const struct session_singleton *asked,
                             const struct singleton_details *details)
 {
-    struct role_local *l = &r->local;
+    struct role_supervisor *l = &r->supervisor;
     uint64_t now = lease_clock_us(&n->env);
 
     if (role_report_of(n, r, n->env.node_id) == NULL) {
@@ -63,7 +79,7 @@ static bool note_supervisor(const struct node *n, struct role *r,
 }
 
 /* Returns true if the host has been unfit for too long to keep the role. */
-static bool note_fitness(const struct database *db, struct role_local *l,
+static bool note_fitness(const struct database *db, struct role_supervisor *l,
                          enum fitness fitness)
 {
     uint64_t now = lease_clock_us(db->env);
@@ -88,7 +104,7 @@ static bool note_fitness(const struct database *db, struct role_local *l,
 
 /* Returns true while the program may be replacing its databases one by one. A
  * restart would leave it with only some of them. */
-static bool note_renaming(const struct node *n, struct role_local *l)
+static bool note_renaming(const struct node *n, struct role_supervisor *l)
 {
     uint64_t now = lease_clock_us(&n->env);
 
@@ -152,21 +168,21 @@ static void assess_host(struct database *db, struct role *r,
     struct node *n = db->env->data;
     bool speaks_for_host = note_supervisor(n, r, asked, details);
     enum fitness fitness = singleton_fitness(db, r, asked, why);
-    bool renaming = note_renaming(n, &r->local);
+    bool renaming = note_renaming(n, &r->supervisor);
 
     answer->ready = fitness == FITNESS_FIT;
     if (answer->ready && speaks_for_host && asked->generation == 0 &&
         needs_proof(n, r)) {
         answer->current = is_current(n, r, why);
-        r->local.proof_until_us =
+        r->supervisor.proof_until_us =
             answer->current ? 0 : lease_clock_us(&n->env) + REQUEST_VALID_US;
     }
     answer->why = why;
     answer->why_len = strlen(why);
     if (speaks_for_host) {
-        answer->unfit = note_fitness(db, &r->local, fitness);
+        answer->unfit = note_fitness(db, &r->supervisor, fitness);
         answer->restart = answer->ready && asked->active_ms != 0 &&
-                          r->local.read_only && !renaming;
+                          r->supervisor.read_only && !renaming;
         role_note_application(n, r, &details->application);
         report_host(n, r, asked, details, answer);
     }
@@ -280,7 +296,8 @@ static void append_details(struct node *n, struct role *r,
                  member_label(n, r->state.node, label));
     }
     details.observed.present = details.observed.drill_token != 0;
-    r->local.short_lease = details.short_lease || singleton_is_short(&r->state);
+    r->supervisor.short_lease =
+        details.short_lease || singleton_is_short(&r->state);
     (void)buf_append(text, answer->why, answer->why_len);
     if (singleton_details_encode(&details, text) == 0) {
         answer->why = (const char *)text->data;
@@ -303,7 +320,7 @@ void singleton_request(struct session *s, const struct session_message *m)
     s->watches_role = details.knows_events;
     if (r != NULL && n->groups != NULL &&
         groups_disk_full(n->groups, NULL, 0)) {
-        r->local.log_full_until_us = lease_clock_us(db->env) + LOG_FULL_US;
+        r->supervisor.log_full_until_us = lease_clock_us(db->env) + LOG_FULL_US;
     }
     if (roles_unavailable(n, db->group, why, sizeof why)) {
         if (r != NULL) {
@@ -353,16 +370,16 @@ void singleton_step(struct node *n)
     char why[SINGLETON_WHY_BYTES];
 
     for_each_role (r, n) {
-        if (r->local.proof_until_us != 0 &&
-            (lease_clock_us(&n->env) >= r->local.proof_until_us ||
+        if (r->supervisor.proof_until_us != 0 &&
+            (lease_clock_us(&n->env) >= r->supervisor.proof_until_us ||
              !needs_proof(n, r) ||
              roles_unavailable(n, r->shard, why, sizeof why) ||
              is_current(n, r, why))) {
-            r->local.proof_until_us = 0;
+            r->supervisor.proof_until_us = 0;
             r->has_news = true;
         }
-        if (n->stopping && !r->local.knows_of_stop) {
-            r->local.knows_of_stop = true;
+        if (n->stopping && !r->supervisor.knows_of_stop) {
+            r->supervisor.knows_of_stop = true;
             r->has_news = true; /* Its holder must lengthen the lease. */
         }
         if (r->has_news) {
@@ -388,7 +405,7 @@ bool singleton_delays_stop(struct node *n)
         return false;
     }
     for_each_role (r, n) {
-        if (r->local.short_lease && r->state.node == n->env.node_id &&
+        if (r->supervisor.short_lease && r->state.node == n->env.node_id &&
             role_is_served(n, r)) {
             return true;
         }
@@ -400,7 +417,7 @@ bool singleton_awaits_database(const struct database *db)
 {
     const struct role *r = role_find(db->env->data, db->name);
 
-    return r != NULL && lease_clock_us(db->env) < r->local.enroll_until_us;
+    return r != NULL && lease_clock_us(db->env) < r->enroll_until_us;
 }
 
 /* ---- the sessions of an instance ----------------------------------------- */
@@ -419,7 +436,7 @@ static struct role *role_of(const struct session *s)
             singleton_is_used(&r->state)) {
             return r;
         }
-        if (uuid_equal(&s->singleton.db, &r->local.origin)) {
+        if (uuid_equal(&s->singleton.db, &r->supervisor.origin)) {
             recreated = r;
         }
     }
@@ -432,8 +449,8 @@ void singleton_file_moved(const struct session *s)
 {
     struct role *r = role_of(s);
 
-    if (r != NULL && r->local.generation == s->singleton.generation) {
-        r->local.read_only = true;
+    if (r != NULL && r->supervisor.generation == s->singleton.generation) {
+        r->supervisor.read_only = true;
     }
 }
 
@@ -442,7 +459,8 @@ void singleton_renames(const struct session *s)
     struct role *r = role_of(s);
 
     if (r != NULL) {
-        r->local.renaming_until_us = lease_clock_us(s->db->env) + RENAMING_US;
+        r->supervisor.renaming_until_us =
+            lease_clock_us(s->db->env) + RENAMING_US;
     }
 }
 
@@ -451,8 +469,8 @@ void singleton_write_denied(const struct session *s)
 {
     struct role *r = role_of(s);
 
-    if (r != NULL && r->local.generation == s->singleton.generation &&
+    if (r != NULL && r->supervisor.generation == s->singleton.generation &&
         strcmp(r->name, s->db->name) == 0) {
-        (void)stat(s->db->path, &r->local.denied);
+        (void)stat(s->db->path, &r->supervisor.denied);
     }
 }

@@ -10,7 +10,27 @@
 #ifndef NODE_HOSTING_SINGLETON_H
 #define NODE_HOSTING_SINGLETON_H
 
+#include <sys/stat.h>
+
 #include "node/node.h"
+
+/* What the node knows about a role's supervisor and program on this host. */
+struct role_supervisor {
+    uint64_t generation; /* The last program belongs to this generation. */
+    struct uuid origin;  /* The program has this uuid in its environment. */
+    struct uuid db;      /* This database had the role at the last report. */
+    uint64_t reported_us;
+    uint64_t running_until_us;  /* Its supervisor speaks for the host. */
+    uint64_t active_until_us;   /* The program may get traffic. */
+    uint64_t renaming_until_us; /* The program is not restarted before then. */
+    uint64_t unfit_since_us;    /* This is 0 while the host is fit. */
+    uint64_t proof_until_us;    /* The supervisor waits to be current. */
+    uint64_t log_full_until_us; /* The Raft log was full a moment ago. */
+    bool knows_of_stop; /* The supervisor was woken because the node stops. */
+    bool short_lease;   /* The supervisor may be counting a short lease. */
+    bool read_only;     /* The program has lost a connection for writes. */
+    struct stat denied; /* It was refused the file with these attributes. */
+};
 
 /* Answers SESSION_SUPERVISOR. The caller has checked the
  * user's permissions. */

@@ -12,9 +12,6 @@
 #include "replication/lease/lease.h"
 #include "wire/maintenance.h"
 
-/* marmot drill repeats its request well within this time. */
-#define DRILL_US 3000000u
-
 /* ---- switchover ---------------------------------------------------------- */
 
 static int switch_over(struct node *n, const struct role *r,
@@ -150,8 +147,7 @@ static int request_inspection(struct node *n, struct role *r, uint64_t token,
                  "another drill is running. Wait until it has ended");
         return ERR_MISMATCH;
     }
-    r->local.drill_token = token;
-    r->local.drill_until_us = lease_clock_us(&n->env) + DRILL_US;
+    application_note_drill(n, r, token);
     return 0;
 }
 

@@ -4,6 +4,7 @@
 
 #include "node/core/catalog.h"
 #include "node/core/features.h"
+#include "node/hosting/roles.h"
 #include "node/sessions/read_index.h"
 #include "replication/lease/lease.h"
 #include "wire/provisional.h"
@@ -130,10 +131,10 @@ static const struct role *reported_role(const struct node *n,
     const struct role *found = NULL;
 
     for_each_role (r, n) {
-        if (r->local.generation == i->generation &&
-            uuid_equal(&r->local.origin, &i->db) &&
+        if (r->supervisor.generation == i->generation &&
+            uuid_equal(&r->supervisor.origin, &i->db) &&
             (found == NULL ||
-             r->local.reported_us > found->local.reported_us)) {
+             r->supervisor.reported_us > found->supervisor.reported_us)) {
             found = r;
         }
     }
@@ -207,12 +208,12 @@ static enum standing standing_of(const struct node *n,
     const struct role *r = reported_role(n, i);
 
     if (r != NULL && (has_ended(n, &r->state, i->generation) ||
-                      has_ended_in(n, &r->local.db, i->generation))) {
+                      has_ended_in(n, &r->supervisor.db, i->generation))) {
         return STANDING_DEPOSED;
     }
     if (r != NULL) {
-        return r->local.reported_us > read_us ||
-                       shard_search(n, &r->local.db, NULL).m != NULL
+        return r->supervisor.reported_us > read_us ||
+                       shard_search(n, &r->supervisor.db, NULL).m != NULL
                    ? STANDING_HOLDS
                    : STANDING_UNKNOWN;
     }

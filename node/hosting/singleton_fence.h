@@ -19,7 +19,19 @@
 #ifndef NODE_HOSTING_SINGLETON_FENCE_H
 #define NODE_HOSTING_SINGLETON_FENCE_H
 
-#include "node/hosting/roles.h"
+#include "node/node.h"
+
+struct role;
+
+/* The progress of rule 1 for one holder. */
+struct role_fence {
+    struct uuid db;
+    uint64_t generation, instance;
+    struct uuid id;   /* Its entries have this id. */
+    uint64_t due_us;  /* They are proposed again at this time. */
+    uint64_t done_us; /* All were applied by this time; or 0. */
+    bool raised[SHARDS_MAX];
+};
 
 /* ---- the successor ---- */
 

@@ -19,7 +19,7 @@
 static bool lacks_access(const struct database *db, const struct role *r,
                          int error, char *why)
 {
-    const struct stat *denied = &r->local.denied;
+    const struct stat *denied = &r->supervisor.denied;
     struct stat st;
 
     if (denied->st_mode != 0 && stat(db->path, &st) == 0 &&
@@ -44,7 +44,7 @@ static bool lacks_disk(const struct database *db, const struct role *r,
     const struct node *n = db->env->data;
 
     if (error == ENOSPC ||
-        lease_clock_us(db->env) < r->local.log_full_until_us) {
+        lease_clock_us(db->env) < r->supervisor.log_full_until_us) {
         snprintf(why, SINGLETON_WHY_BYTES,
                  "the disk of %.400s is full. Free some space",
                  error == ENOSPC ? db->path : n->options->raft_path);
@@ -119,7 +119,7 @@ static bool is_used_by_program(const struct database *db, const struct role *r)
         const struct session *s = LIST_ENTRY(l, struct session, link);
 
         if (s->singleton.generation != 0 && !s->is_helper &&
-            uuid_equal(&s->singleton.db, &r->local.origin)) {
+            uuid_equal(&s->singleton.db, &r->supervisor.origin)) {
             return true;
         }
     }

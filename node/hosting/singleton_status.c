@@ -1,3 +1,10 @@
+/* Status combines the role, which a shard stores, with the recent reports of
+ * the hosts (roles.h). A role has at most one *problem*, which is the first of
+ * these that applies: the program keeps crashing, its host cannot commit, it is
+ * paused, it does not run, or it has no standby. Maintenance hides them all.
+ *
+ * The reports add conditions for single hosts: an unfit host, faults of the
+ * mirror, and an active instance that -forward cannot reach. */
 #include "node/hosting/singleton_status.h"
 
 #include <string.h>
@@ -105,8 +112,8 @@ static void describe(const struct node *n, const struct role *r,
     out->problem = problem_of(n, r).text;
     out->standby_here = here != NULL && here->serving == 0;
     out->active_here = out->node == self &&
-                       r->local.generation == r->state.generation &&
-                       lease_clock_us(&n->env) < r->local.active_until_us;
+                       r->supervisor.generation == r->state.generation &&
+                       lease_clock_us(&n->env) < r->supervisor.active_until_us;
     for (unsigned i = 0; i < n->n_members; i++) {
         uint64_t id = n->members[i].id;
         const struct singleton_report *host = role_report_of(n, r, id);
