@@ -40,3 +40,12 @@ DISPATCHERS := cli/commands.c cli/import.c cli/singleton.c cli/status.c cli/veri
 PUBLIC_HEADERS += node/changes/changes.h cli/changes/changes.h
 PUBLIC_HEADERS += node/archive/archiver.h cli/archive/archive.h
 PUBLIC_HEADERS += cli/dev/dev.h cli/hosting/setup.h
+
+# An optional feature lives in NAME/, node/NAME/ and cli/NAME/. Code outside the
+# features may include only these headers of NAME/. A directory stands for all
+# of its headers.
+FEATURES := archive changes hosting
+OFFERS_archive := archive/released/history.h
+OFFERS_changes := changes/sinks/url.h
+OFFERS_hosting := hosting/contract hosting/mirror/options.h hosting/mirror/path.h
+OFFERS_hosting += hosting/mirror/filter.h hosting/mirror/owners.h hosting/mirror/process.h
