@@ -30,7 +30,7 @@ enum mirror_phase {
 struct mirror_request {
     enum mirror_phase phase;
     bool crashed; /* The program of `run` had no chance to finish its files. */
-    bool has_tickets; /* The node knows SESSION_MIRROR. */
+    bool has_tickets; /* Always set; a mirror of 1.2 reads it. */
     uint64_t run;     /* The supervisor counts its starts of the program. */
     int32_t program;  /* This is the pid of its main process, or 0. */
     struct singleton_instance instance; /* It is constant during a run. */

@@ -173,10 +173,9 @@ static void return_tickets(struct process *p)
     node_link_answer(&p->node, stored);
 }
 
-/* A node of an earlier release would log the message as a fault. */
 static void connect_to_node(struct process *p)
 {
-    if (p->request.phase == MIRROR_STANDBY || !p->request.has_tickets) {
+    if (p->request.phase == MIRROR_STANDBY) {
         node_link_close(&p->node);
     } else if (p->node.fd < 0) {
         (void)give_ticket(p, 0);

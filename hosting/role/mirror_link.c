@@ -307,16 +307,6 @@ static const char *failure(const struct mirror_link *l, uint64_t now_us)
                  "of marmot run";
 }
 
-/* A node that has no tickets cannot report that itself. */
-static const char *lagging(const struct mirror_link *l)
-{
-    return l->has_tickets || l->request.phase != MIRROR_RUNNING ||
-                   l->report.lagging[0] != '\0'
-               ? l->report.lagging
-               : "commits do not wait for mirrored files, because the node has "
-                 "an earlier version. Upgrade the node";
-}
-
 void mirror_link_update(struct mirror_link *l, const struct candidate *c,
                         uint64_t now_us, struct singleton_details *details)
 {
@@ -340,12 +330,12 @@ void mirror_link_update(struct mirror_link *l, const struct candidate *c,
         (void)eventfd_write(l->gate, 1);
     }
     l->request.program = *l->program;
-    l->request.has_tickets = l->has_tickets;
+    l->request.has_tickets = true;
     l->request.generation = c->generation;
     l->request.lease_end_us = c->lease_end_us;
     send_request(l, now_us);
     set_problem(details, SINGLETON_PROBLEM_FILES_SKIPPED, l->report.skipped);
-    set_problem(details, SINGLETON_PROBLEM_FILES_LAGGING, lagging(l));
+    set_problem(details, SINGLETON_PROBLEM_FILES_LAGGING, l->report.lagging);
     set_problem(details, SINGLETON_PROBLEM_FILES_SAVED, l->report.saved);
     set_problem(details, SINGLETON_PROBLEM_FILES_FAILED, failure(l, now_us));
 }

@@ -21,7 +21,6 @@ struct mirror_link {
         *program; /* The program writes its pid to this shared memory. */
     const char *database;
     uint8_t required; /* The supervisor copies this count from its node. */
-    bool has_tickets; /* It also copies whether the node takes tickets. */
     bool lacks_flag;  /* The application has more -files than this host. */
     bool incomplete;  /* The mirror may lack files of the last run. */
     bool gave_up;     /* The cause was a failure of the mirror. */

@@ -79,7 +79,7 @@ struct supervisor {
     int messages;           /* This is the queue of messages.h. */
     uint64_t asked_us;      /* The last request was made then. */
     bool is_outage;         /* The last request has failed. */
-    bool node_sends_events; /* The node's last answer said so. */
+    bool node_sends_events; /* It has answered the last request. */
     bool sent_active; /* The last request was sent while the program served. */
     enum application_state sent_state;
     struct {
@@ -326,7 +326,7 @@ static void receive(struct supervisor *s)
     c->wants_short = details.short_lease;
     s->routing.remote = details.forward;
     s->mirror.required = details.directories;
-    s->mirror.has_tickets = s->node_sends_events = details.knows_events;
+    s->node_sends_events = true;
     s->monitor.answer = details.application;
     s->drill_token = details.observed.drill_token;
     list_local_files(s);
