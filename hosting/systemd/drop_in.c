@@ -102,24 +102,34 @@ char *drop_in_values(const char *lines, const char *key)
     return values;
 }
 
-/* The service keeps the other libraries that it preloads. */
+static bool is_quote(char c)
+{
+    return c == '"' || c == '\'';
+}
+
+/* The service keeps the other libraries that it preloads. Within quotes, spaces
+ * separate them as colons do. */
 static void print_preload(FILE *out, const struct drop_in *d)
 {
     char *values = drop_in_values(d->lines, "Environment");
     const char *own = "";
+    bool is_quoted = false;
 
     for (const char *at = values; (at = strstr(at, "LD_PRELOAD=")) != NULL;) {
+        is_quoted = at > values && is_quote(at[-1]);
         own = at += strlen("LD_PRELOAD=");
+        is_quoted = is_quoted || is_quote(*own);
     }
     fprintf(out, "Environment=LD_PRELOAD=%s", d->library);
-    for (own += strspn(own, "\"'"); strchr("\"' \n", *own) == NULL;) {
-        size_t len = strcspn(own, ":\"' \n");
+    for (own += is_quote(*own);
+         strchr(is_quoted ? "\"'\n" : " \n", *own) == NULL;) {
+        size_t len = strcspn(own, is_quoted ? ": \"'\n" : ": \n");
 
-        if (memmem(own, len, LIBRARY_PRELOAD, strlen(LIBRARY_PRELOAD)) ==
-            NULL) {
+        if (len > 0 && memmem(own, len, LIBRARY_PRELOAD,
+                              strlen(LIBRARY_PRELOAD)) == NULL) {
             fprintf(out, ":%.*s", (int)len, own);
         }
-        own += len + (own[len] == ':');
+        own += len + (own[len] == ':' || (is_quoted && own[len] == ' '));
     }
     fputc('\n', out);
     free(values);

@@ -220,7 +220,8 @@ static bool write_file(const char *path, const char *text, mode_t mode,
     char *old = system_read_text(path);
     struct stat st;
     bool same = old != NULL && strcmp(old, text) == 0 && stat(path, &st) == 0 &&
-                st.st_uid == owner->uid && st.st_gid == owner->gid;
+                st.st_uid == owner->uid && st.st_gid == owner->gid &&
+                (st.st_mode & S_IROTH & ~mode) == 0;
     int rv = same || dry_run ? 0 : replace(path, text, mode, owner);
 
     free(old);

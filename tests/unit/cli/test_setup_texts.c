@@ -7,6 +7,8 @@
 #include <cmocka.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/host/settings.h"
@@ -14,6 +16,7 @@
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/system.h"
 #include "hosting/systemd/variables.h"
+#include "tests/unit/folder.h"
 
 /* Takes `actual`. */
 static void assert_text(char *actual, const char *expected)
@@ -232,6 +235,41 @@ static void the_service_keeps_its_own_variables(void **state)
     free(text);
 }
 
+static void quoted_libraries_may_be_separated_by_spaces(void **state)
+{
+    static const char *const lines[] = {
+        "Environment=\"LD_PRELOAD=/a.so  /b.so\" A=1\n",
+        "Environment=LD_PRELOAD='/a.so /b.so' A=1\n",
+        "Environment=LD_PRELOAD=/a.so:/b.so A=1\n"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
+        char *text = drop_in_text(
+            &(struct drop_in){.lines = lines[i], .library = "/l.so"});
+
+        assert_has(text, "Environment=LD_PRELOAD=/l.so:/a.so:/b.so\n", true);
+        free(text);
+    }
+}
+
+static void a_secret_that_everyone_can_read_is_written_again(void **state)
+{
+    const struct account self = {.uid = geteuid(), .gid = getegid()};
+    char folder[FOLDER_MAX], *path;
+    struct stat st;
+
+    (void)state;
+    make_folder(folder);
+    path = system_format("%s/secret", folder);
+    assert_true(system_write_private(path, "s3cret\n", &self));
+    assert_int_equal(chmod(path, 0644), 0);
+    assert_true(system_write_private(path, "s3cret\n", &self));
+    assert_int_equal(stat(path, &st), 0);
+    assert_int_equal(st.st_mode & 0777, 0400);
+    free(path);
+    drop_folder(folder);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -246,6 +284,8 @@ int main(void)
         cmocka_unit_test(an_environment_is_read_as_systemd_does),
         cmocka_unit_test(a_file_name_cannot_add_a_line_to_a_unit),
         cmocka_unit_test(the_service_keeps_its_own_variables),
+        cmocka_unit_test(quoted_libraries_may_be_separated_by_spaces),
+        cmocka_unit_test(a_secret_that_everyone_can_read_is_written_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
