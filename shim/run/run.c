@@ -172,8 +172,9 @@ static _Noreturn void become(char *const argv[], int socket, pid_t parent,
     signal(SIGCHLD, inherited->on_child);
     sigprocmask(SIG_SETMASK, &inherited->signals, NULL);
     execvp(argv[0], argv);
-    complain(argv[0], strerror(errno));
-    _exit(errno == ENOENT ? NOT_FOUND : CANNOT_RUN);
+    int error = errno;
+    complain(argv[0], strerror(error));
+    _exit(error == ENOENT ? NOT_FOUND : CANNOT_RUN);
 }
 
 /* ---- the supervisor ------------------------------------------------------ */
