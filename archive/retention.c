@@ -1,3 +1,18 @@
+/* The retention window is the period from `before_ms` to the present, in which
+ * every archived state must remain restorable. A row has expired if it ended
+ * before the window and no recovery uses it. A run reads the newest record of
+ * every timeline, because timelines share the histories from before their fork.
+ * It then deletes:
+ *
+ * 1. The histories of expired rows, unless some timeline still needs them.
+ * 2. In the other histories, the files that precede the newest full copy from
+ *    before the window, unless another timeline needs the history.
+ * 3. The timelines that the operator rejected before the window.
+ * 4. The expired histories of archive/released/.
+ *
+ * After a failed write (`needs_space`), the run also deletes strays, which are
+ * files that an earlier cluster uploaded but never recorded, and the records
+ * before the present base. */
 #include "archive/retention.h"
 
 #include <sys/param.h>
