@@ -1,6 +1,20 @@
-/* A record is the previous one, corrected by the present catalog and by this
- * node's uploads. No event needs to be queued: whatever one record misses, the
- * next comparison finds, on any node. */
+/* A draft is the next record of the index before it is stored (archiver.c
+ * defines the terms). It begins as a copy of the table, and is then corrected:
+ *
+ * 1. Begin a new timeline if the standing requires one. Otherwise remove the
+ *    rows that the last sweep has made obsolete.
+ * 2. Add the files that this node has uploaded, and note which rows have lacked
+ *    commits for too long.
+ * 3. Compare the rows with the catalog, and record drops, renames and new
+ *    databases. If the catalog is older than the table, or a database is moving
+ *    between shards, skip this step and mark the draft as partial.
+ * 4. Give a new history to each database whose present one belongs to another
+ *    timeline.
+ * 5. Release the ended rows that no longer stand in for a successor without
+ *    files, and record how far the node has applied each log.
+ *
+ * No event needs to be queued: whatever one record misses, the next comparison
+ * finds, on any node. */
 #include "node/archive/draft.h"
 
 #include <stdio.h>

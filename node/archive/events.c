@@ -1,4 +1,16 @@
-/* What the archiver receives from the logs, the databases and the peers. */
+/* The entry points through which the rest of the node informs the archiver
+ * (archiver.c defines the terms). They do no I/O on the archive. They update
+ * the archiver's state and set its timer.
+ *
+ * - The logs report commits, enrollments, renames and drops, which update the
+ *   tracked databases (tracked.c). A change of the catalog also schedules a
+ *   record. The working node with the lowest id goes first, and the others wait
+ *   longer.
+ * - Each step of a database advances its restore, reviews its entry in the
+ *   backlog, and abandons its upload if the database is leaving the node.
+ * - A peer sends its place, followed by reports with its offers. A newer record
+ *   of the same timeline causes a poll, and a deeper timeline causes a survey.
+ *   Messages about an archive with another URL are ignored. */
 #include <sys/param.h>
 
 #include "node/archive/backlog.h"
