@@ -1,3 +1,21 @@
+/* A receiver is one value of -publish. A publisher is this node's state for one
+ * database and one receiver, and it leads while this node delivers the events.
+ * A hole is a range of txids whose events this node lacks. A backlog is the
+ * undelivered events of a dropped database.
+ *
+ * Each tick creates the missing publishers, and decides for each that is awake:
+ *
+ * 1. It stops leading if it is at a hole that a peer may fill, if it keeps
+ *    failing, or if an earlier backlog of the same name must be delivered
+ *    first.
+ * 2. Otherwise it begins to lead if the node is the only member, or if no node
+ *    with a lower id has reported for 3 s.
+ * 3. If it leads and has events, it asks for a slot, which is the right to open
+ *    a sink (sink.h). A hole that no peer can fill, or has offered to fill for
+ *    10 s, is sent to the receiver as a gap.
+ *
+ * The tick then shares out the slots, saves the acknowledged txids, and reports
+ * to the peers. */
 #include "node/changes/publish.h"
 
 #include <stdio.h>
