@@ -13,6 +13,9 @@
  * sends to a removed node. */
 #define REFUSAL_REMOVED "was removed from this cluster"
 
+/* A member with a shorter round trip counts as nearby. */
+#define NEAR_ROUND_TRIP_US 5000u
+
 /* A member of the cluster, this node included. */
 struct peer_status {
     uint64_t id;

@@ -28,6 +28,9 @@ static void remark(const json_t *copy, char *out, size_t size)
         snprintf(out, size, " (down)");
     } else if (!is_whole(copy)) {
         snprintf(out, size, " (%s)", show_text(copy, "state", room));
+    } else if (json_is_null(json_object_get(copy, "lag_seconds")) &&
+               show_number(copy, "lag") > 0) {
+        snprintf(out, size, " (behind)");
     } else if (lag >= LAG_SHOWN_S) {
         snprintf(out, size, " (%.0f s behind)", lag);
     }

@@ -219,6 +219,20 @@ bool groups_writes_through(const struct groups *g, uint64_t id);
 /* Returns the shortest round trip to member `id` in the last seconds, or 0 if
  * none is known. */
 uint64_t groups_round_trip_us(const struct groups *g, uint64_t id);
+/* Returns for how long the present connection to peer `id` has worked, or 0. */
+uint64_t groups_link_age_ms(const struct groups *g, uint64_t id);
+/* Returns the factor by which the link to member `id` is stretched (links.h).
+ * It is 1 unless both nodes are replicas. */
+unsigned groups_stretch(const struct groups *g, uint64_t id);
+/* Returns true if a message that is only repeated, once in `period_us`, goes to
+ * member `id` this time. `round` counts the repetitions. */
+bool groups_is_due(const struct groups *g, uint64_t id, unsigned round,
+                   uint64_t period_us);
+/* Returns a time of clock_us() before which all of the group's commits have
+ * been applied here, or 0 if no such time is known yet. It follows the leader's
+ * heartbeats, and is no proof: a strict read needs node/sessions/read_index.h.
+ */
+uint64_t groups_current_us(const struct groups *g, unsigned group);
 /* Returns the round trip to the group's leader or, on the leader, to a majority
  * of its voters. Returns 0 if it is not known. */
 uint64_t groups_distance_us(const struct groups *g, unsigned group);

@@ -26,6 +26,7 @@
 #ifndef CONSENSUS_GROUPS_INTERNAL_H
 #define CONSENSUS_GROUPS_INTERNAL_H
 
+#include "base/age_marks.h"
 #include "base/backoff.h"
 #include "base/list.h"
 #include "base/log_once.h"
@@ -111,6 +112,8 @@ struct group {
     raft_index last_at_start;
     unsigned servers;     /* at the last tick */
     uint64_t no_votes_ms; /* nobody is made a voter before */
+
+    struct age_marks age; /* The positions are the leaders' commit indexes. */
 
     /* commit index that each member has been sent, by slot */
     raft_index commit_sent[NODES_MAX];

@@ -9,6 +9,8 @@
 
 #define REPORT_MS 500u
 #define REPORT_VALID_US 1500000u
+/* A new connection gets this many rounds of each repeated message. */
+#define FIRST_ROUNDS 3u
 
 /* A member that returns connects to its peers at different times, so a better
  * view counts only when it has lasted. */
@@ -19,12 +21,27 @@
 #define PROBATION_DOUBLINGS_MAX 4u
 #define FAILURES_FORGOTTEN_MS 600000u
 
+unsigned links_stretch(const struct member *m)
+{
+    unsigned own = m->link.offered, other = m->link.report.stretch;
+    unsigned least = own < other ? own : other;
+
+    return least > 0 ? least : 1;
+}
+
+/* Returns how much later a message with this period may arrive from `m`. */
+static unsigned allowance_ms(const struct member *m, unsigned period_ms)
+{
+    return m->link.offered > 0 ? (m->link.offered - 1) * period_ms : 0;
+}
+
 bool links_is_heard(const struct member *m)
 {
     const struct groups *g = m->all;
 
     return m->self || (m->ready && transport_silent_ms(g->transport, m->id) <
-                                       g->options.election_ms / 2);
+                                       g->options.election_ms / 2 +
+                                           allowance_ms(m, PING_MS));
 }
 
 static struct link_report own_report(const struct groups *g)
@@ -52,7 +69,8 @@ static unsigned reach_of(const struct link_report *r)
 static bool has_report(const struct member *m)
 {
     return m->link.received_us != 0 &&
-           clock_us() - m->link.received_us < REPORT_VALID_US;
+           clock_us() - m->link.received_us <
+               REPORT_VALID_US + allowance_ms(m, REPORT_MS) * UINT64_C(1000);
 }
 
 /* This node's own entry holds its own report. */
@@ -65,6 +83,7 @@ static void send_report(struct member *m, struct link_report r)
 {
     uint8_t bytes[LINK_REPORT_BYTES];
 
+    r.stretch = (uint16_t)m->link.offered;
     r.sent_us = clock_us();
     if (m->link.received_us != 0) {
         r.echo_us = m->link.report.sent_us + (r.sent_us - m->link.received_us);
@@ -83,8 +102,52 @@ static void track(uint64_t *since_ms, bool holds, uint64_t now)
     }
 }
 
+/* Returns the connected replicas and this node, as a bit for each slot, or 0 if
+ * this node is none of them. A demoted node counts once it has no vote left. */
+static uint64_t find_replicas(const struct groups *g)
+{
+    uint64_t slots = 0, voters[NODES_MAX];
+
+    if (!g->members[g->self].replica) {
+        return 0;
+    }
+    for (unsigned i = 0; i < g->n_members; i++) {
+        const struct member *m = &g->members[i];
+
+        slots |= (uint64_t)(m->replica && (m->self || m->ready)) << i;
+    }
+    for (unsigned shard = 0; shard < g->options.shards; shard++) {
+        for (unsigned k = groups_voters(g, shard, voters); k > 0; k--) {
+            const struct member *m = groups_peek_member(g, voters[k - 1]);
+
+            slots &= m == NULL ? slots : ~(UINT64_C(1) << (m - g->members));
+        }
+    }
+    return (slots >> g->self & 1) != 0 ? slots : 0;
+}
+
+/* Returns true if the offer has changed. A new link first measures its round
+ * trip, and the search for a clone needs prompt reports (duplicates.c). */
+static bool offer_stretch(struct member *m, uint64_t replicas)
+{
+    struct link *link = &m->link;
+    bool stretches = (replicas >> (m - m->all->members) & 1) != 0 &&
+                     link->samples >= LINK_SAMPLES &&
+                     link->report.stretch != 0 && m->duplicate.seen_us == 0;
+    unsigned offer =
+        stretches ? (unsigned)__builtin_popcountll(replicas) - 1 : 1;
+
+    if (offer == link->offered) {
+        return false;
+    }
+    link->offered = offer;
+    transport_allow_quiet(m->all->transport, m->id, allowance_ms(m, PING_MS));
+    return true;
+}
+
 void links_tick(struct groups *g)
 {
+    uint64_t replicas = find_replicas(g);
     struct link_report own = own_report(g);
     uint64_t now = groups_now(g);
     bool changed = own.flags != g->members[g->self].link.report.flags;
@@ -100,8 +163,9 @@ void links_tick(struct groups *g)
         track(&link->better_ms,
               has_report(m) && reach_of(&link->report) > reach_of(&own), now);
         link->failing = link->failing && link->steady_ms == 0;
-        if (m->ready && (changed || link->sent_ms == 0 ||
-                         now - link->sent_ms >= REPORT_MS)) {
+        if (m->ready &&
+            (offer_stretch(m, replicas) || changed || link->sent_ms == 0 ||
+             now - link->sent_ms >= (uint64_t)REPORT_MS * links_stretch(m))) {
             send_report(m, own);
         }
     }
@@ -117,6 +181,7 @@ void links_receive(struct member *m, const void *bytes, size_t len)
     }
     if (link->received_us == 0) {
         link->sent_ms = 0; /* The peer gets its first measurement at once. */
+        link->first_ms = groups_now(m->all);
     }
     link->received_us = now;
     link->witness = (link->report.flags & LINK_WITNESS) != 0;
@@ -130,6 +195,7 @@ void links_receive(struct member *m, const void *bytes, size_t len)
 void links_reset(struct member *m)
 {
     m->link.received_us = m->link.sent_ms = 0;
+    m->link.samples = m->link.offered = 0;
     memset(m->link.round_trips_us, 0, sizeof m->link.round_trips_us);
 }
 
@@ -235,6 +301,11 @@ uint64_t links_round_trip_us(const struct member *m)
     return least;
 }
 
+uint64_t links_last_round_trip_us(const struct member *m)
+{
+    return m->link.round_trips_us[(m->link.samples - 1) % LINK_SAMPLES];
+}
+
 /* ---- questions from node/ ------------------------------------------------ */
 
 uint64_t groups_round_trip_us(const struct groups *g, uint64_t id)
@@ -242,6 +313,32 @@ uint64_t groups_round_trip_us(const struct groups *g, uint64_t id)
     const struct member *m = groups_peek_member(g, id);
 
     return m == NULL ? 0 : links_round_trip_us(m);
+}
+
+unsigned groups_stretch(const struct groups *g, uint64_t id)
+{
+    const struct member *m = groups_peek_member(g, id);
+
+    return m == NULL ? 1 : links_stretch(m);
+}
+
+uint64_t groups_link_age_ms(const struct groups *g, uint64_t id)
+{
+    const struct member *m = groups_peek_member(g, id);
+
+    return m == NULL || !links_has_reported(m)
+               ? 0
+               : groups_now(g) - m->link.first_ms;
+}
+
+/* A peer can miss the first messages of a connection. */
+bool groups_is_due(const struct groups *g, uint64_t id, unsigned round,
+                   uint64_t period_us)
+{
+    const struct member *m = groups_peek_member(g, id);
+
+    return m == NULL || (round + id) % links_stretch(m) == 0 ||
+           groups_link_age_ms(g, id) < FIRST_ROUNDS * period_us / 1000;
 }
 
 /* Returns the round trip within which a majority of the voters answers. */
@@ -279,8 +376,7 @@ bool groups_is_congested(const struct groups *g, uint64_t id)
 
     return m != NULL && links_is_heard(m) &&
            (!has_report(m) || bulk_is_arriving(m) ||
-            m->link.round_trips_us[(m->link.samples - 1) % LINK_SAMPLES] >=
-                REPORT_VALID_US);
+            links_last_round_trip_us(m) >= REPORT_VALID_US);
 }
 
 bool groups_is_witness(const struct groups *g, uint64_t id)

@@ -2,7 +2,14 @@
  * how many members each one hears, and which one fails repeatedly.
  *
  * This steers the placement of leaders and some timing, and exposes clones.
- * Nothing that is committed depends on it. */
+ * Nothing that is committed depends on it.
+ *
+ * Idle traffic must not grow with the square of the number of replicas. Two
+ * replicas therefore *stretch* their link: pings, reports and whatever else is
+ * only repeated become rarer by a factor, which is the number of other
+ * replicas. A replica then sends all of them together as much as it sends one
+ * voter. Each side offers a factor in its reports and waits that much longer
+ * for the other, and both send by the smaller offer. */
 #ifndef CONSENSUS_LINKS_H
 #define CONSENSUS_LINKS_H
 
@@ -25,6 +32,8 @@ struct link {
     uint64_t sent_ms;
     uint64_t round_trips_us[LINK_SAMPLES]; /* A ring; 0 marks an empty slot. */
     unsigned samples;
+    uint64_t first_ms; /* When the first report arrived. */
+    unsigned offered;  /* The stretch in the last report that was sent, or 0. */
 
     bool witness;       /* From the last report on any connection. */
     uint64_t better_ms; /* It has heard more than this node since then, or 0. */
@@ -54,6 +63,10 @@ void links_forgive(struct member *m);
  * enough to lead again. */
 bool links_on_probation(const struct member *m);
 
+/* Returns the factor by which repeated messages to `m` are rarer, at least 1.
+ */
+unsigned links_stretch(const struct member *m);
+
 /* Returns true if `m` is this node, or is connected and has sent lately. */
 bool links_is_heard(const struct member *m);
 
@@ -81,5 +94,7 @@ bool links_ran_after(const struct member *m, uint64_t us);
 
 /* Returns the shortest recent round trip to `m`, or 0 if none is known. */
 uint64_t links_round_trip_us(const struct member *m);
+/* Returns the latest round trip to `m`, or 0 if none is known. */
+uint64_t links_last_round_trip_us(const struct member *m);
 
 #endif

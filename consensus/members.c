@@ -57,7 +57,7 @@ void members_ping(struct groups *g)
 
     for (unsigned i = 0; i < g->n_members; i++) {
         struct member *m = &g->members[i];
-        if (m->up && now - m->sent_ms >= PING_MS) {
+        if (m->up && now - m->sent_ms >= (uint64_t)PING_MS * links_stretch(m)) {
             m->sent_ms = now;
             transport_send(g->transport, m->id, PACKET_PING, 0, NULL, 0);
             if (m->version.verdict == VERSION_UNKNOWN) {

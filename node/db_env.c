@@ -151,6 +151,13 @@ static uint64_t env_distance(void *data, unsigned group)
     return n->groups == NULL ? 0 : groups_distance_us(n->groups, group);
 }
 
+static uint64_t env_current(void *data, unsigned group)
+{
+    struct node *n = data;
+
+    return n->groups == NULL ? 0 : groups_current_us(n->groups, group);
+}
+
 static bool env_disk_full(void *data, char *out, size_t size)
 {
     struct node *n = data;
@@ -192,6 +199,7 @@ int db_env_fill(struct node *n)
                              .replica = o->replica,
                              .write_through = o->write_through,
                              .distance_us = env_distance,
+                             .current_us = env_current,
                              .voter_ids = n->voter_ids,
                              .times = db_times_default,
                              .now_us = env_now,

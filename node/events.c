@@ -185,6 +185,7 @@ static void on_accepted(void *data, struct machine_db *m,
         reports_mark(g->node, g->group, &m->uuid);
         return;
     }
+    health_accepted(db);
     visibility_accepted(db, a->position.txid, a->txn->token.node);
     import_saw(db, a);
     file_position_accepted(db, a);
@@ -376,6 +377,9 @@ static int on_restore(struct node *n, unsigned group, const void *bytes,
 {
     int rv;
 
+    for_each_in_shard (db, n, group) {
+        health_mark(db);
+    }
     binding_skip_entries(&n->group[group]);
     rv = machine_restore(&n->group[group].machine, bytes, len);
     db_group_note_departure(n);

@@ -323,6 +323,10 @@ static const struct condition_info table[CONDITIONS] = {
                               "the cluster has fewer than three voters",
                               "Add nodes", .severity = SEVERITY_WARNING,
                               .own_advice = true},
+    [CONDITION_MEMBER_LIMIT] =
+        {"member-limit", "the cluster has 64 members, so no node can join",
+         "Remove the replicas that are down with marmot remove -down-for 10m",
+         .severity = SEVERITY_WARNING},
     [CONDITION_PEER_NOT_LISTED] =
         {"peer-not-listed",
          "this node has moved, and finds a member at no address in -peers",
@@ -416,6 +420,12 @@ static const struct condition_info table[CONDITIONS] = {
          "files in -db-dir are not databases, so other hosts lack them",
          "Copy them to the other hosts if the application needs them",
          .severity = SEVERITY_NOTICE, .own_advice = true},
+    [CONDITION_DISTANT_HOST] =
+        {"distant-host",
+         "commits wait for a host with a round trip of 5 ms or more",
+         "If its readers may miss the newest commits, give that host "
+         "-read-your-writes never",
+         .severity = SEVERITY_NOTICE},
 };
 
 const struct condition_info *condition_info(enum condition c)

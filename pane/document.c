@@ -43,6 +43,11 @@ static json_t *seconds(uint64_t ms)
     return json_real((double)ms / 1000);
 }
 
+static json_t *lag_seconds(uint64_t ms)
+{
+    return ms == PANE_LAG_UNKNOWN ? json_null() : seconds(ms);
+}
+
 /* "txid:hash", as PRAGMA marmot_position has it. */
 static json_t *position(uint64_t txid, uint64_t hash)
 {
@@ -105,7 +110,7 @@ static void add_lag(json_t *peer, const struct summary *s,
                         lag != NULL ? integer(lag->txns) : json_null());
     json_object_set_new(
         peer, "lag_seconds",
-        lag != NULL && p->connected ? seconds(lag->ms) : json_null());
+        lag != NULL && p->connected ? lag_seconds(lag->ms) : json_null());
 }
 
 static void add_peer(void *arg, const struct peer_status *p)
@@ -171,7 +176,7 @@ static json_t *on_node(const struct pane_copy *c, bool lag_known)
                      c->connected, "in_step", c->in_step, "position",
                      c->told ? position(c->txid, c->hash) : json_null(), "lag",
                      lag_known ? integer(c->lag) : json_null(), "lag_seconds",
-                     lag_known ? seconds(c->lag_ms) : json_null());
+                     lag_known ? lag_seconds(c->lag_ms) : json_null());
 }
 
 static json_t *copies_of(const struct pane_database *d)
@@ -302,7 +307,7 @@ static void list_database(void *arg, const struct pane_database *d)
             "position", d->known ? position(d->txid, d->hash) : json_null(),
             "lag", d->freshness_unknown ? json_null() : integer(d->lag),
             "lag_seconds",
-            d->freshness_unknown ? json_null() : seconds(d->lag_ms),
+            d->freshness_unknown ? json_null() : lag_seconds(d->lag_ms),
             "lag_queued", integer(d->waiting_txns), "copy", copy_of(d),
             "copies", copies_of(d), "may_lose",
             d->known ? integer(d->may_lose) : json_null(), "writing",

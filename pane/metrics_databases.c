@@ -123,7 +123,7 @@ static void put_of_each(const struct rows *r, const char *name,
     }
 }
 
-/* Without a majority the lag is unknown, which Prometheus writes as NaN. */
+/* Prometheus writes an unknown lag as NaN. */
 static void put_lag(const struct rows *r, bool seconds, struct buf *out)
 {
     for (unsigned i = 0; i < r->n_databases; i++) {
@@ -133,7 +133,9 @@ static void put_lag(const struct rows *r, bool seconds, struct buf *out)
                  seconds ? (double)d->lag_ms / 1000 : (double)d->lag);
         put(out, "marmot_database_lag_%s{db=\"%s\"} %s\n",
             seconds ? "seconds" : "transactions", r->databases[i].name,
-            d->freshness_unknown ? "NaN" : text);
+            d->freshness_unknown || (seconds && d->lag_ms == PANE_LAG_UNKNOWN)
+                ? "NaN"
+                : text);
     }
 }
 
@@ -181,8 +183,8 @@ static void put_health_of_databases(const struct rows *r, struct buf *out)
             r->databases[i].name, why);
     }
     head(out, "marmot_database_lag_seconds", "gauge",
-         "How long the oldest accepted transaction that is not in this node's "
-         "file has been waiting.");
+         "This node's file has every commit that is older than this. NaN if "
+         "that is unknown.");
     put_lag(r, true, out);
 }
 
@@ -205,7 +207,7 @@ static void put_totals(const struct summary *s, unsigned single_copies,
          "The longest lag of any database on this node.");
     snprintf(lag, sizeof lag, "%.3f", (double)s->lag_ms / 1000);
     put(out, "marmot_databases_max_lag_seconds %s\n",
-        s->lag_unknown ? "NaN" : lag);
+        s->lag_unknown || s->lag_ms == PANE_LAG_UNKNOWN ? "NaN" : lag);
 }
 
 static void put_databases(const struct rows *r, struct buf *out)

@@ -73,13 +73,18 @@ enum pane_copy_state {
     PANE_COPY_UNCONFIRMED
 };
 
+/* As a lag in milliseconds: the copy lacks commits, and their age is unknown.
+ */
+#define PANE_LAG_UNKNOWN UINT32_MAX
+
 /* A database on one of the members. */
 struct pane_copy {
     uint64_t node;
     enum pane_copy_state state;
-    bool connected;      /* to this node; otherwise it is what was told last */
-    bool told;           /* the rest is known */
-    bool in_step;        /* Commits wait until this copy shows them. */
+    bool connected;    /* to this node; otherwise it is what was told last */
+    bool told;         /* the rest is known */
+    bool is_unsettled; /* That node has just connected, so a lag is no fault. */
+    bool in_step;      /* Commits wait until this copy shows them. */
     uint64_t txid, hash; /* of the file there */
     uint64_t lag, lag_ms;
 };
@@ -165,8 +170,8 @@ struct pane_database {
     uint64_t checksum;                   /* of the local file */
     uint32_t page_size, pages;
     uint64_t lag;           /* The file lacks so many accepted transactions. */
-    uint64_t waiting_txns;  /* accepted, not in the file yet, */
-    uint64_t lag_ms;        /* the oldest for so long */
+    uint64_t waiting_txns;  /* So many of them have arrived. */
+    uint64_t lag_ms;        /* The file has all commits that are older. */
     bool freshness_unknown; /* Without a majority, the lag cannot be known. */
     bool lease_here;
     uint64_t lease_holder; /* as leader; 0: none, or not known here */
@@ -182,6 +187,7 @@ struct pane_database {
     unsigned whole;     /* copies that could be used now, this one included */
     unsigned may_lose;  /* so many nodes more, and it can still be written */
     bool single_copy;   /* Compacted commits are in one voter's file at most. */
+    bool has_one_voter; /* No second voter could have a file. */
     bool tells_changes; /* -changes: up to a txid, since the start */
     uint64_t changes_txid, changes_lines, changes_lost;
     struct pane_archived archived;

@@ -6,12 +6,15 @@ static bool copy_has_problem(const struct pane_copy *c)
 {
     return c->state != PANE_COPY_NONE &&
            (!c->connected || c->state == PANE_COPY_COMING ||
-            c->state == PANE_COPY_REFUSED || c->lag_ms >= COPY_LAG_MS_MAX);
+            c->state == PANE_COPY_REFUSED ||
+            (c->lag_ms >= COPY_LAG_MS_MAX && !c->is_unsettled));
 }
 
 enum grade database_grade(const struct pane_database *d)
 {
-    bool degraded = d->n_copies > 1 && (d->single_copy || d->whole < 2);
+    /* A cluster of one voter has the warning few-voters instead. */
+    bool degraded = d->n_copies > 1 &&
+                    ((d->single_copy && !d->has_one_voter) || d->whole < 2);
 
     if (d->health != PANE_OK) {
         return GRADE_UNHEALTHY;

@@ -63,6 +63,8 @@ struct db_env {
     uint64_t (*leader)(void *data, unsigned group);
     uint64_t (*term)(void *data, unsigned group); /* groups_term */
     uint64_t (*applied)(void *data, unsigned group);
+    /* See groups_current_us(). NULL means that the log is never behind. */
+    uint64_t (*current_us)(void *data, unsigned group);
     /* See groups_distance_us(). NULL stands for an unknown distance. */
     uint64_t (*distance_us)(void *data, unsigned group);
     /* Returns true if the node always restores a deleted file, so that no

@@ -29,7 +29,7 @@ enum copy_state {
 struct copy_report {
     struct uuid db;
     struct position position; /* of the file */
-    uint32_t lag_ms; /* the oldest transaction that it lacks waits so long */
+    uint32_t lag_ms; /* It has all older commits. UINT32_MAX means unknown. */
     uint32_t state;  /* enum copy_state */
 };
 

@@ -20,7 +20,10 @@ struct link_report {
     uint64_t echo_us;
     /* The sender hears this many members of each kind, counting itself. */
     uint16_t voters, replicas;
-    uint32_t flags; /* Unknown LINK_* bits are ignored. */
+    uint16_t flags; /* Unknown LINK_* bits are ignored. */
+    /* The receiver may repeat itself this many times less often. Version 1.2
+     * sends 0. */
+    uint16_t stretch;
 };
 
 void link_report_encode(const struct link_report *r,

@@ -286,14 +286,22 @@ void conn_fail(struct conn *conn, int code, const char *why)
     }
 }
 
+void conn_allow_quiet(struct conn *conn, unsigned ms)
+{
+    if (ms < conn->quiet_ms) {
+        conn_arm(conn, conn->set->timing.dead_ms);
+    }
+    conn->quiet_ms = ms;
+}
+
 static void check_silence(struct conn *conn)
 {
     uint64_t dead_ms = conn->set->timing.dead_ms;
     uint64_t now = uv_now(conn->set->loop);
     uint64_t silent = now - conn->heard_ms;
 
-    if (silent < dead_ms) {
-        conn_arm(conn, dead_ms - silent);
+    if (silent < dead_ms + conn->quiet_ms) {
+        conn_arm(conn, dead_ms + conn->quiet_ms - silent);
     } else if (now - conn->due_ms > dead_ms / 4) {
         /* The timer itself is late: this process was stopped or busy, and what
          * the peer sent meanwhile is not read yet. */

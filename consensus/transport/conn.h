@@ -87,6 +87,7 @@ struct conn {
     struct buf sealed;     /* encrypted, not given to the socket yet */
     char remote[64];       /* "1.2.3.4:5" */
     uint64_t heard_ms;     /* uv_now when the last bytes came */
+    unsigned quiet_ms;     /* It may be silent this much longer than dead_ms. */
     uint64_t received_bytes, sent_bytes;
     void *user;         /* the user's */
     struct hello hello; /* the user's: what the peer said */
@@ -116,6 +117,10 @@ int conn_accept(struct conn_set *set, uv_stream_t *listener, struct conn **out);
 
 /* To PARKED, CONFIRMING or UP; the others have a function of their own. */
 void conn_become(struct conn *conn, enum conn_state next);
+
+/* Sets `quiet_ms` in CONN_UP. After a decrease, the peer gets dead_ms to learn
+ * of it. */
+void conn_allow_quiet(struct conn *conn, unsigned ms);
 
 /* Append a packet to conn->out and mark it. Errors stay in conn->out.err; the
  * next flush drops the connection for them. */

@@ -532,6 +532,15 @@ const char *transport_secured(const struct transport *t, uint64_t peer)
     return p->conn->secure == NULL ? "no" : secrets_kind(t->options.secrets);
 }
 
+void transport_allow_quiet(struct transport *t, uint64_t id, unsigned ms)
+{
+    const struct peer *p = transport_find(t, id);
+
+    if (p != NULL && p->conn != NULL) {
+        conn_allow_quiet(p->conn, ms);
+    }
+}
+
 const char *transport_address(const struct transport *t, uint64_t peer)
 {
     const struct peer *p = transport_find(t, peer);

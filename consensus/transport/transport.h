@@ -108,6 +108,9 @@ void transport_remove(struct transport *t, uint64_t id);
 /* Close the connection that is up; either side dials again. */
 void transport_drop(struct transport *t, uint64_t id);
 
+/* Lets the present connection be silent for `ms` longer than the usual 3 s. */
+void transport_allow_quiet(struct transport *t, uint64_t id, unsigned ms);
+
 /* Queue a packet. 0, or ERR_CLOSED when there is no connection, ERR_TOO_BIG
  * when the payload is above PACKET_BYTES_MAX, ERR_FULL when too much is queued
  * (the connection is dropped then). `kind` is neither HELLO nor REFUSED. */

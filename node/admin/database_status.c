@@ -94,6 +94,7 @@ static void fill_known(const struct node *n, const struct database *db,
     }
     out->known = true;
     out->single_copy = m->filed.single_copy;
+    out->has_one_voter = n->env.voters < 2;
     uuid_text(&m->uuid, out->uuid);
     out->txid = m->position.txid;
     out->lag = out->txid > db->copy.at.position.txid
@@ -150,7 +151,7 @@ static void see_database(struct node *n, struct database *db,
         .page_size = page_size_of(db),
         .pages = pages_of(db),
         .waiting_txns = list_length(&db->copy.pending),
-        .freshness_unknown = !n->env.quorum_fresh(n, db->group),
+        .freshness_unknown = !copies_know_lag(n, db->group),
         .lease_here = lease_is_good(db),
         .slot = slot_of(db),
         .slot_pid = slot_pid(db),
@@ -188,7 +189,7 @@ void status_describe(struct node *n, struct database *db,
                  : health.trouble == TROUBLE_LOCKED ? PANE_LOCKED
                                                     : PANE_LAGGING;
     out.health_why = health.ill ? health.why : "";
-    out.lag_ms = health.lag_us / 1000;
+    out.lag_ms = copies_lag_ms(health.lag_us);
     out.copies = copies;
     out.n_copies = list_copies(n, db, copies);
     out.whole = copies_whole(copies, out.n_copies, true);

@@ -9,6 +9,8 @@
 #include "pane/conditions.h"
 #include "replication/fsm/registry.h"
 
+#define NAMES_MAX 8u
+
 bool member_votes_in(const struct node *n, uint64_t id, unsigned shard)
 {
     uint64_t ids[NODES_MAX];
@@ -54,11 +56,12 @@ static int fewest_spare_votes(const struct node *n)
     return fewest;
 }
 
-/* One message names all voters, or all replicas, that are not connected. */
+/* One message covers all voters, or all replicas, that are not connected. It
+ * names only the first ones, so that the remedy has space. */
 static void check_connections(const struct node *n, enum condition c,
                               const char *effect, struct conditions *found)
 {
-    char names[TEXT_MAX / 2] = "", host[ADDRESS_MAX];
+    char names[TEXT_MAX / 2] = "", host[ADDRESS_MAX], more[32] = "";
     unsigned count = 0;
 
     for (unsigned i = 0; i < n->n_members; i++) {
@@ -66,15 +69,18 @@ static void check_connections(const struct node *n, enum condition c,
         size_t used = strlen(names);
 
         if (m->replica == (c == CONDITION_REPLICA_DOWN) &&
-            !member_reached(n, m->id)) {
+            !member_reached(n, m->id) && count++ < NAMES_MAX) {
             (void)address_split(m->address, host);
             snprintf(names + used, sizeof names - used,
-                     "%snode %" PRIu64 " (%s)", count++ == 0 ? "" : ", ", m->id,
+                     "%snode %" PRIu64 " (%s)", count == 1 ? "" : ", ", m->id,
                      host);
         }
     }
+    if (count > NAMES_MAX) {
+        snprintf(more, sizeof more, " and %u more", count - NAMES_MAX);
+    }
     if (count > 0) {
-        conditions_add(found, c, "%s %s not connected%s", names,
+        conditions_add(found, c, "%s%s %s not connected%s", names, more,
                        count == 1 ? "is" : "are", effect);
     }
 }
@@ -156,4 +162,10 @@ void member_conditions(const struct node *n, struct conditions *found)
         check_member(n, &n->members[i], found);
     }
     check_size(n, found);
+    if (n->group[0].machine.registry.n == NODES_MAX) {
+        conditions_add(found, CONDITION_MEMBER_LIMIT,
+                       "the cluster has %d members, which is the limit, so no "
+                       "node can join",
+                       NODES_MAX);
+    }
 }

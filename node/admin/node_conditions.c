@@ -194,7 +194,7 @@ static void check_copies(struct node *n, struct conditions *found)
         const struct member_lag *lag = &totals.lags[i];
 
         if (lag->ms >= COPY_LAG_MS_MAX && lag->node != n->env.node_id &&
-            member_reached(n, lag->node)) {
+            member_reached(n, lag->node) && !copies_link_is_new(n, lag->node)) {
             conditions_add(found, CONDITION_COPY_LAGGING,
                            "%s has a lagging copy",
                            member_label(n, lag->node, label));

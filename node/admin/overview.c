@@ -6,13 +6,14 @@
 #include "node/admin/database_status.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
+#include "node/transfer/copies.h"
 
 /* ---- the totals ---------------------------------------------------------- */
 
 /* Returns a hash of everything outside a database that its share depends on. */
 static uint64_t cluster_state(struct node *n, unsigned shard)
 {
-    uint64_t facts[3 * NODES_MAX + 1];
+    uint64_t facts[3 * NODES_MAX + 3];
     unsigned count =
         n->groups == NULL ? 0 : groups_voters(n->groups, shard, facts);
 
@@ -24,6 +25,8 @@ static uint64_t cluster_state(struct node *n, unsigned shard)
         facts[count++] = 2u * witness + member_reached(n, id);
     }
     facts[count++] = n->env.quorum_fresh(n, shard);
+    facts[count++] = copies_know_lag(n, shard);
+    facts[count++] = n->env.voters;
     return XXH3_64bits(facts, count * sizeof *facts);
 }
 

@@ -78,7 +78,10 @@ static void send_version(struct node *n, bool all)
     (void)buf_append(&text, version_text, strlen(version_text));
     for (unsigned i = 0; text.err == 0 && i < n->n_members; i++) {
         uint64_t id = n->members[i].id;
-        if (id != n->env.node_id && (all || recent_version(n, id)[0] == '\0')) {
+        if (id != n->env.node_id &&
+            ((all &&
+              member_is_due(n, id, n->watch->recent.tellings, TELL_US)) ||
+             recent_version(n, id)[0] == '\0')) {
             send_to_node(n, id, MESSAGE_VERSION, 0, &text);
         }
     }
@@ -148,5 +151,6 @@ void recent_look(struct node *n)
     send_version(n, r->told_us == 0 || now - r->told_us >= TELL_US);
     if (now - r->told_us >= TELL_US) {
         r->told_us = now;
+        r->tellings++;
     }
 }

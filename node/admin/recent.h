@@ -26,6 +26,7 @@ struct recent {
     /* The current slice began at this time; 0 before the first slice. */
     uint64_t slice_us;
     uint64_t told_us;
+    unsigned tellings; /* The version has been repeated this many times. */
     struct {
         uint64_t node;
         char version[VERSION_MAX + 1];

@@ -20,17 +20,18 @@
 #include <stdio.h>
 
 #include "base/out_of_memory.h"
+#include "base/status.h"
 #include "node/copy/readers.h"
 #include "node/copy/wal_limit.h"
 #include "node/core/catalog.h"
+#include "node/core/members.h"
 #include "node/core/send.h"
 #include "node/hosting/applications.h"
 #include "node/node.h"
 #include "pane/conditions.h"
 
-/* With -read-your-writes auto, a copy is waited for only if the round trip to
- * its shard's leader is shorter than this. */
-#define NEAR_US 5000u
+/* A single long round trip does not show that a host is distant. */
+#define FAR_TICKS 3u
 /* A busy host measures long round trips for a while without being far away. */
 #define NEAR_FOR_US 30000000u
 /* A standby is eager for this long after a commit to a copy that is in use. */
@@ -40,6 +41,8 @@ struct in_step_peer {
     uint64_t id;            /* 0 if the entry is free. */
     uint64_t near_until_us; /* The peer counts as nearby until then. */
     bool near;
+    unsigned
+        far_ticks;  /* It has been far for this many ticks, up to a bound. */
     bool expelled;  /* One of its copies was expelled in this turn. */
     struct buf out; /* The records of this turn. */
 };
@@ -180,7 +183,7 @@ static bool measure(struct node *n, struct in_step_peer *peer)
     uint64_t now = n->env.now_us(n);
     uint64_t round_trip_us = groups_round_trip_us(n->groups, peer->id);
 
-    if (round_trip_us != 0 && round_trip_us < NEAR_US) {
+    if (round_trip_us != 0 && round_trip_us < NEAR_ROUND_TRIP_US) {
         peer->near_until_us = now + NEAR_FOR_US;
     }
     return now < peer->near_until_us;
@@ -233,9 +236,17 @@ void in_step_tick(struct node *n)
     for (unsigned i = 0; n->groups != NULL && i < NODES_MAX; i++) {
         struct in_step_peer *peer = &n->in_step->peers[i];
 
-        if (peer->id != 0 && measure(n, peer) != peer->near) {
+        if (peer->id == 0) {
+            continue;
+        }
+        if (measure(n, peer) != peer->near) {
             peer->near = !peer->near;
             changed = true;
+        }
+        if (peer->near || groups_round_trip_us(n->groups, peer->id) == 0) {
+            peer->far_ticks = 0;
+        } else if (peer->far_ticks < FAR_TICKS) {
+            peer->far_ticks++;
         }
     }
     for (struct list *l = readers->next; changed && l != readers; l = l->next) {
@@ -366,10 +377,89 @@ void in_step_receive(struct node *n, uint64_t peer, const void *payload,
     }
 }
 
+/* ---- conditions ---------------------------------------------------------- */
+
+static unsigned round_trip_ms(const struct node *n, uint64_t id)
+{
+    return (unsigned)(groups_round_trip_us(n->groups, id) / 1000);
+}
+
+/* Returns the round trip to the nearest voter that has databases, or 0 unless
+ * all of them are distant. */
+static unsigned distance_to_voters_ms(const struct node *n)
+{
+    unsigned nearest = 0;
+
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        const struct in_step_peer *peer = &n->in_step->peers[i];
+        const struct groups_member *m = member_find(n, peer->id);
+
+        if (m == NULL || m->replica || groups_is_witness(n->groups, m->id)) {
+            continue;
+        }
+        if (peer->far_ticks < FAR_TICKS) {
+            return 0;
+        }
+        if (nearest == 0 || round_trip_ms(n, m->id) < nearest) {
+            nearest = round_trip_ms(n, m->id);
+        }
+    }
+    return nearest;
+}
+
+/* This holds before the first database exists, so marmot join can report it. */
+static bool is_always_awaited(const struct node *n)
+{
+    return !n->options->witness &&
+           (mode_of(n) == READ_YOUR_WRITES_ALWAYS ||
+            (mode_of(n) == READ_YOUR_WRITES_SERVING && !n->in_step->standby));
+}
+
+static bool is_awaited(const struct node *n, uint64_t peer)
+{
+    const struct list *lists[] = {&n->in_step->readers, &n->in_step->writers};
+
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        for (struct list *l = lists[i]->next; l != lists[i]; l = l->next) {
+            if (visibility_in_step(database_of(l), peer)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* A node that is far from all voters is the cause, so it names only itself. */
+static void check_distances(const struct node *n, struct conditions *found)
+{
+    unsigned own_ms = distance_to_voters_ms(n);
+    char label[NODE_LABEL_BYTES];
+
+    if (own_ms != 0 && is_always_awaited(n)) {
+        conditions_add(found, CONDITION_DISTANT_HOST,
+                       "commits on the voters wait for this host, and take at "
+                       "least %u ms, which is the measured round trip",
+                       own_ms);
+    }
+    for (unsigned i = 0; own_ms == 0 && i < NODES_MAX; i++) {
+        const struct in_step_peer *peer = &n->in_step->peers[i];
+
+        if (peer->far_ticks == FAR_TICKS && db_env_may_write(&n->env) &&
+            is_awaited(n, peer->id)) {
+            conditions_add(found, CONDITION_DISTANT_HOST,
+                           "commits here wait for %s, and take at least %u ms, "
+                           "which is the measured round trip",
+                           member_label(n, peer->id, label),
+                           round_trip_ms(n, peer->id));
+        }
+    }
+}
+
 void in_step_conditions(const struct node *n, struct conditions *found)
 {
     const struct list *readers = &n->in_step->readers;
 
+    check_distances(n, found);
     for (const struct list *l = readers->next; l != readers; l = l->next) {
         if (database_of(l)->reads.visibility.state == STEP_OUT) {
             conditions_add(

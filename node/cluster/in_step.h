@@ -29,7 +29,8 @@ void in_step_receive(struct node *n, uint64_t peer, const void *payload,
 /* Implements db_env.send_visible. */
 void in_step_send(void *data, uint64_t to, const struct visible *record);
 
-/* Reports the local copies that are out of step. */
+/* Reports the local copies that are out of step, and the distant hosts that
+ * commits wait for. */
 void in_step_conditions(const struct node *n, struct conditions *found);
 
 #endif

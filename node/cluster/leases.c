@@ -22,6 +22,7 @@
 #include "node/cluster/leases.h"
 #include "node/cluster/grant_index.h"
 #include "node/core/catalog.h"
+#include "node/core/members.h"
 #include "node/core/send.h"
 #include "node/sessions/read_index.h"
 #include "replication/lease/lease.h"
@@ -61,8 +62,10 @@ static bool is_short_proof_enough(const struct group_state *g)
     const struct node *n = g->node;
 
     for (unsigned i = 0; i < n->n_members; i++) {
-        if (groups_round_trip_us(n->groups, n->members[i].id) >
-            lease_us(g) / 30) {
+        uint64_t id = n->members[i].id;
+
+        if (groups_round_trip_us(n->groups, id) > lease_us(g) / 30 &&
+            !member_is_read_only(n, id)) {
             return false;
         }
     }

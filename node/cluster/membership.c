@@ -159,7 +159,10 @@ bool membership_join(struct node *n, const struct member_info *who,
         return false;
     }
     if (m == NULL && r->n == NODES_MAX) {
-        snprintf(why, size, "the cluster has %d members, which is the limit",
+        snprintf(why, size,
+                 "the cluster has %d members, which is the limit. To remove "
+                 "the replicas that are down, run marmot remove -down-for 10m "
+                 "on a voter",
                  NODES_MAX);
         return false;
     }

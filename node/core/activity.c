@@ -15,8 +15,8 @@ static bool has_work(const struct database *db)
 /* Health and its warnings report on active databases only. */
 static bool is_healthy(const struct database *db)
 {
-    return db->health.settled && db->health.since_us == 0 &&
-           db->health.behind_us == 0 && db->seen.names <= 1;
+    return db->health.settled && db->health.since_us == 0 && !db->health.lags &&
+           db->seen.names <= 1;
 }
 
 void activity_tick(struct node *n)

@@ -16,6 +16,20 @@ bool member_reached(const struct node *n, uint64_t id)
            (n->groups != NULL && groups_is_connected(n->groups, id));
 }
 
+bool member_is_read_only(const struct node *n, uint64_t id)
+{
+    const struct groups_member *m = member_find(n, id);
+
+    return m != NULL && m->replica && n->groups != NULL &&
+           !groups_writes_through(n->groups, id);
+}
+
+bool member_is_due(const struct node *n, uint64_t id, unsigned round,
+                   uint64_t period_us)
+{
+    return n->groups == NULL || groups_is_due(n->groups, id, round, period_us);
+}
+
 const char *member_label(const struct node *n, uint64_t id,
                          char out[NODE_LABEL_BYTES])
 {

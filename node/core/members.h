@@ -15,4 +15,11 @@ const char *member_label(const struct node *n, uint64_t id,
 /* Returns true if `id` is this node or a connected peer. */
 bool member_reached(const struct node *n, uint64_t id);
 
+/* Returns true if `id` is a replica that refuses writes. */
+bool member_is_read_only(const struct node *n, uint64_t id);
+
+/* Ask this before each message that is only repeated: see groups_is_due(). */
+bool member_is_due(const struct node *n, uint64_t id, unsigned round,
+                   uint64_t period_us);
+
 #endif

@@ -8,14 +8,17 @@
 #include "base/probe.h"
 #include "base/sidecar.h"
 #include "node/core/catalog.h"
+#include "node/core/members.h"
 #include "node/directory/folder_peers.h"
 #include "node/directory/location.h"
 #include "node/node.h"
 
 #define QUERIES_PER_TICK 64u
+#define TICK_US 1000000u
 
 struct unconnected {
-    unsigned next; /* The next queries skip this many databases. */
+    unsigned next;   /* The next queries skip this many databases. */
+    unsigned rounds; /* All queries have been made this many times. */
     /* This node sent `found`; the own id stands for the archive. It is 0 if
      * nothing was found. */
     uint64_t peer;
@@ -65,7 +68,11 @@ static void ask(struct node *n, const char *name,
 
     snprintf(m.name, sizeof m.name, "%s", name);
     for (unsigned i = 0; i < n->n_members; i++) {
-        (void)folder_peers_send(n, n->members[i].id, &m);
+        uint64_t id = n->members[i].id;
+
+        if (member_is_due(n, id, n->unconnected->rounds, TICK_US)) {
+            (void)folder_peers_send(n, id, &m);
+        }
     }
     m.kind = FILE_MESSAGE_LOCATION;
     archived(n, catalog_find(n, name), m.path, sizeof m.path);
@@ -83,6 +90,7 @@ void unconnected_tick(struct node *n, unconnected_locate_cb archived)
     }
     if (has_found(n)) {
         ask(n, u->found.name, archived);
+        u->rounds++;
         return;
     }
     u->peer = 0;
@@ -96,6 +104,7 @@ void unconnected_tick(struct node *n, unconnected_locate_cb archived)
         }
     }
     u->next = 0;
+    u->rounds++;
 }
 
 static void answer(struct node *n, uint64_t peer,

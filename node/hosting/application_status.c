@@ -232,6 +232,7 @@ static bool differs_on(const struct node *n, const struct role *r,
     return false;
 }
 
+/* A read-only replica may have other units, which only read. */
 static void compare_hosts(const struct node *n, const struct role *r,
                           const struct application_report *here,
                           struct conditions *found)
@@ -241,7 +242,9 @@ static void compare_hosts(const struct node *n, const struct role *r,
     for (unsigned i = 0; i < n->n_members; i++) {
         uint64_t id = n->members[i].id;
 
-        if (id != n->env.node_id && differs_on(n, r, here, id)) {
+        if (id != n->env.node_id && differs_on(n, r, here, id) &&
+            !member_is_read_only(n, id) &&
+            !member_is_read_only(n, n->env.node_id)) {
             conditions_add(
                 found, CONDITION_APPLICATION_DIFFERS,
                 "application %s is connected differently on %s, so a unit may "
@@ -252,24 +255,27 @@ static void compare_hosts(const struct node *n, const struct role *r,
 }
 
 /* A singleton has the condition singleton-no-standby instead, and a member that
- * is down has voter-down. */
+ * is down has voter-down. Read-only replicas need not have the application, and
+ * may have others. */
 static void count_hosts(const struct node *n, const struct role *r,
                         struct conditions *found)
 {
     const struct application_report *any = role_any_companion(n, r);
-    unsigned count = 0;
+    unsigned count = 0, writable = 0;
     uint64_t only = 0;
     char label[NODE_LABEL_BYTES];
 
     for (unsigned i = 0; i < n->n_members; i++) {
         uint64_t id = n->members[i].id;
 
+        writable += !member_is_read_only(n, id);
         if (role_report_of(n, r, id) != NULL || !member_reached(n, id)) {
             only = id;
             count++;
         }
     }
-    if (any != NULL && any->needs_no_role && count == 1 && n->n_members > 1) {
+    if (any != NULL && any->needs_no_role && count == 1 && writable > 1 &&
+        !member_is_read_only(n, only)) {
         conditions_add(found, CONDITION_APPLICATION_ONE_HOST,
                        "application %s is connected only on %s", any->name,
                        member_label(n, only, label));

@@ -356,21 +356,34 @@ void roles_greet(struct node *n)
     }
 }
 
+static bool has_changed(const struct singleton_report *a,
+                        const struct singleton_report *b)
+{
+    return a->serving != b->serving ||
+           a->details.application.state != b->details.application.state ||
+           a->details.failed != b->details.failed ||
+           (a->unfit[0] == '\0') != (b->unfit[0] == '\0');
+}
+
+/* The reports of a role's holder, and those of a drill, are never stretched. */
+static bool is_urgent(const struct singleton_report *report)
+{
+    return report->serving != 0 || report->details.observed.drill_token != 0;
+}
+
 void role_report(struct node *n, struct role *r,
                  const struct singleton_report *report)
 {
     struct role_host *own = entry_for(r, n->env.node_id);
     uint64_t until_us = lease_clock_us(&n->env) + REPORT_VALID_US;
+    bool is_news = r->has_new_peer || has_changed(&own->report, report);
     struct buf out;
 
-    if (until_us - own->until_us < REPORT_AGAIN_US && !r->has_new_peer &&
-        own->report.serving == report->serving &&
-        own->report.details.application.state ==
-            report->details.application.state &&
-        own->report.details.failed == report->details.failed &&
-        (own->report.unfit[0] == '\0') == (report->unfit[0] == '\0')) {
+    if (until_us - own->until_us < REPORT_AGAIN_US && !is_news) {
         return;
     }
+    is_news = is_news || is_urgent(report) || is_urgent(&own->report);
+    r->reports++;
     r->has_new_peer = false;
     *own = (struct role_host){n->env.node_id, until_us, *report};
     note_crashes(n, r, own->node, report);
@@ -379,7 +392,8 @@ void role_report(struct node *n, struct role *r,
     for (unsigned i = 0; out.err == 0 && i < n->n_members; i++) {
         uint64_t id = n->members[i].id;
 
-        if (id != n->env.node_id) {
+        if (id != n->env.node_id &&
+            (is_news || member_is_due(n, id, r->reports, REPORT_AGAIN_US))) {
             send_to_node(n, id, MESSAGE_EXTENSION, 0, &out);
         }
     }
@@ -418,11 +432,21 @@ void roles_heard(struct node *n, uint64_t peer, const void *body, size_t len)
     }
 }
 
+static bool is_valid(const struct node *n, const struct role_host *h)
+{
+    uint64_t now = lease_clock_us(&n->env);
+
+    return now < h->until_us ||
+           (n->groups != NULL && !is_urgent(&h->report) &&
+            now - h->until_us < (uint64_t)REPORT_VALID_US *
+                                    (groups_stretch(n->groups, h->node) - 1));
+}
+
 const struct singleton_report *role_report_of(const struct node *n,
                                               const struct role *r, uint64_t id)
 {
     for (const struct role_host *h = r->hosts; h < r->hosts + NODES_MAX; h++) {
-        if (h->node == id && lease_clock_us(&n->env) < h->until_us) {
+        if (h->node == id && is_valid(n, h)) {
             return &h->report;
         }
     }

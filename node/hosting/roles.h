@@ -38,6 +38,7 @@ struct role {
     struct role_host hosts[NODES_MAX];
     struct crash_loop crashes;
     bool has_new_peer; /* The next report is sent even if it is unchanged. */
+    unsigned reports;  /* This many have been made. */
     uint64_t enroll_until_us; /* The role waits for a database. */
     /* Unlike `hosts`, this is kept up to date without a majority too. */
     struct application_report application;

@@ -12,6 +12,7 @@
 #include "base/err.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
+#include "node/hosting/applications.h"
 #include "node/hosting/roles.h"
 #include "pane/conditions.h"
 #include "replication/lease/lease.h"
@@ -258,8 +259,10 @@ static void add_host_problems(const struct node *n, const struct role *r,
         return;
     }
     member_label(n, id, label);
-    /* A fault of the application has its own condition. */
+    /* A fault of the application has its own condition, and a read-only replica
+     * is there for the units that run on all hosts. */
     if (host->unfit[0] != '\0' &&
+        !(member_is_read_only(n, id) && application_serves_on(host)) &&
         strcmp(host->unfit,
                host->details.problems[SINGLETON_PROBLEM_APPLICATION]) != 0) {
         conditions_add(found, CONDITION_SINGLETON_HOST_UNFIT,

@@ -5,6 +5,7 @@
 
 #include "base/out_of_memory.h"
 #include "node/core/group_state.h"
+#include "node/core/members.h"
 #include "node/core/send.h"
 #include "node/node.h"
 #include "wire/copies.h"
@@ -115,7 +116,9 @@ void reports_send(struct node *n, unsigned shard, enum report_kind kind,
     }
     for (unsigned i = 0; i < n->n_members; i++) {
         uint64_t id = n->members[i].id;
-        if (id != n->env.node_id) {
+        if (id != n->env.node_id &&
+            (r->unsent[kind].count > 0 ||
+             member_is_due(n, id, r->repeats, REPORTS_AGAIN_US))) {
             send_list(n, id, shard, kind,
                       r->unsent[kind].count >= r->own[kind].count);
         }

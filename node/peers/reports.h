@@ -13,6 +13,9 @@
 
 struct node;
 
+/* The digests are repeated this often. */
+#define REPORTS_AGAIN_US 10000000u
+
 enum report_kind {
     REPORT_COPIES,  /* wire/copies.h */
     REPORT_DURABLE, /* wire/durable.h */
@@ -35,6 +38,7 @@ struct shard_reports {
      */
     struct report_list marked;
     uint64_t repeated_us; /* The digests were last sent at this time. */
+    unsigned repeats;     /* They have been sent this many times. */
     uint64_t members;     /* This is a hash of the members at the last tick. */
     struct report_list one_copy;    /* node/transfer/copies.c owns this set. */
     struct report_list single_copy; /* node/copy/redundancy.c owns this set. */
@@ -51,7 +55,8 @@ void reports_mark_all(struct node *n, unsigned shard);
 /* Sets this node's record, or removes it if `record` is empty. */
 void reports_set(struct node *n, unsigned shard, enum report_kind kind,
                  const struct uuid *db, const struct buf *record);
-/* Sends what has changed. With `repeat`, the digest is sent in any case. */
+/* Sends what has changed. With `repeat`, the digest is sent in any case,
+ * though less often between replicas. */
 void reports_send(struct node *n, unsigned shard, enum report_kind kind,
                   bool repeat);
 

@@ -19,7 +19,10 @@
 #include "node/transfer/transfers.h"
 #include "wire/copies.h"
 
-#define AGAIN_US 10000000u
+/* Two nodes that have connected know each other's lag after this time. */
+#define NEWS_MS 3000u
+/* A log that was current this recently needs no such news. */
+#define CURRENT_US 1000000u
 
 /* ---- what is here -------------------------------------------------------- */
 
@@ -30,6 +33,12 @@ static enum copy_state state_of(const struct database *db)
                                                                   : COPY_COMING;
 }
 
+uint32_t copies_lag_ms(uint64_t lag_us)
+{
+    return lag_us / 1000 < PANE_LAG_UNKNOWN ? (uint32_t)(lag_us / 1000)
+                                            : PANE_LAG_UNKNOWN;
+}
+
 static struct copy_report copy_here(struct database *db)
 {
     struct diagnosis d;
@@ -38,8 +47,7 @@ static struct copy_report copy_here(struct database *db)
 
     health_look(db, &d);
     c.db = db->m->uuid;
-    c.lag_ms =
-        d.lag_us / 1000 > UINT32_MAX ? UINT32_MAX : (uint32_t)(d.lag_us / 1000);
+    c.lag_ms = copies_lag_ms(d.lag_us);
     return c;
 }
 
@@ -265,8 +273,9 @@ static void tell_shard(struct node *n, struct group_state *g, bool new_peer)
 {
     struct shard_reports *r = g->reports;
     uint64_t now = n->env.now_us(n), members = hash_members(n, g->group);
-    bool repeat = g->machine.n_dbs > 0 && (new_peer || r->repeated_us == 0 ||
-                                           now - r->repeated_us >= AGAIN_US);
+    bool repeat =
+        g->machine.n_dbs > 0 && (new_peer || r->repeated_us == 0 ||
+                                 now - r->repeated_us >= REPORTS_AGAIN_US);
     struct report_list marked;
 
     if (r->members != members) {
@@ -274,6 +283,7 @@ static void tell_shard(struct node *n, struct group_state *g, bool new_peer)
         reports_mark_all(n, g->group);
     }
     r->repeated_us = repeat ? now : r->repeated_us;
+    r->repeats += repeat;
     update_records(n, g->group);
     durable_send(n, g->group, repeat || g->forgetting);
     reports_send(n, g->group, REPORT_COPIES, repeat);
@@ -337,6 +347,21 @@ static void fill(struct pane_copy *out, const struct copy_report *c,
     out->lag_ms = c->lag_ms;
 }
 
+bool copies_link_is_new(const struct node *n, uint64_t peer)
+{
+    return peer != n->env.node_id && member_reached(n, peer) &&
+           groups_link_age_ms(n->groups, peer) < NEWS_MS;
+}
+
+bool copies_know_lag(const struct node *n, unsigned shard)
+{
+    return n->groups != NULL && groups_quorum_fresh(n->groups, shard) &&
+           n->group[shard].caught_up &&
+           (!copies_link_is_new(n, groups_leader(n->groups, shard)) ||
+            n->env.now_us(n->env.data) - groups_current_us(n->groups, shard) <
+                CURRENT_US);
+}
+
 static void look_at_peer(struct node *n, const struct database *db,
                          struct pane_copy *out)
 {
@@ -347,8 +372,11 @@ static void look_at_peer(struct node *n, const struct database *db,
             machine_holds(db->m, out->node) ? PANE_COPY_HELD : PANE_COPY_NONE;
     } else if (told.kept) {
         fill(out, &told.copy, told.lag);
-        if (!out->connected && db->m->position.txid > out->txid) {
+        out->is_unsettled = copies_link_is_new(n, out->node);
+        if ((!out->connected || out->is_unsettled) &&
+            db->m->position.txid > out->txid) {
             out->lag = db->m->position.txid - out->txid;
+            out->lag_ms = PANE_LAG_UNKNOWN;
         }
     }
 }

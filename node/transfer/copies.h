@@ -26,6 +26,17 @@ void copies_heard(struct node *n, uint64_t peer, uint8_t message,
 unsigned copies_on_one_node(struct node *n, const struct database **first,
                             uint64_t *on);
 
+/* Returns true while a peer has only just connected. Neither node may then have
+ * learned from the other's reports what it lacks. */
+bool copies_link_is_new(const struct node *n, uint64_t peer);
+
+/* Returns false if this node cannot tell which of its files in the shard lag.
+ */
+bool copies_know_lag(const struct node *n, unsigned shard);
+
+/* Converts the lag of a diagnosis for a report or the control pane. */
+uint32_t copies_lag_ms(uint64_t lag_us);
+
 struct copy_told {
     bool kept; /* by that node; else the rest is nothing */
     struct copy_report copy;

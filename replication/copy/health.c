@@ -1,9 +1,11 @@
 /* What is wrong with a database, if anything.
  *
  * Two things count: can it be written, on a voter, and is what readers see here
- * the present state? The second is a lag in time, not in transactions: how long
- * has the oldest one that is committed and not in the file been waiting? A job
- * that appends a large one is at work, which takes as long as it takes.
+ * the present state? The second is a lag in time, not in transactions. A file
+ * lags if the log or a peer's report has a transaction that it lacks. The lag
+ * counts from the last time at which the file is known to have had every commit
+ * (base/age_marks.h), so it includes the time on the way to this node. A job
+ * that appends a large transaction is at work, which takes as long as it takes.
  *
  * A program that writes locks others out, as with any SQLite file: that is no
  * trouble of the database, unless it keeps the node from appending. */
@@ -23,8 +25,15 @@
 #define SLOW_BYTES_PER_US 10u
 /* A program that met a problem counts as a user for this long. */
 #define USE_US 60000000u
+/* A round trip of this length is due to queues, and not to distance. */
+#define CONGESTED_US 1000000u
 /* An unused file is normally restored within this time. */
 #define REPAIR_US 10000000u
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
 
 void health_fault(struct database *db, const char *why)
 {
@@ -45,37 +54,76 @@ const char *health_fault_of(const struct database *db)
                : db->health.fault;
 }
 
+/* The file may come to follow another database, after a drop for example. */
+static void follow_database(struct database *db)
+{
+    struct health *h = &db->health;
+
+    if (db->m != NULL && !uuid_equal(&h->db, &db->m->uuid)) {
+        h->db = db->m->uuid;
+        h->heard_txid = h->excused_us = 0;
+        h->age = (struct age_marks){0};
+    }
+}
+
 void health_heard(struct database *db, uint64_t txid)
 {
     struct health *h = &db->health;
 
-    if (!uuid_equal(&h->heard_db, &db->m->uuid)) {
-        h->heard_db = db->m->uuid;
-        h->heard_txid = 0;
-    }
-    h->heard_txid = txid > h->heard_txid ? txid : h->heard_txid;
+    follow_database(db);
+    h->heard_txid = larger(txid, h->heard_txid);
 }
 
 /* ---- how far behind ------------------------------------------------------ */
 
-/* The newest transaction that is known to be committed. */
-static uint64_t known_txid(const struct database *db)
+static void mark(struct database *db, uint64_t txid)
 {
-    const struct health *h = &db->health;
-    uint64_t txid = db->m == NULL ? 0 : db->m->position.txid;
+    const struct db_env *env = db->env;
 
-    return db->m != NULL && uuid_equal(&h->heard_db, &db->m->uuid) &&
-                   h->heard_txid > txid
-               ? h->heard_txid
-               : txid;
+    follow_database(db);
+    age_marks_add(&db->health.age, txid,
+                  env->current_us != NULL
+                      ? env->current_us(env->data, db->group)
+                      : db_now(db));
+    (void)age_marks_reach(&db->health.age, db->copy.at.position.txid);
 }
 
-/* From look to look: when the file has reached what was known at one of them,
- * time is counted from the present one. */
-static uint64_t lag_of(struct database *db, uint64_t now)
+void health_accepted(struct database *db)
 {
-    uint64_t known = known_txid(db);
+    mark(db, db->m->position.txid - 1);
+    db->health.accepted_us = db_now(db);
+}
+
+void health_mark(struct database *db)
+{
+    if (db->m != NULL) {
+        mark(db, db->m->position.txid);
+    }
+}
+
+/* On a congested link, the news of a commit is as late as the commit. If
+ * commits have arrived within one round trip, more may be on their way. */
+static uint64_t in_transit_us(const struct database *db, uint64_t now)
+{
+    const struct db_env *env = db->env;
+    uint64_t us = env->distance_us == NULL ||
+                          env->leader(env->data, db->group) == env->node_id
+                      ? 0
+                      : env->distance_us(env->data, db->group);
+
+    return us >= CONGESTED_US && db->health.accepted_us != 0 &&
+                   now - db->health.accepted_us < us
+               ? us
+               : 0;
+}
+
+/* Returns how long this node has seen the file wait for one transaction. When
+ * the file has reached it, the wait for the newest one begins. */
+static uint64_t waited_us(struct database *db, uint64_t now)
+{
     struct health *h = &db->health;
+    uint64_t known =
+        db->m == NULL ? 0 : larger(db->m->position.txid, h->heard_txid);
 
     if (known <= db->copy.at.position.txid) {
         h->behind_us = 0;
@@ -89,6 +137,20 @@ static uint64_t lag_of(struct database *db, uint64_t now)
     return now - h->behind_us;
 }
 
+/* A first copy has no age, so its wait stands in. */
+static uint64_t lag_of(const struct database *db, uint64_t waited, uint64_t now)
+{
+    const struct health *h = &db->health;
+
+    if (h->behind_us == 0) {
+        return in_transit_us(db, now);
+    }
+    if (h->age.current_us == 0) {
+        return db->checksum.pages > 0 ? HEALTH_LAG_UNKNOWN : waited;
+    }
+    return larger(waited, now - h->age.current_us);
+}
+
 /* Returns for how long a job has kept further commits out of the file, such as
  * the append of a restore or the checkpoint after it. */
 static uint64_t at_work_us(const struct database *db, uint64_t now)
@@ -98,15 +160,22 @@ static uint64_t at_work_us(const struct database *db, uint64_t now)
     return gate_admits_appends(g) ? 0 : now - g->job->since_us;
 }
 
-static bool is_late(const struct database *db, uint64_t lag, uint64_t now)
+/* The commits that have waited for a job are still old when it ends, so its
+ * time stays excused until the file has caught up. */
+static bool is_late(struct database *db, uint64_t lag, uint64_t now)
 {
+    struct health *h = &db->health;
     uint64_t bytes =
         db->m == NULL ? 0 : (uint64_t)db->m->pages * db->m->page_size;
     uint64_t at_work = at_work_us(db, now);
     bool hangs = at_work >= JOB_MAX_US + bytes / SLOW_BYTES_PER_US ||
                  at_work >= GATE_JOB_PATIENCE_US;
 
-    return lag > HEALTH_PATIENCE_US + (hangs ? 0 : at_work);
+    h->excused_us = hangs ? 0
+                    : lag <= HEALTH_PATIENCE_US
+                        ? at_work
+                        : larger(at_work, h->excused_us);
+    return lag > HEALTH_PATIENCE_US + h->excused_us;
 }
 
 void health_program(uint32_t pid, char *out, size_t size)
@@ -238,18 +307,36 @@ void health_restart_clock(struct database *db)
     db->health.since_us = db->health.behind_us = 0;
 }
 
+/* A file that is not ready has a problem already, which gets its own 5 s. */
+static uint64_t measure_lag(struct database *db, bool *late)
+{
+    uint64_t now, waited, lag;
+
+    health_mark(db);
+    now = db_now(db);
+    waited = waited_us(db, now);
+    lag = lag_of(db, waited, now);
+    db->health.lags = lag != 0 || db->health.behind_us != 0;
+    *late = is_late(
+        db,
+        db->copy.state == DB_READY && lag != HEALTH_LAG_UNKNOWN ? lag : waited,
+        now);
+    return lag;
+}
+
 void health_look(struct database *db, struct diagnosis *out)
 {
     uint64_t now = db->env->now_us(db->env->data);
     struct health *h = &db->health;
-    bool late, at_once = health_fault_of(db) != NULL || database_is_refused(db);
+    bool late, is_old;
+    bool at_once = health_fault_of(db) != NULL || database_is_refused(db);
 
-    out->lag_us = lag_of(db, now);
-    late = is_late(db, out->lag_us, now);
-    out->trouble = find(db, late, out->why, sizeof out->why);
+    out->lag_us = measure_lag(db, &late);
+    is_old = out->lag_us == HEALTH_LAG_UNKNOWN;
+    out->trouble = find(db, late || is_old, out->why, sizeof out->why);
     if (out->trouble == TROUBLE_NONE) {
         h->since_us = 0;
-        h->settled = h->settled || out->lag_us == 0;
+        h->settled = h->settled || h->behind_us == 0;
         out->ill = out->reads_fail = false;
         return;
     }
@@ -259,7 +346,7 @@ void health_look(struct database *db, struct diagnosis *out)
     out->ill = at_once || late || now - h->since_us >= HEALTH_PATIENCE_US;
     /* Without a majority, no other node is known to have newer data. */
     out->reads_fail =
-        at_once || late ||
+        at_once || late || is_old ||
         (out->trouble == TROUBLE_LAGGING &&
          (db->checksum.pages == 0 ||
           (out->ill && db->env->quorum_fresh(db->env->data, db->group))));

@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/age_marks.h"
 #include "wire/ids.h"
 
 struct database;
@@ -17,6 +18,9 @@ struct session;
 /* What lasts less is a wait and no illness: an election, a write-back, a move
  * to another shard. Most programs wait as long for a lock. */
 #define HEALTH_PATIENCE_US 5000000u
+
+/* The file lacks commits from before this node started. */
+#define HEALTH_LAG_UNKNOWN UINT64_MAX
 
 enum trouble {
     TROUBLE_NONE,
@@ -32,8 +36,12 @@ struct file_activity {
 
 struct health {
     char *fault;          /* See health_fault(). It is owned, or NULL. */
-    struct uuid heard_db; /* see health_heard */
-    uint64_t heard_txid;
+    struct uuid db;       /* The next three fields belong to this database. */
+    uint64_t heard_txid;  /* See health_heard(). */
+    struct age_marks age; /* The positions are txids. */
+    uint64_t excused_us;  /* The longest job since the lag was last short. */
+    uint64_t accepted_us; /* The last transaction arrived then; or 0. */
+    bool lags;            /* The last look has found a lag. */
     uint64_t behind_txid; /* the file does not have this one, */
     uint64_t behind_us;   /* since then; 0: it has all */
 
@@ -48,9 +56,10 @@ struct diagnosis {
     enum trouble trouble;
     bool ill;        /* it is more than a wait */
     bool reads_fail; /* Readers get no data, or older data than elsewhere. */
-    uint64_t lag_us; /* how long the oldest transaction that the file lacks has
-                        been waiting */
-    char why[1024];  /* one line, without times; "" when there is no trouble */
+    /* The file has every commit that is older than this. It is 0 if nothing
+     * suggests a lag, and can be HEALTH_LAG_UNKNOWN. */
+    uint64_t lag_us;
+    char why[1024]; /* one line, without times; "" when there is no trouble */
 };
 
 /* Something other than the copy keeps programs from writing. `why` is one line
@@ -64,6 +73,12 @@ const char *health_fault_of(const struct database *db);
 /* Another node's file has come to this transaction, whether or not the log has
  * brought it here. */
 void health_heard(struct database *db, uint64_t txid);
+
+/* These record the times from which a lag counts. Call the first after the
+ * state machine has accepted a transaction, and the second before it takes a
+ * snapshot's state. */
+void health_accepted(struct database *db);
+void health_mark(struct database *db);
 
 /* "pid 17 (python3)", or without the name when it cannot be learned. */
 void health_program(uint32_t pid, char *out, size_t size);

@@ -23,7 +23,8 @@ struct side {
     char address[ADDRESS_MAX];
     char other[ADDRESS_MAX]; /* This is dialled too. The flags never set it. */
     bool up;
-    uint64_t heard_us; /* 0: never */
+    uint64_t heard_us;                 /* 0: never */
+    uint64_t quiet_us, grace_until_us; /* See transport_allow_quiet(). */
     struct buf out;
 };
 
@@ -265,6 +266,16 @@ void transport_queued(struct transport *t, uint64_t peer)
     (void)peer;
 }
 
+void transport_allow_quiet(struct transport *t, uint64_t id, unsigned ms)
+{
+    struct side *side = &t->sides[side_index(id)];
+
+    if (ms * MS < side->quiet_us) {
+        side->grace_until_us = t->node->sim->now_us + DEAD_US;
+    }
+    side->quiet_us = ms * MS;
+}
+
 bool transport_is_up(const struct transport *t, uint64_t peer)
 {
     return t->sides[side_index(peer)].up;
@@ -375,6 +386,7 @@ static void on_up(struct sim *s, void *data)
     peer->transport->options.hello(peer->transport->options.data, n->number + 1,
                                    &hello);
     n->transport->sides[c->peer].up = true;
+    n->transport->sides[c->peer].quiet_us = 0;
     n->transport->sides[c->peer].heard_us = s->now_us + 1;
     trace(s, n->number + 1, "up", c->peer + 1, 0, 0);
     n->transport->options.up(n->transport->options.data, c->peer + 1, &hello);
@@ -506,8 +518,8 @@ static bool is_silent(struct sim_node *n, unsigned peer)
 {
     const struct side *side = side_of(n, peer);
 
-    return side != NULL && side->up &&
-           n->sim->now_us + 1 - side->heard_us > DEAD_US;
+    return side != NULL && side->up && n->sim->now_us >= side->grace_until_us &&
+           n->sim->now_us + 1 - side->heard_us > DEAD_US + side->quiet_us;
 }
 
 static void look_at_pair(struct sim *s, struct sim_node *a, struct sim_node *b)

@@ -472,6 +472,29 @@ static void a_peer_that_falls_silent_is_dropped(void **state)
     node_stop(&a);
 }
 
+/* After the allowance has ended, the peer gets dead_ms to learn of that. */
+static void a_peer_may_be_silent_for_as_long_as_it_is_allowed(void **state)
+{
+    struct conn_timing timing = {
+        .greet_ms = 5000, .dead_ms = 300, .drain_ms = 100};
+    struct node a = node_at(*state, 1, "127.0.0.1");
+    uint64_t ended_ms;
+    struct raw r;
+
+    node_start(&a, 2, NOBODY, timing);
+    raw_join(&r, &a, 2);
+    assert_true(run_until(*state, is_up, &a, NULL));
+    transport_allow_quiet(a.transport, 2, 60000);
+    run_for(*state, 700);
+    assert_int_equal(a.downs, 0);
+    ended_ms = uv_now(a.transport->conns.loop);
+    transport_allow_quiet(a.transport, 2, 0);
+    assert_true(run_until(*state, is_down, &a, NULL));
+    assert_in_range(uv_now(a.transport->conns.loop) - ended_ms, 300, 5000);
+    close(r.fd);
+    node_stop(&a);
+}
+
 /* What arrived while the loop was blocked has not been read when the timer
  * fires late. */
 static void a_blocked_loop_does_not_take_its_peers_for_dead(void **state)
@@ -513,6 +536,7 @@ int main(void)
         on_loop(a_connection_goes_only_when_its_successor_is_complete),
         on_loop(a_link_that_breaks_again_and_again_always_comes_back),
         on_loop(a_peer_that_falls_silent_is_dropped),
+        on_loop(a_peer_may_be_silent_for_as_long_as_it_is_allowed),
         on_loop(a_blocked_loop_does_not_take_its_peers_for_dead),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -78,6 +78,15 @@ static void a_host_shows_each_application_and_when_it_last_worked(void **state)
         "blog|running|now|\n");
 }
 
+static void commits_of_an_unknown_age_count_as_a_lag(void **state)
+{
+    (void)state;
+    assert_rows(
+        "{'peers': [{'id': 2, 'address': 'b:1', 'role': 'replica', "
+        "'connected': true, 'lag': 3, 'lag_seconds': null}]}",
+        "b|replica|connected|3 commits\n");
+}
+
 static void an_unfit_standby_cannot_take_over(void **state)
 {
     (void)state;
@@ -122,6 +131,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_host_shows_each_application_and_when_it_last_worked),
+        cmocka_unit_test(commits_of_an_unknown_age_count_as_a_lag),
         cmocka_unit_test(an_unfit_standby_cannot_take_over),
         cmocka_unit_test(what_an_older_node_does_not_report_is_unknown),
         cmocka_unit_test(a_witness_sees_the_application_of_the_others),

@@ -156,6 +156,43 @@ static void what_only_others_know_counts_as_well(void **state)
     assert_well(look(w));
 }
 
+/* The commits that waited for the job are old when it ends. */
+static void a_long_job_is_excused_until_the_file_has_caught_up(void **state)
+{
+    struct world *w = *state;
+
+    assert_well(look(w));
+    w->job_waits = true;
+    world_foreign(w);
+    world_foreign(w);
+    assert_well(look_for(w, 20));
+    world_job_done(w);
+    assert_true(w->db.copy.at.position.txid < w->db.m->position.txid);
+    assert_well(look(w));
+    assert_int_equal(look(w).lag_us, 20 * SECOND);
+}
+
+static uint64_t never_current(void *data, unsigned group)
+{
+    (void)data;
+    (void)group;
+    return 0;
+}
+
+static void a_file_from_before_the_start_has_an_unknown_age(void **state)
+{
+    struct world *w = *state;
+
+    w->env.current_us = never_current;
+    w->db.checksum.pages = 1;
+    assert_well(look(w));
+    health_heard(&w->db, w->db.copy.at.position.txid + 1);
+    assert_int_equal(look(w).lag_us, HEALTH_LAG_UNKNOWN);
+    assert_true(look(w).reads_fail);
+    world_foreign(w);
+    assert_well(look(w));
+}
+
 static void an_election_is_no_illness(void **state)
 {
     struct world *w = *state;
@@ -236,6 +273,8 @@ int main(void)
         T(a_database_of_2_gb_gets_more_time),
         T(a_commit_may_wait_for_a_long_checkpoint),
         T(what_only_others_know_counts_as_well),
+        T(a_long_job_is_excused_until_the_file_has_caught_up),
+        T(a_file_from_before_the_start_has_an_unknown_age),
         T(an_election_is_no_illness),
         T(what_no_majority_holds_is_locked),
         T(a_fault_of_the_file_counts_at_once_and_until_it_is_over),
