@@ -120,7 +120,7 @@ const struct command commands[] = {
      "spread the leaders of the shards evenly over the connected voters",
      "This also cancels earlier moves.", .example = "", .run = lead_shuffle,
      .traits = CLIENT | COMMAND_WAITS},
-    {"remove", "NODE", "remove a node from the cluster",
+    {"remove", "NODE...", "remove nodes from the cluster",
      "NODE is a node id or a host name, and the node may be down. Run the "
      "command on another node. "
      "On a terminal, it asks before it removes a running node. "

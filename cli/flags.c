@@ -167,9 +167,17 @@ const struct command_flag command_flags[] = {
      .commands = "init join"},
     {{"role", "voter|replica|witness",
       "voter if the cluster lacks one, else replica", "the role of this host",
-      "A replica has all databases, and does not vote. A witness votes, and "
-      "has no database."},
+      "A replica has all databases, and does not vote. With -role replica, it "
+      "is read-only, and no commit waits for it. A witness votes, and has no "
+      "database."},
      .commands = "join"},
+    {{"write-through", "", "", "accept writes with -role replica",
+      "Every commit then waits until this host shows it."},
+     .commands = "join"},
+    {{"down-for", "DURATION", "",
+      "remove every replica that has been down for this long",
+      "Give it instead of NODE, on a voter. It never removes a voter."},
+     .commands = "remove"},
     {{"keep", "cluster|local", "",
       "the rows to keep if this host's differ from the cluster's",
       "The other rows are saved."},

@@ -349,6 +349,7 @@ static bool finish_join(const struct call *c, const struct token_content *t)
             "joined.");
     } else if (result == NODE_WAIT_CURRENT) {
         node_service_print_summary();
+        node_service_print_distance();
     } else if (needs_cluster) {
         system_fail(
             "a replica can only join a cluster that exists. If the cluster "

@@ -137,6 +137,18 @@ static bool check_same_role(const char *settings, const char *role)
         own != NULL ? "-role " : "no -role", own != NULL ? own : "");
 }
 
+static bool check_same_writes(const struct call *c, const char *settings)
+{
+    const struct host_node *n = node_service_node();
+
+    return !call_has(c, "write-through") ||
+           kept(settings_get(settings, "write-through", "")) != NULL ||
+           system_fail(
+               "this host has already joined without -write-through. Add the "
+               "line write-through to %s, and run systemctl restart %s",
+               n->config, n->unit);
+}
+
 /* The node would import them, although the cluster may have dropped them. */
 static bool has_databases(void)
 {
@@ -168,6 +180,7 @@ static bool check_present(const struct call *c, const struct token_content *t,
     *keeps = ours && has_log();
     if (*keeps) {
         fits = check_same_role(settings, call_value(c, "role")) &&
+               check_same_writes(c, settings) &&
                check_same_cluster(settings, t, creates);
     } else if (settings != NULL && !ours && !is_package_template(settings)) {
         fits = system_fail(
@@ -240,6 +253,15 @@ static const char *with_port(const char *host, const char *peers,
     return port != NULL && address_with_port(host, port, out) ? out : host;
 }
 
+/* A host that becomes a replica only because no vote is vacant runs the same
+ * application as the voters, so it accepts writes. */
+static bool is_read_only(const struct call *c)
+{
+    return call_has(c, "role") &&
+           strcmp(call_value(c, "role"), "replica") == 0 &&
+           !call_has(c, "write-through");
+}
+
 /* Returns the configuration, or NULL after a message. */
 static char *compose(const struct call *c, const struct token_content *t,
                      bool creates)
@@ -263,11 +285,12 @@ static char *compose(const struct call *c, const struct token_content *t,
     peers_bind_for(
         advertise != NULL ? advertise : with_port("0.0.0.0", peers, any), bind);
     free(peers);
-    return valid ? settings_compose(node_service_node(), t->settings,
-                                    &(struct own_settings){
-                                        bind, advertise, call_value(c, "role"),
-                                        t->archive_keys != NULL})
-                 : NULL;
+    return valid
+               ? settings_compose(node_service_node(), t->settings,
+                                  &(struct own_settings){
+                                      bind, advertise, call_value(c, "role"),
+                                      t->archive_keys != NULL, is_read_only(c)})
+               : NULL;
 }
 
 static bool set_user(const char *settings, const struct account *user)

@@ -8,6 +8,12 @@ from shop_route import NAMES, SHOP, ShopRoute
 
 MARMOT = "tar xf marmot-*.tar.gz && marmot-*/bin/marmot"
 CONNECT = f"marmot connect shop {SHOP}"
+REPORTS = """\
+[Service]
+User=shop
+WorkingDirectory=/srv/shop
+ExecStart=/usr/bin/gunicorn --bind 0.0.0.0:8000 shop
+"""
 
 
 class Members(ShopRoute):
@@ -51,7 +57,7 @@ class Roles(Members):
         # The vacant vote would go to a host that joins without -role.
         self.discard(db3)
         self.assertIn("node 2 (db3) is no longer a member", db1.type("marmot remove db3"))
-        self.assertIn("This host is a replica", self.join_with(db4, "-role replica"))
+        self.assertIn("This host is a replica", self.join_with(db4, "-role replica -write-through"))
         db4.type(CONNECT)
         db3 = self.boot(3)
         self.assertIn("This host is a witness", self.join_with(db3, "-role witness"))
@@ -64,6 +70,28 @@ class Roles(Members):
         self.assertTrue(eventually(lambda: self.add("new", "db4:8000")))
         self.assertEqual(sorted(db2.type(f"sqlite3 {SHOP} '{NAMES}'").split()), ["new", "old"])
         db3.type("test -z \"$(find /var/lib/marmot -name '*shop*')\" && marmot uninstall")
+
+
+class ReadReplica(Members):
+    def test_a_service_that_only_reads_is_connected_on_a_replica(self):
+        db1, db2 = self.boot(1), self.boot(2)
+        self.balancer = db1
+        self.token = route.TOKEN.search(db1.type(f"{MARMOT} init -user shop db1"))[0]
+        self.run_alone(db1, "old")
+        db1.type(CONNECT)
+        self.assertIn("can read the databases, but not write", self.join_with(db2, "-role replica"))
+        said = db2.type("! marmot join -role replica -write-through token")
+        self.assertIn("already joined without -write-through", said)
+
+        # It has another name than the service that writes.
+        db2.write("/etc/systemd/system/reports.service", REPORTS)
+        said = db2.type(f"marmot connect -check 8000 reports {SHOP}")
+        self.assertIn(f"reports.service can read {SHOP}. Its writes fail here", said)
+        self.assertTrue(self.add("new", "db1:8000"))
+        self.assertTrue(eventually(lambda: "new" in db1.type("curl -s db2:8000/groups; :")))
+        db1.type("curl -sf db2:6011/health")
+        self.assertHealthy(db1, db2)
+        self.assertFalse(self.status(db1)["databases"][0]["copies"][1]["in_step"])
 
 
 class ReleasedHosts(Members):

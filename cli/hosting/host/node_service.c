@@ -22,6 +22,7 @@
 
 #include "base/addresses.h"
 #include "base/clock.h"
+#include "base/status.h"
 #include "cli/config.h"
 #include "cli/hosting/host/peers.h"
 #include "cli/hosting/host/settings.h"
@@ -34,6 +35,7 @@
 /* The node gets this long to reach the hosts that are running. */
 #define MEETING_MS 3000u
 #define CATCH_UP_MS 10000u
+#define MEASURING_MS 5000u
 
 static unsigned timeout_s;
 static struct host_node selected;
@@ -242,7 +244,7 @@ static bool is_unconnected(const json_t *health)
     return strcmp(show_text(health, "status", room), "not-connected") == 0;
 }
 
-static bool is_witness(const json_t *status)
+static const json_t *own_entry(const json_t *status)
 {
     const json_t *peer;
     size_t i;
@@ -250,10 +252,33 @@ static bool is_witness(const json_t *status)
     json_array_foreach(json_object_get(status, "peers"), i, peer)
     {
         if (json_is_true(json_object_get(peer, "self"))) {
-            return json_is_true(json_object_get(peer, "witness"));
+            return peer;
         }
     }
-    return false;
+    return NULL;
+}
+
+static bool is_witness(const json_t *status)
+{
+    return json_is_true(json_object_get(own_entry(status), "witness"));
+}
+
+static bool is_read_only(const json_t *status)
+{
+    const json_t *self = own_entry(status);
+    char room[32];
+
+    return strcmp(show_text(self, "role", room), "replica") == 0 &&
+           json_is_false(json_object_get(self, "write_through"));
+}
+
+bool node_service_is_read_only(void)
+{
+    json_t *status = node_service_status();
+    bool read_only = is_read_only(status);
+
+    json_decref(status);
+    return read_only;
 }
 
 static bool is_current(const json_t *status)
@@ -419,8 +444,66 @@ void node_service_print_summary(void)
             "The cluster has %zu voter%s, and %" PRIu64 " host%s may fail.\n",
             voters, voters == 1 ? "" : "s", may_lose, may_lose == 1 ? "" : "s");
     }
+    if (is_read_only(status)) {
+        puts("Programs here can read the databases, but not write them.");
+    }
     if (is_unconnected(json_object_get(status, "health"))) {
         printf("Warning: %s.\n", reason_of(status));
     }
     json_decref(status);
+}
+
+/* Returns true if all round trips are known, and too short to matter. */
+static bool are_peers_near(const json_t *status)
+{
+    const json_t *peer;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "peers"), i, peer)
+    {
+        const json_t *seconds = json_object_get(peer, "round_trip_seconds");
+
+        if (peer != own_entry(status) &&
+            json_is_true(json_object_get(peer, "connected")) &&
+            (!json_is_number(seconds) ||
+             json_number_value(seconds) * 1e6 >= NEAR_ROUND_TRIP_US)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Returns true if the status has the condition. */
+static bool print_distance(const json_t *status)
+{
+    const json_t *health = json_object_get(status, "health"), *one;
+    char room[32];
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "conditions"), i, one)
+    {
+        if (strcmp(show_text(one, "name", room), "distant-host") == 0) {
+            printf("Note: %s.\n", show_text(one, "text", room));
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The node reports a distance only after several measurements. */
+void node_service_print_distance(void)
+{
+    uint64_t end_ms = clock_ms() + MEASURING_MS;
+
+    for (bool ended = system_is_dry_run(); !ended;) {
+        json_t *status = node_service_status();
+
+        ended = print_distance(status) || is_read_only(status) ||
+                is_witness(status) || are_peers_near(status) ||
+                clock_ms() >= end_ms;
+        json_decref(status);
+        if (!ended) {
+            usleep(STEP_US);
+        }
+    }
 }

@@ -42,6 +42,9 @@ bool node_service_stop(void);
 /* Returns /status, or NULL if the node does not answer. The caller frees it. */
 json_t *node_service_status(void);
 
+/* Returns true if the node reports that it is a replica and refuses writes. */
+bool node_service_is_read_only(void);
+
 enum node_wait {
     NODE_WAIT_FAILED,
     NODE_WAIT_CURRENT,  /* It is healthy, and has every acknowledged commit. */
@@ -58,6 +61,9 @@ void node_service_try_to_catch_up(void);
 
 /* Prints the number of voters, and how many hosts may fail. */
 void node_service_print_summary(void);
+
+/* Prints a note if commits wait for a distant host. */
+void node_service_print_distance(void);
 
 /* Prints the last lines that `unit` has logged. */
 void node_service_print_journal(const char *unit);

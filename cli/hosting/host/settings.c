@@ -139,7 +139,15 @@ char *settings_compose(const struct host_node *n, const char *shared,
     if (settings_are_of_witness(text)) {
         return append(text, "raft-path", n->raft);
     }
-    text = append(text, "write-through", ""); /* It may become a replica. */
+    if (own->is_read_only) {
+        /* A token can have this line, which would make commits wait. */
+        char *without = settings_set(text, "read-your-writes", "", NULL);
+
+        free(text);
+        text = without;
+    } else {
+        text = append(text, "write-through", ""); /* It may become a replica. */
+    }
     text = append(text, "raft-path", n->raft);
     text = append(text, "unconnected-dir", n->databases);
     return append(text, "db-dir", n->databases);

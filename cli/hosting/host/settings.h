@@ -17,6 +17,7 @@ struct own_settings {
     const char *bind;
     const char *advertise, *role; /* They may be NULL. */
     bool has_archive_keys;
+    bool is_read_only; /* It refuses writes as a replica. */
 };
 
 /* Returns a whole configuration. */

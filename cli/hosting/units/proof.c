@@ -29,7 +29,7 @@
 #define ARRIVAL_MS 3000u
 #define TEST_PREFIX "/run/systemd/system/marmot-test-"
 #define TEST_MARK "# marmot connect removes this file after a test.\n"
-/* The test exits with this status if the service may not write the file. */
+/* The test exits with this status if the service may not use the file. */
 #define NO_ACCESS 3
 
 /* ---- within the service -------------------------------------------------- */
@@ -61,8 +61,15 @@ static int rewrite_version(sqlite3 *db)
                                           NULL, NULL, NULL);
 }
 
+static int read_schema(sqlite3 *db)
+{
+    return sqlite3_exec(db, "SELECT count(*) FROM sqlite_master", NULL, NULL,
+                        NULL);
+}
+
 int proof_commit(const char *vfs, const char *path)
 {
+    bool reads = strncmp(vfs, PROOF_READ, strlen(PROOF_READ)) == 0;
     sqlite3 *loader = NULL, *db = NULL;
     char why[PATH_MAX + 512];
     int status = 0;
@@ -72,13 +79,16 @@ int proof_commit(const char *vfs, const char *path)
             "the service would not load the library. Move LD_PRELOAD from its "
             "EnvironmentFile= to Environment=, and do not unset it");
     }
-    if (strcmp(path, "-") != 0 && access(path, R_OK | W_OK) != 0) {
-        cli_fail("cannot write %s: %s", path, strerror(errno));
+    if (strcmp(path, "-") != 0 &&
+        access(path, reads ? R_OK : R_OK | W_OK) != 0) {
+        cli_fail("cannot %s %s: %s", reads ? "read" : "write", path,
+                 strerror(errno));
         return NO_ACCESS;
     }
     if (strcmp(vfs, PROOF_NO_COMMIT) == 0) {
         return 0;
     }
+    vfs += reads ? strlen(PROOF_READ) : 0;
     setenv("MARMOT_LOG", "stderr", 1);
     if (strcmp(vfs, "marmot") == 0 &&
         !library_load_vfs(&loader, why, sizeof why)) {
@@ -86,8 +96,9 @@ int proof_commit(const char *vfs, const char *path)
     } else if (sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, vfs) !=
                    SQLITE_OK ||
                sqlite3_busy_timeout(db, BUSY_MS) != SQLITE_OK ||
-               rewrite_version(db) != SQLITE_OK) {
-        status = cli_fail("cannot commit to %s: %s", path, sqlite3_errmsg(db));
+               (reads ? read_schema(db) : rewrite_version(db)) != SQLITE_OK) {
+        status = cli_fail("cannot %s %s: %s", reads ? "read" : "commit to",
+                          path, sqlite3_errmsg(db));
     }
     sqlite3_close(db);
     sqlite3_close(loader);
@@ -379,7 +390,8 @@ bool proof_check_writers(const struct service *services, unsigned count,
     struct strings denied = {0};
     const char *copy = NULL;
 
-    if (system_is_dry_run() || !system_exists(path)) {
+    if (system_is_dry_run() || !system_exists(path) ||
+        node_service_is_read_only()) {
         return true;
     }
     for (const struct service *s = services; s < services + count; s++) {
@@ -396,20 +408,28 @@ bool proof_check_writers(const struct service *services, unsigned count,
         path, strings_join(&denied, " or "));
 }
 
-static const char *vfs_of(const struct service *s)
+static enum outcome run_test(const struct service *s, bool reads,
+                             const char *path, const char **copy)
 {
-    return s->is_wrapped && interception_probe() != INTERCEPTION_MISSING
-               ? "unix"
-               : "marmot";
+    const char *vfs = kept_format(
+        "%s%s", reads ? PROOF_READ : "",
+        s->is_wrapped && interception_probe() != INTERCEPTION_MISSING
+            ? "unix"
+            : "marmot");
+
+    return s->container != NULL ? run_container(s->container, vfs, path)
+                                : run_copy(s, vfs, path, copy);
 }
 
 bool proof_run(const struct service *services, unsigned count, const char *path)
 {
-    bool has_writer = false;
+    bool reads = node_service_is_read_only(), has_passed = false;
+    const char *test = reads ? "read" : "commit";
     struct copies before;
 
     if (system_is_dry_run()) {
-        printf("Would make a test commit to %s as each service\n", path);
+        printf("Would make a test %s %s as each service\n",
+               reads ? "read of" : "commit to", path);
         return true;
     }
     for (const struct service *s = services; s < services + count; s++) {
@@ -419,23 +439,26 @@ bool proof_run(const struct service *services, unsigned count, const char *path)
         if (!wait_for_copies(path, &before)) {
             return false;
         }
-        outcome = s->container != NULL
-                      ? run_container(s->container, vfs_of(s), before.path)
-                      : run_copy(s, vfs_of(s), before.path, &copy);
-        if (outcome == PASSED) {
-            has_writer = true;
+        outcome = run_test(s, reads, before.path, &copy);
+        has_passed = has_passed || outcome == PASSED;
+        if (outcome == PASSED && reads) {
+            printf(
+                "%s can read %s. Its writes fail here, because this host is a "
+                "read-only replica.\n",
+                s->name, before.path);
+        } else if (outcome == PASSED) {
             report(s->name, &before);
         } else if (outcome == LACKS_ACCESS &&
-                   (has_writer || s + 1 < services + count)) {
-            printf("Note: %s is not allowed to write %s.\n", s->name,
-                   before.path);
+                   (has_passed || s + 1 < services + count)) {
+            printf("Note: %s is not allowed to %s %s.\n", s->name,
+                   reads ? "read" : "write", before.path);
         } else {
             if (copy != NULL) {
                 node_service_print_journal(copy);
             }
             return system_fail(
-                "a test commit with the user and restrictions of %s has failed",
-                s->name);
+                "a test %s with the user and restrictions of %s has failed",
+                test, s->name);
         }
     }
     return true;

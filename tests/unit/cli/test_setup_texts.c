@@ -81,7 +81,7 @@ static void a_token_passes_on_only_the_shared_settings(void **state)
 {
     char *own = settings_compose(
         node_service_node(), "peers a, b\ndb-subdirs\n",
-        &(struct own_settings){"0.0.0.0:1", "a", "replica", true});
+        &(struct own_settings){"0.0.0.0:1", "a", "replica", true, false});
     char *edited = system_format(
         "%sdb-path x=/x\n-saved-keep=7d # a note\r\n#role replica\nnode-id 4",
         own);
@@ -93,6 +93,23 @@ static void a_token_passes_on_only_the_shared_settings(void **state)
                 "peers a, b\ndb-subdirs\nsaved-keep 7d\n");
     free(edited);
     free(own);
+}
+
+/* The token of a cluster that version 1.2.0 has set up has this line. */
+static void a_read_only_replica_makes_no_commit_wait(void **state)
+{
+    for (int is_read_only = 0; is_read_only < 2; is_read_only++) {
+        char *own = settings_compose(
+            node_service_node(), "peers a\nread-your-writes serving\n",
+            &(struct own_settings){.bind = "0.0.0.0:1",
+                                   .role = "replica",
+                                   .is_read_only = is_read_only});
+
+        assert_int_equal(strstr(own, "read-your-writes") == NULL, is_read_only);
+        assert_int_equal(strstr(own, "write-through") == NULL, is_read_only);
+        free(own);
+    }
+    (void)state;
 }
 
 static void a_change_keeps_all_other_lines(void **state)
@@ -276,6 +293,7 @@ int main(void)
         cmocka_unit_test(a_token_survives_wrapping_and_surrounding_text),
         cmocka_unit_test(every_changed_or_missing_character_is_noticed),
         cmocka_unit_test(a_token_passes_on_only_the_shared_settings),
+        cmocka_unit_test(a_read_only_replica_makes_no_commit_wait),
         cmocka_unit_test(a_change_keeps_all_other_lines),
         cmocka_unit_test(a_later_file_can_reset_a_command),
         cmocka_unit_test(a_wrapped_service_keeps_its_other_settings),

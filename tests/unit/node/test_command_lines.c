@@ -264,7 +264,7 @@ static void a_token_omits_the_settings_of_one_host(void **state)
     char *own = settings_compose(
         node_service_node(),
         "peers a\nlead never\nrole replica\nnode-id 4\nsaved-keep 7d\n",
-        &(struct own_settings){"0.0.0.0:1", "a", NULL, true});
+        &(struct own_settings){"0.0.0.0:1", "a", NULL, true, false});
     char *shared = settings_shared(own, false, node_flag_is_of_host);
 
     (void)state;
