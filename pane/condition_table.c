@@ -1,4 +1,11 @@
-/* The name, cause, remedy and severity of each condition. */
+/* The fixed description of each condition, which is one kind of problem that a
+ * node or its cluster can have (pane/conditions.h).
+ *
+ * An entry begins with three texts: the name that JSON and the metrics use, the
+ * cause, and the remedy. `severity` decides whether the condition makes the
+ * node unhealthy or degraded. `status` is set if the condition also makes
+ * /health fail. With `own_advice`, the messages that report the condition have
+ * their own advice, so the remedy is not appended to them. */
 #include "pane/conditions.h"
 
 #include "base/version.h"

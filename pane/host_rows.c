@@ -1,3 +1,16 @@
+/* Each row describes one member: its connection to this node, the lag of its
+ * copies, and the state of each application on it.
+ *
+ * An application's state has two possible sources in /status. The report comes
+ * from the application's companion on that host. The role is an element of
+ * `singletons`, and shows which host runs a singleton and which hosts are
+ * candidates for it. The report is used if it has a known state. Otherwise the
+ * state is derived from the role. A standby or waiting host that the role lists
+ * as unfit is shown as "not fit".
+ *
+ * A host can take over if it is a connected standby of a role that is active.
+ * An application whose state is unknown is omitted on a witness or a
+ * replica. */
 #include "pane/host_rows.h"
 
 #include <stdio.h>
