@@ -12,7 +12,6 @@ from sharding import names
 import pane
 
 
-
 class FixedPaths(Case):
     def start(self, *flags, third=None):
         """Start three nodes with main.db from a flag, and with extra.db attached."""

@@ -5,7 +5,6 @@ import marmot
 from mirrored_files import FilesCase, start_node, tree
 
 
-
 class Upgrade(FilesCase):
     def stop(self, app, node):
         supervisor = app.supervisors.pop(node)
