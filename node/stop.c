@@ -23,7 +23,6 @@
 #include "vfs/file/lock_keeper.h"
 
 #define DRAIN_MS 3000u
-#define TIDY_DATABASES_MAX 256u
 
 static void on_groups_stopped(void *data)
 {
@@ -71,13 +70,9 @@ static bool has_empty_wal(const struct database *db)
     return stat(path, &st) == 0 && st.st_size == 0;
 }
 
-/* To remove the -wal and -shm of thousands of databases, and to create them
- * again, would be a large part of a restart. An empty -wal does no harm, so it
- * stays on such a node. */
+/* The -wal and the -shm stay, because a reader may be unable to create them. */
 static void close_files(struct node *n)
 {
-    bool many = catalog_count(n) > TIDY_DATABASES_MAX;
-
     for_each_database (db, n) {
         /* A transaction of an image must not outlive the file. */
         image_fetch_cancel(db);
@@ -89,7 +84,7 @@ static void close_files(struct node *n)
         if (db->apply != NULL && applier_owns_path(db)) {
             apply_keep_locks(db->apply, node_exit_status(n) != NODE_AGAIN);
         }
-        if (many && has_empty_wal(db)) {
+        if (has_empty_wal(db)) {
             applier_release(db);
         } else {
             applier_close(db);

@@ -284,6 +284,9 @@ void applier_step(struct node *n, struct database *db)
 {
     uint64_t wait_us;
 
+    if (!gate_is_exclusive(&db->copy.gate) && db->apply != NULL) {
+        apply_set_alone(db->apply, list_empty(&db->sessions));
+    }
     /* Appends and checkpoints can follow each other without a pause. */
     if (forgetting_needs_sync(n, db)) {
         return;

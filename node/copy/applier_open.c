@@ -149,6 +149,7 @@ bool applier_owns_path(const struct database *db)
 struct open_job {
     struct job job;
     bool convert;
+    bool alone;   /* No session was connected at the start. */
     bool rewrite; /* A sync has failed. */
     bool brought; /* A program made the file, and the cluster may import it. */
     bool found;   /* The same, and no node has served or validated it. */
@@ -208,8 +209,10 @@ static int open_found_file(struct open_job *o)
 static int open_file(struct open_job *o)
 {
     const char *path = o->job.db->path;
-    int rv = wal_owner_separate(path);
+    int rv;
 
+    image_remove_placeholder(path);
+    rv = wal_owner_separate(path);
     rv = rv != 0 ? rv : file_classify(path, &o->kind, &o->page_size);
     if (rv == 0 && o->kind == FILE_ROLLBACK && o->convert) {
         rv = convert(o);
@@ -221,7 +224,7 @@ static int open_file(struct open_job *o)
     if (rv == 0 && o->kind == FILE_WAL) {
         rv = o->found && managed_lacks_own_mark(path) != 0
                  ? open_found_file(o)
-                 : apply_open(path, &o->apply);
+                 : apply_open_as(path, o->alone, &o->apply);
     }
     if (rv == 0 && o->apply != NULL && o->brought) {
         /* The cluster may import this file, and then has no other copy yet. */
@@ -476,6 +479,7 @@ void applier_open(struct node *n, struct database *db, bool convert)
 
     applier_check_syncs(db, db->apply);
     o->convert = convert;
+    o->alone = list_empty(&db->sessions);
     o->rewrite = db->copy.unsynced;
     o->brought = !db->copy.record.member || !db->copy.located;
     o->found = !db->copy.record.member && uuid_is_none(&db->follows) &&

@@ -37,6 +37,7 @@
 #include "node/directory/location.h"
 #include "node/directory/move_journal.h"
 #include "node/directory/path_lock.h"
+#include "vfs/file/image/image.h"
 #include "vfs/shared/managed.h"
 
 #define SCAN_MS 200u
@@ -168,6 +169,7 @@ static bool examine_if_managed(void *arg, const char *file)
         return true;
     }
     folder_path_of(arg, file, path);
+    image_remove_placeholder(path); /* Its name may be gone by now. */
     return !folder_walk_has_socket(path) || examine(arg, file);
 }
 

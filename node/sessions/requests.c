@@ -104,6 +104,9 @@ static void on_lock(struct session *s, void (*lock)(struct session *s))
 {
     const char *refusal = write_refusal(s);
 
+    if (conn_of(s)->server->wal_wake_due) {
+        slot_file_wake_wal(conn_of(s)->server);
+    }
     if (!changed_has_file(s, true)) {
         changed_refuse(s, session_refuse);
     } else if (conn_may(conn_of(s)) != MAY_WRITE) {

@@ -112,6 +112,7 @@ class FullDisk(Case):
         cluster.start()
         cluster.session(1).script("CREATE TABLE blobs(b)")
         cluster[2].stop()
+        os.unlink(cluster[2].path() + "-shm")  # It has disk space.
         disk.fill()
         cluster[2].start().wait_log("disk_full")
         self.writes(cluster.session(1), "INSERT INTO blobs VALUES(1)")

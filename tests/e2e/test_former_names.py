@@ -135,7 +135,8 @@ class FormerNames(Case):
         done = marmot.run(["sqlite3", node.path(), "CREATE TABLE t(a)"], preload=True)
         self.assertNotEqual(done.returncode, 0)
         node.stop()
-        os.rename(node.folder / "own/main", node.path())
+        for suffix in "", "-wal", "-shm":
+            os.rename(node.folder / f"own/main{suffix}", node.path() + suffix)
         with self.hosts.session(1) as session:
             for i in range(60):
                 self.writes(session, f"INSERT INTO rows VALUES('a', {i})")

@@ -308,14 +308,16 @@ class Users(Case):
         """One that a program left is no reason to stop either."""
         node, _ = self.shared_database(0o664)
         self.assertEqual(node.stop(), 0)
-        for suffix in "-wal", "-shm":
-            with open(node.path() + suffix, "w"):
-                os.chmod(node.path() + suffix, 0o600)
-            node.start_command([*as_user(SERVICE), *node.command()])
-            node.wait_log("forbidden db=main .*chmod")
-            os.unlink(node.path() + suffix)
-            node.wait_log("ready db=main")
-            self.assertEqual(node.stop(), 0)
+        wal = node.path() + "-wal"
+        os.unlink(wal)
+        with open(wal, "w") as file:
+            file.write("The node would replace an empty one.")
+        os.chmod(wal, 0o600)
+        node.start_command([*as_user(SERVICE), *node.command()])
+        node.wait_log("forbidden db=main .*chmod")
+        os.unlink(wal)
+        node.wait_log("ready db=main")
+        self.assertEqual(node.stop(), 0)
 
     def shared_database(self, mode):
         """One that WEB has made, and the pages of it."""

@@ -358,7 +358,11 @@ int sim_fcntl(int fd, int command, ...)
     if (d == NULL) {
         return real_fcntl(fd, command, argument);
     }
+    if (command == F_SETLEASE) {
+        return syscall_result(d->inode->opens > 1 ? -EAGAIN : 0);
+    }
     if ((command == F_SETLK || command == F_OFD_SETLK) &&
+        ((const struct flock *)argument)->l_type != F_UNLCK &&
         sqlite_vfs_is_locked(d->inode)) {
         sim_now->spin_us += REFUSED_LOCK_US;
         return syscall_result(-EAGAIN);

@@ -5,7 +5,16 @@
  * programs without our VFS can neither write nor checkpoint. They were held
  * exclusively for a moment before, which proves that no session and no other
  * node is there. They become shared without being released. lock_store.h and
- * lock_keeper.h carry the locks from one process of the node to the next. */
+ * lock_keeper.h carry the locks from one process of the node to the next.
+ *
+ * A reader that may not write the -shm needs three things from the node:
+ *
+ * 1. A read mark at or below the last frame, because it cannot set one. The
+ *    first mark is always set, and checkpoint.c offers newer ones.
+ * 2. An exclusive WRITE lock while the header of the wal-index changes. If it
+ *    finds the two copies different and can share that lock, it concludes that
+ *    a writer has died, and fails. See apply_publish().
+ * 3. The -wal and the -shm, even while the node is stopped. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -72,6 +81,39 @@ static int load_alone(struct apply *a)
     return err;
 }
 
+/* SQLite's own recovery of an empty WAL sets no mark. If the first mark is
+ * locked, a reader is setting it. */
+static void set_first_mark(struct apply *a)
+{
+    volatile uint32_t *mark = &wal_index_info(&a->index)->read_mark[1];
+
+    if (*mark == READ_MARK_UNUSED &&
+        base_shm_exclusive(a->files.db, SLOT_READ0 + 1, 1) == 0) {
+        *mark = a->h.frames;
+        base_shm_unlock_exclusive(a->files.db, SLOT_READ0 + 1, 1);
+    }
+}
+
+/* The reader tests the lock some time after it has read the header, so only a
+ * lock that stays exclusive is certain to be seen. That is possible as long as
+ * no session may want to share it. */
+void apply_publish(struct apply *a, struct wal_index_header *h)
+{
+    (void)base_shm_upgrade(a->files.db, SLOT_WRITE);
+    wal_index_publish(&a->index, h);
+    if (!a->alone) {
+        (void)base_shm_downgrade(a->files.db, SLOT_WRITE);
+    }
+}
+
+void apply_set_alone(struct apply *a, bool alone)
+{
+    if (a->alone != alone) {
+        a->alone = alone;
+        (void)base_shm_downgrade(a->files.db, SLOT_WRITE);
+    }
+}
+
 /* After a failure, closing the files releases the locks. */
 static int take_locks(struct apply *a)
 {
@@ -82,7 +124,12 @@ static int take_locks(struct apply *a)
     err = lock_exclusive(a, SLOT_WRITE);
     err = err != 0 ? err : lock_exclusive(a, SLOT_CKPT);
     err = err != 0 ? err : load_alone(a);
-    err = err != 0 ? err : base_shm_downgrade(a->files.db, SLOT_WRITE);
+    if (err == 0) {
+        set_first_mark(a);
+    }
+    if (err == 0 && !a->alone) {
+        err = base_shm_downgrade(a->files.db, SLOT_WRITE);
+    }
     err = err != 0 ? err : base_shm_downgrade(a->files.db, SLOT_CKPT);
     if (err == 0) {
         a->holds_write = a->holds_ckpt = true;
@@ -98,6 +145,7 @@ static void drop_locks(struct apply *a)
         base_shm_unlock_shared(a->files.db, SLOT_CKPT);
     }
     if (a->holds_write) {
+        apply_set_alone(a, false);
         base_shm_unlock_shared(a->files.db, SLOT_WRITE);
     }
     a->holds_ckpt = a->holds_write = false;
@@ -167,8 +215,10 @@ static int map_index(struct apply *a)
 
 static int open_index(struct apply *a)
 {
-    int err = map_index(a);
+    int err;
 
+    db_handle_announce_recovery(a->files.db);
+    err = map_index(a);
     /* BUSY: another process is creating the shared memory right now. */
     for (int i = 1; i < LOCK_TRIES && err == ERR_BUSY; i++) {
         wait_a_little(a);
@@ -209,12 +259,18 @@ static void release(struct apply *a)
 
 int apply_open(const char *path, struct apply **out)
 {
+    return apply_open_as(path, false, out);
+}
+
+int apply_open_as(const char *path, bool alone, struct apply **out)
+{
     struct apply *a = calloc(1, sizeof *a);
     int err;
 
     if (a == NULL) {
         return -ENOMEM;
     }
+    a->alone = alone;
     err = wal_owner_separate(path);
     err = err != 0 ? err : base_files_open(path, &a->files);
     if (err == 0) {
@@ -271,7 +327,8 @@ static int checkpoint_for_close(struct apply *a)
     bool complete, last = false;
     int err = apply_checkpoint_all(a, &complete);
 
-    if (err == 0 && !a->keeps_locks && base_files_lock_exclusive(&a->files)) {
+    if (err == 0 && !a->keeps_sidecars &&
+        base_files_lock_exclusive(&a->files)) {
         /* The last reader may have left since the first checkpoint. */
         err = apply_checkpoint_all(a, &last);
     } else if (err == 0 && !complete) {
@@ -296,6 +353,8 @@ static int checkpoint_for_close(struct apply *a)
 
 void apply_keep_locks(struct apply *a, bool in_store)
 {
+    a->keeps_sidecars = true;
+    apply_set_alone(a, false); /* The next node begins by sharing the lock. */
     if (!in_store) {
         lock_store_remove(a->files.db);
     }
@@ -344,6 +403,7 @@ void apply_release_index(struct apply *a)
 
 void apply_wake(struct apply *a)
 {
+    apply_set_alone(a, false);
     wal_file_wake(a->files.wal);
 }
 

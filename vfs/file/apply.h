@@ -49,6 +49,8 @@ int file_switch_to_wal(const char *path, uint64_t for_us);
  * WAL holds then is the state that apply_begin expects. ERR_CORRUPT when the
  * file is not in WAL mode. */
 int apply_open(const char *path, struct apply **out);
+/* The same, with the first value of apply_set_alone(). */
+int apply_open_as(const char *path, bool alone, struct apply **out);
 
 /* Only to read it, beside a session that has the write slot since before this
  * node was started, and publishes nothing until it is answered. For apply_read,
@@ -56,9 +58,9 @@ int apply_open(const char *path, struct apply **out);
  * worth trying again. */
 int apply_look(const char *path, struct apply **out);
 
-/* Call this when the node stops. If systemd or a keeper can hold the locks for
- * the next node, apply_close then leaves them, the -wal and the -shm. Pass
- * false for `in_store` if systemd is not going to start that node. Call
+/* Call this when the node stops. apply_close then leaves the -wal and the -shm,
+ * and also the locks if systemd or a keeper can hold them for the next node.
+ * Pass false for `in_store` if systemd is not going to start that node. Call
  * lock_keeper_start() after the last apply_close. */
 void apply_keep_locks(struct apply *a, bool in_store);
 
@@ -75,6 +77,9 @@ void apply_rest(struct apply *a);
 /* Takes the pages of the -shm out of resident memory until their next use. */
 void apply_release_index(struct apply *a);
 void apply_wake(struct apply *a);
+/* Pass true while no session is connected. The node may then keep the WRITE
+ * slot of the -shm to itself, until it passes false or calls apply_wake. */
+void apply_set_alone(struct apply *a, bool alone);
 
 uint32_t apply_page_size(const struct apply *a);
 

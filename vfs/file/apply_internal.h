@@ -43,6 +43,8 @@ struct apply {
     struct apply_txn txn;
     bool holds_write, holds_ckpt; /* SHARED */
     bool keeps_locks;             /* They outlive apply_close(). */
+    bool keeps_sidecars;          /* So do the -wal and the -shm. */
+    _Atomic bool alone;           /* WRITE may stay exclusive. */
     bool sync_failed;             /* nobody knows what the disk holds */
     pthread_mutex_t tail_mutex;   /* tail.c owns it and tail_frozen. */
     bool tail_frozen;
@@ -51,6 +53,9 @@ struct apply {
 /* Read the header into a->h, rebuilding a torn index first: only while no
  * session has the write slot. */
 int apply_load(struct apply *a);
+
+/* Makes `h` the header that readers see. */
+void apply_publish(struct apply *a, struct wal_index_header *h);
 
 /* Pages in the database by header `h`, which says 0 after a recovery that
  * found an empty WAL: the file's size counts then. ERR_CORRUPT when the header

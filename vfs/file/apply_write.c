@@ -302,7 +302,7 @@ static int publish(struct apply *a, const struct wal_state *state)
     h.page_size = wal_index_stored_page_size(a->files.page_size);
     memcpy(h.frame_checksum, state->cksum, sizeof h.frame_checksum);
     memcpy(h.salt, state->salt, sizeof h.salt);
-    wal_index_publish(&a->index, &h);
+    apply_publish(a, &h);
     FAILPOINT("apply.published");
     a->h = h;
     return 0;

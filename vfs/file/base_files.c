@@ -119,7 +119,7 @@ static bool beside_is_forbidden(const struct base_files *f)
 /* SQLite would make it with the umask and the group of this process, and put
  * that right afterwards. A program that opens it in between can only read, for
  * as long as its connection lives. Where this fails, it is left to SQLite. */
-static void make_beside(const char *path, const char *suffix)
+static void make_beside(const char *path, const char *suffix, const char *like)
 {
     char name[PATH_MAX + 16], folder[PATH_MAX], made[32];
     int fd;
@@ -133,10 +133,48 @@ static void make_beside(const char *path, const char *suffix)
         return;
     }
     snprintf(made, sizeof made, "/proc/self/fd/%d", fd);
-    if (rights_copy(fd, path, RIGHTS_SAME) == 0) {
+    if (rights_copy(fd, like, RIGHTS_SAME) == 0) {
         (void)!linkat(AT_FDCWD, made, AT_FDCWD, name, AT_SYMLINK_FOLLOW);
     }
     close(fd);
+}
+
+void base_files_make_sidecars(const char *path, const char *like)
+{
+    make_beside(path, SIDECAR_WAL, like);
+    make_beside(path, SIDECAR_SHM, like);
+}
+
+/* The node cannot change the permissions of such a file, and may be unable to
+ * write it. */
+static bool is_of_another_user(const struct stat *st)
+{
+    return geteuid() != 0 && st->st_uid != geteuid();
+}
+
+/* Sidecars outlast a stop, so they may belong to a former owner of the
+ * database, or to a reader that may write only the directory. Nothing is lost
+ * with them if there are no frames and no connections. */
+static void replace_foreign_sidecars(struct base_files *f)
+{
+    const char *wal = sqlite3_filename_wal(f->name);
+    char shm[PATH_MAX + 8];
+    struct stat st;
+    bool shm_is_foreign, wal_is_foreign;
+
+    sidecar_path(shm, sizeof shm, f->name, SIDECAR_SHM);
+    shm_is_foreign = stat(shm, &st) == 0 && is_of_another_user(&st);
+    wal_is_foreign =
+        stat(wal, &st) == 0 && st.st_size == 0 && is_of_another_user(&st);
+    if ((!shm_is_foreign && !wal_is_foreign) || !base_files_lock_exclusive(f)) {
+        return;
+    }
+    if (wal_is_foreign && stat(wal, &st) == 0 && st.st_size == 0) {
+        (void)unlink(wal);
+    }
+    (void)unlink(shm);
+    base_files_make_sidecars(f->name, f->name);
+    base_files_unlock_exclusive(f);
 }
 
 static const char *const suffixes[IDENTITIES] = {"", SIDECAR_WAL, SIDECAR_SHM};
@@ -194,8 +232,8 @@ static int open_files(struct base_files *f)
     if (err != 0) {
         return err;
     }
-    make_beside(f->name, SIDECAR_WAL);
-    make_beside(f->name, SIDECAR_SHM);
+    base_files_make_sidecars(f->name, f->name);
+    replace_foreign_sidecars(f);
     if (beside_is_forbidden(f)) {
         return ERR_READONLY;
     }
@@ -377,18 +415,30 @@ int base_shm_shared(sqlite3_file *db, int slot)
     return err;
 }
 
-int base_shm_downgrade(sqlite3_file *db, int slot)
+static int change_lock(sqlite3_file *db, int slot, int kind, int holders)
 {
     struct shared_db *shared = shared_of(db);
-    int err;
+    int err = 0;
 
     pthread_mutex_lock(&shared->mutex);
-    err = shm_lock(db, slot, 1, SQLITE_SHM_LOCK | SQLITE_SHM_SHARED);
+    if (shared->holders[slot] != holders) {
+        err = shm_lock(db, slot, 1, SQLITE_SHM_LOCK | kind);
+    }
     if (err == 0) {
-        shared->holders[slot] = 1;
+        shared->holders[slot] = holders;
     }
     pthread_mutex_unlock(&shared->mutex);
     return err;
+}
+
+int base_shm_upgrade(sqlite3_file *db, int slot)
+{
+    return change_lock(db, slot, SQLITE_SHM_EXCLUSIVE, -1);
+}
+
+int base_shm_downgrade(sqlite3_file *db, int slot)
+{
+    return change_lock(db, slot, SQLITE_SHM_SHARED, 1);
 }
 
 void base_shm_unlock_exclusive(sqlite3_file *db, int slot, int count)

@@ -70,6 +70,10 @@ int base_files_identify(const struct base_files *f, int which,
 void base_files_unlink_sidecars(const struct base_files *f,
                                 const struct file_identity ours[IDENTITIES]);
 
+/* Creates the missing -wal and -shm of `path`, with the permissions of the file
+ * `like`. A reader with only read permission cannot create them itself. */
+void base_files_make_sidecars(const char *path, const char *like);
+
 /* The -shm is mapped now: its locks are to be kept, too. */
 int base_files_keep_shm(struct base_files *f);
 
@@ -81,7 +85,9 @@ int base_why_readonly(const char *path);
  * that share the files conflict as those of two connections do. */
 int base_shm_exclusive(sqlite3_file *db, int slot, int count);
 int base_shm_shared(sqlite3_file *db, int slot);
-/* Makes an exclusive lock shared, without a moment in which it is free. */
+/* Change the kind of a lock that only this user holds, without a moment in
+ * which it is free. They do nothing if it has that kind already. */
+int base_shm_upgrade(sqlite3_file *db, int slot);
 int base_shm_downgrade(sqlite3_file *db, int slot);
 void base_shm_unlock_exclusive(sqlite3_file *db, int slot, int count);
 void base_shm_unlock_shared(sqlite3_file *db, int slot);

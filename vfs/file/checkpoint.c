@@ -82,31 +82,54 @@ static int read_beside_session(struct apply *a, struct wal_index_header *h)
     return err == ERR_CORRUPT ? ERR_BUSY : err;
 }
 
-/* The last frame that no reader forbids to write back. Marks that nobody holds
- * are moved out of the way. */
+/* Finds the last frame that no reader forbids to write back. Marks that nobody
+ * holds are moved out of the way. The first of them gets the newest frame, so
+ * that readers that cannot set a mark do not keep sharing an old one. */
 static int safe_frame(struct apply *a, const struct pass *p, uint32_t *safe)
 {
     volatile struct wal_index_info *info = wal_index_info(&a->index);
+    bool offered = false;
 
     *safe = p->h->frames;
     for (int i = 1; i < READ_SLOTS; i++) {
         uint32_t mark = info->read_mark[i];
         int err;
-        if (mark >= *safe) {
+        if (mark == READ_MARK_UNUSED ? offered : mark >= p->h->frames) {
+            offered = true;
             continue;
         }
         err = base_shm_exclusive(a->files.db, SLOT_READ0 + i, 1);
         if (err == 0) {
             info->read_mark[i] =
-                i == 1 ? *safe - p->held_back : READ_MARK_UNUSED;
+                offered ? READ_MARK_UNUSED : p->h->frames - p->held_back;
+            offered = true;
             base_shm_unlock_exclusive(a->files.db, SLOT_READ0 + i, 1);
-        } else if (err == ERR_BUSY) {
-            *safe = mark;
-        } else {
+        } else if (err != ERR_BUSY) {
             return err;
+        } else if (mark < *safe) {
+            *safe = mark;
         }
     }
     return 0;
+}
+
+/* sqlite3_snapshot_open takes an old mark, and then checks that no checkpoint
+ * has attempted a later frame. It shares CKPT to keep checkpoints from starting
+ * in between, which does not stop the node. So the node announces its attempt
+ * and then reads the marks again: one of the two sees the other. */
+static int announce_attempt(struct apply *a, const struct pass *p,
+                            uint32_t *safe)
+{
+    volatile struct wal_index_info *info = wal_index_info(&a->index);
+    uint32_t before = info->backfill_attempted, again = 0;
+    int err;
+
+    info->backfill_attempted = *safe > before ? *safe : before;
+    __atomic_thread_fence(__ATOMIC_SEQ_CST);
+    err = safe_frame(a, p, &again);
+    *safe = again < *safe ? again : *safe;
+    info->backfill_attempted = *safe > before ? *safe : before;
+    return err;
 }
 
 static int by_page_then_newest(const void *left, const void *right)
@@ -294,7 +317,7 @@ static int shrink_without_readers(struct apply *a, int64_t size)
     err = wal_index_unchanged(&a->index, &a->h) ? 0 : ERR_BUSY;
     if (err == 0) {
         a->h.change++;
-        wal_index_publish(&a->index, &a->h);
+        apply_publish(a, &a->h);
         err = resize_file(a, size);
     }
     base_shm_unlock_exclusive(a->files.db, SLOT_READ0 + 1, READ_SLOTS - 1);
@@ -345,7 +368,6 @@ static int sync_wal(struct apply *a, const struct pass *p, uint32_t after)
 static int backfill(struct apply *a, const struct pass *p, uint32_t after,
                     uint32_t safe)
 {
-    volatile struct wal_index_info *info = wal_index_info(&a->index);
     struct moved_page *pages;
     uint32_t count, held_back = p->complete ? p->held_back : 0;
     int err = apply_wal_is_cut(a, 0) ? ERR_FOREIGN : sync_wal(a, p, after);
@@ -358,7 +380,6 @@ static int backfill(struct apply *a, const struct pass *p, uint32_t after,
         return err;
     }
     FAILPOINT("checkpoint.synced");
-    info->backfill_attempted = safe;
     err = move_in_pieces(a, p, pages, count);
     FAILPOINT("checkpoint.moved");
     free(pages);
@@ -398,6 +419,10 @@ static int backfill_what_is_safe(struct apply *a, struct pass *p)
     most = done + FRAMES_AT_ONCE;
     most = most > info->backfill_attempted ? most : info->backfill_attempted;
     safe = safe < most ? safe : most;
+    err = announce_attempt(a, p, &safe);
+    if (err != 0 || done >= safe) {
+        return err;
+    }
     p->complete = safe == p->h->frames;
     return backfill(a, p, done, safe);
 }
@@ -518,7 +543,7 @@ static int publish_reset(struct apply *a)
         info->read_mark[i] = READ_MARK_UNUSED;
     }
     FAILPOINT("checkpoint.reset");
-    wal_index_publish(&a->index, &h);
+    apply_publish(a, &h);
     FAILPOINT("checkpoint.was_reset");
     a->h = h;
     a->expected = state;

@@ -49,6 +49,7 @@ struct db_handle {
     const char *name;
     int fd;
     atomic_bool keeps_locks;
+    bool recovers;
     pthread_mutex_t mutex; /* It serializes the changes of the fields below. */
     int shm_fd;            /* This is -1 until the first xShmMap. */
     char **chunks;         /* Each is a mapping, or NULL. */
@@ -206,7 +207,7 @@ static int db_unlock(sqlite3_file *file, int level)
 /* The content of a -shm that nobody uses may be left from a crash. If a first
  * user dies before it has cut the file, the next one must do that, so a failed
  * attempt at the exclusive lock may not go on to the shared one. */
-static int join_users(int fd)
+static int join_users(int fd, bool recovers)
 {
     short other = find_lock(fd, SHM_USERS_AT).l_type;
     int rc = other == F_WRLCK ? SQLITE_BUSY : SQLITE_OK;
@@ -215,6 +216,8 @@ static int join_users(int fd)
         rc = set_lock(fd, F_WRLCK, SHM_USERS_AT, 1);
         if (rc == SQLITE_OK && ftruncate(fd, SHM_RESET_BYTES) != 0) {
             rc = SQLITE_IOERR_SHMOPEN;
+        } else if (rc == SQLITE_OK && recovers) {
+            (void)set_lock(fd, F_WRLCK, SHM_LOCKS_AT, 1);
         }
     }
     return rc == SQLITE_OK ? set_lock(fd, F_RDLCK, SHM_USERS_AT, 1) : rc;
@@ -250,7 +253,7 @@ static int open_shm(struct db_handle *h)
                : errno == ENOSPC                 ? SQLITE_FULL
                                                  : SQLITE_CANTOPEN;
     }
-    rc = join_users(fd);
+    rc = join_users(fd, h->recovers);
     if (rc == SQLITE_OK) {
         h->shm_fd = fd;
     } else {
@@ -424,6 +427,13 @@ sqlite3_vfs *db_handle_vfs(void)
                               .xOpen = db_open};
 
     return &vfs;
+}
+
+void db_handle_announce_recovery(sqlite3_file *file)
+{
+    if (file->pMethods == &methods) {
+        handle_of(file)->recovers = true;
+    }
 }
 
 bool db_handle_stat(sqlite3_file *file, struct stat *st)

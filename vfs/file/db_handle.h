@@ -31,6 +31,11 @@
  * the name must outlive the handle. */
 sqlite3_vfs *db_handle_vfs(void);
 
+/* If the handle turns out to be the first user of the -shm, it takes the write
+ * lock before others can join. A reader that cannot rebuild the empty -shm then
+ * waits instead of failing. Call this before the first xShmMap. */
+void db_handle_announce_recovery(sqlite3_file *file);
+
 /* Calls fstat() for the database file. Returns false if that fails. */
 bool db_handle_stat(sqlite3_file *file, struct stat *st);
 

@@ -123,7 +123,8 @@ static int recovery_scan(struct recovery *r, struct wal_index *x)
     return recovery_copy_block(r, x);
 }
 
-/* Nothing counts as backfilled, and marks that nobody holds are free. */
+/* Nothing counts as backfilled, and marks that nobody holds are free. Unlike
+ * SQLite, this sets the first mark even for an empty WAL (see apply.c). */
 static void recovery_reset_info(struct wal_index *x, uint32_t frames)
 {
     volatile struct wal_index_info *info = wal_index_info(x);
@@ -133,8 +134,7 @@ static void recovery_reset_info(struct wal_index *x, uint32_t frames)
     info->read_mark[0] = 0;
     for (int i = 1; i < READ_SLOTS; i++) {
         if (base_shm_exclusive(x->db, SLOT_READ0 + i, 1) == 0) {
-            info->read_mark[i] =
-                i == 1 && frames != 0 ? frames : READ_MARK_UNUSED;
+            info->read_mark[i] = i == 1 ? frames : READ_MARK_UNUSED;
             base_shm_unlock_exclusive(x->db, SLOT_READ0 + i, 1);
         }
     }

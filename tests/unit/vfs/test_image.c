@@ -73,6 +73,19 @@ static int install(const struct place *p, enum image_over over, char *aside)
     return err;
 }
 
+static void assert_sidecars_are_empty(const struct place *p)
+{
+    char name[PATH_MAX + 8];
+    struct stat st;
+
+    assert_int_equal(count_files(p->folder, "app.db-"), 2);
+    for (int i = 0; i < 2; i++) {
+        snprintf(name, sizeof name, "%s%s", p->path, i == 0 ? "-wal" : "-shm");
+        assert_int_equal(stat(name, &st), 0);
+        assert_int_equal(st.st_size, 0);
+    }
+}
+
 static void an_image_appears_where_nothing_was(void **state)
 {
     struct place p;
@@ -87,7 +100,7 @@ static void an_image_appears_where_nothing_was(void **state)
     spill(name, (const uint8_t *)"left over", 9);
     assert_int_equal(install(&p, IMAGE_KEEP, name), 0);
     assert_string_equal(name, "");
-    assert_false(file_exists(p.path, "-wal"));
+    assert_sidecars_are_empty(&p);
     assert_same_bytes(p.model, p.path);
     assert_int_equal(stat(p.path, &st), 0);
     assert_int_equal(st.st_mode & 0777, 0644); /* as SQLite makes it */
@@ -301,7 +314,7 @@ static void another_page_size_is_replaced_by_rename(void **state)
     assert_int_not_equal(before.st_ino, after.st_ino);
     assert_same_bytes(p.model, p.path);
     assert_kept(&p, aside, "2000");
-    assert_int_equal(count_files(p.folder, "app.db-"), 0);
+    assert_sidecars_are_empty(&p);
     place_close(&p);
 }
 

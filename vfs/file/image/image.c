@@ -27,7 +27,7 @@
  * the same disk never waits behind the whole database. */
 #define SYNC_BYTES (4u << 20)
 
-static void folder_of(const char *path, char folder[PATH_MAX])
+void image_folder_of(const char *path, char folder[PATH_MAX])
 {
     const char *slash = strrchr(path, '/');
     size_t len = slash == NULL ? 0 : (size_t)(slash - path);
@@ -47,7 +47,7 @@ int image_room(const char *path, uint64_t bytes)
     char folder[PATH_MAX];
     struct statvfs fs;
 
-    folder_of(path, folder);
+    image_folder_of(path, folder);
     if (statvfs(folder, &fs) != 0) {
         return errno == ENOSYS ? 0 : -errno;
     }
@@ -66,7 +66,7 @@ int image_take_owner(int fd, const char *path,
     if (probe_path(path) != ERR_NOT_FOUND) {
         return rights_copy(fd, path, RIGHTS_SAME);
     }
-    folder_of(path, folder);
+    image_folder_of(path, folder);
     return stat(folder, &st) != 0 ? -errno
                                   : restricted_give_new(fd, &st, restricted);
 }
@@ -76,7 +76,7 @@ int image_sync_folder(const char *path)
     char folder[PATH_MAX];
     int fd, err;
 
-    folder_of(path, folder);
+    image_folder_of(path, folder);
     fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
         return -errno;
@@ -125,6 +125,13 @@ int image_read(int fd, void *bytes, size_t len, uint64_t offset)
     return 0;
 }
 
+void image_unlock(int fd)
+{
+    struct flock all = {.l_type = F_UNLCK};
+
+    (void)fcntl(fd, F_OFD_SETLK, &all);
+}
+
 /* Have room for the whole size, so that a full disk shows now. */
 static int reserve(struct image_writer *w)
 {
@@ -167,7 +174,7 @@ static void restrict_empty_file(const char *path,
     if (fd < 0) {
         return;
     }
-    folder_of(path, folder);
+    image_folder_of(path, folder);
     if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_size == 0 &&
         (st.st_mode & S_IROTH) != 0 && stat(folder, &directory) == 0) {
         (void)restricted_give(fd, &directory, restricted);
@@ -222,7 +229,7 @@ static int writer_new(const char *path, uint32_t page_size, uint32_t pages,
     if (w == NULL) {
         return -ENOMEM;
     }
-    w->fd = -1;
+    w->fd = w->placeholder.fd = -1;
     w->page_size = page_size;
     w->pages = pages;
     checksum_init(&w->sum);
@@ -361,6 +368,7 @@ int image_writer_resume(const char *path, uint32_t page_size, uint32_t pages,
         image_writer_keep(w);
         return err;
     }
+    placeholder_hold(w);
     *out = w;
     return 0;
 }
@@ -443,6 +451,7 @@ uint32_t image_writer_page_size(const struct image_writer *w)
 
 void image_writer_keep(struct image_writer *w)
 {
+    placeholder_release(w);
     if (w->fd >= 0) {
         close(w->fd);
     }
@@ -478,6 +487,7 @@ void image_forget(const char *path)
 
     snprintf(temp, sizeof temp, "%s%s", path, IMAGE_SUFFIX);
     if (access(temp, F_OK) == 0 && file_undo_install(path) == 0) {
+        image_remove_placeholder(path);
         unlink(temp);
     }
 }

@@ -30,7 +30,9 @@ int image_writer_create(const char *path, uint32_t page_size, uint32_t pages,
 /* The same, but go on from what an earlier writer left, or, when there is
  * nothing, from a copy of the database that `old` has open (NULL: none). Reads
  * and hashes all of that. A copy with other pages is as good: the hashes tell
- * what must still come. */
+ * what must still come.
+ *
+ * If there is no database at `path`, readers wait until the writer is freed. */
 int image_writer_resume(const char *path, uint32_t page_size, uint32_t pages,
                         const struct file_access *restricted, struct apply *old,
                         struct image_writer **out);
@@ -103,6 +105,10 @@ int image_copy(struct apply *a, const char *path);
 
 /* Remove what a writer left: the database at `path` needs no image. */
 void image_forget(const char *path);
+
+/* Removes the empty file that a killed fetch has left at `path`, unless it is
+ * open. The image stays. */
+void image_remove_placeholder(const char *path);
 /* Returns true if an interrupted install has left its temporary name as a hard
  * link to `file`, which is at `path`. */
 struct stat;

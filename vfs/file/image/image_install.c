@@ -5,6 +5,7 @@
  *                         EXCLUSIVE lock, page 1 last. Cut short, it has a
  *                         zero page 1 and the image beside it, which
  *                         file_classify counts as empty again
+ *   an unused placeholder the image is renamed over it (image_placeholder.c)
  *   same page size, WAL   one WAL transaction: open readers go on, and a power
  *                         loss leaves the old or the new content. If an open
  *                         connection could keep a stale schema, the file is
@@ -16,6 +17,7 @@
  * The image's own descriptor is closed before it becomes the database: closing
  * it later would drop the locks that this process has on it by then. */
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,6 +29,7 @@
 #include "base/sidecar.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/base_files.h"
+#include "vfs/file/db_handle.h"
 #include "vfs/file/displace.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_internal.h"
@@ -49,8 +52,10 @@ static void close_image(struct image_writer *w)
     }
 }
 
-/* A -wal or -journal without its database would be taken for the new one's. */
-static int delete_leftovers(const struct image_writer *w)
+/* A -wal or -journal without its database would be taken for the new one's. The
+ * first reader may come before the node opens the database, so an empty -wal
+ * and -shm take their place. */
+static int renew_sidecars(const struct image_writer *w)
 {
     static const char *const suffixes[] = {SIDECAR_JOURNAL, SIDECAR_WAL};
     int rv = wal_owner_save_foreign(w->path);
@@ -66,128 +71,123 @@ static int delete_leftovers(const struct image_writer *w)
             return err;
         }
     }
-    return retired_index_unlink(w->path);
+    rv = retired_index_unlink(w->path);
+    if (rv == 0) {
+        base_files_make_sidecars(w->path, w->temp);
+    }
+    return rv;
 }
 
 /* ---- where no database is ------------------------------------------------ */
 
-static int write_in_place(struct image_writer *w, sqlite3_file *db)
+static int sync_data(int fd)
+{
+    return fdatasync(fd) == 0 ? 0 : errno == ENOSPC ? ERR_FULL : ERR_IO;
+}
+
+static int copy_run(const struct image_writer *w, int fd, uint32_t first,
+                    uint32_t count, uint8_t *run)
+{
+    uint64_t at = (uint64_t)(first - 1) * w->page_size;
+    size_t len = (size_t)count * w->page_size;
+    int err = image_read(w->fd, run, len, at);
+
+    return err != 0 ? err : image_write(fd, run, len, at);
+}
+
+static int write_in_place(struct image_writer *w, int fd)
 {
     uint32_t step = IMAGE_RUN_BYTES / w->page_size;
     uint8_t *run = malloc(IMAGE_RUN_BYTES);
     int err = run == NULL ? -ENOMEM : 0;
 
     for (uint32_t n = 2; n <= w->pages && err == 0; n += step) {
-        uint32_t count = w->pages - n + 1 < step ? w->pages - n + 1 : step;
-        uint64_t at = (uint64_t)(n - 1) * w->page_size;
-        err = image_read(w->fd, run, (size_t)count * w->page_size, at);
-        if (err == 0) {
-            err = sqlite_code_err(db->pMethods->xWrite(
-                db, run, (int)(count * w->page_size), (sqlite3_int64)at));
-        }
+        uint32_t left = w->pages - n + 1;
+        err = copy_run(w, fd, n, left < step ? left : step, run);
     }
-    if (err == 0) {
-        err = sqlite_code_err(db->pMethods->xSync(db, SQLITE_SYNC_NORMAL));
-    }
-    if (err == 0) {
-        err = image_read(w->fd, run, w->page_size, 0);
-    }
-    if (err == 0) {
-        err = sqlite_code_err(
-            db->pMethods->xWrite(db, run, (int)w->page_size, 0));
-    }
-    if (err == 0) {
-        err = sqlite_code_err(db->pMethods->xSync(db, SQLITE_SYNC_NORMAL));
-    }
+    err = err != 0 ? err : sync_data(fd);
+    err = err != 0 ? err : copy_run(w, fd, 1, 1, run);
+    err = err != 0 ? err : sync_data(fd);
     free(run);
     return err;
 }
 
 /* Nobody may have written a page 1 since it was looked at. */
-static int still_empty(sqlite3_file *db)
+static int still_empty(int fd)
 {
     uint8_t start[WAL_PAGE_SIZE_MIN] = {0};
-    sqlite3_int64 size;
-    int err = sqlite_code_err(db->pMethods->xFileSize(db, &size));
+    int err = pread(fd, start, sizeof start, 0) < 0 ? -errno : 0;
 
-    if (err != 0 || size == 0) {
-        return err;
-    }
-    err = sqlite_code_err(db->pMethods->xRead(db, start, sizeof start, 0));
     for (size_t i = 0; i < sizeof start && err == 0; i++) {
         err = start[i] != 0 ? ERR_BUSY : 0;
     }
     return err;
 }
 
-static int fill_locked(struct image_writer *w, sqlite3_file *db)
+/* The caller releases the lock. */
+static int lock_and_fill(struct image_writer *w, int fd)
 {
-    int err = sqlite_code_err(db->pMethods->xLock(db, SQLITE_LOCK_SHARED));
+    struct flock all = {
+        .l_type = F_WRLCK, .l_start = DB_LOCKS_AT, .l_len = DB_LOCKS_BYTES};
+    int err = fcntl(fd, F_OFD_SETLK, &all) == 0 ? still_empty(fd) : ERR_BUSY;
 
-    if (err == 0) {
-        err = sqlite_code_err(db->pMethods->xLock(db, SQLITE_LOCK_EXCLUSIVE));
-    }
-    if (err == 0) {
-        err = still_empty(db);
-    }
     if (err != 0) {
         return err;
     }
-    err = delete_leftovers(w);
-    if (err == 0) {
-        /* An interrupted install may have left more pages than this one has. */
-        err = sqlite_code_err(db->pMethods->xTruncate(db, 0));
+    err = renew_sidecars(w);
+    /* An interrupted install may have left more pages than this one has. */
+    if (err == 0 && ftruncate(fd, 0) != 0) {
+        err = -errno;
     }
-    if (err == 0) {
-        err = write_in_place(w, db);
-    }
-    if (err != 0 && db->pMethods->xTruncate(db, 0) == SQLITE_OK) {
-        db->pMethods->xSync(db, SQLITE_SYNC_NORMAL);
+    err = err != 0 ? err : write_in_place(w, fd);
+    if (err != 0 && ftruncate(fd, 0) == 0) {
+        (void)sync_data(fd);
     }
     return err;
 }
 
 static int fill_empty(struct image_writer *w)
 {
-    sqlite3_vfs *vfs = base_vfs();
-    sqlite3_file *db = calloc(1, (size_t)vfs->szOsFile);
-    int err, flags, rc;
+    int fd = open(w->path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0644);
+    int err = fd < 0 ? -errno : lock_and_fill(w, fd);
 
-    if (db == NULL) {
-        return -ENOMEM;
+    if (fd >= 0) {
+        image_unlock(fd);
+        close(fd);
     }
-    rc = vfs->xOpen(
-        vfs, w->path, db,
-        SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_MAIN_DB,
-        &flags);
-    err = sqlite_code_err(rc);
-    if (err == 0) {
-        err = fill_locked(w, db);
-        db->pMethods->xUnlock(db, SQLITE_LOCK_NONE);
-    }
-    if (db->pMethods != NULL) {
-        db->pMethods->xClose(db);
-    }
-    free(db);
     return err;
 }
 
 static int place_new(struct image_writer *w)
 {
-    int err = delete_leftovers(w);
+    int err = renew_sidecars(w);
 
     if (err != 0) {
         return err;
     }
     FAILPOINT("image.link");
-    if (link(w->temp, w->path) != 0) {
+    if (w->placeholder.is_seized) {
+        err = displace_with(w->temp, w->path, w->placeholder.identity);
+        if (err != 0) {
+            return err;
+        }
+    } else if (link(w->temp, w->path) != 0) {
         /* Somebody has just created it, or the file system has no links. */
         return errno == EEXIST ? ERR_BUSY : fill_empty(w);
     }
     FAILPOINT("image.linked");
     w->placed = true;
     close_image(w);
+    placeholder_release(w);
     return image_sync_folder(w->path);
+}
+
+/* A rename needs neither time nor disk space, but would strand the programs
+ * that are waiting for the content. */
+static int replace_placeholder(struct image_writer *w)
+{
+    return placeholder_seize(w) ? place_new(w)
+                                : lock_and_fill(w, w->placeholder.fd);
 }
 
 /* Saves the database with its -wal and retires its index, whichever programs
@@ -364,7 +364,7 @@ static int replace_in_place(struct image_writer *w, char aside[PATH_MAX])
 
 static int rename_over(struct image_writer *w, struct file_identity old)
 {
-    int err = delete_leftovers(w);
+    int err = renew_sidecars(w);
 
     if (err == 0) {
         close_image(w);
@@ -508,11 +508,14 @@ static int install(struct image_writer *w, enum image_over over,
     if (err != 0) {
         return err;
     }
+    if (kind != FILE_EMPTY || !placeholder_is_at_path(w)) {
+        placeholder_release(w); /* A program has changed the path. */
+    }
     switch (kind) {
     case FILE_MISSING:
         return place_new(w);
     case FILE_EMPTY:
-        return fill_empty(w);
+        return w->placeholder.fd >= 0 ? replace_placeholder(w) : fill_empty(w);
     case FILE_WAL:
     case FILE_ROLLBACK:
         if (over == IMAGE_NEW) {

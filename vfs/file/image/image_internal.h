@@ -19,6 +19,14 @@
 /* Copied at a time; SQLite's VFS fails writes of 128 KiB and more. */
 #define IMAGE_RUN_BYTES 65536u
 
+/* The empty file at the path of the database (image_placeholder.c). */
+struct placeholder {
+    int fd; /* It holds the lock. -1 if there is no placeholder. */
+    struct file_identity identity;
+    bool is_own;    /* This writer has created the file. */
+    bool is_seized; /* Other processes wait in open(). */
+};
+
 struct image_writer {
     const char *path; /* of the database; from sqlite3_create_filename */
     char *temp;       /* the image; sqlite3_free */
@@ -29,7 +37,25 @@ struct image_writer {
     bool placed; /* The database has the content of the image. */
     /* A database with this checksum is not saved. It is 0 if there is none. */
     uint64_t expendable;
+    struct placeholder placeholder;
 };
+
+/* Locks an empty file at the path, or creates a locked one if there is no file.
+ * If that fails, the fetch goes on without a placeholder. */
+void placeholder_hold(struct image_writer *w);
+bool placeholder_is_at_path(const struct image_writer *w);
+/* Returns true if the placeholder is the writer's own, and no program has it
+ * open or can open it before the release. */
+bool placeholder_seize(struct image_writer *w);
+/* Unless the image is in place, this also removes an unused placeholder. */
+void placeholder_release(struct image_writer *w);
+
+/* Makes the locks of `fd` outlast it. */
+void image_keep_locked(int fd);
+/* A child process shares the locks until its exec, so closing is not enough. */
+void image_unlock(int fd);
+
+void image_folder_of(const char *path, char out[PATH_MAX]);
 
 /* Is there room for `bytes` more beside `path`? 0, ERR_FULL or -errno. */
 int image_room(const char *path, uint64_t bytes);

@@ -96,7 +96,7 @@ static int replace_with_copy(const char *path, const char *saved, int fd,
     return rv == 0 ? image_sync_folder(saved) : rv;
 }
 
-static void keep_locked(int fd)
+void image_keep_locked(int fd)
 {
     static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
     static void *mappings[LOCKED_FILES_MAX];
@@ -129,7 +129,7 @@ void image_retire(const char *path, const char *saved)
         fstat(fd, &st) == 0 && st.st_nlink == 0) {
         (void)fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0,
                         st.st_size);
-        keep_locked(fd);
+        image_keep_locked(fd);
     }
     close(fd);
 }

@@ -1,0 +1,87 @@
+/* What is at the path of a database during its first copy. */
+#include "tests/unit/vfs/databases.h"
+
+#include "vfs/file/image/image.h"
+
+#define PAGE_BYTES 4096u
+
+struct place {
+    char folder[PATH_MAX], path[PATH_MAX], model[PATH_MAX];
+};
+
+static void place_open(struct place *p)
+{
+    make_folder(p->folder);
+    join(p->path, p->folder, "app.db");
+    join(p->model, p->folder, "model.db");
+    make_database(p->model, PAGE_BYTES, "CREATE TABLE t(v)");
+}
+
+static struct image_writer *fetch(const struct place *p, uint64_t *checksum)
+{
+    struct image_writer *w;
+    size_t len;
+    uint8_t *bytes = slurp(p->model, &len);
+    uint32_t pages = (uint32_t)(len / PAGE_BYTES);
+
+    assert_int_equal(
+        image_writer_resume(p->path, PAGE_BYTES, pages, NULL, NULL, &w), 0);
+    for (uint32_t i = 0; i < pages; i++) {
+        assert_int_equal(
+            image_writer_page(w, i + 1, bytes + (size_t)i * PAGE_BYTES), 0);
+    }
+    *checksum = image_writer_sum(w)->sum;
+    free(bytes);
+    return w;
+}
+
+static void a_reader_waits_for_the_first_copy(void **state)
+{
+    struct place p;
+    struct image_writer *w;
+    uint64_t checksum;
+    sqlite3 *db;
+
+    (void)state;
+    place_open(&p);
+    w = fetch(&p, &checksum);
+    assert_int_equal(sqlite3_open(p.path, &db), SQLITE_OK);
+    assert_int_equal(sqlite3_exec(db, "PRAGMA user_version", NULL, NULL, NULL),
+                     SQLITE_BUSY);
+    assert_int_equal(image_writer_install(w, checksum, IMAGE_KEEP, NULL), 0);
+    run(db, "SELECT * FROM t");
+    sqlite3_close(db);
+    drop_folder(p.folder);
+}
+
+static void a_first_copy_without_readers_is_not_written_twice(void **state)
+{
+    struct place p;
+    struct image_writer *w;
+    char name[PATH_MAX];
+    struct stat image, database;
+    uint64_t checksum;
+
+    (void)state;
+    place_open(&p);
+    image_writer_cancel(fetch(&p, &checksum));
+    assert_int_equal(count_files(p.folder, "app.db"), 0);
+    w = fetch(&p, &checksum);
+    join(name, p.folder, "app.db.marmot-image");
+    assert_int_equal(stat(name, &image), 0);
+    assert_int_equal(image_writer_install(w, checksum, IMAGE_KEEP, NULL), 0);
+    assert_int_equal(stat(p.path, &database), 0);
+    assert_int_equal(database.st_ino, image.st_ino);
+    assert_int_equal(count_files(p.folder, "app.db"), 3);
+    drop_folder(p.folder);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_reader_waits_for_the_first_copy),
+        cmocka_unit_test(a_first_copy_without_readers_is_not_written_twice),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
