@@ -22,6 +22,7 @@
 #include "node/directory/aliases.h"
 #include "node/hosting/singleton_commands.h"
 #include "node/peers/reports.h"
+#include "node/sessions/server.h"
 #include "replication/fsm/registry.h"
 
 /* A node that follows group 0 reads a new member within this time. */
@@ -388,9 +389,8 @@ static void look_at_self(struct node *n)
     if (self != NULL && self->info.replica != n->env.replica) {
         log_info("role_changed", "node=%" PRIu64 " role=%s", n->env.node_id,
                  self->info.replica ? "replica" : "voter");
-    }
-    if (self != NULL) {
         n->env.replica = self->info.replica;
+        server_publish_role(n);
     }
 }
 

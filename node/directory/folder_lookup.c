@@ -6,9 +6,12 @@
 
 #include "base/err.h"
 #include "base/out_of_memory.h"
+#include "node/catalog/db_group.h"
 #include "node/copy/found_file.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder_attach.h"
+#include "node/directory/location.h"
+#include "vfs/file/displace.h"
 
 #define POLL_MS 20u
 #define LIMIT_US 1000000u /* The library waits twice as long. */
@@ -43,11 +46,46 @@ static bool has_content(const struct folder *f, const char *file)
 
 /* ---- the program's node -------------------------------------------------- */
 
+/* A replica cannot create a database, so a name that the cluster lacks would
+ * keep its descriptors and files for nothing. */
+static bool is_unknown_to_replica(struct folder *f, const char *file)
+{
+    struct node *n = f->node;
+    char name[DB_NAME_MAX + 1], path[FOLDER_PATH_BYTES];
+
+    folder_path_of(f, file, path);
+    return !db_env_may_write(&n->env) && db_group_all_read(n) &&
+           folder_database_of(f, file) == NULL && !has_content(f, file) &&
+           folder_names_encode(file, name) && catalog_lookup(n, name) == NULL &&
+           location_owner(n, path) == NULL;
+}
+
+/* A compiled-in SQLite has created the file before it asks. */
+static void refuse_unknown(struct folder *f, const char *file, int reply)
+{
+    char path[FOLDER_PATH_BYTES];
+    struct stat st;
+
+    folder_path_of(f, file, path);
+    if (lstat(path, &st) == 0 && S_ISREG(st.st_mode) && st.st_size == 0) {
+        (void)displace_remove(path,
+                              (struct file_identity){st.st_dev, st.st_ino});
+    }
+    folder_news_answer(reply,
+                       "the cluster has no database at this path, and this "
+                       "node is a read-only replica. Create it on a voter");
+}
+
 static void attach_and_answer(struct folder *f, const char *file, int reply)
 {
     char why[FOLDER_WHY_BYTES] = "";
-    int rv = folder_consider(f, file, BY_PROGRAM, why);
+    int rv;
 
+    if (is_eligible(f, file) && is_unknown_to_replica(f, file)) {
+        refuse_unknown(f, file, reply);
+        return;
+    }
+    rv = folder_consider(f, file, BY_PROGRAM, why);
     folder_news_answer(reply, rv == ERR_MISMATCH || rv == ERR_FULL ? why : "");
 }
 

@@ -18,6 +18,8 @@ void server_free_chain_buffer(struct database *db);
 void server_step(struct database *db);
 /* The files beside the database get the rights that it has now. */
 void server_share(struct database *db);
+/* Call this when the node has become a voter or a replica. */
+void server_publish_role(struct node *n);
 /* Stop listening and close all sessions. The socket file stays: it marks the
  * database as managed. */
 void server_stop(struct database *db);

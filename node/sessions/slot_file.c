@@ -14,6 +14,7 @@
 #include "base/sidecar.h"
 #include "node/copy/changed.h"
 #include "node/copy/socket_path.h"
+#include "node/core/catalog.h"
 #include "node/sessions/server_internal.h"
 #include "replication/commit/slot_kept.h"
 #include "vfs/file/other_users.h"
@@ -49,6 +50,15 @@ static bool has_writer(const struct database *db)
            other_users_writing(db->apply);
 }
 
+static void set_role(struct database *db)
+{
+    const struct node *n = db->env->data;
+
+    slot_set_role(db->slot, db_env_may_write(db->env) ? SLOT_ROLE_WRITER
+                            : n->options->replica ? SLOT_ROLE_LASTING_REPLICA
+                                                  : SLOT_ROLE_REPLICA);
+}
+
 /* The next connection fills the file from db->own_slot. */
 static void discard_content(struct database *db)
 {
@@ -58,8 +68,10 @@ static void discard_content(struct database *db)
              "and connected programs reconnect\"",
              db->name, db->path);
     slot_reset(db->slot, db->env->start);
+    set_role(db);
     server_close_slot_file(db);
     slot_reset(db->slot, db->env->start);
+    set_role(db);
     server_close_sessions(db);
 }
 
@@ -85,6 +97,18 @@ void server_rest(struct database *db)
     } else if (db->slot_fd >= 0) {
         db->own_slot = *db->slot;
         server_close_slot_file(db);
+    }
+}
+
+/* Programs read the role from the file without connecting. */
+void server_publish_role(struct node *n)
+{
+    for_each_database (db, n) {
+        set_role(db);
+        if (db->server != NULL && db->slot_fd < 0 && map_slot(db, false) == 0) {
+            *db->slot = db->own_slot;
+            server_close_slot_file(db);
+        }
     }
 }
 
@@ -135,6 +159,7 @@ int slot_file_create(struct database *db, char *why, size_t size)
     }
     changed_note_slot_file(db, db->slot_fd);
     slot_reset(db->slot, db->env->start);
+    set_role(db);
     db->slot->seal = db->own_slot.seal = get_le64(random.b + 8);
     db->next_session = get_le32(random.b) & 0x3fffffffu;
     return 0;

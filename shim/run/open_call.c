@@ -19,6 +19,7 @@
 #include <limits.h>
 #include <linux/openat2.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -382,6 +383,17 @@ static int classify_from_outside(const struct open_request *r)
     return -EACCES;
 }
 
+static void log_read_only(const char *path)
+{
+    static atomic_flag logged = ATOMIC_FLAG_INIT;
+
+    if (!atomic_flag_test_and_set(&logged)) {
+        guest_log(SQLITE_READONLY,
+                  "%s is opened read-only, because this node is a replica",
+                  path);
+    }
+}
+
 /* Returns SYSCALL_DONE for a file of a managed database, SYSCALL_PASS for any
  * other file, or -errno. */
 static int classify(struct open_request *r)
@@ -397,6 +409,12 @@ static int classify(struct open_request *r)
     if (belongs(r->name, r->base, &r->region, &found)) {
         r->hosted = unlocked_is_hosted(r->base);
         what = reads || r->hosted ? SYSCALL_DONE : SYSCALL_PASS;
+        /* After EACCES, SQLite opens the file read-only. */
+        if (reads && r->region == REGION_MAIN &&
+            slot_demands_read_only(r->base)) {
+            what = -EACCES;
+            log_read_only(r->base);
+        }
     } else if (reads && r->region == REGION_MAIN && is_refused(r, found)) {
         what = -EACCES;
     } else if (reads && (r->flags & O_CREAT) != 0 &&

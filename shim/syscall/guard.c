@@ -18,6 +18,7 @@
 #include "vfs/client/guest_report.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
+#include "vfs/shared/slot_word.h"
 
 /* Higher descriptors are always UNKNOWN. */
 #define DESCRIPTORS_MAX (1 << 20)
@@ -132,6 +133,15 @@ bool guard_is_hosted(const char *name)
     return hosted;
 }
 
+/* After EACCES, SQLite opens the file read-only. */
+static bool refuses_on_replica(const char *name, int flags, const void *caller)
+{
+    const int of_sqlite = O_RDWR | O_NOFOLLOW | O_CLOEXEC;
+
+    return (flags & of_sqlite) == of_sqlite && !files_is_covered(caller) &&
+           slot_demands_read_only(name);
+}
+
 bool guard_refuses_open(const char *name, int flags, const void *caller)
 {
     /* libc answers a null name with EFAULT. */
@@ -142,8 +152,9 @@ bool guard_refuses_open(const char *name, int flags, const void *caller)
         (suffix != NULL && is_guarded_sidecar(suffix, flags)
              ? !files_is_covered(caller) &&
                    refuses_sidecar(name, (size_t)(suffix - name), flags)
-             : name != NULL && (flags & O_TRUNC) != 0 &&
-                   refuses_overwrite(name));
+             : name != NULL && ((flags & O_TRUNC) != 0
+                                    ? refuses_overwrite(name)
+                                    : refuses_on_replica(name, flags, caller)));
 
     errno = error;
     return refused;

@@ -437,6 +437,9 @@ static int admit(struct syscall_db *d, int fd)
             guest_folder_open(d->db, true) == ERR_READONLY) {
             guest_log(SQLITE_READONLY, "%s cannot be written: %s", d->db->path,
                       d->db->refusal);
+            if (guest_db_has_moved(d->db)) { /* A replica has removed it. */
+                return leave(d, -EPERM);
+            }
         }
         if (!guest_db_is_classified(d->db)) {
             guest_log(SQLITE_IOERR, "%s: %s", d->db->path, d->db->refusal);

@@ -190,6 +190,11 @@ void server_rest(struct database *db)
     (void)db;
 }
 
+void server_publish_role(struct node *n)
+{
+    (void)n;
+}
+
 void server_check_slot_file(struct database *db)
 {
     (void)db;

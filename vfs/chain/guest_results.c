@@ -36,6 +36,7 @@ struct call {
     /* The step ended a transaction whose predecessor has failed. */
     bool lost;
     bool has_locked; /* It took the write lock of a replicated database. */
+    bool on_replica; /* A replica has refused it that lock. */
 };
 
 static _Thread_local struct call call;
@@ -101,10 +102,10 @@ void guest_results_note_lock(const struct guest_db *db)
 
 void guest_results_note_error(struct guest_db *db, int rc)
 {
-    guest_rollback_note_error(db, rc,
-                              db->client.user != NULL &&
-                                  guest_results_in_step(db) &&
-                                  !atomic_load(&is_bypassed));
+    bool in_step = db->client.user != NULL && guest_results_in_step(db);
+
+    call.on_replica |= in_step && rc == SQLITE_READONLY && db->on_replica;
+    guest_rollback_note_error(db, rc, in_step && !atomic_load(&is_bypassed));
 }
 
 void guest_results_begin(struct guest_db *db)
@@ -273,6 +274,19 @@ static void note_first_step(sqlite3 *connection, sqlite3_stmt *statement)
     }
 }
 
+/* BEGIN IMMEDIATE has failed on a replica. On a read-only file it would have
+ * begun a read transaction. SAVEPOINT does that, whatever MARMOT_BEGIN says. */
+static int begin_reading(sqlite3 *connection, sqlite3_stmt *statement)
+{
+    int rc;
+
+    sqlite3_mutex_enter(sqlite3_db_mutex(connection));
+    (void)sqlite3_reset(statement);
+    rc = sqlite3_exec(connection, "SAVEPOINT marmot_begin", NULL, NULL, NULL);
+    sqlite3_mutex_leave(sqlite3_db_mutex(connection));
+    return rc == SQLITE_OK ? SQLITE_DONE : rc;
+}
+
 /* Otherwise the compiler calls __tls_get_addr() for each use of `call`. */
 static struct call *own_call(void)
 {
@@ -305,6 +319,10 @@ static int rows_step(step_fn *step, sqlite3 *connection,
                                               : step(statement);
     made = *own;
     *own = outer;
+    if (made.on_replica && guest_rollback_has_keyword(statement, "begin") &&
+        sqlite3_get_autocommit(connection)) {
+        return begin_reading(connection, statement);
+    }
     if (made.lost || atomic_load(&chained_writers) > 0) {
         rc = hold(step, statement, rc, made.lost);
     }

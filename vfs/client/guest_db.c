@@ -229,6 +229,17 @@ void guest_db_refused(struct guest_db *db, const char *what, int err)
     }
 }
 
+/* A replica refuses writes even while its node is stopped or slow. */
+static int check_for_replica(struct guest_db *db, int err)
+{
+    db->on_replica = (err == ERR_READONLY || err == ERR_NOT_FOUND) &&
+                     slot_read_role(db->path) != SLOT_ROLE_WRITER;
+    return db->on_replica && err != ERR_READONLY
+               ? guest_talk_fail(&db->client, ERR_READONLY,
+                                 "this node is a replica: write on a voter")
+               : err;
+}
+
 int guest_db_grant(struct guest_db *db, struct position *position)
 {
     struct session_hello hello = hello_of(db);
@@ -245,6 +256,7 @@ int guest_db_grant(struct guest_db *db, struct position *position)
                               "the database was dropped or moved: close this "
                               "connection, and open it again");
     }
+    err = check_for_replica(db, err);
     guest_wait_for(err == ERR_BUSY && db->client.parked ? db->client.fd : -1);
     if (err == ERR_BUSY && guest_client_has_news(&db->client)) {
         guest_wait_skip();
@@ -298,18 +310,35 @@ int guest_db_ask(struct guest_db *db, enum session_kind kind,
 
 /* ---- the wal-index ------------------------------------------------------- */
 
+/* SQLite's mapping has the same bytes, and using it saves a page fault. */
+static volatile void *shared_index(const struct guest_db *db)
+{
+    return db->index != NULL && guest_view_is_possible(&db->view) &&
+                   db->view.n_private == 0
+               ? db->view.blocks[0].own
+               : db->index;
+}
+
+void guest_db_complete_header(const struct guest_db *db)
+{
+    uint8_t *first = (uint8_t *)shared_index(db);
+
+    /* Without the real slot, the node may be writing the header. */
+    if (first != NULL && db->writer && !db->view.active &&
+        memcmp(first, first + INDEX_HEADER_BYTES, INDEX_HEADER_BYTES) != 0) {
+        __atomic_thread_fence(__ATOMIC_RELEASE);
+        memcpy(first, first + INDEX_HEADER_BYTES, INDEX_HEADER_BYTES);
+    }
+}
+
 bool guest_db_index_header(const struct guest_db *db,
                            uint8_t header[INDEX_HEADER_BYTES])
 {
-    const volatile uint32_t *from = db->index;
+    const volatile uint32_t *from = shared_index(db);
     uint32_t word;
 
     if (from == NULL) {
         return false;
-    }
-    /* SQLite's mapping has the same bytes, and using it saves a page fault. */
-    if (guest_view_is_possible(&db->view) && db->view.n_private == 0) {
-        from = db->view.blocks[0].own;
     }
     for (size_t i = 0; i < INDEX_HEADER_BYTES / 4; i++) {
         word = from[i];

@@ -58,6 +58,7 @@ struct guest_db {
     bool managed;
     bool was_upload;  /* It was opened without a request to the node. */
     bool compiled_in; /* Only the system calls of its SQLite are seen. */
+    bool on_replica;  /* That is why the write lock was last refused. */
     bool maybe_empty; /* it was, when last looked at */
     uint64_t dev, inode;
     struct guest_claim claim;
@@ -171,6 +172,12 @@ int guest_db_ask(struct guest_db *db, enum session_kind kind,
 /* The wal-index header as it is now; false when it is not mapped. */
 bool guest_db_index_header(const struct guest_db *db,
                            uint8_t header[INDEX_HEADER_BYTES]);
+
+/* Call it from xShmBarrier in a commit. SQLite writes the second copy of the
+ * header, calls the barrier, which may sleep on a mutex, and writes the first
+ * copy. A reader that may not write the -shm fails in between, because writers
+ * only share the WRITE slot. So this function writes the first copy at once. */
+void guest_db_complete_header(const struct guest_db *db);
 
 /* Returns true if no other connection has committed since the snapshot. */
 bool guest_db_snapshot_is_current(const struct guest_db *db);

@@ -439,6 +439,9 @@ static void file_shm_barrier(sqlite3_file *file)
 {
     FAILPOINT_IF(of(file)->db->capture.phase == CAPTURE_SHOWN,
                  "guest.between_headers");
+    if (of(file)->db->capture.phase == CAPTURE_SHOWN) {
+        guest_db_complete_header(of(file)->db);
+    }
     base_of(file)->xShmBarrier(of(file)->real);
 }
 

@@ -22,6 +22,7 @@
 #include "vfs/client/guest_wait.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
+#include "vfs/shared/slot_word.h"
 
 #define NAME "marmot"
 
@@ -165,6 +166,23 @@ static struct guest_db *new_db(const char *name)
 
 static int open_attached(const char *name, sqlite3_file *file, int flags);
 
+static int as_read_only(int flags)
+{
+    return (flags & ~SQLITE_OPEN_READWRITE & ~SQLITE_OPEN_CREATE) |
+           SQLITE_OPEN_READONLY;
+}
+
+/* On a read-only connection, BEGIN IMMEDIATE begins a read transaction, but the
+ * connection could not write after a promotion. So it is the last resort, for
+ * connections whose statements guest_results.c does not see. */
+static bool needs_read_only(const sqlite3_vfs *vfs, const struct guest_db *db,
+                            int flags)
+{
+    return db->managed && (flags & SQLITE_OPEN_READWRITE) != 0 &&
+           (vfs == &by_name || marmot_preload_covers == NULL) &&
+           slot_read_role(db->path) == SLOT_ROLE_LASTING_REPLICA;
+}
+
 /* As the base VFS would say it of a file that is opened only later. */
 static int flags_later(const char *name, int flags)
 {
@@ -173,10 +191,7 @@ static int flags_later(const char *name, int flags)
 
     base->xAccess(base, name, SQLITE_ACCESS_EXISTS, &exists);
     base->xAccess(base, name, SQLITE_ACCESS_READWRITE, &writable);
-    return !exists || writable
-               ? flags
-               : (flags & ~SQLITE_OPEN_READWRITE & ~SQLITE_OPEN_CREATE) |
-                     SQLITE_OPEN_READONLY;
+    return !exists || writable ? flags : as_read_only(flags);
 }
 
 /* Put words in the place of the file, as a main database or `attached`. */
@@ -231,6 +246,9 @@ static int open_main(const sqlite3_vfs *vfs, const char *name,
         guest_db_free(db);
         return said ? leave_unopened(name, file, flags, out_flags, why, false)
                     : rc;
+    }
+    if (out_flags != NULL && needs_read_only(vfs, db, flags)) {
+        *out_flags = as_read_only(*out_flags);
     }
     guest_view_init(&db->view, base, db->main);
     db->open_flags = flags;

@@ -2,12 +2,14 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/allocate.h"
 #include "base/clock.h"
+#include "base/sidecar.h"
 
 #define PAGE_BYTES 4096
 /* Bytes of the file that are locked, far behind its end. */
@@ -120,6 +122,42 @@ void slot_page_close(int fd, struct slot_page *page)
         munmap(page, PAGE_BYTES);
         close(fd);
     }
+}
+
+void slot_set_role(struct slot_page *page, enum slot_role role)
+{
+    page->replica_start = role != SLOT_ROLE_WRITER ? page->start : 0;
+    page->lasting_replica_start =
+        role == SLOT_ROLE_LASTING_REPLICA ? page->start : 0;
+}
+
+enum slot_role slot_read_role(const char *database)
+{
+    char path[PATH_MAX + 32];
+    struct slot_page page;
+    int fd = open(sidecar_path(path, sizeof path, database, SIDECAR_SLOT),
+                  O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    bool is_read = fd >= 0 && read(fd, &page, sizeof page) == sizeof page;
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    if (!is_read || page.start == 0 || page.replica_start != page.start) {
+        return SLOT_ROLE_WRITER;
+    }
+    return page.lasting_replica_start == page.start ? SLOT_ROLE_LASTING_REPLICA
+                                                    : SLOT_ROLE_REPLICA;
+}
+
+bool slot_demands_read_only(const char *database)
+{
+    char wal[PATH_MAX + 8];
+    struct stat st;
+
+    sidecar_path(wal, sizeof wal, database, SIDECAR_WAL);
+    return slot_read_role(database) == SLOT_ROLE_LASTING_REPLICA &&
+           stat(database, &st) == 0 &&
+           (st.st_size > 0 || (stat(wal, &st) == 0 && st.st_size > 0));
 }
 
 /* ---- session ------------------------------------------------------------- */

@@ -113,6 +113,17 @@ struct slot_page {
     uint64_t seal;
     /* Equals `start` if the running node takes SESSION_RELEASE. */
     uint64_t release_start;
+    /* Equals `start` if the node is a replica that refuses writes. */
+    uint64_t replica_start;
+    /* Equals `start` if it also has -role replica, and so is meant to stay one.
+     */
+    uint64_t lasting_replica_start;
+};
+
+enum slot_role {
+    SLOT_ROLE_WRITER,
+    SLOT_ROLE_REPLICA,
+    SLOT_ROLE_LASTING_REPLICA
 };
 
 enum { TICKET_NO_CHAIN, TICKET_GONE };
@@ -134,6 +145,16 @@ enum slot_state {
  * is needed for the locks below, or -errno. */
 int slot_page_open(const char *path, bool create, struct slot_page **out);
 void slot_page_close(int fd, struct slot_page *page);
+
+void slot_set_role(struct slot_page *page, enum slot_role role);
+/* Returns the role that the node of `database` has, or had when it stopped. If
+ * the file cannot be read, that is SLOT_ROLE_WRITER. */
+enum slot_role slot_read_role(const char *database);
+/* Returns true if a compiled-in SQLite is to open `database` read-only, which
+ * is its only way to learn that it cannot write. A connection to an empty file
+ * is exempt unless the node has locked that file for its first copy, because
+ * only a writable one is known to ask the node whether content is coming. */
+bool slot_demands_read_only(const char *database);
 
 /* ---- session ------------------------------------------------------------- */
 

@@ -21,6 +21,43 @@ static void a_commit_reaches_the_follower_byte_for_byte(void **state)
     fixture_free(f);
 }
 
+static const sqlite3_io_methods *guest_methods;
+static unsigned torn_before, torn_after;
+
+static void count_torn_headers(sqlite3_file *file)
+{
+    volatile void *index;
+    const uint8_t *header;
+
+    guest_methods->xShmMap(file, 0, 32768, 0, &index);
+    header = (const uint8_t *)index;
+    torn_before += memcmp(header, header + 48, 48) != 0;
+    guest_methods->xShmBarrier(file);
+    torn_after += memcmp(header, header + 48, 48) != 0;
+}
+
+static void the_header_is_whole_when_the_barrier_returns(void **state)
+{
+    struct fixture *f = fixture_new("CREATE TABLE t(a)");
+    sqlite3 *db = open_managed(f);
+    sqlite3_io_methods methods;
+    sqlite3_file *file;
+
+    (void)state;
+    must(db, "INSERT INTO t VALUES (1)");
+    sqlite3_file_control(db, "main", SQLITE_FCNTL_FILE_POINTER, &file);
+    guest_methods = file->pMethods;
+    methods = *guest_methods;
+    methods.xShmBarrier = count_torn_headers;
+    file->pMethods = &methods;
+    must(db, "INSERT INTO t VALUES (2)");
+    file->pMethods = guest_methods;
+    assert_int_equal(torn_before, 1);
+    assert_int_equal(torn_after, 0);
+    sqlite3_close(db);
+    fixture_free(f);
+}
+
 static void every_sync_level_commits(void **state)
 {
     static const char *const levels[] = {"OFF", "NORMAL", "FULL", "EXTRA"};
@@ -221,6 +258,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_commit_reaches_the_follower_byte_for_byte),
+        cmocka_unit_test(the_header_is_whole_when_the_barrier_returns),
         cmocka_unit_test(every_sync_level_commits),
         cmocka_unit_test(what_the_node_is_told_is_the_state_of_the_wal),
         cmocka_unit_test(a_large_transaction_is_sent_in_parts),
