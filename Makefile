@@ -248,6 +248,8 @@ help:
 	@echo "  long                   the end-to-end tests that take too long for scripts/test -all"
 	@echo "  differential           SEEDS=300 lists of random SQLite calls, on a cluster and on plain files"
 	@echo "  differential-files     SEEDS=300 lists of creates, copies, renames and deletes"
+	@echo "  differential-readers   readers of a copy and of a plain file in every scenario; needs root"
+	@echo "  datasette              MINUTES=60 of Datasette on a replica, with restarts and kills; needs root"
 	@echo "  conformance            SQLite's own tests on replicated databases; FILES=wal selects some"
 	@echo "  read-your-writes       ROUNDS=10000 writes, each read at once on the other nodes"
 	@echo "  drivers                fifteen SQLite drivers on three nodes and on a plain file"

@@ -5,7 +5,17 @@ differential: all
 differential-files: all
 	MARMOT_BUILD=$(BUILD) python3 tests/differential/run.py --files --seeds $(SEEDS)
 
-# The same with the libraries under sanitizers, which write their reports to files.
+# Compares the readers of a copy with those of a plain file, in every scenario.
+differential-readers: all
+	scripts/python-modules
+	MARMOT_BUILD=$(BUILD) /usr/bin/python3 tests/differential/readers.py --all
+
+# Datasette reads a replica through MINUTES (60) of commits, restarts and kills.
+datasette: all
+	MARMOT_BUILD=$(BUILD) MARMOT_DATASETTE_SECONDS=$$((60 * $(or $(MINUTES),60))) \
+	    scripts/run-tests e2e --long long_datasette
+
+# The target `differential` with the libraries under sanitizers, which write their reports to files.
 SANITIZED := build/asan-libraries
 differential-asan: all
 	$(MAKE) BUILD=$(SANITIZED) OPT="$(QUICK)" SANITIZE="-fsanitize=address,undefined" libraries
@@ -21,4 +31,4 @@ ifdef SANITIZE
 $(call ext,shim/lookup.c shim/preload/preload.c): override CFLAGS += -fno-sanitize=address
 endif
 
-.PHONY: differential differential-asan differential-files
+.PHONY: datasette differential differential-asan differential-files differential-readers
