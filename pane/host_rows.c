@@ -132,9 +132,12 @@ static json_t *lag_cell(const json_t *status, const json_t *peer)
     if (seconds >= 1) {
         return cell(span(seconds, time), "warn");
     }
-    if (commits == 0 || (is_set(peer, "connected") &&
-                         !json_is_null(json_object_get(peer, "lag_seconds")))) {
+    if (is_set(peer, "connected") &&
+        !json_is_null(json_object_get(peer, "lag_seconds"))) {
         return cell("none", "soft");
+    }
+    if (commits == 0) {
+        return cell(is_set(peer, "connected") ? "unknown" : "none", "soft");
     }
     return json_pack("[o, s]",
                      json_sprintf("%" JSON_INTEGER_FORMAT " commit%s", commits,

@@ -83,7 +83,7 @@ struct pane_copy {
     enum pane_copy_state state;
     bool connected;    /* to this node; otherwise it is what was told last */
     bool told;         /* the rest is known */
-    bool is_unsettled; /* That node has just connected, so a lag is no fault. */
+    bool is_unsettled; /* That node has just returned, so a lag is no fault. */
     bool in_step;      /* Commits wait until this copy shows them. */
     uint64_t txid, hash; /* of the file there */
     uint64_t lag, lag_ms;

@@ -27,6 +27,7 @@ struct peer_reports {
     uint64_t node;
     bool has[REPORT_KINDS]; /* A whole list of this kind has arrived. */
     struct report_list lists[REPORT_KINDS];
+    bool was_away;       /* It has been disconnected since its first report. */
     uint64_t awaited_us; /* reports_awaited_us() was first called then; or 0. */
 };
 

@@ -284,6 +284,10 @@ static void tell_shard(struct node *n, struct group_state *g, bool new_peer)
     }
     r->repeated_us = repeat ? now : r->repeated_us;
     r->repeats += repeat;
+    for (struct peer_reports *peer = r->peers; peer != NULL;
+         peer = peer->next) {
+        peer->was_away = peer->was_away || !member_reached(n, peer->node);
+    }
     update_records(n, g->group);
     durable_send(n, g->group, repeat || g->forgetting);
     reports_send(n, g->group, REPORT_COPIES, repeat);
@@ -372,10 +376,16 @@ static void look_at_peer(struct node *n, const struct database *db,
             machine_holds(db->m, out->node) ? PANE_COPY_HELD : PANE_COPY_NONE;
     } else if (told.kept) {
         fill(out, &told.copy, told.lag);
-        out->is_unsettled = copies_link_is_new(n, out->node);
-        if ((!out->connected || out->is_unsettled) &&
-            db->m->position.txid > out->txid) {
+        if (db->m->position.txid <= out->txid) {
+            return;
+        }
+        /* A peer that returns may not know yet what it has missed. */
+        out->is_unsettled = reports_of(n, db->group, out->node)->was_away &&
+                            copies_link_is_new(n, out->node);
+        if (!out->connected) {
             out->lag = db->m->position.txid - out->txid;
+        }
+        if (!out->connected || out->is_unsettled) {
             out->lag_ms = PANE_LAG_UNKNOWN;
         }
     }

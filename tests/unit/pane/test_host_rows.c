@@ -85,6 +85,10 @@ static void commits_of_an_unknown_age_count_as_a_lag(void **state)
         "{'peers': [{'id': 2, 'address': 'b:1', 'role': 'replica', "
         "'connected': true, 'lag': 3, 'lag_seconds': null}]}",
         "b|replica|connected|3 commits\n");
+    assert_rows(
+        "{'peers': [{'id': 2, 'address': 'b:1', 'role': 'replica', "
+        "'connected': true, 'lag': 0, 'lag_seconds': null}]}",
+        "b|replica|connected|unknown\n");
 }
 
 static void an_unfit_standby_cannot_take_over(void **state)
