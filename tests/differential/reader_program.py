@@ -25,21 +25,22 @@ def sqlite3_driver(extension):
         loader = sqlite3.connect(":memory:")
         loader.enable_load_extension(True)
         loader.load_extension(extension)
-    return lambda uri: sqlite3.connect(uri, uri=True, isolation_level=None)
+    return lambda uri: sqlite3.connect(uri, uri=True, isolation_level=None), sqlite3.Error
 
 
 def apsw_driver(_):
     import apsw
 
     flags = apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE | apsw.SQLITE_OPEN_URI
-    return lambda uri: apsw.Connection(uri, flags)
+    return lambda uri: apsw.Connection(uri, flags), apsw.Error
 
 
 class Reader:
     def __init__(self, path, driver, style, extension=None):
         options = ["mode=ro"] * (style == "mode=ro") + ["vfs=marmot"] * bool(extension)
         self.uri, self.style, self.db = f"file:{path}?{'&'.join(options)}", style, None
-        self.connect = {"sqlite3": sqlite3_driver, "apsw": apsw_driver}[driver](extension)
+        load = {"sqlite3": sqlite3_driver, "apsw": apsw_driver}[driver]
+        self.connect, self.error = load(extension)
 
     def attempt(self, statements):
         if self.db is None:
@@ -52,7 +53,7 @@ class Reader:
     def answer(self, statements):
         try:
             return self.attempt(statements)
-        except Exception as error:
+        except self.error as error:
             code = getattr(error, "sqlite_errorcode", None) or error.extendedresult
             return {"code": code, "message": str(error)}
         finally:

@@ -35,10 +35,11 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import marmot
-import pane
 import reader_differences
 from reader_program import QUERY
 from users import GROUP, OTHER, SERVICE
+
+import pane
 
 METHODS = "plain", "preload", "compiled-in", "vfs", "run"
 STYLES = "lasting", "per request", "mmap", "mode=ro"

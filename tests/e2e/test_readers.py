@@ -8,10 +8,11 @@ import sys
 import unittest
 
 import marmot
-import pane
 from case import ROWS, Case
 from methods import METHODS, session_with
 from users import GROUP, OTHER, SERVICE
+
+import pane
 
 sys.path.append(str(marmot.ROOT / "tests" / "differential"))
 import readers
