@@ -136,7 +136,8 @@ const struct command commands[] = {
     {"promote", "NODE", "make a replica a voter",
      "NODE is a node id or a host name. The node must be running. The command "
      "waits until it has caught up and votes in every shard. Its programs can "
-     "then write without reconnecting.",
+     "then write without reconnecting. If it was read-only because of -role "
+     "replica, restart those that use vfs=marmot or a compiled-in SQLite.",
      .example = "db4", .run = members_promote, .most = ANY,
      .traits = CLIENT | COMMAND_WAITS},
     {"demote", "NODE", "make a voter a replica",
