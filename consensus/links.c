@@ -1,3 +1,18 @@
+/* Each node sends every connected member a *report* twice a second, and at the
+ * next tick if its flags change. A member is *heard* if it is connected and has
+ * sent something within half an election timeout. The report counts the voters
+ * and replicas that its sender hears, and that count is valid for 1.5 s.
+ *
+ * A report also *echoes* the timestamp of the last report in the other
+ * direction, plus the time since its arrival. The receiver subtracts the echo
+ * from its own clock to get the round trip, and uses the least of the last
+ * eight.
+ *
+ * A member *fails* if it loses a shard's leadership while it is not heard.
+ * After a second failure it is on *probation*: it is given no shard until it
+ * has been heard for 10 s without a pause. Each further failure doubles that
+ * time, up to 160 s. A failure after ten minutes without one starts a new
+ * count. */
 #include "consensus/links.h"
 
 #include <inttypes.h>

@@ -1,3 +1,13 @@
+/* A condition is something that is wrong with the node or its cluster, with a
+ * message for the operator. The set is collected from the current state for
+ * each request. This file checks the flags against the cluster's members,
+ * refusals by peers, the number and the lag of copies, the receivers of change
+ * events, and hard links. The other modules add their own conditions.
+ *
+ * A removed node skips all of these checks, because its view of the cluster is
+ * out of date. A node that is starting or stopping checks only its flags among
+ * them. Otherwise, a condition that fails the health check decides the returned
+ * status. */
 #include "node/admin/node_conditions.h"
 
 #include <inttypes.h>

@@ -1,3 +1,8 @@
+/* One row describes each flag of the node. The parser finds the row by name,
+ * and calls its `take` function, which checks the value and stores it at the
+ * row's offset in struct options. The macros below fill in that function, the
+ * offset and the bounds for each type. The help text comes from the same rows.
+ */
 #include "node/options/table.h"
 
 #include <string.h>

@@ -101,16 +101,15 @@ static int run_supervisor(const struct application *a, int controller,
         .database = a->role,
         .stop_timeout_s = application_stop_timeout_s(a),
         .mirror_argv = mirror_flags_argv(&a->files, a->role, mirror_argv),
-        .companion = {
-            .application = a->name,
-            .controller = controller,
-            .units = digest_units(a, false),
-            .has_several = singletons > 1,
-            .on_all_hosts =
-                singletons<a->n_units, .needs_no_role = singletons == 0,
-                           .has_containers = a->n_container_files> 0,
-            .locals = a->locals,
-            .n_locals = a->n_locals}};
+        .companion = {.application = a->name,
+                      .controller = controller,
+                      .units = digest_units(a, false),
+                      .has_several = singletons > 1,
+                      .on_all_hosts = a->n_units > singletons,
+                      .needs_no_role = singletons == 0,
+                      .has_containers = a->n_container_files > 0,
+                      .locals = a->locals,
+                      .n_locals = a->n_locals}};
     struct library_runner runner;
 
     if (a->forward != NULL) {

@@ -1,3 +1,15 @@
+/* The *copy* of a service is a oneshot unit with the service's settings, which
+ * runs this program's hidden test instead of the service's commands. For each
+ * service, the proof has these steps:
+ *
+ * 1. Wait until the connected hosts have fetched the database.
+ * 2. Run the copy. It writes the user version with its present value, which is
+ *    a commit that changes no data. On a read-only replica, it reads the
+ * schema.
+ * 3. Watch status for up to 3 s, and report how many hosts have that commit.
+ *
+ * A service without access to the file is only noted, provided that another
+ * service passes. Any other failure prints the copy's journal. */
 #include "cli/hosting/units/proof.h"
 
 #include <errno.h>
