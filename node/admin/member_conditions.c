@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "consensus/view.h"
 #include "node/core/group_state.h"
 #include "node/core/members.h"
 #include "pane/conditions.h"
@@ -56,6 +57,15 @@ static int fewest_spare_votes(const struct node *n)
     return fewest;
 }
 
+/* A member that is refused for its version runs, and has its own condition. */
+static bool is_down(const struct node *n, uint64_t id)
+{
+    struct peer_status peer;
+
+    groups_view_peer(n->groups, id, &peer);
+    return !member_reached(n, id) && peer.too_old[0] == '\0';
+}
+
 /* One message covers all voters, or all replicas, that are not connected. It
  * names only the first ones, so that the remedy has space. */
 static void check_connections(const struct node *n, enum condition c,
@@ -68,8 +78,8 @@ static void check_connections(const struct node *n, enum condition c,
         const struct groups_member *m = &n->members[i];
         size_t used = strlen(names);
 
-        if (m->replica == (c == CONDITION_REPLICA_DOWN) &&
-            !member_reached(n, m->id) && count++ < NAMES_MAX) {
+        if (m->replica == (c == CONDITION_REPLICA_DOWN) && is_down(n, m->id) &&
+            count++ < NAMES_MAX) {
             (void)address_split(m->address, host);
             snprintf(names + used, sizeof names - used,
                      "%snode %" PRIu64 " (%s)", count == 1 ? "" : ", ", m->id,

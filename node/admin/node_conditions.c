@@ -155,9 +155,16 @@ static void check_refusals(const struct node *n, struct conditions *found)
                            member_label(n, peer.id, label), peer.refused);
         }
         if (peer.too_old[0] != '\0') {
-            conditions_add(found, CONDITION_PEER_TOO_OLD,
-                           "%s runs version %s, which is too old for this node",
-                           member_label(n, peer.id, label), peer.too_old);
+            /* A majority has written entries that the old version cannot read.
+             */
+            conditions_add(
+                found, CONDITION_PEER_TOO_OLD,
+                "%s runs version %s, which is too old for this node%s",
+                member_label(n, peer.id, label), peer.too_old,
+                groups_quorum_fresh(n->groups, 0)
+                    ? ". Upgrade it now. The upgraded nodes have a majority, "
+                      "so none of them may go back to an older version"
+                    : "");
         }
     }
 }

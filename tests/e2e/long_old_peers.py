@@ -63,6 +63,18 @@ class Version110(Mistake):
     def test_a_follower_is_refused_and_goes_back(self):
         self.goes_back(leads=False)
 
+    def test_an_upgraded_majority_says_to_upgrade_the_rest(self):
+        first, second, last = self.released.nodes
+        for node in first, second:
+            self.replace(node, marmot.MARMOT)
+        second.wait_ready()
+        advice = "Upgrade it now. The upgraded nodes have a majority"
+        self.assertBecomes(lambda: advice in pane.command("status", node=second).stdout, True)
+        self.assertNotIn("is not connected", pane.command("status", node=second).stdout)
+        self.replace(last, marmot.MARMOT).wait_ready()
+        self.start_writers(last, "new")
+        self.assertKeepsAllRows()
+
     def test_the_upgrade_continues_through_1_2_0(self):
         node = self.upgrade_one(leads=True)
         self.assertRefusesOthers(node)
