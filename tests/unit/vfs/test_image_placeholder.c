@@ -14,7 +14,8 @@ static void place_open(struct place *p)
     make_folder(p->folder);
     join(p->path, p->folder, "app.db");
     join(p->model, p->folder, "model.db");
-    make_database(p->model, PAGE_BYTES, "CREATE TABLE t(v)");
+    make_database(p->model, PAGE_BYTES,
+                  "CREATE TABLE t AS SELECT zeroblob(100000)");
 }
 
 static struct image_writer *fetch(const struct place *p, uint64_t *checksum)

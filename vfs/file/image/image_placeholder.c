@@ -24,6 +24,9 @@
 #include "vfs/file/locked_files.h"
 #include "vfs/shared/rights.h"
 
+/* Such an image arrives at once. A node may fetch thousands of them, and a new
+ * placeholder for each would only make that slower. */
+#define INSTANT_BYTES (64u << 10)
 #define LOCK_TRIES 20
 #define LOCK_WAIT_US 1000
 
@@ -93,9 +96,13 @@ void placeholder_hold(struct image_writer *w)
 {
     struct stat st;
     bool creates = lstat(w->path, &st) != 0 && errno == ENOENT;
-    int fd = creates ? open_unnamed(w)
-                     : unlocked_file_open(w->path, O_RDWR | O_NOFOLLOW);
+    int fd;
 
+    if (creates && (uint64_t)w->pages * w->page_size <= INSTANT_BYTES) {
+        return;
+    }
+    fd = creates ? open_unnamed(w)
+                 : unlocked_file_open(w->path, O_RDWR | O_NOFOLLOW);
     if (fd < 0) {
         return;
     }
