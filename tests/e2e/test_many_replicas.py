@@ -9,6 +9,7 @@ from case import ROWS
 from marmot import eventually
 from members import MemberCase
 from proxy import Network
+from singleton import Supervisor
 
 import pane
 
@@ -87,6 +88,20 @@ class Replicas(MemberCase):
         self.assertEqual(done.stdout.count("is no longer a member"), 63, done.stdout)
         new.start().wait_log(r"\bready db=main\b")
         self.assertNotIn("member-limit", conditions(cluster[1]))
+
+    def test_replicas_know_each_others_standbys_over_stretched_links(self):
+        """Six other replicas get each report every 3 s, although it expires after 2 s elsewhere."""
+        cluster = self.with_replicas(1, 7, "-write-through")
+        for node in cluster.nodes:
+            self.addCleanup(Supervisor(node, "sleep", "600").kill)
+
+        def standbys():
+            return [role["standbys"] for role in pane.status(cluster[8])["singletons"]]
+
+        self.assertBecomes(standbys, [7])
+        for _ in range(40):
+            time.sleep(0.25)
+            self.assertEqual(standbys(), [7])
 
     def test_status_names_the_distant_host_that_commits_wait_for(self):
         cluster = self.cluster(1, replicas=2, start=False, flags=["-shards", "1"])
