@@ -218,13 +218,20 @@ static void add_removal(struct removals *all, const struct call *c,
 }
 
 /* Returns 0, or the exit status. */
-static int select_named(const struct call *c, struct removals *all)
+static int select_named(const struct call *c, const json_t *status,
+                        struct removals *all)
 {
     for (int i = 0; i < c->argc; i++) {
         struct named_node node;
 
         if (node_find(c, c->argv[i], &node) != 0) {
             return 1;
+        }
+        if (c->argc > 1 && find_peer(status, node.id) == NULL) {
+            return cli_fail(
+                "%s is not a member, so no node was removed. Repeat the "
+                "command without it",
+                node.label);
         }
         add_removal(all, c, &node);
     }
@@ -338,7 +345,7 @@ int members_remove(const struct call *c)
         return 1;
     }
     status = down_for != NULL ? select_down(c, before, down_s, &all)
-                              : select_named(c, &all);
+                              : select_named(c, before, &all);
     status = status != 0 ? status : !remove_all(&all, before);
     json_decref(before);
     return status;

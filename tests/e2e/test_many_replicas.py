@@ -65,6 +65,7 @@ class Replicas(MemberCase):
         self.assertIn("Run the command on a voter", remove("-down-for", "1s", asked=4).stdout)
         self.assertEqual(remove("-down-for", "1s", 4).returncode, 2)
         self.assertEqual(remove("-down-for", "soon").returncode, 2)
+        self.assertIn("not a member, so no node was removed", remove(7, 99, 8).stdout)
         self.assertIn("localhost:1 is not a member", remove(7, "localhost:1").stdout)
         self.assertEqual(list(map(json.loads, remove("-json", 7, 8, 7).stdout.splitlines())),
                          [{"removed": 7}, {"removed": 8}])
