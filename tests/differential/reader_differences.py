@@ -2,8 +2,9 @@
 
 1. Late reads. A commit can reach the copy after COMMIT has returned.
 2. The first copy. Until it is complete, a reader gets "database is locked", or "unable
-   to open database file" if the file does not exist yet. A program without Marmot can
-   see an empty database while the node is not fetching, if it may write the directory.
+   to open database file" if the file does not exist yet. If a program without Marmot
+   may write the directory, it can create an empty database before the fetch begins, or
+   after the node was killed during it.
 3. Writes without Marmot. They fail with "database is locked" and not with "readonly" if
    the account may write the file. So does BEGIN IMMEDIATE. While the node is stopped,
    nothing prevents them.
