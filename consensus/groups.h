@@ -219,6 +219,8 @@ bool groups_writes_through(const struct groups *g, uint64_t id);
 /* Returns the shortest round trip to member `id` in the last seconds, or 0 if
  * none is known. */
 uint64_t groups_round_trip_us(const struct groups *g, uint64_t id);
+/* Returns true if this node refuses member `id` for its version. */
+bool groups_is_too_old(const struct groups *g, uint64_t id);
 /* Returns for how long the present connection to peer `id` has worked, or 0. */
 uint64_t groups_link_age_ms(const struct groups *g, uint64_t id);
 /* Returns the factor by which the link to member `id` is stretched (links.h).

@@ -88,3 +88,10 @@ void peer_version_receive(struct member *m, const struct packet *p)
         send_version(m, version_text);
     }
 }
+
+bool groups_is_too_old(const struct groups *g, uint64_t id)
+{
+    const struct member *m = groups_peek_member(g, id);
+
+    return m != NULL && m->version.verdict == VERSION_TOO_OLD;
+}

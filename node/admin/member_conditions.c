@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "consensus/view.h"
 #include "node/core/group_state.h"
 #include "node/core/members.h"
 #include "pane/conditions.h"
@@ -60,10 +59,7 @@ static int fewest_spare_votes(const struct node *n)
 /* A member that is refused for its version runs, and has its own condition. */
 static bool is_down(const struct node *n, uint64_t id)
 {
-    struct peer_status peer;
-
-    groups_view_peer(n->groups, id, &peer);
-    return !member_reached(n, id) && peer.too_old[0] == '\0';
+    return !member_reached(n, id) && !groups_is_too_old(n->groups, id);
 }
 
 /* One message covers all voters, or all replicas, that are not connected. It

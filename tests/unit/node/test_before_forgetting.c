@@ -95,6 +95,23 @@ bool groups_is_connected(const struct groups *g, uint64_t id)
     return true;
 }
 
+bool groups_is_due(const struct groups *g, uint64_t id, unsigned round,
+                   uint64_t period_us)
+{
+    (void)g;
+    (void)id;
+    (void)round;
+    (void)period_us;
+    return true;
+}
+
+bool groups_writes_through(const struct groups *g, uint64_t id)
+{
+    (void)g;
+    (void)id;
+    return false;
+}
+
 int groups_send(struct groups *g, uint64_t peer, uint8_t kind, unsigned group,
                 const void *payload, size_t len)
 {
