@@ -31,7 +31,6 @@ struct publish_handover {
     bool declines; /* This node leaves the events to the others. */
     /* These count the failed attempts of this turn, and the failed turns. */
     unsigned failures, turns;
-    uint64_t progress_us; /* The events have waited since this time. */
 };
 
 /* publish_drain.c owns this state. */

@@ -18,8 +18,6 @@
 /* This exceeds SILENT_US by more than a tick. When the first node offers again,
  * the others have thus seen the silence too, and none misses its turn. */
 #define ALL_DECLINE_US (SILENT_US + 1500000u)
-/* A failing node of an earlier release never declines. */
-#define NO_PROGRESS_US 600000000u
 
 void publish_note_failure(struct publisher *p)
 {
@@ -30,7 +28,6 @@ void publish_note_failure(struct publisher *p)
 void publish_note_progress(struct publisher *p)
 {
     p->handover.failures = p->handover.turns = 0;
-    p->handover.progress_us = p->node->env.now_us(p->node);
 }
 
 /* If every attempt fails, the databases that wait for a slot need not fail one
@@ -48,8 +45,8 @@ static bool keeps_failing(const struct publisher *p)
 
 static void decline(struct publisher *p, uint64_t now)
 {
-    p->handover = (struct publish_handover){
-        .declines = true, .turns = p->handover.turns + 1, .progress_us = now};
+    p->handover = (struct publish_handover){.declines = true,
+                                            .turns = p->handover.turns + 1};
     p->peer_us = now;
     if (p->why[0] != '\0') {
         log_warn("publish_handover", "db=%s url=%s why=\"%s\"", p->name,
@@ -65,8 +62,7 @@ static void offer_after_silence(struct publisher *p, uint64_t silence_us)
         silence_us += HOLE_WAIT_US; /* The peers wait at the same hole. */
     }
     if (p->handover.declines && publish_has_events(p) &&
-        (now - p->peer_us > silence_us ||
-         now - p->handover.progress_us > NO_PROGRESS_US)) {
+        now - p->peer_us > silence_us) {
         p->handover.declines = false;
         p->lower_us = now;
     }
@@ -90,6 +86,6 @@ void publish_step_handover(struct publisher *p)
         offer_after_silence(p, ALL_DECLINE_US);
     } else {
         /* Without events, the peers neither report nor deliver. */
-        p->peer_us = p->handover.progress_us = now;
+        p->peer_us = now;
     }
 }

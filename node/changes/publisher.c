@@ -20,7 +20,7 @@ void publish_keep_awake(struct publisher *p)
 
     if (list_empty(&p->awake)) {
         list_push(&publishing(p->node)->awake, &p->awake);
-        p->lower_us = p->other_us = p->handover.progress_us = now;
+        p->lower_us = p->other_us = now;
         p->peer_us = p->peer_us == 0 ? 0 : now;
     }
     p->sleep_us = now + AWAKE_US;

@@ -1,12 +1,7 @@
 /* Copies the variables into `at_load` from a constructor. Both
  * libmarmot-preload.so and libmarmot.so contain this code. The latter loads
  * later, so it starts from the preloaded library's copy, and takes only the
- * missing values from the environment.
- *
- * The two libraries can be of different releases. Each group of fields that was
- * added to the struct therefore begins with a magic number. If that number is
- * wrong, the preloaded library lacks the group, and its variables are read from
- * the environment. */
+ * missing values from the environment. */
 #include "vfs/client/guest_settings.h"
 
 #include <stdio.h>
@@ -17,14 +12,14 @@
 #include "base/connected_paths.h"
 #include "wire/trace.h"
 
-#define WAITS_MAGIC 0x3153544941574d4dull
-#define RESULTS_MAGIC 0x31544c5345524d4dull
-#define BEGIN_MAGIC 0x314e494745424d4dull
 #define PATHS_MAGIC 0x3153485441504d4dull
 #define WAIT_DEFAULT_MS 5000u
 #define MS_DIGITS_MAX 9
 
-static struct guest_settings at_load;
+/* The extension of release 1.2.0 checks all these numbers. */
+static struct guest_settings at_load = {.waits_magic = 0x3153544941574d4dull,
+                                        .results_magic = 0x31544c5345524d4dull,
+                                        .begin_magic = 0x314e494745424d4dull};
 
 static bool env_require(void)
 {
@@ -48,9 +43,9 @@ static const char *setting(const char *loaded, const char *name)
     return value != NULL ? value : "";
 }
 
-static void load(char *field, size_t size, bool inherited, const char *name)
+static void load(char *field, size_t size, const char *name)
 {
-    if (!inherited || field[0] == '\0') {
+    if (field[0] == '\0') {
         snprintf(field, size, "%s", setting("", name));
     }
 }
@@ -72,27 +67,19 @@ static void load_paths(void)
 __attribute__((constructor)) void guest_settings_load(void)
 {
     const char *log = env_log();
-    bool inherited;
 
     if (marmot_preload_settings != NULL &&
-        marmot_preload_settings() != &at_load) {
+        marmot_preload_settings()->paths_magic == PATHS_MAGIC) {
         at_load = *marmot_preload_settings();
     }
     at_load.require = at_load.require || env_require();
     if (at_load.log[0] == '\0' && log != NULL) {
         snprintf(at_load.log, sizeof at_load.log, "%s", log);
     }
-    inherited = at_load.waits_magic == WAITS_MAGIC;
-    at_load.waits_magic = WAITS_MAGIC;
-    load(at_load.read, sizeof at_load.read, inherited, "MARMOT_READ");
-    load(at_load.lock_wait, sizeof at_load.lock_wait, inherited,
-         "MARMOT_LOCK_WAIT");
-    inherited = at_load.results_magic == RESULTS_MAGIC;
-    at_load.results_magic = RESULTS_MAGIC;
-    load(at_load.results, sizeof at_load.results, inherited, "MARMOT_RESULTS");
-    inherited = at_load.begin_magic == BEGIN_MAGIC;
-    at_load.begin_magic = BEGIN_MAGIC;
-    load(at_load.begin, sizeof at_load.begin, inherited, "MARMOT_BEGIN");
+    load(at_load.read, sizeof at_load.read, "MARMOT_READ");
+    load(at_load.lock_wait, sizeof at_load.lock_wait, "MARMOT_LOCK_WAIT");
+    load(at_load.results, sizeof at_load.results, "MARMOT_RESULTS");
+    load(at_load.begin, sizeof at_load.begin, "MARMOT_BEGIN");
     load_paths();
 }
 

@@ -15,21 +15,17 @@
 struct guest_settings {
     bool require;       /* MARMOT_REQUIRE=1 */
     char log[PATH_MAX]; /* MARMOT_LOG, or "" */
-    /* A preloaded library of an earlier release has no fields from here on. */
     uint64_t waits_magic;
     char read[48];      /* MARMOT_READ, or "" */
     char lock_wait[16]; /* MARMOT_LOCK_WAIT, or "" */
-    /* A preloaded library of release b7f1a39c has no fields from here on. */
     uint64_t results_magic;
     char results[16]; /* MARMOT_RESULTS, or "" */
-    /* A preloaded library of release fea86da5 has no fields from here on. */
     uint64_t begin_magic;
-    char begin[16]; /* MARMOT_BEGIN, or "" */
-    /* A preloaded library of release 5b649a85 has no fields from here on. */
-    uint64_t paths_magic;
-    const char *paths;   /* MARMOT_PATHS, or NULL; it is never freed. */
-    bool require_is_off; /* MARMOT_REQUIRE=0 */
-    bool shows_local;    /* MARMOT_SHOW_LOCAL */
+    char begin[16];       /* MARMOT_BEGIN, or "" */
+    uint64_t paths_magic; /* It is set once all fields are loaded. */
+    const char *paths;    /* MARMOT_PATHS, or NULL; it is never freed. */
+    bool require_is_off;  /* MARMOT_REQUIRE=0 */
+    bool shows_local;     /* MARMOT_SHOW_LOCAL */
 };
 
 /* Returns true if databases that no node manages must be refused. */
