@@ -137,7 +137,7 @@ const struct command commands[] = {
      "NODE is a node id or a host name. The node must be running. The command "
      "waits until it has caught up and votes in every shard. Its programs can "
      "then write without reconnecting. If it was read-only because of -role "
-     "replica, restart those that use vfs=marmot or a compiled-in SQLite.",
+     "replica, restart those that have a compiled-in SQLite or use vfs=marmot.",
      .example = "db4", .run = members_promote, .most = ANY,
      .traits = CLIENT | COMMAND_WAITS},
     {"demote", "NODE", "make a voter a replica",

@@ -44,7 +44,7 @@ class Commands(Case):
     def remove(self, *answers):
         members = {"peers": [{"id": 3, "address": "db3.example:8610"}]}
         pane = Answers(self, (200, {}, {"starting": False}), (200, {}, members),
-                       (200, {}, {"singletons": []}), (200, {}, members), *answers)
+                       (200, {}, members), (200, {}, {"singletons": []}), *answers)
         done = marmot.run([marmot.MARMOT, "remove", "db3", "-pane", pane.address])
         return done, pane.asked[4:]
 
