@@ -336,7 +336,8 @@ void health_look(struct database *db, struct diagnosis *out)
     out->trouble = find(db, late || is_old, out->why, sizeof out->why);
     if (out->trouble == TROUBLE_NONE) {
         h->since_us = 0;
-        h->settled = h->settled || h->behind_us == 0;
+        /* The file has every commit that an earlier look knew of. */
+        h->settled = h->settled || h->behind_us == 0 || h->behind_us >= now;
         out->ill = out->reads_fail = false;
         return;
     }

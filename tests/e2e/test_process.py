@@ -161,7 +161,8 @@ class Surroundings(Case):
         self.assertRefused(cluster.session(1, busy_ms=300),
                            "INSERT INTO rows VALUES('many', 1)")
         cluster.session(1, "other").sql("INSERT INTO rows VALUES('few', 1)")
-        self.assertEqual(pane.ask(node, "/health").status, 200)
+        health = pane.ask(node, "/health")
+        self.assertEqual(health.status, 200, health.body)
         for connection in held:
             connection.close()
         self.injects_failures = True  # The node had no descriptors left.

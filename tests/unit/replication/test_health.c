@@ -172,6 +172,20 @@ static void a_long_job_is_excused_until_the_file_has_caught_up(void **state)
     assert_int_equal(look(w).lag_us, 20 * SECOND);
 }
 
+/* Under load, every look can find a commit that the file does not have yet. */
+static void a_file_that_keeps_up_with_its_writers_has_settled(void **state)
+{
+    struct world *w = *state;
+
+    assert_well(look(w));
+    w->job_waits = true;
+    world_foreign(w);
+    assert_true(w->db.copy.at.position.txid < w->db.m->position.txid);
+    w->db.health.settled = false;
+    assert_well(look(w));
+    assert_true(w->db.health.settled);
+}
+
 static uint64_t never_current(void *data, unsigned group)
 {
     (void)data;
@@ -274,6 +288,7 @@ int main(void)
         T(a_commit_may_wait_for_a_long_checkpoint),
         T(what_only_others_know_counts_as_well),
         T(a_long_job_is_excused_until_the_file_has_caught_up),
+        T(a_file_that_keeps_up_with_its_writers_has_settled),
         T(a_file_from_before_the_start_has_an_unknown_age),
         T(an_election_is_no_illness),
         T(what_no_majority_holds_is_locked),
