@@ -127,7 +127,7 @@ static uint64_t distance_of_source(struct node *n, const struct database *db,
 static unsigned first_source(struct node *n, const struct database *db)
 {
     uint64_t us[NODES_MAX], nearest = UINT64_MAX;
-    unsigned sources[NODES_MAX], count = 0;
+    unsigned sources[NODES_MAX] = {0}, count = 0;
 
     for (unsigned i = 0; i < n->n_members; i++) {
         us[i] = distance_of_source(n, db, &n->members[i]);
