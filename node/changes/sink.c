@@ -9,8 +9,8 @@
  * ignored.
  *
  * If the first events have expired, the program gets a gap event in their
- * place. A strict program, which accepts only row events, is told of the gap
- * when it starts instead, and must acknowledge it.
+ * place. A strict program, which accepts only row events, instead receives
+ * the gap when it starts, and must acknowledge it.
  *
  * To stop a child, the sink sends SIGTERM to its process group, and SIGKILL 5 s
  * later. The sink is freed when the last of its handles has closed. */

@@ -41,10 +41,9 @@ struct in_step_peer {
     uint64_t id;            /* 0 if the entry is free. */
     uint64_t near_until_us; /* The peer counts as nearby until then. */
     bool near;
-    unsigned
-        far_ticks;  /* It has been far for this many ticks, up to a bound. */
-    bool expelled;  /* One of its copies was expelled in this turn. */
-    struct buf out; /* The records of this turn. */
+    unsigned far_ticks; /* The peer has been distant for so many ticks. */
+    bool expelled;      /* One of its copies was expelled in this turn. */
+    struct buf out;     /* The records of this turn. */
 };
 
 struct in_step {
