@@ -72,8 +72,8 @@ static void refuse_unknown(struct folder *f, const char *file, int reply)
                               (struct file_identity){st.st_dev, st.st_ino});
     }
     folder_news_answer(reply,
-                       "the cluster has no database at this path, and this "
-                       "node is a read-only replica. Create it on a voter");
+                       "this read-only replica knows no database at this path. "
+                       "Create it on a voter, or check marmot status");
 }
 
 static void attach_and_answer(struct folder *f, const char *file, int reply)
