@@ -15,6 +15,7 @@
 #include "wire/entry_move.h"
 #include "wire/entry_page.h"
 #include "wire/epoch.h"
+#include "wire/follower_token.h"
 #include "wire/ids.h"
 #include "wire/member.h"
 #include "wire/singleton.h"
@@ -40,10 +41,11 @@ enum entry_kind {
     ENTRY_CHANGE,      /* a catalog change with its token and base */
     ENTRY_SINGLETON,   /* a change of a database's singleton role */
     ENTRY_EPOCH,       /* the shard rejects all earlier stamps from here on */
-    ENTRY_REPLACE_HOLDER /* ENTRY_HOLDS for a full list of holders */
+    ENTRY_REPLACE_HOLDER, /* ENTRY_HOLDS for a full list of holders */
+    ENTRY_FOLLOWER_TOKEN  /* a token is added or revoked; group 0 only */
 };
 
-#define ENTRY_KIND_MAX ENTRY_REPLACE_HOLDER
+#define ENTRY_KIND_MAX ENTRY_FOLLOWER_TOKEN
 
 static inline bool entry_kind_has_stamps(uint64_t kind)
 {
@@ -117,6 +119,7 @@ struct entry {
         struct entry_change change;
         struct entry_singleton singleton;
         struct entry_epoch epoch;
+        struct entry_follower_token follower_token;
         uint64_t features; /* FEATURE_* of wire/features.h */
     };
 };

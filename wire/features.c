@@ -4,5 +4,6 @@
 
 uint64_t features_supported(void)
 {
-    return FEATURES_BASE | FEATURE_REPLACE_HOLDER | FEATURE_CHMOD;
+    return FEATURES_BASE | FEATURE_REPLACE_HOLDER | FEATURE_CHMOD |
+           FEATURE_FOLLOWERS;
 }

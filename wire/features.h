@@ -66,6 +66,9 @@
 /* The node reads CHANGE_CHMOD and snapshots of version 10. */
 #define FEATURE_CHMOD (UINT64_C(1) << 21)
 
+/* The node reads ENTRY_FOLLOWER_TOKEN and snapshots of version 11. */
+#define FEATURE_FOLLOWERS (UINT64_C(1) << 22)
+
 /* Every peer has these, because release 1.2.0 does. */
 #define FEATURES_BASE                                                  \
     (FEATURE_EARLY_RETURN | FEATURE_CATALOG | FEATURE_APPLICATIONS |   \

@@ -35,6 +35,7 @@ enum packet_kind {
     PACKET_FRAGMENT = 12, /* a piece of a large packet (wire/bulk.h) */
     PACKET_MARK = 13,     /* asks for PACKET_ECHO (wire/bulk.h) */
     PACKET_ECHO = 14,     /* returns a mark */
+    PACKET_FOLLOW = 15,   /* only at -bind-follow (follow/message.h) */
     PACKET_NODE = 32,     /* first of the kinds opaque to consensus/: node/ */
     PACKET_KIND_MAX = 63,
 };

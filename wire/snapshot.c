@@ -26,12 +26,16 @@ static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
                                        [SNAPSHOT_VERSION_DROPS] = 12,
                                        [SNAPSHOT_VERSION_EPOCH] = 13,
                                        [SNAPSHOT_VERSION_FORMER_NAMES] = 14,
-                                       [SNAPSHOT_VERSION_CHMODS] = 14};
+                                       [SNAPSHOT_VERSION_CHMODS] = 14,
+                                       [SNAPSHOT_VERSION_TOKENS] = 16};
 
 /* ---- encoding ------------------------------------------------------------ */
 
 static unsigned version_for(const struct snapshot_head *h)
 {
+    if (h->tokens.version != 0) {
+        return SNAPSHOT_VERSION_TOKENS;
+    }
     if (h->chmods) {
         return SNAPSHOT_VERSION_CHMODS;
     }
@@ -98,6 +102,13 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
             former_name_pack(out, &h->former_names.all[i]);
         }
     }
+    if (version >= SNAPSHOT_VERSION_TOKENS) {
+        pack_uint(out, h->tokens.version);
+        pack_array(out, h->tokens.count);
+        for (unsigned i = 0; i < h->tokens.count; i++) {
+            follower_token_pack(out, &h->tokens.all[i]);
+        }
+    }
     pack_array(out, h->n_dbs);
     return out->err;
 }
@@ -154,7 +165,7 @@ static uint64_t read_version(struct unpack *u)
     uint32_t fields = unpack_array(u);
     uint64_t version = unpack_uint(u, UINT32_MAX);
 
-    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_CHMODS) {
+    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_TOKENS) {
         unpack_fail(u, ERR_VERSION);
     } else if (fields != head_fields[version]) {
         unpack_fail(u, ERR_CORRUPT);
@@ -195,6 +206,22 @@ static void check_former_names(struct unpack *u, struct snapshot_head *h)
         former_name_unpack(u, &f);
     }
     unpack_leave(u);
+}
+
+static void check_tokens(struct unpack *u, struct snapshot_head *h)
+{
+    struct follower_token token;
+
+    h->tokens.version = unpack_uint(u, INT64_MAX);
+    h->tokens.count = unpack_count(u, 1, FOLLOWER_TOKENS_MAX);
+    h->packed_tokens = *u;
+    for (unsigned i = 0; i < h->tokens.count; i++) {
+        follower_token_unpack(u, &token);
+    }
+    unpack_leave(u);
+    if (h->tokens.version == 0) {
+        unpack_fail(u, ERR_CORRUPT);
+    }
 }
 
 void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
@@ -240,6 +267,9 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
     }
     if (version >= SNAPSHOT_VERSION_FORMER_NAMES) {
         check_former_names(u, h);
+    }
+    if (version >= SNAPSHOT_VERSION_TOKENS) {
+        check_tokens(u, h);
     }
     h->n_dbs = unpack_array(u);
     if (h->n_dbs > GROUP_DATABASES_MAX) {

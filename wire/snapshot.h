@@ -12,6 +12,7 @@
 #include "base/buf.h"
 #include "base/limits.h"
 #include "wire/catalog.h"
+#include "wire/follower_token.h"
 #include "wire/ids.h"
 #include "wire/member.h"
 #include "wire/moves.h"
@@ -21,9 +22,9 @@
 /* Version 2 adds `moves`, version 3 adds `features` and `catalog`, version
  * 4 allows extended database records, version 5 adds paths, version 6 adds
  * vacant votes, version 7 adds drops, version 8 adds the epoch, version 9
- * adds former names, and version 10 allows a count of chmods. The encoder
- * writes the lowest version that holds the state, so that older nodes can read
- * it. */
+ * adds former names, version 10 allows a count of chmods, and version 11 adds
+ * the tokens of followers. The encoder writes the lowest version that holds the
+ * state, so that older nodes can read it. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3
@@ -34,6 +35,7 @@
 #define SNAPSHOT_VERSION_EPOCH 8
 #define SNAPSHOT_VERSION_FORMER_NAMES 9
 #define SNAPSHOT_VERSION_CHMODS 10
+#define SNAPSHOT_VERSION_TOKENS 11
 
 struct snapshot_head {
     struct uuid cluster; /* none: not named yet, or not group 0 */
@@ -51,6 +53,10 @@ struct snapshot_head {
         const struct former_name *all;
         struct unpack packed;
     } former_names;
+    /* The encoder borrows `tokens.all`. The decoder sets `packed_tokens`
+     * instead, from which follower_token_unpack() reads them. */
+    struct follower_tokens tokens;
+    struct unpack packed_tokens;
     bool extended; /* At least one database has an extended record. */
     bool paths;    /* At least one database has a path. */
     bool chmods;   /* At least one database has a count of chmods. */

@@ -43,6 +43,7 @@ void machine_close(struct machine *m)
         free(db);
     }
     free(m->former_names);
+    follower_tokens_close(&m->tokens);
     hash_table_close(&m->by_name);
     hash_table_close(&m->by_path);
     hash_table_close(&m->by_uuid);
@@ -501,6 +502,9 @@ int machine_apply(struct machine *m, struct piece entry)
         break;
     case ENTRY_EPOCH:
         apply_epoch(m, &e.epoch);
+        break;
+    case ENTRY_FOLLOWER_TOKEN:
+        follower_tokens_apply(&m->tokens, &e.follower_token);
         break;
     case ENTRY_FEATURES:
         m->features |= e.features;

@@ -42,7 +42,8 @@ int machine_snapshot(const struct machine *m, struct buf *out)
                               .moves = m->moves,
                               .features = m->features,
                               .catalog = m->catalog,
-                              .epoch = m->epoch};
+                              .epoch = m->epoch,
+                              .tokens = m->tokens};
     struct snapshot_db d;
     const struct list *l;
 
@@ -154,6 +155,18 @@ static void restore_former_names(struct machine *m, struct snapshot_head *h)
     m->stores_former_names = h->former_names.stored;
 }
 
+static void restore_tokens(struct machine *m, struct snapshot_head *h)
+{
+    struct follower_token token;
+
+    follower_tokens_close(&m->tokens);
+    m->tokens.version = h->tokens.version;
+    for (unsigned i = 0; i < h->tokens.count; i++) {
+        follower_token_unpack(&h->packed_tokens, &token);
+        follower_tokens_add(&m->tokens, &token);
+    }
+}
+
 int machine_restore(struct machine *m, const void *bytes, size_t len)
 {
     int rv = snapshot_check(bytes, len);
@@ -181,6 +194,7 @@ int machine_restore(struct machine *m, const void *bytes, size_t len)
     m->catalog = h.catalog;
     m->epoch = h.epoch;
     restore_former_names(m, &h);
+    restore_tokens(m, &h);
     mark_old(m);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
         snapshot_next(&u, &s);

@@ -5,6 +5,7 @@
 static void encode(const uint8_t *data, size_t size, struct buf *out)
 {
     static struct former_name names[FORMER_NAMES_MAX];
+    static struct follower_token tokens[FOLLOWER_TOKENS_MAX];
     struct snapshot_head h;
     struct snapshot_db db;
     struct unpack u;
@@ -15,6 +16,10 @@ static void encode(const uint8_t *data, size_t size, struct buf *out)
         former_name_unpack(&h.former_names.packed, &names[i]);
     }
     h.former_names.all = names;
+    for (unsigned i = 0; i < h.tokens.count; i++) {
+        follower_token_unpack(&h.packed_tokens, &tokens[i]);
+    }
+    h.tokens.all = tokens;
     CHECK(snapshot_encode_head(&h, out) == 0);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
         snapshot_next(&u, &db);

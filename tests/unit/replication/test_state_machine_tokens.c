@@ -1,0 +1,137 @@
+/* The tokens of followers as part of the state of shard 0 and of its snapshot.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <stdio.h>
+
+#include "base/err.h"
+#include "tests/unit/replication/machine_world.h"
+#include "wire/snapshot.h"
+
+/* A snapshot of version 10, with the database "a". */
+static const uint8_t before_tokens[] = {
+    0x9e, 0x0a, 0xc4, 0x10, 0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
+    0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x02, 0x90, 0x90, 0x95,
+    0x00, 0x90, 0x90, 0x90, 0x94, 0x00, 0x00, 0x00, 0xc4, 0x00, 0xce, 0x00,
+    0x20, 0x00, 0x00, 0x94, 0xc2, 0x00, 0x90, 0xdc, 0x00, 0x3d, 0x00, 0x00,
+    0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
+    0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
+    0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
+    0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
+    0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x92,
+    0xa0, 0xc2, 0x00, 0x90, 0x00, 0x90, 0x91, 0x9f, 0xa1, 0x61, 0xc4, 0x10,
+    0x02, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
+    0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x01, 0xc2, 0x90,
+    0x90, 0x97, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x92, 0x00, 0xa0,
+    0xa0, 0x01,
+};
+
+static void change(struct world *w, uint64_t base, bool revokes, uint64_t id,
+                   const char *label)
+{
+    struct entry_follower_token e = {
+        base, revokes, {.id = id, .key = {(uint8_t)id}, .database = "shop"}};
+    struct buf out;
+
+    snprintf(e.token.label, sizeof e.token.label, "%s", label);
+    buf_init(&out, PACKET_BYTES_MAX);
+    assert_int_equal(entry_encode_follower_token(&e, &out), 0);
+    apply(w, &out);
+}
+
+static void add(struct world *w, uint64_t id)
+{
+    char label[32];
+
+    snprintf(label, sizeof label, "t%u", (unsigned)id);
+    change(w, w->machine.tokens.version, false, id, label);
+}
+
+/* Replaces the state with its own snapshot, and returns that one's version. */
+static unsigned reload(struct world *w)
+{
+    struct unpack u;
+    struct buf out;
+    unsigned version;
+
+    buf_init(&out, SNAPSHOT_BYTES_MAX);
+    assert_int_equal(machine_snapshot(&w->machine, &out), 0);
+    follower_tokens_close(&w->machine.tokens);
+    assert_int_equal(machine_restore(&w->machine, out.data, out.len), 0);
+    unpack_init(&u, out.data, out.len);
+    unpack_array(&u);
+    version = (unsigned)unpack_uint(&u, UINT32_MAX);
+    buf_close(&out);
+    return version;
+}
+
+static void a_repeated_proposal_does_not_bring_a_revoked_token_back(
+    void **state)
+{
+    struct world *w = *state;
+
+    change(w, 0, false, 1, "edge");
+    change(w, 1, true, 1, "edge");
+    reload(w);
+    change(w, 0, false, 1, "edge");
+    assert_int_equal(w->machine.tokens.count, 0);
+}
+
+static void a_label_and_an_id_name_one_token(void **state)
+{
+    struct world *w = *state;
+
+    change(w, 0, false, 1, "edge");
+    change(w, 1, false, 2, "edge");
+    change(w, 1, false, 1, "other");
+    change(w, 1, true, 2, "edge");
+    assert_int_equal(w->machine.tokens.version, 1);
+    assert_int_equal(w->machine.tokens.count, 1);
+}
+
+static void a_full_table_takes_a_token_only_after_a_revocation(void **state)
+{
+    struct world *w = *state;
+
+    for (uint64_t id = 1; id <= FOLLOWER_TOKENS_MAX + 1; id++) {
+        add(w, id);
+    }
+    assert_int_equal(reload(w), SNAPSHOT_VERSION_TOKENS);
+    assert_int_equal(w->machine.tokens.count, FOLLOWER_TOKENS_MAX);
+    change(w, w->machine.tokens.version, true, 5, "t5");
+    add(w, 5000);
+    assert_null(follower_tokens_find(&w->machine.tokens, 5));
+    assert_int_equal(
+        follower_tokens_find_label(&w->machine.tokens, "t6")->key[0], 6);
+    assert_non_null(follower_tokens_find(&w->machine.tokens, 5000));
+}
+
+static void a_state_without_tokens_keeps_the_previous_version(void **state)
+{
+    struct world *w = *state;
+
+    assert_int_equal(
+        machine_restore(&w->machine, before_tokens, sizeof before_tokens), 0);
+    assert_non_null(machine_find(&w->machine, "a"));
+    assert_int_equal(w->machine.tokens.version, 0);
+    assert_int_equal(reload(w), SNAPSHOT_VERSION_CHMODS);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_repeated_proposal_does_not_bring_a_revoked_token_back),
+        TEST(a_label_and_an_id_name_one_token),
+        TEST(a_full_table_takes_a_token_only_after_a_revocation),
+        TEST(a_state_without_tokens_keeps_the_previous_version),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
