@@ -32,6 +32,7 @@
  * in memory for every peer. Above PART_BYTES_MAX, so that the usual large
  * packets keep theirs. */
 #define KEEP_BYTES_MAX ((size_t)2 << 20)
+#define LEAN_KEEP_BYTES_MAX ((size_t)16 << 10)
 
 #define TO(s) (1u << CONN_##s)
 static const unsigned may_become[] = {
@@ -122,9 +123,9 @@ void conn_begin_greeting(struct conn *conn)
     }
 }
 
-void conn_empty(struct buf *b)
+void conn_empty(const struct conn *conn, struct buf *b)
 {
-    if (b->cap > KEEP_BYTES_MAX) {
+    if (b->cap > (conn->set->is_lean ? LEAN_KEEP_BYTES_MAX : KEEP_BYTES_MAX)) {
         buf_close(b);
     } else {
         buf_reset(b);
@@ -358,7 +359,8 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
  * be. The first bytes of an incomplete packet are at the start of conn->in. */
 static int check_greeting(const struct conn *conn)
 {
-    if (conn->state == CONN_UP || conn->in.len < PACKET_HEADER_BYTES ||
+    if ((conn->state == CONN_UP && !conn->set->is_lean) ||
+        conn->in.len < PACKET_HEADER_BYTES ||
         get_le32(conn->in.data) <= CONN_READ_BYTES - PACKET_HEADER_BYTES) {
         return 0;
     }
@@ -398,7 +400,7 @@ static void take_packets(struct conn *conn)
         return;
     }
     if (at == in->len) {
-        conn_empty(in);
+        conn_empty(conn, in);
     } else if (at > 0) {
         buf_consume(in, at);
     }

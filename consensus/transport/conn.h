@@ -67,8 +67,11 @@ struct conn_set {
     struct conn_timing timing;
     const struct secrets *secrets; /* NULL: all connections are plain */
     bool insecure;                 /* Plain ones skip the user check. */
-    struct buf raw;                /* what was read of one, until it is taken */
-    struct list all;               /* not freed yet, by conn.link */
+    /* There are many connections. Each takes packets only up to
+     * CONN_READ_BYTES, and keeps only small buffers. */
+    bool is_lean;
+    struct buf raw;  /* what was read of one, until it is taken */
+    struct list all; /* not freed yet, by conn.link */
     unsigned count;
     struct list unsent; /* something to flush, by conn.unsent */
     uv_idle_t awake;    /* active while `unsent` has members: see conn.c */

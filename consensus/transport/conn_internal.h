@@ -22,7 +22,7 @@ void conn_poll_user(struct conn *conn);
 void conn_check_user(struct conn *conn);
 
 /* Gives back the memory of an empty buffer that grew large. */
-void conn_empty(struct buf *b);
+void conn_empty(const struct conn *conn, struct buf *b);
 
 /* Give the socket what is there for it. */
 void conn_flush(struct conn *conn);

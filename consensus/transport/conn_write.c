@@ -50,7 +50,7 @@ static void on_written(uv_write_t *req, int status)
         conn_fail(conn, status, uv_strerror(status));
         return;
     }
-    conn_empty(&conn->sending);
+    conn_empty(conn, &conn->sending);
     conn->out.max = PEER_QUEUE_BYTES_MAX;
     if (conn->state == CONN_DRAINING) {
         conn_flush(conn);
@@ -95,7 +95,7 @@ static struct buf *ready_to_go(struct conn *conn)
     if (conn->out.len > 0) {
         rc = secure_send(conn->secure, conn->out.data, conn->out.len,
                          &conn->sealed);
-        conn_empty(&conn->out);
+        conn_empty(conn, &conn->out);
         if (rc != 0) {
             conn_fail(conn, rc, err_str(rc));
             return NULL;
@@ -130,7 +130,7 @@ void conn_flush(struct conn *conn)
     if (n < 0 && n != UV_EAGAIN) {
         conn_fail(conn, n, uv_strerror(n));
     } else if (n >= 0 && (size_t)n == from->len) {
-        conn_empty(from);
+        conn_empty(conn, from);
     } else {
         send_rest(conn, from, n < 0 ? 0 : (size_t)n);
     }

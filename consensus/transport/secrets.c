@@ -43,6 +43,8 @@ struct secrets {
     int64_t expires; /* time(); 0: never */
     struct look look;
     time_t said, warned;
+    secrets_find_cb find; /* secrets_open_table() sets these two. */
+    void *find_data;
 };
 
 static const char *const files[] = {"node.crt", "node.key", "ca.crt"};
@@ -124,6 +126,27 @@ static int find_key(SSL *ssl, const unsigned char *id, size_t id_len,
         }
     }
     return 1;
+}
+
+/* Dialled, with a table. TLS goes on with the last key that was found, and
+ * fails unless the peer has it. secure.c provides the space for that key's
+ * name. */
+static int find_in_table(SSL *ssl, const unsigned char *id, size_t id_len,
+                         SSL_SESSION **session)
+{
+    const struct secrets *s = SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl));
+    char name[SECRET_NAME_CHARS + 1] = "";
+    struct key key;
+
+    *session = NULL;
+    if (id_len != SECRET_NAME_CHARS ||
+        !s->find(s->find_data, memcpy(name, id, id_len), &key)) {
+        return 1;
+    }
+    *session = session_of(ssl, &key);
+    memcpy(SSL_get_app_data(ssl), key.name, sizeof key.name);
+    OPENSSL_cleanse(&key, sizeof key);
+    return *session != NULL;
 }
 
 static SSL_CTX *new_context(bool dials)
@@ -346,6 +369,45 @@ int secrets_open(const struct secrets_options *options, struct secrets **out,
     }
     *out = s;
     return 0;
+}
+
+/* Takes `ctx`. A source has many connections, so each holds buffers only while
+ * it uses them, and both sides prefer the fastest key exchange. */
+static int open_with(SSL_CTX *ctx, bool dials, struct secrets **out)
+{
+    struct secrets *s = ctx == NULL ? NULL : calloc(1, sizeof *s);
+
+    if (s == NULL) {
+        SSL_CTX_free(ctx);
+        return -ENOMEM;
+    }
+    SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
+    (void)SSL_CTX_set1_groups_list(ctx, "X25519:P-256");
+    *(dials ? &s->dial : &s->accept) = ctx;
+    *out = s;
+    return 0;
+}
+
+int secrets_open_key(const struct key *key, struct secrets **out)
+{
+    struct keys keys = {.of = {*key}, .n = 1};
+    int rv = open_with(context_with_keys(&keys, true), true, out);
+
+    OPENSSL_cleanse(&keys, sizeof keys);
+    return rv;
+}
+
+int secrets_open_table(secrets_find_cb find, void *data, struct secrets **out)
+{
+    int rv = open_with(new_context(false), false, out);
+
+    if (rv == 0) {
+        (*out)->find = find;
+        (*out)->find_data = data;
+        SSL_CTX_set_app_data((*out)->accept, *out);
+        SSL_CTX_set_psk_find_session_callback((*out)->accept, find_in_table);
+    }
+    return rv;
 }
 
 void secrets_close(struct secrets *s)

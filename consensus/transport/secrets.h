@@ -24,6 +24,13 @@ struct secrets_options {
 /* Returns 0, or < 0 with a line in `why`. */
 int secrets_open(const struct secrets_options *options, struct secrets **out,
                  char *why, size_t size);
+/* These two use pre-shared keys that are in no file, for followers. The first
+ * can only dial. The second can only accept: `find` gets the name that a peer
+ * offers, and returns false if it has no such key. They return 0 or -ENOMEM. */
+struct key;
+typedef bool (*secrets_find_cb)(void *data, const char *name, struct key *out);
+int secrets_open_key(const struct key *key, struct secrets **out);
+int secrets_open_table(secrets_find_cb find, void *data, struct secrets **out);
 void secrets_close(struct secrets *s);
 
 /* Take new files, if there are any; if they are no good the old ones stay in

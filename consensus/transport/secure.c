@@ -3,10 +3,12 @@
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/err.h"
+#include "consensus/transport/secret_file.h"
 
 #define RECORD_BYTES 16384 /* the most that one read can give */
 
@@ -17,6 +19,7 @@ struct secure {
     size_t left;
     struct buf *send;
     bool dials, up, psk;
+    char key_name[SECRET_NAME_CHARS + 1];
     uint64_t records, records_max; /* These count since the last renewal. */
 };
 
@@ -53,21 +56,26 @@ static long control(BIO *bio, int command, long number, void *ptr)
     return command == BIO_CTRL_FLUSH;
 }
 
-/* Made once and kept. */
+static BIO_METHOD *ends_method;
+
+static void make_ends(void)
+{
+    ends_method =
+        BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "marmot peer");
+    if (ends_method != NULL) {
+        BIO_meth_set_read_ex(ends_method, take);
+        BIO_meth_set_write_ex(ends_method, give);
+        BIO_meth_set_ctrl(ends_method, control);
+    }
+}
+
+/* Made once and kept. The thread that serves followers uses it too. */
 static const BIO_METHOD *ends(void)
 {
-    static BIO_METHOD *method;
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-    if (method == NULL) {
-        method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK,
-                              "marmot peer");
-        if (method != NULL) {
-            BIO_meth_set_read_ex(method, take);
-            BIO_meth_set_write_ex(method, give);
-            BIO_meth_set_ctrl(method, control);
-        }
-    }
-    return method;
+    pthread_once(&once, make_ends);
+    return ends_method;
 }
 
 struct secure *secure_new(const struct secrets *secrets, bool dials)
@@ -90,6 +98,7 @@ struct secure *secure_new(const struct secrets *secrets, bool dials)
     BIO_set_data(bio, s);
     BIO_set_init(bio, 1);
     SSL_set_bio(s->ssl, bio, bio);
+    SSL_set_app_data(s->ssl, s->key_name);
     if (dials) {
         SSL_set_connect_state(s->ssl);
     } else {
@@ -114,6 +123,11 @@ void secure_limit_records(struct secure *s, uint64_t records)
 bool secure_is_up(const struct secure *s)
 {
     return s->up;
+}
+
+const char *secure_key_name(const struct secure *s)
+{
+    return s->key_name;
 }
 
 bool secure_begins(const unsigned char first[3])

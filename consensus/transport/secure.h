@@ -34,6 +34,9 @@ void secure_limit_records(struct secure *s, uint64_t records);
 /* Has the peer proved itself? Nothing can be sent before. */
 bool secure_is_up(const struct secure *s);
 
+/* Once it is up: which key of secrets_open_table() the peer has proved. */
+const char *secure_key_name(const struct secure *s);
+
 /* Append what makes the peer hear `len` bytes. Returns 0, or < 0. */
 int secure_send(struct secure *s, const void *bytes, size_t len,
                 struct buf *send);
