@@ -145,7 +145,7 @@ void payload_idle(const struct payload *p)
     size_t len;
     void *at;
 
-    if (p->rest == RESTS) {
+    if (p != NULL && p->rest == RESTS) {
         at = pages_within(p, &len);
         (void)madvise(at, len, MADV_DONTNEED);
     }

@@ -34,7 +34,7 @@ bool payload_should_rest(const struct payload *p);
  * may call this function, which may block. */
 void payload_rest(struct payload *p, const char *folder);
 /* Call this if the payload will not be read for a while. It releases the
- * resident pages of a spilled payload. */
+ * resident pages of a spilled payload. `p` may be NULL. */
 void payload_idle(const struct payload *p);
 
 /* Some of the bytes of a payload. */

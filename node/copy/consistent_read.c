@@ -10,7 +10,7 @@ static struct consistent_read *read_of(struct copy_request *request)
     return LIST_ENTRY(request, struct consistent_read, request);
 }
 
-static void close_read(struct consistent_read *r)
+static void close_snapshot(struct consistent_read *r)
 {
     if (r->reader != NULL) {
         page_reader_close(r->reader);
@@ -20,6 +20,11 @@ static void close_read(struct consistent_read *r)
         image_source_close(r->source);
         r->source = NULL;
     }
+}
+
+static void close_read(struct consistent_read *r)
+{
+    close_snapshot(r);
     copy_release(&r->request);
     r->closed(r, r->end_rv);
 }
@@ -70,9 +75,10 @@ static bool on_granted(struct copy_request *request)
         return false;
     }
     if (r->beside_writer && db->owner != NULL &&
-        page_reader_is_ahead(r->reader, db->apply)) {
-        page_reader_close(r->reader);
-        r->reader = NULL;
+        page_reader_is_ahead(
+            r->reader != NULL ? r->reader : image_source_reader(r->source),
+            db->apply)) {
+        close_snapshot(r);
         return false;
     }
     r->page_size = apply_page_size(db->apply);

@@ -25,7 +25,7 @@ struct consistent_read {
     uint32_t check_first, check_count;
     bool finite;        /* See struct copy_request. */
     bool awaits_job;    /* The same. */
-    bool beside_writer; /* The same; `check_count` must be 0. */
+    bool beside_writer; /* The same. */
     bool before_log; /* The read may begin before the node has read its log. */
 
     /* The caller reads these. `db` is valid until `closed` returns. */

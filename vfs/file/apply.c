@@ -365,6 +365,11 @@ void apply_keep_locks(struct apply *a, bool in_store)
     }
 }
 
+void apply_keep_sidecars(struct apply *a)
+{
+    a->keeps_sidecars = true;
+}
+
 int apply_close(struct apply *a, bool checkpoint)
 {
     int err;

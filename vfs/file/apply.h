@@ -63,6 +63,9 @@ int apply_look(const char *path, struct apply **out);
  * Pass false for `in_store` if systemd is not going to start that node. Call
  * lock_keeper_start() after the last apply_close. */
 void apply_keep_locks(struct apply *a, bool in_store);
+/* Makes apply_close leave the -wal and the -shm, which a reader that may not
+ * write the directory cannot create. */
+void apply_keep_sidecars(struct apply *a);
 
 /* Lets the locks go. `checkpoint`: first write everything back into the
  * database and, if no other connection has it open, remove the -wal and the

@@ -64,6 +64,11 @@ uint32_t image_source_pages(const struct image_source *s)
     return page_reader_count(s->reader);
 }
 
+const struct page_reader *image_source_reader(const struct image_source *s)
+{
+    return s->reader;
+}
+
 static bool is_here(const struct image_source *s, uint32_t first,
                     uint32_t count)
 {

@@ -24,6 +24,7 @@ int image_source_open(struct apply *a, const struct checksum *sum,
 void image_source_close(struct image_source *s);
 
 uint32_t image_source_pages(const struct image_source *s); /* of the database */
+const struct page_reader *image_source_reader(const struct image_source *s);
 
 /* The outcome of a walk. */
 struct image_found {
