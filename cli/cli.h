@@ -16,6 +16,7 @@ struct cli_node {
     bool (*is_host_flag)(const char *name);
     int (*recover)(const struct call *c);
     int (*print_secret)(void);
+    int (*follow)(const struct call *c);
 };
 
 /* Turns `marmot -pane HOST status` into `marmot status -pane HOST`. */

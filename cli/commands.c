@@ -9,6 +9,7 @@
 #include "cli/cli.h"
 #include "cli/dashboard.h"
 #include "cli/dev/dev.h"
+#include "cli/follow/follow.h"
 #include "cli/hosting/companion/companion.h"
 #include "cli/hosting/mirror/files.h"
 #include "cli/hosting/setup.h"
@@ -317,6 +318,20 @@ const struct command commands[] = {
      .example = "shop", .run = retire_command, .most = ANY,
      .traits = CLIENT | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
      .databases = DATABASE_FIRST},
+    {"follow", "TOKEN-FILE FILE", "keep a read-only copy of one database",
+     "The follower is not a member, and needs neither root nor a "
+     "configuration. "
+     "It creates FILE, and updates it until it is stopped. Programs read FILE "
+     "with plain SQLite. TOKEN-FILE has the output of marmot follow-token.",
+     .example = "token /srv/copy/shop.db", .run = follower_command, .least = 2,
+     .most = 2},
+    {"follow-token", "[LABEL DB]",
+     "create, list or revoke tokens for followers",
+     "A token lets any number of followers read the database DB, and nothing "
+     "else. It is printed only once. LABEL is your name for it.",
+     .example = "edge shop.db > token", .run = follower_token_command,
+     .most = 2, .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_REPORTS,
+     .databases = DATABASE_SECOND},
     {"recover", "", "continue after the permanent loss of the majority",
      "Run it on the host of a stopped node. It finds the node through "
      "-raft-path, -config, -name or the host's only configuration, and asks "

@@ -29,7 +29,8 @@ enum database_arguments {
     DATABASE_NONE,
     DATABASE_FIRST,
     DATABASE_FIRST_OF_TWO, /* unless -all is given */
-    DATABASE_IN_ARCHIVE,   /* the second */
+    DATABASE_SECOND,
+    DATABASE_IN_ARCHIVE, /* the second */
     DATABASE_ALL,
 };
 

@@ -16,6 +16,8 @@ bool database_argument_is(const struct call *c, int i)
         return i == 0;
     case DATABASE_FIRST_OF_TWO:
         return i == 0 && c->argc == 2 && !c->all;
+    case DATABASE_SECOND:
+        return i == 1;
     case DATABASE_IN_ARCHIVE:
         /* The archive also knows deleted files, by their paths in -db-dir. */
         return i == 1 &&

@@ -224,11 +224,16 @@ void overview_print(const json_t *document, bool all)
 {
     const json_t *overview = json_object_get(document, "overview");
     const json_t *peers = json_object_get(document, "peers");
+    uint64_t followers =
+        show_number(json_object_get(document, "node"), "followers");
 
     if (overview == NULL) {
         return;
     }
     print_safety(overview, peers);
+    if (followers > 0) {
+        printf("followers of this node: %" PRIu64 "\n", followers);
+    }
     if (all) {
         print_totals(json_object_get(overview, "databases"));
         print_activity(json_object_get(overview, "activity"));

@@ -34,6 +34,7 @@
 #include "node/directory/folder.h"
 #include "node/directory/location.h"
 #include "node/files/file_session.h"
+#include "node/follow/followers.h"
 #include "node/hosting/import_pause.h"
 #include "node/hosting/roles.h"
 #include "node/hosting/singleton_fence.h"
@@ -179,6 +180,7 @@ static void on_accepted(void *data, struct machine_db *m,
     struct database *db = m->local;
 
     archiver_accepted(g, m, a);
+    followers_accepted(g->node, m, a);
     outcomes_accepted(g->node->outcomes, m, &g->node->env);
     if (db == NULL) {
         known_positions_accepted(g, m, &a->txn->token);

@@ -21,6 +21,7 @@
 #include "node/core/owner.h"
 #include "node/directory/folder_claim.h"
 #include "node/directory/path_lock.h"
+#include "node/follow/followers.h"
 #include "node/init.h"
 #include "node/node.h"
 #include "node/offline.h"
@@ -115,10 +116,17 @@ static bool backs_up_to_stdout(int argc, char **argv)
     return false;
 }
 
+/* A relay needs a descriptor for each of its followers. */
+static int run_follower(const struct call *c)
+{
+    process_raise_descriptors();
+    return follower_run(c);
+}
+
 static int run_command_line(int argc, char **argv)
 {
     const struct cli_node node = {node_flag_texts(), node_flag_is_of_host,
-                                  recover_run, print_secret};
+                                  recover_run, print_secret, run_follower};
 
     return cli_main(argc, argv, &node);
 }

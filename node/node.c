@@ -32,6 +32,7 @@
 #include "node/core/owner.h"
 #include "node/directory/folder.h"
 #include "node/events.h"
+#include "node/follow/followers.h"
 #include "node/import/staging.h"
 #include "node/parts.h"
 #include "node/process.h"
@@ -105,6 +106,7 @@ static int start_all(struct node *n, char *why, size_t size)
     node_conditions_log_flags(n);
     rv = changes_start(n, why, size);
     rv = rv == 0 ? archiver_start(n, why, size) : rv;
+    rv = rv == 0 ? followers_start(n, why, size) : rv;
     rv = rv == 0 ? attached_list_load(n, why, size) : rv;
     if (rv == 0) {
         file_watch_init(n);
@@ -170,6 +172,7 @@ static void init_handles(struct node *n)
 static void close_handles(struct node *n)
 {
     archiver_close(n);
+    followers_stop(n);
     changes_stop(n);
     locator_close(n);
     wake_close(n);
@@ -267,6 +270,7 @@ int node_run(const struct options *options)
     stop_panes(&n);
     close_handles(&n);
     archiver_free(&n);
+    followers_free(&n);
     free_all(&n);
     uv_loop_close(&loop);
     node_parts_close(&n);

@@ -96,6 +96,7 @@ struct node {
     unsigned n_scans;          /* So many are under way. */
     struct changes *changes;   /* It is NULL without -changes. */
     struct archiver *archiver; /* It is NULL without -archive. */
+    struct follower_member *followers; /* It is NULL without -bind-follow. */
     /* All applications were last seen to be up then (hosting/applications.h).
      */
     uint64_t applications_up_us;

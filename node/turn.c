@@ -36,6 +36,7 @@
 #include "node/files/abandoned_import.h"
 #include "node/files/expiry.h"
 #include "node/files/file_request.h"
+#include "node/follow/followers.h"
 #include "node/hosting/applications.h"
 #include "node/hosting/import_pause.h"
 #include "node/hosting/roles.h"
@@ -213,6 +214,7 @@ void node_turn(struct node *n)
     if (!list_empty(&n->backlog)) {
         step_awake(n, &n->backlog);
     }
+    followers_step(n);
     writeback_wake_next(n);
     in_step_flush(n);
     say_ready(n);

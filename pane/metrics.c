@@ -140,6 +140,8 @@ static void put_node(const struct pane_node *n, struct buf *out)
         (double)n->longest_turn_us / 1e6);
     head(out, "marmot_sessions", "gauge", "Connections of applications.");
     put(out, "marmot_sessions %u\n", n->sessions);
+    head(out, "marmot_followers", "gauge", "Followers that this node serves.");
+    put(out, "marmot_followers %u\n", n->followers);
     head(out, "marmot_log_bytes", "gauge", "Bytes of all logs held here.");
     put(out, "marmot_log_bytes %" PRIu64 "\n", n->log_bytes);
     head(out, "marmot_log_max_bytes", "gauge", "Bound of marmot_log_bytes.");

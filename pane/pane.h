@@ -21,6 +21,8 @@
 
 struct conditions;
 struct pane_application;
+struct pane_token;
+struct pane_token_request;
 struct summary;
 struct node; /* what is shown; never looked into here */
 struct pane;
@@ -55,6 +57,7 @@ struct pane_node {
     uint64_t cluster_databases; /* This includes those that the node does not
                                    host. */
     unsigned shards, sessions;
+    unsigned followers;     /* This node serves so many. */
     unsigned single_copies; /* So many databases are on one disk. */
     bool growing;           /* shards are being added, */
     unsigned to_move;       /* and so many databases have to go to others */
@@ -368,6 +371,14 @@ struct pane_source {
     /* Does the same for one database. Returns 0 if its file has those commits,
      * ERR_BUSY if a later call may succeed, or another ERR_*. */
     int (*database_fresh)(struct node *n, const char *name, uint64_t boot_us);
+    /* Advances a request about the tokens of followers (pane/follow_tokens.h).
+     * Returns 0 when it is done, ERR_BUSY if a later call may finish it, or
+     * another error. Each error comes with a line in `why`. */
+    int (*token_step)(struct node *n, struct pane_token_request *r, char *why,
+                      size_t size);
+    void (*tokens)(struct node *n,
+                   void (*each)(void *arg, const struct pane_token *t),
+                   void *arg);
     /* Borrowed until the loop goes on. */
     const struct pane_recent *(*recent)(struct node *n);
     /* The newest first. */

@@ -50,6 +50,9 @@ static const struct row {
     {"/start/", ROUTE_START, NAME, ROUTE_WRITES},
     {"/drill/", ROUTE_DRILL, NAME, ROUTE_WRITES},
     {"/archive/", ROUTE_ARCHIVE, NAME, ROUTE_WRITES},
+    {"/follow-tokens", ROUTE_TOKENS, NOTHING, ROUTE_READS_PRIVATE},
+    {"/follow-tokens/create/", ROUTE_TOKEN_CREATE, NAME, ROUTE_WRITES},
+    {"/follow-tokens/revoke/", ROUTE_TOKEN_REVOKE, NAME, ROUTE_WRITES},
 };
 
 #define ROUTES (sizeof routes / sizeof routes[0])

@@ -37,8 +37,11 @@ enum route_kind {
     ROUTE_DRILL,      /* ?token= */
     ROUTE_SWITCHOVER, /* ?to=&generation= */
     ROUTE_RESTORED,   /* ?path= */
-    ROUTE_RENAME,     /* ?to= */
-    ROUTE_SHARDS      /* ?to= */
+    ROUTE_TOKENS,
+    ROUTE_TOKEN_CREATE, /* ?database=&from= */
+    ROUTE_TOKEN_REVOKE,
+    ROUTE_RENAME, /* ?to= */
+    ROUTE_SHARDS  /* ?to= */
 };
 
 /* The zero value is the strictest, so a route is closed until it is opened. */

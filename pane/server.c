@@ -16,6 +16,7 @@
 #include "pane/document.h"
 #include "pane/download.h"
 #include "pane/follow.h"
+#include "pane/follow_tokens.h"
 #include "pane/health_age.h"
 #include "pane/metrics.h"
 #include "pane/page.h"
@@ -37,6 +38,7 @@ struct request {
     struct verifying *verifying;
     struct changing *changing;
     struct age_check *age_check;
+    struct token_call *token_call;
 };
 
 static const char *header(struct MHD_Connection *c, const char *name)
@@ -228,6 +230,10 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
     case ROUTE_PROMOTE:
     case ROUTE_DEMOTE:
         return changes_role(p, c, r);
+    case ROUTE_TOKENS:
+    case ROUTE_TOKEN_CREATE:
+    case ROUTE_TOKEN_REVOKE:
+        return follow_tokens_serve(p, c, r, &request->token_call);
     case ROUTE_ARCHIVE:
         return archive_request(p->options.source, c, r->name);
     case ROUTE_ATTACH:
@@ -385,6 +391,7 @@ static void on_completed(void *cls, struct MHD_Connection *c, void **state,
     }
     if (request != NULL) {
         health_age_free(request->age_check);
+        follow_tokens_free(request->token_call);
     }
     free(request);
     *state = NULL;

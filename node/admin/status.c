@@ -29,6 +29,7 @@
 #include "node/copy/redundancy.h"
 #include "node/core/catalog.h"
 #include "node/core/disks.h"
+#include "node/follow/followers.h"
 #include "node/hosting/application_status.h"
 #include "node/hosting/applications.h"
 #include "node/hosting/singleton_commands.h"
@@ -69,6 +70,7 @@ static void see_node(struct node *n, struct pane_node *out)
     out->growing = shards_active(n);
     out->to_move = shards_to_move(n);
     out->sessions = n->n_sessions;
+    out->followers = followers_count(n);
     out->single_copies = redundancy_single_copies(n, NULL, 0);
     out->log_bytes_max = o->max_log_bytes;
     out->pane_expires = n->watch->pane_files.expires;
@@ -220,6 +222,8 @@ static void fill_source(struct node *n)
         .archive_now = archiver_now,
         .fresh = freshness_of_node,
         .database_fresh = freshness_of_database,
+        .token_step = followers_token_step,
+        .tokens = followers_tokens_see,
         .conditions = node_conditions,
         .recent = see_recent,
         .events = see_events,

@@ -2,7 +2,7 @@
  *
  *   DESCRIPTORS_OWN   the Raft store, peers, the control pane and short uses
  *   L / 16            connections of programs, and databases in use
- *   L / 16            the same, or databases that other nodes have created
+ *   L / 16            the same, followers, or databases from other nodes
  *   the rest          DESCRIPTORS_IDLE for each database */
 #include "node/catalog/descriptors.h"
 
@@ -184,6 +184,11 @@ void descriptors_tick(struct node *n)
 static uint64_t share(uint64_t all, uint64_t kept, unsigned each)
 {
     return all > kept ? (all - kept) / each : 0;
+}
+
+uint64_t descriptors_spare(const struct node *n)
+{
+    return n->limits.files / RESERVE_PARTS;
 }
 
 /* Returns how many databases the node may host, and describes the limit. */

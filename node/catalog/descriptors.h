@@ -38,6 +38,9 @@ void descriptors_checked(struct database *db);
 bool descriptors_refuse(const struct node *n, const char *name, bool exists,
                         char *why, size_t size);
 
+/* Returns how many descriptors the connections of followers may use. */
+uint64_t descriptors_spare(const struct node *n);
+
 /* Reports every limit that is 90% used. */
 void descriptors_conditions(const struct node *n, struct conditions *found);
 

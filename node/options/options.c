@@ -23,6 +23,10 @@ static int check_witness(struct parse *p)
                            "use -role voter",
                            o->n_dbs > 0 ? "-db-path" : "-db-dir");
     }
+    if (o->witness && o->follow[0] != '\0') {
+        return options_bad(
+            p, "a witness has no database for followers: remove -bind-follow");
+    }
     if (o->witness && o->raft_path[0] == '\0') {
         return options_bad(
             p, "a witness needs a directory for its log: add -raft-path DIR");

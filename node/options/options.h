@@ -106,6 +106,7 @@ struct options {
     struct archive_options archive;
     char pane[ADDRESS_MAX];
     char monitor[ADDRESS_MAX]; /* This is empty without -bind-monitor. */
+    char follow[ADDRESS_MAX];  /* This is empty without -bind-follow. */
     uint64_t stop_delay_ms;
     char exec[EXEC_BYTES_MAX]; /* This is "" without -exec. */
     uint32_t database_metrics;

@@ -327,6 +327,11 @@ const struct node_flag node_flags[] = {
       "plain HTTP, and shows the names and paths of databases."},
      ADDRESS_OR_NONE(monitor, "6011"),
      .of_host = true},
+    {{"bind-follow", "HOST:PORT", "none", "serve followers here",
+      "Connections are encrypted, and need a token of marmot follow-token. The "
+      "usual port is 8612. A witness refuses this flag."},
+     ADDRESS_OR_NONE(follow, "8612"),
+     .of_host = true},
     {{"stop-delay", "DURATION", "0",
       "how long /health reports 503 before the node stops",
       "The node works normally meanwhile. Set it to more than your load "

@@ -1,0 +1,225 @@
+/* Creates, revokes and lists the tokens of followers, for the control pane.
+ *
+ * The pane repeats a step until the request is done. A step first confirms
+ * shard 0, so a member that lags neither lists a revoked token nor misses a new
+ * one. It then proposes the change until the table shows it. */
+#include <errno.h>
+#include <openssl/rand.h>
+#include <stdio.h>
+
+#include "base/addresses.h"
+#include "base/err.h"
+#include "base/log.h"
+#include "follow/token_text.h"
+#include "node/core/catalog.h"
+#include "node/core/features.h"
+#include "node/follow/followers.h"
+#include "node/sessions/freshness.h"
+#include "node/sessions/read_index.h"
+#include "pane/follow_tokens.h"
+#include "replication/lease/lease.h"
+#include "wire/features.h"
+
+/* A proposal can be lost, or lose against another change. */
+#define PROPOSE_AGAIN_US 250000u
+
+_Static_assert(PANE_TOKEN_TEXT_BYTES >= FOLLOWER_TOKEN_TEXT_BYTES,
+               "a request holds any token");
+
+static const struct follower_tokens *live_tokens(const struct node *n)
+{
+    return &n->group[0].machine.tokens;
+}
+
+static int propose(struct node *n, struct pane_token_request *r,
+                   const struct follower_token *token)
+{
+    const struct entry_follower_token e = {
+        .base = live_tokens(n)->version,
+        .revokes = r->action == PANE_TOKEN_REVOKE,
+        .token = *token};
+    uint64_t now = lease_clock_us(&n->env);
+    struct buf out;
+
+    r->id = token->id;
+    if (now >= r->propose_us) {
+        r->propose_us = now + PROPOSE_AGAIN_US;
+        buf_init(&out, PACKET_BYTES_MAX);
+        (void)entry_encode_follower_token(&e, &out);
+        (void)propose_entry(&n->env, 0, &out);
+    }
+    return ERR_BUSY;
+}
+
+/* ---- creating ------------------------------------------------------------ */
+
+/* Members do not know each other's flags, so all are assumed to use one port.
+ */
+static void list_members(const struct node *n, struct follower_sources *out)
+{
+    const struct registry *registry = &n->group[0].machine.registry;
+    char host[ADDRESS_MAX];
+    const char *port = address_split(n->options->follow, host);
+
+    out->count = 0;
+    for (unsigned i = 0; i < registry->n && out->count < FOLLOWER_SOURCES_MAX;
+         i++) {
+        const char *address = registry->members[i].info.address;
+
+        if (!registry->members[i].leaving) {
+            snprintf(out->address[out->count++], ADDRESS_MAX, "%.*s:%s",
+                     (int)(address_split(address, host) - 1 - address), address,
+                     port);
+        }
+    }
+}
+
+static int find_sources(const struct node *n, const char *from,
+                        struct follower_sources *out, char *why, size_t size)
+{
+    if (from == NULL && n->options->follow[0] == '\0') {
+        snprintf(why, size,
+                 "this node serves no followers. Restart it with -bind-follow "
+                 ":" FOLLOWER_PORT ", or name the sources with -from");
+        return ERR_MISMATCH;
+    }
+    if (from == NULL) {
+        list_members(n, out);
+        return out->count > 0 ? 0 : ERR_BUSY;
+    }
+    if (!follower_sources_parse(from, out)) {
+        snprintf(why, size, "-from must be 1 to %u HOST:PORT, with commas",
+                 FOLLOWER_SOURCES_MAX);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+static int check_new(struct node *n, const struct pane_token_request *r,
+                     char *why, size_t size)
+{
+    const struct follower_tokens *live = live_tokens(n);
+
+    if (!features_enabled(n, FEATURE_FOLLOWERS)) {
+        snprintf(why, size,
+                 "not all members are known to support followers. Start all "
+                 "members, and upgrade those with an earlier version");
+        return ERR_BUSY;
+    }
+    if (follower_tokens_find_label(live, r->label) != NULL) {
+        snprintf(why, size,
+                 "the label %s is in use. Choose another, or run marmot "
+                 "follow-token -revoke %s",
+                 r->label, r->label);
+        return ERR_MISMATCH;
+    }
+    if (live->count >= FOLLOWER_TOKENS_MAX) {
+        snprintf(why, size,
+                 "the cluster has %u tokens, which is the limit. Revoke one; "
+                 "any number of followers can share a token",
+                 FOLLOWER_TOKENS_MAX);
+        return ERR_MISMATCH;
+    }
+    if (catalog_lookup(n, r->database) != NULL) {
+        return 0;
+    }
+    return freshness_of_database(n, r->database, r->since_us) == ERR_NOT_FOUND
+               ? catalog_report_unknown(n, "the cluster", r->database, why,
+                                        size)
+               : ERR_BUSY;
+}
+
+/* Each proposal has the request's id and a new key. At most one is accepted. */
+static int make_token(const struct pane_token_request *r,
+                      struct follower_token *out)
+{
+    *out = (struct follower_token){.id = r->id};
+    snprintf(out->label, sizeof out->label, "%s", r->label);
+    snprintf(out->database, sizeof out->database, "%s", r->database);
+    while (out->id == 0) {
+        if (RAND_bytes((uint8_t *)&out->id, sizeof out->id) != 1) {
+            return ERR_IO;
+        }
+    }
+    return RAND_bytes(out->key, sizeof out->key) == 1 ? 0 : ERR_IO;
+}
+
+static int create(struct node *n, struct pane_token_request *r, char *why,
+                  size_t size)
+{
+    const struct follower_token *stored =
+        follower_tokens_find(live_tokens(n), r->id);
+    struct follower_sources sources;
+    struct follower_token token;
+    int rv = find_sources(n, r->from, &sources, why, size);
+
+    if (rv == 0 && stored != NULL) {
+        follower_token_format(stored, &sources, r->text);
+        log_info("token_created", "label=%s db=%s", r->label, r->database);
+        return 0;
+    }
+    if (!follower_label_valid(r->label) || r->database == NULL ||
+        strlen(r->database) > DB_NAME_MAX || !db_name_valid(r->database)) {
+        snprintf(why, size,
+                 "a token needs the name of a database, and a label of 1 to %d "
+                 "of the characters A-Z a-z 0-9 . _ -",
+                 FOLLOWER_LABEL_MAX);
+        return -EINVAL;
+    }
+    rv = rv != 0 ? rv : check_new(n, r, why, size);
+    rv = rv != 0 ? rv : make_token(r, &token);
+    return rv != 0 ? rv : propose(n, r, &token);
+}
+
+/* ---- requests ------------------------------------------------------------ */
+
+static int revoke_token(struct node *n, struct pane_token_request *r, char *why,
+                        size_t size)
+{
+    const struct follower_token *token =
+        r->id == 0 ? follower_tokens_find_label(live_tokens(n), r->label)
+                   : follower_tokens_find(live_tokens(n), r->id);
+
+    if (token != NULL) {
+        return propose(n, r, token);
+    }
+    if (r->id == 0) {
+        snprintf(why, size,
+                 "no token has the label %s; see marmot follow-token -list",
+                 r->label);
+        return ERR_NOT_FOUND;
+    }
+    log_info("token_revoked", "label=%s", r->label);
+    return 0;
+}
+
+int followers_token_step(struct node *n, struct pane_token_request *r,
+                         char *why, size_t size)
+{
+    snprintf(why, size,
+             "this node cannot reach a majority of the voters. Check marmot "
+             "status, and then marmot follow-token -list");
+    if (r->since_us == 0) {
+        r->since_us = lease_clock_us(&n->env);
+    }
+    if (n->stopping || n->groups == NULL ||
+        !read_index_confirm(&n->group[0], r->since_us, NULL)) {
+        return ERR_BUSY;
+    }
+    if (r->action == PANE_TOKEN_CREATE) {
+        return create(n, r, why, size);
+    }
+    return r->action == PANE_TOKEN_REVOKE ? revoke_token(n, r, why, size) : 0;
+}
+
+void followers_tokens_see(struct node *n,
+                          void (*each)(void *arg, const struct pane_token *t),
+                          void *arg)
+{
+    const struct follower_tokens *live = live_tokens(n);
+
+    for (unsigned i = 0; i < live->count; i++) {
+        each(arg,
+             &(struct pane_token){live->all[i].label, live->all[i].database});
+    }
+}

@@ -1,0 +1,320 @@
+/* upstream.h has the states. Every failure passes through fail(), which names
+ * the source and the remedy, and schedules the next attempt. */
+#include "node/follow/upstream.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <stdlib.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+
+#include "base/err.h"
+#include "follow/follower.h"
+#include "node/follow/packets.h"
+
+#define WAIT_MS_MIN 20u
+#define WAIT_MS_MAX 4000u
+#define TOKEN_FILE_BYTES_MAX (2 * FOLLOWER_TOKEN_TEXT_BYTES)
+#define WHY_BYTES 1024
+
+static unsigned random_number(void)
+{
+    unsigned number = 0;
+
+    (void)!getrandom(&number, sizeof number, 0);
+    return number;
+}
+
+/* ---- the token ----------------------------------------------------------- */
+
+static int read_text(const char *path, char text[TOKEN_FILE_BYTES_MAX])
+{
+    FILE *f = fopen(path, "re");
+    int rv;
+
+    if (f == NULL) {
+        return -errno;
+    }
+    text[fread(text, 1, TOKEN_FILE_BYTES_MAX - 1, f)] = '\0';
+    rv = ferror(f) ? -errno : 0;
+    fclose(f);
+    return rv;
+}
+
+/* The token stays as it was on failure. */
+static int read_token(struct follower_upstream *u, char *why, size_t size)
+{
+    char text[TOKEN_FILE_BYTES_MAX];
+    const char *defect;
+    int rv = read_text(u->token_path, text);
+
+    if (rv != 0) {
+        snprintf(why, size,
+                 "cannot read the token in %s: %s. Save the output of marmot "
+                 "follow-token there, and let this user read it",
+                 u->token_path, err_str(rv));
+        return rv;
+    }
+    defect = follower_token_parse(text, &u->token, &u->sources);
+    if (defect != NULL) {
+        snprintf(why, size, "%s: %s", u->token_path, defect);
+        return ERR_CORRUPT;
+    }
+    if (u->from != NULL) {
+        follower_sources_parse(u->from, &u->sources);
+    }
+    return 0;
+}
+
+/* A pipe can be read only once. A file that is being replaced may be missing or
+ * incomplete for a moment, so a failure keeps the previous token. */
+static void reread_token(struct follower_upstream *u)
+{
+    char why[WHY_BYTES];
+    struct stat st;
+
+    if (stat(u->token_path, &st) == 0 && S_ISREG(st.st_mode)) {
+        (void)read_token(u, why, sizeof why);
+    }
+}
+
+int follower_upstream_open(struct follower_upstream *u, const char *token_path,
+                           const char *from, char *why, size_t size)
+{
+    memset(u, 0, sizeof *u);
+    u->token_path = token_path;
+    u->from = from;
+    u->attempts = random_number();
+    return read_token(u, why, size);
+}
+
+/* ---- failures ------------------------------------------------------------ */
+
+unsigned follower_upstream_index(const struct follower_upstream *u)
+{
+    return u->attempts % u->sources.count;
+}
+
+static void end_attempt(struct follower_upstream *u)
+{
+    if (u->lookup != NULL) {
+        detached_forget(u->lookup);
+    }
+    if (u->conn != NULL) {
+        conn_close(u->conn);
+    }
+    secrets_close(u->secrets);
+    u->lookup = NULL;
+    u->conn = NULL;
+    u->conns.secrets = u->secrets = NULL;
+}
+
+static void on_timer(uv_timer_t *timer);
+
+void follower_upstream_drop(struct follower_upstream *u)
+{
+    uint64_t ms = backoff_next(&u->backoff_ms, WAIT_MS_MIN, WAIT_MS_MAX);
+
+    end_attempt(u);
+    uv_timer_start(&u->timer, on_timer, ms - random_number() % (ms / 2), 0);
+}
+
+void follower_upstream_succeeded(struct follower_upstream *u)
+{
+    backoff_reset(&u->backoff_ms);
+}
+
+static void fail(struct follower_upstream *u, const char *what,
+                 const char *remedy)
+{
+    char why[WHY_BYTES];
+
+    snprintf(why, sizeof why, "cannot follow %s from %s: %s. %s",
+             u->token.database, u->sources.address[follower_upstream_index(u)],
+             what, remedy);
+    follower_upstream_drop(u);
+    u->events.failed(u->events.data, why);
+}
+
+static void fail_to_reach(struct follower_upstream *u, const char *what)
+{
+    fail(u, what,
+         "Check that the source runs with -bind-follow and that this host can "
+         "reach it, or name other sources with -from");
+}
+
+#define NEW_TOKEN                                                             \
+    "Create a token with marmot follow-token, and save it in the follower's " \
+    "token file"
+#define SAME_VERSION "Use the same version of Marmot on both hosts"
+
+static void take_refusal(struct follower_upstream *u, enum follower_refusal why)
+{
+    static const struct {
+        const char *what, *remedy;
+    } texts[] = {
+        [FOLLOWER_REVOKED] = {"the token has been revoked", NEW_TOKEN},
+        [FOLLOWER_SOURCE_FULL] =
+            {"the source has reached its limit of followers",
+             "Add a source or a relay"},
+        [FOLLOWER_NO_DATABASE] =
+            {"the source has no database of that name, or it is still empty",
+             "Check marmot list there. After a rename, create a token for the "
+             "new name"},
+        [FOLLOWER_NO_MAJORITY] =
+            {"the source cannot confirm that its copy is current",
+             "Check marmot status there, or the /health of a relay"},
+        [FOLLOWER_UNREADABLE] = {"the source cannot read its copy now",
+                                 "Check marmot status there"},
+        [FOLLOWER_BAD_REQUEST] = {
+            "the source does not understand this follower", SAME_VERSION}};
+
+    if (why < FOLLOWER_REVOKED || why > FOLLOWER_BAD_REQUEST) {
+        why = FOLLOWER_BAD_REQUEST;
+    }
+    if (why == FOLLOWER_REVOKED) {
+        u->events.revoked(u->events.data);
+    }
+    fail(u, texts[why].what, texts[why].remedy);
+}
+
+/* ---- the connection ------------------------------------------------------ */
+
+static void on_connected(struct conn *conn)
+{
+    struct follower_upstream *u = conn->set->data;
+
+    conn_become(conn, CONN_UP);
+    u->events.connected(u->events.data);
+}
+
+static void on_packet(struct conn *conn, const struct packet *packet)
+{
+    struct follower_upstream *u = conn->set->data;
+    struct follower_message m;
+
+    if (!follower_packet_is_message(packet) ||
+        follower_message_decode(packet->payload, packet->len, &m) != 0) {
+        fail(u, "the source has sent an unknown message", SAME_VERSION);
+    } else if (m.type == FOLLOWER_REFUSED) {
+        take_refusal(u, m.refusal);
+    } else {
+        u->events.message(u->events.data, &m);
+    }
+}
+
+static void on_lost(struct conn *conn, int code, const char *why)
+{
+    struct follower_upstream *u = conn->set->data;
+
+    if (code == ERR_MISMATCH && !secure_is_up(conn->secure)) {
+        fail(u,
+             "the source does not accept the token. It is revoked or from "
+             "another cluster, or the port is not that of -bind-follow",
+             NEW_TOKEN);
+    } else {
+        fail_to_reach(u, code == UV_EOF ? "the connection was closed" : why);
+    }
+}
+
+static void on_freed(struct conn_set *set)
+{
+    if (set->count == 0) {
+        buf_close(&set->raw);
+    }
+}
+
+static void dial(struct follower_upstream *u, const struct sockaddr_storage *to)
+{
+    struct key key;
+    int rv;
+
+    follower_key_of(&u->token, &key);
+    rv = secrets_open_key(&key, &u->secrets);
+    u->conns.secrets = u->secrets;
+    if (rv == 0) {
+        rv = conn_dial(&u->conns, to, FOLLOWER_SILENCE_MS, false, &u->conn);
+    }
+    if (rv != 0) {
+        fail_to_reach(u, err_str(rv));
+    }
+}
+
+static void on_resolved(void *data, int status,
+                        const struct sockaddr_storage *found, unsigned count)
+{
+    struct follower_upstream *u = data;
+
+    u->lookup = NULL;
+    if (count == 0) {
+        fail_to_reach(u, gai_strerror(status));
+    } else {
+        dial(u, &found[u->attempts / u->sources.count % count]);
+    }
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct follower_upstream *u = timer->data;
+    struct sockaddr_storage literal;
+    struct address address;
+    int rv;
+
+    reread_token(u);
+    u->attempts++;
+    rv =
+        address_parse(u->sources.address[follower_upstream_index(u)], &address);
+    if (rv == 0 && address_literal(&address, &literal) == 0) {
+        dial(u, &literal);
+        return;
+    }
+    if (rv == 0) {
+        rv = lookup_start(timer->loop, &address, on_resolved, u, &u->lookup);
+    }
+    if (rv != 0) {
+        fail_to_reach(u, err_str(rv));
+    }
+}
+
+void follower_upstream_send(struct follower_upstream *u,
+                            const struct follower_message *m)
+{
+    follower_packet_send(u->conn, m);
+}
+
+static void on_flush(uv_prepare_t *flush)
+{
+    conn_set_flush(flush->data);
+}
+
+void follower_upstream_start(struct follower_upstream *u, uv_loop_t *loop,
+                             const struct follower_upstream_events *events)
+{
+    static const struct conn_events conn_events = {on_connected, on_packet,
+                                                   on_lost};
+
+    u->events = *events;
+    u->conns = (struct conn_set){.loop = loop,
+                                 .data = u,
+                                 .events = &conn_events,
+                                 .timing.dead_ms = FOLLOWER_SILENCE_MS,
+                                 .gone = on_freed};
+    buf_init(&u->conns.raw, CONN_READ_BYTES);
+    list_init(&u->conns.all);
+    list_init(&u->conns.unsent);
+    uv_idle_init(loop, &u->conns.awake);
+    uv_prepare_init(loop, &u->flush);
+    u->flush.data = &u->conns;
+    uv_prepare_start(&u->flush, on_flush);
+    uv_timer_init(loop, &u->timer);
+    u->timer.data = u;
+    uv_timer_start(&u->timer, on_timer, 0, 0);
+}
+
+void follower_upstream_stop(struct follower_upstream *u)
+{
+    end_attempt(u);
+    uv_close((uv_handle_t *)&u->timer, NULL);
+    uv_close((uv_handle_t *)&u->flush, NULL);
+    uv_close((uv_handle_t *)&u->conns.awake, NULL);
+}

@@ -1,0 +1,160 @@
+"""Clusters that serve followers, and `marmot follow` processes."""
+
+import http.client
+import json
+import pathlib
+import re
+import sqlite3
+import subprocess
+
+import marmot
+from case import ROWS, Case
+from marmot import DEADLINE, eventually
+from node_process import NodeProcess, problems, require_none
+from ports import free_port
+
+import pane
+
+BLOBS = "CREATE TABLE blobs(id INTEGER PRIMARY KEY, data)"
+
+
+def fill_blobs(megabytes):
+    """Returns a statement that adds so much random data to the table blobs."""
+    return (
+        "WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c"
+        f" WHERE i < {int(megabytes * 256)})"
+        " INSERT INTO blobs(data) SELECT randomblob(4000) FROM c"
+    )
+
+
+def serve_followers(node):
+    """Gives every later start of the node -bind-follow, at node.follow."""
+    command = node.command
+    node.follow = f"127.0.0.1:{free_port()}"
+    node.command = lambda *extra: command("-bind-follow", node.follow, *extra)
+
+
+def create_token(cluster, label, name="main"):
+    """Returns the path of a new token that names all nodes."""
+    sources = ",".join(node.follow for node in cluster.nodes)
+    node = next(node for node in cluster.nodes if node.running())
+    done = pane.command("follow-token", "-from", sources, label, name, node=node)
+    if done.returncode != 0:
+        raise AssertionError(done.stdout)
+    path = cluster.folder / f"{label}.token"
+    path.write_text(done.stdout)
+    return path
+
+
+class Follower:
+    """One follower's directory, and the process that may be running there."""
+
+    def __init__(self, directory, token, *flags, monitor=True):
+        self.directory = pathlib.Path(directory)
+        self.directory.mkdir(exist_ok=True)
+        self.path, self.token = self.directory / "copy.db", token
+        self.log_path = self.directory.with_suffix(".log")
+        self.port = free_port() if monitor else None
+        self.flags = list(flags)
+        if monitor:
+            self.flags += ["-bind-monitor", f"127.0.0.1:{self.port}"]
+        self.prefix, self.env = [], {}
+        self.process, self.processes, self.mark = None, [], 0
+
+    def command(self):
+        return [*self.prefix, marmot.MARMOT, "follow", *self.flags, self.token, self.path]
+
+    def start(self):
+        with open(self.log_path, "a") as log:
+            self.mark = log.tell()
+            self.process = NodeProcess(
+                self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                env=marmot.environment(False, "nodes", **self.env))
+        self.processes.append(self.process)
+        return self
+
+    def log(self):
+        """Returns what was logged since the last start."""
+        return self.log_path.read_bytes()[self.mark:].decode()
+
+    def wait_log(self, pattern, timeout=DEADLINE):
+        eventually(lambda: re.search(pattern, self.log()) or self.process.poll() is not None,
+                   timeout)
+        if not re.search(pattern, self.log()):
+            raise AssertionError(f"the follower did not log {pattern!r}:\n{self.log()}")
+        return self
+
+    def wait_following(self, timeout=DEADLINE):
+        return self.wait_log(r"\bfollowing db=", timeout)
+
+    def stop(self):
+        self.process.terminate()
+        return self.process.wait(DEADLINE)
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def close(self):
+        if self.process is not None:
+            self.kill()
+            require_none(problems("a follower", self.processes, self.log_path.read_text()))
+
+    def get(self, path):
+        """Returns the status and the body of a request to the monitor."""
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=DEADLINE)
+        try:
+            connection.request("GET", path)
+            answer = connection.getresponse()
+            return answer.status, answer.read().decode()
+        finally:
+            connection.close()
+
+    def health(self, query=""):
+        status, body = self.get("/health" + query)
+        return {"code": status, **json.loads(body)}
+
+    def metric(self, name):
+        return float(re.search(rf"^marmot_{name} (\S+)$", self.get("/metrics")[1], re.MULTILINE)[1])
+
+    def read(self, statement):
+        """Returns the rows, or the error if the file cannot be read."""
+        try:
+            return marmot.read_plain(self.path, statement)
+        except sqlite3.OperationalError as error:
+            return error
+
+
+class FollowerCase(Case):
+    def sources(self, n=1, script=f"{ROWS}; {BLOBS}", **options):
+        """Returns a running cluster whose nodes all serve followers."""
+        cluster = self.cluster(n, start=False, **options)
+        for name in cluster.databases:
+            marmot.make_database(cluster[1].path(name), script)
+        return self.serve(cluster)
+
+    def serve(self, cluster):
+        for node in cluster.nodes:
+            serve_followers(node)
+        return cluster.start()
+
+    def follower(self, cluster, token, *flags, name="follower"):
+        """Returns a follower that is not started."""
+        follower = Follower(cluster.folder / name, token, *flags)
+        self.addCleanup(follower.close)
+        return follower
+
+    def following(self, cluster, *flags):
+        """Returns a follower of `main` that has its first copy."""
+        token = create_token(cluster, "edge")
+        return self.follower(cluster, token, *flags).start().wait_following()
+
+    def assertCopies(self, follower, node, name="main"):
+        """The follower comes to have the node's bytes."""
+        def is_same():
+            try:
+                return marmot.pages(follower.path) == marmot.pages(node.path(name))
+            except (sqlite3.OperationalError, MemoryError):
+                return False
+
+        self.assertTrue(eventually(is_same), follower.log())
