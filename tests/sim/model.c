@@ -302,7 +302,8 @@ static void check_accounts(struct sim *s, const struct model_db *m,
 {
     const struct file_state *now = &m->now;
 
-    if (pages_counter(now) != pages_counter(old) + 1) {
+    if (pages_counter(now) !=
+        (s->undo != NULL ? pages_counter(s->undo) : pages_counter(old) + 1)) {
         violation(s,
                   "%s: transaction %" PRIu64
                   " was not built on its base: the "

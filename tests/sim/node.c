@@ -22,6 +22,7 @@
 #include "node/transfer/transfers.h"
 #include "replication/copy/log_tail.h"
 #include "tests/sim/file_faults.h"
+#include "tests/sim/followers.h"
 #include "tests/sim/process.h"
 #include "tests/sim/sim.h"
 
@@ -510,6 +511,7 @@ void node_boot(struct sim_node *n)
     assert(rv == 0);
     n->node.transfers->pace.bytes_per_s = n->sim->plan.image_rate;
     change_env(n);
+    followers_node_boot(n);
     start_databases(n);
     start_groups(n);
     process_run(n);
@@ -565,6 +567,7 @@ static void close_files(struct sim_node *n)
 static void bury(struct sim_node *n)
 {
     close_files(n);
+    followers_node_bury(n);
     process_free(n);
     if (descriptors_open(n) > 0) {
         violation(n->sim, "node %u leaks a descriptor", n->number + 1);

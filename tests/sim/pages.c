@@ -184,6 +184,13 @@ void guest_write(struct guest *g)
     }
     g->n_changed = 0;
     g->has_unwritten = false;
+    if (g->node->sim->undo != NULL) {
+        *f = *g->node->sim->undo;
+        for (uint32_t number = 1; number <= f->pages; number++) {
+            change(g, number);
+        }
+        return;
+    }
     change(g, 1);
     if (f->pages == 0) {
         clear(f);

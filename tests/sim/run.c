@@ -7,6 +7,7 @@
 #include "consensus/event/core.h"
 #include "replication/database.h"
 #include "tests/sim/file_faults.h"
+#include "tests/sim/followers.h"
 #include "tests/sim/guest.h"
 #include "tests/sim/process.h"
 #include "tests/sim/singleton.h"
@@ -113,6 +114,7 @@ struct sim *sim_new(const struct sim_plan *plan)
     for (unsigned i = 0; i < s->n_nodes; i++) {
         node_init(s, i);
     }
+    followers_world_new(s);
     return s;
 }
 
@@ -123,6 +125,7 @@ void sim_free(struct sim *s)
             node_kill(&s->nodes[i], false);
         }
     }
+    followers_world_free(s);
     guests_forget_events(s);
     for (unsigned i = 0; i < s->n_nodes; i++) {
         for (unsigned k = 0; k < SIM_DBS; k++) {
@@ -414,6 +417,7 @@ static void go(struct sim *s)
     if (sim_pass(s, 5 * SECOND)) {
         check_short(s);
     }
+    followers_settle(s);
     hang_a_leader(s);
     if (!drained(s, DRAIN_US)) {
         check_explain(s);

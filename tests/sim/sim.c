@@ -10,6 +10,7 @@
  * --many does that with 12 writers on each node;
  * --checkpoints adds programs' checkpoints, unwritten pages and role changes;
  * --singleton adds a singleton, and --mirror one with mirrored files;
+ * --followers adds followers and relays;
  * --exemptions lists the checks' exemptions, and how many runs used each;
  * --deny=NAME makes the checks fail where they would use that exemption;
  * --mutant=N and --off=N make the mistakes of enum sim_mutant and take out the
@@ -79,6 +80,8 @@ static void print_report(uint64_t seed, const struct sim_report *r)
     }
     printf(" singleton=%" PRIu64 "+%" PRIu64 "+%" PRIu64, r->instances,
            r->instance_commits, r->stale);
+    printf(" followers=%" PRIu64 "+%" PRIu64 "+%" PRIu64, r->followed,
+           r->sweeps, r->revocations);
     printf(" uploads=%" PRIu64, r->uploads);
     printf(" imports=%" PRIu64 " backups=%" PRIu64 "%s%s\n", r->imports,
            r->backups, r->violated ? ": " : "", r->violated ? r->why : "");
@@ -96,6 +99,7 @@ static void add_options(struct sim_plan *plan, const struct sim_plan *extra)
     /* A demotion beside a witness leaves one host, which cannot write. */
     plan->refuse_single_copy =
         extra->refuse_single_copy && !(plan->witness && plan->checkpoints);
+    plan->followers = extra->followers;
     plan->far_names = extra->far_names;
     plan->pauses = plan->pauses || extra->pauses;
     plan->bursts = plan->bursts || extra->bursts;
@@ -128,6 +132,7 @@ static void read_option(const char *word, struct sim_plan *extra)
     extra->checkpoints |= strcmp(word, "--checkpoints") == 0;
     extra->singleton |= strcmp(word, "--singleton") == 0;
     extra->mirror |= strcmp(word, "--mirror") == 0;
+    extra->followers |= strcmp(word, "--followers") == 0;
     extra->pauses |= strcmp(word, "--pauses") == 0;
     extra->bursts |= strcmp(word, "--bursts") == 0;
     if (strcmp(word, "--many") == 0) {

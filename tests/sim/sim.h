@@ -110,6 +110,7 @@ enum sim_mutant {
     MUTANT_STAMP_UNREAD,    /* A node stamps without reading the role again. */
     MUTANT_NO_FORMER_NAMES, /* See mutants_names.c. */
     MUTANT_NO_FILES_WAIT,   /* See mirror.c. */
+    MUTANT_SERVE_UNCONFIRMED, /* A source answers before it has confirmed. */
 };
 
 struct sim_plan {
@@ -133,6 +134,7 @@ struct sim_plan {
     bool checkpoints;
     bool singleton; /* Some sessions belong to a singleton (singleton.h). */
     bool mirror;    /* That singleton has mirrored files. */
+    bool followers; /* Followers and relays copy the databases (followers.h). */
     /* A crowded run has this many more writers on each node than its four. */
     unsigned extra_writers;
     enum sim_mutant mutant;
@@ -189,6 +191,8 @@ struct sim_report {
     /* The starts of the singleton, its commits, and the rejected stamps. */
     uint64_t instances, instance_commits, stale;
     uint64_t uploads; /* So many of its proposals had a mirror. */
+    /* Followers applied so many answers and sweeps, and lost so many tokens. */
+    uint64_t followed, sweeps, revocations;
     uint64_t exempted[EXEMPTIONS];
     bool violated;
     char why[512];
@@ -575,6 +579,8 @@ struct sim {
     unsigned n_nodes;
     struct net net;
     struct check *check;
+    struct sim_followers *followers; /* These are NULL without followers. */
+    struct follower_check *follower_check;
     bool forges;       /* leases are forgotten and forged */
     bool unsplit;      /* No transaction is sent in parts. */
     bool faulty, calm; /* faults happen; guests begin nothing by themselves */
@@ -587,6 +593,8 @@ struct sim {
     /* of directed runs: nodes whose snapshots wait, a mask; nobody gives images
      */
     unsigned unsettled;
+    /* If this is set, each transaction puts these earlier pages back. */
+    const struct file_state *undo;
     bool no_images;
     struct sim_report report;
 };
