@@ -1,0 +1,19 @@
+# The longer tests of followers.
+.PHONY: sim-followers soak-followers bench-followers
+
+sim-followers: $(BUILD)/tests/sim/sim $(BUILD)/tests/cluster/test_followers
+	$(BUILD)/tests/cluster/test_followers
+	$(BUILD)/tests/sim/sim 1-$(SEEDS) --quiet --followers
+
+soak-followers: all
+	/usr/bin/python3 tests/follow/soak.py $(or $(MINUTES),30)
+
+$(BUILD)/follow/crowd: $(call obj,tests/follow/crowd.c) $(call archives,node)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+
+bench-followers: all $(BUILD)/follow/crowd
+	/usr/bin/python3 tests/follow/bench.py $(ROWS)
+
+$(BUILD)/fuzz/fuzz_follower_message: follow/message.c
+$(BUILD)/fuzz/fuzz_follower_token: follow/token_text.c
