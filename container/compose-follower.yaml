@@ -1,0 +1,35 @@
+# A follower beside an application that only reads. See docs/COPIES.md.
+#     make image
+#     marmot follow-token web shop.db > container/token     # on a member
+#     podman-compose -f container/compose-follower.yaml up -d
+# The image runs as user 999, which must be able to read the token.
+name: shop
+
+services:
+  follower:
+    image: marmot
+    command: follow -bind-monitor :6011 /etc/marmot/token /var/lib/marmot/shop.db
+    volumes:
+      - ./token:/etc/marmot/token:ro
+      - copy:/var/lib/marmot
+    # This replaces the image's check, which is for a node.
+    healthcheck:
+      test: busybox wget -q -O - http://127.0.0.1:6011/health
+      interval: 5s
+      start_period: 10m
+    read_only: true
+    restart: unless-stopped
+
+  # Any program with plain SQLite. It opens /data/shop.db.
+  application:
+    image: docker.io/datasetteproject/datasette
+    command: datasette -h 0.0.0.0 /data/shop.db
+    ports: ["8001:8001"]
+    volumes:
+      - copy:/data:ro
+    depends_on:
+      follower:
+        condition: service_healthy
+
+volumes:
+  copy:
