@@ -85,11 +85,11 @@ class Typed(MachineCase):
         *steps, read = manual.steps("README.md#use-your-own-program")
         for step in steps:
             step.run_with(self.reader.execute)
-        self.reader.wait_for_nodes()
+        self.reader.running[-1].wait_for(r"\bfollowing db=")
         self.assertComes("/tmp/replica.db", "SELECT count(*) FROM t", ["2"])
         read.run_with(self.type)
         refused = self.type(f"! {SQLITE} /tmp/replica.db 'DELETE FROM t'")
-        self.assertIn("attempt to write a readonly database", refused)
+        self.assertIn("database is locked", refused)
 
     def test_three_simulated_hosts(self):
         self.follow("TRY-IT.md#crash-a-host")

@@ -27,7 +27,7 @@ PAGES = [
 ]
 PARTS = re.compile(r"^```(\w*)\n(.*?)^```$|^#+ ([^\n]*)", re.DOTALL | re.MULTILINE)
 NODE = re.compile(r"(^|/|-- )marmot -(?!cleanup|claim)")
-STAYS = re.compile(rf"{NODE.pattern}| -follow| -singleton ")
+STAYS = re.compile(rf"{NODE.pattern}| -follow| -singleton |marmot follow ")
 # The manual tells the reader to repeat these commands until they show the output.
 # A plain read is repeated too, because a node on a busy machine can be out of step.
 REPEATED = re.compile(r'marmot (status|list|files list \S+)$|^curl |^sqlite3 \S+ "SELECT [^;]*$')
