@@ -116,8 +116,10 @@ int follower_file_attach(struct follower_file *f)
     rv = rv != 0 ? rv : claim_scanned(f, identity, is_claimed);
     if (rv != 0) {
         release(f, false);
+        return rv;
     }
-    return rv;
+    apply_set_alone(f->apply, true); /* A follower has no sessions. */
+    return 0;
 }
 
 /* If another file has taken the path, a close with a checkpoint removes the old

@@ -7,7 +7,7 @@
    after the node was killed during it.
 3. Writes without Marmot. They fail with "database is locked" and not with "readonly" if
    the account may write the file. So does BEGIN IMMEDIATE. While the node is stopped,
-   nothing prevents them.
+   nothing prevents them. On a follower, this also holds for programs with Marmot.
 4. Local commits. An account with only read permission can get SQLITE_READONLY_RECOVERY
    at the instant in which a program on the same host commits. That happens on one file
    too, but less often.
@@ -32,10 +32,13 @@ def permits_read_error(scenario, code, has_read):
 
 
 def permits_write_error(scenario, method, code):
-    return code == BUSY and method == "plain" and scenario.may_write_file
+    is_plain = method == "plain" or scenario.copy == "follower"
+    return code == BUSY and is_plain and scenario.may_write_file
 
 
 def must_refuse_writes(scenario, method, node_is_running):
     if not scenario.may_write_file:
         return True
+    if scenario.copy == "follower":
+        return node_is_running
     return scenario.copy == "replica" and (method != "plain" or node_is_running)

@@ -36,6 +36,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import marmot
 import reader_differences
+from followers import Follower, Recorder, create_token, serve_followers
 from reader_program import QUERY
 from users import GROUP, OTHER, SERVICE
 
@@ -44,7 +45,7 @@ import pane
 METHODS = "plain", "preload", "compiled-in", "vfs", "run"
 STYLES = "lasting", "per request", "mmap", "mode=ro"
 ACCESSES = "node's user", "read permission", "writable directory", "read-only mount"
-COPIES = "voter", "replica"
+COPIES = "voter", "replica", "follower"
 EVENTS = ("first copy", "commits", "checkpoint", "vacuum", "stop", "kill", "restart",
           "compaction", "restore")
 
@@ -84,7 +85,7 @@ def all_scenarios():
 def pairwise_scenarios():
     """Each event gets every access and every style, in another combination."""
     return [
-        Scenario(event, COPIES[(a + e // 4) % 2], access, STYLES[(a + e) % 4])
+        Scenario(event, COPIES[(a + e // 4 + e % 2) % 3], access, STYLES[(a + e) % 4])
         for e, event in enumerate(EVENTS)
         for a, access in enumerate(ACCESSES)
     ]
@@ -222,6 +223,68 @@ class ClusterSide:
             os.chown(node.raft, SERVICE, GROUP)
         node.start_command([*as_user(SERVICE), *node.command(*flags)])
 
+    def come_back(self):
+        self.start(self.node)
+        self.node.wait_log("ready db=main")
+
+
+class FollowerNode(Follower):
+    """A follower with the interface of the node that has the readers."""
+
+    def __init__(self, directory, token):
+        super().__init__(directory, token, monitor=False)
+        self.file = str(self.path)
+        self.path = lambda: self.file
+
+    def command(self):
+        return [*self.prefix, "follow", *self.flags, self.token, self.file]
+
+    def running(self):
+        return self.process.poll() is None
+
+
+class FollowerSide:
+    """The only node has the writer, and `node` is a follower with the readers."""
+
+    def __init__(self, stack, tools, scenario):
+        self.cluster = marmot.Cluster(1, flags=["-shards", 1])
+        stack.callback(self.cluster.close)
+        padding = "CREATE TABLE padding AS SELECT randomblob(900000)"
+        marmot.make_database(self.cluster[1].path(), SCHEMA + padding)
+        serve_followers(self.cluster[1])
+        token = create_token(self.cluster.start(), "readers")
+        self.node, self.readers = FollowerNode(self.cluster.folder / "follower", token), {}
+        self.node.prefix = [*as_user(SERVICE), tools / marmot.MARMOT.name]
+        stack.callback(self.node.close)
+        prepare_directory(self.node.directory, scenario.access)
+        for method in set(METHODS) - {"vfs"}:  # The VFS opens only managed paths.
+            self.readers[method] = Reader(tools, self.node.path(), scenario, method, True)
+            stack.callback(self.readers[method].close)
+        if scenario.event == "first copy":
+            self.begin_during_first_copy(stack)
+        else:
+            self.come_back()
+            self.begin_readers()
+        self.writer = self.cluster.session(1, busy_ms=30000)
+
+    def begin_readers(self):
+        for reader in self.readers.values():
+            reader.begin()
+
+    def begin_during_first_copy(self, stack):
+        """The copy takes two answers, and the second is lost at first."""
+        recorder = Recorder(self.cluster[1].follow, limit=800_000)
+        stack.callback(recorder.close)
+        self.node.flags = ["-from", recorder.address]
+        self.node.start().wait_log("copying db=")
+        self.begin_readers()
+        time.sleep(0.5)
+        recorder.limit = None
+        self.node.wait_following()
+
+    def come_back(self):
+        self.node.start().wait_following()
+
 
 class Comparison:
     """Runs one scenario, and collects the differences."""
@@ -231,7 +294,8 @@ class Comparison:
         self.differences = set()
         with contextlib.ExitStack() as stack:
             self.plain = PlainSide(stack, tools, scenario)
-            self.side = ClusterSide(stack, tools, scenario)
+            side = FollowerSide if scenario.copy == "follower" else ClusterSide
+            self.side = side(stack, tools, scenario)
             self.compare("at first")
             getattr(self, scenario.event.replace(" ", "_"))()
             self.commit(3)
@@ -263,7 +327,7 @@ class Comparison:
             self.differs(method, name, answer)
 
     def compare(self, when):
-        expected = {m: self.plain.ask(m, [QUERY]) for m in METHODS}
+        expected = {m: self.plain.ask(m, [QUERY]) for m in self.side.readers}
         actual = {}
 
         def has_caught_up():
@@ -271,7 +335,7 @@ class Comparison:
             return actual == expected
 
         marmot.eventually(has_caught_up, CATCH_UP_SECONDS)
-        for method in METHODS:
+        for method in self.side.readers:
             if actual[method] != expected[method]:
                 self.differs(method, f"the query {when}", actual[method])
             elif reader_differences.must_refuse_writes(
@@ -293,10 +357,6 @@ class Comparison:
         end_node()
         self.compare("without the node")
         self.commit(commits)
-
-    def come_back(self):
-        self.side.start(self.side.node)
-        self.side.node.wait_log("ready db=main")
 
     # The events follow.
 
@@ -322,20 +382,25 @@ class Comparison:
 
     def stop(self):
         self.absence(self.side.node.stop, 3)
-        self.come_back()
+        self.side.come_back()
 
     def kill(self):
         self.absence(self.side.node.kill, 3)
-        self.come_back()
+        self.side.come_back()
 
     def restart(self):
         self.commit(3)
         self.side.node.stop()
-        self.come_back()
+        self.side.come_back()
 
     def compaction(self):
         self.absence(self.side.node.stop, 0)
         first = self.side.cluster[1]
+        if self.scenario.copy == "follower":
+            self.write(COMMIT)
+            self.write("UPDATE rows SET pad = randomblob(2000000) WHERE n = 1")
+            self.side.come_back()  # That commit is too large for the source's queue.
+            return
         missing = pane.status(first)["groups"][0]["last"] + LOG_ENTRIES
 
         def is_compacted():
@@ -345,7 +410,7 @@ class Comparison:
 
         if not marmot.eventually(is_compacted, every=0.2):
             raise AssertionError("the log was not compacted")
-        self.come_back()
+        self.side.come_back()
         self.side.node.wait_log("image_installed")
 
     def restore(self):

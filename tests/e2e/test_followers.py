@@ -6,52 +6,18 @@ import shutil
 import signal
 import socket
 import sqlite3
-import threading
 import time
 
 import marmot
 import users
 from case import ROWS
-from followers import BLOBS, FollowerCase, create_token, fill_blobs
+from followers import BLOBS, FollowerCase, Recorder, create_token, fill_blobs
 from ports import free_port
 
 import pane
 
 COUNT = "SELECT count(*) FROM rows"
 INSERT = "INSERT INTO rows VALUES('a', 1)"
-
-
-class Recorder:
-    """Passes TCP connections on to `target`, and keeps what comes back. It holds
-    back all beyond `limit` bytes."""
-
-    def __init__(self, target, limit=None):
-        host, port = target.split(":")
-        self.target, self.limit = (host, int(port)), limit
-        self.received, self.sent = bytearray(), bytearray()
-        self.listener = socket.create_server(("127.0.0.1", free_port()))
-        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        with contextlib.suppress(OSError):
-            while True:
-                near = self.listener.accept()[0]
-                far = socket.create_connection(self.target)
-                for pair in (near, far, self.sent), (far, near, self.received):
-                    threading.Thread(target=self.copy, args=pair, daemon=True).start()
-
-    def copy(self, source, sink, record):
-        with contextlib.suppress(OSError), source:
-            while data := source.recv(1 << 16):
-                if self.limit is None or len(record) < self.limit:
-                    record += data
-                    sink.sendall(data)
-            sink.shutdown(socket.SHUT_RDWR)
-
-    def close(self):
-        self.listener.shutdown(socket.SHUT_RDWR)
-        self.listener.close()
 
 
 class CopyCase(FollowerCase):
@@ -153,13 +119,13 @@ class Commits(CopyCase):
 
 
 class Restarts(CopyCase):
-    def test_a_killed_first_copy_shows_no_file_and_resumes(self):
+    def test_a_killed_first_copy_keeps_readers_out_and_resumes(self):
         cluster = self.sources(script=f"{BLOBS}; {fill_blobs(20)}")
         recorder = self.recorder(cluster[1], limit=16 << 20)
         token = create_token(cluster, "edge")
         follower = self.follower(cluster, token, "-from", recorder.address).start()
         follower.wait_log(r"copying db=main percent=7\d")
-        self.assertFalse(follower.path.exists())
+        self.assertIn("database is locked", marmot.cli(follower.path, ".schema", preload=False).stdout)
         self.assertEqual(follower.health()["status"], "starting")
         follower.kill()
         recorder.limit, before = None, len(recorder.received)

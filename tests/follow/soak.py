@@ -72,7 +72,7 @@ class Soak:
     def read(self, follower):
         """Returns the era and the counter, or None before the first copy."""
         least = self.seen.get(follower)
-        if least is None and not follower.path.exists():
+        if least is None and "following" not in follower.log():
             return None
         ((era, counter, total),) = marmot.read_plain(follower.path, STATE)
         require(total == 100 * ACCOUNTS, f"{follower.path} has the total {total}")

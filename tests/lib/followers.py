@@ -1,11 +1,14 @@
 """Clusters that serve followers, and `marmot follow` processes."""
 
+import contextlib
 import http.client
 import json
 import pathlib
 import re
+import socket
 import sqlite3
 import subprocess
+import threading
 
 import marmot
 from case import ROWS, Case
@@ -44,6 +47,39 @@ def create_token(cluster, label, name="main"):
     path = cluster.folder / f"{label}.token"
     path.write_text(done.stdout)
     return path
+
+
+class Recorder:
+    """Passes TCP connections on to `target`, and keeps what comes back. It drops
+    all beyond `limit` bytes."""
+
+    def __init__(self, target, limit=None):
+        host, port = target.split(":")
+        self.target, self.limit = (host, int(port)), limit
+        self.received, self.sent = bytearray(), bytearray()
+        self.listener = socket.create_server(("127.0.0.1", free_port()))
+        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                near = self.listener.accept()[0]
+                far = socket.create_connection(self.target)
+                for pair in (near, far, self.sent), (far, near, self.received):
+                    threading.Thread(target=self.copy, args=pair, daemon=True).start()
+
+    def copy(self, source, sink, record):
+        with contextlib.suppress(OSError), source:
+            while data := source.recv(1 << 16):
+                if self.limit is None or len(record) < self.limit:
+                    record += data
+                    sink.sendall(data)
+            sink.shutdown(socket.SHUT_RDWR)
+
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
 
 
 class Follower:
