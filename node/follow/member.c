@@ -233,9 +233,10 @@ static void on_opened(struct consistent_read *r)
     struct follower_member *m = member_of(r);
     struct follower_range *range = m->range;
     struct follower_stream *s = follower_queue_find(m->queue, range->database);
+    const struct database *db = find_readable(m->node, range->database);
 
-    if (s != NULL && find_readable(m->node, s->name) == r->db) {
-        catch_up(m, s, r->db->m);
+    if (s != NULL && db != NULL && db == r->db) {
+        catch_up(m, s, db->m);
         range->state = (struct follower_state){.lineage = s->state.lineage,
                                                .txid = r->version.position.txid,
                                                .checksum = r->version.checksum,

@@ -156,8 +156,8 @@ static enum MHD_Result serve_metrics(struct follower_monitor *m,
     return answer_text(c, MHD_HTTP_OK, "text/plain; version=0.0.4", &out);
 }
 
-/* The parameters are the library's. NOLINTNEXTLINE(readability-function-size)
- */
+/* The parameters are the library's.
+ * NOLINTNEXTLINE(readability-function-size) */
 static enum MHD_Result on_request(void *monitor, struct MHD_Connection *c,
                                   const char *path, const char *method,
                                   const char *version, const char *body,

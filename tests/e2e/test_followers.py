@@ -103,6 +103,25 @@ class Commits(CopyCase):
         reader.execute("COMMIT")
         self.assertBecomes(lambda: os.path.getsize(wal) < 40 << 20, True)
 
+    def test_readers_that_always_overlap_do_not_keep_the_wal_growing(self):
+        cluster = self.sources(script=f"{BLOBS}; {fill_blobs(0.8)}")
+        follower, session = self.following(cluster), cluster.session(1)
+        readers, largest = [self.reader(follower), self.reader(follower)], 0
+
+        def has_commit(mark):
+            readers.reverse()
+            readers[0].execute("BEGIN")
+            found = readers[0].execute("PRAGMA user_version").fetchall()
+            readers[1].rollback()
+            return found == [(mark,)]
+
+        for mark in range(1, 100):  # These write 80 MB.
+            session.script("BEGIN; UPDATE blobs SET data = randomblob(4000);"
+                           f"PRAGMA user_version = {mark}; COMMIT")
+            self.assertTrue(marmot.eventually(lambda m=mark: has_commit(m), every=0.01))
+            largest = max(largest, os.path.getsize(f"{follower.path}-wal"))
+        self.assertLess(largest, 40 << 20)
+
     def test_the_connection_shows_no_plain_text_and_no_other_database(self):
         cluster = self.sources(databases=("main", "private"))
         recorder = self.recorder(cluster[1])

@@ -15,7 +15,6 @@ import os
 import pathlib
 import re
 import signal
-import sqlite3
 import statistics
 import subprocess
 import sys
@@ -72,17 +71,20 @@ def private_mb(pid):
 
 
 def lags_ms(session, copy, count):
-    """Returns the times from each commit's return until a reader of `copy` has it."""
+    """Returns the times from each commit's return until a reader of `copy` has it. Each
+    read has its own connection, because an open one blocks Litestream."""
     committed, lags, due = [], [], time.monotonic()
-    with contextlib.closing(sqlite3.connect(f"file:{copy}?mode=ro", uri=True)) as reader:
-        while len(lags) < count:
-            if len(committed) < count and time.monotonic() >= due:
-                session.sql(INSERT, "lag", len(committed))
-                committed.append(time.monotonic())
-                due += 1 / RATE
-            (seen,) = reader.execute("SELECT count(*) FROM rows").fetchall()[0]
+    while len(lags) < count:
+        if len(committed) < count and time.monotonic() >= due:
+            session.sql(INSERT, "lag", len(committed))
+            committed.append(time.monotonic())
+            due += 1 / RATE
+        if time.monotonic() > due + 60:
+            sys.exit(f"bench: {copy} stays behind")
+        if len(lags) < len(committed):
+            ((seen,),) = marmot.read_plain(copy, "SELECT count(*) FROM rows")
             lags += [1000 * (time.monotonic() - at) for at in committed[len(lags):seen]]
-            time.sleep(0.0005)
+        time.sleep(0.001)
     return f"{statistics.median(lags):.1f} and {statistics.quantiles(lags, n=100)[98]:.1f} ms"
 
 
@@ -102,6 +104,7 @@ def measure_litestream(stack, litestream, directory):
         began = time.monotonic()
         subprocess.run([litestream, "restore", "-o", directory / f"{i}.db", url], check=True)
         seconds.append(time.monotonic() - began)
+    row("Litestream: first copy of 100 MB", f"{statistics.median(seconds):.2f} s")
     copy = directory / "copy.db"
     follower = start_program(stack, litestream, "restore", "-f", "-o", copy, url, **QUIET)
     require(copy.exists, "Litestream's copy")
