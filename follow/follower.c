@@ -134,6 +134,23 @@ static int write_pages(struct follower *f, const struct follower_message *m)
     return rv;
 }
 
+static void ask_pages(struct follower *f);
+
+/* A range that ends early has filled its answer, so more pages probably differ.
+ * The source can read the next range while the follower writes this one. */
+static void ask_ahead(struct follower *f)
+{
+    struct follower_sweep *s = &f->sweep;
+
+    if (s->checksum == s->goal.checksum && s->count < FOLLOWER_RANGE_PAGES &&
+        (uint64_t)s->first + s->count <= s->goal.pages) {
+        page_set_put(&s->unchecked, s->first, s->count, false);
+        if (s->unchecked.count > 0) {
+            ask_pages(f);
+        }
+    }
+}
+
 static int take_range(struct follower *f, const struct follower_message *m)
 {
     struct follower_sweep *s = &f->sweep;
@@ -144,7 +161,11 @@ static int take_range(struct follower *f, const struct follower_message *m)
     if (s->unchecked.count == s->unchecked.pages) {
         s->checksum = m->state.checksum;
     }
-    return rv != 0 || m->len == 0 ? rv : write_pages(f, m);
+    if (rv != 0 || m->len == 0) {
+        return rv;
+    }
+    ask_ahead(f);
+    return write_pages(f, m);
 }
 
 static int advance(struct follower *f, const struct follower_message *m)
@@ -172,7 +193,8 @@ static int sweep(struct follower *f, const struct follower_message *m)
     struct follower_sweep *s = &f->sweep;
     int rv = f->is_sweeping ? advance(f, m) : begin_with_commit(f, m);
 
-    if (rv == 0 && hashes_of(f)->sum != s->goal.checksum) {
+    if (rv == 0 &&
+        (f->link != FOLLOWER_IDLE || hashes_of(f)->sum != s->goal.checksum)) {
         if (s->checksum == s->goal.checksum) {
             page_set_put(&s->unchecked, s->first, s->count, false);
         }

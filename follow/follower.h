@@ -39,6 +39,7 @@ struct follower_storage {
 struct follower_env {
     void *data;
     uint64_t (*now_us)(void *data);
+    /* It may call follower_disconnected(). */
     void (*send)(void *data, const struct follower_message *m);
     const struct follower_storage *storage;
     void *file;

@@ -280,6 +280,9 @@ void follower_upstream_send(struct follower_upstream *u,
                             const struct follower_message *m)
 {
     follower_packet_send(u->conn, m);
+    if (m->type == FOLLOWER_ASK_PAGES) {
+        conn_set_flush(&u->conns); /* The follower is about to write pages. */
+    }
 }
 
 static void on_flush(uv_prepare_t *flush)

@@ -50,7 +50,7 @@ void follower_upstream_start(struct follower_upstream *u, uv_loop_t *loop,
 /* The loop must run once more afterwards. */
 void follower_upstream_stop(struct follower_upstream *u);
 
-/* Call this only while connected. */
+/* Call this only while connected. It may cause the event `failed`. */
 void follower_upstream_send(struct follower_upstream *u,
                             const struct follower_message *m);
 /* Ends the attempt or the connection without an event, and tries again later.
