@@ -91,6 +91,14 @@ class Typed(MachineCase):
         refused = self.type(f"! {SQLITE} /tmp/replica.db 'DELETE FROM t'")
         self.assertIn("database is locked", refused)
 
+    def test_a_follower_and_its_revocation(self):
+        self.type(f"mkdir /srv/shop /srv/copy; {SQLITE} /srv/shop/shop.db 'CREATE TABLE t(x)'")
+        self.reader.start("marmot -node-id 1 -db-path shop.db=/srv/shop/shop.db -bind-follow :8612")
+        follower = self.reader.follow("COPIES.md#start-a-follower")[-1]
+        follower.wait_for(r"\bfollowing db=")
+        self.reader.follow("COPIES.md#revoke-a-token")
+        follower.wait_for("has been revoked")
+
     def test_three_simulated_hosts(self):
         self.follow("TRY-IT.md#crash-a-host")
 
