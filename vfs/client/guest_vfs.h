@@ -13,8 +13,8 @@ sqlite3_vfs *guest_vfs_base(void);
 extern void marmot_preload_covers(const void *code)
     __attribute__((weak, visibility("default")));
 
-/* As marmot_register(), which the loader binds to the first copy of this
- * library in the process. */
+/* As marmot_register(), which the loader may bind to another instance of this
+ * library. */
 int guest_vfs_register(int as_default);
 
 #endif
