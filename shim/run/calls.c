@@ -304,7 +304,8 @@ static bool may_commit(const struct seccomp_notif *call, struct use *u)
     if (!caller_enter(&u->caller)) {
         return true;
     }
-    commits = unlocked_is_commit(syscall_db_path(u->door), positional);
+    commits =
+        unlocked_is_commit(u->main.fd, syscall_db_path(u->door), positional);
     caller_leave(&u->caller);
     return commits;
 }

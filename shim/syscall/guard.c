@@ -177,7 +177,7 @@ __attribute__((noinline)) static bool refuses_commit(int fd, bool positional)
     int error = errno;
     bool refused = (positional || lseek(fd, 0, SEEK_CUR) == 0) &&
                    files_path(fd, path) &&
-                   unlocked_is_commit(path, positional) && refuse(path);
+                   unlocked_is_commit(fd, path, positional) && refuse(path);
 
     errno = error;
     return refused;

@@ -92,10 +92,14 @@ bool unlocked_is_hosted(const char *path)
 }
 
 /* A copy may use a buffer of one page, but it appends and has no journal. */
-bool unlocked_is_commit(const char *path, bool positional)
+bool unlocked_is_commit(int fd, const char *path, bool positional)
 {
     char journal[PATH_MAX + 16];
+    struct stat st;
 
+    if (fstat(fd, &st) == 0 && st.st_nlink == 0) {
+        return false;
+    }
     sidecar_path(journal, sizeof journal, path, SIDECAR_JOURNAL);
     return (positional || has_content(path) || access(journal, F_OK) == 0) &&
            managed_confirm_absence(path) != 0;

@@ -5,6 +5,7 @@
  * - Any other file under a managed path can be filled by a copy, and the node
  *   imports the result. It accepts no commit. A commit either goes to the WAL,
  *   or writes page 1 by itself.
+ * - An unlinked file, such as SQLite's temporary files, is under no path.
  *
  * Each `path` is absolute and has no symbolic links. */
 #ifndef SHIM_SYSCALL_UNLOCKED_H
@@ -49,7 +50,8 @@ static inline bool unlocked_is_first_page(const void *head, size_t len)
 }
 
 /* Returns true if writing that page at the start of `path` would be a commit
- * under a managed path. `positional` is true for pwrite() and its variants. */
-bool unlocked_is_commit(const char *path, bool positional);
+ * under a managed path. `fd` is that file, or -1. `positional` is true for
+ * pwrite() and its variants. */
+bool unlocked_is_commit(int fd, const char *path, bool positional);
 
 #endif
