@@ -1,0 +1,63 @@
+// The functions that types.d.ts declares and documents.
+'use strict';
+
+const fs = require('node:fs');
+const { join } = require('node:path');
+
+const LIBRARIES = join(__dirname, '../../build/bundle/lib');
+const BUSY_TIMEOUT_MS = 5000;
+
+/** @type {WeakSet<import('./types').Driver>} */
+const loaded = new WeakSet();
+
+/** @type {typeof import('./types').libraryPath} */
+function libraryPath() {
+  const musl = join(LIBRARIES, 'musl/libmarmot.so');
+  const usesMusl = fs.readFileSync('/proc/self/maps').includes('/ld-musl-');
+  return usesMusl && fs.existsSync(musl) ? musl : join(LIBRARIES, 'libmarmot.so');
+}
+
+/** @type {typeof import('./types').load} */
+function load(Database) {
+  if (typeof Database !== 'function') {
+    throw new TypeError(
+      "Pass the driver's class: Database of better-sqlite3, or DatabaseSync of node:sqlite",
+    );
+  }
+  if (loaded.has(Database)) {
+    return;
+  }
+  const loader = new Database(':memory:', { allowExtension: true });
+  try {
+    loader.loadExtension(libraryPath(), 'sqlite3_marmot_default_init');
+  } finally {
+    loader.close();
+  }
+  loaded.add(Database);
+}
+
+/** @type {typeof import('./types').connect} */
+function connect(path, Database, options) {
+  load(Database);
+  const db = new Database(path, options ?? {});
+  try {
+    // SQLite ignores the pragma on a local database, and returns no row.
+    const status = db.prepare('PRAGMA marmot_status');
+    if (status.reader === false || !status.get()) {
+      throw new Error(
+        `cannot open ${path}: no Marmot node manages it. Check the path, and the ` +
+          "node's -db-dir or -db-path",
+      );
+    }
+    // The default of node:sqlite is 0, which fails whenever another host writes.
+    if (options?.timeout === undefined) {
+      db.exec(`PRAGMA busy_timeout = ${BUSY_TIMEOUT_MS}`);
+    }
+  } catch (error) {
+    db.close();
+    throw error;
+  }
+  return /** @type {InstanceType<typeof Database>} */ (db);
+}
+
+module.exports = { libraryPath, load, connect };

@@ -1,0 +1,19 @@
+# The wheel and the npm package. The Makefile includes this file.
+
+packages: tarball
+	rm -f build/dist/*_$(CPU).whl build/dist/*-$(ARCH).tgz
+	/usr/bin/python3 dist/pack.py $(PORTABLE)/tree build/dist $(ARCH)
+	dist/checksums build/dist
+
+# What the packages contain if they are built from source.
+bundle: all
+	rm -rf build/bundle
+	install -D -s -t build/bundle/bin $(filter-out %.so,$(PRODUCTS))
+	install -D -s -m 644 -t build/bundle/lib $(filter %.so,$(PRODUCTS))
+
+local-packages: bundle
+	rm -rf build/packages
+	mkdir build/packages
+	/usr/bin/python3 dist/pack.py build/bundle build/packages
+
+.PHONY: packages bundle local-packages

@@ -1,0 +1,78 @@
+"""Replicated SQLite databases for the standard sqlite3 module."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import pathlib
+import sqlite3
+from typing import Any
+
+__all__ = ["connect", "library_path", "load"]
+
+_BUNDLE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "bundle")
+_ENTRY_POINT = "sqlite3_marmot_default_init"
+
+
+def library_path() -> str:
+    """Return the path of the SQLite extension for the libc of this process."""
+    musl = os.path.join(_BUNDLE, "lib", "musl", "libmarmot.so")
+    with open("/proc/self/maps", "rb") as maps:
+        if b"/ld-musl-" in maps.read() and os.path.exists(musl):
+            return musl
+    return os.path.join(_BUNDLE, "lib", "libmarmot.so")
+
+
+@functools.cache
+def load() -> None:
+    """Make Marmot the default VFS of the sqlite3 module in this process.
+
+    A database that is opened afterwards is replicated if a node manages it, and
+    is otherwise local. Raises sqlite3.OperationalError if loading fails.
+    """
+    if not hasattr(sqlite3.Connection, "enable_load_extension"):
+        _load_with_ctypes()
+        return
+    with contextlib.closing(sqlite3.connect(":memory:")) as loader:
+        loader.enable_load_extension(True)
+        # The method load_extension() takes an entry point only since Python 3.12.
+        loader.execute("SELECT load_extension(?, ?)", (library_path(), _ENTRY_POINT))
+
+
+def connect(path: str | bytes | os.PathLike[Any], **options: Any) -> sqlite3.Connection:
+    """Call load(), and open the replicated database at a plain path.
+
+    The options are those of sqlite3.connect(), except uri. Raises
+    sqlite3.OperationalError unless a node manages the file.
+    """
+    load()
+    absolute = pathlib.Path(os.fsdecode(path)).absolute()
+    uri = f"{absolute.as_uri()}?vfs=marmot"
+    connection: sqlite3.Connection = sqlite3.connect(uri, uri=True, **options)
+    return connection
+
+
+def _load_with_ctypes() -> None:
+    """Call SQLite directly, for a Python that was built without load_extension()."""
+    import _sqlite3
+    import ctypes
+
+    # A module without a file is part of the interpreter.
+    sqlite = ctypes.CDLL(getattr(_sqlite3, "__file__", None))
+    if not hasattr(sqlite, "sqlite3_load_extension"):
+        raise sqlite3.OperationalError(
+            "the SQLite of this Python cannot load extensions. Use another build of Python"
+        )
+    loader, message = ctypes.c_void_p(), ctypes.c_char_p()
+    path, entry_point = os.fsencode(library_path()), _ENTRY_POINT.encode()
+    try:
+        if (
+            sqlite.sqlite3_open(b":memory:", ctypes.byref(loader))
+            or sqlite.sqlite3_enable_load_extension(loader, 1)
+            or sqlite.sqlite3_load_extension(loader, path, entry_point, ctypes.byref(message))
+        ):
+            raise sqlite3.OperationalError(os.fsdecode(message.value or b"out of memory"))
+    finally:
+        sqlite.sqlite3_free(message)
+        sqlite.sqlite3_close(loader)
