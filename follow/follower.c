@@ -107,7 +107,7 @@ static int begin_with_commit(struct follower *f,
     struct page_set *unchecked = &f->sweep.unchecked;
     int rv;
 
-    f->is_sweeping = true;
+    f->is_sweeping = f->sweep.is_for_commit = true;
     page_set_resize(unchecked, hashes_of(f)->pages);
     page_set_put(unchecked, 1, unchecked->pages, false);
     rv = set_goal(f, &large->state);
@@ -229,11 +229,7 @@ static int apply(struct follower *f, const struct follower_message *m)
 {
     int rv = f->env.storage->apply(f->env.file, m);
 
-    if (rv == ERR_MISMATCH) {
-        /* The source has sent no GAP, so its file may be older than ours. Only
-         * a new connection makes it confirm again. */
-        f->is_sweeping = true;
-    } else if (rv == 0) {
+    if (rv == 0) {
         f->state = m->state;
         confirm(f, m->confirmed_us);
     }
@@ -254,6 +250,9 @@ static bool answers_request(const struct follower *f,
 
 int follower_receive(struct follower *f, const struct follower_message *m)
 {
+    bool replays = !f->is_sweeping || f->sweep.is_for_commit;
+    int rv;
+
     if (m->type == FOLLOWER_ALIVE) {
         return 0;
     }
@@ -261,14 +260,19 @@ int follower_receive(struct follower *f, const struct follower_message *m)
         return ERR_CONFLICT;
     }
     f->link = FOLLOWER_IDLE;
-    if (f->is_sweeping || m->type == FOLLOWER_LARGE_COMMIT) {
-        return sweep(f, m);
-    }
-    if (m->type == FOLLOWER_GAP) {
+    if (!f->is_sweeping && m->type == FOLLOWER_GAP) {
         f->is_sweeping = true;
         return 0;
     }
-    return apply(f, m);
+    rv = f->is_sweeping || m->type == FOLLOWER_LARGE_COMMIT ? sweep(f, m)
+                                                            : apply(f, m);
+    /* A sweep skips a commit that does not fit the file or the disk. It begins
+     * on the next connection: the source has sent no GAP, so its file may be
+     * older than ours until it confirms again. */
+    if (replays && (rv == ERR_MISMATCH || rv == ERR_FULL)) {
+        f->is_sweeping = true;
+    }
+    return rv;
 }
 
 /* ---- requests ------------------------------------------------------------ */

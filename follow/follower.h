@@ -52,6 +52,7 @@ struct follower_sweep {
     /* The last range, and the state of the snapshot that it came from. */
     uint32_t first, count;
     struct follower_state goal;
+    bool is_for_commit; /* It began as the fetch of one large commit. */
 };
 
 /* The caller may read the fields, and changes none. */

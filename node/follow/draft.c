@@ -49,6 +49,7 @@ static bool has_page_size(const struct follower_file *f, uint32_t page_size)
 static int draft(void *file, const struct follower_state *state)
 {
     struct follower_file *f = file;
+    int rv;
 
     if (state->lineage != f->draft.state.lineage ||
         state->page_size != f->draft.state.page_size) {
@@ -69,8 +70,12 @@ static int draft(void *file, const struct follower_state *state)
         return image_patch_open(f->apply, &f->hashes, state->pages,
                                 &f->draft.patch);
     }
-    return image_writer_resume(f->path, state->page_size, state->pages, NULL,
-                               f->apply, &f->draft.image);
+    rv = image_writer_resume(f->path, state->page_size, state->pages, NULL,
+                             f->apply, &f->draft.image);
+    if (rv == 0) {
+        follower_file_end_wait(f);
+    }
+    return rv;
 }
 
 static int read_page(void *file, uint32_t number, uint8_t *image)

@@ -87,6 +87,14 @@ static void release(struct follower_file *f, bool checkpoint)
     memset(&f->wal, 0, sizeof f->wal);
 }
 
+void follower_file_end_wait(struct follower_file *f)
+{
+    if (f->waiting != NULL) {
+        image_writer_end_wait(f->waiting, f->draft.image);
+        f->waiting = NULL;
+    }
+}
+
 int follower_file_attach(struct follower_file *f)
 {
     const struct follower_claim *claim = &f->marker.claim;
@@ -96,8 +104,12 @@ int follower_file_attach(struct follower_file *f)
     bool is_claimed;
     int rv = file_classify(f->path, &kind, &page_size);
 
-    if (rv != 0 || kind == FILE_MISSING || kind == FILE_EMPTY) {
+    if (rv != 0 || (kind == FILE_EMPTY && f->waiting != NULL)) {
         return rv;
+    }
+    follower_file_end_wait(f);
+    if (kind == FILE_MISSING || kind == FILE_EMPTY) {
+        return image_writer_await(f->path, &f->waiting);
     }
     rv = follower_identity(f->path, &identity);
     if (rv != 0) {
@@ -142,6 +154,7 @@ void follower_file_close(struct follower_file *f)
         f->apply = NULL;
     }
     follower_file_detach(f);
+    follower_file_end_wait(f);
     follower_marker_close(&f->marker, f->path);
 }
 
@@ -295,9 +308,10 @@ static const char *remedy_for(int rv)
 {
     switch (rv) {
     case -EEXIST:
-        return "a follower did not create this file, so it stays unchanged. "
-               "Choose another path, or remove the file together with its "
-               "-wal, -shm and " FOLLOWER_MARKER_SUFFIX " files";
+        return "a follower did not create this file, or it was copied from one "
+               "that was not stopped, so it stays unchanged. Choose another "
+               "path. If no program or node needs the file, you can remove it "
+               "with its -wal, -shm and " FOLLOWER_MARKER_SUFFIX " files";
     case -EALREADY:
         return "another follower has this file. Stop it, or choose another "
                "path";

@@ -13,6 +13,8 @@ struct follower_file {
     struct follower_marker marker;
     struct apply *apply;    /* It is NULL unless the file is attached. */
     struct checksum hashes; /* Those of the attached file. */
+    /* It makes readers wait while there is neither a file nor a draft. */
+    struct image_writer *waiting;
     struct {
         /* At most one of these two is open. */
         struct image_patch *patch;
@@ -51,6 +53,8 @@ void follower_file_explain(const struct follower_file *f, int rv, char *why,
 
 /* Attaches the file if there is one. Returns 0 or an error. */
 int follower_file_attach(struct follower_file *f);
+/* Leaves the waiting readers to the draft, if there is one. */
+void follower_file_end_wait(struct follower_file *f);
 int follower_file_apply(void *file, const struct follower_message *commits);
 bool follower_file_is_paused(void *file);
 

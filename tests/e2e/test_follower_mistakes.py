@@ -5,6 +5,7 @@ import os
 import pathlib
 import signal
 import socket
+import sqlite3
 import time
 
 import marmot
@@ -100,7 +101,7 @@ class Tokens(MistakeCase):
         follower.wait_log("follower_failed")
         cluster[3].process.send_signal(signal.SIGCONT)
         follower.wait_log("does not accept the token")
-        self.assertFalse(follower.path.exists())
+        self.assertLocked(follower)
 
     def test_tokens_survive_compaction_and_a_restart(self):
         cluster = self.sources(flags=("-shards", "1", "-max-log-entries", "16"))
@@ -155,7 +156,7 @@ class Tokens(MistakeCase):
             follower = self.follower(cluster, token, "-from", source, name=f"f{i}").start()
             follower.wait_log(pattern)
             self.assertRegex(follower.health()["why"], pattern)
-            self.assertFalse(follower.path.exists())
+            self.assertLocked(follower)
 
 
 class Upgrade(ReleasedCluster, MistakeCase):
@@ -237,7 +238,7 @@ class Files(MistakeCase):
         self.addCleanup(disk.close)
         disk.fill(leave=1 << 20)
         follower.start().wait_log("disk is full. Free some space")
-        self.assertFalse(follower.path.exists())
+        self.assertLocked(follower)
         for megabytes in 0.5, 3:
             disk.free()
             self.assertCopies(follower, cluster[1])
@@ -249,6 +250,38 @@ class Files(MistakeCase):
             self.assertEqual(marmot.pages(follower.path), before)
         disk.free()
         self.assertCopies(follower, cluster[1])
+
+    def test_a_commit_that_does_not_fit_is_skipped_once_the_database_has_shrunk(self):
+        cluster = self.sources()
+        follower = self.follower(cluster, create_token(cluster, "edge"))
+        disk = SmallDisk(follower.directory, "32m")
+        self.addCleanup(disk.close)
+        self.assertCopies(follower.start(), cluster[1])
+        disk.fill(leave=400 << 10)
+        session = cluster.session(1)
+        for megabytes in 0.8, 3:
+            session.sql(fill_blobs(megabytes))
+            self.assertBecomes(lambda: "disk is full" in str(follower.health("?age=0")), True)
+            session.sql("DELETE FROM blobs")
+            session.sql("VACUUM")
+            self.assertCopies(follower, cluster[1])
+            self.assertBecomes(lambda: follower.health("?age=0")["code"], 200)
+
+    def test_no_program_finds_an_empty_database_before_a_source_answers(self):
+        cluster = self.sources()
+        follower = self.follower(cluster, create_token(cluster, "edge"))
+        cluster[1].stop()
+        for end in follower.kill, follower.stop:
+            follower.start().wait_log("follower_failed")
+            self.assertLocked(follower)
+            end()
+        self.assertEqual(os.listdir(follower.directory), [])
+        follower.start().wait_log("follower_failed")
+        early = sqlite3.connect(follower.path, timeout=0)
+        self.addCleanup(early.close)
+        cluster[1].start()
+        self.assertCopies(follower, cluster[1])
+        self.assertEqual(early.execute(COUNT).fetchall(), [(0,)])
 
 
 class Limits(MistakeCase):

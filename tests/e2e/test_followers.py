@@ -184,7 +184,7 @@ class Restarts(CopyCase):
         killed = time.monotonic()
         late = self.follower(cluster, follower.token, "-from", cluster[1].follow, name="late")
         late.start().wait_log("cannot confirm that its copy is current")
-        self.assertFalse(late.path.exists())
+        self.assertLocked(late)
         self.assertBecomes(lambda: follower.health()["code"], 503)
         least = time.monotonic() - killed
         self.assertGreater(follower.metric("follower_age_seconds"), least)

@@ -162,6 +162,14 @@ class Follower:
 
 
 class FollowerCase(Case):
+    def assertLocked(self, follower):
+        """A program that would create the database must wait for the first copy."""
+        with (
+            contextlib.closing(sqlite3.connect(follower.path, timeout=0)) as db,
+            self.assertRaisesRegex(sqlite3.OperationalError, "database is locked"),
+        ):
+            db.execute("SELECT * FROM sqlite_schema")
+
     def sources(self, n=1, script=f"{ROWS}; {BLOBS}", **options):
         """Returns a running cluster whose nodes all serve followers."""
         cluster = self.cluster(n, start=False, **options)

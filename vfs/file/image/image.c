@@ -26,6 +26,9 @@
 /* An image is synced in pieces of this size, so that a sync of the Raft log on
  * the same disk never waits behind the whole database. */
 #define SYNC_BYTES (4u << 20)
+/* Such an image arrives at once. A node may fetch thousands of them, and a new
+ * placeholder for each would only make that slower. */
+#define INSTANT_BYTES (64u << 10)
 
 void image_folder_of(const char *path, char folder[PATH_MAX])
 {
@@ -368,9 +371,45 @@ int image_writer_resume(const char *path, uint32_t page_size, uint32_t pages,
         image_writer_keep(w);
         return err;
     }
-    placeholder_hold(w);
+    placeholder_hold(w, (uint64_t)pages * page_size > INSTANT_BYTES);
     *out = w;
     return 0;
+}
+
+/* The temporary file gives the placeholder its permissions, and marks it. */
+int image_writer_await(const char *path, struct image_writer **out)
+{
+    struct image_writer *w;
+    struct stat left;
+    int err = writer_new(path, WAL_PAGE_SIZE_MIN, 1, &w);
+
+    if (err != 0) {
+        return err;
+    }
+    image_remove_placeholder(w->path);
+    if (stat(w->temp, &left) != 0 || left.st_size <= WAL_PAGE_SIZE_MIN) {
+        err = create_temp(w, NULL);
+    }
+    if (err != 0) {
+        image_writer_cancel(w);
+        return err;
+    }
+    placeholder_hold(w, true);
+    *out = w;
+    return 0;
+}
+
+void image_writer_end_wait(struct image_writer *w, struct image_writer *heir)
+{
+    if (heir != NULL && heir->placeholder.fd < 0) {
+        heir->placeholder = w->placeholder;
+        w->placeholder.fd = -1;
+    }
+    if (heir == NULL && w->fd >= 0) {
+        image_writer_cancel(w);
+    } else {
+        image_writer_keep(w);
+    }
 }
 
 int image_writer_resize(struct image_writer *w, uint32_t pages)

@@ -37,6 +37,12 @@ int image_writer_resume(const char *path, uint32_t page_size, uint32_t pages,
                         const struct file_access *restricted, struct apply *old,
                         struct image_writer **out);
 
+/* Makes readers of a path without a database wait before an image can begin.
+ * The result has one use: image_writer_end_wait() frees it. If `heir` is not
+ * NULL, the readers continue to wait for that writer. */
+int image_writer_await(const char *path, struct image_writer **out);
+void image_writer_end_wait(struct image_writer *w, struct image_writer *heir);
+
 /* From now on it is an image of `pages` pages. */
 int image_writer_resize(struct image_writer *w, uint32_t pages);
 

@@ -42,7 +42,7 @@ struct image_writer {
 
 /* Locks an empty file at the path, or creates a locked one if there is no file.
  * If that fails, the fetch goes on without a placeholder. */
-void placeholder_hold(struct image_writer *w);
+void placeholder_hold(struct image_writer *w, bool may_create);
 bool placeholder_is_at_path(const struct image_writer *w);
 /* Returns true if the placeholder is the writer's own, and no program has it
  * open or can open it before the release. */

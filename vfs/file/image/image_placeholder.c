@@ -24,9 +24,6 @@
 #include "vfs/file/locked_files.h"
 #include "vfs/shared/rights.h"
 
-/* Such an image arrives at once. A node may fetch thousands of them, and a new
- * placeholder for each would only make that slower. */
-#define INSTANT_BYTES (64u << 10)
 #define LOCK_TRIES 20
 #define LOCK_WAIT_US 1000
 
@@ -92,13 +89,13 @@ static void remove_wal(const struct image_writer *w)
     }
 }
 
-void placeholder_hold(struct image_writer *w)
+void placeholder_hold(struct image_writer *w, bool may_create)
 {
     struct stat st;
     bool creates = lstat(w->path, &st) != 0 && errno == ENOENT;
     int fd;
 
-    if (creates && (uint64_t)w->pages * w->page_size <= INSTANT_BYTES) {
+    if (creates && !may_create) {
         return;
     }
     fd = creates ? open_unnamed(w)
