@@ -27,7 +27,7 @@ static size_t format(const struct follower_claim *c, char line[LINE_BYTES])
                             c->identity, c->lineage, c->checksum);
 }
 
-static int read_claim(int fd, struct follower_claim *out)
+int follower_claim_read(int fd, struct follower_claim *out)
 {
     char line[LINE_BYTES] = "", again[LINE_BYTES], *at = line + strlen(PREFIX);
     ssize_t len = pread(fd, line, sizeof line - 1, 0);
@@ -58,7 +58,7 @@ int follower_marker_open(struct follower_marker *m, const char *path)
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
         rv = errno == EWOULDBLOCK ? ERR_BUSY : -errno;
     } else {
-        rv = read_claim(fd, &claim);
+        rv = follower_claim_read(fd, &claim);
     }
     rv = rv != 0 ? rv : folder_sync_of(name);
     if (rv != 0) {

@@ -21,6 +21,9 @@ struct follower_marker {
     struct follower_claim claim;
 };
 
+/* Returns 0, ERR_CORRUPT if the file is no marker, or -errno. */
+int follower_claim_read(int fd, struct follower_claim *out);
+
 /* Opens or creates the marker of the database at `path`. Returns 0, ERR_BUSY if
  * another follower has it, ERR_CORRUPT if it is no marker, or -errno. */
 int follower_marker_open(struct follower_marker *m, const char *path);

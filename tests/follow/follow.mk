@@ -17,3 +17,4 @@ bench-followers: all $(BUILD)/follow/crowd
 
 $(BUILD)/fuzz/fuzz_follower_message: follow/message.c
 $(BUILD)/fuzz/fuzz_follower_token: follow/token_text.c
+$(BUILD)/fuzz/fuzz_follower_marker: node/follow/marker.c
