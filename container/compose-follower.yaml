@@ -1,7 +1,7 @@
 # A follower beside an application that only reads. See docs/COPIES.md.
 #     make image
 #     marmot follow-token web shop.db > container/token     # on a member
-#     podman-compose -f container/compose-follower.yaml up -d
+#     docker compose -f container/compose-follower.yaml up -d
 # The image runs as user 999, which must be able to read the token.
 name: shop
 
@@ -22,7 +22,7 @@ services:
 
   # Any program with plain SQLite. It opens /data/shop.db.
   application:
-    image: docker.io/datasetteproject/datasette
+    image: datasetteproject/datasette
     command: datasette -h 0.0.0.0 /data/shop.db
     ports: ["8001:8001"]
     volumes:

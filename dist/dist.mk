@@ -22,10 +22,12 @@ dist:
 tarball: portable-static portable-musl
 	dist/package $(ARCH) $(SYSROOT) $(ZIG)
 
-# Podman keeps a health check only with Docker's media types.
-image: tarball
-	@command -v $(ENGINE) >/dev/null || scripts/install-deps image
+image-root: tarball
 	dist/image-root $(ARCH) $(SYSROOT)
+
+# Podman keeps a health check only with Docker's media types.
+image: image-root
+	@command -v $(ENGINE) >/dev/null || scripts/install-deps image
 	BUILDAH_FORMAT=docker $(ENGINE) build --platform linux/$(ARCH) -t $(IMAGE) \
 	    -f container/Containerfile $(PORTABLE)/image
 
@@ -109,4 +111,4 @@ $(PORTABLE)/bin/marmot-run: $(call obj,dist/launcher.c cli/library.c dist/builti
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS) $(STATIC) -o $@ $^ $(shell $(PKG_CONFIG) --libs sqlite3 libcrypto)
 
-.PHONY: check-musl check-builtin dist dist-tools tarball image portable-static portable-glibc portable-musl
+.PHONY: check-musl check-builtin dist dist-tools tarball image image-root portable-static portable-glibc portable-musl

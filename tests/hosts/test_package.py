@@ -16,11 +16,16 @@ shards 2
 changes /var/lib/marmot/changes
 archive {ARCHIVE}
 archive-every 1s
+bind-follow :8612
 """
 NODE = ["sh", "-ac", ". /etc/default/marmot && exec " + " ".join(hosts.NODE)]
 SWITCHOVER = (
     "marmot run -singleton shop.db -- sleep 60 >/dev/null 2>&1 & "
     "until marmot switchover shop.db db1; do sleep 1; done; kill $!; wait"
+)
+FOLLOW = (
+    "marmot follow token followed.db >/dev/null 2>&1 & "
+    "until sqlite3 -readonly followed.db 'SELECT a FROM t'; do sleep 1; done; kill $!; wait"
 )
 
 # Shell commands in the order in which they run, and what each one prints.
@@ -42,6 +47,8 @@ COMMANDS = (
     ("marmot backup shop.db copy.db", "verified"),
     ("marmot restore shop.db copy.db", "saved as"),
     ("marmot verify", "shop.db"),
+    ("(umask 077; marmot follow-token edge shop.db >token) && marmot follow-token -list", "edge"),
+    (FOLLOW, r"\b7\n"),
     (f"until marmot restore -o old.db {ARCHIVE}/shop.db; do sleep 1; done", "old.db"),
     (f"marmot history {ARCHIVE}", "shop.db"),
     (SWITCHOVER, r"\(db1\) has the role"),
