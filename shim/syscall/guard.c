@@ -16,6 +16,8 @@
 #include "shim/syscall/files.h"
 #include "shim/syscall/unlocked.h"
 #include "vfs/client/guest_report.h"
+#include "vfs/client/guest_unopened.h"
+#include "vfs/client/guest_uri.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
 #include "vfs/shared/slot_word.h"
@@ -142,13 +144,26 @@ static bool refuses_on_replica(const char *name, int flags, const void *caller)
            slot_demands_read_only(name);
 }
 
+/* A tool that saves or copies a file opens it for writing only. */
+static bool refuses_uri(const char *name, int flags)
+{
+    char why[UNOPENED_WHY_BYTES];
+
+    if (name == NULL || (flags & O_RDWR) == 0 || !guest_uri_is_unparsed(name)) {
+        return false;
+    }
+    no_sqlite();
+    guest_uri_report(name, 0, why);
+    return true;
+}
+
 bool guard_refuses_open(const char *name, int flags, const void *caller)
 {
     /* libc answers a null name with EFAULT. */
     const char *suffix = name == NULL ? NULL : strrchr(name, '-');
     int error = errno;
     bool refused =
-        !delivered_prepare_open(name, flags) ||
+        refuses_uri(name, flags) || !delivered_prepare_open(name, flags) ||
         (suffix != NULL && is_guarded_sidecar(suffix, flags)
              ? !files_is_covered(caller) &&
                    refuses_sidecar(name, (size_t)(suffix - name), flags)

@@ -27,6 +27,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "vfs/client/guest_attached.h"
+#include "vfs/client/guest_below.h"
 #include "vfs/client/guest_code.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/client/guest_log.h"
@@ -189,7 +190,7 @@ static int propose(struct guest_db *db, const struct proposal *p)
 bool guest_create_accepts(struct guest_db *db, const uint8_t *header)
 {
     if (db_header_is_plain(header)) {
-        return true;
+        return guest_below_accepts(db, header);
     }
     snprintf(db->refusal, sizeof db->refusal,
              "it cannot be replicated: its header is "

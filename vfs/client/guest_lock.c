@@ -21,6 +21,7 @@
 #include "vfs/chain/guest_chain.h"
 #include "vfs/chain/guest_results.h"
 #include "vfs/client/guest_attached.h"
+#include "vfs/client/guest_below.h"
 #include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_fresh.h"
 #include "vfs/client/guest_log.h"
@@ -100,6 +101,9 @@ static int lock_write(struct guest_db *db)
         guest_log(SQLITE_READONLY,
                   "%s is managed: no other VFS may be in front of marmot",
                   db->path);
+        return SQLITE_READONLY;
+    }
+    if (!guest_below_accepts(db, NULL)) {
         return SQLITE_READONLY;
     }
     db->client.has_views =

@@ -12,10 +12,13 @@
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_report.h"
 #include "vfs/client/guest_unopened.h"
+#include "vfs/client/guest_uri.h"
 #include "vfs/client/guest_vfs.h"
+#include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
 
 #define BUSY_TIMEOUT_MS 5000
+#define DB_NAME_VERSION_MIN 3039000
 
 static int refuse(char **message, const char *why)
 {
@@ -92,7 +95,8 @@ static int past_us(sqlite3 *db, sqlite3_file *file, const char *name,
     if (is_in_front(db)) {
         snprintf(why, sizeof why,
                  "%s is managed by a node and cannot be opened with vfs=%s in "
-                 "front of marmot: have the program register it before marmot",
+                 "front of marmot. Open it without that VFS, or run a program "
+                 "that only reads it without Marmot",
                  name, vfs->zName);
         guest_report_refusal(name, 0, why);
         return refuse(message, why);
@@ -146,4 +150,51 @@ int guest_opened(sqlite3 *db, char **message, const sqlite3_api_routines *api)
         sqlite3_busy_timeout(db, BUSY_TIMEOUT_MS);
     }
     return SQLITE_OK;
+}
+
+/* Returns true if commits to the schema would bypass the cluster, and makes
+ * them fail. A transaction may be under way, so the WAL gets a guard too. */
+static bool guard_earlier(sqlite3 *db, const char *schema, char *why)
+{
+    const char *name = sqlite3_db_filename(db, schema);
+    sqlite3_file *file = NULL, *journal = NULL;
+
+    if (name == NULL || *name == '\0' || sqlite3_db_readonly(db, schema) != 0) {
+        return false;
+    }
+    sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file);
+    sqlite3_file_control(db, schema, SQLITE_FCNTL_JOURNAL_POINTER, &journal);
+    if (guest_uri_is_unparsed(name)) {
+        guest_uri_report(name, 0, why);
+    } else if (guest_file_db(file) == NULL &&
+               managed_confirm_absence(name) != 0) {
+        snprintf(why, UNOPENED_WHY_BYTES,
+                 "%s was opened before the extension was loaded, so this "
+                 "connection cannot be replicated. Load the extension on a "
+                 "connection to :memory:, then open the database with "
+                 "vfs=marmot",
+                 name);
+        guest_report_refusal(name, 0, why);
+    } else {
+        return false;
+    }
+    (void)guest_foreign_guard(file, name);
+    (void)guest_foreign_guard(journal, name);
+    return true;
+}
+
+int guest_opened_earlier(sqlite3 *db, char **message)
+{
+    char why[UNOPENED_WHY_BYTES];
+    bool refused = guard_earlier(db, "main", why);
+
+    for (int i = 2; sqlite3_libversion_number() >= DB_NAME_VERSION_MIN &&
+                    sqlite3_db_name(db, i) != NULL;
+         i++) {
+        refused |= guard_earlier(db, sqlite3_db_name(db, i), why);
+    }
+    if (refused) {
+        *message = sqlite3_mprintf("marmot: %s", why);
+    }
+    return refused ? SQLITE_ERROR : SQLITE_OK;
 }

@@ -17,4 +17,9 @@ bool guest_opened_blind(const char *name, const char *vfs, char *why);
  * then set as it likes. */
 int guest_opened(sqlite3 *db, char **message, const sqlite3_api_routines *api);
 
+/* Checks the connection that loads the extension. If it has opened a managed
+ * database for writing without our VFS, its writes fail from now on, and this
+ * returns an error with a message from sqlite3_mprintf(). */
+int guest_opened_earlier(sqlite3 *db, char **message);
+
 #endif
