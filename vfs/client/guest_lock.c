@@ -155,7 +155,8 @@ static void tell_published(struct guest_db *db)
     FAILPOINT("guest.published");
     if (guest_db_index_header(db, header)) {
         index_state(header, &state);
-        if (!db->broken && state.frame == db->commit_frame) {
+        /* With psow=0, a compiled-in SQLite repeats the commit frame. */
+        if (!db->broken && state.frame >= db->commit_frame) {
             guest_client_unlock(&db->client, UNLOCK_PUBLISHED, &state, true);
             return;
         }
