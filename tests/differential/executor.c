@@ -1,4 +1,5 @@
-/* Executes SQLite API calls for the differential test: executor [EXTENSION]
+/* Executes SQLite API calls for the differential test: executor [EXTENSION
+ * [ENTRY]]
  *
  * Each input line is a call, and each output line is its result. Tabs separate
  * the fields:
@@ -8,7 +9,9 @@
  *
  * A call on a handle that is not open returns NO_HANDLE, so every subset of a
  * list of calls is valid. With EXTENSION, the program loads that library and
- * opens the databases in its working directory with vfs=marmot.
+ * opens the databases in its working directory with vfs=marmot: a URI gets that
+ * parameter, and a path gets the argument. With the entry point ENTRY, it names
+ * no VFS.
  *
  * With $RETURNING_FIRST, it imitates item 5 of permitted.py on plain files. */
 #include <errno.h>
@@ -118,9 +121,15 @@ static void sql_bytes(sqlite3_context *context, int argc, sqlite3_value **argv)
 
 static int open_database(const char *path, int flags, sqlite3 **db)
 {
-    int rc = sqlite3_open_v2(path, db, flags | SQLITE_OPEN_EXRESCODE,
-                             strchr(path, '/') == NULL ? vfs : NULL);
+    const char *named = strchr(path, '/') == NULL ? vfs : NULL;
+    char *uri = named != NULL && strchr(path, '?') != NULL
+                    ? sqlite3_mprintf("%s&vfs=%s", path, named)
+                    : NULL;
+    int rc = sqlite3_open_v2(uri != NULL ? uri : path, db,
+                             flags | SQLITE_OPEN_EXRESCODE | SQLITE_OPEN_URI,
+                             uri != NULL ? NULL : named);
 
+    sqlite3_free(uri);
     if (rc != SQLITE_OK) {
         sqlite3_close(*db);
         *db = NULL;
@@ -482,6 +491,32 @@ static int do_release_memory(struct connection *c, char **args)
     return sqlite3_db_release_memory(c->db);
 }
 
+static int do_db_config(struct connection *c, char **args)
+{
+    int option = number(args[0]), value = number(args[1]), result = -1, rc;
+
+    if (option == SQLITE_DBCONFIG_MAINDBNAME) {
+        return sqlite3_db_config(c->db, option, value ? "renamed" : "main");
+    }
+    rc = sqlite3_db_config(c->db, option, value, &result);
+    printf("%d;", result);
+    return rc;
+}
+
+/* Prints what a driver can ask about a schema's file. */
+static int do_describe(struct connection *c, char **args)
+{
+    const char *name = sqlite3_db_filename(c->db, args[0]);
+    int moved = -1, reserved = -1;
+
+    sqlite3_file_control(c->db, args[0], SQLITE_FCNTL_HAS_MOVED, &moved);
+    sqlite3_file_control(c->db, args[0], SQLITE_FCNTL_RESERVE_BYTES, &reserved);
+    printf("%s|%s|%d|%d|%d;", name == NULL ? "NULL" : basename(name),
+           sqlite3_uri_boolean(name, "own", 0) ? "own" : "",
+           sqlite3_db_readonly(c->db, args[0]), moved, reserved);
+    return SQLITE_OK;
+}
+
 /* Calls the methods of a database's files in the given order: d closes the
  * database, j closes its WAL or journal, and u unmaps the -shm. */
 static void close_files(sqlite3 *db, const char *schema, const char *order)
@@ -575,8 +610,10 @@ static const struct operation {
     {"checkpoint", do_checkpoint},   /* SCHEMA MODE pragma|api */
     {"cacheflush", do_cacheflush},
     {"release_memory", do_release_memory},
-    {"discard", do_discard}, /* ORDER */
-    {"fork", do_fork},       /* ORDER PATH STATEMENT */
+    {"db_config", do_db_config}, /* OPTION VALUE */
+    {"describe", do_describe},   /* SCHEMA */
+    {"discard", do_discard},     /* ORDER */
+    {"fork", do_fork},           /* ORDER PATH STATEMENT */
     {NULL, NULL},
 };
 
@@ -662,16 +699,16 @@ static void execute(char *line)
     print_result(c->db, rc);
 }
 
-static void load_extension(const char *path)
+static void load_extension(const char *path, const char *entry)
 {
     sqlite3 *db;
 
     require(sqlite3_open(":memory:", &db) == SQLITE_OK &&
                 sqlite3_enable_load_extension(db, 1) == SQLITE_OK &&
-                sqlite3_load_extension(db, path, NULL, NULL) == SQLITE_OK,
+                sqlite3_load_extension(db, path, entry, NULL) == SQLITE_OK,
             "load the extension");
     sqlite3_close(db);
-    vfs = "marmot";
+    vfs = entry == NULL ? "marmot" : NULL;
 }
 
 int main(int argc, char **argv)
@@ -681,7 +718,7 @@ int main(int argc, char **argv)
     require(sqlite3_config(SQLITE_CONFIG_LOG, on_log, NULL) == SQLITE_OK,
             "install the log callback");
     if (argc > 1) {
-        load_extension(argv[1]);
+        load_extension(argv[1], argv[2]);
     }
     while (fgets(line, sizeof line, stdin) != NULL) {
         execute(line);

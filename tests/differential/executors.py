@@ -12,9 +12,12 @@ from calls import Result
 METHODS = {
     "preload": "shared",
     "vfs": "shared",
+    "plain-paths": "builtin",
     "compiled-in": "builtin",
     "run": "static",
 }
+# These methods load the extension, and the executor gets these further arguments.
+EXTENSION_METHODS = {"vfs": [], "plain-paths": ["sqlite3_marmot_default_init"]}
 LINK_FLAGS = {
     "shared": ["-lsqlite3"],
     "builtin": ["-l:libsqlite3.a", "-lm", "-lz", "-ldl"],
@@ -46,10 +49,9 @@ def launch(program, method):
     """Returns the command and the environment for an integration method."""
     libraries = pathlib.Path(SANITIZED).resolve() if SANITIZED else marmot.BUILD
     runner = libraries / "marmot" if SANITIZED else marmot.MARMOT
-    command = {
-        "vfs": [program, libraries / marmot.EXTENSION.name],
-        "run": [runner, "run", "--", program],
-    }.get(method, [program])
+    command = [runner, "run", "--", program] if method == "run" else [program]
+    if method in EXTENSION_METHODS:
+        command += [libraries / marmot.EXTENSION.name, *EXTENSION_METHODS[method]]
     preloads = [libraries / marmot.PRELOAD.name] * (method in ("preload", "compiled-in"))
     env = marmot.environment(False, MARMOT_BEGIN=os.environ.get("MARMOT_BEGIN"))
     if method == RETURNING_FIRST:
@@ -70,6 +72,7 @@ class Executor:
 
     def __init__(self, program, directory, method=None):
         command, env = launch(program, method)
+        env["SQLITE_TMPDIR"] = str(directory)  # A container may have only one volume.
         self.socket, theirs = socket.socketpair()
         self.socket.settimeout(2 * marmot.DEADLINE)
         self.answers = self.socket.makefile(errors="replace", newline="\n")

@@ -11,12 +11,12 @@ import random
 import marmot
 from calls import LOCAL, Call, Connection, Difference, Script, Step
 from comparison import NODES, contrast, kind_of, mismatch, node_differences
-from executors import METHODS, ExecutionError
+from executors import EXTENSION_METHODS, METHODS, ExecutionError
 from sides import DEADLINE_MS, Plain, own_calls
 
 FLAGS = "-db-exclude", "*.tmp"
 # The loadable extension does not see a program's rename or delete.
-FILE_METHODS = [method for method in METHODS if method != "vfs"]
+FILE_METHODS = [method for method in METHODS if method not in EXTENSION_METHODS]
 OPERATIONS = 14
 LOG_LINES = 20
 NAMES = "$a.db", "$b.db", "$c d.db"

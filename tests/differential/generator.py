@@ -36,6 +36,22 @@ OTHER_SETTINGS = {
     "user_version": [1, 2, 3],
     "wal_autocheckpoint": [0, 1, 20, 1000],
 }
+# SQLite ignores the parameter "own", but a program can read it.
+CREATING_PARAMETERS = ["own=1", "psow=0", "cache=private", "modeof=.", "mode=rwc"]
+URI_PARAMETERS = [*CREATING_PARAMETERS, "psow=1", "mode=rw"]
+ORDINARY_PARAMETERS = [
+    *URI_PARAMETERS,
+    "mode=ro",
+    "mode=memory",
+    "immutable=1",
+    "mode=ro&immutable=1",
+    "nolock=1",
+    "mode=ro&nolock=1",
+    "vfs=unix-dotfile",
+]
+# The options of sqlite3_db_config() are numbered from MAINDBNAME to TRUSTED_SCHEMA.
+LOOKASIDE, RESET_DATABASE = 1001, 1009
+DB_CONFIG = [o for o in range(1000, 1018) if o not in (LOOKASIDE, RESET_DATABASE)]
 # See close_files() in executor.c.
 CLOSE_ORDERS = ["dj", "jd", "ujd", "udj", "jud"]
 # A forked child's own connection has this number.
@@ -69,6 +85,12 @@ class Generator:
         self.pending = {connection: [] for connection in self.connections}
         self.calls, self.copies = [], []
         self.closes_files = seed % 3 != 2
+        self.uses_options = seed % 2 == 0
+        # Unlike the target of a backup, these copies are complete at once.
+        self.snapshots = []
+        self.shared_cache = self.choose_shared_cache()
+        if self.uses_options and self.chance(0.3):
+            self.files["local"] = f"{LOCAL}/$attached.db"
 
     def chance(self, probability):
         return self.random.random() < probability
@@ -79,6 +101,26 @@ class Generator:
             Connection(nodes[i % len(nodes)], self.pick([0, 0, 1]), i)
             for i in range(self.pick([1, 2, 2, 3, 3, 4]))
         ]
+
+    def choose_shared_cache(self):
+        """Returns connections of one process. None of them may lose its files."""
+        if not (self.uses_options and not self.closes_files and self.chance(0.5)):
+            return []
+        return [
+            c
+            for c in self.connections
+            if c[:2] == self.current[:2] and c not in self.read_only
+        ]
+
+    def name_of(self, path):
+        """Returns the path, or a URI with which the current connection opens it."""
+        if self.current in self.shared_cache:
+            return f"file:{path}?cache=shared"
+        if not self.uses_options or self.chance(0.4):
+            return path
+        if self.current in self.read_only:
+            return f"file:{path}?mode=ro"
+        return f"file:{path}?{'&'.join(self.random.sample(URI_PARAMETERS, 2))}"
 
     def emit(self, operation, *arguments):
         self.calls.append(Call(self.current, operation, arguments))
@@ -137,24 +179,29 @@ class Generator:
         return f"{LOCAL}/$copy{len(self.calls)}.db"
 
     def create_file(self, path, encoding):
+        if self.uses_options:
+            path = f"file:{path}?{self.pick(CREATING_PARAMETERS)}"
         self.emit("open", path, "rw")
         self.sql(f"PRAGMA encoding = '{encoding}'")
         for name, values in FORMATS.items():
             self.sql(f"PRAGMA {name} = {self.pick(values)}")
-        self.sql("PRAGMA journal_mode = WAL", "BEGIN")
-        for table in sorted(set(TABLES)):
-            self.sql(f"CREATE TABLE {table}{self.pick(DEFINITIONS)}")
-            self.sql(self.insertion(table, 1))
-        self.sql("COMMIT")
+        self.sql("PRAGMA journal_mode = WAL")
+        self.create_tables()
         self.emit("close")
 
+    def create_tables(self, prefix=""):
+        self.sql("BEGIN")
+        for table in sorted(set(TABLES)):
+            self.sql(f"CREATE TABLE {prefix}{table}{self.pick(DEFINITIONS)}")
+            self.sql(self.insertion(prefix + table, 1))
+        self.sql("COMMIT")
+
     def connect(self):
-        self.emit(
-            "open", FILES["main"], "ro" if self.current in self.read_only else "rw"
-        )
+        mode = "ro" if self.current in self.read_only else "rw"
+        self.emit("open", self.name_of(FILES["main"]), mode)
         for schema, path in self.files.items():
             if schema != "main":
-                self.sql(f"ATTACH '{path}' AS {schema}")
+                self.sql(f"ATTACH '{self.name_of(path)}' AS {schema}")
             for name, values in SETTINGS.items():
                 if self.chance(0.6):
                     self.sql(f"PRAGMA {schema}.{name} = {self.pick(values)}")
@@ -326,7 +373,46 @@ class Generator:
 
     def reattach(self):
         if (schema := self.schema()) != "main":
-            self.sql(f"DETACH {schema}", f"ATTACH '{self.files[schema]}' AS {schema}")
+            name = self.name_of(self.files[schema])
+            self.sql(f"DETACH {schema}", f"ATTACH '{name}' AS {schema}")
+
+    def attach_ordinary(self):
+        """Attaches a file that is not replicated, and copies rows from or to it."""
+        parameters = self.pick(ORDINARY_PARAMETERS)
+        if not self.snapshots or self.chance(0.2):
+            self.usually_end_all()
+            self.snapshots.append(self.new_copy())
+            target = f"file:{self.snapshots[-1]}?{self.pick(['own=1', 'nolock=1'])}"
+            self.sql(f"VACUUM {self.schema()} INTO '{target}'")
+        paths = [self.pick(self.snapshots)] * 3 + [f"{LOCAL}/$new{len(self.calls)}.db"]
+        if "nolock" in parameters and "local" in self.files:
+            paths += [self.files["local"]] * 3
+        self.sql(f"ATTACH 'file:{self.pick(paths)}?{parameters}' AS other")
+        self.emit("describe", "other")
+        self.sql(
+            "SELECT name FROM other.sqlite_schema",
+            f"REPLACE INTO {self.table()}(id, k, v) SELECT id, k, v FROM other.t0",
+        )
+        if self.chance(0.3):
+            self.usually_end_all()
+            self.sql(f"CREATE TABLE other.more AS {self.query()}")
+        self.sql("DETACH other")
+
+    def describe(self):
+        self.emit("describe", self.schema())
+
+    def db_config(self):
+        self.emit("db_config", self.pick(DB_CONFIG), self.between(0, 1))
+
+    def reset_database(self):
+        """Without the first query, a plain file can leave WAL mode."""
+        schema = self.schema()
+        self.usually_end_all()
+        self.sql(f"SELECT count(*) FROM {schema}.sqlite_schema")
+        self.emit("db_config", RESET_DATABASE, 1)
+        self.sql(f"VACUUM {schema}")
+        self.emit("db_config", RESET_DATABASE, 0)
+        self.create_tables(f"{schema}.")
 
     def reconnect(self):
         self.emit("close")
@@ -379,6 +465,13 @@ class Generator:
             self.write_much: 0.05,
             self.idle: 0.07,
         }
+        if self.uses_options:
+            optional |= {
+                self.attach_ordinary: 2,
+                self.describe: 1,
+                self.db_config: 4,
+                self.reset_database: 1,
+            }
         closing = {self.discard: 1, self.fork: 3} if self.closes_files else {}
         return {self.write: 12, self.end: 8, self.switch: 12, **closing} | {
             action: weight * self.pick([0, 1, 1, 3])

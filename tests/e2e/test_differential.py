@@ -51,6 +51,9 @@ class SameAsPlainSqlite(unittest.TestCase):
     def test_with_the_loadable_extension(self):
         self.compare("vfs", 201)
 
+    def test_with_the_extension_as_the_default_vfs(self):
+        self.compare("plain-paths", 501)
+
     def test_with_marmot_run_and_a_static_program(self):
         self.compare("run", 301)
 
