@@ -5,6 +5,16 @@ differential: all
 differential-files: all
 	MARMOT_BUILD=$(BUILD) python3 tests/differential/run.py --files --seeds $(SEEDS)
 
+# The target `differential` with only the methods that load the extension.
+differential-extension: all
+	for method in vfs plain-paths; do MARMOT_BUILD=$(BUILD) \
+	    python3 tests/differential/run.py --method $$method --seeds $(SEEDS) || exit; done
+
+# Compares apsw's own tests on plain files and through the extension. TEST selects some.
+differential-apsw: all
+	scripts/python-modules
+	MARMOT_BUILD=$(BUILD) /usr/bin/python3 tests/suites/apsw_suite.py $(TEST)
+
 # Compares the readers of a copy with those of a plain file, in every scenario.
 differential-readers: all
 	scripts/python-modules
@@ -31,4 +41,5 @@ ifdef SANITIZE
 $(call ext,shim/lookup.c shim/preload/preload.c): override CFLAGS += -fno-sanitize=address
 endif
 
-.PHONY: datasette differential differential-asan differential-files differential-readers
+.PHONY: datasette differential differential-apsw differential-asan differential-extension \
+    differential-files differential-readers

@@ -11,11 +11,14 @@
 4. Modes. journal_mode is always WAL, and locking_mode is always NORMAL.
 5. RETURNING. With LD_PRELOAD and a shared SQLite, such a statement outside a
    transaction runs to its end in its first step.
+6. Files. The node undoes a deletion that the extension cannot see, and the VFS has
+   another name.
 
 Keep this list consistent with "Differences from one SQLite file" in TRANSACTIONS.md.
 
 For 1, the test runs marmot_wait before it continues on another node. For 4, the
 generator requests no other mode. For 5, executor.c does the same on the plain side.
+For 6, files.py omits the extension.
 The code below implements 2 and 3. A `trace` is the list of steps up to the one that
 differs. commits(schema) returns, for each step, whether it committed to that schema
 on the plain side.
