@@ -14,8 +14,6 @@
  * no VFS.
  *
  * With $RETURNING_FIRST, it imitates item 5 of permitted.py on plain files. */
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>
@@ -24,6 +22,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 #include <xxhash.h>
+
+#include "executor_files.h"
 
 enum { CONNECTIONS = 8, CURSORS = 2, FIELDS = 8 };
 enum { NO_HANDLE = -1 };
@@ -616,40 +616,6 @@ static const struct operation {
     {"fork", do_fork},           /* ORDER PATH STATEMENT */
     {NULL, NULL},
 };
-
-static int copy_file(const char *from, const char *to)
-{
-    static char bytes[1 << 16];
-    int in = open(from, O_RDONLY);
-    int out = in < 0 ? -1 : open(to, O_WRONLY | O_CREAT | O_EXCL, 0644);
-    ssize_t len = out < 0 ? -1 : 1;
-    int error;
-
-    while (len > 0 && (len = read(in, bytes, sizeof bytes)) > 0) {
-        len = write(out, bytes, (size_t)len);
-    }
-    error = len < 0 ? errno : 0;
-    close(in);
-    close(out);
-    return error;
-}
-
-/* These need no connection, and their result is an errno:
- * copy FROM TO, remove PATH, and rename FROM TO replace|keep. */
-static int operate_on_files(const char *name, char **args)
-{
-    unsigned flags = strcmp(args[2], "keep") == 0 ? RENAME_NOREPLACE : 0;
-
-    if (strcmp(name, "copy") == 0) {
-        return copy_file(args[0], args[1]);
-    }
-    if (strcmp(name, "remove") == 0) {
-        return remove(args[0]) == 0 ? 0 : errno;
-    }
-    require(strcmp(name, "rename") == 0, "find the operation");
-    return renameat2(AT_FDCWD, args[0], AT_FDCWD, args[1], flags) == 0 ? 0
-                                                                       : errno;
-}
 
 static void print_result(sqlite3 *db, int rc)
 {

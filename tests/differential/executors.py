@@ -39,8 +39,8 @@ def build(directory):
         if done.returncode != 0:
             raise ExecutionError(f"cannot build the executor:\n{done.stdout}")
 
-    source, compiled = pathlib.Path(__file__).with_name("executor.c"), directory / "o.o"
-    gcc("-O0", "-g", "-D_GNU_SOURCE", "-DXXH_INLINE_ALL", "-c", "-o", compiled, source)
+    sources, compiled = pathlib.Path(__file__).parent.glob("executor*.c"), directory / "o.o"
+    gcc("-O0", "-g", "-D_GNU_SOURCE", "-DXXH_INLINE_ALL", "-r", "-o", compiled, *sources)
     for name, flags in LINK_FLAGS.items():
         gcc("-o", directory / name, compiled, *flags)
 
