@@ -15,4 +15,9 @@ driver-faults: all
 	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 tests/drivers/faults.py \
 	    $(MARMOT_DRIVERS_DIR) $(DRIVERS)
 
-.PHONY: drivers driver-faults
+# All programs of EXTENSION.md. scripts/test -all omits those in Go and Rust.
+examples: all
+	scripts/install-deps && scripts/install-deps drivers
+	MARMOT_BUILD=$(BUILD) scripts/run-tests e2e test_examples
+
+.PHONY: drivers driver-faults examples

@@ -74,10 +74,9 @@ class Typed(MachineCase):
         self.follow("LIBRARY.md#choose-an-integration-method")
         self.follow("LIBRARY.md#ld_preload")
         self.follow("LIBRARY.md#marmot-run")
-        self.follow("LIBRARY.md#the-loadable-extension")
-        self.assertComes("app.db", "SELECT a FROM t", ["1", "2", "3"])
+        self.assertComes("app.db", "SELECT a FROM t", ["1", "2"])
         position = self.type(f"{SQLITE} app.db 'PRAGMA marmot_position'")
-        self.assertRegex(position, r"^3:")  # none went past the node
+        self.assertRegex(position, r"^2:")  # none went past the node
         report = self.type('build/marmot doctor -run sqlite3 app.db "PRAGMA user_version=1"')
         self.assertRegex(report, "works .* a shared SQLite and LD_PRELOAD, with group commit")
 

@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import signal
 import subprocess
 import tempfile
@@ -25,6 +26,18 @@ def need(*command, **options):
 
 def node_tools():
     return pathlib.Path(need(marmot.ROOT / "scripts/node-tools").strip())
+
+
+def pack(directory):
+    """Writes a wheel and an npm package of the ordinary build, and returns their paths."""
+    bundle = directory / "bundle"
+    for part, pattern in ("bin", "marmot"), ("lib", "libmarmot*.so"):
+        (bundle / part).mkdir(parents=True)
+        for file in marmot.BUILD.glob(pattern):
+            need("strip", "-o", bundle / part / file.name, file)
+    need(marmot.PYTHON, marmot.ROOT / "dist/pack.py", bundle, directory)
+    shutil.rmtree(bundle)
+    return *directory.glob("*.whl"), *directory.glob("*.tgz")
 
 
 class Installed:

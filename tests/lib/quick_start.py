@@ -1,0 +1,58 @@
+"""Follows the quick start of EXTENSION.md in a manual.Reader."""
+
+import re
+import shlex
+
+import manual
+import marmot
+
+PIP, LINK = manual.steps("EXTENSION.md#quick-start")
+(NPM,) = manual.steps("EXTENSION.md#nodejs")
+CREATE, SELECT = re.findall(r"`(sql .+?)`", (marmot.ROOT / "docs/EXTENSION.md").read_text("utf-8"))
+SLOW_SECONDS = 600
+
+
+class QuickStart:
+    """`temporary` is the TMPDIR of the terminal, which replaces /tmp in the commands."""
+
+    def __init__(self, terminal, temporary="/tmp"):
+        self.terminal, self.temporary = terminal, temporary
+
+    def type(self, command):
+        """Waits long enough for an installer or a compiler."""
+        self.terminal.begin(command)
+        return self.terminal.end(SLOW_SECONDS)
+
+    def save(self, name, blocks):
+        (program,) = blocks
+        self.type(f"printf %s {shlex.quote(program)} >>{name}")
+
+    def start(self, step):
+        """Installs a package, starts the nodes and creates the table.
+        The nodes stop when the terminal closes."""
+        install, dev = step.commands
+        self.type(install)
+        self.type(f"log=$PWD/dev.log; : >$log; exec 3> >({dev} >>$log 2>&1); dev=$!")
+        self.expect("Three nodes run")
+        self.type(f"echo {shlex.quote(CREATE)} >&3")
+        self.expect_row("t", "sql b SELECT name FROM sqlite_schema")
+
+    def stop(self):
+        self.type("exec 3>&-; wait $dev")
+
+    def link(self):
+        self.type(LINK.commands[0].replace("/tmp/", f"{self.temporary}/"))
+
+    def expect(self, pattern, query=None):
+        """Waits for the output of marmot dev, and repeats `query` at its prompt."""
+
+        def appears():
+            if query:
+                self.type(f"echo {shlex.quote(query)} >&3")
+            return re.search(pattern, self.type("cat $log"), re.MULTILINE)
+
+        if not marmot.eventually(appears, 4 * marmot.DEADLINE, 0.5):
+            raise AssertionError(f"no {pattern!r} in:\n{self.type('cat $log')}")
+
+    def expect_row(self, row, query=SELECT):
+        self.expect(f"^{re.escape(row)}$", query)
