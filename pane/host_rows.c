@@ -83,7 +83,8 @@ static bool is_plain(const json_t *peer)
     const char *at = text_of(peer, "address");
 
     return has(peer, "secured", "no") && strncmp(at, "127.", 4) != 0 &&
-           strncmp(at, "localhost:", 10) != 0 && strncmp(at, "[::1]", 5) != 0;
+           strncmp(at, "localhost:", 10) != 0 &&
+           strstr(at, ".localhost:") == NULL && strncmp(at, "[::1]", 5) != 0;
 }
 
 static json_t *link_cell(const json_t *peer)

@@ -1,11 +1,11 @@
 /* Starts, watches and stops the processes of each host. Every node and program
  * runs below a keeper, a process that also kills its descendants (keeper.h).
  *
- * A node listens on 127.0.0.1, bootstraps the cluster with the other two, and
- * logs to a file in its host's directory. The user's program runs under marmot
- * run, with {db}, {dir} and {port} in its arguments replaced by the host's
- * values. Its output arrives through a pipe, and is printed line by line after
- * the host's name.
+ * A node listens on 127.0.0.1 as NAME.localhost, bootstraps the cluster with
+ * the other two, and logs to a file in its host's directory. The user's program
+ * runs under marmot run, with {db}, {dir} and {port} in its arguments replaced
+ * by the host's values. Its output arrives through a pipe, and is printed line
+ * by line after the host's name.
  *
  * A process that exits is reported, but not restarted. An orderly stop sends
  * SIGTERM, and kills the process if it is still running after 10 s. */
@@ -86,22 +86,24 @@ static _Noreturn void exec_node(const struct hosts *all, const struct host *h)
 {
     unsigned index = (unsigned)(h - all->list);
     unsigned next = (index + 1) % HOSTS, last = (index + 2) % HOSTS;
-    char id[8], bind[32], pane[32], peers[80];
+    char id[8], bind[32], pane[32], name[32], peers[80];
     char data[HOST_PATH_BYTES], raft[HOST_PATH_BYTES], secret[HOST_PATH_BYTES];
 
     snprintf(id, sizeof id, "%u", index + 1);
     snprintf(bind, sizeof bind, "127.0.0.1:%u", h->peer_port);
-    snprintf(peers, sizeof peers, "%u@127.0.0.1:%u,%u@127.0.0.1:%u", next + 1,
-             all->list[next].peer_port, last + 1, all->list[last].peer_port);
+    snprintf(name, sizeof name, "%c.localhost:%u", h->name, h->peer_port);
+    snprintf(peers, sizeof peers, "%u@%c.localhost:%u,%u@%c.localhost:%u",
+             next + 1, all->list[next].name, all->list[next].peer_port,
+             last + 1, all->list[last].name, all->list[last].peer_port);
     snprintf(secret, sizeof secret, "%s/secret", all->directory);
     host_pane(h, pane);
     host_path(all, h, "data", data);
     host_path(all, h, "raft", raft);
     clear_node_variables();
-    child_exec_self((const char *[]){NULL, "-node-id", id, "-bind", bind,
-                                     "-bootstrap", peers, "-bind-pane", pane,
-                                     "-secret-file", secret, "-db-dir", data,
-                                     "-raft-path", raft, NULL});
+    child_exec_self((const char *[]){
+        NULL, "-node-id", id, "-bind", bind, "-advertise", name, "-bootstrap",
+        peers, "-bind-pane", pane, "-secret-file", secret, "-db-dir", data,
+        "-raft-path", raft, NULL});
 }
 
 bool host_start_node(struct hosts *all, struct host *h)

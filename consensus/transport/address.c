@@ -102,13 +102,17 @@ static unsigned collect(const struct addrinfo *found,
     return count;
 }
 
-/* Returns 0 or a code of getaddrinfo(). */
+/* Returns 0 or a code of getaddrinfo(). Every name under localhost is the
+ * loopback address (RFC 6761), which not all resolvers know. */
 static int resolve_name(const struct address *a,
                         struct sockaddr_storage out[ADDRESS_FOUND_MAX],
                         unsigned *count)
 {
     struct addrinfo *found;
-    int rc = getaddrinfo(a->host, a->port, &hints, &found);
+    const char *dot = strrchr(a->host, '.');
+    bool is_local = dot != NULL && strcmp(dot, ".localhost") == 0;
+    int rc =
+        getaddrinfo(is_local ? "127.0.0.1" : a->host, a->port, &hints, &found);
 
     if (rc != 0) {
         return rc;

@@ -344,6 +344,12 @@ class Dev(Case):
             done = subprocess.run(command, capture_output=True, check=False, **user)
             self.assertEqual(done.returncode == 0, allowed)
 
+    def test_the_dashboard_calls_the_hosts_a_b_and_c(self):
+        self.spawn(self.source)
+        [dashboard] = self.expect(r"Dashboard: http://localhost:(\d+)")
+        rows = get(dashboard, "/status?rows=1")["rows"]
+        self.assertEqual([(row["host"], row["link"][1]) for row in rows], [(name, "good") for name in "abc"])
+
     def test_bad_arguments_are_explained(self):
         (self.folder / "notes").write_text("no database")
         busy = self.enterContext(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
