@@ -245,7 +245,7 @@ void overview_print(const json_t *document, bool all)
 /* Returns the member in a field of a log line, such as peer=2, or 0. */
 static uint64_t member_in(const char *field)
 {
-    static const char *const keys[] = {"node=", "peer=", "leader="};
+    static const char *const keys[] = {"node=", "peer=", "leader=", "former="};
 
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
         if (strncmp(field, keys[i], strlen(keys[i])) == 0) {

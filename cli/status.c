@@ -376,6 +376,7 @@ void status_print(const struct call *c, const json_t *document)
     }
     print_programs(databases, detailed);
     sinks_print(document);
+    status_print_role_moves(document, c->all);
     if (c->all) {
         overview_events(document);
         print_groups(json_object_get(document, "groups"),

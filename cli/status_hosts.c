@@ -8,6 +8,8 @@
 #include "pane/host_rows.h"
 #include "pane/member_names.h"
 
+#define RECENT_S 86400u
+
 static void print_role(const json_t *document, const char *database,
                        const json_t *role, bool all)
 {
@@ -32,6 +34,43 @@ static void print_role(const json_t *document, const char *database,
         printf("; %" PRIu64 " standby%s", standbys, standbys == 1 ? "" : "s");
     }
     putchar('\n');
+}
+
+/* Prints "TIME takeover of shop from db1 to db2: CAUSE; pause 5.1 s". */
+static void print_role_move(const json_t *document, const json_t *h)
+{
+    const json_t *peers = json_object_get(document, "peers");
+    const json_t *pause = json_object_get(h, "pause_seconds");
+    time_t at = (time_t)show_number(h, "time");
+    char from[NODE_LABEL_BYTES], to[NODE_LABEL_BYTES], when[32], room[32];
+    struct tm parts = {0};
+
+    localtime_r(&at, &parts);
+    strftime(when, sizeof when, "%m-%d %H:%M:%S", &parts);
+    printf("%s %s of %s from %s to %s: %s", when, show_text(h, "kind", room),
+           host_rows_role_name(document, show_text(h, "database", room)),
+           node_cell(peers, show_number(h, "from"), from),
+           node_cell(peers, show_number(h, "to"), to),
+           show_text(h, "why", room));
+    if (json_is_number(pause)) {
+        printf("; pause %.1f s", json_number_value(pause));
+    }
+    putchar('\n');
+}
+
+void status_print_role_moves(const json_t *document, bool all)
+{
+    const json_t *h;
+    size_t i;
+
+    json_array_foreach(json_object_get(document, "role_moves"), i, h)
+    {
+        if (all || (i == 0 &&
+                    show_number(h, "time") + RECENT_S > (uint64_t)time(NULL))) {
+            fputs(i == 0 ? "\n" : "", stdout);
+            print_role_move(document, h);
+        }
+    }
 }
 
 void status_print_singletons(const json_t *document, bool all)

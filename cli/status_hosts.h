@@ -11,4 +11,7 @@ void status_print_singletons(const json_t *document, bool all);
 /* Prints the table of hosts. `all` adds their addresses and versions. */
 void status_print_hosts(const json_t *document, bool all);
 
+/* Without `all`, prints only the newest one, and only for a day. */
+void status_print_role_moves(const json_t *document, bool all);
+
 #endif

@@ -426,9 +426,13 @@ static void name_cluster(struct node *n)
 static void on_leader(struct node *n, unsigned group, uint64_t leader,
                       uint64_t term)
 {
-    log_info("leader", "shard=%u node=%" PRIu64 " term=%" PRIu64, group, leader,
-             term);
-    n->group[group].leader_changes += leader != 0;
+    /* A follower that votes in a new term still names the last leader. */
+    if (leader != n->group[group].last_leader || leader == n->env.node_id) {
+        log_info("leader", "shard=%u node=%" PRIu64 " term=%" PRIu64, group,
+                 leader, term);
+        n->group[group].leader_changes += leader != 0;
+    }
+    n->group[group].last_leader = leader;
     n->group[group].leader_changed_us = n->env.now_us(n);
     archiver_leader_changed(&n->group[group], leader);
     read_index_leader_changed(&n->group[group]);

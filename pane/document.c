@@ -481,6 +481,7 @@ json_t *document_status(const struct pane_source *s,
         status.groups, "databases", listing_take(&status.databases), "sinks",
         listing_take(&status.sinks), "archive", archive_document(s),
         "singletons", singletons_json(s));
+    json_object_set_new(document, "role_moves", role_moves_json(s));
     json_object_set_new(document, "applications", applications_json(s));
     json_object_set_new(document, "applications_elsewhere",
                         applications_elsewhere_json(s));

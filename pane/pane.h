@@ -117,6 +117,12 @@ struct pane_singleton {
     } unfit[NODES_MAX];
 };
 
+struct pane_role_move {
+    const char *name, *kind, *cause, *why;
+    uint64_t generation, from, to, time_s;
+    uint64_t pause_ms; /* It is 0 if the pause is unknown. */
+};
+
 struct pane_singleton_change {
     enum {
         PANE_SWITCHOVER,
@@ -430,6 +436,11 @@ struct pane_source {
     void (*singletons)(struct node *n,
                        void (*each)(void *arg,
                                     const struct pane_singleton *role),
+                       void *arg);
+    /* Calls `each` for the last takeovers and switchovers, newest first. */
+    void (*role_moves)(struct node *n,
+                       void (*each)(void *arg,
+                                    const struct pane_role_move *move),
                        void *arg);
     /* Calls `each` for the names that marmot rename has replaced. */
     void (*former_names)(struct node *n,

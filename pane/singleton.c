@@ -66,6 +66,27 @@ json_t *singletons_json(const struct pane_source *s)
     return roles;
 }
 
+static void list_role_move(void *list, const struct pane_role_move *h)
+{
+    json_array_append_new(
+        list,
+        json_pack("{s:I, s:s, s:s, s:I, s:I, s:I, s:s, s:s, s:o}", "time",
+                  (json_int_t)h->time_s, "kind", h->kind, "database", h->name,
+                  "generation", (json_int_t)h->generation, "from",
+                  (json_int_t)h->from, "to", (json_int_t)h->to, "cause",
+                  h->cause, "why", h->why, "pause_seconds",
+                  h->pause_ms == 0 ? json_null()
+                                   : json_real((double)h->pause_ms / 1000)));
+}
+
+json_t *role_moves_json(const struct pane_source *s)
+{
+    json_t *list = json_array();
+
+    s->role_moves(s->of, list_role_move, list);
+    return list;
+}
+
 static void put_running(void *out, const struct pane_singleton *role)
 {
     put(out, "marmot_singleton_running{db=\"%s\"} %d\n", role->name,

@@ -22,6 +22,8 @@ enum MHD_Result singleton_answer_change(const struct pane_source *s,
 
 /* Returns the array `singletons` of /status. */
 json_t *singletons_json(const struct pane_source *s);
+/* Returns the array `moves` of /status. */
+json_t *role_moves_json(const struct pane_source *s);
 
 void singleton_metrics(const struct pane_source *s, struct buf *out);
 

@@ -336,6 +336,9 @@ static int decode_fields(struct unpack *u, uint32_t fields, struct entry *e)
     if (e->kind == ENTRY_FOLLOWER_TOKEN) {
         return entry_decode_follower_token(u, fields, &e->follower_token);
     }
+    if (e->kind == ENTRY_ROLE_MOVE) {
+        return entry_decode_role_move(u, fields, &e->role_move);
+    }
     if (e->kind == ENTRY_SHARDS) {
         return entry_decode_shards(u, fields, &e->shards);
     }

@@ -18,6 +18,7 @@
 #include "wire/follower_token.h"
 #include "wire/ids.h"
 #include "wire/member.h"
+#include "wire/role_move.h"
 #include "wire/singleton.h"
 
 #define ENTRY_VERSION 1
@@ -42,10 +43,11 @@ enum entry_kind {
     ENTRY_SINGLETON,   /* a change of a database's singleton role */
     ENTRY_EPOCH,       /* the shard rejects all earlier stamps from here on */
     ENTRY_REPLACE_HOLDER, /* ENTRY_HOLDS for a full list of holders */
-    ENTRY_FOLLOWER_TOKEN  /* a token is added or revoked; group 0 only */
+    ENTRY_FOLLOWER_TOKEN, /* a token is added or revoked; group 0 only */
+    ENTRY_ROLE_MOVE       /* a role has moved to another host; group 0 only */
 };
 
-#define ENTRY_KIND_MAX ENTRY_FOLLOWER_TOKEN
+#define ENTRY_KIND_MAX ENTRY_ROLE_MOVE
 
 static inline bool entry_kind_has_stamps(uint64_t kind)
 {
@@ -120,6 +122,7 @@ struct entry {
         struct entry_singleton singleton;
         struct entry_epoch epoch;
         struct entry_follower_token follower_token;
+        struct role_move role_move;
         uint64_t features; /* FEATURE_* of wire/features.h */
     };
 };

@@ -27,13 +27,13 @@ static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
                                        [SNAPSHOT_VERSION_EPOCH] = 13,
                                        [SNAPSHOT_VERSION_FORMER_NAMES] = 14,
                                        [SNAPSHOT_VERSION_CHMODS] = 14,
-                                       [SNAPSHOT_VERSION_TOKENS] = 16};
+                                       [SNAPSHOT_VERSION_TOKENS] = 17};
 
 /* ---- encoding ------------------------------------------------------------ */
 
 static unsigned version_for(const struct snapshot_head *h)
 {
-    if (h->tokens.version != 0) {
+    if (h->tokens.version != 0 || h->role_moves.count != 0) {
         return SNAPSHOT_VERSION_TOKENS;
     }
     if (h->chmods) {
@@ -107,6 +107,10 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
         pack_array(out, h->tokens.count);
         for (unsigned i = 0; i < h->tokens.count; i++) {
             follower_token_pack(out, &h->tokens.all[i]);
+        }
+        pack_array(out, h->role_moves.count);
+        for (unsigned i = 0; i < h->role_moves.count; i++) {
+            role_move_pack(out, &h->role_moves.all[i]);
         }
     }
     pack_array(out, h->n_dbs);
@@ -219,9 +223,21 @@ static void check_tokens(struct unpack *u, struct snapshot_head *h)
         follower_token_unpack(u, &token);
     }
     unpack_leave(u);
-    if (h->tokens.version == 0) {
+    if (h->tokens.version == 0 && h->tokens.count != 0) {
         unpack_fail(u, ERR_CORRUPT);
     }
+}
+
+static void check_role_moves(struct unpack *u, struct snapshot_head *h)
+{
+    struct role_move role_move;
+
+    h->role_moves.count = unpack_count(u, 1, ROLE_MOVES_MAX);
+    h->packed_role_moves = *u;
+    for (unsigned i = 0; i < h->role_moves.count; i++) {
+        role_move_unpack(u, &role_move);
+    }
+    unpack_leave(u);
 }
 
 void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
@@ -270,6 +286,7 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
     }
     if (version >= SNAPSHOT_VERSION_TOKENS) {
         check_tokens(u, h);
+        check_role_moves(u, h);
     }
     h->n_dbs = unpack_array(u);
     if (h->n_dbs > GROUP_DATABASES_MAX) {

@@ -16,6 +16,7 @@
 #include "wire/ids.h"
 #include "wire/member.h"
 #include "wire/moves.h"
+#include "wire/role_move.h"
 #include "wire/singleton.h"
 #include "wire/unpack.h"
 
@@ -23,8 +24,8 @@
  * 4 allows extended database records, version 5 adds paths, version 6 adds
  * vacant votes, version 7 adds drops, version 8 adds the epoch, version 9
  * adds former names, version 10 allows a count of chmods, and version 11 adds
- * the tokens of followers. The encoder writes the lowest version that holds the
- * state, so that older nodes can read it. */
+ * the tokens of followers and the moves of roles. The encoder writes the lowest
+ * version that holds the state, so that older nodes can read it. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3
@@ -57,6 +58,8 @@ struct snapshot_head {
      * instead, from which follower_token_unpack() reads them. */
     struct follower_tokens tokens;
     struct unpack packed_tokens;
+    struct role_moves role_moves; /* Likewise, with role_move_unpack(). */
+    struct unpack packed_role_moves;
     bool extended; /* At least one database has an extended record. */
     bool paths;    /* At least one database has a path. */
     bool chmods;   /* At least one database has a count of chmods. */

@@ -31,7 +31,7 @@ static bool is_notable(enum log_level level, const char *what)
         "moved",      "member_gone",     "member_removing", "order_done",
         "peer_down",  "peer_up",         "ready",           "rename",
         "repaired",   "restored",        "secrets_read",    "shards",
-        "started"};
+        "started",    "switchover"};
 
     if (level >= LOG_WARN) {
         return true;

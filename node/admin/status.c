@@ -32,6 +32,7 @@
 #include "node/follow/followers.h"
 #include "node/hosting/application_status.h"
 #include "node/hosting/applications.h"
+#include "node/hosting/role_history.h"
 #include "node/hosting/singleton_commands.h"
 #include "node/hosting/singleton_status.h"
 #include "node/import/staging.h"
@@ -240,6 +241,7 @@ static void fill_source(struct node *n)
         .singleton = singleton_find,
         .former_names = name_target_list,
         .singletons = singleton_list,
+        .role_moves = role_history_list,
         .applications = application_list,
         .known_applications = applications_each_known,
         .change_singleton = singleton_command,

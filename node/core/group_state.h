@@ -41,6 +41,7 @@ struct group_state {
     struct list known_positions;
     struct hash_table known_by_uuid; /* The index of that list. */
     struct list unread;              /* replication/copy/log_tail.h */
+    uint64_t last_leader;            /* As last reported; 0 for none. */
     uint64_t leader_changes;         /* new leaders, as seen here */
     uint64_t leader_changed_us;      /* The last of them was seen then. */
 };

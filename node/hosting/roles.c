@@ -91,6 +91,7 @@ static void observe(struct role *r, const struct group_state *g,
     if (!singleton_is_used(is) || is->generation < r->state.generation) {
         r->crashes = (struct crash_loop){.failures = 0};
     }
+    role_history_note_state(g->node, r, is);
     r->has_news |= is->version != r->state.version;
     r->state = *is;
 }
@@ -174,6 +175,12 @@ void role_retire(struct node *n, const struct role *r)
                  &(struct singleton){.generation = r->state.generation + 1});
 }
 
+static void role_free(struct role *r)
+{
+    role_moves_close(&r->history.unstored);
+    free(r);
+}
+
 void roles_tick(struct node *n)
 {
     struct role *next;
@@ -181,12 +188,13 @@ void roles_tick(struct node *n)
     for (struct role *r = role_after(n, &n->roles); r != NULL; r = next) {
         next = role_after(n, &r->link);
         refresh(n, r);
+        role_history_tick(n, r);
         if (r->state.version == 0 && !role_is_held(n, r) &&
             role_report_of(n, r, n->env.node_id) == NULL &&
             role_application(n, r) == NULL &&
             role_any_companion(n, r) == NULL) {
             list_remove(&r->link);
-            free(r);
+            role_free(r);
         } else if (n->groups != NULL && is_left_behind(n, r)) {
             role_retire(n, r);
         }
@@ -198,7 +206,7 @@ void roles_close(struct node *n)
     struct list *l;
 
     while ((l = list_pop(&n->roles)) != NULL) {
-        free(LIST_ENTRY(l, struct role, link));
+        role_free(LIST_ENTRY(l, struct role, link));
     }
 }
 
@@ -340,13 +348,15 @@ static struct role_host *entry_for(struct role *r, uint64_t id)
     return oldest;
 }
 
-static void note_crashes(struct node *n, struct role *r, uint64_t id,
-                         const struct singleton_report *report)
+static void store_report(struct node *n, struct role *r,
+                         const struct role_host *h)
 {
     char label[NODE_LABEL_BYTES];
 
-    crash_loop_note(&r->crashes, member_label(n, id, label), report,
+    crash_loop_note(&r->crashes, member_label(n, h->node, label), &h->report,
                     lease_clock_us(&n->env));
+    role_history_note_report(n, r, h->node, &h->report);
+    *entry_for(r, h->node) = *h;
 }
 
 void roles_greet(struct node *n)
@@ -361,6 +371,7 @@ static bool has_changed(const struct singleton_report *a,
 {
     return a->serving != b->serving ||
            a->details.application.state != b->details.application.state ||
+           a->details.starting != b->details.starting ||
            a->details.failed != b->details.failed ||
            (a->unfit[0] == '\0') != (b->unfit[0] == '\0');
 }
@@ -385,8 +396,7 @@ void role_report(struct node *n, struct role *r,
     is_news = is_news || is_urgent(report) || is_urgent(&own->report);
     r->reports++;
     r->has_new_peer = false;
-    *own = (struct role_host){n->env.node_id, until_us, *report};
-    note_crashes(n, r, own->node, report);
+    store_report(n, r, &(struct role_host){n->env.node_id, until_us, *report});
     buf_init(&out, PACKET_BYTES_MAX);
     (void)singleton_report_encode(report, &out);
     for (unsigned i = 0; out.err == 0 && i < n->n_members; i++) {
@@ -427,8 +437,7 @@ void roles_heard(struct node *n, uint64_t peer, const void *body, size_t len)
             : role_find(n, h.report.name);
     if (r != NULL) {
         complete_endpoint(n, peer, &h.report.details.forward);
-        *entry_for(r, peer) = h;
-        note_crashes(n, r, peer, &h.report);
+        store_report(n, r, &h);
     }
 }
 

@@ -12,6 +12,7 @@
 #include "node/hosting/applications.h"
 #include "node/hosting/crash_loop.h"
 #include "node/hosting/files_barrier.h"
+#include "node/hosting/role_history.h"
 #include "node/hosting/singleton.h"
 #include "node/hosting/singleton_fence.h"
 #include "node/node.h"
@@ -49,6 +50,7 @@ struct role {
     struct role_fence fence;           /* singleton_fence.c */
     struct files_barrier files;        /* files_barrier.c */
     struct role_drill drill;           /* applications.c */
+    struct role_history history;       /* role_history.c */
 };
 
 static inline struct role *role_after(const struct node *n,

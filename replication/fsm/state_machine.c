@@ -44,6 +44,7 @@ void machine_close(struct machine *m)
     }
     free(m->former_names);
     follower_tokens_close(&m->tokens);
+    role_moves_close(&m->role_moves);
     hash_table_close(&m->by_name);
     hash_table_close(&m->by_path);
     hash_table_close(&m->by_uuid);
@@ -443,6 +444,68 @@ static bool is_superseded(const struct machine *m, const struct entry *e)
            (e->kind == ENTRY_ENROLL || e->kind == ENTRY_DROP);
 }
 
+static void dispatch(struct machine *m, const struct entry *e,
+                     struct piece entry)
+{
+    switch (e->kind) {
+    case ENTRY_CLUSTER:
+        machine_apply_cluster(m, &e->cluster);
+        break;
+    case ENTRY_ENROLL:
+        machine_enroll(m, &e->enroll, "");
+        break;
+    case ENTRY_HOLDS:
+    case ENTRY_REPLACE_HOLDER:
+        apply_holds(m, &e->holds);
+        break;
+    case ENTRY_PART:
+        apply_part(m, &e->txn, entry);
+        break;
+    case ENTRY_TXN:
+        apply_txn(m, &e->txn, e->stamp, entry);
+        break;
+    case ENTRY_DROP:
+        apply_drop(m, &e->holds);
+        break;
+    case ENTRY_MEMBERS:
+        apply_members(m, &e->members);
+        break;
+    case ENTRY_MOVE:
+        machine_move(m, &e->move);
+        break;
+    case ENTRY_HELD:
+        machine_held(m, &e->move);
+        break;
+    case ENTRY_ADOPT:
+        machine_adopt(m, &e->move);
+        break;
+    case ENTRY_MOVED:
+        machine_moved(m, &e->move);
+        break;
+    case ENTRY_SHARDS:
+        machine_shards(m, &e->shards);
+        break;
+    case ENTRY_CHANGE:
+        machine_change(m, &e->change);
+        break;
+    case ENTRY_SINGLETON:
+        machine_singleton(m, &e->singleton);
+        break;
+    case ENTRY_EPOCH:
+        apply_epoch(m, &e->epoch);
+        break;
+    case ENTRY_FOLLOWER_TOKEN:
+        follower_tokens_apply(&m->tokens, &e->follower_token);
+        break;
+    case ENTRY_ROLE_MOVE:
+        role_moves_add(&m->role_moves, &e->role_move);
+        break;
+    case ENTRY_FEATURES:
+        m->features |= e->features;
+        break;
+    }
+}
+
 int machine_apply(struct machine *m, struct piece entry)
 {
     struct entry e;
@@ -456,59 +519,6 @@ int machine_apply(struct machine *m, struct piece entry)
         m->ignored++;
         return 0;
     }
-    switch (e.kind) {
-    case ENTRY_CLUSTER:
-        machine_apply_cluster(m, &e.cluster);
-        break;
-    case ENTRY_ENROLL:
-        machine_enroll(m, &e.enroll, "");
-        break;
-    case ENTRY_HOLDS:
-    case ENTRY_REPLACE_HOLDER:
-        apply_holds(m, &e.holds);
-        break;
-    case ENTRY_PART:
-        apply_part(m, &e.txn, entry);
-        break;
-    case ENTRY_TXN:
-        apply_txn(m, &e.txn, e.stamp, entry);
-        break;
-    case ENTRY_DROP:
-        apply_drop(m, &e.holds);
-        break;
-    case ENTRY_MEMBERS:
-        apply_members(m, &e.members);
-        break;
-    case ENTRY_MOVE:
-        machine_move(m, &e.move);
-        break;
-    case ENTRY_HELD:
-        machine_held(m, &e.move);
-        break;
-    case ENTRY_ADOPT:
-        machine_adopt(m, &e.move);
-        break;
-    case ENTRY_MOVED:
-        machine_moved(m, &e.move);
-        break;
-    case ENTRY_SHARDS:
-        machine_shards(m, &e.shards);
-        break;
-    case ENTRY_CHANGE:
-        machine_change(m, &e.change);
-        break;
-    case ENTRY_SINGLETON:
-        machine_singleton(m, &e.singleton);
-        break;
-    case ENTRY_EPOCH:
-        apply_epoch(m, &e.epoch);
-        break;
-    case ENTRY_FOLLOWER_TOKEN:
-        follower_tokens_apply(&m->tokens, &e.follower_token);
-        break;
-    case ENTRY_FEATURES:
-        m->features |= e.features;
-        break;
-    }
+    dispatch(m, &e, entry);
     return 0;
 }

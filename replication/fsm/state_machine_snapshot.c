@@ -43,7 +43,8 @@ int machine_snapshot(const struct machine *m, struct buf *out)
                               .features = m->features,
                               .catalog = m->catalog,
                               .epoch = m->epoch,
-                              .tokens = m->tokens};
+                              .tokens = m->tokens,
+                              .role_moves = m->role_moves};
     struct snapshot_db d;
     const struct list *l;
 
@@ -167,6 +168,17 @@ static void restore_tokens(struct machine *m, struct snapshot_head *h)
     }
 }
 
+static void restore_role_moves(struct machine *m, struct snapshot_head *h)
+{
+    struct role_move role_move;
+
+    role_moves_close(&m->role_moves);
+    for (unsigned i = 0; i < h->role_moves.count; i++) {
+        role_move_unpack(&h->packed_role_moves, &role_move);
+        role_moves_add(&m->role_moves, &role_move);
+    }
+}
+
 int machine_restore(struct machine *m, const void *bytes, size_t len)
 {
     int rv = snapshot_check(bytes, len);
@@ -195,6 +207,7 @@ int machine_restore(struct machine *m, const void *bytes, size_t len)
     m->epoch = h.epoch;
     restore_former_names(m, &h);
     restore_tokens(m, &h);
+    restore_role_moves(m, &h);
     mark_old(m);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
         snapshot_next(&u, &s);

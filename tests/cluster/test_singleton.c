@@ -299,6 +299,47 @@ static void a_node_that_connects_soon_hears_of_the_instance(void **state)
     sim_free(s);
 }
 
+/* ---- the history ----------------------------------------------------------
+ */
+
+static void count_role_move(void *count, const struct pane_role_move *h)
+{
+    (void)h;
+    ++*(unsigned *)count;
+}
+
+static void every_node_lists_a_takeover_once_with_its_true_time(void **state)
+{
+    struct sim *s = run_on_c(MUTANT_NONE);
+    uint64_t cut_us = s->now_us, started_us;
+
+    (void)state;
+    cut_off_c(s, true);
+    await_successor(s);
+    started_us = s->now_us;
+    pass(s, 30 * SECOND);
+    cut_off_c(s, false);
+    pass(s, 10 * SECOND);
+    for (unsigned i = A; i <= C; i++) {
+        const struct role_move *h =
+            s->nodes[i].node.group[0].machine.role_moves.all;
+        unsigned count = 0;
+
+        role_history_list(&s->nodes[i].node, count_role_move, &count);
+        assert_int_equal(count, 1);
+        assert_int_equal(h->from, C + 1);
+        assert_true(candidate_on(s, (unsigned)h->to - 1)->running);
+        assert_int_equal(h->cause, ROLE_MOVE_LOST);
+        assert_in_range(h->time_s, cut_us / SECOND, started_us / SECOND);
+        assert_in_range(h->pause_ms * MS, started_us - cut_us - 200 * MS,
+                        started_us - cut_us + SECOND);
+    }
+    /* C has read the change of the role half a minute late. */
+    assert_int_equal(
+        role_find(&s->nodes[C].node, sim_places[ROLE])->history.last.time_s, 0);
+    sim_free(s);
+}
+
 /* ---- commits that wait for mirrored files -------------------------------- */
 
 static struct sim *run_with_mirror(enum sim_mutant mutant)
@@ -529,6 +570,7 @@ int main(void)
         cmocka_unit_test(a_drop_in_flight_does_not_follow_the_successor),
         cmocka_unit_test(a_stopping_node_leaves_a_long_lease),
         cmocka_unit_test(a_node_that_connects_soon_hears_of_the_instance),
+        cmocka_unit_test(every_node_lists_a_takeover_once_with_its_true_time),
         cmocka_unit_test(a_commit_waits_for_its_files),
         cmocka_unit_test(a_slow_lane_is_not_awaited_until_it_has_caught_up),
         cmocka_unit_test(a_commit_that_passes_a_log_is_counted_once),

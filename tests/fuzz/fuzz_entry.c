@@ -180,6 +180,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     case ENTRY_FOLLOWER_TOKEN:
         CHECK(entry_encode_follower_token(&e.follower_token, &out) == 0);
         break;
+    case ENTRY_ROLE_MOVE:
+        CHECK(entry_encode_role_move(&e.role_move, &out) == 0);
+        break;
     case ENTRY_EPOCH:
         CHECK(entry_encode_epoch(&e.epoch, &out) == 0);
         break;

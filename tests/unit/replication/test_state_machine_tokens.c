@@ -1,5 +1,5 @@
-/* The tokens of followers as part of the state of shard 0 and of its snapshot.
- */
+/* The tokens of followers and the moves of roles, as parts of the state of
+ * shard 0 and of its snapshot. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -62,6 +62,7 @@ static unsigned reload(struct world *w)
     buf_init(&out, SNAPSHOT_BYTES_MAX);
     assert_int_equal(machine_snapshot(&w->machine, &out), 0);
     follower_tokens_close(&w->machine.tokens);
+    role_moves_close(&w->machine.role_moves);
     assert_int_equal(machine_restore(&w->machine, out.data, out.len), 0);
     unpack_init(&u, out.data, out.len);
     unpack_array(&u);
@@ -122,11 +123,56 @@ static void a_state_without_tokens_keeps_the_previous_version(void **state)
     assert_int_equal(reload(w), SNAPSHOT_VERSION_CHMODS);
 }
 
+static void hand_over(struct world *w, uint64_t generation, uint64_t pause_ms)
+{
+    struct role_move h = {{{1}}, generation,      "shop",   1,
+                          2,     1000 + pause_ms, pause_ms, ROLE_MOVE_UNFIT};
+    struct buf out;
+
+    buf_init(&out, PACKET_BYTES_MAX);
+    assert_int_equal(entry_encode_role_move(&h, &out), 0);
+    apply(w, &out);
+}
+
+static void a_repeated_role_move_only_fills_in_an_unknown_pause(void **state)
+{
+    struct world *w = *state;
+    const struct role_moves *list = &w->machine.role_moves;
+
+    hand_over(w, 2, 0);
+    hand_over(w, 2, 70);
+    hand_over(w, 2, 80);
+    hand_over(w, 2, 0);
+    assert_int_equal(reload(w), SNAPSHOT_VERSION_TOKENS);
+    assert_int_equal(list->count, 1);
+    assert_int_equal(list->all->time_s, 1000);
+    assert_int_equal(list->all->pause_ms, 70);
+    assert_int_equal(list->all->cause, ROLE_MOVE_UNFIT);
+}
+
+static void a_full_history_drops_its_oldest_role_move(void **state)
+{
+    struct world *w = *state;
+    const struct role_moves *list = &w->machine.role_moves;
+
+    for (uint64_t generation = 1; generation <= ROLE_MOVES_MAX + 1;
+         generation++) {
+        hand_over(w, generation, 5);
+    }
+    reload(w);
+    assert_int_equal(list->count, ROLE_MOVES_MAX);
+    assert_int_equal(list->all[0].generation, 2);
+    assert_int_equal(list->all[ROLE_MOVES_MAX - 1].generation,
+                     ROLE_MOVES_MAX + 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(a_repeated_role_move_only_fills_in_an_unknown_pause),
+        TEST(a_full_history_drops_its_oldest_role_move),
         TEST(a_repeated_proposal_does_not_bring_a_revoked_token_back),
         TEST(a_label_and_an_id_name_one_token),
         TEST(a_full_table_takes_a_token_only_after_a_revocation),
