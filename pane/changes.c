@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "base/probe.h"
 #include "pane/answer.h"
 #include "pane/server_internal.h"
 
@@ -44,6 +45,7 @@ enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
 {
     const struct pane_source *s = p->options.source;
     const char *path = argument(c, "path"), *cancel = argument(c, "cancel");
+    const char *create = argument(c, "create");
     char why[TEXT_MAX] = "";
     uint64_t restore = 0;
     int rv;
@@ -52,6 +54,12 @@ enum MHD_Result changes_database(struct pane *p, struct MHD_Connection *c,
         if (path == NULL) {
             return answer_error(c, MHD_HTTP_BAD_REQUEST,
                                 "/attach/NAME?path=PATH: the path is missing");
+        }
+        if (create != NULL && strcmp(create, "0") == 0 && path[0] == '/' &&
+            probe_path(path) == ERR_NOT_FOUND) {
+            return answer_error(
+                c, MHD_HTTP_PRECONDITION_FAILED,
+                "the file does not exist. To create it, leave out create=0");
         }
         rv = s->attach(s->of, r->name, path, why, sizeof why);
     } else if (r->kind == ROUTE_RESTORE && cancel != NULL) {

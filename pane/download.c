@@ -57,6 +57,14 @@ static void add_header(struct MHD_Response *r, const char *name,
     MHD_add_response_header(r, name, text);
 }
 
+static bool has_suffix(const char *name)
+{
+    const char *dot = strrchr(name, '.');
+
+    return dot != NULL &&
+           (strcmp(dot, ".db") == 0 || strncmp(dot, ".sqlite", 7) == 0);
+}
+
 static enum MHD_Result begin(struct download *d, const char *name,
                              const struct pane_backup_head *head)
 {
@@ -76,8 +84,8 @@ static enum MHD_Result begin(struct download *d, const char *name,
         return MHD_NO;
     }
     MHD_add_response_header(r, "Content-Type", "application/vnd.sqlite3");
-    add_header(r, "Content-Disposition", "attachment; filename=\"%s.db\"",
-               name);
+    add_header(r, "Content-Disposition", "attachment; filename=\"%s%s\"", name,
+               has_suffix(name) ? "" : ".db");
     add_header(r, "X-Marmot-Position", "%" PRIu64 ":%016" PRIx64, head->txid,
                head->hash);
     add_header(r, "X-Marmot-Checksum", "%016" PRIx64, head->checksum);

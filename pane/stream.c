@@ -1,6 +1,8 @@
 /* Server-sent events: the status document when a client connects, and again
  * whenever it has changed. Clients with the same selection share one document.
- * A client that has received everything is suspended, so it costs nothing. */
+ * The dashboard also gets an event in each quiet tick, to know that the node
+ * is alive. A client that has received everything is suspended, so it costs
+ * nothing. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -149,7 +151,7 @@ static struct news *current_news(const struct stream *s)
 /* A slow client is skipped until it has received the previous event. */
 static void update(struct stream *s)
 {
-    struct news *comment;
+    struct news *sign;
 
     if (s->sending != NULL) {
         return;
@@ -160,10 +162,12 @@ static void update(struct stream *s)
         s->latest = s->current;
         s->latest->users++;
         send_to(s, s->latest);
-    } else if (++s->quiet_ticks >= QUIET_TICKS &&
-               (comment = news_of(":", " ", "\n\n")) != NULL) {
-        send_to(s, comment);
-        let_go(comment);
+    } else if ((s->selection.with_rows || ++s->quiet_ticks >= QUIET_TICKS) &&
+               (sign = news_of(
+                    s->selection.with_rows ? "event: alive\ndata:" : ":", " ",
+                    "\n\n")) != NULL) {
+        send_to(s, sign);
+        let_go(sign);
     }
 }
 

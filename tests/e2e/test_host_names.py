@@ -46,7 +46,7 @@ class HostNames(Case):
         self.addCleanup(page.close)
         page.open(f"http://127.0.0.1:{self.hosts[2].pane}/")
         who = "document.getElementById('who')?.textContent"
-        self.assertTrue(page.wait(f"{who} === 'node 2 (127.0.0.2)'"), page.events)
+        self.assertTrue(page.wait(f"{who} === '127.0.0.2'"), page.events)
         for table in "hosts", "databases", "groups":
             self.assertIn("127.0.0.3", page.value(f"document.getElementById('{table}').textContent"))
 

@@ -71,4 +71,4 @@ class LargeIds(MemberCase):
         self.assertEqual(page.value("document.querySelectorAll('.leads').length"), 1)
         self.assertIn(f"node {IDS[0]},", page.value("document.title"))
         page.value("void verify('main')")
-        self.assertTrue(page.wait("at('said').innerText.includes('3 copies are intact')"))
+        self.assertTrue(page.wait("/intact on (node \\d{16,}(, | and |.$)){3}/m.test(at('results').innerText)"))

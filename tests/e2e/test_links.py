@@ -21,7 +21,7 @@ class Links(unittest.TestCase):
             for index in (readme, readme.parent / "docs/REFERENCE.md")
             for name, _ in LINK.findall(index.read_text("utf-8"))
         }
-        # Released Compose files name this page, which only forwards the reader.
+        # Released Compose files name this page, and OPERATING.md links to it.
         self.assertEqual(set(pages) - linked, {readme.parent / "docs/PANE.md"})
 
     def test_page_names_are_unique(self):

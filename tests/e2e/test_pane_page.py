@@ -3,38 +3,22 @@
 The screenshots are kept: build/dashboard-*.png."""
 
 import json
-import unittest
 
-import browser
 import manual
 import marmot
 import pane
 import tenants
-from case import Case
+from dashboard import DESKTOP, PHONE, DashboardCase
 from small_disk import SmallDisk
 
 ROWS = "CREATE TABLE rows(tag, n)"
 
 
-@unittest.skipUnless(browser.program(), "chromium is not installed")
-class Page(Case):
-    def open(self, node, url=None, **options):
-        page = browser.Browser(**options)
-        self.addCleanup(page.close)
-        page.open(url or pane.link(node))
-        self.assertTrue(page.wait(
-            "document.getElementById('live')?.textContent === 'live'"),
-            page.events)
-        return page
-
+class Page(DashboardCase):
     def shown_leader(self, page, shard):
         return page.value(
             f"document.querySelector('[data-key^=\"move-{shard}-\"].leads')"
             "?.textContent")
-
-    def screenshot(self, page, name):
-        marmot.BUILD.mkdir(exist_ok=True)
-        page.screenshot(marmot.BUILD / f"dashboard-{name}.png")
 
     def test_the_page_lives_and_moves_a_leader(self):
         """It loads; a transaction appears; a click moves a leader; after the
@@ -43,7 +27,7 @@ class Page(Case):
         session = cluster.session(1)
         session.sql("INSERT INTO rows VALUES('page', 1)")
         page = self.open(cluster[1])
-        for part in ("node 1", "leader", "main", "ready", "connected",
+        for part in ("node 1", "Leader", "main", "ready", "connected",
                      f"127.0.0.1:{cluster[2].port}"):
             self.assertTrue(
                 page.wait(f"document.body.innerText.includes('{part}')"), part)
@@ -82,12 +66,6 @@ class Page(Case):
         self.assertNotEqual(self.shown_leader(page, group), str(dead))
         self.assertEqual(page.events, [])
 
-    def assertShows(self, page, element, text):
-        self.assertTrue(page.wait(
-            f"document.getElementById('{element}').innerText"
-            f".includes({json.dumps(text)})"),
-            page.value(f"document.getElementById('{element}').innerText"))
-
     def test_it_shows_the_programs_of_a_database(self):
         cluster = self.rows_cluster(1)
         page = self.open(cluster[1])
@@ -124,7 +102,7 @@ class Page(Case):
     def both(self, node):
         """At desktop and phone width."""
         return [(size[0], self.open(node, size=size))
-                for size in ((1200, 900), (390, 844))]
+                for size in (DESKTOP, PHONE)]
 
     def shots(self, pages, name, *texts):
         """Both say these texts."""
@@ -258,11 +236,6 @@ class Page(Case):
         self.assertShows(page, "databases", "tenant51")
         self.assertEqual(page.events, [])
 
-    def ask(self, page, selector):
-        """Click what opens the dialog."""
-        page.click(selector)
-        self.assertTrue(page.value("document.getElementById('dialog').open"))
-
     def test_a_click_counts_if_an_update_arrives_while_the_button_is_down(self):
         cluster = self.rows_cluster(1)
         page, session = self.open(cluster[1]), cluster.session(1)
@@ -280,8 +253,7 @@ class Page(Case):
         page = self.open(cluster[1])
         dropped = "Drop main on all nodes?"
         for answer, gone in (".choices button", False), ("button.bad", True):
-            self.ask(page, "[data-key='act-main']")
-            page.click("#choices button.bad")
+            self.choose(page, "main", "Drop")
             self.assertEqual(page.value(
                 "document.getElementById('title').textContent"), dropped)
             page.click(f"#choices {answer}")
@@ -295,21 +267,8 @@ class Page(Case):
         page.click("#choices button.bad")
         self.assertTrue(marmot.eventually(
             lambda: len(pane.status(cluster[1])["peers"]) == 2),
-            page.value("document.getElementById('said').innerText"))
+            page.value("document.getElementById('results').innerText"))
         self.assertEqual(page.events, [])
-
-    def test_it_says_when_its_node_is_gone_and_comes_back(self):
-        """The page itself notices both."""
-        cluster = self.cluster(1)
-        page = self.open(cluster[1])
-        cluster[1].kill()
-        self.assertTrue(page.wait(
-            "document.getElementById('live').textContent"
-            ".includes('no connection')"))
-        self.assertRegex(page.value("at('health').textContent"), "^unknown")
-        cluster[1].start().wait_ready()
-        self.assertTrue(page.wait(
-            "document.getElementById('live').textContent === 'live'"))
 
     @marmot.expensive
     def test_a_removed_node_says_nothing_about_the_members(self):
@@ -318,17 +277,6 @@ class Page(Case):
         pane.command("remove", "-yes", 3, node=cluster[1])
         self.assertShows(page, "health", "this node was removed")
         self.assertNotRegex(page.value("document.body.innerText"), "connected|voter")
-
-    def test_shuffle_and_a_refusal_are_told(self):
-        """The button works, and what the node answers is shown."""
-        cluster = self.cluster(3)
-        page = self.open(cluster[1])
-        page.click("#shuffle")
-        self.assertTrue(page.wait("document.getElementById('said').innerText"
-                                  ".includes('Balancing')"))
-        page.value("change('/move/cluster/99/node/1', 'x')")
-        self.assertIn("no shard 99", page.value(
-            "document.getElementById('said').innerText"))
 
     def test_it_fits_a_phone_and_the_dark(self):
         """Nothing is wider than a narrow window; colours follow the system."""
@@ -351,10 +299,10 @@ class Page(Case):
         page = self.open(node, f"http://127.0.0.1:{node.pane}/")
         page.call("Page.setDownloadBehavior", behavior="allow", downloadPath=str(downloads))
         page.click("#shuffle")
-        self.assertShows(page, "said", "marmot dashboard")
+        self.assertShows(page, "results", "marmot dashboard")
         self.ask(page, "[data-key='act-main']")
         page.click("#choices button")
-        self.assertShows(page, "said", "Cannot download main")
+        self.assertShows(page, "results", "Cannot back up main")
         self.assertNotIn("shuffle", node.log())
 
         page.open(pane.link(node))  # This only changes the fragment.

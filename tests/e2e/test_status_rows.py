@@ -5,13 +5,13 @@ import re
 import signal
 import unittest
 
-import browser
 import manual
 import marmot
-from case import ROWS, Case
+from case import ROWS
+from dashboard import DashboardCase
 from marmot import eventually
 from mirrored_files import FilesCase, start_node
-from singleton import Supervisor, role
+from singleton import role
 
 import pane
 
@@ -97,19 +97,10 @@ class Text(FilesCase):
         self.assertStatus(cluster[2], r" 1 +voter +connected .*\n.* 2 +voter +this node ")
 
 
-@unittest.skipUnless(browser.program(), "chromium is not installed")
-class Dashboard(Case):
+class Dashboard(DashboardCase):
     def setUp(self):
-        self.hosts = self.rows_cluster(3)
-        self.supervisors = {}
-        for node in self.hosts.nodes:
-            self.supervisors[node.id] = Supervisor(node, "sleep", 600)
-            self.addCleanup(self.supervisors[node.id].kill)
-            self.assertBecomes(lambda: role(self.hosts[1]).get("running"), True)
-        self.assertBecomes(lambda: role(self.hosts[1])["standbys"], 2)
-        self.page = browser.Browser()
-        self.addCleanup(self.page.close)
-        self.page.open(pane.link(self.hosts[1]))
+        self.hosts, self.supervisors = self.singleton_cluster()
+        self.page = self.open(self.hosts[1])
         self.assertTrue(self.page.wait("!!document.querySelector('[data-key=switch-main-3]')"), self.page.events)
 
     def switch_to(self, number, answer="button.bad"):
@@ -118,17 +109,12 @@ class Dashboard(Case):
         self.page.click(f"#choices {answer}")
         self.assertTrue(self.page.wait("!at('dialog').open"))
 
-    def assertSays(self, pattern):
-        said = "at('said').textContent"
-        self.assertTrue(self.page.wait(f"/{pattern}/.test({said})", 40), self.page.value(said))
-        self.assertEqual(self.page.events, [])
-
     def test_it_has_the_rows_of_status_and_moves_the_role_after_a_question(self):
         self.assertBecomes(lambda: self.page.value(ROWS_OF_PAGE) == host_rows(self.hosts[1]), True)
         self.switch_to(2, ".choices button")
-        self.assertEqual(self.page.value("at('said').textContent"), "")
+        self.assertEqual(self.page.value("at('results').textContent"), "")
         self.switch_to(3)
-        self.assertSays(f"^main runs on {self.hosts[3].address()}")
+        self.assertResult(self.page, "good", "^main runs on node 3")
         self.assertEqual([role(self.hosts[1])[key] for key in ("node", "generation")], [3, 2])
         self.assertEqual([row[6] for row in self.page.value(ROWS_OF_PAGE)], ["standby", "standby", "running"])
 
@@ -140,11 +126,11 @@ class Dashboard(Case):
         self.page.click("[data-key=switch-main-2]")
         self.assertEqual(pane.command("stop", "main", node=self.hosts[1]).returncode, 0)
         self.page.click("#choices button.bad")
-        self.assertSays("^Cannot switch main over to .*: main is stopped for maintenance. Run marmot resume")
+        self.assertResult(self.page, "bad", "^Cannot switch main over to .*: main is stopped for maintenance. Run marmot resume")
 
     def test_a_standby_that_does_not_accept_the_role_is_reported(self):
         self.page.click("[data-key=switch-main-2]")
         self.supervisors[2].process.send_signal(signal.SIGSTOP)
         self.page.click("#choices button.bad")
-        self.assertSays("^Cannot switch .*did not accept the role, which stays on node 1")
+        self.assertResult(self.page, "bad", "^Cannot switch .*did not accept the role, which stays on node 1")
         self.assertEqual(role(self.hosts[1])["generation"], 1)
