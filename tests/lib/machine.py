@@ -28,6 +28,8 @@ exec chroot root sh -c 'echo installed; cd /mnt; exec sleep infinity'
 RELEASE = """
 rm /usr/local/bin/marmot && mkdir -p /mnt/release/systemd /mnt/release/bin /mnt/release/lib &&
 cp /mnt/build/marmot /mnt/release/bin && cp /mnt/build/libmarmot*.so /mnt/release/lib &&
+mkdir -p /mnt/release/lib/by-libc/{\\$PLATFORM,x86_64,haswell,xeon_phi,aarch64} &&
+(for at in /mnt/release/lib/by-libc/*; do ln -s ../../libmarmot{,-preload}.so "$at"; done) &&
 echo '[Service]' | tee /mnt/release/systemd/marmot{,@}.service >/dev/null && useradd -r shop"""
 OWN = ["--mount", "--net", "--pid"]
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

@@ -1,5 +1,6 @@
 /* A release is either the Debian package, whose files this module never
- * changes, or the unpacked tarball that contains the running program.
+ * changes, or the unpacked tarball that contains the running program. The wheel
+ * and the npm package contain the tarball's tree, and count as a tarball.
  *
  * Installing a tarball has three steps, and each skips what is already in
  * place:
@@ -8,7 +9,8 @@
  *    that differs from the installed release's was edited by the user, and
  *    stays.
  * 2. Copy the tree to /opt/marmot. Each file is written as NAME.new, synced and
- *    renamed.
+ *    renamed. A file NAME.symlink becomes the link NAME to the path that it
+ *    contains, because those two packages cannot hold links (dist/pack.py).
  * 3. Link /usr/local/bin/marmot to the installed program, unless that name is
  *    taken. */
 #include "cli/hosting/host/install.h"
@@ -19,6 +21,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -36,6 +39,8 @@
 #define UNITS "/etc/systemd/system/"
 #define DEFAULT_UNIT "marmot.service"
 #define NAMED_UNIT "marmot@.service"
+#define LINK_SUFFIX ".symlink"
+#define BY_LIBC INSTALL_PREFIX "/lib/by-libc/"
 #define OPEN_DIRECTORIES 16
 
 bool install_has_package(void)
@@ -74,13 +79,31 @@ const char *install_program(void)
     return install_has_package() ? PACKAGE_PROGRAM : PROGRAM;
 }
 
+/* The loader would skip a missing library, and start the program without it. */
+static bool check_library(const char *platform, const char *name)
+{
+    const char *path = kept_format(BY_LIBC "%s/%s", platform, name);
+
+    return access(path, R_OK) == 0 ||
+           system_fail(
+               "cannot use the library %s: %s. To install it again, run "
+               "marmot upgrade from the tarball or package",
+               path, strerror(errno));
+}
+
+static bool check_libraries(const char *platform)
+{
+    return check_library(platform, LIBRARY_PRELOAD) &&
+           check_library(platform, "libmarmot.so");
+}
+
 /* The loader chooses the tarball's library for each libc (cli/library.c). */
 bool install_library(char out[PATH_MAX])
 {
     if (!install_has_package()) {
-        snprintf(out, PATH_MAX,
-                 INSTALL_PREFIX "/lib/by-libc/$PLATFORM/" LIBRARY_PRELOAD);
-        return true;
+        snprintf(out, PATH_MAX, BY_LIBC "$PLATFORM/" LIBRARY_PRELOAD);
+        return check_libraries((const char *)getauxval(AT_PLATFORM)) &&
+               check_libraries("$PLATFORM");
     }
     return library_find(LIBRARY_PRELOAD, out, PATH_MAX) == 0 ||
            system_fail("%s is missing. Install the package again", out);
@@ -116,16 +139,6 @@ static int copy_file(const char *from, const char *draft, const struct stat *st)
     return rv;
 }
 
-static int copy_link(const char *from, const char *draft)
-{
-    char target[PATH_MAX] = "";
-
-    return readlink(from, target, sizeof target - 1) > 0 &&
-                   symlink(target, draft) == 0
-               ? 0
-               : -errno;
-}
-
 static bool has_same_bytes(const char *a, const char *b)
 {
     FILE *one = fopen(a, "re"), *other = fopen(b, "re");
@@ -147,20 +160,41 @@ static bool has_same_bytes(const char *a, const char *b)
     return same;
 }
 
+/* `target` is empty unless `to` is to be a link. */
 static bool is_installed(const char *from, const struct stat *st,
-                         const char *to)
+                         const char *to, const char *target)
 {
-    char x[PATH_MAX] = "", y[PATH_MAX] = "";
+    char present_target[PATH_MAX] = "";
     struct stat present;
 
-    if (S_ISLNK(st->st_mode)) {
-        return readlink(from, x, sizeof x - 1) > 0 &&
-               readlink(to, y, sizeof y - 1) > 0 && strcmp(x, y) == 0;
+    if (target[0] != '\0') {
+        return readlink(to, present_target, sizeof present_target - 1) > 0 &&
+               strcmp(present_target, target) == 0;
     }
     return stat(to, &present) == 0 &&
            (S_ISDIR(st->st_mode) ||
             ((present.st_mode & 07777) == installed_mode(st) &&
              present.st_uid == 0 && has_same_bytes(from, to)));
+}
+
+/* Fills `target` if the entry is a link or stands for one, and removes
+ * LINK_SUFFIX from `to`. Returns false if the target cannot be read. */
+static bool read_target(const char *from, int type, char *to,
+                        char target[PATH_MAX])
+{
+    char *suffix = strrchr(to, '.'), *text;
+
+    if (type == FTW_SL) {
+        return readlink(from, target, PATH_MAX - 1) > 0;
+    }
+    if (type != FTW_F || suffix == NULL || strcmp(suffix, LINK_SUFFIX) != 0) {
+        return true;
+    }
+    *suffix = '\0';
+    text = system_read_text(from);
+    snprintf(target, PATH_MAX, "%s", text != NULL ? text : "");
+    free(text);
+    return target[0] != '\0';
 }
 
 /* nftw() passes no argument to its function. */
@@ -170,13 +204,16 @@ static bool has_copied;
 static int copy_entry(const char *from, const struct stat *st, int type,
                       struct FTW *walk)
 {
-    char to[PATH_MAX], draft[PATH_MAX + 8];
+    char to[PATH_MAX], draft[PATH_MAX + 8], target[PATH_MAX] = "";
     int rv;
 
     (void)walk;
     snprintf(to, sizeof to, INSTALL_PREFIX "%s", from + strlen(release_top));
+    if (!read_target(from, type, to, target)) {
+        return !system_fail("cannot read the link %s", from);
+    }
     snprintf(draft, sizeof draft, "%s.new", to);
-    if (is_installed(from, st, to)) {
+    if (is_installed(from, st, to, target)) {
         return 0;
     }
     has_copied = true;
@@ -187,8 +224,11 @@ static int copy_entry(const char *from, const struct stat *st, int type,
         rv = mkdir(to, 0755) == 0 || errno == EEXIST ? 0 : -errno;
     } else {
         (void)unlink(draft);
-        rv = type == FTW_SL ? copy_link(from, draft)
-                            : copy_file(from, draft, st);
+        if (target[0] != '\0') {
+            rv = symlink(target, draft) == 0 ? 0 : -errno;
+        } else {
+            rv = copy_file(from, draft, st);
+        }
         rv = rv == 0 && rename(draft, to) != 0 ? -errno : rv;
     }
     return rv != 0 &&

@@ -34,8 +34,9 @@ bool install_check_same(const struct release *r);
 /* Removes what install_files() has written. */
 bool install_remove(void);
 
-/* These return the installed program, and the entry for LD_PRELOAD. */
 const char *install_program(void);
+
+/* Writes the entry for LD_PRELOAD, or prints which library is missing. */
 bool install_library(char out[PATH_MAX]);
 
 #endif
