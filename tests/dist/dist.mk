@@ -35,4 +35,8 @@ dist-speed: dist-unpacked
 dist-cross:
 	scripts/in-debian 13 tests/dist/cross-build
 
-.PHONY: dist-cross dist-speed dist-unpacked dist-test dist-e2e
+dist-git: all
+	scripts/install-deps
+	scripts/run-tests e2e --long long_git_install
+
+.PHONY: dist-git dist-cross dist-speed dist-unpacked dist-test dist-e2e
