@@ -16,8 +16,8 @@ ZIG_VERSION := 0.14.1
 ZIG      := $(DIST_CACHE)/zig-$(ZIG_VERSION)/ziglang
 
 dist:
-	$(MAKE) tarball ARCH=amd64
-	$(MAKE) tarball ARCH=arm64
+	$(MAKE) packages ARCH=amd64
+	$(MAKE) packages ARCH=arm64
 
 tarball: portable-static portable-musl
 	dist/package $(ARCH) $(SYSROOT) $(ZIG)
