@@ -66,6 +66,8 @@ static json_t *describe_host(const struct pane_application_host *host)
     if (host->is_observed) {
         json_object_set_new(one, "version", version_of(host->version));
         json_object_set_new(one, "outdated", json_boolean(host->is_outdated));
+        json_object_set_new(one, "uses_database",
+                            host->uses_database ? json_true() : json_null());
         json_object_set_new(one, "last_worked",
                             host->worked_s != 0
                                 ? json_integer((json_int_t)host->worked_s)
@@ -96,6 +98,12 @@ static void list_application(void *all, const struct pane_application *a)
     one = json_pack("{s:s, s:s?, s:b}", "name", a->name, "database",
                     a->database, "takes_requests", a->takes_requests);
     json_object_update_new(one, describe_host(&a->here));
+    if (a->local_path != NULL) {
+        json_object_set_new(
+            one, "local_commit",
+            json_pack("{s:o, s:I}", "path", answer_string(a->local_path),
+                      "age_ms", (json_int_t)a->local_age_ms));
+    }
     json_object_set_new(one, "others", describe_others(a));
     json_array_append_new(all, one);
 }

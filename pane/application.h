@@ -22,7 +22,7 @@ struct pane_application_host {
     /* The remaining fields are valid only if `is_observed` is set. See struct
      * application_observations. */
     bool is_observed;
-    bool confirmed;
+    bool confirmed, uses_database;
     bool is_outdated; /* Its version has not followed the active host's. */
     bool needs_role;  /* Some of its units run on one host only. */
     uint32_t version, worked_version;
@@ -50,6 +50,10 @@ struct pane_application {
     bool is_elsewhere;
     bool awaits_connect; /* Nothing has been connected on this host. */
     uint32_t units;      /* This is the digest of the names of its units. */
+    /* The last commit on this host to a database that is neither replicated nor
+     * declared local. The path may be NULL. */
+    const char *local_path;
+    uint64_t local_age_ms;
     struct pane_application_host here;
     unsigned n_others; /* Each other member has an entry. */
     struct pane_application_host others[NODES_MAX];

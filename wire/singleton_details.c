@@ -35,7 +35,13 @@ enum {
     IS_JOB = 16,
     IS_SERVER = 32
 };
-enum { HAS_IMAGES = 1, CONFIRMED = 2, DRILL_FAILED = 4, HAS_FAILED = 8 };
+enum {
+    HAS_IMAGES = 1,
+    CONFIRMED = 2,
+    DRILL_FAILED = 4,
+    HAS_FAILED = 8,
+    USES_DATABASE = 16
+};
 
 static void put_text(struct buf *out, const char *text)
 {
@@ -63,7 +69,9 @@ static void put_observations(struct buf *out,
     uint8_t fields[OBSERVED_BYTES] = {
         (uint8_t)(o->has_images * HAS_IMAGES + o->confirmed * CONFIRMED +
                   o->drill.failed * DRILL_FAILED +
-                  o->history.has_failed * HAS_FAILED)};
+                  o->history.has_failed * HAS_FAILED +
+                  o->uses_database * USES_DATABASE)};
+    uint8_t check[4];
 
     put_le64(fields + 1, o->drill_token);
     put_le64(fields + 9, o->drill.token);
@@ -75,6 +83,8 @@ static void put_observations(struct buf *out,
     }
     (void)buf_append(out, fields, sizeof fields);
     put_text(out, o->drill.log);
+    put_le32(check, o->check);
+    (void)buf_append(out, check, o->check != 0 ? sizeof check : 0);
 }
 
 int singleton_details_encode(const struct singleton_details *d, struct buf *out)
@@ -154,6 +164,7 @@ static void take_observations(const uint8_t *at, const uint8_t *end,
     o->confirmed = (at[0] & CONFIRMED) != 0;
     o->drill.failed = (at[0] & DRILL_FAILED) != 0;
     o->history.has_failed = (at[0] & HAS_FAILED) != 0;
+    o->uses_database = (at[0] & USES_DATABASE) != 0;
     o->drill_token = get_le64(at + 1);
     o->drill.token = get_le64(at + 9);
     o->history.installed_s = get_le64(at + 17);
@@ -163,7 +174,10 @@ static void take_observations(const uint8_t *at, const uint8_t *end,
         o->history.versions[i] = get_le32(at + 37 + 4 * i);
     }
     at += OBSERVED_BYTES;
-    (void)take_text(&at, end, o->drill.log, sizeof o->drill.log);
+    if (take_text(&at, end, o->drill.log, sizeof o->drill.log) &&
+        end - at >= 4) {
+        o->check = get_le32(at);
+    }
 }
 
 bool singleton_details_decode(const void *text, size_t len,

@@ -74,11 +74,14 @@ struct application_observations {
     bool has_images; /* The application runs in containers. */
     bool
         confirmed; /* It has worked here for several seconds, and still does. */
+    bool uses_database; /* It was seen to use a replicated database. */
     struct application_history history;
     /* A drill on the sender's host has this token. In the answer, a drill on
      * any host has it. */
     uint64_t drill_token;
     struct drill_result drill;
+    /* A digest of the port and path of a singleton's -check; or 0. */
+    uint32_t check;
 };
 
 struct singleton_details {

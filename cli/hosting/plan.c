@@ -523,8 +523,8 @@ bool plan_complete(struct plan *p)
     return describe_units(p) && take_flags(p) && check_name(p) &&
            hosting_find_user(&p->hosting.user) && plan_containers(p, &words) &&
            plan_paths(p, &words) && plan_container_files(p) &&
-           plan_services(p) && plan_local(p) && plan_check_access(p) &&
-           consult_node(p) && plan_role(p) && choose_user(p) &&
-           mirrored_resolve(&p->mirrored, &p->user) && describe_paths(p) &&
-           plan_hosting(p);
+           plan_services(p) && plan_local(p) && plan_check_volumes(p) &&
+           plan_check_access(p) && consult_node(p) && plan_role(p) &&
+           choose_user(p) && mirrored_resolve(&p->mirrored, &p->user) &&
+           describe_paths(p) && plan_hosting(p);
 }

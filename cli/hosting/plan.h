@@ -82,6 +82,9 @@ bool plan_containers(struct plan *p, struct strings *words);
 bool plan_container_files(struct plan *p);
 void plan_preview_containers(struct plan *p);
 
+/* plan_containers.c: Checks a singleton's local volumes, after plan_local(). */
+bool plan_check_volumes(const struct plan *p);
+
 /* plan_local.c: Returns the assignment of MARMOT_PATHS for a container, or for
  * the host if `c` is NULL. Call it between plan_paths() and plan_role(). */
 const char *plan_paths_variable(const struct plan *p,

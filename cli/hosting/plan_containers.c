@@ -251,6 +251,13 @@ bool plan_container_files(struct plan *p)
     return add_files(p, &p->volumes);
 }
 
+bool plan_check_volumes(const struct plan *p)
+{
+    return p->compose == NULL ||
+           !(p->is_singleton || call_has(p->call, "singleton")) ||
+           project_check_volumes(&p->project, &p->application);
+}
+
 void plan_preview_containers(struct plan *p)
 {
     for (struct container *c = p->containers; c != NULL; c = c->next) {
@@ -258,6 +265,7 @@ void plan_preview_containers(struct plan *p)
     }
     find_volumes(p);
     report_containers(p);
+    (void)plan_check_volumes(p);
     for (const struct container *c = p->containers; c != NULL; c = c->next) {
         printf("Would run a second container of %s to find its volumes\n",
                c->project != NULL ? c->service : c->unit);

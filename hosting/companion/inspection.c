@@ -76,6 +76,7 @@ static bool has_new_start(const struct inspection *i,
 static bool is_due(const struct inspection *i, const struct inspection_facts *f,
                    uint64_t now_us)
 {
+    uint64_t confirm_us = i->steady_us + CONFIRM_US;
     struct timespec loaded = last_reload();
 
     return now_us >= i->next_us ||
@@ -85,8 +86,10 @@ static bool is_due(const struct inspection *i, const struct inspection_facts *f,
            (f->drill_token != 0 && f->drill_token != i->observed.drill.token) ||
            loaded.tv_sec != i->began.loaded.tv_sec ||
            loaded.tv_nsec != i->began.loaded.tv_nsec ||
+           (i->steady_us != 0 && i->began.us < confirm_us &&
+            now_us >= confirm_us) ||
            (now_us - i->began.us >= AFTER_START_US &&
-            (has_new_start(i, f->watch) || i->steady_us > i->began.us));
+            has_new_start(i, f->watch));
 }
 
 static void begin_child(struct inspection *i, const struct inspection_facts *f,
@@ -147,14 +150,15 @@ static bool take_faults(struct inspection *i, struct unit_watch *w,
 static bool take_findings(struct inspection *i, struct unit_watch *w)
 {
     const struct findings *found = &i->findings;
-    bool is_unsettled = i->draft->is_early, has_changed;
+    bool is_unsettled = i->draft->is_early || i->draft->is_refuted, has_changed;
 
     i->findings = *i->draft;
     i->doubts = 0;
     i->is_settled = i->began.us >= i->settled_us;
     has_changed = take_faults(i, w, &is_unsettled);
-    i->is_checked |=
-        !is_unsettled && i->steady_us != 0 && i->began.us >= i->steady_us;
+    i->is_checked |= !is_unsettled && i->steady_us != 0 &&
+                     i->began.us >= i->steady_us + CONFIRM_US;
+    i->observed.uses_database = found->uses_database;
     i->next_us = i->began.us + (is_unsettled                ? AFTER_FAULT_US
                                 : found->problem[0] != '\0' ? AFTER_PROBLEM_US
                                                             : INTERVAL_US);
@@ -216,7 +220,8 @@ static void watch_run(struct inspection *i, const struct inspection_facts *f,
             i->suspect = k;
         }
     }
-    if (!f->works || f->run != i->run || crashes > i->crashes) {
+    if (!f->works || i->findings.is_refuted || f->run != i->run ||
+        crashes > i->crashes) {
         i->steady_us = 0;
         i->is_checked = false;
     } else if (i->steady_us == 0) {
@@ -227,14 +232,13 @@ static void watch_run(struct inspection *i, const struct inspection_facts *f,
 }
 
 /* The running version is the one that was installed at the start. */
-static void update_history(struct inspection *i, uint64_t now_us)
+static void update_history(struct inspection *i)
 {
     struct application_history *h = &i->observed.history;
     bool was_confirmed = i->observed.confirmed;
     uint64_t now_s = (uint64_t)time(NULL);
 
-    i->observed.confirmed =
-        i->is_checked && now_us - i->steady_us >= CONFIRM_US;
+    i->observed.confirmed = i->is_checked;
     if (i->observed.confirmed && !was_confirmed) {
         h->worked_version = h->versions[0];
         h->has_failed &= i->run == 0;
@@ -268,7 +272,7 @@ bool inspection_step(struct inspection *i, const struct inspection_facts *f,
     if (i->child == 0 && is_due(i, f, now_us)) {
         begin_child(i, f, now_us);
     }
-    update_history(i, now_us);
+    update_history(i);
     return has_changed;
 }
 

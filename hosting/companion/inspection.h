@@ -7,9 +7,9 @@
  * one follows its end. If one cannot tell, the earlier findings remain.
  *
  * The application is *confirmed* on this host when it has worked for 5 s
- * without a crash, and an inspection within that time has found no fault in a
- * running unit. The host's history (history.h) records that, and also a run of
- * the singleton that ends without it. */
+ * without a crash, and an inspection after that time has found no fault in the
+ * running application. The host's history (history.h) records that, and also a
+ * run of the singleton that ends without it. */
 #ifndef HOSTING_COMPANION_INSPECTION_H
 #define HOSTING_COMPANION_INSPECTION_H
 
@@ -39,7 +39,9 @@ struct findings {
     bool is_obstacle; /* The problem would keep the singleton from working. */
     uint32_t version; /* It is 0 if a part of the application is missing. */
     uint8_t faults[APPLICATION_UNITS_MAX]; /* Each is an enum unit_fault. */
-    bool is_early; /* A process is still starting, so try again soon. */
+    bool is_refuted;    /* The problem is that of the running application. */
+    bool uses_database; /* It was seen to use a replicated database. */
+    bool is_early;      /* A process is still starting, so try again soon. */
     char doubt[SINGLETON_PROBLEM_BYTES]; /* The fields above are not valid. */
 
     struct drill_result drill; /* Its token is not set. */
@@ -91,7 +93,7 @@ struct inspection {
     unsigned suspect;   /* The last unit that was at fault in that run. */
     unsigned crashes;   /* The units had this many at `steady_us`. */
     uint64_t steady_us; /* The application has worked since then; or 0. */
-    bool is_checked;    /* A child has found no fault since then. */
+    bool is_checked;    /* A child has found no fault 5 s later. */
 };
 
 /* *i must be zeroed. Borrows `state`, the directory STATE of application.h. */

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "hosting/role/assessment.h"
 #include "wire/maintenance.h"
@@ -39,6 +40,17 @@ static void run_check(struct application_monitor *m, bool should_run,
     } else {
         check_reset(&m->check);
     }
+}
+
+/* Hosts may differ in the address, but not in the port or the path. */
+static uint32_t digest_check(const struct check_target *t)
+{
+    const char *line = t->text[0] == '/' ? t->text : t->request;
+
+    return t->text[0] != '\0' ? (uint32_t)XXH3_64bits_withSeed(
+                                    line, strcspn(line, "\r"), t->tcp.port) |
+                                    1
+                              : 0;
 }
 
 static bool is_standby(const struct candidate *c)
@@ -98,6 +110,7 @@ void application_monitor_update(struct application_monitor *m,
         .is_server = o->check.text[0] != '\0' || o->forward.listen.port != 0,
         .works = found.works};
     report->observed = m->workload->observed;
+    report->observed.check = facts.on_all_hosts ? 0 : digest_check(&o->check);
     report->observed.confirmed &=
         found.state == APPLICATION_RUNNING && (found.works || !c->running);
     snprintf(report->application.name, sizeof report->application.name, "%s",

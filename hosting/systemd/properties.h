@@ -45,6 +45,7 @@
     ROW(main_exit, "ExecMainExitTimestampMonotonic")       \
     ROW(active_exit, "ActiveExitTimestampMonotonic")       \
     ROW(inactive_enter, "InactiveEnterTimestampMonotonic") \
+    ROW(inactive_exit, "InactiveExitTimestampMonotonic")   \
     ROW(persistent, "Persistent")                          \
     ROW(accuracy, "AccuracyUSec")                          \
     ROW(random_delay, "RandomizedDelayUSec")               \

@@ -80,6 +80,7 @@ static struct pane_application_host describe_host(const struct node *n,
         .local_files = d->local_files,
         .is_observed = d->observed.present,
         .confirmed = d->observed.confirmed,
+        .uses_database = d->observed.uses_database,
         .is_outdated = report != NULL && is_outdated(n, r, report),
         .needs_role = !d->application.needs_no_role,
         .version = history->versions[0],
@@ -116,6 +117,18 @@ static bool awaits_connect(struct node *n)
     return n->options->unconnected_dir[0] != '\0';
 }
 
+static void describe_local_commit(const struct node *n,
+                                  struct pane_application *a)
+{
+    uint64_t at_ms;
+    const char *path = local_databases_last(&at_ms);
+
+    if (path != NULL && !applications_have_local(n, path)) {
+        a->local_path = path;
+        a->local_age_ms = clock_ms() - at_ms;
+    }
+}
+
 void application_list(struct node *n,
                       void (*each)(void *arg, const struct pane_application *a),
                       void *arg)
@@ -130,6 +143,7 @@ void application_list(struct node *n,
             a.rank = rank_of(report);
             a.here = describe_host(n, r, n->env.node_id);
             a.here.state = report->state;
+            describe_local_commit(n, &a);
             describe_others(n, r, &a);
             each(arg, &a);
         } else if ((report = role_any_companion(n, r)) != NULL) {
@@ -200,14 +214,18 @@ static void check_host(const struct node *n, const struct role *r, uint64_t id,
     }
 }
 
-/* Only companions of version 1.2 say whether they have a check. */
+/* Companions say whether they have a check since version 1.2, and which one
+ * since 1.3. */
 static bool differs_in_check(const struct singleton_report *host,
                              const struct singleton_report *own)
 {
     return own != NULL && own->details.observed.present &&
            host->details.observed.present &&
-           own->details.application.is_server !=
-               host->details.application.is_server;
+           (own->details.application.is_server !=
+                host->details.application.is_server ||
+            (own->details.observed.check != 0 &&
+             host->details.observed.check != 0 &&
+             own->details.observed.check != host->details.observed.check));
 }
 
 /* With other flags, marmot connect can also have chosen another role or name.

@@ -71,3 +71,14 @@ void local_databases_each(uint64_t now_ms,
         }
     }
 }
+
+const char *local_databases_last(uint64_t *at_ms)
+{
+    const struct entry *last = entries;
+
+    for (const struct entry *e = entries; e < entries + ENTRIES; e++) {
+        last = e->last_ms > last->last_ms ? e : last;
+    }
+    *at_ms = last->last_ms;
+    return last->path[0] != '\0' ? last->path : NULL;
+}

@@ -86,6 +86,9 @@ CONTAINERS = [
     # The shell remains the program's parent, and forwards no signal.
     Container("directus", "PROBE; :", {"user": "USER", "stop_grace_period": "2s"}),
     Container("home-assistant", f"export LD_PRELOAD={LIBRARY}; exec PROBE log", image="s6"),
+    Container("ofelia", "exec PROBE outside prompt", {"read_only": True, "cap_drop": ["NET_RAW"]}, is_named=False),
+    Container("vikunja", "exec PROBE", {"pull_policy": "missing"}),
+    Container("trilium", "exec PROBE copy"),
     Container("sonarr", "exec s6-setuidgid shop PROBE", image="s6"),
     Container("paperless", "exec gosu shop PROBE", needs("migrate", "completed_successfully"), "s6"),
     Container("migrate", "exec PROBE migrate row", {"restart": "no"}, "s6", False, "hook"),

@@ -109,7 +109,7 @@ class Connected(Project, shape_site.Connected):
         self.load_images()
         names = " ".join(shape.name for shape in self.shapes if shape.is_named)
         for host in self.machines:
-            words = f"{self.flags} -compose {PROJECT} {names} {database(APPLICATION)}"
+            words = f"{self.flags} -local {NOTES} -local /srv/files -compose {PROJECT} {names} {database(APPLICATION)}"
             host.type(f"marmot connect -timeout 180 {words}")
             if host is self.host:
                 self.stop()

@@ -19,13 +19,14 @@ import notes_plugin
 DATA = pathlib.Path("/srv/shop")
 settings = configparser.ConfigParser()
 settings.read_string(pathlib.Path("/etc/notes/notes.ini").read_text("ascii"))
+DATABASE = settings.get("web", "database", fallback=DATA / "shop.db")
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
     def answer(self, sql, *values):
         status = settings.getint("web", "status")
         if status == 200:
-            with contextlib.closing(sqlite3.connect(DATA / "shop.db", timeout=10)) as db, db:
+            with contextlib.closing(sqlite3.connect(DATABASE, timeout=10)) as db, db:
                 db.execute(sql, values)
         self.send_response(status)
         self.end_headers()
@@ -46,6 +47,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 def serve():
     pathlib.Path("/etc/notes/key").read_bytes()
+    if not os.path.exists(DATABASE):
+        with contextlib.closing(sqlite3.connect(DATABASE)) as db:
+            db.execute("CREATE TABLE notes(name)")
     (DATA / "files/notes.pid").write_text(f"{os.getpid()}\n", "ascii")
     (DATA / "files/admin.sock").unlink(missing_ok=True)
     with open(DATA / "files/notes.lock", "wb") as lock, socket.socket(socket.AF_UNIX) as admin:

@@ -104,6 +104,19 @@ def insert_in_child(text):
     os.spawnve(os.P_WAIT, command[0], command, {} if "clean" in options else os.environ)
 
 
+def copy_directory():
+    """Reads every file beside the database, as a backup of its directory does."""
+    for entry in os.scandir(os.path.dirname(database)):
+        try:
+            if not entry.is_dir():
+                with open(entry.path, "rb") as file:
+                    file.read()
+        except FileNotFoundError:
+            pass
+        except OSError as error:
+            record(f"error: {error}")
+
+
 def answer(request):
     if request in ("", read(f"{NOTES}/{unit}.answered")):
         return
@@ -111,6 +124,9 @@ def answer(request):
     path = f"/srv/files/{unit} {request}"
     if "backup" in options:
         execute(database, f"VACUUM INTO '{path}'")
+    elif "copy" in options:
+        copy_directory()
+        write(path, request)
     elif "scratch" in options:
         execute(path, "CREATE TABLE scratch(a)")
     else:

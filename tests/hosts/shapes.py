@@ -89,6 +89,7 @@ def call(name):
 SHAPES = [
     # ---- one service
     Shape("simple", SERVER),
+    Shape("trac", f"{SERVER} copy"),
     Shape("buildbot", f"{SERVER}; PrivateTmp=yes; {HUP}; Restart=no", crashes=False),
     Shape("prosody", f"{SERVER}; RuntimeDirectory=%N; {PID_FILE}; {HUP}; Restart=on-abnormal"),
     Shape("cron", f"{SERVER} drop $UNSET; User=; IgnoreSIGPIPE=no; KillMode=process"),

@@ -33,7 +33,7 @@ INTENDED = [
     ("`NOTIFY_SOCKET`", "script", r"(?<=^variable NOTIFY_SOCKET=).*"),
     ("`NoNewPrivileges=yes`", "airflow|script", r"^NoNewPrivs:.*"),
 ]
-WITH_MARMOT = "(?!caddy|ghost-proxy|redis)"
+WITH_MARMOT = "(?!caddy|ghost-proxy|ofelia|redis)"
 INTENDED_IN_CONTAINERS = [
     *((words, WITH_MARMOT, part) for words, units, part in INTENDED if not units),
     ("`NoNewPrivileges=yes`", WITH_MARMOT, r"^NoNewPrivs:.*"),

@@ -79,7 +79,7 @@ class WholeProject(Projects):
         self.balance(("http", 8080, 8000, 6011))
         three, self.uploads = self.deploy([self.boot(n) for n in (1, 2, 3)], WHOLE), {}
         self.create_cluster(three, "-user shop")
-        connect = f"{CONNECT} -files /data/uploads -check http://localhost:8000/"
+        connect = f"{CONNECT} -files /data/uploads -local /cache -check http://localhost:8000/"
         self.check_plan(three[0].type(f"{connect} -dry-run"))
         for host in three:
             self.check_plan(host.type(connect))
@@ -227,7 +227,7 @@ class Lifecycle(Projects):
 
         host.type("sed -i 's/chown shop/echo no licence; exit 7;/' /srv/shop/compose.yaml")
         self.compose(host, "up -d")
-        status = "marmot status | grep -E 'keeps crashing|has failed'; :"
+        status = "marmot status | grep -E 'compose-shop.service (keeps crashing|has failed)'; :"
         self.assertTrue(eventually(lambda: host.type(status), PATIENCE, 1))
         self.assertIn("no licence", host.type("journalctl -u marmot-compose-shop"))
 

@@ -85,7 +85,7 @@ static void judge(struct drill *d, struct drill_host *h)
                        problem[0] != '\0' ? problem : "it does not run there");
         h->wants_log = !is_standby && !drill_flag(d, h, "confirmed");
     } else if (!drill_flag(d, h, "needs_role") || h->node == drill_holder(d)) {
-        h->outcome = DRILL_WORKS;
+        drill_pass(d, h);
     } else if (drill_flag(d, h, "outdated") && !may_use_outdated(d, h)) {
         drill_conclude(h, DRILL_SKIPPED,
                        "it has missed an update. Update it, or add -yes to run "
@@ -212,12 +212,13 @@ static void print_json(const struct drill *d)
         json_array_append_new(
             hosts,
             json_pack(
-                "{s:I, s:s, s:s, s:o, s:o?, s:o, s:o}", "node",
+                "{s:I, s:s, s:s, s:o, s:o?, s:o, s:o, s:o}", "node",
                 (json_int_t)h->node, "label", h->label, "result",
                 outcomes[h->outcome], "pause_ms",
                 h->pause_ms >= 0 ? json_integer(h->pause_ms) : json_null(),
                 "why", text_or_null(h->why), "log", text_or_null(h->log),
-                "local_files", text_or_null(drill_text(d, h, "local_files"))));
+                "local_files", text_or_null(drill_text(d, h, "local_files")),
+                "uses_database", h->uses_database ? json_true() : json_null()));
     }
     all = json_pack("{s:s, s:b, s:o, s:o}", "application", name_of(d), "passed",
                     has_passed(d), "active",

@@ -16,9 +16,10 @@ struct drill_host {
     uint64_t node;
     char label[NODE_LABEL_BYTES];
     enum drill_outcome outcome;
-    bool is_planned;  /* The role is to move there. */
-    bool wants_log;   /* The application has failed there. */
-    int64_t pause_ms; /* The move to this host took this long; or -1. */
+    bool is_planned;    /* The role is to move there. */
+    bool wants_log;     /* The application has failed there. */
+    bool uses_database; /* It was seen to use a replicated database there. */
+    int64_t pause_ms;   /* The move to this host took this long; or -1. */
     char why[2 * SINGLETON_PROBLEM_BYTES];
     char log[DRILL_LOG_BYTES];
 };
@@ -62,6 +63,9 @@ bool drill_move(struct drill *d, struct drill_host *h, bool is_trial);
 
 /* Waits briefly until the application is confirmed on `h`, without a move. */
 bool drill_confirm(struct drill *d, struct drill_host *h);
+
+/* Concludes that the application works on `h`, where it is confirmed. */
+void drill_pass(const struct drill *d, struct drill_host *h);
 
 void drill_conclude(struct drill_host *h, enum drill_outcome outcome,
                     const char *format, ...)

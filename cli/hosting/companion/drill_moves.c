@@ -90,6 +90,16 @@ bool drill_flag(const struct drill *d, const struct drill_host *h,
     return json_is_true(value_of(d, h, key));
 }
 
+void drill_pass(const struct drill *d, struct drill_host *h)
+{
+    h->uses_database |= drill_flag(d, h, "uses_database");
+    drill_conclude(
+        h, DRILL_WORKS, "%s",
+        h->uses_database
+            ? ""
+            : "could not tell whether it uses the replicated database");
+}
+
 static bool has_state(const struct drill *d, const struct drill_host *h,
                       enum application_state state)
 {
@@ -281,7 +291,9 @@ static bool await_application(const struct drill *d, struct move *m,
         h->pause_ms = (int64_t)(now_ms - m->served_ms);
     }
     if (has_state(d, h, APPLICATION_FAILED) ||
-        has_state(d, h, APPLICATION_IMPAIRED)) {
+        has_state(d, h, APPLICATION_IMPAIRED) ||
+        (m->is_trial && has_state(d, h, APPLICATION_RUNNING) &&
+         problem[0] != '\0')) {
         m->failed_ms += POLL_MS;
     }
     if (!is_late && m->failed_ms < FAILURE_MS &&
@@ -321,7 +333,7 @@ bool drill_move(struct drill *d, struct drill_host *h, bool is_trial)
         now_ms = clock_ms();
         is_there = role_is(d, "active") && drill_holder(d) == h->node;
         if (is_there && drill_flag(d, h, "confirmed")) {
-            drill_conclude(h, DRILL_WORKS, "%s", "");
+            drill_pass(d, h);
             return true;
         }
         if (is_there && m.arrived_ms == 0) {

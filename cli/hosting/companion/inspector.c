@@ -81,6 +81,12 @@ void inspector_warn(struct inspector *i)
     note_problem(i, false);
 }
 
+void inspector_refute(struct inspector *i)
+{
+    note_problem(i, false);
+    i->out->is_refuted = true;
+}
+
 void inspector_doubt(struct inspector *i)
 {
     snprintf(i->out->doubt, sizeof i->out->doubt, "%s", system_last_failure());
@@ -519,6 +525,7 @@ void inspector_run(const struct inspection_order *order, struct findings *out)
     if (a->n_container_files > 0) {
         inspector_check_containers(&i);
     }
+    inspector_ask_running(&i);
     out->version = i.is_incomplete || i.version == 0 ? 0 : i.version | 1;
     if (order->is_drill) {
         inspector_drill(&i);

@@ -14,9 +14,9 @@
  *   project  the directory of its Compose project, and `service` its name there
  *   named    whether `unit` is its own
  *   added    instead of the others: a service that marmot connect has not seen
- *   podman   the words that run Podman for Quadlet, `id` its image's id, and
- *            `checked` whether it has a health check */
-#include <curl/curl.h>
+ *   need     with `unit`: something else that a start needs
+ * (inspector_docker.c) podman   the words that run Podman for Quadlet, `id` its
+ * image's id, and `checked` whether it has a health check */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,15 +24,11 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "base/buf.h"
 #include "cli/hosting/companion/inspector.h"
 #include "cli/hosting/units/compose.h"
 #include "cli/hosting/units/quadlet.h"
 #include "hosting/systemd/drop_in.h"
 
-#define DOCKER_SOCKET "/run/docker.sock"
-#define DOCKER_S 15L
-#define ANSWER_BYTES_MAX (16u << 20)
 #define LABEL "com.docker.compose."
 #define PODMAN_IMAGES "/var/lib/containers/storage/*-images/images.json"
 #define PODMAN_HEALTH \
@@ -72,48 +68,11 @@ static void add_version(struct inspector *i, const char *id)
 
 /* ---- Docker -------------------------------------------------------------- */
 
-static size_t take_answer(char *bytes, size_t size, size_t count, void *answer)
+/* Returns all containers, or NULL. A connection to the socket would start a
+ * Docker that someone has stopped. */
+static json_t *list_containers(void)
 {
-    return buf_append(answer, bytes, size * count) == 0 ? size * count : 0;
-}
-
-/* Returns the HTTP status, or 0 without an answer. */
-static long ask_docker(const char *method, const char *path, json_t **out)
-{
-    CURL *curl = curl_easy_init();
-    struct buf answer;
-    long status = 0;
-
-    buf_init(&answer, ANSWER_BYTES_MAX);
-    curl_easy_setopt(curl, CURLOPT_UNIX_SOCKET_PATH, DOCKER_SOCKET);
-    curl_easy_setopt(curl, CURLOPT_PROXY, "");
-    curl_easy_setopt(curl, CURLOPT_URL,
-                     kept_format("http://localhost%s", path));
-    curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, method);
-    curl_easy_setopt(curl, CURLOPT_TIMEOUT, DOCKER_S);
-    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, take_answer);
-    curl_easy_setopt(curl, CURLOPT_WRITEDATA, &answer);
-    if (curl_easy_perform(curl) == CURLE_OK) {
-        curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
-    }
-    *out = json_loadb((const char *)answer.data, answer.len, 0, NULL);
-    curl_easy_cleanup(curl);
-    buf_close(&answer);
-    return status;
-}
-
-static bool is_silent(void)
-{
-    return system_fail(
-        "Docker does not answer, so the application's images cannot be "
-        "checked. Start and enable docker.service on that host");
-}
-
-/* Returns the running containers, or NULL. A connection to the socket would
- * start a Docker that someone has stopped. */
-static json_t *list_running(void)
-{
-    json_t *all = NULL;
+    char *text;
 
     if (!system_exists("/run/docker.pid")) {
         const struct unit *u = unit_read("docker.service");
@@ -123,7 +82,9 @@ static json_t *list_running(void)
             return NULL;
         }
     }
-    return ask_docker("GET", "/containers/json", &all) == 200 ? all : NULL;
+    return inspector_ask_docker("GET", "/containers/json?all=1", &text) == 200
+               ? kept_json(text)
+               : NULL;
 }
 
 static bool has_release(const json_t *container)
@@ -152,49 +113,55 @@ static bool belongs_to(const json_t *container, const json_t *entry)
 
 /* docker compose --file starts a container without Marmot, also on a standby.
  */
-static void check_running(struct inspector *i, const json_t *entry,
-                          const json_t *container)
+static void check_container(struct inspector *i, const json_t *entry,
+                            const json_t *container)
 {
+    const char *id = container_text(container, "Id");
+    const char *state = container_text(container, "State");
+    bool runs =
+        strcmp(state, "running") == 0 || strcmp(state, "restarting") == 0;
     unsigned index = unit_of(entry);
-    json_t *ignored;
 
-    if (!json_is_true(json_object_get(entry, "named"))) {
-        return;
+    if (runs && has_release(container)) {
+        inspector_add_part(i, index, container_text(entry, "service"), id);
     }
-    if (has_release(container)) {
+    if (!json_is_true(json_object_get(entry, "named"))) {
+        if (strcmp(i->units[index].active, "active") == 0) {
+            inspector_check_staying(i, id);
+        }
+    } else if (!runs) {
+        return;
+    } else if (has_release(container)) {
         if (strstr(container_text(container, "Status"), "(unhealthy)") !=
             NULL) {
             i->out->faults[index] = UNIT_FAULT_UNHEALTHY;
         }
     } else if (i->order->is_idle && i->application->units[index].singleton) {
-        (void)ask_docker(
-            "POST",
-            kept_format("/containers/%s/stop", container_text(container, "Id")),
-            &ignored);
+        (void)inspector_ask_docker(
+            "POST", kept_format("/containers/%s/stop", id), NULL);
     } else {
         i->out->faults[index] = UNIT_FAULT_LACKS_MARMOT;
     }
 }
 
 static void check_docker(struct inspector *i, const json_t *entry,
-                         const json_t *running)
+                         const json_t *containers)
 {
-    json_t *image;
-    long status = ask_docker(
+    char *image;
+    long status = inspector_ask_docker(
         "GET", kept_format("/images/%s/json", container_text(entry, "image")),
         &image);
 
     if (status == 200) {
-        add_version(i, container_text(image, "Id"));
+        add_version(i, container_text(kept_json(image), "Id"));
     } else if (status == 404) {
         blame_image(i, entry);
     } else {
-        is_silent();
-        inspector_doubt(i);
+        inspector_doubt_docker(i);
     }
-    for (size_t k = 0; k < json_array_size(running); k++) {
-        if (belongs_to(json_array_get(running, k), entry)) {
-            check_running(i, entry, json_array_get(running, k));
+    for (size_t k = 0; k < json_array_size(containers); k++) {
+        if (belongs_to(json_array_get(containers, k), entry)) {
+            check_container(i, entry, json_array_get(containers, k));
         }
     }
 }
@@ -221,8 +188,14 @@ static void describe_others(const struct inspector *i, const struct compose *p,
                             unsigned index, json_t *all)
 {
     const char *own = kept(system_read_text(compose_path(p, p->own))), *service;
-    json_t *settings;
+    json_t *settings, *need, *needs = inspector_list_needs(p);
+    size_t k;
 
+    json_array_foreach(needs, k, need)
+    {
+        json_object_set_new(need, "unit", json_integer(index));
+        json_array_append(all, need);
+    }
     json_object_foreach(json_object_get(p->config, "services"), service,
                         settings)
     {
@@ -446,11 +419,10 @@ static const json_t *known_containers(struct inspector *i, const char *project)
 void inspector_check_containers(struct inspector *i)
 {
     const char *project = project_directory(i);
-    const json_t *running = project != NULL ? list_running() : NULL, *all;
+    const json_t *containers = project != NULL ? list_containers() : NULL, *all;
 
-    if (project != NULL && running == NULL) {
-        is_silent();
-        inspector_doubt(i);
+    if (project != NULL && containers == NULL) {
+        inspector_doubt_docker(i);
         return;
     }
     all = known_containers(i, project);
@@ -460,7 +432,9 @@ void inspector_check_containers(struct inspector *i)
         if (json_object_get(entry, "podman") != NULL) {
             check_podman(i, entry);
         } else if (json_object_get(entry, "project") != NULL) {
-            check_docker(i, entry, running);
+            check_docker(i, entry, containers);
+        } else if (json_object_get(entry, "need") != NULL) {
+            inspector_check_need(i, entry, unit_of(entry));
         } else if (json_object_get(entry, "added") != NULL) {
             system_fail(
                 "the project has the new service %s, which lacks Marmot and "

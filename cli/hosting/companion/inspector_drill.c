@@ -126,14 +126,22 @@ static const char *describe_engine(const struct inspector *i,
 static const char *last_lines(const struct inspector *i,
                               const struct service *s)
 {
+    const json_t *crashed = json_object_get(i->memo, "crashed");
+    struct container suspect;
     const char *lines;
 
     if (s->container == NULL) {
         return ask_journal(i, s, NULL);
     }
+    suspect = *s->container;
+    if (crashed != NULL &&
+        json_integer_value(json_object_get(crashed, "run")) ==
+            (json_int_t)i->order->since_s) {
+        suspect.service = container_text(crashed, "service");
+    }
     if (s->container->project == NULL) {
         lines = ask_journal(i, s, "_COMM=conmon");
-    } else if ((lines = ask_container(i, s->container))[0] == '\0') {
+    } else if ((lines = ask_container(i, &suspect))[0] == '\0') {
         lines = ask_journal(i, s, "PRIORITY=" COMPOSE_LOG_PRIORITY);
     }
     return lines[0] != '\0' ? lines : describe_engine(i, s);

@@ -111,12 +111,14 @@ struct app_path app_path_host(struct app_path p, const char *settings)
 /* Sockets in the directory would break an application's own backup of it. */
 const char *app_path_add_to(struct app_path p, const char *settings)
 {
-    if (p.name != NULL) {
-        return kept(settings_set(settings, "db-path",
-                                 kept_format("%s=", p.name), app_path_text(p)));
-    }
-    return kept(settings_set(kept(settings_set(settings, "db-dir", "", p.path)),
-                             "socket-dir", "", node_service_node()->sockets));
+    const char *with_path =
+        kept(p.name != NULL
+                 ? settings_set(settings, "db-path", kept_format("%s=", p.name),
+                                app_path_text(p))
+                 : settings_set(settings, "db-dir", "", p.path));
+
+    return kept(settings_set(with_path, "socket-dir", "",
+                             node_service_node()->sockets));
 }
 
 const char *app_path_remove_from(struct app_path p, const char *settings)

@@ -10,8 +10,7 @@
 
 #define OVERRIDE_FILE "compose.override.yaml"
 #define LISTED_FILE "compose.marmot.yaml"
-#define ENV_MARK \
-    DROP_IN_MARK "'s next line, and marmot disconnect removes it.\n"
+#define ENV_MARK DROP_IN_MARK "'s next line, and marmot disconnect removes it."
 /* Compose replaces the variables in this project with those of a .env. */
 #define QUESTION                          \
     "services: {q: {image: q, command: [" \
@@ -34,7 +33,9 @@ const char *compose_env_without_own(const char *text)
     if (mark == NULL) {
         return text;
     }
-    rest = strchrnul(mark + strlen(ENV_MARK), '\n');
+    /* An editor may have ended the lines with CRLF. */
+    rest = strchrnul(mark, '\n');
+    rest = strchrnul(rest + (*rest != '\0'), '\n');
     return kept_format("%.*s%s", (int)(mark - text), text,
                        rest + (*rest != '\0'));
 }
@@ -180,7 +181,7 @@ static bool find_files(struct compose *p)
         bool has_end = env[0] == '\0' || env[strlen(env) - 1] == '\n';
 
         p->env = kept_format(
-            "%s%s" ENV_MARK "COMPOSE_FILE=%s%s" LISTED_FILE "\n", env,
+            "%s%s" ENV_MARK "\nCOMPOSE_FILE=%s%s" LISTED_FILE "\n", env,
             has_end ? "" : "\n", strings_join(&p->files, separator), separator);
     }
     return true;
@@ -313,6 +314,40 @@ const char *compose_state(const json_t *container, const char *key)
     return container_text(json_object_get(container, "State"), key);
 }
 
+int compose_exit_code(const json_t *container)
+{
+    return (int)json_integer_value(
+        json_object_get(json_object_get(container, "State"), "ExitCode"));
+}
+
+bool compose_has_ended(const json_t *container)
+{
+    return !json_is_true(
+        json_object_get(json_object_get(container, "State"), "Running"));
+}
+
+/* A shell reports SIGINT and SIGTERM as 130 and 143. */
+bool compose_has_failed(const json_t *container)
+{
+    int code = compose_exit_code(container);
+
+    return compose_has_ended(container) && code != 0 && code != 130 &&
+           code != 143;
+}
+
+/* Docker's times are in UTC. */
+time_t compose_age_s(const json_t *container, const char *key)
+{
+    const char *text = strcmp(key, "Created") == 0
+                           ? container_text(container, key)
+                           : compose_state(container, key);
+    struct tm then = {0};
+
+    return strptime(text, "%Y-%m-%dT%H:%M:%S", &then) != NULL
+               ? time(NULL) - timegm(&then)
+               : 0;
+}
+
 /* ---- services ------------------------------------------------------------ */
 
 json_t *compose_setting(const struct compose *p, const char *service,
@@ -426,13 +461,33 @@ bool compose_check_existing(const struct container *c)
                c->service, used.items[0], compose_path(p, ".env"));
 }
 
+/* Returns the flag for a file with which a one-off container uses the image of
+ * this host, if it has one. Compose has run --pull only since version 2.33. */
+static const char *keep_image(const struct container *c)
+{
+    const char *policy = json_string_value(
+        compose_setting(c->project, c->service, "pull_policy"));
+    const char *path = kept_format("/run/" COMPOSE_RUNTIME "/%s+%s.image.yaml",
+                                   c->project->name, c->service);
+
+    return policy != NULL && strcmp(policy, "never") != 0 &&
+                   system_write_quietly(
+                       path,
+                       kept_format(
+                           "services: {\"%s\": {pull_policy: %s}}\n",
+                           c->service,
+                           strcmp(policy, "build") == 0 ? "never" : "missing"))
+               ? kept_format("-f %s", path)
+               : "";
+}
+
 struct strings compose_one_off(const struct container *c, bool is_connected,
                                const struct strings *flags)
 {
     struct strings argv = compose_docker(
         c->project,
-        kept_format("compose %s run --no-deps --env=" UNIT_LOCK_VARIABLE "=",
-                    file_flags(c->project, is_connected)));
+        kept_format("compose %s %s run --no-deps --env=" UNIT_LOCK_VARIABLE "=",
+                    file_flags(c->project, is_connected), keep_image(c)));
 
     strings_append(&argv, flags->items);
     strings_append(&argv, WORDS(c->service));

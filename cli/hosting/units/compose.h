@@ -7,10 +7,14 @@
 #ifndef CLI_HOSTING_UNITS_COMPOSE_H
 #define CLI_HOSTING_UNITS_COMPOSE_H
 
+#include <time.h>
+
 #include "cli/hosting/units/compose_trust.h"
 #include "cli/hosting/units/container.h"
 
 #define COMPOSE_UNIT_PREFIX "marmot-compose-"
+/* This directory of /run has the lock of each group in a subdirectory. */
+#define COMPOSE_RUNTIME "marmot.compose"
 #define COMPOSE_LABEL "com.docker.compose."
 
 struct compose {
@@ -55,6 +59,11 @@ json_t *compose_containers(const struct compose *p);
 /* These read an element of that array. `name` follows COMPOSE_LABEL. */
 const char *compose_label(const json_t *container, const char *name);
 const char *compose_state(const json_t *container, const char *key);
+int compose_exit_code(const json_t *container);
+bool compose_has_ended(const json_t *container);
+bool compose_has_failed(const json_t *container);
+/* `key` is "Created", "StartedAt" or "FinishedAt". */
+time_t compose_age_s(const json_t *container, const char *key);
 
 /* Returns the value of `key` in the configuration of `service`, or NULL. */
 json_t *compose_setting(const struct compose *p, const char *service,

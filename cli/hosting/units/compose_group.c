@@ -101,6 +101,11 @@ const char *compose_group_state_file(const struct compose_group *g)
     return runtime_file(g, ".yaml");
 }
 
+const char *compose_group_boot_file(const struct compose_group *g)
+{
+    return runtime_file(g, ".booted");
+}
+
 /* Compose would take a single $ for a variable. */
 const char *compose_group_quote(const char *text)
 {
@@ -184,6 +189,7 @@ bool compose_group_write_state(const struct compose_group *g,
     const char *text = state_text(g, p, runs);
 
     return text != NULL &&
+           system_write_quietly(compose_group_boot_file(g), "") &&
            system_write_quietly(compose_group_state_file(g), text);
 }
 
@@ -218,7 +224,9 @@ static const char *selection(const struct runner *r)
     return strings_join(&services, " ");
 }
 
-/* An old container may belong to a network that has been pruned. The new one
+/* The start uses the images of this host, whatever pull_policy says.
+ *
+ * An old container may belong to a network that has been pruned. The new one
  * inherits its anonymous volumes, unless another host has run the singleton: a
  * cache such as Redis would then serve rows that have changed since. The flag
  * -V makes Compose create new ones. */
@@ -234,7 +242,7 @@ static enum result start(struct runner *r)
         !compose_group_write_state(&r->group, &r->project, true) ||
         !compose_command(
             &r->project, true,
-            kept_format("up -d --force-recreate %s%s%s",
+            kept_format("up -d --force-recreate --pull never --no-build %s%s%s",
                         is_outdated ? "-V " : "", is_part ? "--no-deps " : "",
                         is_part ? selection(r) : ""))) {
         return FAILED;
@@ -243,12 +251,6 @@ static enum result start(struct runner *r)
         (void)unlink(mark);
     }
     return SETTLED;
-}
-
-static bool has_ended(const json_t *container)
-{
-    return !json_is_true(
-        json_object_get(json_object_get(container, "State"), "Running"));
 }
 
 /* Finds the containers of the group that have not ended. */
@@ -260,7 +262,7 @@ static bool find_running(const struct runner *r, struct strings *ids)
     for (size_t i = 0; i < json_array_size(all); i++) {
         const json_t *c = json_array_get(all, i);
 
-        if (!has_ended(c) &&
+        if (!compose_has_ended(c) &&
             compose_group_has(&r->group, compose_label(c, "service"))) {
             strings_add(ids, container_text(c, "Id"));
         }
@@ -284,20 +286,6 @@ static bool stop(struct runner *r)
             run_docker(r, kept_format("stop %s", strings_join(&ids, " "))));
 }
 
-static int exit_code(const json_t *container)
-{
-    return (int)json_integer_value(
-        json_object_get(json_object_get(container, "State"), "ExitCode"));
-}
-
-/* A shell reports SIGINT and SIGTERM as 130 and 143. */
-static bool has_failed(const json_t *container)
-{
-    int code = exit_code(container);
-
-    return has_ended(container) && code != 0 && code != 130 && code != 143;
-}
-
 /* The next start replaces the containers, and with them their logs. */
 static void print_log(const struct runner *r, const json_t *container)
 {
@@ -310,7 +298,7 @@ static void print_log(const struct runner *r, const json_t *container)
                    WORDS("logs", "--tail=12", container_text(container, "Id")));
     text = kept(system_ask(NULL, argv.items));
     printf(LOG_PREFIX "%s has exited with status %d. Its last lines:\n",
-           compose_label(container, "service"), exit_code(container));
+           compose_label(container, "service"), compose_exit_code(container));
     for (const char *line; (line = strsep(&text, "\n")) != NULL;) {
         printf(LOG_PREFIX "%s\n", line);
     }
@@ -324,23 +312,13 @@ static void print_failures(const struct runner *r)
         const json_t *c = json_array_get(all, i);
         const char *service = compose_label(c, "service");
 
-        if (has_failed(c) && compose_group_has(&r->group, service)) {
+        if (compose_has_failed(c) && compose_group_has(&r->group, service)) {
             print_log(r, c);
         }
     }
 }
 
 /* ---- watching the servers ------------------------------------------------ */
-
-/* Returns the seconds since one of Docker's times, which are in UTC. */
-static time_t age_s(const char *text)
-{
-    struct tm then = {0};
-
-    return strptime(text, "%Y-%m-%dT%H:%M:%S", &then) != NULL
-               ? time(NULL) - timegm(&then)
-               : 0;
-}
 
 static bool is_quiet(const struct runner *r)
 {
@@ -356,8 +334,8 @@ static bool may_be_updating(const struct runner *r, const json_t *all)
         const json_t *health =
             json_object_get(json_object_get(c, "State"), "Health");
 
-        if (age_s(container_text(c, "Created")) < CREATED_S ||
-            (!has_ended(c) &&
+        if (compose_age_s(c, "Created") < CREATED_S ||
+            (!compose_has_ended(c) &&
              (compose_is_job(&r->project, compose_label(c, "service")) ||
               strcmp(container_text(health, "Status"), "starting") == 0))) {
             return true;
@@ -389,8 +367,8 @@ static bool has_lost_service(const struct runner *r, const json_t *all,
         const json_t *c = json_array_get(all, i);
         const char *service = compose_label(c, "service");
 
-        if (has_ended(c) &&
-            age_s(compose_state(c, "FinishedAt")) < ended_s + STABLE_S &&
+        if (compose_has_ended(c) &&
+            compose_age_s(c, "FinishedAt") < ended_s + STABLE_S &&
             compose_group_has(&r->group, service) &&
             !strings_has(&r->group.servers, service) &&
             !compose_is_job(&r->project, service)) {
@@ -404,9 +382,10 @@ static enum result restart(const struct runner *r, const json_t *all,
                            const json_t *c)
 {
     const char *service = compose_label(c, "service");
-    time_t ended_s = age_s(compose_state(c, "FinishedAt"));
+    time_t ended_s = compose_age_s(c, "FinishedAt");
 
-    if (has_failed(c) && time(NULL) - ended_s - r->started_at < EARLY_S) {
+    if (compose_has_failed(c) &&
+        time(NULL) - ended_s - r->started_at < EARLY_S) {
         return FAILED;
     }
     if (ended_s >= 0 && ended_s < RESTART_DELAY_S) {
@@ -419,13 +398,13 @@ static enum result restart(const struct runner *r, const json_t *all,
         printf("%s and other services have ended, so all restart.\n", service);
         return FAILED;
     }
-    if (has_failed(c) && is_repeated_failure(r, service) &&
-        age_s(compose_state(c, "StartedAt")) - ended_s < STABLE_S) {
+    if (compose_has_failed(c) && is_repeated_failure(r, service) &&
+        compose_age_s(c, "StartedAt") - ended_s < STABLE_S) {
         system_fail("%s keeps crashing", service);
         return FAILED;
     }
     printf("%s has exited with status %d, and starts again.\n", service,
-           exit_code(c));
+           compose_exit_code(c));
     return run_docker(r, kept_format("start %s", container_text(c, "Id")))
                ? UNSETTLED
                : FAILED;
@@ -444,8 +423,8 @@ static enum result look_at(const struct runner *r, const json_t *all,
 
         if (strcmp(compose_label(c, "service"), server) == 0) {
             exists = true;
-            ended = has_ended(c) ? c : ended;
-            is_replaced |= has_ended(c) &&
+            ended = compose_has_ended(c) ? c : ended;
+            is_replaced |= compose_has_ended(c) &&
                            strcmp(compose_state(c, "Status"), "exited") != 0;
         }
     }

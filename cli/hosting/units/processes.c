@@ -1,10 +1,16 @@
 #include "cli/hosting/units/processes.h"
 
+#include <fcntl.h>
 #include <glob.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/drivers.h"
+#include "base/text.h"
+#include "vfs/shared/db_header.h"
 
 /* A process that has exited has empty files. */
 static const char *read_file(const char *pid, const char *name)
@@ -105,4 +111,79 @@ const char *processes_find_scope(const struct unit *service)
         }
     }
     return NULL;
+}
+
+struct strings processes_in_cgroup(const char *text)
+{
+    struct strings pids = {0};
+    glob_t all = {0};
+
+    (void)glob("/proc/[1-9]*", 0, NULL, &all);
+    for (size_t i = 0; i < all.gl_pathc; i++) {
+        const char *pid = basename(all.gl_pathv[i]);
+
+        if (strstr(read_file(pid, "cgroup"), text) != NULL) {
+            strings_add(&pids, kept_format("%s", pid));
+        }
+    }
+    globfree(&all);
+    return pids;
+}
+
+/* ---- open files ---------------------------------------------------------- */
+
+/* The mode of a descriptor's link shows whether it is open for writing. */
+const struct open_file *processes_open_files(const struct strings *pids)
+{
+    const struct open_file *first = NULL, **next = &first;
+
+    for (unsigned k = 0; k < pids->count; k++) {
+        glob_t links = {0};
+
+        (void)glob(kept_format("/proc/%s/fd/*", pids->items[k]), 0, NULL,
+                   &links);
+        for (size_t i = 0; i < links.gl_pathc; i++) {
+            const char *link = links.gl_pathv[i];
+            char path[PATH_MAX] = "";
+            struct open_file *f;
+            struct stat st;
+
+            if (readlink(link, path, sizeof path - 1) <= 0 || path[0] != '/' ||
+                text_fault(path) != NULL || lstat(link, &st) != 0) {
+                continue;
+            }
+            *next = f = kept_alloc(sizeof *f);
+            f->path = kept_format("%s", path);
+            f->reachable = kept_format("/proc/%s/root%s", pids->items[k], path);
+            f->link = kept_format("%s", link);
+            f->is_writable = (st.st_mode & S_IWUSR) != 0;
+            next = &f->next;
+        }
+        globfree(&links);
+    }
+    return first;
+}
+
+/* The user can replace the file at any time, so it is pinned and examined
+ * before root opens it. */
+bool processes_is_database(const char *path)
+{
+    uint8_t header[DB_HEADER_BYTES] = {0};
+    int pin = open(path, O_PATH | O_CLOEXEC), fd = -1;
+    struct stat st;
+
+    if (pin < 0) {
+        return false;
+    }
+    if (fstat(pin, &st) == 0 && S_ISREG(st.st_mode) && st.st_nlink > 0 &&
+        st.st_size >= DB_HEADER_BYTES) {
+        fd = open(kept_format("/proc/self/fd/%d", pin),
+                  O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    }
+    if (fd >= 0) {
+        (void)!read(fd, header, sizeof header);
+        close(fd);
+    }
+    close(pin);
+    return db_header_has_magic(header);
 }

@@ -233,12 +233,47 @@ void project_print(const struct project *p)
     }
     if (local.count > 0) {
         printf(
-            "These volumes stay local, so each host has its own content: %s.\n"
-            "A host that gets the role back still has the old content of its "
-            "named volumes and bind mounts. Give a cache a tmpfs or an "
-            "anonymous volume.\n",
+            "These volumes stay local, so each host has its own content: %s.\n",
             strings_join(&local, ", "));
     }
+}
+
+/* An anonymous volume is replaced when the role returns (compose_group.c). The
+ * bind mounts of a service with Marmot are judged by what it stores there. */
+bool project_check_volumes(const struct project *p, const struct application *a)
+{
+    struct strings volumes = {0}, sources = {0};
+
+    for (unsigned i = 0; i < p->compose->services.count; i++) {
+        const char *service = p->compose->services.items[i];
+        const json_t *mounts = project_mounts(p->compose, service);
+
+        for (size_t k = 0; k < json_array_size(mounts); k++) {
+            const json_t *mount = json_array_get(mounts, k);
+            const char *source = container_text(mount, "Source");
+            const char *target = container_text(mount, "Destination");
+
+            if (source[0] != '\0' && holds_data(mount) &&
+                !is_connected(p, mount) &&
+                (container_of(p, service) == NULL ||
+                 app_path_is_below(source, p->compose->store)) &&
+                !application_is_local(a, source) &&
+                !application_is_local(a, target)) {
+                strings_add(&volumes, kept_format("%s of %s", target, service));
+                strings_add(&sources, source);
+            }
+        }
+    }
+    return volumes.count == 0 ||
+           system_fail(
+               "a host that gets the role back would still have its old "
+               "content of %s, so a cache there would serve old data. "
+               "Give a cache a tmpfs or an anonymous volume, mount settings "
+               "with :ro, and mirror uploads with -files. "
+               "If each host may keep its own content, as of certificates or "
+               "logs, add: -local %s",
+               strings_join(&volumes, ", "),
+               strings_join(&sources, " -local "));
 }
 
 /* ---- the groups ---------------------------------------------------------- */
@@ -494,6 +529,11 @@ static void print_service(FILE *out, const struct project *p,
         fputs("    restart: unless-stopped\n", out);
     }
     if (c == NULL) {
+        fprintf(out,
+                "    volumes:\n      - {type: bind, source: %s, target: "
+                "/.marmot-booted, read_only: true, bind: {create_host_path: "
+                "false}}\n",
+                compose_group_boot_file(g));
         return;
     }
     fputs("    init: true\n", out);

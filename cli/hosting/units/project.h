@@ -31,6 +31,11 @@ void project_find_writers(struct project *p);
 /* Prints what happens to each service, and which volumes stay local. */
 void project_print(const struct project *p);
 
+/* Refuses the volumes that a singleton would find outdated when the role
+ * returns, unless -local has their path on the host or in the container. */
+bool project_check_volumes(const struct project *p,
+                           const struct application *a);
+
 /* Completes `p` for the application, whose containers have been inspected. */
 bool project_plan(struct project *p, const struct application *a);
 

@@ -191,10 +191,18 @@ const char *quadlet_path(const struct container *c)
                        basename(c->properties->source));
 }
 
+/* With Pull=always or newer, a takeover would need the registry. */
 const char *quadlet_text(const struct container *c)
 {
+    struct strings words = command_of(c->unit);
+    const char *command = strings_join(&words, " ");
+    bool pulls = strstr(command, " --pull") != NULL &&
+                 strstr(command, " --pull never") == NULL &&
+                 strstr(command, " --pull=never") == NULL;
+
     return kept_format("[Container]\nPodmanArgs=" FIRST_ARGUMENT
-                       " --init --volume=%s --env=%s " LAST_ARGUMENT "\n",
+                       " --init %s--volume=%s --env=%s " LAST_ARGUMENT "\n",
+                       pulls ? "--pull=missing " : "",
                        strings_join(&c->volumes, " --volume="),
                        strings_join(&c->variables, " --env="));
 }

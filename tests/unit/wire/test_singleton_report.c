@@ -115,6 +115,24 @@ static void the_observations_follow_the_holder(void **state)
     buf_close(&out);
 }
 
+static void the_digest_of_the_check_follows_the_log(void **state)
+{
+    struct singleton_details d = {
+        .observed = {.present = true, .uses_database = true, .check = 0x04030201}};
+    struct buf out;
+
+    (void)state;
+    buf_init(&out, TEXT_MAX);
+    assert_int_equal(singleton_details_encode(&d, &out), 0);
+    assert_memory_equal(out.data + out.len - 5, "\0\1\2\3\4", 5);
+    assert_true(singleton_details_decode(out.data, out.len, &d));
+    assert_true(d.observed.uses_database && d.observed.check == 0x04030201);
+    /* Version 1.2.0 sends this much. */
+    assert_true(singleton_details_decode(out.data, out.len - 4, &d));
+    assert_true(d.observed.present && d.observed.check == 0);
+    buf_close(&out);
+}
+
 static void fill(char *text, size_t size)
 {
     memset(text, 'a', size - 1);
@@ -122,7 +140,7 @@ static void fill(char *text, size_t size)
 
 static void the_longest_request_of_a_supervisor_fits(void **state)
 {
-    struct singleton_details d = {.observed.present = true};
+    struct singleton_details d = {.observed = {.present = true, .check = 1}};
     struct buf out;
 
     (void)state;
@@ -186,6 +204,7 @@ int main(void)
         cmocka_unit_test(details_follow_the_text_and_may_lack_later_fields),
         cmocka_unit_test(the_application_follows_the_problems),
         cmocka_unit_test(the_observations_follow_the_holder),
+        cmocka_unit_test(the_digest_of_the_check_follows_the_log),
         cmocka_unit_test(the_longest_request_of_a_supervisor_fits),
         cmocka_unit_test(an_oversized_detail_is_refused),
     };
