@@ -42,6 +42,8 @@ class Examples(unittest.TestCase):
         cls.type(f"{marmot.PYTHON} -m venv venv && . venv/bin/activate")
         cls.addClassCleanup(cls.guide.stop)
         cls.guide.start(quick_start.PIP)
+        cls.guide.prompt("sql a CREATE TABLE t AS SELECT 'first' AS x")
+        cls.guide.expect_row("first")
 
     def setUp(self):
         self.directory = self.top / self._testMethodName
@@ -53,8 +55,7 @@ class Examples(unittest.TestCase):
         self.type(f"{marmot.ROOT}/tests/drivers/install {DRIVERS} {language}")
 
     def contents(self):
-        files = (file for file in self.directory.iterdir() if not file.is_symlink())
-        return {file.name: file.read_bytes() for file in files if "app.db" in file.name}
+        return {file.name: file.read_bytes() for file in self.directory.rglob("*app.db*")}
 
     def assertRefused(self, command, reason):
         before = self.contents()
@@ -66,9 +67,9 @@ class Examples(unittest.TestCase):
         self.type(command)
         self.guide.expect_row(row, query)
 
-        self.type("rm app.db")
+        self.type("rm data; mkdir data")
         self.assertRefused(command, UNMANAGED)
-        marmot.make_database(str(self.directory / "app.db"), "CREATE TABLE t(x)")
+        marmot.make_database(str(self.directory / "data/app.db"), "CREATE TABLE t(x)")
         self.assertRefused(command, UNMANAGED)
         libraries = self.top.glob("*/**/bundle/lib/libmarmot.so")
         for library in list(libraries):

@@ -8,7 +8,7 @@ import marmot
 
 PIP, LINK = manual.steps("EXTENSION.md#quick-start")
 (NPM,) = manual.steps("EXTENSION.md#nodejs")
-CREATE, SELECT = re.findall(r"`(sql .+?)`", (marmot.ROOT / "docs/EXTENSION.md").read_text("utf-8"))
+(SELECT,) = re.findall(r"`(sql .+?)`", (marmot.ROOT / "docs/EXTENSION.md").read_text("utf-8"))
 SLOW_SECONDS = 600
 
 
@@ -28,14 +28,11 @@ class QuickStart:
         self.type(f"printf %s {shlex.quote(program)} >>{name}")
 
     def start(self, step):
-        """Installs a package, starts the nodes and creates the table.
-        The nodes stop when the terminal closes."""
+        """Installs a package and starts the nodes, which stop when the terminal closes."""
         install, dev = step.commands
         self.type(install)
         self.type(f"log=$PWD/dev.log; : >$log; exec 3> >({dev} >>$log 2>&1); dev=$!")
         self.expect("Three nodes run")
-        self.type(f"echo {shlex.quote(CREATE)} >&3")
-        self.expect_row("t", "sql b SELECT name FROM sqlite_schema")
 
     def stop(self):
         self.type("exec 3>&-; wait $dev")
@@ -43,12 +40,15 @@ class QuickStart:
     def link(self):
         self.type(LINK.commands[0].replace("/tmp/", f"{self.temporary}/"))
 
+    def prompt(self, line):
+        self.type(f"echo {shlex.quote(line)} >&3")
+
     def expect(self, pattern, query=None):
         """Waits for the output of marmot dev, and repeats `query` at its prompt."""
 
         def appears():
             if query:
-                self.type(f"echo {shlex.quote(query)} >&3")
+                self.prompt(query)
             return re.search(pattern, self.type("cat $log"), re.MULTILINE)
 
         if not marmot.eventually(appears, 4 * marmot.DEADLINE, 0.5):
