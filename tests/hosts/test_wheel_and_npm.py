@@ -6,6 +6,7 @@ import shutil
 import hosts
 import manual
 import packages
+import quick_start
 import route
 from hosts import do, eventually
 from one_host import PROGRAM, noted, write_service
@@ -42,23 +43,22 @@ class Packages(route.Route):
         reader.type("python3 -m venv venv && . venv/bin/activate")
         return reader
 
-    def assertReplicates(self, steps):
-        (install, dev), (write, read) = (step.commands for step in steps)
-        terminal = self.terminal(self.boot(1))
-        terminal.type(install)
-        terminal.type(f"mkfifo keys; {dev} <>keys >dev.log 2>&1 &")
-        ready = eventually(lambda: "Three nodes run" in terminal.type("cat dev.log; :"), 120)
-        self.assertTrue(ready, terminal.type("cat dev.log"))
-        terminal.type(write)
-        eventually(lambda: "hello" in terminal.type(f"{read} || :"))
-        self.assertIn("hello", terminal.type(read))
-        terminal.type("echo quit >keys; wait $!")
+    def assertReplicates(self, step, interpreter, program, row):
+        guide = quick_start.QuickStart(self.terminal(self.boot(1)))
+        guide.start(step)
+        guide.link()
+        guide.save("example", program)
+        guide.type(f"{interpreter} example")
+        guide.expect_row(row)
+        guide.stop()
 
     def test_an_ordinary_user_replicates_from_the_wheel(self):
-        self.assertReplicates(manual.steps("INSTALL.md#python"))
+        program = manual.blocks("python")["EXTENSION.md#quick-start"]
+        self.assertReplicates(quick_start.PIP, "python3", program, "Python")
 
     def test_an_ordinary_user_replicates_from_the_npm_package(self):
-        self.assertReplicates(manual.steps("INSTALL.md#nodejs"))
+        program = manual.blocks("js")["EXTENSION.md#nodesqlite"]
+        self.assertReplicates(quick_start.NPM, "node", program, "node:sqlite")
 
     def test_the_service_outlives_the_package_that_installed_it(self):
         first, second = self.boot(1), self.boot(2)
