@@ -14,6 +14,10 @@
 #define CONNECTED_PATHS_VARIABLE "MARMOT_PATHS"
 /* `marmot exec` sets this, to have local databases named on standard error. */
 #define SHOW_LOCAL_VARIABLE "MARMOT_SHOW_LOCAL"
+/* It sets this on a standby. The first line has the device and inode of each
+ * mirrored directory, and each further line is a pattern of -files-exclude. */
+#define STANDBY_FILES_VARIABLE "MARMOT_STANDBY_FILES"
+#define STANDBY_DIRECTORY_FORMAT "(%ju:%ju)"
 
 void connected_paths_print(FILE *out, const char *path, bool is_directory);
 

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/connected_paths.h"
+#include "base/interception.h"
 #include "cli/hosting/host/install.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/paths/hosting.h"
@@ -18,6 +19,7 @@
 #include "cli/hosting/units/connected.h"
 #include "cli/hosting/units/container.h"
 #include "cli/hosting/units/service.h"
+#include "hosting/contract/mirror_control.h"
 #include "hosting/systemd/unit.h"
 #include "hosting/systemd/unit_environment.h"
 #include "hosting/systemd/variables.h"
@@ -103,20 +105,41 @@ static bool enter_directory(const struct unit *service, const char *home)
            chdir("/") == 0;
 }
 
-static void warn_on_standby(const struct application *a)
+/* Returns the value of STANDBY_FILES_VARIABLE, or NULL on the active host. Many
+ * commands write logs and locks although they only use the database. */
+static const char *guarded_files(const struct application *a)
 {
-    char text[512];
+    const char *directories = "",
+               *patterns = "*.lock\n*.log\n*.pid\n__pycache__\n";
+    struct stat st;
 
-    if (a->files.count > 0 &&
-        application_read_state(a->name, text, sizeof text) !=
-            APPLICATION_RUNNING) {
+    for (unsigned i = 0; i < a->files.count; i++) {
+        const char *value = a->files.list[i].value;
+        struct directory_rules one = {0};
+
+        if (strcmp(a->files.list[i].name, MIRROR_FLAG_EXCLUDE) == 0 &&
+            directory_rules_add(&one, value)) {
+            patterns = kept_format("%s%s", patterns, one.patterns);
+        } else if (strcmp(a->files.list[i].name, MIRROR_FLAG_FILES) == 0 &&
+                   stat(app_path_parse(value).path, &st) == 0) {
+            directories =
+                kept_format("%s" STANDBY_DIRECTORY_FORMAT, directories,
+                            (uintmax_t)st.st_dev, (uintmax_t)st.st_ino);
+        }
+    }
+    if (directories[0] == '\0' ||
+        system_exists(kept_format(
+            "/run/" COMPANION_PREFIX "%s/" COMPANION_ACTIVE, a->name))) {
+        return NULL;
+    }
+    if (interception_probe() != INTERCEPTION_AVAILABLE) {
         system_fail(
             "warning: %1$s does not run on this host, so changes to its "
-            "mirrored "
-            "files will be undone. Changes to its databases are replicated. To "
+            "mirrored files will be undone. To "
             "change files, use the active host, or first run: marmot stop %1$s",
             a->name);
     }
+    return kept_format("%s\n%s", directories, patterns);
 }
 
 static bool run(int count, char *const words[],
@@ -135,7 +158,7 @@ static bool run(int count, char *const words[],
 }
 
 static bool run_as_service(const struct unit *service, const char *instance,
-                           int count, char *const words[])
+                           const char *guarded, int count, char *const words[])
 {
     struct strings environment = {0};
     struct account user;
@@ -153,6 +176,9 @@ static bool run_as_service(const struct unit *service, const char *instance,
     }
     if (instance != NULL) {
         variables_set(&environment, SINGLETON_VARIABLE, instance);
+    }
+    if (guarded != NULL) {
+        variables_set(&environment, STANDBY_FILES_VARIABLE, guarded);
     }
     variables_set(&environment, SHOW_LOCAL_VARIABLE, "1");
     umask((mode_t)strtoul(service->umask, NULL, 8));
@@ -178,7 +204,7 @@ bool setup_exec(const struct call *call)
     struct compose *project = NULL;
     struct container *container;
     struct account user;
-    const char *instance;
+    const char *instance, *guarded;
     int count = 0;
 
     while (call->program != NULL && call->program[count] != NULL) {
@@ -201,12 +227,15 @@ bool setup_exec(const struct call *call)
         !tool_begin(&c->description, &instance)) {
         return false;
     }
-    if (instance == NULL) {
-        warn_on_standby(&c->description);
+    guarded = instance == NULL ? guarded_files(&c->description) : NULL;
+    if (container != NULL && guarded != NULL) {
+        strings_add(
+            &container->one_off_flags,
+            kept_format("--env=" STANDBY_FILES_VARIABLE "=%s", guarded));
     }
     if (container != NULL) {
         return node_service_user(&user) &&
                container_exec(container, user.uid, call->program);
     }
-    return run_as_service(service, instance, count, call->program);
+    return run_as_service(service, instance, guarded, count, call->program);
 }

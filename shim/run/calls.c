@@ -37,6 +37,7 @@
 #include "shim/run/reply.h"
 #include "shim/run/served.h"
 #include "shim/run/sleep_call.h"
+#include "shim/run/standby_files.h"
 #include "shim/run/unserved.h"
 #include "shim/run/workers.h"
 #include "shim/syscall/syscall_db.h"
@@ -431,19 +432,28 @@ static void on_file(const struct seccomp_notif *call, enum region region)
     served_done(u);
 }
 
+static void on_open(const struct seccomp_notif *call, int directory,
+                    const __u64 *args)
+{
+    if (standby_files_refuse((pid_t)call->pid, directory, args[0],
+                             (int)args[1])) {
+        reply_with(call, -EROFS, 0);
+    } else {
+        open_call_answer(call, directory, args[0], (int)args[1], (int)args[2]);
+    }
+}
+
 void calls_answer(const struct seccomp_notif *call)
 {
     const struct seccomp_data *c = &call->data;
 
     switch (c->nr) {
     case SYS_openat:
-        open_call_answer(call, (int)c->args[0], c->args[1], (int)c->args[2],
-                         (int)c->args[3]);
+        on_open(call, (int)c->args[0], c->args + 1);
         break;
 #ifdef SYS_open
     case SYS_open:
-        open_call_answer(call, AT_FDCWD, c->args[0], (int)c->args[1],
-                         (int)c->args[2]);
+        on_open(call, AT_FDCWD, c->args);
         break;
 #endif
     case SYS_nanosleep:

@@ -12,6 +12,7 @@
 #include "shim/run/notices.h"
 #include "shim/run/program.h"
 #include "shim/run/reply.h"
+#include "shim/run/standby_files.h"
 #include "shim/run/workers.h"
 #include "shim/run/written_files.h"
 #include "shim/syscall/syscall_db.h"
@@ -128,10 +129,19 @@ static int print_notice(const struct seccomp_notif *call, uint64_t at)
     return SYSCALL_DONE;
 }
 
-/* The filter stops the library's own calls only for a trace. */
+/* The filter stops the library's own calls only for a trace, or on a standby.
+ */
 static bool needs_no_decision(const struct seccomp_data *c)
 {
     return (uint32_t)c->args[5] == NAMES_OWN_CALL;
+}
+
+/* Other flags of unlinkat() mark a message of the library. */
+static bool is_refused_on_standby(pid_t tid, const struct name_request *r)
+{
+    return (r->to.at != 0 || r->flags == 0 || r->flags == AT_REMOVEDIR) &&
+           (standby_files_refuse(tid, r->from.directory, r->from.at, 0) ||
+            standby_files_refuse(tid, r->to.directory, r->to.at, 0));
 }
 
 bool name_call_answer(const struct seccomp_notif *call)
@@ -145,7 +155,9 @@ bool name_call_answer(const struct seccomp_notif *call)
     if (r.to.at != 0) {
         written_files_note((pid_t)call->pid, r.to.directory, r.to.at);
     }
-    if (needs_no_decision(&call->data)) {
+    if (is_refused_on_standby((pid_t)call->pid, &r)) {
+        reply_with(call, -EROFS, 0);
+    } else if (needs_no_decision(&call->data)) {
         reply_with(call, SYSCALL_PASS, 0);
     } else if (r.to.at == 0 && r.flags == GUEST_LOG_FLAGS) {
         reply_with(call, print_notice(call, r.from.at), 0);

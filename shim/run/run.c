@@ -35,6 +35,7 @@
 #include "shim/run/program.h"
 #include "shim/run/s6_overlay.h"
 #include "shim/run/service.h"
+#include "shim/run/standby_files.h"
 #include "shim/run/tracer.h"
 #include "shim/run/unfiltered.h"
 #include "vfs/client/guest_settings.h"
@@ -133,8 +134,9 @@ static const char *why_not(int err)
 static void enter_filter(const char *name, int socket,
                          const struct regions *regions)
 {
-    int listener = filter_install(regions, guest_settings_strict_reads(),
-                                  guest_settings_trace() != NULL);
+    int listener = filter_install(
+        regions, guest_settings_strict_reads(),
+        guest_settings_trace() != NULL || standby_files_are_guarded());
     char byte;
 
     if (listener < 0) {

@@ -43,6 +43,17 @@ class Units(Drills):
         second.type(f"{CONNECT_NOTES.replace('localhost', second.address)} -singleton")
         self.assertHealthy(both)
 
+    def test_a_command_on_a_standby_changes_rows_but_no_mirrored_file(self):
+        first, second = self.connect_two("-files /srv/shop -files-exclude scratch")
+        first.type("marmot exec notes -- touch /srv/shop/files/old")
+        self.assertTrue(eventually(second.path("/srv/shop/files/old").exists, PATIENCE))
+        insert = f"sqlite3 -cmd '.timeout 30000' {DATABASE} 'INSERT INTO notes VALUES(1)'"
+        run = 'marmot exec notes -- sh -ec "cd /srv/shop/files; {}; ' + insert + '"'
+        for change in "echo >new", "echo >>old", "mktemp -p .", "rm old", "mv old /tmp", "sed -i 1d old":
+            self.assertIn("Run the command on the active host", second.type(f"! {run.format(change)}"))
+        second.type(run.format("cat old >scratch; echo >>tool.log; echo >/tmp/other"))
+        self.assertEqual(first.type(f"sqlite3 {DATABASE} 'SELECT count(*) FROM notes'"), "1\n")
+
 
 class Compose(Projects):
     def assertReported(self, host, saying):
@@ -127,6 +138,16 @@ class Compose(Projects):
         self.assertEqual(self.started_at(first, "jobs"), started)
         first.type("marmot switchover shop db1")
         self.assertRuns(first, "shop", "jobs")
+
+    def test_a_tool_on_a_standby_changes_no_mirrored_file(self):
+        both = self.deploy_services(2, shop=server())
+        for host in both:
+            host.type(f"{CONNECT} -files /data")
+        upload = "marmot exec shop -- touch /data/upload </dev/null"
+        self.assertIn("Run the command on the active host", both[1].type(f"! {upload}"))
+        both[1].type(f"marmot exec shop -- {SHOP} tool </dev/null")
+        both[0].type(upload)
+        self.assertEqual(self.notes(both[0]), ["old", "tool"])
 
     def test_a_connected_env_file_may_get_crlf(self):
         (host,) = self.deploy_services(1, shop=server())

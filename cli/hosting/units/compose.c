@@ -490,6 +490,7 @@ struct strings compose_one_off(const struct container *c, bool is_connected,
                     file_flags(c->project, is_connected), keep_image(c)));
 
     strings_append(&argv, flags->items);
+    strings_add_all(&argv, &c->one_off_flags);
     strings_append(&argv, WORDS(c->service));
     return argv;
 }

@@ -30,6 +30,7 @@ struct container {
 
     const struct compose *project; /* It is NULL for Quadlet. */
     const char *service;           /* This is its name in the project. */
+    struct strings one_off_flags;  /* Its one-off containers also get these. */
 
     /* container_inspect() fills the remaining fields. */
     json_t *mounts;           /* These are in the form of docker inspect. */

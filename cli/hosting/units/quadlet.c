@@ -181,6 +181,7 @@ bool quadlet_one_off(const struct container *c, bool is_connected,
             c->unit);
     }
     strings_append(out, flags->items);
+    strings_add_all(out, &c->one_off_flags);
     append_expanded(out, words.items[at]);
     return true;
 }

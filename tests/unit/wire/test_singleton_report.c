@@ -117,8 +117,9 @@ static void the_observations_follow_the_holder(void **state)
 
 static void the_digest_of_the_check_follows_the_log(void **state)
 {
-    struct singleton_details d = {
-        .observed = {.present = true, .uses_database = true, .check = 0x04030201}};
+    struct singleton_details d = {.observed = {.present = true,
+                                               .uses_database = true,
+                                               .check = 0x04030201}};
     struct buf out;
 
     (void)state;
