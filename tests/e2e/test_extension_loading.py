@@ -276,7 +276,7 @@ def cost(work):
     return min(once() for _ in range(5))
 load({DEFAULT!r})
 {text}""", path)
-        self.assertLess(float(done.stdout), 3)
+        self.assertLess(float(done.stdout), 2)
 
     def test_a_forked_worker_opens_as_fast_with_many_sockets(self):
         self.assertCostsLittleMore(f"""
@@ -287,4 +287,15 @@ def work():
 before = cost(work)
 clients = [socket.socket(socket.AF_UNIX) for _ in range(900)]
 print(cost(work) / before)
+""", self.rows_cluster(1)[1].path())
+
+    def test_a_commit_costs_as_little_beside_a_long_wal(self):
+        """A reader of the empty WAL keeps the node from checkpointing it."""
+        self.assertCostsLittleMore(f"""
+db = Connection(sys.argv[1])
+before = cost(lambda: db.run(INSERT))
+db.run("PRAGMA wal_checkpoint(TRUNCATE)")
+reader = Connection(sys.argv[1]).run("BEGIN; {COUNT}")
+db.run("INSERT INTO rows VALUES(zeroblob(4096 * 7000), 1)")
+print(cost(lambda: db.run(INSERT)) / before)
 """, self.rows_cluster(1)[1].path())

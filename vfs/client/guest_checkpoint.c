@@ -13,6 +13,7 @@
 #include "vfs/client/guest_db.h"
 #include "vfs/client/guest_lock.h"
 #include "vfs/client/guest_talk.h"
+#include "vfs/shared/wal_index.h"
 
 /* This is SQLite's default for wal_autocheckpoint. */
 #define AUTOMATIC_FRAMES 1000u
@@ -21,6 +22,8 @@
 #define SUSPECTED_US 1000u
 #define KNOWN_US 100000u
 #define INDEX_FRAMES_AT 16
+
+enum { SLOT_READ0 = 3, LAST_MARK = 4 };
 
 static bool follows_commit(const struct guest_checkpoint *k, uint64_t limit_us)
 {
@@ -46,6 +49,34 @@ bool guest_checkpoint_looks_automatic(struct guest_db *db)
            __atomic_exchange_n(&k->due_us, 0, __ATOMIC_RELAXED) != 0;
 }
 
+static int lock_mark(const struct guest_db *db, int mark, int how)
+{
+    return db->main->pMethods->xShmLock(db->main, SLOT_READ0 + mark, 1,
+                                        how | SQLITE_SHM_EXCLUSIVE);
+}
+
+/* Before SQLite learns that it may copy nothing, it sorts the frames from the
+ * last checkpoint to the oldest read mark. A mark at frame 0 leaves none. That
+ * mark delays nobody, because the node moves a mark that has no reader. */
+static void prevent_sort(const struct guest_db *db)
+{
+    volatile struct wal_index_info *info =
+        wal_index_info(&(struct wal_index){.first = db->index});
+
+    for (int i = 1; i <= LAST_MARK; i++) {
+        if (info->read_mark[i] <= info->backfilled) {
+            return;
+        }
+    }
+    for (int i = LAST_MARK; i > 1; i--) {
+        if (lock_mark(db, i, SQLITE_SHM_LOCK) == SQLITE_OK) {
+            info->read_mark[i] = 0;
+            (void)lock_mark(db, i, SQLITE_SHM_UNLOCK);
+            return;
+        }
+    }
+}
+
 int guest_checkpoint_begin(struct guest_db *db)
 {
     struct guest_checkpoint *k = &db->checkpoint;
@@ -63,6 +94,9 @@ int guest_checkpoint_begin(struct guest_db *db)
     k->active = k->automatic
                     ? guest_checkpoint_is_supported(&db->client, &hello)
                     : guest_checkpoint_ask(&db->client, &hello, &complete);
+    if (k->active && k->automatic && !db->compiled_in && db->index != NULL) {
+        prevent_sort(db);
+    }
     return k->active ? SQLITE_OK : SQLITE_BUSY;
 }
 
