@@ -1,7 +1,6 @@
 #include "shim/preload/owner.h"
 
-_Thread_local struct owner owner_last
-    __attribute__((tls_model("initial-exec")));
+_Thread_local struct owner owner_last;
 
 const struct copy_calls *owner_calls(const void *connection, const void *caller,
                                      const char *name,

@@ -13,11 +13,12 @@
 
 #include "shim/preload/copies.h"
 
-/* The copy that this thread has used last. */
+/* The copy that this thread has used last. The TLS model must stay dynamic:
+ * dlopen() has little static TLS, which other libraries need. */
 extern _Thread_local struct owner {
     const void *vfs;
     const struct copy_calls *calls;
-} owner_last __attribute__((tls_model("initial-exec")));
+} owner_last;
 
 /* Returns the connection of a statement, or the VFS of a connection. Both have
  * been the first member since SQLite 3.5. */

@@ -343,6 +343,18 @@ static bool defer_vfs(void *handle, struct copy *copy)
            imports_redirect(handle, open_replacement);
 }
 
+/* Returns false if some calls for results still reach SQLite directly. */
+static bool redirect_results(void *handle, struct copy *copy)
+{
+    if (imports_redirect(handle, import_replacement) &&
+        !imports_remain(handle, returns_results)) {
+        return true;
+    }
+    copy_prepare(copy);
+    copy_bypassed(copy);
+    return false;
+}
+
 /* As dlsym: whose search path applies depends on the caller, unless the name
  * has a slash. */
 EXPORT void *dlopen(const char *name, int flags)
@@ -362,13 +374,32 @@ EXPORT void *dlopen(const char *name, int flags)
     if (copy == NULL || opens_through_wrappers(name, copy)) {
         return handle;
     }
-    if (!imports_redirect(handle, import_replacement) ||
-        imports_remain(handle, returns_results)) {
-        copy_prepare(copy);
-        copy_bypassed(copy);
-    } else if (!defer_vfs(handle, copy)) {
+    if (redirect_results(handle, copy) && !defer_vfs(handle, copy)) {
         copy_prepare(copy);
     }
     return handle;
+}
+
+/* For a program that has loaded this library with dlopen(), as the Python
+ * module does. The loaded driver at `path`, or the program if that is NULL,
+ * gets the VFS and group commit as under LD_PRELOAD. Nothing happens if the
+ * driver contains its SQLite, or if such a library is preloaded. */
+EXPORT void marmot_preload_adopt(const char *path);
+
+void marmot_preload_adopt(const char *path)
+{
+    void *driver = dlopen(path, RTLD_NOLOAD | RTLD_LAZY);
+    void *open = lookup_in(driver, "sqlite3_open");
+    struct copy *copy;
+
+    if (open == NULL || imports_lack(driver, returns_results) ||
+        lookup_in(dlopen(NULL, RTLD_LAZY), "marmot_preload_covers") != NULL) {
+        return;
+    }
+    copy = copy_of(open);
+    if (copy != NULL) {
+        copy_prepare(copy);
+        (void)redirect_results(driver, copy);
+    }
 }
 #endif

@@ -40,8 +40,7 @@ EXPORT prepare_v3_fn sqlite3_prepare_v3, sqlite3_prepare16_v3;
 /* SQLite's own sqlite3_exec may call the interposed sqlite3_step, but inlined
  * column functions. It reports a failed commit anyway, so it needs no replay.
  */
-static _Thread_local unsigned exec_depth
-    __attribute__((tls_model("initial-exec")));
+static _Thread_local unsigned exec_depth;
 
 int statements_step(const struct copy_calls *c, struct sqlite3_stmt *statement)
 {

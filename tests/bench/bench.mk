@@ -37,6 +37,10 @@ bench-begin: all $(BUILD)/bench/django
 	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 \
 	    tests/bench/applications/begin.py $(BEGIN)
 
+bench-extension: all
+	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 \
+	    tests/bench/applications/extension.py
+
 # The earlier build gets the usual optimization, unlike those of scripts/build-release.
 BEFORE ?= 5b649a85
 $(BUILD)/bench/before-$(BEFORE)/build/marmot:
@@ -54,4 +58,4 @@ bench-targets: all $(addprefix $(BUILD)/bench/,marmot-bench relay before-$(BEFOR
 bench-rest:
 	$(MAKE) hosts HOSTS='-route test_pauses.Pauses.test_pauses'
 
-.PHONY: bench-applications bench-supervisor bench-begin bench-targets bench-rest
+.PHONY: bench-applications bench-supervisor bench-begin bench-extension bench-targets bench-rest

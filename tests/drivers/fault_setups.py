@@ -5,6 +5,7 @@ A setup's name is the driver, the method, and any words of SETTINGS. The methods
     preload     LD_PRELOAD, with the SQLite that the driver usually has.
     shared      LD_PRELOAD, with a build of the driver that links the shared SQLite.
     extension   The program loads libmarmot.so, and opens its database with vfs=marmot.
+    module      The program calls marmot_sqlite.load().
     run         `marmot run`.
     supervised  `marmot run` without the library, as for a static program.
 """
@@ -31,6 +32,9 @@ SETTINGS = {
     "manual": {"MANUAL_COMMIT": 1},  # HikariCP's autoCommit is false.
 }
 VARIANTS = (
+    "Python sqlite3, module",
+    "Django, module",
+    "SQLAlchemy, module",
     # These drivers fail in another way with these settings.
     "sqlx 0.8, preload, deferred",
     "sqlx 0.8, extension, deferred",
@@ -92,6 +96,8 @@ def setup_for(name, drivers):
         variables.update(EXTENSION=f"{marmot.EXTENSION}.so", SQLITE_USE_URI=1)
         if family == "PHP PDO":
             command.insert(1, f"-dsqlite3.extension_dir={marmot.BUILD}")
+    if method == "module":
+        variables.update(MODULE=marmot.ROOT / "tests/lib/built_module.py", BUILT_EXTENSION=f"{marmot.EXTENSION}.so")
     shared = driver.method == "vfs" and method != "extension"
     system_calls = not shared and method != "extension"
     restarted = any(family in programs for programs in RESTARTED.values())

@@ -172,11 +172,9 @@ Connection(sys.argv[2], lib).run("CREATE TABLE t(a)")
         source, built = node.folder / "opens.c", node.folder / "opens"
         source.write_text(COMPILED_IN)
         subprocess.run(["gcc", "-o", built, source, "-l:libsqlite3.a", "-lm"], check=True)
-        supervised = [marmot.MARMOT, "run", "--", "env", "-u", "LD_PRELOAD"]
-        for prefix in [], :
-            for name in self.names(node):
-                done = marmot.run([*prefix, built, node.folder, name], preload=not prefix)
-                self.assertEqual(done.returncode, 14, done.stdout)  # SQLITE_CANTOPEN
+        for name in self.names(node):
+            done = marmot.run([built, node.folder, name], preload=True)
+            self.assertEqual(done.returncode, 14, done.stdout)  # SQLITE_CANTOPEN
         self.assertBecomes(lambda: node.log().count("took a URI with vfs=marmot"), 3)
         self.assertNoSuchFile(node)
 

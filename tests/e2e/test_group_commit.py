@@ -5,6 +5,7 @@ import signal
 import subprocess
 import unittest
 
+import failpoints
 import marmot
 from case import ROWS
 from failpoints import ALL
@@ -77,6 +78,11 @@ class Crowds(LinesCase):
 
     def test_sixteen_writers_on_two_nodes_draw_each_number_once(self):
         self.assertGreater(self.draw([1, 1, 1, 2]), 0)
+
+    def test_the_python_module_with_and_without_ld_preload(self):
+        for preload in False, True:
+            module = {"BUILT_EXTENSION": f"{marmot.EXTENSION}.so"}
+            self.assertGreater(self.draw([1, 1], preload=preload, env=module), 0)
 
     def test_the_largest_pages_in_a_mapped_file(self):
         self.assertGreater(self.draw([1], "PRAGMA page_size=65536;",
@@ -339,3 +345,11 @@ class Behind(ChainCase):
         self.start_again(self.node)
         self.second.receive()
         self.assertWhole(self.nodes, BOTH)
+
+
+class BehindWithPythonModule(Behind):
+    """The programs call marmot_sqlite.load() after importing SQLite, without LD_PRELOAD."""
+
+    def fail_session(self, cluster, node, rules=None, env=(), **options):
+        env = {"LD_PRELOAD": None, "BUILT_EXTENSION": failpoints.BUILD / "libmarmot.so", **dict(env)}
+        return super().fail_session(cluster, node, rules, preload=False, env=env, **options)

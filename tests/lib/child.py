@@ -19,6 +19,8 @@ if b"CHILD_APSW" in posix.environ:
     import apsw_sqlite3 as sqlite3
 else:
     import _sqlite3 as sqlite3
+if b"BUILT_EXTENSION" in posix.environ:
+    __import__("built_module")
 
 BURST = 10
 

@@ -18,9 +18,8 @@ _ENTRY_POINT = "sqlite3_marmot_default_init"
 def library_path() -> str:
     """Return the path of the SQLite extension for the libc of this process."""
     musl = os.path.join(_BUNDLE, "lib", "musl", "libmarmot.so")
-    with open("/proc/self/maps", "rb") as maps:
-        if b"/ld-musl-" in maps.read() and os.path.exists(musl):
-            return musl
+    if _uses_musl() and os.path.exists(musl):
+        return musl
     return os.path.join(_BUNDLE, "lib", "libmarmot.so")
 
 
@@ -31,13 +30,17 @@ def load() -> None:
     A database that is opened afterwards is replicated if a node manages it, and
     is otherwise local. Raises sqlite3.OperationalError if loading fails.
     """
-    if not hasattr(sqlite3.Connection, "enable_load_extension"):
+    if hasattr(sqlite3.Connection, "enable_load_extension"):
+        with contextlib.closing(sqlite3.connect(":memory:")) as loader:
+            loader.enable_load_extension(True)
+            # The method load_extension() takes an entry point only since Python 3.12.
+            loader.execute("SELECT load_extension(?, ?)", (library_path(), _ENTRY_POINT))
+    else:
         _load_with_ctypes()
-        return
-    with contextlib.closing(sqlite3.connect(":memory:")) as loader:
-        loader.enable_load_extension(True)
-        # The method load_extension() takes an entry point only since Python 3.12.
-        loader.execute("SELECT load_extension(?, ?)", (library_path(), _ENTRY_POINT))
+    # With musl or without ctypes, commits are replicated one at a time.
+    if not _uses_musl():
+        with contextlib.suppress(ImportError):
+            _enable_group_commit()
 
 
 def connect(path: str | bytes | os.PathLike[Any], **options: Any) -> sqlite3.Connection:
@@ -51,6 +54,23 @@ def connect(path: str | bytes | os.PathLike[Any], **options: Any) -> sqlite3.Con
     uri = f"{absolute.as_uri()}?vfs=marmot"
     connection: sqlite3.Connection = sqlite3.connect(uri, uri=True, **options)
     return connection
+
+
+def _uses_musl() -> bool:
+    with open("/proc/self/maps", "rb") as maps:
+        return b"/ld-musl-" in maps.read()
+
+
+def _enable_group_commit() -> None:
+    """Route the module's calls to SQLite through the library that LD_PRELOAD would load."""
+    import _sqlite3
+    import ctypes
+
+    directory = os.path.dirname(library_path())
+    # PyDLL keeps the interpreter's lock, so that no thread sees half of the change.
+    library = ctypes.PyDLL(os.path.join(directory, "libmarmot-preload.so"))
+    driver = getattr(_sqlite3, "__file__", None)
+    library.marmot_preload_adopt(driver and os.fsencode(driver))
 
 
 def _load_with_ctypes() -> None:

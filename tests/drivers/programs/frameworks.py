@@ -7,6 +7,7 @@ import concurrent.futures
 import gc
 import os
 import pathlib
+import runpy
 import sqlite3
 import sys
 
@@ -90,6 +91,8 @@ def main(framework, path):
     # may be waiting for the write lock. That stalls the process on a plain file too.
     gc.disable()
     uri = f"file:{path}?mode=rwc"
+    if "MODULE" in os.environ:
+        runpy.run_path(os.environ["MODULE"])
     if "EXTENSION" in os.environ:
         loader = sqlite3.connect(":memory:")
         loader.enable_load_extension(True)

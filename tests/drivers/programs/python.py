@@ -3,12 +3,15 @@
 import importlib
 import os
 import pathlib
+import runpy
 import sys
 
 INSERT = "INSERT INTO t(tag) VALUES(?)"
 
 driver = importlib.import_module(sys.argv[1])
 path = sys.argv[2]
+if "MODULE" in os.environ:
+    runpy.run_path(os.environ["MODULE"])
 if "EXTENSION" in os.environ:
     loader = driver.Connection(":memory:")
     loader.enable_load_extension(True)
