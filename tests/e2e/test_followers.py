@@ -11,6 +11,7 @@ import time
 import marmot
 import users
 from case import ROWS
+from dashboard import DashboardCase
 from followers import BLOBS, FollowerCase, Recorder, create_token, fill_blobs
 from ports import free_port
 
@@ -31,6 +32,13 @@ class CopyCase(FollowerCase):
                                      isolation_level=None)
         self.addCleanup(connection.close)
         return connection
+
+
+class Page(FollowerCase, DashboardCase):
+    def test_the_dashboard_counts_the_followers(self):
+        cluster = self.sources(1)
+        self.following(cluster)
+        self.assertShows(self.open(cluster[1]), "overview", "Followers\n1\n")
 
 
 class Commits(CopyCase):

@@ -257,6 +257,7 @@ class Files(FilesCase):
             contents(app.start(cluster[3]).wait_for_start()), {"key": b"1"}
         )
         self.assertEqual((app.generation, app.active.id), (2, 3))
+        self.assertBecomes(lambda: [move["cause"] for move in pane.status(cluster[3])["role_moves"]], ["unfit"])
 
     def test_an_entrypoint_starts_before_the_node_and_keeps_its_logger(self):
         node = self.cluster(1, databases=(), start=False)[1]

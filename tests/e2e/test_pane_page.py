@@ -76,6 +76,16 @@ class Page(DashboardCase):
         self.assertShows(page, "databases", "python3 (without Marmot)")
         self.screenshot(page, "programs")
 
+    def test_only_shards_with_databases_make_a_node_a_leader(self):
+        cluster = self.rows_cluster(3)
+        leader = pane.placed_leaders(cluster[1])[pane.status(cluster[1])["databases"][0]["shard"]]
+        page = self.open(cluster[leader])
+        self.assertShows(page, "about", "leader of 1 shard")
+        page.open(pane.link(cluster[leader % 3 + 1]))
+        self.assertTrue(page.wait(f"document.getElementById('who')?.textContent === 'node {leader % 3 + 1}'"))
+        self.assertShows(page, "databases", f"ready\tnode {leader}\t")
+        self.assertNotIn("leader", page.value("at('about').innerText"))
+
     def test_what_is_wrong_is_told_to_a_stranger(self):
         """In words, on top and at the database: one that cannot be written, a
         single copy, a node that is gone."""

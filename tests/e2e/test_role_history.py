@@ -69,6 +69,22 @@ class History(Case):
         self.supervise(cluster, cluster[1], cluster[2])[1].process.terminate()
         self.assertBecomes(lambda: history(cluster[3]), [("takeover", "stopped", 1, 2, True)])
 
+    def test_a_program_that_never_works_is_a_takeover_without_a_known_pause(self):
+        cluster = self.rows_cluster(3)
+        for node in cluster[1], cluster[2]:
+            flags = "-check", marmot.free_port(), "-grace", "3s"
+            self.addCleanup(Supervisor(node, "sleep", 600, flags=flags).kill)
+            self.assertBecomes(lambda: role(cluster[3]).get("node"), 1)
+        self.assertBecomes(lambda: history(cluster[3])[:1], [("takeover", "failed", 1, 2, False)])
+
+    def test_a_start_on_another_host_after_maintenance_is_a_switchover(self):
+        cluster = self.rows_cluster(3)
+        supervisors = self.supervise(cluster, cluster[1], cluster[2])
+        self.assertEqual(pane.command("stop", "main", node=cluster[3]).returncode, 0)
+        supervisors[1].kill()
+        pane.command("resume", "main", node=cluster[3])
+        self.assertBecomes(lambda: history(cluster[3]), [("switchover", "maintenance", 1, 2, True)])
+
     @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
     def test_a_move_during_an_upgrade_reaches_the_last_node_afterwards(self):
         cluster = self.cluster(3, start=False)

@@ -222,6 +222,7 @@ class Singleton(Case):
         self.assertSees(cluster[2], [(1, 1), (2, 2)], GENERATIONS)
         reason = re.compile("this host is not fit: .* is full")
         self.assertTrue(eventually(lambda: reason.search(first.log())), first.log())
+        self.assertEqual([move["cause"] for move in pane.status(cluster[2])["role_moves"]], ["unfit"])
 
     def test_a_program_creates_and_recreates_its_database(self):
         cluster = self.cluster(3)
