@@ -7,12 +7,6 @@
 #include <limits.h>
 #include <stdbool.h>
 
-/* This text follows the result of program_file_needs_filter() in a message. */
-#define PROGRAM_FILE_REMEDY                                                   \
-    "Such a program needs Linux 5.19 or newer, and does not work under "      \
-    "gVisor. Upgrade the kernel, or use a build that calls SQLite through a " \
-    "shared glibc"
-
 /* Searches PATH as execvp() does. Returns false if there is no such program. */
 bool program_file_find(const char *command, char out[PATH_MAX]);
 

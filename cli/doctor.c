@@ -84,17 +84,17 @@ static void conclude(const struct doctor *d, const char *library)
 
 /* The program and the user's permissions decide. The state of the node does
  * not, because it may change before the program runs. */
-static int report(struct doctor *d, const char *library)
+static int report(struct doctor *d, const char *library, bool is_supported)
 {
     enum finding is = verdict(d);
     json_t *said;
 
     if (d->call->json) {
-        said = json_pack("{s:s, s:s, s:s, s:b, s:O, s:O*, s:O*}", "program",
-                         d->program, "verdict", doctor_words[is], "library",
-                         library, "needs_run", d->needs_run, "findings",
-                         d->findings, "databases", d->databases, "files",
-                         d->files);
+        said = json_pack("{s:s, s:s, s:s, s:b, s:b, s:O, s:O*, s:O*}",
+                         "program", d->program, "verdict", doctor_words[is],
+                         "library", library, "needs_run", d->needs_run,
+                         "supported", is_supported, "findings", d->findings,
+                         "databases", d->databases, "files", d->files);
         show_json(said);
         json_decref(said);
     } else {
@@ -108,6 +108,7 @@ int doctor_command(const struct call *c)
 {
     struct doctor d = {.call = c};
     char library[PATH_MAX + 64];
+    bool is_supported;
     int status;
 
     d.findings = json_array();
@@ -119,15 +120,19 @@ int doctor_command(const struct call *c)
     doctor_preload(&d, library);
     if (call_has(c, "run")) {
         d.needs_run = doctor_lacks_glibc(c);
+        doctor_find_label(&d);
         doctor_trace(&d);
     } else if (doctor_find(&d, c->argv[0])) {
         doctor_program(&d);
+        doctor_find_label(&d);
     }
     if (!call_has(c, "run") || verdict(&d) == FINDING_UNKNOWN) {
         doctor_node(&d);
     }
     doctor_users(&d);
-    status = report(&d, library);
+    is_supported = d.count[FINDING_WORKS] > 0 && d.count[FINDING_UNKNOWN] == 0;
+    doctor_confined(&d);
+    status = report(&d, library, is_supported);
     json_decref(d.findings);
     json_decref(d.databases);
     json_decref(d.files);

@@ -6,6 +6,7 @@
  *   doctor_modules.c  what an interpreter loads only later
  *   doctor_trace.c    what the program does when it runs
  *   doctor_files.c    the other files that it writes
+ *   doctor_confined.c AppArmor and SELinux
  *   doctor_setup.c    LD_PRELOAD and the user of the caller
  *   doctor_node.c     the node, its databases, permissions */
 #ifndef CLI_DOCTOR_H
@@ -15,6 +16,7 @@
 #include <time.h>
 
 #include "base/elf_look.h"
+#include "cli/confinement.h"
 #include "cli/internal.h"
 
 enum finding {
@@ -36,6 +38,8 @@ struct doctor {
     bool unloadable;  /* The loader rejects the library in LD_PRELOAD. */
     bool unsupported; /* The program needs a newer kernel. */
     bool needs_run;   /* LD_PRELOAD does not reach it, `marmot run` does */
+    bool is_confined; /* As a service, the program has `label`. */
+    char label[LABEL_BYTES];
 };
 
 /* ---- doctor_common.c ---- */
@@ -89,6 +93,17 @@ void doctor_trace(struct doctor *d);
 /* Reports which of the paths that are the keys of `written` have changed since
  * the time `since` and are not replicated. Fills d->files. */
 void doctor_files(struct doctor *d, json_t *written, time_t since);
+
+/* ---- doctor_confined.c ---- */
+
+/* Fills d->is_confined and d->label. */
+void doctor_find_label(struct doctor *d);
+/* Lets a confined program use this file or directory. */
+void doctor_share(const struct doctor *d, const char *path);
+/* Runs the program for -run, as its service would. Returns an exit status. */
+int doctor_execute(const struct doctor *d);
+/* Call this after all other findings. */
+void doctor_confined(struct doctor *d);
 
 /* ---- doctor_setup.c ---- */
 

@@ -123,9 +123,9 @@ int doctor_run(char *const argv[], char *out, size_t size)
     close(fd);
     while (waitpid(pid, &status, WNOHANG) == 0) {
         if (clock_ms() >= until) {
-            kill(pid, SIGKILL);
-            waitpid(pid, &status, 0);
-            break;
+            /* A security module may forbid the signal. */
+            waitpid(pid, NULL, kill(pid, SIGKILL) == 0 ? 0 : WNOHANG);
+            return -1;
         }
         usleep(1000);
     }

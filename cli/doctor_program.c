@@ -175,9 +175,8 @@ static bool lacks_kernel(struct doctor *d, const char *path, const char *why)
     d->needs_run = true;
     if (interception_probe() == INTERCEPTION_MISSING) {
         d->unsupported = true;
-        doctor_say(d, FINDING_NOT, path, PROGRAM_FILE_REMEDY,
-                   "%s, and this kernel cannot intercept its system calls",
-                   why);
+        doctor_say(d, FINDING_NOT, path, interception_remedy(),
+                   "%s, and this host cannot intercept its system calls", why);
     } else {
         doctor_say(d, FINDING_UNKNOWN, path,
                    "allow the system call seccomp, as with "

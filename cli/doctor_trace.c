@@ -144,7 +144,7 @@ static void judge(struct doctor *d, const char *path, const json_t *db,
 
 /* Returns the wait status, or -1. A signal that asks us to stop goes to the
  * program, so that a server can be examined too. */
-static int run_traced(const struct call *c, const char *trace)
+static int run_traced(const struct doctor *d, const char *trace)
 {
     char setting[sizeof TRACE_PREFIX + PATH_MAX];
     sigset_t awaited, before;
@@ -163,8 +163,8 @@ static int run_traced(const struct call *c, const char *trace)
         sigprocmask(SIG_SETMASK, &before, NULL);
         snprintf(setting, sizeof setting, TRACE_PREFIX "%s", trace);
         setenv("MARMOT_LOG", setting, 1);
-        dup2(c->json ? STDERR_FILENO : STDOUT_FILENO, STDOUT_FILENO);
-        _exit(run_command(c));
+        dup2(d->call->json ? STDERR_FILENO : STDOUT_FILENO, STDOUT_FILENO);
+        _exit(doctor_execute(d));
     }
     while (child > 0 && waitpid(child, &status, WNOHANG) == 0) {
         /* A signal from the terminal has reached the program already. */
@@ -179,7 +179,7 @@ static void observe(struct doctor *d, const char *file, FILE *trace)
 {
     time_t began = time(NULL);
     json_t *written = json_object();
-    int status = run_traced(d->call, file);
+    int status = run_traced(d, file);
     bool committed = read_trace(d, trace, written);
     const char *path;
     json_t *db;
@@ -225,6 +225,8 @@ void doctor_trace(struct doctor *d)
         doctor_say(d, FINDING_UNKNOWN, P_tmpdir, "make this directory writable",
                    "cannot create the trace: %s", strerror(errno));
     } else {
+        doctor_share(d, directory);
+        doctor_share(d, file);
         observe(d, file, trace);
     }
     if (fd >= 0) {

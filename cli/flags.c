@@ -68,7 +68,8 @@ const struct command_flag command_flags[] = {
      .tolerated = true},
     {{"all", "", "", "list every command and flag", ""}, .commands = "help"},
     {{"run", "", "", "run the program and report what it did",
-      "The program runs as under marmot run, and its writes are real."},
+      "The program runs as under marmot run, or confined as its service would "
+      "be. Its writes are real."},
      .commands = "doctor",
      .tolerated = true},
     {{"singleton", "DB", "", "run the program on one host at a time",

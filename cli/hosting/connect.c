@@ -23,6 +23,7 @@
 #include "cli/hosting/permissions.h"
 #include "cli/hosting/setup.h"
 #include "cli/hosting/units/compose.h"
+#include "cli/hosting/units/confined.h"
 #include "cli/hosting/units/interruption.h"
 #include "cli/hosting/units/proof.h"
 #include "cli/hosting/units/reservation.h"
@@ -180,6 +181,10 @@ static void print_journals(const struct plan *p)
     node_service_print_journal(connected_companion(p->application.name));
     for (unsigned i = 0; i < p->service_count; i++) {
         node_service_print_journal(p->services[i].name);
+        confined_explain(p->services[i].label, getpid());
+    }
+    if (p->containers != NULL) {
+        confined_explain_containers();
     }
     if (p->compose != NULL) {
         (void)compose_command(p->compose, true, "logs --tail=12");

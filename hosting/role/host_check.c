@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/disk.h"
+#include "base/interception.h"
 #include "base/program_file.h"
 #include "base/sidecar.h"
 #include "shim/run/unfiltered.h"
@@ -175,8 +176,8 @@ bool host_check_program(struct host_program *h, const char *program)
         h->problem[0] = '\0';
         why = unfiltered_is_required() ? unfiltered_obstacle(path) : NULL;
         if (why != NULL) {
-            snprintf(h->problem, sizeof h->problem,
-                     "the program %s. " PROGRAM_FILE_REMEDY, why);
+            snprintf(h->problem, sizeof h->problem, "the program %s. %s", why,
+                     interception_remedy());
         }
     }
     return h->problem[0] == '\0';

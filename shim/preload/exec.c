@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "base/connected_paths.h"
+#include "base/interception.h"
 #include "base/program_file.h"
 #include "shim/lookup.h"
 #include "shim/null_name.h"
@@ -281,9 +282,8 @@ __attribute__((noinline)) static bool refuses(const struct launch *l)
         }
         return false;
     }
-    snprintf(text, sizeof text,
-             "cannot run %.500s: the program %s. " PROGRAM_FILE_REMEDY, path,
-             why);
+    snprintf(text, sizeof text, "cannot run %.500s: the program %s. %s", path,
+             why, interception_remedy());
     (void)guest_unfiltered_send(text);
     guest_report_trace(TRACE_REFUSED, TRACE_NO_METHOD, path, text);
     return true;

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -72,12 +73,30 @@ bool sentinel_start(struct sentinel *w, char *const argv[])
     return true;
 }
 
+bool sentinel_send_signal(pid_t pid, int number)
+{
+    static bool has_warned;
+    bool is_sent = kill(pid, number) == 0;
+
+    if (!is_sent && errno == EACCES && !has_warned) {
+        has_warned = true;
+        fputs(
+            "marmot: warning: AppArmor or SELinux forbids signals here, so "
+            "marmot run cannot pass a stop signal to the program. With "
+            "Podman, remove NoNewPrivileges=, which Marmot implies\n",
+            stderr);
+    }
+    return is_sent;
+}
+
 void sentinel_stop(struct sentinel *w)
 {
     if (w->pid != 0) {
-        kill(w->pid, SIGKILL);
-        waitpid(w->pid, NULL, 0);
+        /* If a security module forbids the signal, the closed socket ends it.
+         */
         close(w->socket);
+        waitpid(w->pid, NULL,
+                sentinel_send_signal(w->pid, SIGKILL) ? 0 : WNOHANG);
         w->pid = 0;
     }
 }

@@ -25,6 +25,9 @@ struct sentinel {
 bool sentinel_start(struct sentinel *w, char *const argv[]);
 void sentinel_stop(struct sentinel *w);
 
+/* Works like kill(), and warns once if a security module forbids that. */
+bool sentinel_send_signal(pid_t pid, int number);
+
 /* Stores the signals that have arrived since the last call, and returns their
  * number. Waits at most a second for the answer. */
 unsigned sentinel_ask(struct sentinel *w,

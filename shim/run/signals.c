@@ -179,7 +179,7 @@ static void deliver(pid_t program, const struct signalfd_siginfo *info)
     if (info->ssi_code == SI_QUEUE) {
         sigqueue(program, (int)info->ssi_signo, value);
     } else {
-        kill(program, (int)info->ssi_signo);
+        (void)sentinel_send_signal(program, (int)info->ssi_signo);
     }
 }
 

@@ -51,7 +51,8 @@ bool unfiltered_admits(const char *command)
         }
         return true;
     }
-    snprintf(text, sizeof text, "the program %s. " PROGRAM_FILE_REMEDY, why);
+    snprintf(text, sizeof text, "the program %s. %s", why,
+             interception_remedy());
     fprintf(stderr, "marmot: cannot run %s: %s\n", path, text);
     guest_report_trace(TRACE_REFUSED, TRACE_NO_METHOD, path, text);
     return false;

@@ -14,7 +14,7 @@
 bool unfiltered_is_required(void);
 
 /* Returns why the program in this file cannot run without the filter, or NULL.
- * PROGRAM_FILE_REMEDY applies. */
+ * interception_remedy() applies. */
 const char *unfiltered_obstacle(const char *path);
 
 /* Returns false, and prints why, if `command` cannot run without the filter. */

@@ -7,8 +7,11 @@
 
 #include "base/connected_paths.h"
 #include "base/program_file.h"
+#include "cli/confinement.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/units/compose.h"
+#include "cli/hosting/units/confined.h"
+#include "cli/hosting/units/local_state.h"
 #include "cli/hosting/units/proof.h"
 #include "cli/hosting/units/quadlet.h"
 #include "cli/library.h"
@@ -103,12 +106,50 @@ struct one_off {
     const char *const *flags, *const *argv;
 };
 
+/* The engine gives a volume with :Z the SELinux level of each new container,
+ * which would lock the existing one out. So a one-off gets the same level.
+ * Compose takes the option only from a file, and refuses it twice. */
+static bool keep_level(struct container *c, struct strings *flags)
+{
+    const char *label =
+        confinement_has_selinux()
+            ? container_text(local_state_container(c), "ProcessLabel")
+            : "";
+    const char *level = strstr(label, ":s0:"), *option, *path, *own;
+    struct compose *project;
+
+    if (level == NULL) {
+        return true;
+    }
+    option = kept_format("label=level:%s", level + 1);
+    if (c->project == NULL) {
+        strings_add(flags, kept_format("--security-opt=%s", option));
+        return true;
+    }
+    own = kept(
+        json_dumps(compose_setting(c->project, c->service, "security_opt"), 0));
+    if (own != NULL && strstr(own, "level:") != NULL) {
+        return true;
+    }
+    path = kept_format("/run/marmot-level-%s.json", c->unit);
+    c->project = project =
+        memcpy(kept_alloc(sizeof *project), c->project, sizeof *project);
+    strings_add(&project->files, path);
+    return system_write_quietly(
+        path,
+        kept_format("{\"services\": {\"%s\": {\"security_opt\": [\"%s\"]}}}\n",
+                    c->service, option));
+}
+
 static bool execute(void *arg)
 {
     const struct one_off *o = arg;
-    const struct container *c = o->container;
+    struct container own = *o->container, *c = &own;
     struct strings flags = {0}, argv = {0};
 
+    if (!keep_level(c, &flags)) {
+        return false;
+    }
     strings_append(&flags, o->flags);
     strings_add(&flags, "--entrypoint=");
     strings_add(&flags, o->has_input ? "--interactive" : "--interactive=false");
@@ -270,6 +311,7 @@ static bool inspect(struct container *c)
     json_t *found = run_and_inspect(c);
 
     if (found == NULL) {
+        confined_explain_containers();
         return system_fail(
             "Marmot cannot run in a second container of %s. Fix the cause "
             "above. If the container has a fixed address, stop it first",

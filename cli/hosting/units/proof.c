@@ -1,6 +1,7 @@
 /* The *copy* of a service is a oneshot unit with the service's settings, which
- * runs this program's hidden test instead of the service's commands. For each
- * service, the proof has these steps:
+ * runs this program's hidden test instead of the service's commands. The test
+ * takes the service's label (cli/confinement.h) before it uses any file. For
+ * each service, the proof has these steps:
  *
  * 1. Wait until the connected hosts have fetched the database.
  * 2. Run the copy. It writes the user version with its present value, which is
@@ -13,25 +14,30 @@
 #include "cli/hosting/units/proof.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <glob.h>
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/environment.h"
 #include "base/interception.h"
+#include "cli/confinement.h"
 #include "cli/hosting/host/install.h"
 #include "cli/hosting/host/node_service.h"
+#include "cli/hosting/units/confined.h"
 #include "cli/hosting/units/service.h"
 #include "cli/hosting/units/volumes.h"
 #include "cli/internal.h"
 #include "cli/library.h"
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/unit.h"
+#include "vfs/client/guest_unfiltered.h"
 
 #define BUSY_MS 30000
 #define STEP_US 100000u
@@ -43,6 +49,10 @@
 #define TEST_MARK "# marmot connect removes this file after a test.\n"
 /* The test exits with this status if the service may not use the file. */
 #define NO_ACCESS 3
+/* This stands for the VFS in a test that marmot run has its filter. */
+#define NEEDS_FILTER "filter"
+/* The copy of a confined service gets its label here. */
+#define LABEL_VARIABLE "TEST_COMMIT_LABEL"
 
 /* ---- within the service -------------------------------------------------- */
 
@@ -79,9 +89,31 @@ static int read_schema(sqlite3 *db)
                         NULL);
 }
 
+/* Takes the service's label. The library is then mapped as the loader would do
+ * it, unless the filter of marmot run could serve the program alone. */
+static bool take_label(const char *label)
+{
+    char library[PATH_MAX];
+    bool is_served = getppid() != 1 && getenv(UNFILTERED_VARIABLE) == NULL;
+    int rv, fd;
+
+    (void)library_find(LIBRARY_PRELOAD, library, sizeof library);
+    rv = confinement_enter(label);
+    if (rv != 0) {
+        return system_fail("cannot run a test with %s: %s",
+                           confinement_name(label), strerror(-rv));
+    }
+    return is_served ||
+           ((fd = open(library, O_RDONLY | O_CLOEXEC)) >= 0 &&
+            mmap(NULL, 1, PROT_READ | PROT_EXEC, MAP_PRIVATE, fd, 0) !=
+                MAP_FAILED) ||
+           system_fail("cannot load %s: %s", library, strerror(errno));
+}
+
 int proof_commit(const char *vfs, const char *path)
 {
     bool reads = strncmp(vfs, PROOF_READ, strlen(PROOF_READ)) == 0;
+    const char *label = getenv(LABEL_VARIABLE);
     sqlite3 *loader = NULL, *db = NULL;
     char why[PATH_MAX + 512];
     int status = 0;
@@ -90,6 +122,15 @@ int proof_commit(const char *vfs, const char *path)
         return cli_fail(
             "the service would not load the library. Move LD_PRELOAD from its "
             "EnvironmentFile= to Environment=, and do not unset it");
+    }
+    if (strcmp(vfs, NEEDS_FILTER) == 0) {
+        return interception_probe() == INTERCEPTION_MISSING &&
+                       !system_fail("%s", interception_remedy())
+                   ? NO_ACCESS
+                   : 0;
+    }
+    if (label != NULL && !take_label(label)) {
+        return 1;
     }
     if (strcmp(path, "-") != 0 &&
         access(path, reads ? R_OK : R_OK | W_OK) != 0) {
@@ -101,6 +142,8 @@ int proof_commit(const char *vfs, const char *path)
         return 0;
     }
     vfs += reads ? strlen(PROOF_READ) : 0;
+    /* Without its filter, marmot run does not serve this program. */
+    vfs = getenv(UNFILTERED_VARIABLE) != NULL ? "marmot" : vfs;
     setenv("MARMOT_LOG", "stderr", 1);
     if (strcmp(vfs, "marmot") == 0 &&
         !library_load_vfs(&loader, why, sizeof why)) {
@@ -298,6 +341,13 @@ static const char *copy_of(const struct service *s, const char *vfs,
             print_setting(out, line, s->name);
         }
     }
+    if (s->label != NULL) {
+        /* Only a wrapped service starts this program with its label. */
+        fprintf(out, "%sEnvironment=%s\n",
+                s->is_wrapped ? "" : "AppArmorProfile=\nSELinuxContext=\n",
+                kept(drop_in_quote(kept_format(LABEL_VARIABLE "=%s", s->label),
+                                   false)));
+    }
     fprintf(out,
             "Type=oneshot\nTimeoutStartSec=90\nRuntimeDirectoryPreserve=yes\n"
             "ExecStart=%s%s%s connect -" PROOF_FLAG " %s %s\n",
@@ -377,16 +427,36 @@ static enum outcome run_container(const struct container *c, const char *vfs,
 
 /* ---- the tests ----------------------------------------------------------- */
 
+static void explain(const struct service *s, const char *copy)
+{
+    if (s->container != NULL) {
+        confined_explain_containers();
+    } else {
+        node_service_print_journal(copy);
+        confined_explain(s->label, getpid());
+    }
+}
+
 bool proof_rehearse(const struct service *s, bool has_directories)
 {
     const char *copy;
 
-    if (system_is_dry_run() ||
-        run_copy(s, PROOF_NO_COMMIT, "-", &copy) == PASSED ||
+    if (system_is_dry_run()) {
+        return true;
+    }
+    if (s->needs_filter &&
+        run_copy(s, NEEDS_FILTER, "-", &copy) == LACKS_ACCESS) {
+        node_service_print_journal(copy);
+        return system_fail(
+            "the program of %s needs marmot run, which cannot intercept its "
+            "system calls. Fix the cause above",
+            s->name);
+    }
+    if (run_copy(s, PROOF_NO_COMMIT, "-", &copy) == PASSED ||
         !has_directories) {
         return true;
     }
-    node_service_print_journal(copy);
+    explain(s, copy);
     return system_fail(
         "Marmot cannot run with the user and restrictions of %s. Fix the cause "
         "above",
@@ -413,7 +483,7 @@ bool proof_check_writers(const struct service *services, unsigned count,
         }
         strings_add(&denied, s->name);
     }
-    node_service_print_journal(copy);
+    explain(&services[count - 1], copy);
     return system_fail(
         "%s cannot be written with the user and restrictions of %s. Check the "
         "path, its permissions, and ReadWritePaths=",
@@ -423,11 +493,8 @@ bool proof_check_writers(const struct service *services, unsigned count,
 static enum outcome run_test(const struct service *s, bool reads,
                              const char *path, const char **copy)
 {
-    const char *vfs = kept_format(
-        "%s%s", reads ? PROOF_READ : "",
-        s->is_wrapped && interception_probe() != INTERCEPTION_MISSING
-            ? "unix"
-            : "marmot");
+    const char *vfs = kept_format("%s%s", reads ? PROOF_READ : "",
+                                  s->is_wrapped ? "unix" : "marmot");
 
     return s->container != NULL ? run_container(s->container, vfs, path)
                                 : run_copy(s, vfs, path, copy);
@@ -465,9 +532,7 @@ bool proof_run(const struct service *services, unsigned count, const char *path)
             printf("Note: %s is not allowed to %s %s.\n", s->name,
                    reads ? "read" : "write", before.path);
         } else {
-            if (copy != NULL) {
-                node_service_print_journal(copy);
-            }
+            explain(s, copy);
             return system_fail(
                 "a test %s with the user and restrictions of %s has failed",
                 test, s->name);

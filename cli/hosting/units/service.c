@@ -4,9 +4,10 @@
  *
  * - a program of ExecStart= needs marmot run, or has file capabilities while
  *   the service is not root, because the loader then ignores LD_PRELOAD;
- * - it has Type=forking, and its running daemon needs marmot run; or
- * - it has another type, and a program of ExecStart= cannot be judged, or one
- *   of ExecStartPre= or ExecStartPost= needs marmot run.
+ * - it has Type=forking or an SELinux domain, and its running daemon needs
+ *   marmot run; or
+ * - it has neither, and a program of ExecStart= cannot be judged, or one of
+ *   ExecStartPre= or ExecStartPost= needs marmot run.
  *
  * The decision can miss what a script starts. After the start, a forking
  * service that is not wrapped is therefore checked for the library in its
@@ -24,11 +25,11 @@
 #include "base/elf_look.h"
 #include "base/interception.h"
 #include "base/program_file.h"
-#include "cli/doctor.h"
+#include "cli/confinement.h"
 #include "cli/hosting/host/install.h"
 #include "cli/hosting/host/node_service.h"
+#include "cli/hosting/units/confined.h"
 #include "cli/hosting/units/processes.h"
-#include "cli/internal.h"
 #include "cli/library.h"
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/unit.h"
@@ -79,19 +80,6 @@ struct strings service_programs(const struct service *s, const char *key)
 
 enum loading { LOADS_LIBRARY, MAY_LOAD_LIBRARY, NEEDS_RUN };
 
-static bool has_finding(const json_t *report, enum finding finding)
-{
-    const json_t *findings = json_object_get(report, "findings");
-    bool has = false;
-    char room[32];
-
-    for (size_t i = 0; !has && i < json_array_size(findings); i++) {
-        has = strcmp(show_text(json_array_get(findings, i), "finding", room),
-                     doctor_words[finding]) == 0;
-    }
-    return has;
-}
-
 /* The doctor runs an interpreter to ask for its modules, so not as root. Its
  * verdict also covers the user's access to other applications' databases. */
 static enum loading ask_doctor(const struct service *s, const char *program)
@@ -104,8 +92,7 @@ static enum loading ask_doctor(const struct service *s, const char *program)
 
     if (json_is_true(json_object_get(report, "needs_run"))) {
         loading = NEEDS_RUN;
-    } else if (has_finding(report, FINDING_WORKS) &&
-               !has_finding(report, FINDING_UNKNOWN)) {
+    } else if (json_is_true(json_object_get(report, "supported"))) {
         loading = LOADS_LIBRARY;
     }
     json_decref(report);
@@ -176,20 +163,20 @@ static bool needs_tracing(struct strings programs)
     return false;
 }
 
-static bool check_kernel(const struct service *s, struct strings programs,
+/* Root may have a filter that the service lacks, which proof.c finds out. */
+static bool check_kernel(struct service *s, struct strings programs,
                          const char *library)
 {
-    for (unsigned i = 0;
-         i < programs.count && interception_probe() == INTERCEPTION_MISSING;
-         i++) {
+    for (unsigned i = 0; i < programs.count; i++) {
         char path[PATH_MAX];
         const char *why = program_file_find(programs.items[i], path)
                               ? program_file_needs_filter(path, library)
                               : NULL;
 
-        if (why != NULL) {
-            return system_fail("cannot connect %s: %s %s. " PROGRAM_FILE_REMEDY,
-                               s->name, path, why);
+        s->needs_filter = s->needs_filter || why != NULL;
+        if (why != NULL && interception_probe() == INTERCEPTION_MISSING) {
+            return system_fail("cannot connect %s: %s %s. %s", s->name, path,
+                               why, interception_remedy());
         }
     }
     return true;
@@ -203,20 +190,24 @@ static bool forks(const struct service *s)
 }
 
 /* Under marmot run, a daemon is not systemd's child, so systemd does not learn
- * how it has ended. A start script is therefore not enough to wrap a daemon. */
+ * how it has ended. A start script is therefore not enough to wrap a daemon.
+ * The same holds for a service that could lose its SELinux domain. */
 static bool needs_wrapping(const struct service *s, struct strings programs)
 {
     struct strings helpers = service_programs(s, "ExecStartPre");
     struct strings later = service_programs(s, "ExecStartPost");
     enum loading loading = worst_of(s, programs);
+    bool needs_proof = forks(s) || (confinement_has_selinux() &&
+                                    confined_own_label(s) != NULL);
     char daemon[PATH_MAX];
 
-    if (loading == NEEDS_RUN || (loading != LOADS_LIBRARY && !forks(s))) {
+    if (loading == NEEDS_RUN || (loading != LOADS_LIBRARY && !needs_proof)) {
         return true;
     }
-    if (forks(s)) {
+    if (needs_proof) {
         return realpath(kept_format("/proc/%s/exe", s->unit->pid), daemon) !=
                    NULL &&
+               strcmp(daemon, install_program()) != 0 &&
                ask_doctor(s, daemon) == NEEDS_RUN;
     }
     strings_add_all(&helpers, &later);
@@ -268,6 +259,7 @@ bool service_init(struct service *s, const char *name, const char *paths,
         return false;
     }
     programs = service_programs(s, "ExecStart");
+    s->label = confined_label(s);
     if (!install_library(library) || !check_kernel(s, programs, library)) {
         return false;
     }
@@ -288,7 +280,7 @@ bool service_init(struct service *s, const char *name, const char *paths,
             "pass on. Remove the prefix",
             name);
     }
-    return check_restart(s) &&
+    return check_restart(s) && confined_check_wrapping(s) &&
            (d.group == NULL || system_add_group(&s->user, d.group));
 }
 

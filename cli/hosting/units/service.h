@@ -13,6 +13,8 @@ struct service {
     const char *lines;       /* See unit_lines(). */
     bool is_singleton;       /* It runs only on the host that has the role. */
     bool is_wrapped;         /* marmot run starts its commands. */
+    bool needs_filter;       /* The library alone cannot serve its program. */
+    const char *label;       /* See confined_label(). */
     const char *settings;    /* This is the [Service] section of its drop-in. */
     const struct container *container; /* The service runs this; or NULL. */
 };

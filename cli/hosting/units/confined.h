@@ -1,0 +1,28 @@
+/* Services that AppArmor or SELinux confines. cli/confinement.h defines labels.
+ * A function that returns false has printed the reason. */
+#ifndef CLI_HOSTING_UNITS_CONFINED_H
+#define CLI_HOSTING_UNITS_CONFINED_H
+
+#include "cli/hosting/units/service.h"
+
+/* Returns the label that the unit or its program asks for, or NULL. */
+const char *confined_own_label(const struct service *s);
+
+/* Returns the label of the main process, or else the service's own, or NULL. */
+const char *confined_label(const struct service *s);
+
+/* Fails if marmot run is certain to cost the service its SELinux domain. */
+bool confined_check_wrapping(const struct service *s);
+
+/* Fails if it has cost one of the service's processes its domain. */
+bool confined_check_processes(const struct service *s,
+                              const struct strings *pids);
+
+/* After a failure, prints what the kernel has denied to `label` since process
+ * `pid` began, and the remedy. Prints nothing for NULL. */
+void confined_explain(const char *label, pid_t pid);
+
+/* The same for any container, since this command began. */
+void confined_explain_containers(void);
+
+#endif
