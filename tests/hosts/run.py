@@ -1,5 +1,5 @@
 """Three hosts in an afternoon, in a few minutes: run.py [-package FILE]
-[-old FILE] [-base FOLDER] [-route|-no-route] [-ci] [-prepare] [-jobs N] [PATTERN...]
+[-old FILE] [-base FOLDER] [-route|-no-route|-confined] [-ci] [-prepare] [-jobs N] [PATTERN...]
 
 Packages are installed on hosts that are made for it (hosts.py). -package is the
 one that is tested; without it `make deb` makes it. -old is the package that
@@ -12,6 +12,7 @@ The tests of the setup commands build the tarball, and use it on Debian 13. With
 MARMOT_TARBALL names another tarball for them, and MARMOT_HOSTS_DEBIAN=12 gives
 their hosts Debian 12.
 
+-confined selects the tests of confined_hosts.py, which boot a virtual machine.
 -ci selects the tests of ci.txt, and skips them if this machine cannot boot hosts.
 -jobs runs that many tests at once, because they mostly wait.
 -prepare only builds what the tests need. The totals are appended to the file
@@ -50,6 +51,7 @@ def options():
     part = parser.add_mutually_exclusive_group()
     part.add_argument("-route", action="store_true")
     part.add_argument("-no-route", action="store_true")
+    part.add_argument("-confined", action="store_true")
     parser.add_argument("-ci", action="store_true")
     parser.add_argument("-prepare", action="store_true")
     parser.add_argument("-jobs", type=int, default=1)
@@ -58,7 +60,7 @@ def options():
     if given.ci:
         lines = (ROOT / "tests/hosts/ci.txt").read_text("utf-8").splitlines()
         given.patterns += [line for line in lines if line and not line.startswith("#")]
-        given.route = True
+    given.route |= given.ci or given.confined
     return given
 
 
@@ -130,7 +132,8 @@ def each_test(suite):
 def select_tests(given):
     loader = unittest.defaultTestLoader
     loader.testNamePatterns = [f"*{p}*" for p in given.patterns] or None
-    tests = list(each_test(loader.discover(ROOT / "tests/hosts")))
+    files = "confined_hosts.py" if given.confined else "test*.py"
+    tests = list(each_test(loader.discover(ROOT / "tests/hosts", files)))
     if loader.errors:
         sys.exit("".join(loader.errors))
     with_tarball = [] if given.no_route else [t for t in tests if isinstance(t, route.Route)]

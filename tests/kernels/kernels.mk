@@ -4,4 +4,9 @@ kernels: all
 	scripts/install-deps kernels
 	tests/kernels/run $(BUILD) $(KERNELS)
 
-.PHONY: kernels
+# AppArmor, SELinux and Yama on a virtual machine. ONLY=PATTERN selects tests. Needs root.
+confined:
+	scripts/install-deps confined
+	/usr/bin/python3 tests/hosts/run.py -confined $(ONLY)
+
+.PHONY: kernels confined

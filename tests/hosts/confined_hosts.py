@@ -1,0 +1,268 @@
+"""Services under AppArmor, SELinux and Yama, on a virtual machine. make confined runs these.
+
+SELinux has Debian's policy. It enforces for services, and is permissive for containers."""
+
+import json
+import os
+import shlex
+
+import hosts
+import route
+import virtual_host
+from application_route import ApplicationRoute, fetch
+from hosts import do, eventually
+from virtual_host import PATIENCE, VirtualHost
+
+DATABASE = "/srv/shop/shop.db"
+PYTHON, SCRIPT = "/usr/local/shop/python3", "/srv/code/shop.py"
+COMMAND = f"{PYTHON} -ISB {SCRIPT}"
+SOURCE = (hosts.ROOT / "tests/hosts/confined_shop.py").read_text("utf-8")
+UNIT = "/etc/systemd/system/shop.service"
+SERVICE = "[Service]\nUser=shop\nExecStart={}\nRestart=on-failure\n"
+INSTALL = f"install -D /usr/bin/python3 {PYTHON}; install -d -o shop -g shop /srv/shop"
+AS_SHOP = "setpriv --reuid shop --regid shop --clear-groups"
+CONNECT = f"marmot connect -timeout 300 -check 8008 shop {DATABASE}"
+PROFILE = f"""include <tunables/global>
+profile shop {PYTHON} {{
+  include <abstractions/base>
+  network inet,
+  /usr/** mr,
+  /etc/** r,
+  /srv/code/** r,
+  /srv/shop/ rw,
+  /srv/shop/** rwkl,
+  owner @{{PROC}}/@{{pid}}/attr/current r,
+}}
+"""
+PAGE = """#!/bin/sh
+sqlite3 -cmd '.timeout 60000' /data/shop.db 'CREATE TABLE IF NOT EXISTS t(x); INSERT INTO t VALUES(1)' &&
+    printf 'Content-Type: text/plain\\r\\n\\r\\nstored'
+"""
+MAKE_IMAGE = """(set -e; cd /root/image; chmod +x www/cgi-bin/add; mkdir -p bin; cp /bin/busybox bin
+    for name in sh httpd; do ln -sf busybox bin/$name; done
+    cp -L --parents /usr/bin/sqlite3 $(ldd /usr/bin/sqlite3 | grep -o '/[^ ]*') \
+        /lib/*-gnu/lib{dl.so.2,pthread.so.0,rt.so.1} .
+    tar c . | $engine import -c 'ENV PATH=/bin:/usr/bin' \
+        -c 'CMD ["httpd", "-f", "-p", "8008", "-h", "/www"]' - localhost/shop)"""
+QUADLET = "[Container]\nImage=localhost/shop\nNetwork=host\nRunInit=false\nStopTimeout=1\n"
+
+
+def get(host, path, timeout=30):
+    answer = fetch(host.address, 8008, f"/{path}", timeout=timeout)
+    return None if answer is None else answer.decode()
+
+
+class Machine(ApplicationRoute):
+    @classmethod
+    def prepare(cls):
+        virtual_host.make_image()
+
+    def start_machine(self, module, is_alone=False):
+        self.vm = VirtualHost(self.network, module, is_alone)
+        self.network.hosts.append(self.vm)
+        self.vm.boot()
+        self.vm.upload(route.tarball(), f"/root/{route.tarball().name}")
+        self.vm.write("/etc/hosts", "127.0.0.1 localhost\n" + "".join(f"10.77.0.{n} db{n}\n" for n in (1, 2, 3)))
+        self.vm.write(SCRIPT, SOURCE)
+        self.vm.write(UNIT, SERVICE.format(COMMAND))
+        self.vm.type(f"{INSTALL}; tar xf marmot-*.tar.gz")
+
+    def init_alone(self, user):
+        self.vm.type(f"marmot-*/bin/marmot init -user {user} db1")
+
+    def refusal(self, command):
+        return self.vm.type(f"{command}; test $? = 1")
+
+    def await_answer(self, host, path):
+        answers = []
+        found = eventually(lambda: answers.append(get(host, path)) or answers[-1] is not None, PATIENCE / 3, 1)
+        if not found:
+            self.fail(host.type("marmot status; journalctl -n 40 --no-pager; :"))
+        return answers[-1]
+
+    def doctor(self, words, user=""):
+        self.vm.type(f"{user} marmot doctor -json {words} >/root/report; :")
+        return json.loads(self.vm.type("cat /root/report"))
+
+
+class Service:
+    """The same route for each module. A subclass confines the service, and follows the remedy."""
+
+    module = label = denial = None
+
+    def boot_standby(self, number):
+        host = self.boot(number)
+        host.type(f"mkdir /srv/code; {INSTALL}")
+        host.write(SCRIPT, SOURCE)
+        host.write(UNIT, SERVICE.format(COMMAND))
+        return host
+
+    def create_three(self):
+        """The witness leaves only one host that can take over."""
+        other, witness = self.boot_standby(2), self.boot_standby(3)
+        unpack = "tar xf marmot-*.tar.gz && marmot-*/bin/marmot"
+        token = route.TOKEN.search(other.type(f"{unpack} init -user shop db2 db1 db3"))[0]
+        self.vm.type(f"echo {token} | marmot-*/bin/marmot join -timeout 300")
+        witness.type(f"{unpack} join -timeout 300 -role witness <<<{token}")
+        return other
+
+    def assertConfinedCommit(self, name):
+        self.assertIn(self.label, self.await_answer(self.vm, name))
+
+    def assertDoctorTries(self, verdict):
+        report = self.doctor(PYTHON)
+        self.assertNotIn("works", [report["verdict"], *(f["finding"] for f in report["findings"])])
+        # Only root can read the denials, and only the service's user can write the database.
+        report = self.doctor(f"-run -- {COMMAND} doctor", AS_SHOP if verdict else "")
+        self.assertEqual(report["verdict"] == "works", verdict, report)
+        return json.dumps(report)
+
+    def test_a_confined_service_keeps_its_label_and_commits(self):
+        self.start_machine(self.module)
+        self.confine()
+        self.vm.type("systemctl start shop")
+        self.assertConfinedCommit("local")
+        other = self.create_three()
+        other.type(f"{AS_SHOP} {COMMAND} old; {CONNECT} -singleton")
+        connect = f"{CONNECT} -singleton -keep cluster"
+
+        pid = self.vm.type("systemctl show -p MainPID shop")
+        said = self.refusal(connect)
+        self.assertRegex(said, f"the kernel reports: .*{self.denial}")
+        self.assertEqual(self.vm.type("systemctl show -p MainPID shop"), pid)
+        self.follow_remedy(said)
+        self.assertIn("through LD_PRELOAD", self.vm.type(connect))
+
+        self.vm.type("marmot drill -json -timeout 300 shop")
+        self.vm.type("marmot switchover -timeout 300 shop db1")
+        self.assertConfinedCommit("switchover")
+        self.vm.type(f"marmot exec shop -- sqlite3 {DATABASE} \"INSERT INTO t VALUES('exec', '')\"")
+        self.assertConfinedCommit("after-exec")
+        self.check_active()
+
+        client = self.run_client(lambda name: any(get(h, name, 10) is not None for h in (self.vm, other) if h.machine))
+        self.assertProgress({"shop": client}, "the start")
+        self.lose(self.vm)
+        self.assertProgress({"shop": client}, "a power cut")
+        self.bring_back(self.vm)
+        self.assertHealthy([other, self.vm])
+        self.lose(other)
+        self.assertConfinedCommit("takeover")
+        self.assertProgress({"shop": client}, "a takeover")
+        self.bring_back(other)
+        self.assertRows([self.vm, other], client, DATABASE, "SELECT name FROM t")
+        labels = other.type(f"sqlite3 {DATABASE} \"SELECT DISTINCT label FROM t WHERE label != ''\"")
+        self.assertEqual([label for label in labels.splitlines() if self.label not in label], [])
+
+    def check_active(self):
+        self.assertDoctorTries(True)
+
+
+class AppArmor(Service, Machine):
+    module, label, denial = "apparmor", "shop (enforce)", 'apparmor="DENIED".*libmarmot-preload.so'
+
+    def confine(self, line=""):
+        self.vm.write("/etc/apparmor.d/shop", PROFILE.replace("  network", f"  {line}\n  network"))
+        self.vm.type("apparmor_parser -r /etc/apparmor.d/shop; sync")
+
+    def follow_remedy(self, said):
+        self.assertIn("libmarmot-preload.so", self.assertDoctorTries(False))
+        self.confine(said.split("add the line '")[1].split("'")[0])
+
+
+class SELinux(Service, Machine):
+    module, label, denial = "selinux", ":httpd_t:", "avc: +denied.*:httpd_t:"
+
+    def confine(self):
+        self.vm.type(f"""restorecon -R /etc /srv /usr/local; chcon -t httpd_exec_t {PYTHON}
+            chcon -R -t httpd_sys_content_t /srv/code; chcon -t httpd_var_lib_t /srv/shop
+            echo SELINUX=enforcing >/etc/selinux/config; setenforce 1""")
+
+    def follow_remedy(self, said):
+        self.assertIn("semodule -i", self.assertDoctorTries(False))
+        self.vm.type(said.split("Marmot, run ")[1].split(",")[0] + " && sync && systemctl restart marmot")
+        self.assertIn(":marmot_t:", self.vm.type("cat /proc/$(systemctl show --value -p MainPID marmot)/attr/current"))
+
+    def check_active(self):
+        """The other service's socket differs from the node's only in its listener."""
+        super().check_active()
+        (node,) = self.vm.type("find /srv/shop -type s -name 'shop.db*'").split()
+        listen = "import socket; s = socket.socket(1); s.bind('/srv/shop/other'); s.listen(); s.accept()"
+        self.vm.type(f"""systemd-run -q -p User=shop python3 -c {shlex.quote(listen)}
+            until [ -S /srv/shop/other ]; do sleep 1; done; chcon --reference {node} /srv/shop/other""")
+        self.assertEqual(get(self.vm, f"={node}"), "connected")
+        self.assertIsNone(get(self.vm, "=/srv/shop/other"))
+        self.assertRegex(self.vm.type("dmesg"), "denied +{ connectto }.*/srv/shop/other")
+
+
+class Containers(Machine):
+    def make_image(self, engine):
+        self.vm.write("/root/image/www/cgi-bin/add", PAGE)
+        self.vm.type(f"engine={engine}; {MAKE_IMAGE}")
+
+    def start_quadlet(self, lines):
+        self.make_image("podman")
+        self.vm.write("/etc/containers/systemd/web.container", QUADLET + lines)
+        self.vm.type("mkdir /srv/web; systemctl daemon-reload; systemctl start web")
+        self.await_answer(self.vm, "cgi-bin/add")
+
+    def assertOwnsVolume(self, directory):
+        labels = self.vm.type(f"stat -c %C {directory} {directory}/shop.db; ps -C httpd -o label=")
+        *files, process = (label.split(":", 3)[3] for label in labels.split()[:3])
+        self.assertNotEqual(process, "s0")
+        self.assertLessEqual(set(files), {"s0", process})
+
+    def test_one_off_containers_leave_a_private_volume_to_the_running_one(self):
+        self.start_machine("selinux", is_alone=True)
+        self.start_quadlet("Volume=/srv/web:/data:Z\n")
+        self.init_alone(0)
+        self.vm.write("/etc/docker/daemon.json", '{"selinux-enabled": true, "bridge": "none", "iptables": false}')
+        service = {"image": "localhost/shop", "network_mode": "host", "volumes": ["./data:/data:Z"]}
+        self.vm.write("/srv/store/compose.yaml", json.dumps({"services": {"store": service}}))
+        for name, flags, volume in ("web", "", "/srv/web"), ("store", "-compose /srv/store", "/srv/store/data"):
+            if flags:
+                self.vm.type("marmot disconnect web; systemctl stop web; systemctl start docker")
+                self.make_image("docker")
+                self.vm.type("docker compose -f /srv/store/compose.yaml up -d")
+                self.await_answer(self.vm, "cgi-bin/add")
+            for command in (
+                f"connect -timeout 300 {flags} {name} {name}.db=/data/shop.db",
+                f"exec {name} -- sqlite3 /data/shop.db 'INSERT INTO t VALUES(2)'",
+                f"drill -json -timeout 300 {name}",
+            ):
+                self.vm.type(f"marmot {command}")
+                self.assertOwnsVolume(volume)
+
+    def test_a_container_without_ptrace_and_signals_connects_with_a_warning(self):
+        self.start_machine("apparmor", is_alone=True)
+        self.start_quadlet("Volume=/srv/web:/data\nNoNewPrivileges=true\n")
+        self.init_alone(0)
+        self.assertIn("forbids signals", self.vm.type("timeout 120 marmot connect web /data/shop.db"))
+        self.await_answer(self.vm, "cgi-bin/add")
+        self.vm.type("timeout 60 marmot exec web -- sqlite3 /data/shop.db 'INSERT INTO t VALUES(2)'")
+
+
+class Yama(Machine):
+    def test_without_ptrace_the_library_serves_and_static_programs_are_refused(self):
+        self.start_machine("apparmor", is_alone=True)
+        static = self.network.folder / "static"
+        source = b'#include <sqlite3.h>\nint main() { sqlite3 *db; return sqlite3_open(":memory:", &db); }'
+        static.with_suffix(".c").write_bytes(source)
+        do(os.environ.get("CC", "gcc"), "-static", "-o", static, static.with_suffix(".c"), "-lsqlite3", "-lm")
+        self.vm.upload(static, "/srv/static")
+        self.vm.write("/srv/start", f"#!/bin/sh\nexec {COMMAND}\n")
+        self.vm.write(UNIT, SERVICE.format("/srv/static"))
+        self.vm.type(f"chmod +x /srv/st*; {AS_SHOP} {COMMAND} old; sysctl kernel.yama.ptrace_scope=2")
+        self.init_alone("shop")
+        for command in CONNECT, f"{AS_SHOP} marmot doctor /srv/static":
+            self.assertIn("kernel.yama.ptrace_scope", self.refusal(command))
+        self.assertIn("kernel.yama.ptrace_scope", self.vm.type(f"! {AS_SHOP} marmot run -- /srv/static"))
+        self.vm.type("systemd-run -qP -p User=shop -p AmbientCapabilities=CAP_SYS_PTRACE marmot run -- /srv/static")
+
+        self.vm.write(UNIT, SERVICE.format("/srv/start"))
+        said = self.vm.type(f"systemctl daemon-reload; {CONNECT}")
+        self.assertIn("through marmot run", said)
+        self.assertNotRegex(said, "AppArmor|SELinux")
+        self.await_answer(self.vm, "new")
+        self.vm.type(f"marmot exec shop -- {COMMAND} exec")
+        self.assertEqual(self.vm.type(f"sqlite3 {DATABASE} 'SELECT name FROM t'").split(), ["old", "new", "exec"])
