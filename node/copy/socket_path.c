@@ -119,6 +119,27 @@ static int open_own(const char *path, struct stat *st)
     return fd;
 }
 
+/* A socket in -socket-dir lacks the protection of the database's directories.
+ * It is therefore closed to the group or to others if one of them is. */
+static void close_like_directories(int fd, const char *marker)
+{
+    char path[PATH_MAX];
+    mode_t closed = 0;
+    struct stat st;
+
+    snprintf(path, sizeof path, "%s", marker);
+    for (char *end; (end = strrchr(path, '/')) != NULL;) {
+        *end = '\0';
+        if (stat(path, &st) == 0 && (st.st_mode & S_IXOTH) == 0) {
+            closed |= S_IRWXO | ((st.st_mode & S_IXGRP) == 0 ? S_IRWXG : 0);
+        }
+    }
+    snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    if (fstat(fd, &st) == 0 && (st.st_mode & closed) != 0) {
+        (void)chmod(path, st.st_mode & ~closed & ACCESSPERMS);
+    }
+}
+
 /* Whoever may read the database may connect, and is told there what else it may
  * do. Before there is one, those who may make it may: in a folder like /tmp
  * that is everybody, and the slot word has to wait. */
@@ -142,6 +163,9 @@ static void share_file(const char *path, const char *marker, const char *like)
             (stat(folder, &in) == 0 && (in.st_mode & S_ISVTX) == 0)) {
             (void)rights_copy(fd, folder, RIGHTS_OF_WRITERS);
         }
+    }
+    if (is_socket && socket_dir != NULL) {
+        close_like_directories(fd, marker);
     }
     close(fd);
 }

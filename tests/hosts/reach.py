@@ -27,7 +27,8 @@ def finding(path):
     if not stat.S_ISREG(mode):
         return None
     content = pathlib.Path(path).read_bytes()
-    is_data = content != b"" and path.startswith(("/var/", "/srv/"))
+    is_pointer = content.startswith(b"marmot-socket ")  # It only names a socket.
+    is_data = content != b"" and not is_pointer and path.startswith(("/var/", "/srv/"))
     is_private = is_data or any(text.encode() in content for text in sys.argv[1:])
     return (is_private or path.endswith("setup.lock")) and "read"
 
