@@ -508,7 +508,7 @@ bool setup_connect(const struct call *c)
 
         plan_preview_local(&k->plan, &words);
         plan_preview_containers(&k->plan);
-        return true;
+        return plan_check_volumes(&k->plan);
     }
     done = connect_units(k);
     volumes_prune();

@@ -265,7 +265,6 @@ void plan_preview_containers(struct plan *p)
     }
     find_volumes(p);
     report_containers(p);
-    (void)plan_check_volumes(p);
     for (const struct container *c = p->containers; c != NULL; c = c->next) {
         printf("Would run a second container of %s to find its volumes\n",
                c->project != NULL ? c->service : c->unit);
