@@ -12,7 +12,23 @@ from hosts import do, eventually
 from one_host import PROGRAM, noted, write_service
 
 NODE = "/opt/node"
+# The hosts have no internet, so the installers' own requests would time out.
+VARIABLES = {
+    "PATH": f"{NODE}/bin:/usr/bin",
+    "HOME": "/home/ada",
+    "NODE_NO_WARNINGS": "1",
+    "PIP_NO_INDEX": "1",
+    "npm_config_offline": "true",
+    "npm_config_update_notifier": "false",
+}
 LINKS = "find {} -type l -printf '%P %l\\n' | sort"
+
+
+class Terminal(manual.Reader):
+    """The installers need several seconds of processor time, even on a busy machine."""
+
+    def end(self, timeout=600):
+        return super().end(timeout)
 
 
 class Packages(route.Route):
@@ -34,9 +50,9 @@ class Packages(route.Route):
     def terminal(self, host):
         """Returns the shell of an ordinary user."""
         enter = "nsenter", "-t", host.init(), "-a", "--wdns=/home/ada"
-        reader = manual.Reader(
+        reader = Terminal(
             [*enter, "setpriv", "--reuid=ada", "--regid=ada", "--init-groups"],
-            env={"PATH": f"{NODE}/bin:/usr/bin", "HOME": "/home/ada", "NODE_NO_WARNINGS": "1"},
+            env=VARIABLES,
         )
         self.addCleanup(reader.close)
         reader.type("! command -v cc gcc clang make && test $(id -u) != 0")
@@ -62,8 +78,8 @@ class Packages(route.Route):
 
     def test_the_service_outlives_the_package_that_installed_it(self):
         first, second = self.boot(1), self.boot(2)
-        self.terminal(first).type("pip install --no-index ./*.whl")
-        self.terminal(second).type("npm install --offline ./*.tgz")
+        self.terminal(first).type("pip install ./*.whl")
+        self.terminal(second).type("npm install ./*.tgz")
         wheel, npm = "/home/ada/venv/bin/marmot", "/home/ada/node_modules/.bin/marmot"
         second.write(
             "/root/token", route.TOKEN.search(first.type(f"{wheel} init -user shop db1 db2"))[0]
