@@ -7,7 +7,7 @@
  *
  * A listing searches each entry of the top directory depth first, and stops at
  * the first local file in that entry. It thus names a subdirectory once, and
- * not each file in it. The search skips program code and Raft directories,
+ * not each file in it. The search skips installed files and Raft directories,
  * follows no symbolic links, and is limited in depth and time. */
 #include "base/local_files.h"
 
@@ -85,8 +85,7 @@ static bool matches_any(const char *text, const char *const *patterns)
     return *patterns != NULL;
 }
 
-/* The user installs these files and directories on every host. */
-static bool is_code(const char *path)
+bool local_files_is_code(const char *path)
 {
     static const char *const patterns[] = {"*.py",
                                            "*.pyc",
@@ -118,6 +117,59 @@ static bool is_code(const char *path)
            exists_with(path, strlen(path), "/pyvenv.cfg");
 }
 
+/* Returns true if `words`, each of which is between slashes, have `word`. */
+static bool has_word(const char *words, const char *word, size_t len)
+{
+    for (const char *at = words; at[1] != '\0'; at = strchr(at + 1, '/')) {
+        if (strncasecmp(at + 1, word, len) == 0 && at[len + 1] == '/') {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_suffix(const char *suffixes, const char *name, size_t len)
+{
+    size_t stem = len;
+
+    while (stem > 0 && strchr("._-", name[stem - 1]) == NULL) {
+        stem--;
+    }
+    return stem > 0 && has_word(suffixes, name + stem, len - stem);
+}
+
+bool local_files_is_installed(const char *path)
+{
+    const char *name = strrchr(path, '/') + 1;
+
+    return local_files_is_code(path) ||
+           has_suffix("/cfg/conf/env/ini/toml/yaml/yml/", name, strlen(name)) ||
+           has_word(
+               "/.bash_history/.bash_logout/.bash_profile/.bashrc/"
+               ".dockerignore/.profile/.ssh/bin/conf/Dockerfile/htdocs/"
+               "LICENSE/locale/metadata.json/plugins/README/README.md/"
+               "settings.json/static/staticfiles/templates/themes/VERSION/",
+               name, strlen(name));
+}
+
+bool local_files_is_disposable(const char *path)
+{
+    static const char *const tops[] = {"/dev", "/proc", "/run", "/sys"};
+    const char *name = path;
+
+    for (const char *end; (end = strchr(name, '/')) != NULL; name = end + 1) {
+        if (has_word("/.npm/__pycache__/backup/backups/cache/caches/log/logs/"
+                     "sessions/temp/tmp/",
+                     name, (size_t)(end - name)) ||
+            has_suffix("/cache/", name, (size_t)(end - name))) {
+            return true;
+        }
+    }
+    return local_files_covers(tops, sizeof tops / sizeof *tops, path) ||
+           has_suffix("/cache/lock/log/pid/tmp/", name, strlen(name)) ||
+           strstr(name, ".log.") != NULL;
+}
+
 static bool is_ignored(const char *path)
 {
     static const char *const patterns[] = {
@@ -130,14 +182,19 @@ static bool is_ignored(const char *path)
 }
 
 /* A replicated database has a socket beside it. */
+bool local_files_is_exempt(const char *path)
+{
+    return is_ignored(path) ||
+           exists_with(path, strlen(path), SIDECAR_SOCKET) ||
+           local_files_is_mirrored(path);
+}
+
 bool local_files_includes(const char *path)
 {
     struct stat st;
 
-    return !is_ignored(path) &&
-           !exists_with(path, strlen(path), SIDECAR_SOCKET) &&
-           lstat(path, &st) == 0 && S_ISREG(st.st_mode) &&
-           !local_files_is_mirrored(path);
+    return lstat(path, &st) == 0 && S_ISREG(st.st_mode) &&
+           !local_files_is_exempt(path);
 }
 
 bool local_files_covers(const char *const *tops, unsigned count,
@@ -162,8 +219,16 @@ struct search {
     bool incomplete;
 };
 
+static bool is_disposable_directory(const struct dirent *e)
+{
+    char name[NAME_MAX + 2];
+
+    snprintf(name, sizeof name, "%s/", e->d_name);
+    return e->d_type == DT_DIR && local_files_is_disposable(name);
+}
+
 /* Appends the next name in `dir` to the first `len` bytes of s->path, and skips
- * program code. */
+ * installed files. */
 static bool next_path(struct search *s, DIR *dir, size_t len)
 {
     const struct dirent *e;
@@ -173,7 +238,9 @@ static bool next_path(struct search *s, DIR *dir, size_t len)
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
             (size_t)snprintf(s->path + len, sizeof s->path - len, "/%s",
                              e->d_name) < sizeof s->path - len &&
-            !is_code(s->path) &&
+            !local_files_is_installed(s->path) &&
+            !local_files_is_disposable(s->path + len + 1) &&
+            !is_disposable_directory(e) &&
             (s->options->skips == NULL ||
              !s->options->skips(s->options->arg, s->path))) {
             return true;
@@ -242,6 +309,8 @@ void local_files_list(const char *directory,
     }
     closedir(dir);
     snprintf(out + used, size - used, "%s",
-             s.incomplete && used > 0 ? MORE : "");
+             !s.incomplete ? ""
+             : used > 0    ? MORE
+                           : LOCAL_FILES_UNKNOWN);
     escape_text(out, size);
 }

@@ -11,6 +11,9 @@
     "If the application needs them after a failover, mirror them with " \
     "-singleton and -files DIR, or use shared storage"
 
+/* This is the list of a search that has run out of time without a find. */
+#define LOCAL_FILES_UNKNOWN "..."
+
 /* Marks the open directory as mirrored, with an extended attribute. Where that
  * fails, an empty subdirectory is the mark. */
 void local_files_mark_mirrored(int fd);
@@ -25,6 +28,18 @@ bool local_files_is_mirrored(const char *path);
  */
 bool local_files_includes(const char *path);
 
+/* Returns true if the absolute `path`, which need not exist, can be no such
+ * file. */
+bool local_files_is_exempt(const char *path);
+
+/* These judge by the name. A *disposable* file is a log, a cache, a backup or a
+ * temporary file, or is in a directory of those. The user puts *installed*
+ * files on every host: code, templates, configuration and documentation. Only
+ * the first function takes a relative path. */
+bool local_files_is_disposable(const char *path);
+bool local_files_is_code(const char *path);
+bool local_files_is_installed(const char *path);
+
 /* Returns true if `path` is, or is below, one of the `count` paths in `tops`.
  */
 bool local_files_covers(const char *const *tops, unsigned count,
@@ -38,8 +53,8 @@ struct local_files_search {
 };
 
 /* Lists such files in and below `directory`, as in "key, uploads/", or writes
- * "". An incomplete list ends with "...". Program code is omitted if its name
- * shows what it is. `size` is at least 8. */
+ * "". An incomplete list ends with "...". Installed files are omitted. `size`
+ * is at least 8. */
 void local_files_list(const char *directory,
                       const struct local_files_search *search, char *out,
                       size_t size);

@@ -360,10 +360,15 @@ static int switch_over(const struct call *c)
     }
     status = await_program(c, &role);
     warn_of_failed_mirrors(c);
-    if (!c->json && from != role.node && role.local_files[0] != '\0') {
+    if (!c->json && from != role.node &&
+        strcmp(role.local_files, LOCAL_FILES_UNKNOWN) == 0) {
         fprintf(stderr,
-                "warning: %s has files beside the database that other hosts do "
-                "not get: "
+                "warning: could not tell in time whether %s has files that "
+                "other hosts do not get\n",
+                node_label(c, from, target.label));
+    } else if (!c->json && from != role.node && role.local_files[0] != '\0') {
+        fprintf(stderr,
+                "warning: %s has files that other hosts do not get: "
                 "%s. " LOCAL_FILES_REMEDY "\n",
                 node_label(c, from, target.label), role.local_files);
     }

@@ -33,6 +33,7 @@
 #include "node/directory/folder.h"
 #include "node/events.h"
 #include "node/follow/followers.h"
+#include "node/hosting/stored_files.h"
 #include "node/import/staging.h"
 #include "node/parts.h"
 #include "node/process.h"
@@ -239,6 +240,7 @@ int node_run(const struct options *options)
     n.transfers->pace.bytes_per_s = options->image_rate;
     uv_loop_init(&loop);
     n.loop = &loop;
+    stored_files_init(&n);
     if (find_members(&n, why, sizeof why) != 0) {
         log_error("fatal", "%s", why);
         uv_loop_close(&loop);

@@ -253,8 +253,8 @@ static const struct condition_info table[CONDITIONS] = {
                                 .severity = SEVERITY_DEGRADED,
                                 .own_advice = true},
     [CONDITION_FILES_SKIPPED] =
-        {"files-skipped", "some files under -files are not mirrored",
-         "Exclude or move the files that the message names",
+        {"files-skipped", "some files that a singleton stores are not mirrored",
+         "Mirror, exclude or move the files that the message names",
          .severity = SEVERITY_DEGRADED, .own_advice = true},
     [CONDITION_FILES_LAGGING] =
         {"files-lagging", "the mirror of -files is behind",
@@ -424,7 +424,9 @@ static const struct condition_info table[CONDITIONS] = {
                                   .severity = SEVERITY_NOTICE},
     [CONDITION_OTHER_FILES] =
         {"other-files",
-         "files in -db-dir are not databases, so other hosts lack them",
+         "other hosts lack files in -db-dir that are not databases, or files "
+         "that "
+         "an application on all hosts stores",
          "Copy them to the other hosts if the application needs them",
          .severity = SEVERITY_NOTICE, .own_advice = true},
     [CONDITION_DISTANT_HOST] =

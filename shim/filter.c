@@ -247,7 +247,7 @@ static void add_file_rules(struct sock_filter code[INSTRUCTIONS], int noted)
         IF(OPEN_LIBC, BPF_JSET, OPEN_UNSUPERVISED, noted, OPEN_BOTH),
         IF(OPEN_BOTH, BPF_JSET, O_RDWR, STOP, OPEN_WRITES),
         IF(OPEN_WRITES, BPF_JSET, O_WRONLY, OPEN_ADDS, PASS),
-        IF(OPEN_ADDS, BPF_JSET, O_APPEND | O_EXCL, noted, STOP),
+        IF(OPEN_ADDS, BPF_JSET, O_APPEND, noted, STOP),
     };
 
     for (int i = OPENAT_FLAGS; i <= OPEN_ADDS; i++) {

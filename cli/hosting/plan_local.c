@@ -3,11 +3,16 @@
 #include <string.h>
 
 #include "base/connected_paths.h"
+#include "base/local_files.h"
+#include "base/output.h"
 #include "cli/commands.h"
 #include "cli/hosting/plan.h"
+#include "cli/hosting/units/data_directory.h"
 #include "cli/hosting/units/local_state.h"
+#include "cli/hosting/units/stored_samples.h"
 #include "cli/hosting/units/volumes.h"
 #include "cli/internal.h"
+#include "hosting/contract/mirror_control.h"
 #include "hosting/systemd/drop_in.h"
 #include "hosting/systemd/user_path.h"
 
@@ -128,60 +133,148 @@ bool plan_local(struct plan *p)
 
 /* ---- the report ---------------------------------------------------------- */
 
-/* Returns the flags that would mirror the `names` in `directory`. */
-static const char *files_flags(const char *directory, const char *names)
+/* Returns where this host has a directory that the services see at `path`. */
+static const char *on_host(const struct plan *p, const char *path)
 {
-    const char *comma = strchrnul(names, ',');
+    for (unsigned i = 0; i < p->service_count; i++) {
+        const struct container *c = p->services[i].container;
+        const json_t *mounts =
+            c != NULL ? json_object_get(local_state_container(c), "Mounts")
+                      : NULL;
 
-    return *comma == '\0' && comma[-1] == '/'
-               ? kept_format("-files %s/%.*s", directory,
-                             (int)(comma - names - 1), names)
-               : kept_format("-files %s", directory);
+        for (size_t k = 0; k < json_array_size(mounts); k++) {
+            const json_t *mount = json_array_get(mounts, k);
+
+            if (strcmp(container_text(mount, "Destination"), path) == 0) {
+                return container_text(mount, "Source");
+            }
+        }
+    }
+    return path;
 }
 
-static void report(struct plan *p, const struct local_state *found)
+/* Returns the flags that would mirror the `names` in `directory`, but no code.
+ * Beside code, only its name shows that a subdirectory has data. */
+static const char *files_flags(const struct plan *p, const char *directory,
+                               const char *names)
+{
+    struct strings programs =
+        data_directory_programs(p->services, p->service_count);
+    const char *source = on_host(p, directory);
+    bool is_data = data_directory_may_mirror(source, &programs);
+    struct strings entries = {0}, flags = {0};
+
+    strings_add_split(&entries, names, ",");
+    for (unsigned i = 0; i < entries.count; i++) {
+        char *name = kept_format("/%s", entries.items[i] + (i > 0));
+        char *last = name + strlen(name) - 1;
+
+        if (*last != '/' && is_data) {
+            return data_directory_flag(MIRROR_FLAG_FILES, directory);
+        }
+        if (*last == '/' &&
+            (is_data || strstr("/attachments/data/files/media/storage/uploads/",
+                               name) != NULL)) {
+            *last = '\0';
+            if (data_directory_may_mirror(kept_format("%s%s", source, name),
+                                          &programs)) {
+                strings_add(&flags, data_directory_flag(
+                                        MIRROR_FLAG_FILES,
+                                        kept_format("%s%s", directory, name)));
+            }
+        }
+    }
+    return strings_join(&flags, " ");
+}
+
+/* Returns false if the directory has been named before. */
+static bool print_note(struct plan *p, const char *directory, const char *names,
+                       const char *flags)
+{
+    const char *shown = kept(output_line(directory));
+
+    if (strings_has(&p->reported, directory)) {
+        return false;
+    }
+    strings_add(&p->reported, directory);
+    if (strcmp(names, LOCAL_FILES_UNKNOWN) == 0) {
+        printf("Note: could not tell in time whether %s has local files.\n",
+               shown);
+        return true;
+    }
+    printf("Note: %s has files that other hosts do not get: %s. ", shown,
+           kept(output_line(names)));
+    if (flags[0] == '\0') {
+        puts("Do not mirror that directory, because it has code.");
+    } else {
+        printf("To mirror them, add %s%s.\n",
+               p->is_singleton || call_has(p->call, "singleton")
+                   ? ""
+                   : "-singleton ",
+               kept(output_line(flags)));
+    }
+    return true;
+}
+
+static bool report_places(struct plan *p, const struct stored_places *found,
+                          const char *prefix, struct application *rest)
 {
     bool has_note = false;
 
     for (unsigned i = 0; i < found->directories.count; i++) {
         const char *directory = found->directories.items[i];
+        const char *file = found->files.items[i];
 
-        if (!strings_has(&p->reported, directory)) {
-            printf(
-                "Note: %s has files that other hosts do not get: %s. To mirror "
-                "them, add %s%s.\n",
-                directory, found->names.items[i],
-                p->is_singleton || call_has(p->call, "singleton")
-                    ? ""
-                    : "-singleton ",
-                files_flags(directory, found->names.items[i]));
-            has_note = true;
+        has_note |=
+            print_note(p, directory,
+                       prefix != NULL ? kept_format("%s%s", prefix, file)
+                                      : strrchr(file, '/') + 1,
+                       data_directory_flag(MIRROR_FLAG_FILES, directory));
+        if (rest->n_locals < APPLICATION_PATHS_MAX) {
+            rest->locals[rest->n_locals++] = directory;
         }
+    }
+    return has_note;
+}
+
+/* What the application was seen to write comes first. The search of its setup
+ * then covers the rest. */
+void plan_report_local(struct plan *p)
+{
+    struct application *rest = kept_alloc(sizeof *rest);
+    struct strings samples = stored_samples_read();
+    struct stored_places places =
+        stored_samples_judge(&p->application, p->services, p->service_count,
+                             &(struct strings){0}, &samples);
+    struct local_state found;
+    bool has_note;
+
+    *rest = p->application;
+    has_note = report_places(p, &places, NULL, rest);
+    places = stored_samples_of_links(rest, p->services, p->service_count);
+    has_note |= report_places(p, &places, "the target of the link ", rest);
+    found = local_state_find(rest, p->services, p->service_count);
+    for (unsigned i = 0; i < found.directories.count; i++) {
+        const char *directory = found.directories.items[i];
+
+        has_note |= print_note(p, directory, found.names.items[i],
+                               files_flags(p, directory, found.names.items[i]));
     }
     if (has_note) {
         puts(
             "If other hosts do not need a file or directory, or have their own "
             "copy, add -local PATH.");
     }
-    for (unsigned i = 0; i < found->databases.count; i++) {
-        if (!strings_has(&p->reported, found->databases.items[i])) {
+    for (unsigned i = 0; i < found.databases.count; i++) {
+        if (!strings_has(&p->reported, found.databases.items[i])) {
             printf(
                 "Warning: %s also uses the database %s, which is not "
                 "replicated. Repeat the command with that path, or with "
                 "-local PATH if other hosts do not need it.\n",
-                found->writers.items[i], found->databases.items[i]);
+                found.writers.items[i], found.databases.items[i]);
         }
     }
-    strings_add_all(&p->reported, &found->directories);
-    strings_add_all(&p->reported, &found->databases);
-}
-
-void plan_report_local(struct plan *p)
-{
-    struct local_state found =
-        local_state_find(&p->application, p->services, p->service_count);
-
-    report(p, &found);
+    strings_add_all(&p->reported, &found.databases);
 }
 
 /* Without its volumes, a plan knows only the paths of the command line. */

@@ -16,12 +16,14 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/local_files.h"
 #include "base/text.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/paths/renamed.h"
 #include "cli/hosting/plan.h"
 #include "cli/hosting/units/volumes.h"
 #include "cli/internal.h"
+#include "hosting/contract/mirror_control.h"
 #include "hosting/systemd/unit.h"
 #include "hosting/systemd/user_path.h"
 #include "vfs/file/folder_names.h"
@@ -440,6 +442,46 @@ static bool check_older_mirrors(const struct plan *p)
     return true;
 }
 
+static bool replaces(struct app_path given, struct app_path former)
+{
+    return local_files_covers(&given.path, 1, former.path) ||
+           (given.name != NULL && former.name != NULL &&
+            strcmp(given.name, former.name) == 0);
+}
+
+/* With -add, directories and exclusions accumulate. */
+static const struct mirror_flags *add_flags(const struct mirror_flags *former,
+                                            const struct mirror_flags *given)
+{
+    struct mirror_flags *all = kept_alloc(sizeof *all);
+
+    if (given->count > MIRROR_FLAGS_MAX) {
+        return given;
+    }
+    for (unsigned i = 0; i < former->count; i++) {
+        const char *name = former->list[i].name, *value = former->list[i].value;
+        bool is_replaced = false;
+
+        for (unsigned k = 0; k < given->count; k++) {
+            const char *other = given->list[k].value;
+
+            is_replaced |=
+                strcmp(name, given->list[k].name) == 0 &&
+                (strcmp(name, MIRROR_FLAG_FILES) == 0
+                     ? replaces(app_path_parse(other), app_path_parse(value))
+                     : strcmp(name, MIRROR_FLAG_EXCLUDE) != 0 ||
+                           strcmp(value, other) == 0);
+        }
+        if (!is_replaced) {
+            mirror_flags_add(all, name, value);
+        }
+    }
+    for (unsigned k = 0; k < given->count; k++) {
+        mirror_flags_add(all, given->list[k].name, given->list[k].value);
+    }
+    return all;
+}
+
 bool plan_role(struct plan *p)
 {
     const struct mirror_flags *flags = p->call->files;
@@ -453,8 +495,8 @@ bool plan_role(struct plan *p)
         return false;
     }
     p->runs_elsewhere = strings_has(&roles.elsewhere, p->role.name);
-    if (flags->count == 0 && call_has(p->call, "add") && p->formers != NULL) {
-        flags = &p->formers->description.files;
+    if (call_has(p->call, "add") && p->formers != NULL) {
+        flags = add_flags(&p->formers->description.files, flags);
     }
     files = files_database(p);
     strings_add(&p->paths, app_path_text(p->role));

@@ -181,7 +181,6 @@ static bool end_child(struct inspection *i, struct unit_watch *w, int status)
     if (i->began.drill_token != 0) {
         i->observed.drill = i->draft->drill;
         i->observed.drill.token = i->began.drill_token;
-        memcpy(i->local_files, i->draft->local_files, sizeof i->local_files);
     }
     if (i->draft->doubt[0] == '\0') {
         return take_findings(i, w);
@@ -304,5 +303,5 @@ void inspection_report(const struct inspection *i, struct companion_report *r)
     if (i->drill_token == 0) {
         r->observed.drill = (struct drill_result){0};
     }
-    memcpy(r->local_files, i->local_files, sizeof r->local_files);
+    memcpy(r->local_files, found->local_files, sizeof r->local_files);
 }

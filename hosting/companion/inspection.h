@@ -27,7 +27,7 @@ struct inspection_order {
     const struct application *application;
     bool is_idle;        /* No singleton unit may run. */
     bool follows_outage; /* Look for UNIT_FAULT_LOST_TRACK, which costs more. */
-    bool is_drill;       /* Fill `drill` and `local_files` too. */
+    bool is_drill;       /* Fill `drill` too. */
     /* The drill wants the log of the unit at this index, since that time. */
     unsigned suspect;
     uint64_t since_s;
@@ -71,7 +71,6 @@ struct inspection {
     struct findings *draft;   /* The child writes here. */
     unsigned doubts;          /* This many children in a row could not tell. */
     struct application_observations observed;
-    char local_files[SINGLETON_PROBLEM_BYTES]; /* Of the last drill. */
 
     pid_t child; /* It may be 0. */
     /* What the running or last child has begun with. */

@@ -76,7 +76,7 @@ struct companion_report {
     /* The singleton units could not start for this reason, or it is "". */
     char obstacle[SINGLETON_PROBLEM_BYTES];
     struct application_observations observed;
-    /* The inspection for the drill has found these unreplicated files. */
+    /* The last inspection has found these unreplicated files, with a remedy. */
     char local_files[SINGLETON_PROBLEM_BYTES];
 };
 

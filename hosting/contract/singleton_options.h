@@ -31,8 +31,6 @@ struct singleton_options {
         bool on_all_hosts;         /* Some units run without the role. */
         bool needs_no_role;        /* All of them do. */
         bool has_containers;
-        const char *const *locals; /* The values of -local. */
-        unsigned n_locals;
     } companion;
 };
 

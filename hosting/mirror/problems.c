@@ -226,16 +226,17 @@ static void report_reserve(struct mirror *m, struct mirror_report *report)
 
 static void report_saved(struct mirror *m, char *text)
 {
-    bool saved = saved_needs_attention(&m->state, m->now_ms);
+    const char *names = saved_list_important(&m->state, m->now_ms);
+    bool saved = names[0] != '\0';
 
     if (saved || conversion_has_left_files(m)) {
         describe(text,
                  "%s%s/" SAVED_DIRECTORY
-                 " has files that the mirror lacks; some may be outdated. Copy "
-                 "those that you need to the active host, and delete that "
+                 " has files that the mirror lacks%s%s; some may be outdated. "
+                 "Copy those that you need to the active host, and delete that "
                  "directory",
                  saved ? m->state.path : m->root->path,
-                 saved ? "" : "/" MIRROR_STATE);
+                 saved ? "" : "/" MIRROR_STATE, saved ? ": " : "", names);
     }
 }
 

@@ -8,7 +8,7 @@
  * normally the date and time. A saved file is never overwritten: the label gets
  * a number instead. Across file systems, the file is copied and synced before
  * the original is deleted. Saved files are reported until someone removes them,
- * unless they are all pid or lock files. */
+ * unless they are all empty, logs, or pid or lock files. */
 #include "hosting/mirror/saved.h"
 
 #include <errno.h>
@@ -30,6 +30,8 @@
 /* A process id has at most seven digits, which a lock file may pad to ten. */
 #define PID_FILE_BYTES 12
 #define PID_MAX 4194304ul
+#define HEAD_BYTES 4096
+#define NAME_BYTES 40
 #define SEARCH_AGAIN_MS 1000
 #define DIRECTORY_FLAGS (O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
@@ -303,7 +305,7 @@ void saved_add(struct state_directory *s, struct tree *t, const char *path)
     }
 }
 
-/* ---- pid and lock files -------------------------------------------------- */
+/* ---- files that need no attention ---------------------------------------- */
 
 static bool is_named_like_lock(const char *name)
 {
@@ -319,57 +321,78 @@ static bool is_named_like_lock(const char *name)
     return false;
 }
 
-/* An upload can have any name, so the file must also be empty, or have nothing
- * but a process id. */
-static bool is_lock_file(int directory, const char *name)
+static bool is_named_like_log(const char *name)
 {
-    char text[PID_FILE_BYTES + 1] = "", *end;
-    int fd = is_named_like_lock(name)
-                 ? openat(directory, name,
-                          O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
-                 : -1;
-    ssize_t len = fd >= 0 ? read(fd, text, PID_FILE_BYTES) : -1;
+    return fnmatch("*[._-]log", name, 0) == 0 ||
+           fnmatch("*[._-]log[.-][0-9]*", name, 0) == 0 ||
+           fnmatch("LOG", name, 0) == 0;
+}
+
+/* An upload can have any name, so the content must fit the name. A log is lines
+ * of text, unlike the 000003.log of LevelDB. A file that cannot be read counts.
+ */
+static bool is_harmless(int directory, const char *name)
+{
+    char text[HEAD_BYTES + 1] = "", *end;
+    int fd =
+        openat(directory, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    ssize_t len = fd >= 0 ? read(fd, text, HEAD_BYTES) : -1;
 
     if (fd >= 0) {
         close(fd);
     }
-    return len >= 0 && len < PID_FILE_BYTES &&
-           strtoul(text, &end, 10) <= PID_MAX &&
-           end + strspn(end, " \r\n") == text + len;
+    if (len <= 0) {
+        return len == 0;
+    }
+    return is_named_like_log(name)
+               ? strchr(text, '\n') != NULL &&
+                     name[strspn(name, "0123456789")] != '.'
+               : is_named_like_lock(name) && len < PID_FILE_BYTES &&
+                     strtoul(text, &end, 10) <= PID_MAX &&
+                     end + strspn(end, " \r\n") == text + len;
 }
 
-/* Returns true if `name` is a pid or lock file, or a directory that has nothing
- * else. A file that cannot be read counts as neither. */
+/* Adds the files at and below `name` that need attention to `names`. Returns
+ * false if that has no space for more. */
 /* NOLINTNEXTLINE(misc-no-recursion): saved paths have a limited length */
-static bool has_only_locks(int parent, const char *name)
+static bool list_important(int parent, const char *name,
+                           char names[SAVED_NAMES_BYTES])
 {
     int fd = openat(parent, name, DIRECTORY_FLAGS);
     DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
+    size_t used = strlen(names);
     const struct dirent *e;
-    bool only = true;
+    bool has_space = true;
 
     if (directory == NULL) {
         if (fd >= 0) {
             close(fd);
         }
-        return is_lock_file(parent, name);
+        if (is_harmless(parent, name)) {
+            return true;
+        }
+        has_space = used < SAVED_NAMES_BYTES - NAME_BYTES - sizeof ", , ...";
+        snprintf(names + used, SAVED_NAMES_BYTES - used, "%s%.*s",
+                 used > 0 ? ", " : "", NAME_BYTES, has_space ? name : "...");
+        return has_space;
     }
-    while (only && (e = readdir(directory)) != NULL) {
-        only = !file_path_is_valid(e->d_name) || has_only_locks(fd, e->d_name);
+    while (has_space && (e = readdir(directory)) != NULL) {
+        has_space = !file_path_is_valid(e->d_name) ||
+                    list_important(fd, e->d_name, names);
     }
     closedir(directory);
-    return only;
+    return has_space;
 }
 
-bool saved_needs_attention(struct state_directory *s, int64_t now_ms)
+const char *saved_list_important(struct state_directory *s, int64_t now_ms)
 {
-    if (!exists(s->fd, SAVED_DIRECTORY) ||
-        now_ms < s->harmless_ms + SEARCH_AGAIN_MS) {
-        return false;
+    if (!exists(s->fd, SAVED_DIRECTORY)) {
+        return "";
     }
-    if (!has_only_locks(s->fd, SAVED_DIRECTORY)) {
-        return true;
+    if (s->names[0] != '\0' || now_ms >= s->searched_ms + SEARCH_AGAIN_MS) {
+        s->names[0] = '\0';
+        (void)list_important(s->fd, SAVED_DIRECTORY, s->names);
+        s->searched_ms = now_ms;
     }
-    s->harmless_ms = now_ms;
-    return false;
+    return s->names;
 }

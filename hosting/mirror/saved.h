@@ -7,12 +7,14 @@
 #include "hosting/mirror/tree.h"
 
 #define SAVED_DIRECTORY "saved"
+#define SAVED_NAMES_BYTES 88
 
 struct state_directory {
     int fd; /* It is -1 while the directory is closed. */
     char path[PATH_MAX];
     char reported[NAME_MAX + 32]; /* Files were last saved here. */
-    int64_t harmless_ms; /* The saved files last needed no attention then. */
+    int64_t searched_ms;          /* The saved files were last searched then. */
+    char names[SAVED_NAMES_BYTES]; /* That search has found these. */
 };
 
 /* Creates the directory if it is missing, and locks it. */
@@ -32,8 +34,9 @@ void saved_add(struct state_directory *s, struct tree *t, const char *path);
 void saved_add_link(const struct state_directory *s, struct tree *t,
                     const char *directory, const char *name);
 
-/* Returns true if there is a saved file other than a pid or lock file. */
-bool saved_needs_attention(struct state_directory *s, int64_t now_ms);
+/* Returns some names of the saved files that need attention, or "". Empty
+ * files, logs, and pid and lock files need none. */
+const char *saved_list_important(struct state_directory *s, int64_t now_ms);
 
 /* Moves a file of the tree to saved/LABEL/REST, where `target` is LABEL/REST.
  * If that exists, LABEL gets a number. */

@@ -171,6 +171,21 @@ static const char *obstacle(const struct supervisor *s, uint64_t now)
                : "";
 }
 
+/* The mirror's own problem with a file comes first. */
+static int send_details(struct supervisor *s,
+                        const struct session_singleton *request)
+{
+    struct singleton_details d = s->details;
+    char *skipped = d.problems[SINGLETON_PROBLEM_FILES_SKIPPED];
+
+    if (s->workload->local_files != NULL && d.local_files[0] != '\0' &&
+        !s->options->companion.on_all_hosts && skipped[0] == '\0') {
+        snprintf(skipped, SINGLETON_PROBLEM_BYTES,
+                 "other hosts do not get %.340s", d.local_files);
+    }
+    return role_link_ask(&s->link, request, &d);
+}
+
 static void ask(struct supervisor *s, uint64_t now)
 {
     struct candidate *c = &s->candidate;
@@ -203,7 +218,7 @@ static void ask(struct supervisor *s, uint64_t now)
         (void)candidate_propose(c, now, &request.role);
     }
     s->asked_us = now;
-    rv = role_link_ask(&s->link, &request, &s->details);
+    rv = send_details(s, &request);
     if (rv != 0) {
         on_failure(s, rv);
     }
@@ -276,21 +291,15 @@ static void report_role(struct supervisor *s)
     }
 }
 
-static bool is_declared_local(void *arg, const char *path)
-{
-    const struct singleton_options *o = ((struct supervisor *)arg)->options;
-
-    return local_files_covers(o->companion.locals, o->companion.n_locals, path);
-}
-
 /* `marmot switchover` prints this list. It is made after the successor has the
- * role, so that it does not lengthen the pause. A drill gets a fuller one. */
+ * role, so that it does not lengthen the pause. A companion observes the
+ * files instead. */
 static void list_local_files(struct supervisor *s)
 {
     const struct candidate *c = &s->candidate;
     char directory[PATH_MAX];
 
-    if (s->drill_token != 0 && s->workload->local_files != NULL) {
+    if (s->workload->local_files != NULL) {
         snprintf(s->details.local_files, sizeof s->details.local_files, "%s",
                  s->workload->local_files);
     } else if (!s->stop.by_supervisor || c->running || candidate_holds(c) ||
@@ -299,10 +308,9 @@ static void list_local_files(struct supervisor *s)
     } else if (!s->stop.files_listed) {
         s->stop.files_listed = true;
         snprintf(directory, sizeof directory, "%s", s->path);
-        local_files_list(
-            dirname(directory),
-            &(struct local_files_search){LIST_FILES_MS, is_declared_local, s},
-            s->details.local_files, sizeof s->details.local_files);
+        local_files_list(dirname(directory),
+                         &(struct local_files_search){.time_ms = LIST_FILES_MS},
+                         s->details.local_files, sizeof s->details.local_files);
     }
 }
 

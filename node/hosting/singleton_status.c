@@ -281,6 +281,14 @@ static void add_host_problems(const struct node *n, const struct role *r,
                        "on %s, which runs an earlier version",
                        r->name, label);
     }
+    if (host->details.observed.present &&
+        host->details.local_files[0] != '\0' &&
+        host->details.problems[SINGLETON_PROBLEM_FILES_SKIPPED][0] == '\0') {
+        conditions_add(found, CONDITION_OTHER_FILES,
+                       "application %s on %s: other hosts do not get %s",
+                       host->details.application.name, label,
+                       host->details.local_files);
+    }
     for (unsigned i = 0; i < SINGLETON_PROBLEM_APPLICATION; i++) {
         bool is_no_route = i == SINGLETON_PROBLEM_FORWARD &&
                            id == n->env.node_id && forwards_to_holder(n, r);

@@ -7,6 +7,7 @@
 #include "base/escape.h"
 #include "base/log.h"
 #include "node/hosting/local_databases.h"
+#include "node/hosting/stored_files.h"
 #include "node/sessions/refused_programs.h"
 #include "wire/session.h"
 
@@ -19,7 +20,8 @@ void refusal_log_add(struct refusal_log *log, const char *path,
     size_t skip = strlen(SESSION_REPORT_RESTART);
     char why[WHY_BYTES];
 
-    if (local_databases_add_report(text, len, clock_ms())) {
+    if (local_databases_add_report(text, len, clock_ms()) ||
+        stored_files_add_report(text, len)) {
         return;
     }
     if (log_once_per(&log->period, clock_ms(), PERIOD_MS)) {

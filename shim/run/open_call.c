@@ -485,7 +485,7 @@ static int classify_blindly(const struct seccomp_notif *call, int flags)
     return unserved_refuse(call, -EPERM);
 }
 
-/* The filter stops these calls only for a trace. */
+/* The filter stops these calls only for written_files_note(). */
 static bool needs_no_decision(int flags)
 {
     return (flags & OPEN_UNSUPERVISED) != 0 ||

@@ -1,4 +1,5 @@
-/* Records the files that a program writes, for `marmot doctor -run`. */
+/* Records the files that a program writes, for `marmot doctor -run` and for
+ * vfs/client/guest_stored.h. */
 #ifndef SHIM_RUN_WRITTEN_FILES_H
 #define SHIM_RUN_WRITTEN_FILES_H
 
@@ -6,8 +7,7 @@
 #include <sys/types.h>
 
 /* Thread `tid` opens a file for writing, or renames one. The name is at the
- * address `name_at`, and is relative to its descriptor `directory`. Without a
- * trace, the function does nothing. */
+ * address `name_at`, and is relative to its descriptor `directory`. */
 void written_files_note(pid_t tid, int directory, uint64_t name_at);
 
 #endif

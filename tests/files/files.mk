@@ -1,5 +1,5 @@
 # The long tests and the benchmark of `marmot run -files`.
-.PHONY: mirrored-files uploads bench-files
+.PHONY: mirrored-files uploads stock-applications bench-files
 
 mirrored-files: SEEDS = 200
 mirrored-files: all $(BUILD)/tests/hosting/test_mirror_random $(BUILD)/tests/hosting/test_mirror_states
@@ -11,7 +11,11 @@ uploads: FAULTS = 10
 uploads:
 	MARMOT_FAULTS=$(FAULTS) $(MAKE) hosts HOSTS='-route test_uploads'
 
+stock-applications:
+	$(MAKE) hosts HOSTS='-route test_stock'
+
 bench-files: all
 	PYTHONPATH=tests/lib /usr/bin/python3 tests/files/commit_cost.py
 	PYTHONPATH=tests/lib /usr/bin/python3 tests/files/import_cost.py
+	/usr/bin/python3 tests/files/watch_cost.py $(BUILD)/marmot
 	PYTHONPATH=tests/lib /usr/bin/python3 tests/files/bench.py $(FILES)

@@ -117,6 +117,20 @@ def copy_directory():
             record(f"error: {error}")
 
 
+def upload(path, text):
+    """Stores a file below a link, with relative names. No descriptor may remain."""
+    real, link = f"{NOTES}/{unit}-{text}", f"{NOTES}/{unit}-{text}-link"
+    os.mkdir(real)
+    os.symlink(real, link)
+    before = os.listdir("/proc/self/fd")
+    directory = os.open(link, os.O_RDONLY)
+    os.close(os.open("draft", os.O_WRONLY | os.O_CREAT | os.O_EXCL, dir_fd=directory))
+    os.rename("draft", "upload", src_dir_fd=directory, dst_dir_fd=directory)
+    os.close(directory)
+    record(f"stored {os.listdir(real)}, same descriptors: {os.listdir('/proc/self/fd') == before}")
+    write(path, text)
+
+
 def answer(request):
     if request in ("", read(f"{NOTES}/{unit}.answered")):
         return
@@ -127,6 +141,8 @@ def answer(request):
     elif "copy" in options:
         copy_directory()
         write(path, request)
+    elif "uploads" in options:
+        upload(path, request)
     elif "scratch" in options:
         execute(path, "CREATE TABLE scratch(a)")
     else:

@@ -155,6 +155,9 @@ SHAPES = [
     Shape("script_clean", "ExecStart=SCRIPT serve clean"),
     Shape("backup", f"{SERVER} backup"),
     Shape("scratch", f"{SERVER} scratch"),
+    # ---- uploads, which Marmot samples
+    Shape("uploads", f"{SERVER} uploads"),
+    Shape("script_uploads", "ExecStart=SCRIPT serve uploads"),
     # ---- several services
     Shape(
         "postgresql",

@@ -229,7 +229,7 @@ class LocalState(Drills):
                 ("open", "/mnt/index"),
             ):
                 self.assertIn(f"do not get: {names}. To mirror them, add -files {flag}.", said)
-        self.assertIn("token in /var/lib/notes", host.type("marmot drill keeper"))
+        self.assertTrue(eventually(lambda: "-files /var/lib/notes" in host.type("marmot drill keeper")))
         declared = f"{FILES} -local /var/lib/notes -local /opt/notes/site/session -local /mnt"
         self.assertNotIn("do not get", host.type(f"{connect} {declared}; marmot drill keeper"))
 
@@ -256,7 +256,10 @@ class LocalState(Drills):
             for host in second, first, third:
                 host.type(f"{connect} {flags}")
                 self.assertIs(self.active(three, "notes"), second)
-            self.assertHealthy(three)
+            if flags:
+                self.assertHealthy(three)
+            else:
+                self.assertReported(first, "-files /srv/shop/files")
 
         self.assertIn("on which the application is active", first.type(f"! {connect} {FILES}"))
         change(FILES)
@@ -264,7 +267,7 @@ class LocalState(Drills):
         change("")
         self.assertTrue(eventually(lambda: self.add("row2", "/upload")))
         second.type("rm /srv/shop/files/row1")
-        self.assertIn("files/", self.assertDrill(first, "works works works")["db2"]["local_files"])
+        self.assertIn("-files /srv/shop/files", self.assertDrill(first, "works works works")["db2"]["local_files"])
         self.assertFiles([first, third], ["row1"])
         change(FILES)
         self.assertFiles(three, ["row2"])

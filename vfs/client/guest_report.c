@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/limits.h"
 #include "base/sidecar.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_settings.h"
@@ -108,18 +107,18 @@ static bool send_to_database(const char *path, const char *text)
     const struct session_message m = {.kind = SESSION_REPORT,
                                       .text = {false, text, strlen(text)}};
     char marker[PATH_MAX + 16];
-    struct buf out;
+    uint8_t bytes[GUEST_LOG_BYTES + 64];
+    /* This buffer cannot grow, because a signal handler must not allocate. */
+    struct buf out = {.data = bytes, .cap = sizeof bytes, .max = sizeof bytes};
     int fd;
 
     sidecar_path(marker, sizeof marker, path, SIDECAR_SOCKET);
     if (guest_socket_connect(marker, &fd) != 0) {
         return false;
     }
-    buf_init(&out, TEXT_MAX);
     if (session_encode(&m, &out) == 0) {
         (void)send(fd, out.data, out.len, MSG_DONTWAIT | MSG_NOSIGNAL);
     }
-    buf_close(&out);
     close(fd);
     return true;
 }

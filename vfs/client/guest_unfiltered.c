@@ -14,6 +14,7 @@
 
 #include "vfs/client/guest_report.h"
 #include "vfs/client/guest_settings.h"
+#include "vfs/client/guest_stored.h"
 
 #define NAME_PREFIX "marmot-run-"
 #define REPLY_MS 2000
@@ -101,5 +102,6 @@ void guest_unfiltered_note_written(int directory, const char *name)
     if (trace != NULL && name != NULL && strcmp(name, trace) != 0) {
         trace_written(directory, name);
     }
+    guest_stored_note(directory, name);
     errno = error;
 }

@@ -26,8 +26,9 @@ socklen_t guest_unfiltered_address(const char *value, struct sockaddr_un *out);
  * does not run unfiltered. */
 bool guest_unfiltered_send(const char *text);
 
-/* The program opens a file for writing, or renames one. Records it for `marmot
- * doctor -run`, unless there is a filter to do so. Leaves errno unchanged. */
+/* The program opens a file for writing, or renames one. Samples it
+ * (guest_stored.h), and records it for `marmot doctor -run` unless there is a
+ * filter to do so. Leaves errno unchanged. */
 void guest_unfiltered_note_written(int directory, const char *name);
 
 /* Defined by libmarmot-preload.so, and NULL without it. libmarmot.so is loaded

@@ -107,9 +107,7 @@ static int run_supervisor(const struct application *a, int controller,
                       .has_several = singletons > 1,
                       .on_all_hosts = a->n_units > singletons,
                       .needs_no_role = singletons == 0,
-                      .has_containers = a->n_container_files > 0,
-                      .locals = a->locals,
-                      .n_locals = a->n_locals}};
+                      .has_containers = a->n_container_files > 0}};
     struct library_runner runner;
 
     if (a->forward != NULL) {

@@ -264,11 +264,8 @@ static int report(struct drill *d)
             printf("\nThe last log lines on %s:\n%s\n", h->label, h->log);
         }
         if (files[0] != '\0') {
-            printf(
-                "Note: %s has files that other hosts do not get: %s. Repeat "
-                "marmot connect with -singleton and -files DIR, or with -local "
-                "PATH.\n",
-                h->label, files);
+            printf("Note: %s has files that other hosts do not get: %s\n",
+                   h->label, files);
         }
     }
     if (has_passed(d) && d->count == 1) {

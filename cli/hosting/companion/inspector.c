@@ -526,6 +526,7 @@ void inspector_run(const struct inspection_order *order, struct findings *out)
         inspector_check_containers(&i);
     }
     inspector_ask_running(&i);
+    inspector_check_files(&i);
     out->version = i.is_incomplete || i.version == 0 ? 0 : i.version | 1;
     if (order->is_drill) {
         inspector_drill(&i);

@@ -11,7 +11,9 @@
  *   inspector_containers.c  images and running containers
  *   inspector_docker.c      what a project needs, and its other containers
  *   inspector_running.c     the questions about the running application
- *   inspector_drill.c       the test commit, local state and log lines */
+ *   inspector_services.c    reads the services for the next two
+ *   inspector_files.c       the files that other hosts do not get
+ *   inspector_drill.c       the test commit and log lines */
 #ifndef CLI_HOSTING_COMPANION_INSPECTOR_H
 #define CLI_HOSTING_COMPANION_INSPECTOR_H
 
@@ -81,6 +83,11 @@ void inspector_add_part(struct inspector *i, unsigned unit, const char *name,
 /* Call this after inspector_check_containers(). */
 void inspector_ask_running(struct inspector *i);
 
+/* Returns the services that can be read. With containers, that is slow. */
+const struct service *inspector_read_services(const struct inspector *i,
+                                              unsigned *count);
+
+void inspector_check_files(struct inspector *i);
 void inspector_drill(struct inspector *i);
 
 #endif

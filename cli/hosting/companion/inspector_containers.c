@@ -36,11 +36,6 @@
 /* A project can include files from other directories. */
 #define MEMO_S 900
 
-bool inspector_is_container(const struct unit *u)
-{
-    return compose_is_unit(u->name) || quadlet_is_unit(u);
-}
-
 static unsigned unit_of(const json_t *entry)
 {
     return (unsigned)json_integer_value(json_object_get(entry, "unit"));

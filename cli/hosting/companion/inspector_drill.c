@@ -14,39 +14,8 @@
 #include "cli/hosting/units/connected.h"
 #include "cli/hosting/units/local_state.h"
 #include "cli/hosting/units/proof.h"
-#include "hosting/systemd/drop_in.h"
 
 #define LOG_LINES "8"
-#define SECTION "[Service]\n"
-
-/* Returns the [Service] section that marmot connect has planned, which is the
- * last one of the drop-in. */
-static const char *settings_of(const char *drop_in)
-{
-    const char *last = "";
-
-    for (const char *at = drop_in; (at = strstr(at, SECTION)) != NULL; at++) {
-        last = at;
-    }
-    return last;
-}
-
-static bool read_service(const struct unit *u, struct compose **project,
-                         struct service *s)
-{
-    const char *drop_in =
-        kept(system_read_text(kept_format(UNIT_DROP_IN_FORMAT, u->name)));
-    struct container *c = NULL;
-
-    if (drop_in == NULL || !service_read(s, u) ||
-        (inspector_is_container(u) && !container_find(u, project, &c))) {
-        return false;
-    }
-    s->container = c;
-    s->settings = settings_of(drop_in);
-    s->is_wrapped = c != NULL || drop_in_is_wrapping(drop_in);
-    return true;
-}
 
 /* Keeps the last lines that fit, escaped. */
 static void keep_end(const char *text, char out[DRILL_LOG_BYTES])
@@ -196,42 +165,17 @@ static void test_commits(struct inspector *i, const struct service *services,
     }
 }
 
-static void list_local_state(struct inspector *i,
-                             const struct service *services, unsigned count)
-{
-    struct local_state found =
-        local_state_find(i->application, services, count);
-    struct strings parts = found.databases;
-
-    for (unsigned k = 0; k < found.directories.count; k++) {
-        strings_add(&parts, kept_format("%s in %s", found.names.items[k],
-                                        found.directories.items[k]));
-    }
-    snprintf(i->out->local_files, sizeof i->out->local_files, "%s",
-             strings_join(&parts, "; "));
-    escape_text(i->out->local_files, sizeof i->out->local_files);
-}
-
-/* A service that cannot be read has been reported as a problem. */
 void inspector_drill(struct inspector *i)
 {
     const struct application *a = i->application;
-    struct service *services = kept_alloc(a->n_units * sizeof *services);
-    struct compose *project = NULL;
-    unsigned count = 0;
+    unsigned count;
+    const struct service *services = inspector_read_services(i, &count);
 
-    for (unsigned k = 0; k < a->n_units; k++) {
-        if (unit_is(a->units[k].name, ".service") &&
-            !unit_is_template(a->units[k].name) &&
-            i->units[k].fragment[0] != '\0' &&
-            read_service(&i->units[k], &project, &services[count])) {
-            if (k == i->order->suspect || count == 0) {
-                keep_end(last_lines(i, &services[count]), i->out->drill.log);
-            }
-            count++;
+    for (unsigned k = 0; k < count; k++) {
+        if (k == 0 || services[k].unit == &i->units[i->order->suspect]) {
+            keep_end(last_lines(i, &services[k]), i->out->drill.log);
         }
     }
-    list_local_state(i, services, count);
     if (application_count_singletons(a) < a->n_units && count > 0 &&
         i->out->problem[0] == '\0') {
         test_commits(i, services, count);

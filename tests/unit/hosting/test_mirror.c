@@ -170,22 +170,28 @@ static void a_pipe_is_no_problem_and_replaces_its_file(void **state)
     sh(SAME "a b");
 }
 
-static void saved_pid_and_lock_files_need_no_attention(void **state)
+static void saved_logs_locks_and_empty_files_need_no_attention(void **state)
 {
     static const char *const uploads[] = {"echo report >b/x.lock",
-                                          "seq 9 >b/x.pid", "echo 4711 >b/x"};
+                                          "seq 9 >b/x.pid", "echo 4711 >b/x",
+                                          "printf 'a\\0\\n' >b/x_log"};
 
     (void)state;
     start(a);
     change("mkdir b/run && echo 4711 >b/run/app.pid && touch b/LOCK b/x.lock");
+    change("date >b/error_log && date >b/app.log.1 && touch b/emptied.png");
     sh(SAME "a b && grep -q 4711 b" SAVED "/*/run/app.pid");
     assert_string_equal(b->report.saved, "");
     for (size_t i = 0; i < sizeof uploads / sizeof *uploads; i++) {
         change(uploads[i]);
-        says(b->report.saved, "has files that the mirror lacks");
+        says(b->report.saved, "has files that the mirror lacks: x");
         change("rm b" SAVED "/*/x*");
         assert_string_equal(b->report.saved, "");
     }
+    change("date >b/000003.log.1");
+    says(b->report.saved, "lacks: 000003.log.1;");
+    change("for n in $(seq 50); do date >b/upload$n; done");
+    says(b->report.saved, ", ...; some may be outdated");
 }
 
 static void a_file_that_outgrows_the_limit_is_reported_everywhere(void **state)
@@ -629,7 +635,7 @@ int main(void)
         TEST(an_uploaded_sqlite_file_keeps_its_bytes),
         TEST(a_local_database_in_use_is_named_and_survives_a_crash),
         TEST(a_pipe_is_no_problem_and_replaces_its_file),
-        TEST(saved_pid_and_lock_files_need_no_attention),
+        TEST(saved_logs_locks_and_empty_files_need_no_attention),
         TEST(a_file_that_outgrows_the_limit_is_reported_everywhere),
         TEST(a_removed_exclusion_brings_the_files),
         TEST(an_existing_application_waits_for_an_import),

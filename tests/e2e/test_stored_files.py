@@ -1,0 +1,50 @@
+"""The node records samples of the files that a connected application writes."""
+
+import pathlib
+import tempfile
+
+import marmot
+import test_local_databases
+
+PROGRAM = """import os, sys
+os.chdir(sys.argv[1])
+for name in "cache/a", "app.log", "mirrored/a", "app.pid":
+    open(name, "w").close()
+open("read")
+open("a/relative", "w").close()
+open("link/behind", "w").close()
+os.close(os.open("b/exclusive", os.O_WRONLY | os.O_CREAT | os.O_EXCL))
+os.close(os.open("below", os.O_WRONLY | os.O_CREAT, dir_fd=os.open("c", os.O_RDONLY)))
+os.rename("cache/a", "d/renamed")
+"""
+
+
+class Samples(test_local_databases.Connected):
+    def make_tree(self, name):
+        """The library ignores /tmp."""
+        made = self.enterContext(tempfile.TemporaryDirectory(name, "marmot-", pathlib.Path.home()))
+        top = pathlib.Path(made).resolve()
+        for directory in *"abcd", "cache", "disk", "mirrored/.marmot-files":
+            (top / directory).mkdir(parents=True)
+        (top / "read").touch()
+        (top / "link").symlink_to("disk")
+        return top
+
+    def samples(self, top):
+        record = self.node.raft / "stored-files"
+        paths = record.read_bytes().decode().split("\0") if record.exists() else []
+        return {path.removeprefix(f"{top}/") for path in paths if path.startswith(f"{top}/")}
+
+    def test_written_files_are_sampled_with_and_without_the_library(self):
+        expected = {"a/relative", "disk/behind", "b/exclusive", "c/below", "d/renamed"}
+        for name, words in ("preloaded", []), ("supervised", test_local_databases.WITHOUT_LIBRARY):
+            # A hash of the path chooses the slot, so a sample can displace another one.
+            for _ in range(4):
+                top = self.make_tree(name)
+                command = marmot.MARMOT, "run", "--", *words, marmot.PYTHON, "-SB", "-c", PROGRAM, top
+                marmot.run(command, env=self.env).check_returncode()
+                self.assertBecomes(lambda top=top: "d/renamed" in self.samples(top), True)
+                self.assertLessEqual(self.samples(top), expected)
+                if self.samples(top) == expected:
+                    break
+            self.assertEqual(self.samples(top), expected)

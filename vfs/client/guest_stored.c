@@ -1,0 +1,107 @@
+/* Most calls only hash the name. In each period, a process examines a name
+ * once, and at most a few names of each directory. Directories share a fixed
+ * number of counters, which bounds the cost for a program that creates a
+ * directory for each file. */
+#include "vfs/client/guest_stored.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include "base/clock.h"
+#include "base/connected_paths.h"
+#include "base/local_files.h"
+#include "base/stored_record.h"
+#include "vfs/client/guest_report.h"
+#include "vfs/client/guest_settings.h"
+
+#define PERIOD_MS 60000u
+#define RECENT 256u
+#define COUNTERS 32u
+#define SAMPLES_MAX 8u /* For each counter and period. */
+
+static bool is_due(int directory, const char *name, const char *last)
+{
+    static _Atomic uint64_t recent[RECENT], counters[COUNTERS];
+    uint64_t period = clock_ms() / PERIOD_MS, first = period * SAMPLES_MAX;
+    uint64_t parent = XXH64(name, (size_t)(last - name), (uint64_t)directory);
+    uint64_t hash = XXH64(last, strlen(last), parent);
+    uint64_t count = counters[parent % COUNTERS];
+
+    if (count >= first + SAMPLES_MAX ||
+        atomic_exchange(&recent[hash % RECENT], hash + period) ==
+            hash + period ||
+        local_files_is_disposable(name)) {
+        return false;
+    }
+    counters[parent % COUNTERS] = (count > first ? count : first) + 1;
+    return true;
+}
+
+/* Resolves the links in the file's directory, as this program sees them. */
+static bool resolve(int directory, const char *name, const char *last,
+                    char path[STORED_SLOT_BYTES])
+{
+    char link[32];
+    ssize_t len;
+    int fd;
+
+    if (snprintf(path, STORED_SLOT_BYTES, "%.*s.", (int)(last - name), name) >=
+            STORED_SLOT_BYTES ||
+        (fd = (int)syscall(SYS_openat, directory, path,
+                           O_PATH | O_DIRECTORY | O_CLOEXEC)) < 0) {
+        return false;
+    }
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    len = readlink(link, path, STORED_SLOT_BYTES);
+    (void)syscall(SYS_close, fd);
+    if (len <= 0 || (size_t)len + strlen(last) + 2 > STORED_SLOT_BYTES) {
+        return false;
+    }
+    snprintf(len > 1 ? path + len : path, strlen(last) + 2, "/%s", last);
+    return true;
+}
+
+/* Any connected path leads to the application's node. */
+__attribute__((noinline)) static void send_sample(int directory,
+                                                  const char *name,
+                                                  const char *last)
+{
+    char text[sizeof STORED_REPORT + STORED_SLOT_BYTES];
+    char *path = stpcpy(text, STORED_REPORT), entry[PATH_MAX];
+    const char *list = guest_settings_paths();
+
+    if (resolve(directory, name, last, path) &&
+        !local_files_is_disposable(path) && !local_files_is_exempt(path)) {
+        while (connected_paths_next(&list, entry) &&
+               !guest_report_send(entry, text)) {
+        }
+    }
+}
+
+/* The files of marmot exec are the administrator's. A signal handler may open a
+ * file on a small stack. */
+void guest_stored_note(int directory, const char *name)
+{
+    int error = errno;
+    const char *last;
+    stack_t stack;
+
+    if (name == NULL || guest_settings_paths() == NULL ||
+        guest_settings_shows_local()) {
+        return;
+    }
+    last = strrchr(name, '/');
+    last = last != NULL ? last + 1 : name;
+    if (is_due(directory, name, last) && sigaltstack(NULL, &stack) == 0 &&
+        (stack.ss_flags & SS_ONSTACK) == 0) {
+        send_sample(directory, name, last);
+    }
+    errno = error;
+}
