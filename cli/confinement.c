@@ -230,15 +230,16 @@ const char *confinement_remedy(const char *label)
     return text;
 }
 
-/* The kernel's lines are in the journal, unless auditd takes them. */
+/* The kernel logs a denial itself, unless the journal or auditd takes it. */
 void confinement_denials(const char *label, pid_t pid,
                          char out[CONFINEMENT_TEXT_BYTES])
 {
     static char shell[] = "/bin/sh", flag[] = "-c";
     static char script[] =
         "PATH=/usr/bin:/bin; journalctl --sync; t=$(($(date +%s) - $0)); {"
-        " journalctl -q -o cat -S @$t _TRANSPORT=kernel _TRANSPORT=audit;"
-        " tail -n 5000 /var/log/audit/audit.log | awk -F '[(.]' \"\\$2 >= $t\";"
+        " journalctl -q -o cat -S @$t _TRANSPORT=audit;"
+        " { dmesg -t; tail -n 5000 /var/log/audit/audit.log; } |"
+        " awk -F '[(.]' \"\\$2 >= $t\";"
         "} | grep -E 'apparmor=\"DENIED\"|avc: +denied.*permissive=0' |"
         " grep -F -m 4 -e \"$1\"";
     char age_s[24], subject[LABEL_BYTES + 16] = "container\ndocker-default";

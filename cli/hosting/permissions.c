@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cli/confinement.h"
+#include "cli/hosting/host/install.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/paths/app_path.h"
 #include "cli/hosting/units/connected.h"
@@ -241,11 +243,20 @@ static bool update_directories(const struct account *node,
            set_directory(app_path_own_directory(), node, mode);
 }
 
+/* A copied file has the SELinux type of its directory, and confined programs
+ * load only files with the type of a library. */
+static bool label_release(void)
+{
+    return !confinement_has_selinux() || install_has_package() ||
+           system_run(NULL, WORDS("restorecon", "-R", INSTALL_PREFIX));
+}
+
 bool permissions_update(const struct account *user)
 {
     const struct connected *first = connected_list();
     struct strings service_users = {0};
-    bool done = find_service_users(first, user, &service_users) &&
+    bool done = label_release() &&
+                find_service_users(first, user, &service_users) &&
                 close_secrets(user, &service_users) &&
                 update_directories(user, first != NULL, &service_users);
 

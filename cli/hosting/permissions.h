@@ -11,8 +11,9 @@
 #include "hosting/systemd/system.h"
 
 /* Creates the node's directories for `user`, and gives all files the
- * permissions that suit the connected applications. Warns if other users could
- * read a secret. Prints the reason for false. */
+ * permissions that suit the connected applications. That includes SELinux's
+ * labels. Warns if other users could read a secret. Prints the reason for
+ * false. */
 bool permissions_update(const struct account *user);
 
 /* Removes the file in /etc/tmpfiles.d. */
