@@ -169,6 +169,17 @@ class AppArmor(Service, Machine):
         self.assertIn("libmarmot-preload.so", self.assertDoctorTries(False))
         self.confine(said.split("add the line '")[1].split("'")[0])
 
+    def test_status_quotes_a_denial_that_comes_after_connect(self):
+        self.start_machine(self.module, is_alone=True)
+        self.confine('include if exists "/opt/marmot/share/marmot/apparmor"')
+        self.init_alone("shop")
+        self.vm.type(f"apparmor_parser -r /etc/apparmor.d/shop; {AS_SHOP} {COMMAND} old; {CONNECT}")
+        self.confine()
+        self.vm.type("systemctl restart shop")
+        said = "the kernel reports: .*DENIED.*libmarmot-preload.so"
+        self.vm.type(f"until journalctl -u marmot-companion-shop | grep -q '{said}'; do sleep 2; done")
+        self.assertIn("the AppArmor profile shop", self.vm.type("marmot status -all; :"))
+
 
 class SELinux(Service, Machine):
     module, label, denial = "selinux", ":httpd_t:", "avc: +denied.*:httpd_t:"

@@ -163,6 +163,14 @@ class Singleton(Drills):
         self.assertIsNot(self.active(three, "notes"), first)
         self.assertRows(three, self.client, DATABASE, ROWS)
 
+    def test_a_further_process_with_sqlite_but_without_marmot_is_reported(self):
+        active, _, _ = three = self.start()
+        enter = "echo 0 >/sys/fs/cgroup/system.slice/worker.service/cgroup.procs"
+        active.type(f"({enter}; exec python3 -c 'import signal, sqlite3; signal.pause()') &>/dev/null & :")
+        self.assertReported(active, "a process of worker.service uses SQLite without Marmot's library")
+        active.type("kill $!")
+        self.assertHealthy(three)
+
     def test_a_separate_job_or_worker_does_not_make_a_standby_serve(self):
         three = self.start()
         second = three[1]

@@ -11,6 +11,7 @@
  *   inspector_containers.c  images and running containers
  *   inspector_docker.c      what a project needs, and its other containers
  *   inspector_running.c     the questions about the running application
+ *   inspector_processes.c   the library and the label of each process
  *   inspector_services.c    reads the services for the next two
  *   inspector_files.c       the files that other hosts do not get
  *   inspector_drill.c       the test commit and log lines */
@@ -82,6 +83,9 @@ void inspector_add_part(struct inspector *i, unsigned unit, const char *name,
                         const char *cgroup);
 /* Call this after inspector_check_containers(). */
 void inspector_ask_running(struct inspector *i);
+
+bool inspector_check_processes(const struct inspector *i,
+                               const struct running_part *p);
 
 /* Returns the services that can be read. With containers, that is slow. */
 const struct service *inspector_read_services(const struct inspector *i,

@@ -9,7 +9,9 @@
  *    inspection cannot tell.
  * 2. Does all of it stay up? The companion watches the units
  *    (hosting/companion/unit_watch.h), and inspector_docker.c the containers
- *    that have no unit. */
+ *    that have no unit.
+ * 3. Does every process have Marmot, and its security label? See
+ *    inspector_processes.c. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -143,6 +145,11 @@ void inspector_ask_running(struct inspector *i)
         if (strcmp(u->active, "active") == 0 && u->cgroup[0] != '\0' &&
             unit_is(u->name, ".service") && !compose_is_unit(u->name)) {
             inspector_add_part(i, k, u->name, u->cgroup);
+        }
+    }
+    for (const struct running_part *p = i->parts; p != NULL; p = p->next) {
+        if (!inspector_check_processes(i, p)) {
+            inspector_refute(i);
         }
     }
     if (i->parts != NULL) {

@@ -3,6 +3,7 @@
 
 #include "cli/hosting/companion/inspector.h"
 #include "cli/hosting/units/compose.h"
+#include "cli/hosting/units/confined.h"
 #include "cli/hosting/units/quadlet.h"
 #include "hosting/systemd/drop_in.h"
 
@@ -26,7 +27,7 @@ static const char *settings_of(const char *drop_in)
 }
 
 static bool read_service(const struct unit *u, struct compose **project,
-                         struct service *s)
+                         struct service *s, bool is_drill)
 {
     const char *drop_in =
         kept(system_read_text(kept_format(UNIT_DROP_IN_FORMAT, u->name)));
@@ -37,6 +38,7 @@ static bool read_service(const struct unit *u, struct compose **project,
         return false;
     }
     s->container = c;
+    s->label = is_drill ? confined_label(s) : NULL;
     s->settings = settings_of(drop_in);
     s->is_wrapped = c != NULL || drop_in_is_wrapping(drop_in);
     return true;
@@ -55,7 +57,8 @@ const struct service *inspector_read_services(const struct inspector *i,
         *count += unit_is(a->units[k].name, ".service") &&
                   !unit_is_template(a->units[k].name) &&
                   i->units[k].fragment[0] != '\0' &&
-                  read_service(&i->units[k], &project, &services[*count]);
+                  read_service(&i->units[k], &project, &services[*count],
+                               i->order->is_drill);
     }
     return services;
 }

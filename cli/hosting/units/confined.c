@@ -7,6 +7,7 @@
 #include "base/output.h"
 #include "base/program_file.h"
 #include "cli/confinement.h"
+#include "cli/hosting/units/processes.h"
 #include "hosting/systemd/drop_in.h"
 
 #define REMEDY                                                            \
@@ -84,15 +85,21 @@ bool confined_check_wrapping(const struct service *s)
 /* The policy may refuse a transition because marmot run sets no_new_privs. The
  * kernel then starts the program in the domain of its parent. */
 bool confined_check_processes(const struct service *s,
-                              const struct strings *pids)
+                              const struct unit *running)
 {
-    const char *own = may_lose_label(s) ? confined_own_label(s) : NULL;
+    struct strings pids;
+    const char *own;
 
-    for (unsigned i = 0; may_lose_label(s) && i < pids->count; i++) {
-        const char *link = kept_format("/proc/%s/exe", pids->items[i]);
+    if (!may_lose_label(s) || running->cgroup[0] == '\0') {
+        return true;
+    }
+    own = confined_own_label(s);
+    pids = processes_in_cgroup(running->cgroup);
+    for (unsigned i = 0; i < pids.count; i++) {
+        const char *link = kept_format("/proc/%s/exe", pids.items[i]);
         char program[PATH_MAX] = "", wanted[LABEL_BYTES], label[LABEL_BYTES];
 
-        if (!confinement_of_process(atoi(pids->items[i]), label) &&
+        if (!confinement_of_process(atoi(pids.items[i]), label) &&
             readlink(link, program, sizeof program - 1) > 0 &&
             strstr(program, "/bin/marmot") == NULL &&
             strstr(program, "/systemd/") == NULL &&

@@ -14,9 +14,9 @@ const char *confined_label(const struct service *s);
 /* Fails if marmot run is certain to cost the service its SELinux domain. */
 bool confined_check_wrapping(const struct service *s);
 
-/* Fails if it has cost one of the service's processes its domain. */
+/* Fails if it has cost a process of `running` its domain. */
 bool confined_check_processes(const struct service *s,
-                              const struct strings *pids);
+                              const struct unit *running);
 
 /* After a failure, prints what the kernel has denied to `label` since process
  * `pid` began, and the remedy. Prints nothing for NULL. */

@@ -361,7 +361,8 @@ bool service_check_running(const struct service *s)
     const struct unit *u = unit_read(s->name);
     const char *maps;
 
-    if (u == NULL || !check_scope(s, processes_find_scope(u))) {
+    if (u == NULL || !check_scope(s, processes_find_scope(u)) ||
+        !confined_check_processes(s, u)) {
         return false;
     }
     maps = kept(system_read_text(kept_format("/proc/%s/maps", u->pid)));
