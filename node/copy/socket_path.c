@@ -121,7 +121,7 @@ static int open_own(const char *path, struct stat *st)
 
 /* A socket in -socket-dir lacks the protection of the database's directories.
  * It is therefore closed to the group or to others if one of them is. */
-static void close_like_directories(int fd, const char *marker)
+static mode_t closed_by_directories(const char *marker)
 {
     char path[PATH_MAX];
     mode_t closed = 0;
@@ -134,10 +134,7 @@ static void close_like_directories(int fd, const char *marker)
             closed |= S_IRWXO | ((st.st_mode & S_IXGRP) == 0 ? S_IRWXG : 0);
         }
     }
-    snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
-    if (fstat(fd, &st) == 0 && (st.st_mode & closed) != 0) {
-        (void)chmod(path, st.st_mode & ~closed & ACCESSPERMS);
-    }
+    return closed;
 }
 
 /* Whoever may read the database may connect, and is told there what else it may
@@ -149,23 +146,24 @@ static void share_file(const char *path, const char *marker, const char *like)
     const char *folder;
     struct stat st, in;
     int fd = open_own(path, &st);
+    mode_t closed;
     bool is_socket;
 
     if (fd < 0) {
         return;
     }
     is_socket = S_ISSOCK(st.st_mode);
-    if (rights_copy(fd, like,
-                    is_socket ? RIGHTS_OF_READERS : RIGHTS_OF_WRITERS) != 0) {
+    closed =
+        is_socket && socket_dir != NULL ? closed_by_directories(marker) : 0;
+    if (rights_copy_except(fd, like,
+                           is_socket ? RIGHTS_OF_READERS : RIGHTS_OF_WRITERS,
+                           closed) != 0) {
         snprintf(copy, sizeof copy, "%s", marker);
         folder = dirname(copy);
         if (is_socket ||
             (stat(folder, &in) == 0 && (in.st_mode & S_ISVTX) == 0)) {
-            (void)rights_copy(fd, folder, RIGHTS_OF_WRITERS);
+            (void)rights_copy_except(fd, folder, RIGHTS_OF_WRITERS, closed);
         }
-    }
-    if (is_socket && socket_dir != NULL) {
-        close_like_directories(fd, marker);
     }
     close(fd);
 }

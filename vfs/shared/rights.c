@@ -262,15 +262,26 @@ static unsigned becomes(unsigned may, enum rights_as as)
     }
 }
 
-int rights_copy(int fd, const char *path, enum rights_as as)
+int rights_copy_except(int fd, const char *path, enum rights_as as,
+                       mode_t closed)
 {
     struct access a;
     int rv = look(path, &a);
 
     for (unsigned i = 0; rv == 0 && i < a.n; i++) {
-        a.list.entries[i].may = (uint16_t)becomes(a.list.entries[i].may, as);
+        struct entry *e = &a.list.entries[i];
+        mode_t part = e->tag == THE_OWNER ? S_IRWXU
+                      : e->tag == OTHERS  ? S_IRWXO
+                                          : S_IRWXG;
+
+        e->may = (closed & part) != 0 ? 0 : (uint16_t)becomes(e->may, as);
     }
     return rv == 0 ? give(fd, &a, as != RIGHTS_WITHOUT_CHOWN) : rv;
+}
+
+int rights_copy(int fd, const char *path, enum rights_as as)
+{
+    return rights_copy_except(fd, path, as, 0);
 }
 
 /* Sets the owner's and others' part of `mode`, and gives the group's part to

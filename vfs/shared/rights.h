@@ -39,6 +39,10 @@ enum rights_as {
 
 /* Those of the file at `path`, with its access list. */
 int rights_copy(int fd, const char *path, enum rights_as as);
+/* The same, but others get nothing if `closed` has S_IRWXO, and neither do
+ * groups and named users if it has S_IRWXG. */
+int rights_copy_except(int fd, const char *path, enum rights_as as,
+                       mode_t closed);
 
 /* `mode`, and the owner and group of `like`. */
 int rights_give(int fd, const struct stat *like, mode_t mode);
