@@ -46,6 +46,8 @@
 #include "vfs/client/guest_report.h"
 #include "vfs/client/guest_settings.h"
 #include "vfs/client/guest_sqlite.h"
+#include "vfs/client/guest_unopened.h"
+#include "vfs/client/guest_uri.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
 #include "vfs/shared/path.h"
@@ -406,7 +408,12 @@ static int classify(struct open_request *r)
           caller_enter(&r->caller))) {
         return classify_from_outside(r);
     }
-    if (belongs(r->name, r->base, &r->region, &found)) {
+    if (reads && guest_uri_is_unparsed(r->name)) {
+        char why[UNOPENED_WHY_BYTES];
+
+        guest_uri_report(r->name, program_of(r->tid), why);
+        what = -EISDIR;
+    } else if (belongs(r->name, r->base, &r->region, &found)) {
         r->hosted = unlocked_is_hosted(r->base);
         what = reads || r->hosted ? SYSCALL_DONE : SYSCALL_PASS;
         /* After EACCES, SQLite opens the file read-only. */
@@ -469,7 +476,7 @@ static bool is_unrelated(const struct open_request *r)
 
     return !ends_in(r->name, "-wal") && !ends_in(r->name, "-shm") &&
            !ends_in(r->name, "-journal") && !settings_may_refuse(r) &&
-           caller_has_our_root(r->tid) &&
+           !guest_uri_is_unparsed(r->name) && caller_has_our_root(r->tid) &&
            lstat(directory_socket(r->name, name), &st) != 0 &&
            errno == ENOENT && has_no_symlink(r->name) &&
            managed_is_unrelated(r->name);

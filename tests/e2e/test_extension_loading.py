@@ -178,6 +178,18 @@ Connection(sys.argv[2], lib).run("CREATE TABLE t(a)")
         self.assertBecomes(lambda: node.log().count("took a URI with vfs=marmot"), 3)
         self.assertNoSuchFile(node)
 
+    def test_a_static_program_under_marmot_run_is_refused(self):
+        node = self.rows_cluster(1)[1]
+        source, built = node.folder / "opens.c", node.folder / "opens"
+        source.write_text(COMPILED_IN)
+        subprocess.run(["gcc", "-static", "-o", built, source, "-l:libsqlite3.a", "-lm"],
+                       check=True, capture_output=True)
+        for name in self.names(node):
+            done = marmot.run([marmot.MARMOT, "run", "--", built, node.folder, name])
+            self.assertEqual(done.returncode, 14, done.stdout)
+        node.wait_log("took a URI with vfs=marmot")
+        self.assertNoSuchFile(node)
+
     def test_earlier_commits_are_pointed_out(self):
         node = self.rows_cluster(1)[1]
         name = self.names(node)[0]
