@@ -50,9 +50,7 @@ function connect(path, Database, options) {
       );
     }
     // The default of node:sqlite is 0, which fails whenever another host writes.
-    if (options?.timeout === undefined) {
-      db.exec(`PRAGMA busy_timeout = ${BUSY_TIMEOUT_MS}`);
-    }
+    db.exec(`PRAGMA busy_timeout = ${Number(options?.timeout ?? BUSY_TIMEOUT_MS)}`);
   } catch (error) {
     db.close();
     throw error;
