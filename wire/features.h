@@ -66,7 +66,8 @@
 /* The node reads CHANGE_CHMOD and snapshots of version 10. */
 #define FEATURE_CHMOD (UINT64_C(1) << 21)
 
-/* The node reads ENTRY_FOLLOWER_TOKEN and snapshots of version 11. */
+/* The node reads ENTRY_FOLLOWER_TOKEN, ENTRY_ROLE_MOVE and snapshots of
+ * version 11. */
 #define FEATURE_FOLLOWERS (UINT64_C(1) << 22)
 
 /* Every peer has these, because release 1.2.0 does. */
