@@ -7,6 +7,7 @@ import os
 import shlex
 
 import hosts
+import manual
 import route
 import virtual_host
 from application_route import ApplicationRoute, fetch
@@ -171,7 +172,8 @@ class AppArmor(Service, Machine):
 
     def test_status_quotes_a_denial_that_comes_after_connect(self):
         self.start_machine(self.module, is_alone=True)
-        self.confine('include if exists "/opt/marmot/share/marmot/apparmor"')
+        (rules,) = manual.blocks("apparmor")["SECURITY-MODULES.md#apparmor"]
+        self.confine(rules)
         self.init_alone("shop")
         self.vm.type(f"apparmor_parser -r /etc/apparmor.d/shop; {AS_SHOP} {COMMAND} old; {CONNECT}")
         self.confine()
@@ -191,7 +193,9 @@ class SELinux(Service, Machine):
 
     def follow_remedy(self, said):
         self.assertIn("semodule -i", self.assertDoctorTries(False))
-        self.vm.type(said.split("Marmot, run ")[1].split(",")[0] + " && sync && systemctl restart marmot")
+        (step,) = manual.steps("SECURITY-MODULES.md#selinux")
+        self.assertIn(" && ".join(step.commands[:2]), said)
+        self.vm.type(" && ".join([*step.commands, "sync"]))
         self.assertIn(":marmot_t:", self.vm.type("cat /proc/$(systemctl show --value -p MainPID marmot)/attr/current"))
 
     def check_active(self):
