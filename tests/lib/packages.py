@@ -94,6 +94,15 @@ class Installed:
             self.node(driver, plain, link)
         self.assertSees(cluster[3], [(8,)], "SELECT count(*) FROM rows")
 
+    def test_python_takes_a_uri(self):
+        uri = f"file:{self.rows_cluster(1)[1].path()}"
+        insert = "marmot_sqlite.connect(path, uri=True).executescript('INSERT INTO rows VALUES(1, 1)')"
+        self.python(insert, uri)
+        with self.assertRaisesRegex(AssertionError, "readonly database"):
+            self.python(insert, f"{uri}?mode=ro#end")
+        with self.assertRaisesRegex(AssertionError, "local.db is not managed"):
+            self.python(insert, "file:local.db?vfs=unix")
+
     def test_node_has_a_busy_timeout_unless_the_caller_chooses_one(self):
         path = self.rows_cluster(1)[1].path()
         script = """for (const options of [undefined, {timeout: 0}, {timeout: 70}])

@@ -44,14 +44,17 @@ def load() -> None:
 
 
 def connect(path: str | bytes | os.PathLike[Any], **options: Any) -> sqlite3.Connection:
-    """Call load(), and open the replicated database at a plain path.
+    """Call load(), and open a replicated database.
 
-    The options are those of sqlite3.connect(), except uri. Raises
-    sqlite3.OperationalError unless a node manages the file.
+    The options are those of sqlite3.connect(). Raises sqlite3.OperationalError
+    unless a node manages the file.
     """
     load()
-    absolute = pathlib.Path(os.fsdecode(path)).absolute()
-    uri = f"{absolute.as_uri()}?vfs=marmot"
+    name = os.fsdecode(path)
+    if not (options.pop("uri", False) and name.startswith("file:")):
+        name = pathlib.Path(name).absolute().as_uri()
+    name = name.partition("#")[0]
+    uri = f"{name}{'&' if '?' in name else '?'}vfs=marmot"
     connection: sqlite3.Connection = sqlite3.connect(uri, uri=True, **options)
     return connection
 
