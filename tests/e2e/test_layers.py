@@ -7,7 +7,7 @@ import unittest
 
 import marmot
 
-FEATURES = ("archive", "changes", "hosting")
+FEATURES = ("archive", "changes", "follow", "hosting")
 
 
 class Planted(unittest.TestCase):

@@ -4,7 +4,7 @@ import pathlib
 import tempfile
 
 import marmot
-import test_local_databases
+from connected import WITHOUT_LIBRARY, Connected
 
 PROGRAM = """import os, sys
 os.chdir(sys.argv[1])
@@ -19,7 +19,7 @@ os.rename("cache/a", "d/renamed")
 """
 
 
-class Samples(test_local_databases.Connected):
+class Samples(Connected):
     def make_tree(self, name):
         """The library ignores /tmp."""
         made = self.enterContext(tempfile.TemporaryDirectory(name, "marmot-", pathlib.Path.home()))
@@ -37,7 +37,7 @@ class Samples(test_local_databases.Connected):
 
     def test_written_files_are_sampled_with_and_without_the_library(self):
         expected = {"a/relative", "disk/behind", "b/exclusive", "c/below", "d/renamed"}
-        for name, words in ("preloaded", []), ("supervised", test_local_databases.WITHOUT_LIBRARY):
+        for name, words in ("preloaded", []), ("supervised", WITHOUT_LIBRARY):
             # A hash of the path chooses the slot, so a sample can displace another one.
             for _ in range(4):
                 top = self.make_tree(name)
