@@ -9,10 +9,15 @@
 /* Of a busy machine, beyond two heartbeats. */
 #define GRACE_MS 100u
 
+static bool is_silent(const struct groups *g, const struct member *m)
+{
+    return transport_silent_ms(g->transport, m->id) >
+           2 * (uint64_t)g->options.heartbeat_ms + GRACE_MS;
+}
+
 static bool heard_lately(const struct groups *g, const struct member *m)
 {
-    return m->ready && transport_silent_ms(g->transport, m->id) <=
-                           2 * (uint64_t)g->options.heartbeat_ms + GRACE_MS;
+    return m->ready && !is_silent(g, m);
 }
 
 static bool votes(const struct groups *g, unsigned group,
@@ -189,6 +194,8 @@ static size_t describe(const struct groups *g, const struct member *m,
     } else if (silent == UINT64_MAX) {
         n = snprintf(out, size,
                      ", %s has not connected since this node started", name);
+    } else if (!is_silent(g, m)) {
+        n = snprintf(out, size, ", %s is not connected", name);
     } else {
         n = snprintf(out, size, ", %s silent for %" PRIu64 ".%" PRIu64 " s",
                      name, silent / 1000, silent % 1000 / 100);
