@@ -3,7 +3,8 @@
  * requested. The holder's reports show whether it had a fault, and when the
  * program stopped and began to work. No entry has a date, so the time and the
  * pause come from this node's clocks, and a node that reads an old part of the
- * log records nothing.
+ * log records nothing. If it was running at the time, it logs the move once
+ * shard 0 has another node's record.
  *
  * Each node then proposes its record until shard 0 has it, and again when the
  * pause is known. The first proposal counts. While a member runs an earlier
@@ -34,6 +35,33 @@ static bool is_recent(const struct node *n, const struct role *r,
                 SINGLETON_LEASE_US);
 }
 
+static void log_move(struct role *r, const struct role_move *h)
+{
+    r->history.logged = h->generation;
+    if (role_move_is_takeover(h)) {
+        log_warn("takeover",
+                 "db=%s node=%" PRIu64 " former=%" PRIu64 " cause=%s", h->name,
+                 h->to, h->from, role_move_cause_name(h->cause));
+    } else {
+        log_info("switchover", "db=%s node=%" PRIu64 " former=%" PRIu64,
+                 h->name, h->to, h->from);
+    }
+}
+
+static void log_missed_moves(const struct node *n, struct role *r)
+{
+    const struct role_moves *stored = &n->group[0].machine.role_moves;
+
+    for (unsigned i = 0; i < stored->count; i++) {
+        const struct role_move *h = &stored->all[i];
+
+        if (uuid_equal(&h->db, &r->db) && h->generation > r->history.logged &&
+            h->generation <= r->state.generation) {
+            log_move(r, h);
+        }
+    }
+}
+
 static void record(struct role *r, const struct singleton *next)
 {
     struct role_move *h = &r->history.last;
@@ -52,14 +80,7 @@ static void record(struct role *r, const struct singleton *next)
     }
     memcpy(h->name, r->name, sizeof h->name);
     role_moves_add(&r->history.unstored, h);
-    if (role_move_is_takeover(h)) {
-        log_warn("takeover",
-                 "db=%s node=%" PRIu64 " former=%" PRIu64 " cause=%s", h->name,
-                 h->to, h->from, role_move_cause_name(h->cause));
-    } else {
-        log_info("switchover", "db=%s node=%" PRIu64 " former=%" PRIu64,
-                 h->name, h->to, h->from);
-    }
+    log_move(r, h);
 }
 
 static void note_generation(struct node *n, struct role *r,
@@ -69,6 +90,10 @@ static void note_generation(struct node *n, struct role *r,
 
     h->last.to = 0;
     h->works = false;
+    if (r->state.version == 0 || !n->group[r->shard].caught_up ||
+        next->generation < h->logged) {
+        h->logged = next->generation;
+    }
     if (!singleton_is_used(next)) {
         h->holder = h->worked_us = 0;
     } else if (next->instance % 2 == 0 || maintenance_is_on(next)) {
@@ -78,6 +103,7 @@ static void note_generation(struct node *n, struct role *r,
             h->worked_us = 0;
         } else if (h->holder != 0 && h->holder != next->node &&
                    is_recent(n, r, next)) {
+            log_missed_moves(n, r);
             record(r, next);
         }
         h->holder = next->node;
@@ -166,6 +192,9 @@ void role_history_tick(struct node *n, struct role *r)
     struct role_moves *list = &r->history.unstored;
     unsigned left = 0;
 
+    if (n->groups != NULL) {
+        log_missed_moves(n, r);
+    }
     if (list->count == 0 || !features_enabled(n, FEATURE_FOLLOWERS)) {
         return;
     }

@@ -18,6 +18,7 @@ struct role_history {
     uint64_t worked_us;    /* The program last worked then; 0 if unknown. */
     struct role_move last; /* Its pause goes on if its `to` is not 0. */
     struct role_moves unstored; /* Shard 0 may lack these. */
+    uint64_t logged; /* No move up to this generation needs a log line. */
 };
 
 /* Call this before `next` replaces r->state. */
@@ -27,7 +28,8 @@ void role_history_note_state(struct node *n, struct role *r,
 void role_history_note_report(struct node *n, struct role *r, uint64_t id,
                               const struct singleton_report *report);
 
-/* Call once a second. Proposes the moves that shard 0 lacks. */
+/* Call once a second. Logs the moves that this node has missed, and proposes
+ * those that shard 0 lacks. */
 void role_history_tick(struct node *n, struct role *r);
 
 /* Calls `each` for the last ROLE_MOVES_MAX of all roles, newest first. */

@@ -247,7 +247,7 @@ bool roles_unavailable(const struct node *n, unsigned shard, char *why,
                                 : "cannot reach a majority");
         }
     } else if (!features_have_base(n)) {
-        snprintf(why, size, "the cluster has not enabled singletons yet");
+        snprintf(why, size, "the cluster is still starting");
     } else {
         return false;
     }

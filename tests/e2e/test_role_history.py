@@ -1,5 +1,6 @@
 """The history of takeovers and switchovers, in status and in the log."""
 
+import signal
 import time
 import unittest
 
@@ -63,11 +64,23 @@ class History(Case):
         cluster.start()
         for node in cluster.nodes:
             self.assertBecomes(lambda node=node: history(node), moves)
+        self.assertNotIn(" W takeover ", cluster[3].log())
 
     def test_a_program_that_exits_is_a_takeover(self):
         cluster = self.rows_cluster(3)
         self.supervise(cluster, cluster[1], cluster[2])[1].process.terminate()
         self.assertBecomes(lambda: history(cluster[3]), [("takeover", "stopped", 1, 2, True)])
+        self.assertBecomes(lambda: "not reporting" in pane.command("status", node=cluster[1]).stdout, True)
+
+    def test_a_frozen_holder_logs_the_takeover_afterwards(self):
+        cluster = self.rows_cluster(3)
+        self.supervise(cluster, cluster[1], cluster[2])
+        cluster[1].process.send_signal(signal.SIGSTOP)
+        self.addCleanup(cluster[1].process.send_signal, signal.SIGCONT)
+        self.assertBecomes(lambda: history(cluster[3]), [("takeover", "lost", 1, 2, True)])
+        cluster[1].process.send_signal(signal.SIGCONT)
+        for node in cluster.nodes:
+            self.assertBecomes(lambda node=node: node.log().count(" W takeover db=main node=2 former=1 cause=lost\n"), 1)
 
     def test_a_program_that_never_works_is_a_takeover_without_a_known_pause(self):
         cluster = self.rows_cluster(3)
