@@ -99,9 +99,13 @@ int verify_open(struct node *n, const char *name, void (*wake)(void *arg),
         snprintf(why, size, "this node has no database %s", name);
         return ERR_NOT_FOUND;
     }
-    if (db->m == NULL || n->groups == NULL || n->stopping) {
+    if (db->m == NULL || db->m->page_size == 0 || n->groups == NULL ||
+        n->stopping) {
         snprintf(why, size, "database %s is %s: check marmot status", name,
-                 n->stopping ? "being closed" : database_state(db));
+                 n->stopping ? "being closed"
+                 : db->m != NULL && db->m->page_size == 0
+                     ? database_why_no_snapshot(db)
+                     : database_state(db));
         return ERR_BUSY;
     }
     v = calloc(1, sizeof *v);

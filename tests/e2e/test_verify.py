@@ -48,6 +48,7 @@ class Verify(Case):
         self.assertEqual(done.returncode, 0, done.stdout)
         self.assertTrue(marmot.eventually(
             lambda: command("verify", node=cluster[1]).returncode == 0))
+        self.assertIn("other is empty", command("verify", "other", node=cluster[1]).stdout)
 
     def verified(self, node, expected):
         """{node: its answer}, after the exit status was compared."""
