@@ -291,7 +291,7 @@ static void list_database(void *arg, const struct pane_database *d)
 {
     struct status *status = arg;
     json_t *rows =
-        listing_admit(&status->databases, d->name, database_grade(d));
+        listing_admit(&status->databases, d->name, d->path, database_grade(d));
 
     if (rows == NULL) {
         return;
@@ -345,7 +345,7 @@ static void add_sink(void *arg, const struct pane_sink *k)
 {
     struct status *status = arg;
     json_t *rows =
-        listing_admit(&status->sinks, k->db,
+        listing_admit(&status->sinks, k->db, NULL,
                       sink_has_problem(k) ? GRADE_UNHEALTHY : GRADE_HEALTHY);
 
     if (rows == NULL) {

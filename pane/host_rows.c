@@ -153,6 +153,7 @@ struct instance {
     const json_t *peer;
     const json_t *report; /* It is the host's entry in the application. */
     const json_t *role;   /* It is an element of `singletons`. */
+    bool has_history;     /* Some host reports when it last worked. */
 };
 
 static bool is_holder(const struct instance *at)
@@ -209,12 +210,29 @@ static json_t *state_cell(const struct instance *at, const char *state)
 }
 
 /* Only companions since version 1.2 keep a history. */
+static bool has_history(const json_t *application)
+{
+    const json_t *other;
+    size_t i;
+
+    json_array_foreach(json_object_get(application, "others"), i, other)
+    {
+        if (json_object_get(other, "last_worked") != NULL) {
+            return true;
+        }
+    }
+    return json_object_get(application, "last_worked") != NULL;
+}
+
 static json_t *last_worked(const struct instance *at, const char *name,
                            const char *state, time_t now)
 {
     const json_t *worked = json_object_get(at->report, "last_worked");
     char time[SPAN_BYTES];
 
+    if (!at->has_history) {
+        return json_string("");
+    }
     if (strcmp(state, "running") == 0) {
         return json_string("now");
     }
@@ -246,6 +264,11 @@ static void add_instance(json_t *list, const char *name,
     if (strcmp(state, "unknown") == 0 &&
         (is_set(at->peer, "witness") || has(at->peer, "role", "replica"))) {
         return;
+    }
+    if (strcmp(state, "unknown") == 0 &&
+        json_object_get(at->role, "candidates") != NULL &&
+        is_set(at->peer, "connected")) {
+        state = "not reporting";
     }
     json_array_append_new(
         list, json_pack("{s:s, s:o, s:o, s:s?}", "name", name, "state",
@@ -295,7 +318,8 @@ static json_t *applications_on(const json_t *status, const json_t *peer,
                               ? one
                               : find(json_object_get(one, "others"), "node",
                                      json_object_get(peer, "id")),
-                .role = find(roles, "name", json_object_get(one, "database"))};
+                .role = find(roles, "name", json_object_get(one, "database")),
+                .has_history = has_history(one)};
 
             add_instance(list, text_of(one, "name"), &at, now);
         }

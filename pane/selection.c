@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/flags.h"
+#include "base/sidecar.h"
 
 static const char *query(struct MHD_Connection *c, const char *key)
 {
@@ -39,6 +40,15 @@ bool selection_equal(const struct selection *a, const struct selection *b)
            strcmp(a->match, b->match) == 0;
 }
 
+bool selection_matches(const char *name, const char *path, const char *match)
+{
+    const char *file = path != NULL ? strrchr(path, '/') : NULL;
+
+    return strcasestr(name, match) != NULL ||
+           (file != NULL && fnmatch("*" SIDECAR_SOCKET, name, 0) == 0 &&
+            strcasestr(file + 1, match) != NULL);
+}
+
 void listing_init(struct listing *l, const struct selection *selection)
 {
     *l = (struct listing){.selection = selection};
@@ -47,12 +57,13 @@ void listing_init(struct listing *l, const struct selection *selection)
     }
 }
 
-json_t *listing_admit(struct listing *l, const char *name, enum grade c)
+json_t *listing_admit(struct listing *l, const char *name, const char *path,
+                      enum grade c)
 {
     const struct selection *s = l->selection;
     json_t *rows = l->rows[s->limit == SELECTION_ALL ? 0 : c];
 
-    if (strcasestr(name, s->match) == NULL ||
+    if (!selection_matches(name, path, s->match) ||
         (s->name[0] != '\0' && strcmp(name, s->name) != 0)) {
         return NULL;
     }

@@ -24,6 +24,11 @@ struct selection {
 const char *selection_parse(struct MHD_Connection *c, struct selection *out);
 bool selection_equal(const struct selection *a, const struct selection *b);
 
+/* Returns true if database `name` contains `match`, in either case. If the name
+ * is an escaped file name, the file's own name counts too. `path` may be NULL.
+ */
+bool selection_matches(const char *name, const char *path, const char *match);
+
 /* The selected rows of one list, while it is being built. */
 struct listing {
     const struct selection *selection;
@@ -34,7 +39,8 @@ struct listing {
 void listing_init(struct listing *l, const struct selection *selection);
 /* Returns the array to append a row about database `name` to, or NULL if the
  * row is left out. */
-json_t *listing_admit(struct listing *l, const char *name, enum grade c);
+json_t *listing_admit(struct listing *l, const char *name, const char *path,
+                      enum grade c);
 /* Returns the rows as a new array, and frees the rest. */
 json_t *listing_take(struct listing *l);
 

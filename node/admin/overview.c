@@ -7,6 +7,7 @@
 #include "node/core/catalog.h"
 #include "node/core/members.h"
 #include "node/transfer/copies.h"
+#include "pane/selection.h"
 
 /* ---- the totals ---------------------------------------------------------- */
 
@@ -151,7 +152,7 @@ struct lister {
 
 static bool matches(const struct database *db, const char *match)
 {
-    return strcasestr(db->name, match) != NULL;
+    return selection_matches(db->name, db->path, match);
 }
 
 /* The catalog's order keeps the rows in their places. */

@@ -373,7 +373,7 @@ class Changes(Case):
         self.addCleanup(page.close)
         page.open(f"http://127.0.0.1:{node.pane}/")
         table = "document.getElementById('hosts')?.innerText"
-        self.assertTrue(page.wait(rf"/this node.*main\s+running\s+now/.test({table})"))
+        self.assertTrue(page.wait(rf"/this node.*main\s+running/.test({table})"))
 
     @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
     def test_released_nodes_and_supervisors_share_the_role(self):

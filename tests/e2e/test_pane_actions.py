@@ -7,6 +7,7 @@ import threading
 import time
 
 import marmot
+import tenants
 from case import ROWS
 from dashboard import DESKTOP, PHONE, DashboardCase
 from singleton import role
@@ -170,8 +171,13 @@ class Results(DashboardCase):
         name = "srv-shop-customers-and-their-orders.db"
         cluster = self.rows_cluster(3, databases=("main", name))
         page = self.open(cluster[1], size=DESKTOP)
-        cluster[2].kill()
         cluster[3].kill()
+        self.assertShows(page, "overview", "2 of 3 nodes connected")
+        self.ask(page, "[data-key=remove-2]")
+        self.assertIn("the cluster will refuse this removal", page.value("at('question').innerText"))
+        self.answer(page, "Remove node 2")
+        self.assertResult(page, "bad", "^Cannot remove node 2: .*no majority")
+        cluster[2].kill()
         self.assertShows(page, "overview", "No majority")
         page.value("at('databases').scrollIntoView({block: 'center'})")
         self.assertTrue(page.value(f"{IN_VIEW}('[data-key=act-main]')"))
@@ -185,6 +191,22 @@ class Results(DashboardCase):
         self.assertResult(page, "bad", "^Cannot back up main: this node's copy may be out of date")
         self.choose(page, "main", "Verify")
         self.assertResult(page, "warn", "^main: intact on node 1; no answer from node 2 and node 3")
+
+    def test_a_file_in_the_directory_is_found_by_its_own_name_and_has_no_detach(self):
+        node, name = tenants.use_folder(self.cluster(1, databases=(), start=False)[1]), '<b>Zo\u00eb "\u65e5\u672c"'
+        for file in name, "plain":
+            marmot.make_database(tenants.path(node, file), ROWS)
+        page = self.open(node.start().wait_ready())
+        self.assertShows(page, "databases", "plain.db")
+        self.ask(page, "[data-key='act-plain.db']")
+        self.assertNotIn("Detach", page.value("at('choices').innerText"))
+        page.value("at('dialog').close(''); detach(databaseIn(status, 'plain.db')); 0")
+        self.answer(page, "Detach")
+        self.assertResult(page, "bad", r"^Cannot detach plain\.db: every database")
+        page.click("#search")
+        page.call("Input.insertText", text="Zo\u00eb")
+        self.assertShows(page, "totals", "Showing 1 of 1 that match")
+        self.assertShows(page, "databases", name + ".db")
 
     def test_verify_works_with_the_key_in_the_address(self):
         node = self.cluster(1, start=False)[1]

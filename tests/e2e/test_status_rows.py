@@ -52,8 +52,8 @@ class Text(FilesCase):
         self.assertLessEqual(len(brief.splitlines()), 12, brief)
         self.assertLessEqual(max(map(len, brief.splitlines())), 100, brief)
         self.assertRegex(brief, r"(?m)^shop\.db +ready .* 3 of 3$")
-        self.assertRegex(brief, r"(?m)^127\.0\.0\.1 +1 +voter +connected .* shop\.db +running +now$")
-        self.assertRegex(brief, r"(?m)^127\.0\.0\.2 +2 +voter +this node .* shop\.db +standby ")
+        self.assertRegex(brief, r"(?m)^127\.0\.0\.1 +1 +voter +connected .* shop\.db +running$")
+        self.assertRegex(brief, r"(?m)^127\.0\.0\.2 +2 +voter +this node .* shop\.db +standby$")
         whole = status(node, "-all")
         for part in "shop.db.files (internal)", "1, and 1 internal", "SHARD", "EVENT", "VERSION":
             self.assertNotIn(part, brief)

@@ -98,21 +98,20 @@ static void an_unfit_standby_cannot_take_over(void **state)
                 ", 'singletons': [{'name': 'a', 'state': 'active', 'node': 1, "
                 "'running': true, 'candidates': [1, 2], 'unfit': [{'node': "
                 "2}]}]}",
-                "db1|voter|this node|none|a|running|now|\n"
-                "db2|voter|connected|none|a|not fit|unknown|\n");
+                "db1|voter|this node|none|a|running||\n"
+                "db2|voter|connected|none|a|not fit||\n");
 }
 
 static void what_an_older_node_does_not_report_is_unknown(void **state)
 {
     (void)state;
-    assert_rows(
-        "{" PEERS
-        ", 'singletons': [{'name': 'a', 'state': 'active', 'node': 1, "
-        "'running': true, 'standbys': 1}], 'applications': [{'name': "
-        "'shop', 'database': 'b', 'state': 'standby', 'others': "
-        "[{'node': 2, 'state': 'running'}]}]}",
-        "db1|voter|this node|none|shop|standby|unknown||a|running|now|\n"
-        "db2|voter|connected|none|shop|running|now||a|unknown|unknown|\n");
+    assert_rows("{" PEERS
+                ", 'singletons': [{'name': 'a', 'state': 'active', 'node': 1, "
+                "'running': true, 'standbys': 1}], 'applications': [{'name': "
+                "'shop', 'database': 'b', 'state': 'standby', 'others': "
+                "[{'node': 2, 'state': 'running'}]}]}",
+                "db1|voter|this node|none|shop|standby|||a|running||\n"
+                "db2|voter|connected|none|shop|running|||a|unknown||\n");
 }
 
 static void a_witness_sees_the_application_of_the_others(void **state)
@@ -127,7 +126,7 @@ static void a_witness_sees_the_application_of_the_others(void **state)
         "'a', 'others': [{'node': 2, 'state': 'running'}, {'node': 3, 'state': "
         "'unknown'}]}]}",
         "a|witness|this node|-\n"
-        "b:1|voter|connected, not encrypted|7 s|shop|running|now|\n"
+        "b:1|voter|connected, not encrypted|7 s|shop|running||\n"
         "b:2|replica|down for 5 min|1 commit\n");
 }
 
