@@ -232,9 +232,9 @@ static void report_saved(struct mirror *m, char *text)
     if (saved || conversion_has_left_files(m)) {
         describe(text,
                  "%s%s/" SAVED_DIRECTORY
-                 " has files that the mirror lacks%s%s; some may be outdated. "
-                 "Copy those that you need to the active host, and delete that "
-                 "directory",
+                 " has files that the mirror lacks%s%s; some may be outdated, "
+                 "or this host's own. Copy one to the active host only if it "
+                 "is missing or wrong there. Then delete that directory",
                  saved ? m->state.path : m->root->path,
                  saved ? "" : "/" MIRROR_STATE, saved ? ": " : "", names);
     }
