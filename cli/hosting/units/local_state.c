@@ -1,18 +1,15 @@
 #include "cli/hosting/units/local_state.h"
 
-#include <fcntl.h>
-#include <glob.h>
 #include <libgen.h>
 #include <string.h>
-#include <unistd.h>
+#include <sys/stat.h>
 
 #include "base/local_files.h"
-#include "base/text.h"
 #include "cli/hosting/paths/app_path.h"
 #include "cli/hosting/units/compose.h"
+#include "cli/hosting/units/processes.h"
 #include "cli/hosting/units/volumes.h"
 #include "hosting/contract/mirror_control.h"
-#include "vfs/shared/db_header.h"
 #include "vfs/shared/marker.h"
 
 #define DIRECTORY_MS 2000u
@@ -64,30 +61,6 @@ static void list_covered(struct survey *s)
     }
 }
 
-/* The user can replace the file at any time, so it is pinned and examined
- * before root opens it. */
-static bool is_database(const char *path)
-{
-    uint8_t header[DB_HEADER_BYTES] = {0};
-    int pin = open(path, O_PATH | O_CLOEXEC), fd = -1;
-    struct stat st;
-
-    if (pin < 0) {
-        return false;
-    }
-    if (fstat(pin, &st) == 0 && S_ISREG(st.st_mode) && st.st_nlink > 0 &&
-        st.st_size >= DB_HEADER_BYTES) {
-        fd = open(kept_format("/proc/self/fd/%d", pin),
-                  O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    }
-    if (fd >= 0) {
-        (void)!read(fd, header, sizeof header);
-        close(fd);
-    }
-    close(pin);
-    return db_header_has_magic(header);
-}
-
 static bool is_in_connected_directory(const struct survey *s, const char *path)
 {
     const struct application *a = s->application;
@@ -118,7 +91,8 @@ static bool skips(void *arg, const char *path)
     return is_covered(s, seen) || lstat(path, &st) != 0 ||
            (S_ISREG(st.st_mode) &&
             ((s->only_own && st.st_uid != s->service->user.uid) ||
-             (is_in_connected_directory(s, seen) && is_database(path))));
+             (is_in_connected_directory(s, seen) &&
+              processes_is_database(path))));
 }
 
 static void search(struct survey *s, const char *source, const char *target)
@@ -205,58 +179,31 @@ static void add_open_file(struct survey *s, const char *path)
     strings_append(&s->found.names, WORDS(strrchr(path, '/') + 1));
 }
 
-/* The mode of a descriptor's link shows whether it is open for writing.
+/* `cgroup` is a text that the cgroups of the service's processes contain.
  * `connected` is s->covered before the search of the directories. */
-static void examine(struct survey *s, const char *process,
-                    const struct strings *connected)
-{
-    glob_t links = {0};
-
-    (void)glob(kept_format("%s/fd/*", process), 0, NULL, &links);
-    for (size_t i = 0; i < links.gl_pathc; i++) {
-        const char *link = links.gl_pathv[i], *reachable;
-        char path[PATH_MAX] = "";
-        struct stat st;
-
-        if (lstat(link, &st) != 0 || (st.st_mode & S_IWUSR) == 0 ||
-            readlink(link, path, sizeof path - 1) <= 0 || path[0] != '/' ||
-            text_fault(path) != NULL ||
-            application_is_local(s->application, path)) {
-            continue;
-        }
-        reachable = kept_format("%s/root%s", process, path);
-        if (!is_database(link)) {
-            if (!is_covered(s, path) && !is_disposable(path) &&
-                local_files_includes(reachable)) {
-                add_open_file(s, kept_format("%s", path));
-            }
-        } else if (!marker_is_beside(reachable) &&
-                   !strings_has(connected, path) &&
-                   !is_in_connected_directory(s, path) &&
-                   !strings_has(&s->found.databases, path)) {
-            strings_add(&s->found.databases, kept_format("%s", path));
-            strings_append(&s->found.writers, WORDS(s->service->name));
-        }
-    }
-    globfree(&links);
-}
-
-/* `cgroup` is a text that the cgroups of the service's processes contain. */
 static void search_processes(struct survey *s, const char *cgroup,
                              const struct strings *connected)
 {
-    glob_t processes = {0};
+    struct strings pids = processes_in_cgroup(cgroup);
 
-    (void)glob("/proc/[1-9]*", 0, NULL, &processes);
-    for (size_t i = 0; i < processes.gl_pathc; i++) {
-        const char *text = kept(
-            system_read_text(kept_format("%s/cgroup", processes.gl_pathv[i])));
-
-        if (text != NULL && strstr(text, cgroup) != NULL) {
-            examine(s, processes.gl_pathv[i], connected);
+    for (const struct open_file *f = processes_open_files(&pids); f != NULL;
+         f = f->next) {
+        if (!f->is_writable || application_is_local(s->application, f->path)) {
+            continue;
+        }
+        if (!processes_is_database(f->link)) {
+            if (!is_covered(s, f->path) && !is_disposable(f->path) &&
+                local_files_includes(f->reachable)) {
+                add_open_file(s, f->path);
+            }
+        } else if (!marker_is_beside(f->reachable) &&
+                   !strings_has(connected, f->path) &&
+                   !is_in_connected_directory(s, f->path) &&
+                   !strings_has(&s->found.databases, f->path)) {
+            strings_add(&s->found.databases, f->path);
+            strings_append(&s->found.writers, WORDS(s->service->name));
         }
     }
-    globfree(&processes);
 }
 
 /* ---- services ------------------------------------------------------------ */

@@ -22,10 +22,10 @@
 #include "cli/hosting/paths/app_path.h"
 #include "cli/hosting/units/data_directory.h"
 #include "cli/hosting/units/local_state.h"
+#include "cli/hosting/units/processes.h"
 #include "cli/hosting/units/volumes.h"
 #include "hosting/contract/mirror_control.h"
 #include "hosting/mirror/path.h"
-#include "vfs/shared/db_header.h"
 
 #define SEARCH_MS 2000u
 #define YOUNG_S 5
@@ -121,20 +121,8 @@ static bool is_of_service(const struct service *s, const struct stat *st)
            s->user.uid == st->st_uid;
 }
 
-/* A local database has a warning of its own. */
-static bool is_database(const char *path)
-{
-    uint8_t header[DB_HEADER_BYTES] = {0};
-    int fd = path_open_file(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC, 0);
-
-    if (fd >= 0) {
-        (void)!read(fd, header, sizeof header);
-        close(fd);
-    }
-    return db_header_has_magic(header);
-}
-
-/* A program can also rename a whole directory into place. */
+/* A program can also rename a whole directory into place. A local database has
+ * a warning of its own. */
 static bool is_stored(const struct judge *j, const char *path, struct stat *st)
 {
     const char *real = kept(realpath(path, NULL));
@@ -147,7 +135,7 @@ static bool is_stored(const struct judge *j, const char *path, struct stat *st)
     local_files_list(path, &(struct local_files_search){.time_ms = SEARCH_MS},
                      names, sizeof names);
     return names[0] != '\0' ||
-           (local_files_includes(path) && !is_database(path));
+           (local_files_includes(path) && !processes_is_database(path));
 }
 
 /* The service sees the host's directory `source` as `target`. */
