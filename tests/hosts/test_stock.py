@@ -40,11 +40,12 @@ class Uploads:
 
     # A package creates a database on each host, and connect then names this flag.
     standby_flags = "-keep cluster"
+    # Source files are uploads like any other.
+    suffixes = "txt", "py"
 
     def store(self, host, stored):
         for _ in range(UPLOADS // 2):
-            # Source files are uploads like any other.
-            name = f"upload{len(stored)}.{'py' if len(stored) % 2 else 'txt'}"
+            name = f"upload{len(stored)}.{self.suffixes[len(stored) % 2]}"
             host.write(f"/root/{name}", f"This is {name}\n")
             stored[name] = self.upload(host, name)
 
@@ -133,6 +134,7 @@ class Trac(Uploads, Stock):
 class Wagtail(Uploads, Stock):
     layer, name, page = stock_programs.PYTHON, "wagtail", "/admin/login/"
     database, uploads = "/srv/site/db.sqlite3", "/srv/site/media"
+    suffixes = "txt", "csv"  # Wagtail refuses source files.
     manage = "runuser -u shop -- /opt/stock/bin/python /srv/site/manage.py"
     setup = f"""{manage} migrate &&
         DJANGO_SUPERUSER_PASSWORD=admin {manage} createsuperuser --no-input --username admin --email a@example.com"""
@@ -153,6 +155,7 @@ class Wagtail(Uploads, Stock):
             host.write("/root/session", re.search(r"sessionid=\w+", said)[0])
         form = f"""-b "csrftoken={TOKEN}; $(cat /root/session)" -H 'X-CSRFToken: {TOKEN}'"""
         said = host.type(f"{CURL} {form} -F 'files[]=@/root/{name}' {URL}/admin/documents/multiple/add/")
+        self.assertIn('"doc_id"', said)
         number = re.search(r'"doc_id": (\d+)', said)[1]
         return f"{URL}/documents/{number}/{name}"
 
