@@ -393,6 +393,12 @@ static const struct condition_info table[CONDITIONS] = {
          "Repeat marmot connect with that path, or with -local PATH if other "
          "hosts do not need it",
          .severity = SEVERITY_WARNING},
+    [CONDITION_LOCAL_FILES] =
+        {"local-files",
+         "an application on all hosts stores files that other hosts do not get",
+         "Use shared storage, or repeat marmot connect with -local PATH if "
+         "other hosts do not need the files",
+         .severity = SEVERITY_WARNING, .own_advice = true},
     [CONDITION_HARD_LINK] = {"hard-link", "a database file has a hard link",
                              "Remove the link, and copy the file instead",
                              .severity = SEVERITY_WARNING},
@@ -424,9 +430,7 @@ static const struct condition_info table[CONDITIONS] = {
                                   .severity = SEVERITY_NOTICE},
     [CONDITION_OTHER_FILES] =
         {"other-files",
-         "other hosts lack files in -db-dir that are not databases, or files "
-         "that "
-         "an application on all hosts stores",
+         "files in -db-dir are not databases, so other hosts lack them",
          "Copy them to the other hosts if the application needs them",
          .severity = SEVERITY_NOTICE, .own_advice = true},
     [CONDITION_DISTANT_HOST] =

@@ -284,7 +284,7 @@ static void add_host_problems(const struct node *n, const struct role *r,
     if (host->details.observed.present &&
         host->details.local_files[0] != '\0' &&
         host->details.problems[SINGLETON_PROBLEM_FILES_SKIPPED][0] == '\0') {
-        conditions_add(found, CONDITION_OTHER_FILES,
+        conditions_add(found, CONDITION_LOCAL_FILES,
                        "application %s on %s: other hosts do not get %s",
                        host->details.application.name, label,
                        host->details.local_files);

@@ -1,9 +1,11 @@
-"""Status names the directories in which a running singleton stores files."""
+"""Status names the directories in which a running application stores files."""
 
 import re
 
-from application_route import PATIENCE, ApplicationRoute
-from hosts import eventually
+import images
+from application_route import PATIENCE, ApplicationRoute, fetch
+from hosts import do, eventually
+from project_route import CONNECT, SHOP, Projects, server
 
 DATABASE = "/srv/shop/shop.db"
 PROGRAM = """#!/bin/sh
@@ -12,9 +14,29 @@ while sleep 0.2; do
 done
 """
 HARMLESS = "cache/page", "logs/today", "shop.log", "shop.pid", "scratch/gone"
+QUADLET = f"""[Container]
+Image=localhost/plain
+Exec=sh -c "chown shop /data; exec gosu shop {SHOP} serve"
+PublishPort=8000:8080
+StopTimeout=1
+Volume={images.USR}
+Volume=data:/data
+"""
 
 
-class Stored(ApplicationRoute):
+class Reports:
+    def assertReport(self, pattern, verdict="degraded"):
+        """A reload of systemd causes an inspection."""
+
+        def found():
+            return re.search(pattern, self.host.type("systemctl daemon-reload; marmot status -all; :"))
+
+        self.assertTrue(eventually(found, PATIENCE, 2), self.host.type("marmot status -all; :"))
+        self.assertEqual(self.verdict(self.host), verdict)
+        return found()[0]
+
+
+class Stored(Reports, ApplicationRoute):
     def install_application(self, host):
         host.path("/srv/shop/program").mkdir(parents=True)
         host.write("/srv/shop/program/run", PROGRAM)
@@ -27,25 +49,25 @@ class Stored(ApplicationRoute):
         self.host.type("chown shop /srv/orders/draft && mv /srv/orders/draft /srv/orders/next")
         self.assertTrue(eventually(lambda: not self.host.path("/srv/orders/next").exists()))
 
-    def assertReport(self, pattern):
-        """A reload of systemd causes an inspection."""
-
-        def found():
-            return re.search(pattern, self.host.type("systemctl daemon-reload; marmot status -all; :"))
-
-        self.assertTrue(eventually(found, PATIENCE, 2), self.host.type("marmot status -all; :"))
-        self.assertEqual(self.verdict(self.host), "degraded")
-        return found()[0]
-
     def mirrored(self):
         return re.findall(r"^files (.*)", self.host.type("cat /etc/marmot/marmot.applications/keeper"), re.MULTILINE)
 
-    def test_exactly_the_directories_of_data_are_advised(self):
-        (self.host,) = one = self.quick_cluster(1)
+    def connect(self, flags):
+        (self.host,) = self.quick_cluster(1)
         self.host.type(f"""sqlite3 {DATABASE} VACUUM; chmod +x /srv/shop/program/run
             chown -R shop: /srv/shop; install -d -o shop /mnt/videos /srv/orders""")
-        self.assertNotIn("-files", self.host.type(f"marmot connect -singleton keeper {DATABASE}"))
+        self.assertNotIn("-files", self.host.type(f"marmot connect {flags} keeper {DATABASE}"))
 
+    def test_an_application_on_all_hosts_gets_a_warning(self):
+        self.connect("")
+        self.host.type("systemctl start keeper")
+        self.store(*HARMLESS, "media/a.png", then="rm scratch/gone")
+        self.assertReport(r"(?i)warning.*other hosts do not get /srv/shop/media\. Use shared storage", "healthy")
+        self.host.type(f"marmot connect -add -local /srv/shop/media keeper {DATABASE}")
+        self.assertTrue(eventually(lambda: "do not get" not in self.host.type("marmot status -all"), PATIENCE, 1))
+
+    def test_exactly_the_directories_of_data_are_advised(self):
+        self.connect("-singleton")
         self.store(*HARMLESS, "media/2027/01/script.py", "media/images/a.png", then="rm scratch/gone")
         self.assertReport(f"marmot connect -add -files /srv/shop/media keeper.service [^ ]*{DATABASE}")
         self.host.type("systemctl restart marmot marmot-companion-keeper")
@@ -60,4 +82,43 @@ class Stored(ApplicationRoute):
         self.assertReport("/srv/shop/program/state. Its directory has code")
         self.host.type(f"marmot connect -add -local /srv/shop/program/state keeper {DATABASE}")
         self.assertNotIn("do not get", self.host.type("marmot drill keeper; marmot status -all"))
+        self.assertHealthy([self.host])
+
+
+class ContainerReports(Reports):
+    def follow_advice(self, cluster, connect):
+        self.host = cluster[0]
+        for host in cluster:
+            self.assertNotIn("-files", host.type(connect))
+        self.await_role(self.host)
+        self.assertTrue(fetch(self.host.address, 8000, "/files/photo", "A photo"))
+        command = self.assertReport(r"marmot connect -add .*-files /data/uploads .*/data/shop\.db")
+        self.assertIn("add -files /data/uploads.", self.host.type(f"{connect} -dry-run"))
+        for host in cluster:
+            host.type(command)
+        self.assertTrue(eventually(lambda: "do not get" not in self.host.type("marmot status -all; :"), PATIENCE, 1))
+
+
+class Compose(ContainerReports, Projects):
+    def test_the_printed_command_works(self):
+        _, standby = two = self.deploy_services(2, shop=server())
+        self.follow_advice(two, CONNECT)
+        copy = standby.path("/srv/shop/data/uploads/photo")
+        self.assertTrue(eventually(lambda: copy.exists() and copy.read_text() == "A photo", PATIENCE))
+
+
+class Quadlet(ContainerReports, Projects):
+    def install_application(self, host):
+        """Docker's firewall rules would block the ports of Podman."""
+        super().install_application(host)
+        do("chroot", host.root, "systemctl", "disable", "docker.service", "containerd.service")
+
+    def test_the_printed_command_works(self):
+        (host,) = one = self.quick_cluster(1)
+        images.load(host, "plain", engine="podman")
+        host.path("/etc/containers/systemd").mkdir(exist_ok=True)
+        host.write("/etc/containers/systemd/shop.container", QUADLET)
+        host.type("systemctl daemon-reload && systemctl start shop")
+        self.assertServes(host)
+        self.follow_advice(one, "marmot connect -singleton shop /data/shop.db")
         self.assertHealthy(one)
