@@ -32,7 +32,7 @@ needs_root = unittest.skipIf(os.geteuid() != 0, "needs root, to act as other use
 
 def routes(node):
     """Returns (method, path) for each row of the table in pane/route.c."""
-    listed = re.findall(r"(GET|POST) (/[\w/]*)", ask(node, "/nothing").json()["error"])
+    listed = re.findall(r"(GET|POST) (/[\w/-]*)", ask(node, "/nothing").json()["error"])
     return [
         (method, path.replace("NAME", "main").replace("SHARD", "0").replace("ID", "2"))
         for method, path in listed
