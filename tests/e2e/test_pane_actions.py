@@ -233,9 +233,14 @@ class Updates(DashboardCase):
 
         page.value("window.menu = document.querySelector('[data-key=act-main]'); menu.focus()")
         page.value("getSelection().selectAllChildren(at('databases').querySelector('b'))")
-        key("keyDown", "End", 35)
         at_end = "scrollY + innerHeight >= document.documentElement.scrollHeight - 1"
-        self.assertTrue(page.wait(at_end))
+
+        def press_end():
+            """A new event can lengthen the page while it scrolls."""
+            key("keyDown", "End", 35)
+            return page.value(at_end)
+
+        self.assertTrue(marmot.eventually(press_end, marmot.DEADLINE, 0.5))
         update()
         self.assertTrue(page.value("menu.getBoundingClientRect().bottom < 0 && document.activeElement === menu"))
         self.assertEqual(page.value("getSelection().toString()"), "main")
