@@ -12,7 +12,6 @@ from file_calls import plain_file
 from methods import METHODS
 
 
-
 class Paths(Connected):
     def test_other_databases_are_ordinary_files(self):
         self.env["MARMOT_PATHS"] += f"{tenants.folder(self.node)}/:"
