@@ -26,7 +26,8 @@ services:
     command: datasette -h 0.0.0.0 /data/shop.db
     ports: ["8001:8001"]
     volumes:
-      - copy:/data:ro
+      # Without nocopy, a /data in this image would give the new volume its owner.
+      - copy:/data:ro,nocopy
     depends_on:
       follower:
         condition: service_healthy
