@@ -46,25 +46,25 @@ static bool is_due(int directory, const char *name, const char *last)
 
 /* Resolves the links in the file's directory, as this program sees them. */
 static bool resolve(int directory, const char *name, const char *last,
-                    char path[STORED_SLOT_BYTES])
+                    char out[STORED_SLOT_BYTES])
 {
-    char link[32];
+    char own[32];
     ssize_t len;
     int fd;
 
-    if (snprintf(path, STORED_SLOT_BYTES, "%.*s.", (int)(last - name), name) >=
+    if (snprintf(out, STORED_SLOT_BYTES, "%.*s.", (int)(last - name), name) >=
             STORED_SLOT_BYTES ||
-        (fd = (int)syscall(SYS_openat, directory, path,
+        (fd = (int)syscall(SYS_openat, directory, out,
                            O_PATH | O_DIRECTORY | O_CLOEXEC)) < 0) {
         return false;
     }
-    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    len = readlink(link, path, STORED_SLOT_BYTES);
+    snprintf(own, sizeof own, "/proc/self/fd/%d", fd);
+    len = readlink(own, out, STORED_SLOT_BYTES);
     (void)syscall(SYS_close, fd);
     if (len <= 0 || (size_t)len + strlen(last) + 2 > STORED_SLOT_BYTES) {
         return false;
     }
-    snprintf(len > 1 ? path + len : path, strlen(last) + 2, "/%s", last);
+    snprintf(len > 1 ? out + len : out, strlen(last) + 2, "/%s", last);
     return true;
 }
 

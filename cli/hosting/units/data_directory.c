@@ -64,6 +64,21 @@ static void add_program(struct strings *all, const char *path)
     }
 }
 
+static void add_names_of_code(struct strings *names, const char *path)
+{
+    DIR *directory = path[0] == '/' ? opendir(path) : NULL;
+
+    if (directory == NULL) {
+        return;
+    }
+    for (const struct dirent *e; (e = readdir(directory)) != NULL;) {
+        if (local_files_is_code(kept_format("/%s", e->d_name))) {
+            strings_add(names, kept_format("%s", e->d_name));
+        }
+    }
+    closedir(directory);
+}
+
 struct strings data_directory_programs(const struct service *services,
                                        unsigned count)
 {
@@ -72,7 +87,6 @@ struct strings data_directory_programs(const struct service *services,
     for (const struct service *s = services; s < services + count; s++) {
         struct strings words = {0};
         const char *working;
-        DIR *directory;
 
         if (s->container != NULL) {
             continue;
@@ -81,15 +95,7 @@ struct strings data_directory_programs(const struct service *services,
                   strspn(s->unit->working_directory, "!");
         strings_add_split(&words, kept(drop_in_values(s->lines, "ExecStart")),
                           " \t\n\"'=");
-        directory = working[0] == '/' ? opendir(working) : NULL;
-        if (directory != NULL) {
-            for (const struct dirent *e; (e = readdir(directory)) != NULL;) {
-                if (local_files_is_code(kept_format("/%s", e->d_name))) {
-                    strings_add(&words, kept_format("%s", e->d_name));
-                }
-            }
-            closedir(directory);
-        }
+        add_names_of_code(&words, working);
         for (unsigned i = 0; i < words.count; i++) {
             const char *word = words.items[i] + strspn(words.items[i], "-+!@:");
 
