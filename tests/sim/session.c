@@ -20,6 +20,7 @@
 #include "tests/sim/process.h"
 #include "tests/sim/singleton.h"
 #include "tests/sim/syscalls.h"
+#include "vfs/file/apply.h"
 
 static void conn_drop(struct conn *c)
 {
@@ -162,6 +163,14 @@ bool can_dial(const struct guest *g)
     return node_listens(g->node) && db != NULL && !copy_is_leaving(db);
 }
 
+/* As slot_file_wake_wal: the node must share the WRITE slot with a session. */
+static void wake_wal(struct database *db)
+{
+    if (!gate_is_exclusive(&db->copy.gate) && db->apply != NULL) {
+        apply_set_alone(db->apply, false);
+    }
+}
+
 bool dial(struct guest *g)
 {
     struct database *db = node_db(g->node, g->db);
@@ -185,6 +194,7 @@ bool dial(struct guest *g)
     c->session.singleton = g->instance;
     list_push(&db->sessions, &c->session.link);
     g->conn = c;
+    wake_wal(db);
     if (!changed_has_file(&c->session, false)) {
         g->moved = true;
         hang_up(g);
@@ -262,6 +272,7 @@ static void take_queue(struct session *s, bool passes_turns)
 
 static void take_lock(struct session *s, void (*lock)(struct session *s))
 {
+    wake_wal(s->db);
     if (!changed_has_file(s, true)) {
         session_refuse(s, REASON_MOVED, "moved");
     } else if (session_is_deposed(s)) {
