@@ -266,14 +266,13 @@ class LocalState(Drills):
                 self.assertIs(self.active(three, "notes"), second)
             if flags:
                 self.assertHealthy(three)
-            else:
-                self.assertReported(first, "-files /srv/shop/files")
 
         self.assertIn("on which the application is active", first.type(f"! {connect} {FILES}"))
         change(FILES)
         self.assertFiles(three, ["row1"])
         change("")
         self.assertTrue(eventually(lambda: self.add("row2", "/upload")))
+        self.assertReported(first, "-files /srv/shop/files")
         second.type("rm /srv/shop/files/row1")
         self.assertIn("-files /srv/shop/files", self.assertDrill(first, "works works works")["db2"]["local_files"])
         self.assertFiles([first, third], ["row1"])
