@@ -67,6 +67,8 @@ class Text(FilesCase):
         app.supervisors[cluster[3]].kill()
         cluster[3].kill()
         (shown,) = manual.blocks("text")["TROUBLESHOOTING.md#read-the-status"]
+        # Only an application that marmot connect has set up has the last column.
+        shown = re.sub(r"(?m)  +(LAST-WORKED|now|3 days ago|unknown)$", "", shown)
         shown = re.sub(r"\(db1\)|\d+ (s\b|commits|days ago)|[\d.]+ KiB", "...", shown)
         shown = re.sub(r"\bdb(\d)", r"127.0.0.\1", re.sub(r"(srv-shop-)?shop(\.db)?", "shop.db", shown))
         eventually(lambda: manual.shows(shown, status(cluster[1])))
