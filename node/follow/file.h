@@ -24,7 +24,7 @@ struct follower_file {
     struct {
         uint32_t checkpoint_frames; /* Its length at the last checkpoint. */
         uint32_t tick_frames;       /* Its length at the last tick. */
-        uint32_t pause_frames;      /* A pause at this length was in vain. */
+        uint32_t pause_frames;      /* A pause at this length has failed. */
         uint64_t pause_until_us;    /* It is 0 unless commits are paused. */
     } wal;
 };
