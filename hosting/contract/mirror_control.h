@@ -18,6 +18,7 @@
 
 #define MIRROR_FLAG_FILES "-files"
 #define MIRROR_APPLICATION_ID 0x4d524d46 /* "MRMF" */
+#define MIRROR_APPLICATION_ID_OFFSET 68
 #define MIRROR_TEXT_BYTES 384
 
 enum mirror_phase {
@@ -31,6 +32,7 @@ struct mirror_request {
     enum mirror_phase phase;
     bool crashed; /* The program of `run` had no chance to finish its files. */
     bool has_tickets; /* Always set; a mirror of 1.2 reads it. */
+    bool hands_over;  /* The program has exited for a switchover. */
     uint64_t run;     /* The supervisor counts its starts of the program. */
     int32_t program;  /* This is the pid of its main process, or 0. */
     struct singleton_instance instance; /* It is constant during a run. */

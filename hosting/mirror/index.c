@@ -1,4 +1,4 @@
-/* The index has three tables:
+/* The index has four tables:
  *
  * - `files` has a row for each known path. A row's *signature* is a hash of the
  *   file's status, by which a scan notices a change without reading the file.
@@ -8,6 +8,8 @@
  *   mirror, and whether it ran the program last.
  * - `departures` has the paths that a stored file has left, for example by a
  *   rename (moves.c).
+ * - `linked` has the paths whose files had several names when they were last
+ *   examined.
  *
  * Mirrored files are not synced. After a reboot, the signatures of the newest
  * ones are therefore invalidated, so that their content is compared again. A
@@ -51,7 +53,8 @@ static const char additions[] =
     "UPDATE position SET is_from_1_0 = version <> 0";
 
 /* Earlier versions ignore these. */
-static const char departures[] =
+static const char optional[] =
+    "CREATE TABLE IF NOT EXISTS linked(path TEXT PRIMARY KEY) WITHOUT ROWID;"
     "CREATE INDEX IF NOT EXISTS held ON files(path) WHERE state = 6;"
     "CREATE TABLE IF NOT EXISTS departures(number INTEGER PRIMARY KEY, "
     "path TEXT UNIQUE, identity, since_ms, is_in_cycle);"
@@ -124,7 +127,7 @@ bool index_open(struct file_index *x, int directory, const char *path,
     if (sql_integer(sql_run(&x->sql, "PRAGMA user_version", ""), 0) == 0) {
         sql_script(&x->sql, additions);
     }
-    sql_script(&x->sql, departures);
+    sql_script(&x->sql, optional);
     notice_reboot(&x->sql);
     row = sql_run(&x->sql, "SELECT * FROM position", "");
     x->position = (struct index_position){.version = sql_integer(row, 0),
@@ -226,6 +229,7 @@ void index_put(struct file_index *x, const struct index_row *row)
 void index_remove(struct file_index *x, const char *path)
 {
     sql_run(&x->sql, "DELETE FROM files WHERE path = ?", "t", path);
+    index_set_linked(x, path, false);
     index_remove_departure(x, path);
 }
 
@@ -257,6 +261,24 @@ bool index_next_link(struct file_index *x, struct index_row *row)
                 "inode <> 0 AND inode = ? AND path > ? ORDER BY path",
                 "it", row->identity, row->path),
         row);
+}
+
+void index_set_linked(struct file_index *x, const char *path, bool is_linked)
+{
+    sql_run(&x->sql,
+            is_linked ? "INSERT OR IGNORE INTO linked VALUES(?)"
+                      : "DELETE FROM linked WHERE path = ?",
+            "t", path);
+}
+
+bool index_next_linked(struct file_index *x, struct index_row *row)
+{
+    return read_row(sql_run(&x->sql,
+                            "SELECT files.* FROM linked CROSS JOIN files "
+                            "USING(path) WHERE linked.path > ? "
+                            "ORDER BY linked.path",
+                            "t", row->path),
+                    row);
 }
 
 bool index_oldest(struct file_index *x, enum index_state state,

@@ -116,6 +116,11 @@ bool index_next_below(struct file_index *x, const char *top,
 /* Steps through the rows with row->identity. Begin with an empty path. */
 bool index_next_link(struct file_index *x, struct index_row *row);
 
+/* Records whether the file has several names, perhaps outside the directory. */
+void index_set_linked(struct file_index *x, const char *path, bool is_linked);
+/* Steps through the rows of such files. Begin with an empty row->path. */
+bool index_next_linked(struct file_index *x, struct index_row *row);
+
 /* Finds the oldest row of a state other than INDEX_STORED. A directory comes
  * after its files of the same age. */
 bool index_oldest(struct file_index *x, enum index_state state,

@@ -508,7 +508,11 @@ static bool record_changes(struct mirror *m)
     }
     /* inotify misses a write through a hard link that is outside the
      * directory, or is deleted at once. */
-    m->watcher.needs_scan |= exited && !p->exited;
+    if (exited && !p->exited) {
+        m->sweep = (struct sweep){.is_active = true};
+        m->watcher.needs_scan |=
+            !m->request.hands_over || m->watcher.error != 0;
+    }
     index_begin(&m->index);
     p->exited = exited;
     return scan(m, SCAN_RECORD, exited);

@@ -15,7 +15,13 @@
  * 5. Any other difference is queued or undone.
  *
  * The kernel also closes the files of a program that crashes. While the program
- * may have crashed, a closed file therefore still counts as unfinished. */
+ * may have crashed, a closed file therefore still counts as unfinished.
+ *
+ * inotify misses a write through a hard link elsewhere, so a stop lists the
+ * whole tree. A switchover cannot wait for that, and begins a *sweep* of the
+ * index instead. Its first batch is stored before the role moves, together with
+ * the files that are known to have several names. The host examines the rest as
+ * a standby, and so saves and reports any file that differs. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,6 +43,8 @@
 #define REST_MS 5000
 #define REST_BYTES_PER_MS 10000
 #define ROUNDS_MAX 4
+#define SWEEP_FIRST_FILES 5000
+#define SWEEP_FILES 1000
 
 struct scan {
     struct mirror *m;
@@ -441,6 +449,8 @@ static bool examine(struct scan *s, const char *path, struct hint *hint)
 
     mirror_note_progress(m);
     find(m, path, &f);
+    index_set_linked(&m->index, path,
+                     f.file.identity != 0 && f.file.st.st_nlink > 1);
     finished = examine_finding(s, &f, hint);
     if (!finished && hint == NULL) {
         struct hint *earlier = watcher_find(&m->watcher, path);
@@ -507,12 +517,33 @@ static void scan_all(struct scan *s)
     }
     watcher_begin_scan(&s->m->watcher);
     s->m->listed_ms = s->m->now_ms;
+    s->m->sweep.is_active = false;
     s->directories = UINT64_MAX; /* The queues may be older than the hints. */
     if (fd >= 0) {
         scan_directory(s, fd, "");
         scan_path(s, MIRROR_TOP);
     }
     scan_missing(s, "");
+}
+
+/* Directories are left out, because inotify reports all their changes. */
+static void continue_sweep(struct scan *s)
+{
+    struct sweep *sweep = &s->m->sweep;
+    struct file_index *x = &s->m->index;
+    bool is_first = sweep->last.path[0] == '\0';
+    int files = is_first ? SWEEP_FIRST_FILES : SWEEP_FILES;
+    struct index_row row = {.path = ""};
+
+    for (int i = 0; is_first && i < files && index_next_linked(x, &row); i++) {
+        scan_path(s, row.path);
+    }
+    for (int i = 0; sweep->is_active && i < files; i++) {
+        sweep->is_active = index_next_below(x, "", &sweep->last);
+        if (sweep->is_active && sweep->last.identity != 0) {
+            scan_path(s, sweep->last.path);
+        }
+    }
 }
 
 /* Returns true if such a file has not been examined yet. */
@@ -572,6 +603,8 @@ void scan_changes(struct mirror *m, enum scan_policy policy, bool all)
     sees_all = w->needs_scan;
     if (w->needs_scan) {
         scan_all(&s);
+    } else if (m->sweep.is_active) {
+        continue_sweep(&s);
     }
     if (policy == SCAN_REVERT) {
         watcher_deliver(w, m->now_ms, all ? WATCHER_ALL : WATCHER_DUE, on_hint,

@@ -60,6 +60,12 @@ struct survey {
     int64_t large_ms; /* This file is large and awaited. */
 };
 
+/* After a switchover, scan.c examines all files, a few in each step. */
+struct sweep {
+    bool is_active;
+    struct index_row last; /* Its path is empty at the beginning. */
+};
+
 struct upload {
     int fd; /* It is -1 unless a file is being read. */
     struct index_row row;
@@ -80,6 +86,7 @@ struct mirror {
     struct upload large;    /* upload.c stores it over several transactions. */
     struct tickets tickets; /* tickets.c owns them. */
     struct survey survey;
+    struct sweep sweep;
     int64_t listed_ms; /* scan.c last began to list all files then. */
     /* download.c remembers the beginnings of the large files that it wrote. */
     uint64_t prefixes[MIRROR_PREFIXES];

@@ -34,7 +34,6 @@
 #include "base/sidecar.h"
 #include "hosting/role/messages.h"
 
-#define APPLICATION_ID_OFFSET 68
 #define RESTART_MS 1000
 #define EXIT_MS 2000
 /* Without a majority, a commit of the mirror can take 10 s to fail. */
@@ -204,6 +203,8 @@ bool mirror_link_end_run(struct mirror_link *l, const struct candidate *c,
 {
     if (l->request.phase == MIRROR_RUNNING) {
         l->request.phase = MIRROR_STOPPING;
+        l->request.hands_over =
+            c->seen.role.phase == SINGLETON_LEAVING && !c->exiting;
     }
     if (l->request.phase == MIRROR_STOPPING) {
         bool silent = now_us >= l->heard_us + SILENT_US;
@@ -267,7 +268,7 @@ static bool has_files_database(const char *database)
     uint8_t id[4] = {0};
 
     if (fd >= 0) {
-        (void)!pread(fd, id, sizeof id, APPLICATION_ID_OFFSET);
+        (void)!pread(fd, id, sizeof id, MIRROR_APPLICATION_ID_OFFSET);
         close(fd);
     }
     return get_be32(id) == MIRROR_APPLICATION_ID;

@@ -23,6 +23,20 @@ class Files(FilesCase):
     def test_random_operations_with_switchovers_and_a_killed_host(self):
         self.run_seeds(range(1, 4), faults=["kill"])
 
+    def test_a_switchover_does_not_wait_for_a_scan_of_many_files(self):
+        cluster = self.hosts(2)
+        app = self.running(cluster, program='mkdir "$1/${MARMOT_SINGLETON%:*}.$2"')
+        for name in *range(6000), "z":
+            (app.directory() / str(name)).touch()
+        self.assertArrives(app, cluster[2])
+        outside = cluster.folder / "outside"
+        os.link(app.directory() / "z", outside)
+        outside.write_text("unnoticed")
+        app.switch_to(cluster[2])
+        saved = app.saved(cluster[1])
+        self.assertVerdict(cluster[1], "healthy", f"{saved} has files")
+        self.assertEqual([path.read_text() for path in saved.glob("*/z")], ["unnoticed"])
+
     def test_idle_mirrors_leave_the_write_lock_alone(self):
         cluster, samples = self.hosts(), []
         self.running(cluster)

@@ -17,5 +17,6 @@ stock-applications:
 bench-files: all
 	PYTHONPATH=tests/lib /usr/bin/python3 tests/files/commit_cost.py
 	PYTHONPATH=tests/lib /usr/bin/python3 tests/files/import_cost.py
+	PYTHONPATH=tests/lib /usr/bin/python3 tests/files/switchover_cost.py
 	/usr/bin/python3 tests/files/watch_cost.py $(BUILD)/marmot
 	PYTHONPATH=tests/lib /usr/bin/python3 tests/files/bench.py $(FILES)

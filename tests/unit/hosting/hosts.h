@@ -228,6 +228,13 @@ static inline void stop(struct host *h)
     h->request.phase = MIRROR_STANDBY;
 }
 
+/* As stop(), for a switchover. */
+static inline void hand_over(struct host *h)
+{
+    h->request.hands_over = true;
+    stop(h);
+}
+
 static inline int set_up_directories(bool has_second)
 {
     after_step = NULL;

@@ -76,6 +76,58 @@ static void a_stop_finds_a_change_through_an_outside_link(void **state)
     sh(SAME "a b && grep -q 2 b/x");
 }
 
+static void count_call(void *calls)
+{
+    ++*(int *)calls;
+}
+
+/* The mirror knows only the link of "x", and "0" is the only one of the three
+ * files in the first batch of a sweep. */
+static void write_through_links(const char *word)
+{
+    char command[160];
+
+    snprintf(command, sizeof command,
+             "ln a/0 0 && ln a/y y && echo %s | tee 0 x >y && rm 0 y", word);
+    change(command);
+    sh("! cmp -s a/0 b/0 && ! cmp -s a/x b/x && ! cmp -s a/y b/y");
+}
+
+static void only_a_switchover_leaves_files_unexamined(void **state)
+{
+    int examined = 0;
+
+    (void)state;
+    halt(c);
+    start(a);
+    change("cd a && seq 7000 | xargs touch && touch 0 x y && ln x ../x");
+
+    write_through_links("stop");
+    stop(a);
+    enter(b, MIRROR_STANDBY);
+    sh("grep -q stop b/y");
+
+    start(a);
+    write_through_links("back");
+    hand_over(a);
+    start(a);
+    pass(2000);
+    sh("grep -q back b/y");
+
+    write_through_links("away");
+    a->options.on_progress = b->options.on_progress = count_call;
+    a->options.arg = b->options.arg = &examined;
+    hand_over(a);
+    start(b);
+    assert_in_range(examined, 1, 6999);
+    sh("grep -q away b/0 && grep -q away b/x");
+    step(a);
+    assert_true(a->report.ready);
+    pass(5000);
+    sh("cmp a/y b/y && grep -q away a" SAVED "/*/y");
+    says(a->report.saved, "lacks: y");
+}
+
 /* Lets the hosts take turns, each with its own /etc/passwd. */
 static void pass_with_users(const char *on_a, const char *on_b)
 {
@@ -333,6 +385,7 @@ int main(void)
             set_up_ordinary, tear_down),
         TEST(a_change_reaches_every_hard_link),
         TEST(a_stop_finds_a_change_through_an_outside_link),
+        TEST(only_a_switchover_leaves_files_unexamined),
         TEST(owners_are_matched_by_name),
         TEST(a_standby_reports_an_owner_that_it_cannot_give),
         TEST(a_directory_that_cannot_be_changed_is_copied_again),

@@ -375,7 +375,7 @@ static struct host *run_round(struct host *active)
     if (fault < 2) {
         crash(active, fault == 0);
     } else if (fault > 2 || next == active) {
-        stop(active);
+        (fault % 2 == 0 ? stop : hand_over)(active);
         since_ms = INT64_MAX;
     } /* Otherwise the host is cut off, and believes that it has the role. */
     if (pick(5) == 0) {
