@@ -6,8 +6,7 @@
  * 2. Open a file in WAL mode. A file that no node has served yet is validated,
  *    and one that the cluster may import is synced.
  * 3. If an earlier sync has failed, write the files again.
- * 4. Compute the checksum, from the hashes that the last stop has saved or else
- *    by reading every page.
+ * 4. Compute the checksum, from saved hashes or else by reading every page.
  *
  * A malformed file that the cluster can replace is saved under another name
  * after repeated failures, and then counts as missing. Back on the loop, the
@@ -31,6 +30,7 @@
 #include "base/out_of_memory.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "node/copy/crash_hashes.h"
 #include "node/copy/saved_hashes.h"
 #include "node/copy/scrub.h"
 #include "node/copy/socket_path.h"
@@ -162,7 +162,8 @@ struct open_job {
     uint32_t page_size;
     struct apply *apply; /* It was already open, or the job has opened it. */
     struct checksum checksum;
-    bool unread; /* The hashes are those that the last stop has saved. */
+    struct recent_commits recent;
+    bool unread; /* Some or all of the hashes were saved ones. */
     /* It is set if access to the file is denied. */
     struct file_activity activity;
 };
@@ -315,7 +316,9 @@ static void run_open(struct job *job)
     if (job->rv == 0 && o->apply != NULL) {
         let_writers_connect(job->db->path);
         o->unread =
-            saved_hashes_take(job->node, job->db, o->apply, &o->checksum);
+            saved_hashes_take(job->node, job->db, o->apply, &o->checksum) ||
+            (!o->rewrite && crash_hashes_load(job->node, job->db, o->apply,
+                                              &o->recent, &o->checksum));
         job->rv = o->unread ? 0 : checksum_scan(&o->checksum, o->apply);
     }
     if (o->expendable && (job->rv == ERR_CORRUPT ||
@@ -443,6 +446,8 @@ static void open_done(struct job *job)
     struct open_job *o = LIST_ENTRY(job, struct open_job, job);
     struct database *db = job->db;
 
+    buf_close(&o->recent.pages);
+    buf_close(&o->recent.checksums);
     if (job->rv != 0 || o->kind == FILE_NOT_SQLITE) {
         open_failed(o);
         free(o);
@@ -463,6 +468,7 @@ static void open_done(struct job *job)
     }
     applier_take_checksum(db, &o->checksum);
     scrub_opened(db, o->unread);
+    known_positions_opened(job->node, db);
     /* A rollback-mode file differs in its header from any copy in the group:
      * its checksum matches nothing. */
     if (o->kind == FILE_ROLLBACK) {
@@ -492,5 +498,6 @@ void applier_open(struct node *n, struct database *db, bool convert)
     o->apply = db->apply;
     o->kind = db->copy.kind;
     checksum_init(&o->checksum);
+    known_positions_recent(n, db, &o->recent);
     job_start(n, db, &o->job, run_open, open_done);
 }

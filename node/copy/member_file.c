@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/probe.h"
+#include "node/copy/crash_hashes.h"
 #include "node/copy/member_record.h"
 #include "node/core/catalog.h"
 #include "node/import/pending.h"
@@ -160,6 +161,7 @@ static void remove_file(const struct options *o, const char *name)
     unlink(path);
     member_record_hashes_path(o->raft_path, name, path);
     unlink(path);
+    crash_hashes_remove(o->raft_path, name);
 }
 
 void member_file_forget(const struct options *o, const char *name)
@@ -357,6 +359,9 @@ bool member_file_rename(struct node *n, struct database *db, const char *name)
         return false;
     }
     (void)folder_sync_of(to); /* The id is valid under either name. */
+    member_record_crash_hashes_path(n->options->raft_path, db->name, from);
+    member_record_crash_hashes_path(n->options->raft_path, name, to);
+    (void)rename(from, to);
     FAILPOINT("move.renamed");
     snprintf(db->name, sizeof db->name, "%s", name);
     return true;

@@ -28,6 +28,9 @@ void member_record_path(const char *directory, const char *name,
 /* Gives the path of NAME.hashes (node/copy/saved_hashes.h). */
 void member_record_hashes_path(const char *directory, const char *name,
                                char out[MEMBER_PATH_BYTES]);
+/* Gives the path of NAME.crash-hashes (node/copy/crash_hashes.h). */
+void member_record_crash_hashes_path(const char *directory, const char *name,
+                                     char out[MEMBER_PATH_BYTES]);
 
 /* Returns 0, ERR_NOT_FOUND, or another error with a line in `why`, which may be
  * NULL if `size` is 0. `out` is zeroed on failure. */

@@ -16,7 +16,7 @@
 /* This much disk space is left for the Raft log of the next start. */
 #define FREE_BYTES_MIN (64u << 20)
 
-static bool is_worth_saving(const struct database *db)
+bool saved_hashes_are_worthwhile(const struct database *db)
 {
     const struct copy *c = &db->copy;
 
@@ -27,15 +27,14 @@ static bool is_worth_saving(const struct database *db)
            applier_owns_path(db);
 }
 
-static int check_space(const char *directory, const struct checksum *c)
+int saved_hashes_check_space(const char *directory, uint64_t bytes)
 {
     struct statvfs fs;
 
     if (statvfs(directory, &fs) != 0) {
         return -errno;
     }
-    return (uint64_t)fs.f_bavail * fs.f_frsize >=
-                   FREE_BYTES_MIN + (uint64_t)c->pages * sizeof *c->hashes
+    return (uint64_t)fs.f_bavail * fs.f_frsize >= FREE_BYTES_MIN + bytes
                ? 0
                : -ENOSPC;
 }
@@ -59,7 +58,7 @@ void saved_hashes_prepare(struct database *db)
 {
     bool complete;
 
-    if (is_worth_saving(db)) {
+    if (saved_hashes_are_worthwhile(db)) {
         (void)apply_checkpoint_all(db->apply, &complete);
         apply_rest(db->apply);
     }
@@ -70,11 +69,12 @@ void saved_hashes_write(const struct node *n, struct database *db)
     char path[MEMBER_PATH_BYTES];
     int rv;
 
-    if (!is_worth_saving(db)) {
+    if (!saved_hashes_are_worthwhile(db)) {
         return;
     }
     member_record_hashes_path(n->options->raft_path, db->name, path);
-    rv = check_space(n->options->raft_path, &db->checksum);
+    rv = saved_hashes_check_space(
+        n->options->raft_path, (uint64_t)db->checksum.pages * sizeof(uint64_t));
     rv = rv != 0 ? rv : hash_file_write(path, db->apply, &db->checksum);
     if (rv != 0) {
         log_info("hashes_not_saved",

@@ -6,6 +6,11 @@
 #include "node/node.h"
 #include "vfs/file/checksum.h"
 
+/* Returns true if the database is large enough, and its hashes are sound. */
+bool saved_hashes_are_worthwhile(const struct database *db);
+/* Returns 0 if `bytes` leave enough disk space for the Raft log, or -errno. */
+int saved_hashes_check_space(const char *directory, uint64_t bytes);
+
 /* A stop calls the first function for all databases, and then the second one
  * before it closes each file. All files thus wait for one tick of the clock. */
 void saved_hashes_prepare(struct database *db);

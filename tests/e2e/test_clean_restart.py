@@ -1,8 +1,10 @@
-"""After an orderly stop, a node starts without reading its databases."""
+"""A node starts without reading its databases after an orderly stop, and without
+reading its files databases after a crash."""
 
 import os
 import pathlib
 import re
+import shutil
 import signal
 import sqlite3
 import time
@@ -116,6 +118,71 @@ class CleanRestart(RestartCase):
             node.wait_log(rf"scrubbed db={name} pages=\d+ damaged=0")
         # It begins after 5 s, and the last database waits for seven others.
         self.assertGreater(time.monotonic() - started, 5 + 7 * 3 / 16)
+
+
+class FilesDatabaseAfterCrash(RestartCase):
+    NAME, MARK = "app.files", 0x4D524D46
+
+    def crashed_node(self, mark=MARK):
+        """Kills a node whose log has been compacted, and has later commits too."""
+        flags = ("-max-log-bytes", "2MiB", "-shards", "1")
+        cluster = self.large_cluster(1, 48, [self.NAME], flags)
+        node, session = cluster[1], cluster.session(1, self.NAME)
+        self.hashes = node.raft / f"{self.NAME}.crash-hashes"
+        self.writes(session, f"PRAGMA application_id = {mark}")
+        self.assertBecomes(self.hashes.exists, True)
+        self.writes(session, "INSERT INTO filler SELECT x'00' FROM filler")
+        session.sql("PRAGMA wal_checkpoint(TRUNCATE)")
+        self.old = shutil.copy(node.path(self.NAME), node.folder / "old")
+        for i in range(1, 25):
+            self.writes(session, f"UPDATE filler SET b = randomblob(400000) WHERE rowid = {i}")
+            self.writes(session, "INSERT INTO filler VALUES(zeroblob(1000))")
+        self.writes(session, "INSERT INTO rows VALUES('checkpointed', 0)")
+        session.sql("PRAGMA wal_checkpoint(TRUNCATE)")
+        self.writes(session, "UPDATE filler SET b = x'01' WHERE rowid = 60")
+        session.kill()
+        node.kill()
+        self.size = os.stat(node.path(self.NAME)).st_size
+        return node
+
+    def test_a_start_reads_only_the_pages_of_the_log(self):
+        node = self.crashed_node()
+        for _ in range(2):
+            self.assertLess(self.start_and_count(node), 0.6 * self.size)
+            node.kill()
+        node.start().wait_ready()
+        self.assertSees(node, [("first",), ("checkpointed",)], TAGS, self.NAME)
+        pane.command("verify", node=node)
+        node.wait_log(rf"scrubbed db={self.NAME} pages=\d+ damaged=0")
+        self.assertEqual(node.stop(), 0)
+        self.assertFalse(self.hashes.exists())
+
+    def test_another_database_with_such_a_name_is_read(self):
+        node = self.crashed_node(mark=1)
+        self.assertGreater(self.start_and_count(node), self.size)
+
+    def test_a_wrong_hash_makes_the_start_read_the_database(self):
+        node = self.crashed_node()
+        with open(self.hashes, "r+b") as file:
+            file.seek(8 * 11000)
+            file.write(b"wrong")
+        self.assertGreater(self.start_and_count(node), self.size)
+        self.assertRegex(node.log(), "hashes_not_used .*do not match the log")
+        self.assertSees(node, [("first",), ("checkpointed",)], TAGS, self.NAME)
+
+    def test_an_older_copy_makes_the_start_read_the_database(self):
+        node = self.crashed_node()
+        for suffix in "-wal", "-shm":
+            os.unlink(node.path(self.NAME) + suffix)
+        shutil.copy(self.old, node.path(self.NAME))
+        node.start().wait_log("hashes_not_used .*do not match the log")
+
+    def test_a_commit_in_the_wal_that_the_log_lacks_is_noticed(self):
+        node = self.crashed_node()
+        with closing(sqlite3.connect(node.path(self.NAME), isolation_level=None)) as plain:
+            with plain.blobopen("filler", "b", 48) as blob:
+                blob[MIB // 2] = 1
+            node.start().wait_log("hashes_not_used .*do not match the log")
 
 
 @marmot.expensive

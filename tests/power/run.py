@@ -159,6 +159,39 @@ def forgets_saved_hashes(device):
     return saved and forgotten and rows == [(2,)]
 
 
+def keeps_hashes_of_files(device, chance):
+    """A files database keeps its commits, and is not read again after a cut."""
+    name, mib = "app.files", 48
+    cluster = marmot.Cluster(1, (name,), flags=("-max-log-bytes", "2MiB"))
+    node = cluster[1]
+    node.folder = device.mount / "files"
+    node.raft = node.folder / "raft"
+    marmot.make_database(node.path(name), "PRAGMA application_id = 0x4d524d46;"
+                         "CREATE TABLE t(a, b); CREATE TABLE filler(b);"
+                         f"INSERT INTO filler VALUES(zeroblob({mib << 20}))")
+    rows, good = 0, True
+    try:
+        node.start().wait_ready()
+        for _ in range(3):
+            session = cluster.session(1, name)
+            for _ in range(chance.randrange(20, 60)):
+                session.sql(f"INSERT INTO t VALUES({rows}, randomblob(100000))")
+                rows += 1
+            node.process.exit_expected = True
+            device.cut()
+            node.kill()
+            session.kill()
+            device.restore()
+            node.start().wait_ready()
+            read = pathlib.Path(f"/proc/{node.process.pid}/io").read_text().split()[1]
+            found = marmot.read_plain(node.path(name), "SELECT count(*) FROM t")
+            good &= found == [(rows,)] and int(read) < mib << 20
+    finally:
+        cluster.close()
+    shutil.rmtree(node.folder)
+    return good
+
+
 def run(args, world, report):
     world.cluster.failed = True  # until shown otherwise: keep the folder
     if not loses_what_was_not_synced(world.cluster.devices[1]):
@@ -166,6 +199,9 @@ def run(args, world, report):
         return
     if not forgets_saved_hashes(world.cluster.devices[1]):
         report.problems.append("a power cut after a clean restart left stale hashes")
+        return
+    if not keeps_hashes_of_files(world.cluster.devices[1], random.Random(args.seed)):
+        report.problems.append("a files database lost a commit, or was read again")
         return
     world.start()
     nemesis = Nemesis(world, ["none of them"])

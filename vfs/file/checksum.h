@@ -5,12 +5,20 @@
 #ifndef VFS_CHECKSUM_H
 #define VFS_CHECKSUM_H
 
+#include <stdbool.h>
 #include <stdint.h>
+
+#define CHECKSUM_BLOCK_PAGES 512u
 
 struct checksum {
     uint64_t *hashes; /* [pages], page 1 first */
     uint32_t pages, capacity;
     uint64_t sum;
+    /* node/copy/crash_hashes.c has saved the first `blocks` blocks of hashes,
+     * and checksum_set() marks those that have changed since. */
+    bool *changed;
+    uint32_t blocks;
+    bool was_saved; /* The last update has reached the last block. */
 };
 
 void checksum_init(struct checksum *c);
@@ -33,5 +41,11 @@ struct apply;
 /* Fill from the whole database at its current state (call while nothing is
  * being written; reads every page). */
 int checksum_scan(struct checksum *c, struct apply *a);
+
+/* Sets the page's hash to 0, if the page exists. */
+void checksum_forget(struct checksum *c, uint32_t number);
+/* As checksum_scan() for a file that has just been opened, but reads only the
+ * pages whose hash is 0 or that are in the WAL, and those close to them. */
+int checksum_complete(struct checksum *c, struct apply *a);
 
 #endif
