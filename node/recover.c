@@ -94,15 +94,22 @@ static int take_flags(const struct call *c, struct recovery *r)
                : 0;
 }
 
-/* With -claim the parser derives the paths, and checks nothing else. */
+/* With -cleanup the parser derives the paths, and checks nothing else. The
+ * configuration need not name a database if the Raft directory is known. */
 static int read_config(struct recovery *r)
 {
-    char *words[] = {(char *)"marmot", (char *)"-claim", (char *)"-config",
-                     (char *)r->config, NULL};
+    char *words[] = {(char *)"marmot",
+                     (char *)"-cleanup",
+                     (char *)"-config",
+                     (char *)r->config,
+                     (char *)"-raft-path",
+                     (char *)r->raft_path,
+                     NULL};
     char why[1024];
     int rv = r->config == NULL
                  ? 0
-                 : options_parse(&r->options, 4, words, why, sizeof why);
+                 : options_parse(&r->options, r->raft_path != NULL ? 6 : 4,
+                                 words, why, sizeof why);
 
     if (r->raft_path == NULL) {
         r->raft_path = r->options.raft_path;
