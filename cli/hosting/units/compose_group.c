@@ -101,11 +101,6 @@ const char *compose_group_state_file(const struct compose_group *g)
     return runtime_file(g, ".yaml");
 }
 
-const char *compose_group_boot_file(const struct compose_group *g)
-{
-    return runtime_file(g, ".booted");
-}
-
 /* Compose would take a single $ for a variable. */
 const char *compose_group_quote(const char *text)
 {
@@ -189,7 +184,6 @@ bool compose_group_write_state(const struct compose_group *g,
     const char *text = state_text(g, p, runs);
 
     return text != NULL &&
-           system_write_quietly(compose_group_boot_file(g), "") &&
            system_write_quietly(compose_group_state_file(g), text);
 }
 

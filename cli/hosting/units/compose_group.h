@@ -16,9 +16,9 @@
  * exists, that file scales the services to zero, so docker compose up starts
  * nothing on a standby. Otherwise it sets LD_PRELOAD.
  *
- * A service without Marmot mounts the empty *boot file*, which is written with
- * the state file. After a boot it is missing until the cleaner has run, so
- * Docker cannot restart the containers that ran when the host was lost. */
+ * A service without Marmot also mounts the state file. After a boot that is
+ * missing until the cleaner has run, so Docker cannot restart the containers
+ * that ran when the host was lost. */
 #ifndef CLI_HOSTING_UNITS_COMPOSE_GROUP_H
 #define CLI_HOSTING_UNITS_COMPOSE_GROUP_H
 
@@ -47,7 +47,6 @@ const char *compose_group_command(const struct compose_group *g,
                                   const struct compose *p, const char *mode);
 
 const char *compose_group_state_file(const struct compose_group *g);
-const char *compose_group_boot_file(const struct compose_group *g);
 
 /* Writes the state file for a group that runs, or for one that does not. */
 bool compose_group_write_state(const struct compose_group *g,

@@ -533,7 +533,7 @@ static void print_service(FILE *out, const struct project *p,
                 "    volumes:\n      - {type: bind, source: %s, target: "
                 "/.marmot-booted, read_only: true, bind: {create_host_path: "
                 "false}}\n",
-                compose_group_boot_file(g));
+                compose_group_state_file(g));
         return;
     }
     fputs("    init: true\n", out);
