@@ -78,12 +78,13 @@ const struct command commands[] = {
      "program writes and that is not replicated.",
      .example = "shop -- python3 manage.py migrate", SETUP(setup_exec),
      .least = 1, .most = 1, .traits = COMMAND_STARTS_PROGRAM},
-    {"upgrade", "", "install this tarball, and restart the nodes",
-     "Run it as root from the new tarball, on one host at a time. It also "
-     "restarts the companions, except that of an active singleton. If the "
-     "restart of a node would cost the majority because another host is down, "
-     "it needs -yes.",
-     .example = "", SETUP(setup_upgrade)},
+    {"upgrade", "[DIR]", "install this tarball, and restart the nodes",
+     "Run it as root from the new tarball, on one host at a time. It first "
+     "lists the changed defaults, and moves an active singleton to a standby. "
+     "It needs -yes if a restart would cost the majority. To go back, run it "
+     "with -yes from the former tarball; for version 1.2, give that tarball's "
+     "directory as DIR instead.",
+     .example = "", SETUP(setup_upgrade), .most = 1},
     {"uninstall", "", "remove Marmot from this host, and keep its databases",
      "The connected services stay stopped, and all databases become ordinary "
      "SQLite files. On a host with several nodes, it removes the node of "

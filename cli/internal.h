@@ -159,6 +159,14 @@ void copies_add_cells(struct table *t, const json_t *database,
 void overview_verdict(const json_t *document);
 /* `all` adds the totals, the commits and the disks. */
 void overview_print(const json_t *document, bool all);
+enum going_back {
+    GOING_BACK_UNKNOWN,
+    GOING_BACK_POSSIBLE,
+    GOING_BACK_IMPOSSIBLE
+};
+/* Tells whether a release with the `supported` features could replace the node
+ * of a status document, which may be NULL. */
+enum going_back overview_going_back(const json_t *document, uint64_t supported);
 /* The last ones, as a table. */
 void overview_events(const json_t *document);
 

@@ -12,9 +12,11 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/version.h"
 #include "cli/internal.h"
 #include "cli/node_name.h"
 #include "cli/table.h"
+#include "wire/features.h"
 
 #define EVENTS_SHOWN 8u
 #define BARS 30u
@@ -178,9 +180,9 @@ static bool is_first(const json_t *peers, size_t at)
     return true;
 }
 
-/* "versions: 0.1.0 on db1 db2, 0.2.0 on db3"; nothing when all have the same.
- */
-static void print_versions(const json_t *peers)
+/* "versions: 0.1.0 on db1 db2, 0.2.0 on db3". Returns false, and prints
+ * nothing, if all have the same version. */
+static bool print_versions(const json_t *peers)
 {
     size_t n = json_array_size(peers), kinds = 0, shown = 0;
     char host[NODE_LABEL_BYTES];
@@ -203,6 +205,40 @@ static void print_versions(const json_t *peers)
     }
     if (kinds > 1) {
         putchar('\n');
+    }
+    return kinds > 1;
+}
+
+/* A node that is starting or cut off may not have read the latest entries. */
+enum going_back overview_going_back(const json_t *document, uint64_t supported)
+{
+    const json_t *node = json_object_get(document, "node");
+    const json_t *overview = json_object_get(document, "overview");
+
+    if ((show_number(node, "features") & ~supported) != 0) {
+        return GOING_BACK_IMPOSSIBLE;
+    }
+    return json_object_get(node, "features") != NULL &&
+                   json_is_false(json_object_get(node, "starting")) &&
+                   json_is_true(json_object_get(overview, "majority"))
+               ? GOING_BACK_POSSIBLE
+               : GOING_BACK_UNKNOWN;
+}
+
+static void print_going_back(const json_t *document)
+{
+    switch (overview_going_back(document, FEATURES_BASE)) {
+    case GOING_BACK_POSSIBLE:
+        puts("going back: possible to " VERSION_OLDEST_PEER
+             ", until all members are upgraded");
+        break;
+    case GOING_BACK_IMPOSSIBLE:
+        puts(
+            "going back: not possible, because the cluster has enabled "
+            "features that " VERSION_OLDEST_PEER " lacks");
+        break;
+    case GOING_BACK_UNKNOWN:
+        break;
     }
 }
 
@@ -239,7 +275,9 @@ void overview_print(const json_t *document, bool all)
         print_activity(json_object_get(overview, "activity"));
         print_disks(json_object_get(overview, "disks"));
     }
-    print_versions(peers);
+    if (print_versions(peers) || all) {
+        print_going_back(document);
+    }
 }
 
 /* Returns the member in a field of a log line, such as peer=2, or 0. */

@@ -83,7 +83,7 @@ static json_t *node_of(const struct pane_node *n)
 {
     return json_pack(
         "{s:{s:o, s:o}, s:o, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-        "s:o, s:b, s:o, s:o, s:b, s:o, s:o, s:b, s:o}",
+        "s:o, s:b, s:o, s:o, s:b, s:o, s:o, s:b, s:o, s:o}",
         "tls", "peers_expire", time_or_null(n->peers_expire), "pane_expires",
         time_or_null(n->pane_expires), "id", integer(n->id), "role",
         n->replica ? "replica" : "voter", "version", version_text, "cluster",
@@ -96,7 +96,8 @@ static json_t *node_of(const struct pane_node *n)
         "databases_to_move", integer(n->to_move), "db_dir",
         string_or_null(n->db_dir), "staged_restore", true, "cluster_databases",
         integer(n->cluster_databases), "uid", integer(geteuid()), "starting",
-        n->starting, "followers", integer(n->followers));
+        n->starting, "followers", integer(n->followers), "features",
+        integer(n->features));
 }
 
 /* A member that is not connected cannot report for how long it has lagged. */

@@ -56,6 +56,7 @@ struct pane_node {
     char db_dir[PATH_MAX]; /* This is the absolute path of -db-dir, or "". */
     uint64_t cluster_databases; /* This includes those that the node does not
                                    host. */
+    uint64_t features; /* The cluster has enabled these (wire/features.h). */
     unsigned shards, sessions;
     unsigned followers;     /* This node serves so many. */
     unsigned single_copies; /* So many databases are on one disk. */

@@ -1,8 +1,15 @@
-/* marmot upgrade. It installs the release, and then for each node:
+/* marmot upgrade installs a release, which may be older than the installed one.
+ * It first checks each node, and lists the defaults that change for it. It then
+ * moves the active singletons to other hosts, installs the files, and for each
+ * node:
  *
  *   1. It corrects the permissions of the node's files.
  *   2. It restarts the node if that runs another program.
  *   3. It does the same for each companion, unless that would stop a singleton.
+ *
+ * A host can *go back* to an older release until the cluster has enabled a
+ * feature that this release lacks (node/core/features.h). Before that, a node
+ * must store nothing that the older release cannot open.
  *
  * The Debian package installs its files and restarts the nodes by itself, and
  * then runs this command for the rest. */
@@ -12,100 +19,17 @@
 #include <unistd.h>
 
 #include "base/out_of_memory.h"
-#include "base/version.h"
 #include "cli/hosting/host/install.h"
 #include "cli/hosting/host/neighbours.h"
 #include "cli/hosting/host/node_service.h"
-#include "cli/hosting/host/settings.h"
 #include "cli/hosting/permissions.h"
 #include "cli/hosting/setup.h"
 #include "cli/hosting/units/connected.h"
+#include "cli/hosting/upgrade_checks.h"
 #include "cli/internal.h"
 #include "hosting/systemd/unit.h"
 
 #define STOP_POLL_US 200000u
-
-/* Returns the release in the output of `program version`, or NULL. */
-static char *release_of(const char *program)
-{
-    char *text = system_ask(NULL, WORDS(program, "version")), *release = NULL;
-    const char *number = text != NULL ? strpbrk(text, "0123456789") : NULL;
-
-    if (number != NULL) {
-        release =
-            system_format("%.*s", (int)strspn(number, "0123456789."), number);
-    }
-    free(text);
-    return release;
-}
-
-static bool check_versions(void)
-{
-    char *installed = release_of(install_program());
-    char *own = release_of("/proc/self/exe");
-    bool fits = installed == NULL || own == NULL ||
-                strverscmp(own, installed) >= 0 ||
-                system_fail(
-                    "version %s is installed, and %s may not read its data. "
-                    "Run the command from the newer tarball",
-                    installed, own);
-
-    free(own);
-    free(installed);
-    return fits;
-}
-
-/* With one or two voters, every restart pauses the writes. */
-static bool check_others(void)
-{
-    json_t *status = node_service_status();
-    const json_t *overview = json_object_get(status, "overview");
-    const json_t *peers = json_object_get(status, "peers");
-    bool is_needed = json_is_true(json_object_get(overview, "majority")) &&
-                     show_number(overview, "may_lose") == 0;
-    bool fits = true;
-    char room[32];
-
-    for (size_t i = 0; is_needed && fits && i < json_array_size(peers); i++) {
-        const json_t *peer = json_array_get(peers, i);
-
-        fits = !json_is_false(json_object_get(peer, "connected")) ||
-               system_fail(
-                   "%s is down, so a restart of %s would stop all "
-                   "writes. Start that host first, or pass -yes",
-                   show_text(peer, "address", room),
-                   node_service_node()->is_named ? node_service_node()->unit
-                                                 : "this node");
-    }
-    json_decref(status);
-    return fits;
-}
-
-/* The new version would refuse such a member, and a second upgrade would then
- * take the majority from the old nodes. A stopped node has no status. */
-static bool check_member_versions(void)
-{
-    json_t *status = node_service_status();
-    const json_t *peers = json_object_get(status, "peers");
-    bool fits = true;
-    char room[32];
-
-    for (size_t i = 0; fits && i < json_array_size(peers); i++) {
-        const json_t *peer = json_array_get(peers, i);
-        const char *version =
-            json_string_value(json_object_get(peer, "version"));
-
-        fits = version == NULL || !version_is_too_old(version) ||
-               json_is_true(json_object_get(peer, "self")) ||
-               !json_is_true(json_object_get(peer, "connected")) ||
-               system_fail(
-                   "%s runs version %s, and this version "
-                   "needs " VERSION_OLDEST_PEER " or later. " VERSION_REMEDY,
-                   show_text(peer, "address", room), version);
-    }
-    json_decref(status);
-    return fits;
-}
 
 /* The caller frees the array. */
 static struct host_node *nodes_to_restart(const struct call *c, unsigned *count)
@@ -135,7 +59,7 @@ static void advise_restart(const struct application *a)
         }
     }
     if (services.count > 0) {
-        printf("To load the new library, run: systemctl try-restart %s\n",
+        printf("To load the installed library, run: systemctl try-restart %s\n",
                strings_join(&services, " "));
     }
 }
@@ -155,8 +79,8 @@ static bool upgrade_companion(const struct release *release,
     advise_restart(&c->description);
     if (system_exists(kept_format("%s" COMPANION_ENVIRONMENT, runtime))) {
         printf(
-            "%s is active on this host, and still uses the old version. When "
-            "all hosts are upgraded, run: systemctl restart %s\n",
+            "%s is active on this host, and still uses the former version. To "
+            "replace that, run: systemctl restart %s\n",
             c->description.name, u->name);
         return system_write_quietly(
             kept_format("%s" COMPANION_OUTDATED, runtime), "");
@@ -191,6 +115,38 @@ static bool repair_permissions(void)
            (node_service_user(&user) && permissions_update(&user));
 }
 
+/* A singleton without a fit standby stays, as does one that -yes lets pass. The
+ * installed command asks, because it has the node's version. */
+static bool switch_over(const struct call *c)
+{
+    const struct host_node *n = node_service_node();
+    json_t *status = node_service_status();
+    const json_t *role;
+    bool done = true;
+    char room[32];
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "singletons"), i, role)
+    {
+        const char *name = show_text(role, "name", room);
+
+        if (done && strcmp(show_text(role, "here", room), "active") == 0 &&
+            show_number(role, "standbys") > 0) {
+            system_report(
+                "Moving", "move",
+                kept_format("the singleton of %s to a standby", name));
+            done = system_run(NULL, WORDS(install_program(), "switchover",
+                                          "-config", n->config, name)) ||
+                   call_has(c, "yes") ||
+                   system_fail(
+                       "nothing was installed. Fix the cause above, or pass "
+                       "-yes to continue without the switchover");
+        }
+    }
+    json_decref(status);
+    return done;
+}
+
 /* With a stop and a start, systemd would release the locks on the databases in
  * between (vfs/file/lock_store.h). Returns when the old process has exited. */
 static bool begin_restart(const char *name)
@@ -222,8 +178,14 @@ static bool upgrade_node(const struct release *release)
     if (!done || !node_service_has_systemd()) {
         return done;
     }
+    /* Version 1.2 cannot take those locks over, and would wait for them. */
+    if (is_outdated && release->is_1_2) {
+        is_outdated = false;
+        done = node_service_stop();
+    }
     done = release->is_package ||
-           ((is_outdated ? begin_restart(n->unit) : node_service_start()) &&
+           (done &&
+            (is_outdated ? begin_restart(n->unit) : node_service_start()) &&
             node_service_wait_current());
     for (const struct connected *c = connected_list(); done && c != NULL;
          c = c->next) {
@@ -232,7 +194,7 @@ static bool upgrade_node(const struct release *release)
     if (done && !release->is_package && !system_is_dry_run()) {
         printf("%s%s runs version %s.\n",
                n->is_named ? "The node " : "This host",
-               n->is_named ? n->name : "", version_text);
+               n->is_named ? n->name : "", release->version);
         node_service_print_summary();
     }
     return done;
@@ -255,23 +217,33 @@ static bool upgrade_nodes(const struct release *release,
     return true;
 }
 
+/* Changes nothing until every node has passed its checks. */
+static bool prepare(const struct call *c, const struct release *release,
+                    const struct host_node *nodes, unsigned count)
+{
+    bool *is_outdated = kept_alloc(count * sizeof *is_outdated), done = true;
+
+    for (unsigned i = 0; done && i < count; i++) {
+        node_service_select(&nodes[i]);
+        done = find_outdated(release, &is_outdated[i]) &&
+               upgrade_check_node(c, release, is_outdated[i]);
+    }
+    for (unsigned i = 0; done && i < count; i++) {
+        node_service_select(&nodes[i]);
+        done = !is_outdated[i] || switch_over(c);
+    }
+    return done;
+}
+
 static bool upgrade(const struct call *c, const struct release *release,
                     const struct host_node *nodes, unsigned count)
 {
-    for (unsigned i = 0; i < count; i++) {
-        bool is_outdated;
-
-        node_service_select(&nodes[i]);
-        if (!check_member_versions() || !find_outdated(release, &is_outdated) ||
-            (is_outdated && !call_has(c, "yes") && !check_others())) {
-            return false;
-        }
-    }
-    if (!install_files(release) || !upgrade_nodes(release, nodes, count)) {
+    if (!prepare(c, release, nodes, count) || !install_files(release) ||
+        !upgrade_nodes(release, nodes, count)) {
         return false;
     }
     if (system_count_changes() == 0) {
-        printf(SETUP_UNCHANGED "Version %s is installed%s.\n", version_text,
+        printf(SETUP_UNCHANGED "Version %s is installed%s.\n", release->version,
                release->is_package ? ". To upgrade the package, use apt install"
                                    : "");
     } else if (!node_service_has_systemd()) {
@@ -293,7 +265,8 @@ bool setup_upgrade(const struct call *c)
     unsigned count;
     bool done;
 
-    if (!install_find_release(&release)) {
+    if (!install_find_release(&release) ||
+        (c->argc == 1 && !install_find_1_2(c->argv[0], &release))) {
         return false;
     }
     if (!system_exists(INSTALL_PREFIX "/bin") && !release.is_package) {
@@ -301,7 +274,7 @@ bool setup_upgrade(const struct call *c)
                            ". Use marmot init or marmot join");
     }
     nodes = nodes_to_restart(c, &count);
-    done = check_versions() && upgrade(c, &release, nodes, count);
+    done = upgrade(c, &release, nodes, count);
     free(nodes);
     return done;
 }

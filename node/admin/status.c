@@ -68,6 +68,7 @@ static void see_node(struct node *n, struct pane_node *out)
     for (unsigned i = 0; i < o->shards; i++) {
         out->cluster_databases += n->group[i].machine.n_dbs;
     }
+    out->features = n->group[0].machine.features;
     out->growing = shards_active(n);
     out->to_move = shards_to_move(n);
     out->sessions = n->n_sessions;

@@ -113,6 +113,42 @@ class WithoutSystemd(MachineCase):
         self.type("ls /opt/marmot/docs/old/B.md && release/bin/marmot upgrade")
         self.assertEqual(self.type("! diff -r release /opt/marmot"), "Only in /opt/marmot: notes\n")
 
+    def test_an_upgrade_lists_its_changes_and_goes_back_only_if_the_node_can_start(self):
+        config, installed = "/etc/marmot/marmot.conf", "/opt/marmot/bin/marmot"
+        self.type(f"cp -a release old && cp build/{marmot.release('1.2.0').name}/marmot old/bin")
+        self.type("old/bin/marmot init -user shop localhost")
+        said = self.type("release/bin/marmot upgrade -dry-run")
+        self.assertRegex(said, "(?s)single-copy warn.*auth-key.*Would copy")
+        self.assertNotRegex(said, "db-exclude|read-your-writes|archive|replica|connect\\b")
+        self.type(f"sed -i '/^db-subdirs/d; s/explicit/inferred/' {config}")
+        self.type(f"echo single-copy warn >>{config} && echo AUTH_KEY=a:b >/etc/default/marmot")
+        said = self.type("! release/bin/marmot upgrade -yes")
+        self.assertRegex(said, "(?s)inferred.* is refused.*db-exclude.*would not start")
+        self.assertNotRegex(said, "single-copy|auth-key")
+        self.type(f"cmp old/bin/marmot {installed} && sed -i /inferred/d {config}")
+        self.type(f"release/bin/marmot upgrade && echo bind-follow :8612 >>{config}")
+
+        for arguments, why in (
+            ("-yes old", 'no setting "bind-follow"'),
+            ("-yes old/bin/marmot", "not an unpacked tarball"),
+            ("-yes release", "Run its own"),
+        ):
+            self.assertIn(why, self.type(f"! marmot upgrade {arguments}"))
+        self.type(f"sed -i /bind-follow/d {config}")
+        self.assertIn("pass -yes", self.type("! marmot upgrade old"))
+        self.type(f"cmp release/bin/marmot {installed}")
+        self.assertIn("cannot tell", self.type("marmot upgrade -yes old"))
+        self.type(f"cmp old/bin/marmot {installed}")
+
+    def test_a_host_cannot_go_back_once_its_cluster_has_enabled_new_features(self):
+        self.type(f"cp -a release old && cp build/{marmot.release('1.2.0').name}/marmot old/bin")
+        node = self.reader.start(re.search(r"setpriv .*", self.type(f"{INIT} localhost"))[0])
+        node.wait_for(r"\bready node=")
+        passed = "going back: not possible"
+        self.assertTrue(marmot.eventually(lambda: passed in self.type("marmot status -all; :")))
+        self.assertIn("cannot go back", self.type("! marmot upgrade -yes old"))
+        self.type("cmp release/bin/marmot /opt/marmot/bin/marmot")
+
     @marmot.expensive
     def test_an_upgrade_is_refused_while_a_member_is_too_old(self):
         self.type(f"{INIT} localhost")

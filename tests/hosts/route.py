@@ -204,7 +204,7 @@ class Route(unittest.TestCase):
             shutil.copy(packed, host.path("/root/next"))
             step.on(host)
             self.assertEqual(self.status(host)["node"]["version"], new)
-        self.assertIn("newer tarball", three[0].type("! ../marmot-*/bin/marmot upgrade"))
+        self.assertIn("pass -yes", three[0].type("! ../marmot-*/bin/marmot upgrade"))
 
     def reboot(self, three):
         for host in three:

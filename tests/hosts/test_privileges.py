@@ -161,15 +161,22 @@ class UpgradeOfOpenHosts(PrivateApplication):
         three = self.set_up(3, route.released_tarball(route.VERSION_1_2))
         (upgrade,) = manual.steps("OPERATING.md#upgrade")
         restart = "systemctl restart marmot-companion-shop"
-        said = {}
-        for host in reversed(three):
+        (active,) = [host for host in three if states(host, "shop") == ["active"]]
+        standbys = [host for host in three if host is not active]
+        for host in standbys:
             host.type("cd /root/new")
-            said[host] = upgrade.on(host)
+            upgrade.on(host)
             self.assertClosed(host)
             self.assertVerdict(host, "^healthy")
-        (active,) = [host for host in three if states(host, "shop") == ["active"]]
+            host.type("systemctl stop marmot-companion-shop")
+        # Without a standby, the singleton stays and keeps its companion.
+        self.assertVerdict(active, "has no standby")
+        active.type("cd /root/new")
+        self.assertIn(restart, upgrade.on(active))
+        self.assertClosed(active)
+        for host in standbys:
+            host.type("systemctl start marmot-companion-shop")
         self.assertEqual([host for host in three if self.old_programs(host)], [active])
-        self.assertIn(restart, said[active])
         self.assertVerdict(active, f"^warning.*{restart}")
         active.type(restart)
         for host in three:

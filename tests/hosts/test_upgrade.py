@@ -1,4 +1,4 @@
-"""A singleton with mirrored files and an archive is upgraded from a release under load."""
+"""Clusters of a release are upgraded under load, and one host goes back and forward again."""
 
 import json
 import re
@@ -12,28 +12,92 @@ from application_route import BALANCER, fetch
 from gallery_route import GalleryRoute
 from hosts import eventually
 from hosts_case import say
-from shop_route import NAMES, SHOP
+from shop_route import NAMES, SHOP, ShopRoute
+
+GO_BACK = "marmot upgrade /root/marmot-*/"
+LAST_HOST = "no host can go back"
 
 
 class FromRelease:
-    """A subclass has an application in which each upload contains its own name, and has a row."""
-
-    release = route.VERSION_1_2
-    application = unit = connect = restart = database = query = uploads = ""
+    """Each host has the release's tarball in /root, and the new one in /root/new."""
 
     @classmethod
     def prepare(cls):
         super().prepare()
-        route.released_tarball(cls.release)
+        route.released_tarball(route.VERSION_1_2)
+
+    def boot_released(self):
+        three = [self.boot(number) for number in (1, 2, 3)]
+        for host in three:
+            host.type("mkdir new && mv marmot-*.tar.gz new")
+            shutil.copy(route.released_tarball(route.VERSION_1_2), host.path("/root"))
+        return three
+
+    def go_forward(self, host):
+        (upgrade,) = manual.steps("OPERATING.md#upgrade")
+        host.type("cd /root/new")
+        return upgrade.on(host)
+
+    def version(self, host):
+        return self.status(host)["node"]["version"]
+
+    def assertGoingBack(self, host, answer):
+        says = eventually(lambda: f"going back: {answer}" in host.type("marmot status -all; :"))
+        self.assertTrue(says, host.type("marmot status -all; :"))
+
+
+class AllHosts(FromRelease, ShopRoute):
+    def assertWritesOn(self, host, name):
+        self.assertTrue(eventually(lambda: self.add(name, f"{host.name}:8000")), name)
+
+    def test_a_service_with_the_new_library_writes_after_its_host_has_gone_back(self):
+        self.start_balancer()
+        db1, db2, db3 = three = self.boot_released()
+        self.run_alone(db1, "old")
+        self.init(db1)
+        for host in db2, db3:
+            self.join(host)
+        for host in three:
+            self.connect(host)
+        self.start_client(self.add)
+
+        self.go_forward(db1)
+        db1.type("systemctl restart shop")
+        self.assertWritesOn(db1, "new-new")
+        # An edited unit keeps the descriptor store, which the release cannot empty.
+        db1.type("echo '# edited' >>/etc/systemd/system/marmot.service")
+        self.assertIn("systemctl try-restart shop.service", db1.type(f"{GO_BACK} -yes"))
+        self.assertWritesOn(db1, "new-old")
+        db1.type("systemctl try-restart shop.service")
+        self.assertWritesOn(db1, "old-old")
+
+        for host in three:
+            self.go_forward(host)
+        self.assertGoingBack(db3, "not possible")
+        self.assertWrites("the upgrade")
+        # A stopped node cannot tell that it is too late, so the mistake must do no harm.
+        said = db3.type(f"systemctl stop marmot && ! {GO_BACK} -yes -timeout 10")
+        self.assertIn("Warning: the node cannot tell", said)
+        self.assertIn("upgrade this node", db3.type("marmot status; journalctl -u marmot"))
+        self.go_forward(db3)
+        self.assertWritesOn(db3, "late")
+        self.assertHasEveryRow(three, SHOP, NAMES, ["old", "new-new", "new-old", "old-old", "late"])
+
+
+class Singleton(FromRelease):
+    """A subclass has an application in which each upload contains its own name, and has a row."""
+
+    application = unit = connect = database = query = uploads = ""
+
+    @classmethod
+    def prepare(cls):
+        super().prepare()
         bucket.prepare()
 
     def set_up_released(self):
         self.balance(("http", 8080, 8000, 6011))
         bucket.start(self.balancer)
-        three = [self.boot(number) for number in (1, 2, 3)]
-        for host in three:
-            host.type("mkdir new && mv marmot-*.tar.gz new")
-            shutil.copy(route.released_tarball(self.release), host.path("/root"))
+        three = self.boot_released()
         self.start_on_plain_host(three)
         self.create_cluster(three, "-user shop")
         bucket.turn_on_the_archive(three)
@@ -70,6 +134,9 @@ class FromRelease:
         self.assertIn(".files", three[0].type("marmot verify -archive"))
         return three[0].type("date '+%F %T.%N'").strip(), names
 
+    def check_refusals(self, host):
+        """A subclass tries an upgrade that would leave its application unable to start."""
+
     def test_nothing_is_lost(self):
         three = self.set_up_released()
         client = self.run_client(self.upload)
@@ -79,35 +146,65 @@ class FromRelease:
             pauses = self.assertProgress({self.application: client}, event)
             self.assertLess(pauses[self.application], route.PAUSE_SECONDS_MAX)
 
-        assertSurvives(f"release {self.release}")
+        def activate(host):
+            host.type(f"marmot switchover {self.application} {host.name}")
+            assertSurvives(f"a switchover to {host.name} with {self.version(host)}")
+
+        def assertReplaced(host, event):
+            assertSurvives(event)
+            self.assertIsNot(self.active(three, self.unit), host)
+            self.assertEqual(host.type("grep -ls '/opt/marmot/.*deleted' /proc/[0-9]*/maps; :"), "")
+
+        assertSurvives("the release")
         before = self.archive(three, client)
-        (upgrade,) = manual.steps("OPERATING.md#upgrade")
+        first = self.active(three, self.unit)
+        release = self.version(first)
+        self.check_refusals(first)
+        said = self.go_forward(first)
+        self.assertRegex(said, r"(?s)single-copy warn.*auth-key.*marmot connect.*Moving.*Copied")
+        self.assertNotRegex(said, f"db-exclude|read-your-writes|{LAST_HOST}")
+        assertReplaced(first, "the first upgrade")
+        self.assertGoingBack(first, "possible")
+
+        # The new version writes the application's units, the mirror and the archive.
+        first.type(self.connect)
+        assertSurvives("connect with the new version")
+        activate(first)
+        between = self.archive(three, client)
+        self.assertIn("pass -yes", first.type(f"! {GO_BACK}"))
+        first.type(f"{GO_BACK} -yes")
+        self.assertEqual(self.version(first), release)
+        assertReplaced(first, "going back")
+        self.reboot([first])
+        assertSurvives("a reboot with the release")
+        activate(first)
+
         for host in three:
-            host.type("cd /root/new")
-            upgrade.on(host)
-            assertSurvives(f"the upgrade of {host.name}")
-        for name, step in ("a restart", self.restart), ("connect", self.connect):
-            for host in three:
-                host.type(step)
-                assertSurvives(f"{name} on {host.name}")
-        active = self.active(three, self.unit)
-        target = next(host for host in three if host is not active)
-        target.type(f"marmot switchover {self.application} {target.name}")
-        assertSurvives("a switchover")
+            if host is not first:
+                self.assertNotIn(LAST_HOST, self.go_forward(host))
+                assertReplaced(host, f"the upgrade of {host.name}")
+                self.assertGoingBack(host, "possible")
+        self.assertIn(LAST_HOST, self.go_forward(first))
+        assertReplaced(first, "going forward again")
+        self.assertGoingBack(first, "not possible")
+        self.assertIn("cannot go back", first.type(f"! {GO_BACK} -yes"))
+        for host in three:
+            host.type(self.connect)
+            assertSurvives(f"connect on {host.name}")
+        activate(first)
 
         self.assertRows(three, client, self.database, self.query)
         self.assertUploads(three, {name for name, _ in client.acknowledged} | {"old"})
-        self.assertArchived(target, *before)
-        self.assertArchived(target, *self.archive(three, client))
+        for time, names in before, between, self.archive(three, client):
+            self.assertArchived(first, time, names)
 
 
-class Units(FromRelease, GalleryRoute):
+class Units(Singleton, GalleryRoute):
     application = unit = "web"
     connect = (
         "marmot connect -singleton -files /srv/shop/uploads web.service worker.service "
         "nightly.timer /srv/shop/ -check http://localhost:8000/"
     )
-    restart = "systemctl restart marmot-companion-web"
     database, query, uploads = SHOP, NAMES, "/srv/shop/uploads"
 
     def start_on_plain_host(self, three):
@@ -117,10 +214,9 @@ class Units(FromRelease, GalleryRoute):
         self.upload_to_plain_host(three[0])
 
 
-class Compose(FromRelease, project_route.Projects):
+class Compose(Singleton, project_route.Projects):
     application, unit = "shop", "marmot-compose-shop"
     connect = f"{project_route.CONNECT} -files /data/uploads -check http://localhost:8000/"
-    restart = "systemctl restart marmot-companion-shop"
     database, query = "/srv/shop/data/shop.db", "SELECT name FROM notes"
     uploads = "/srv/shop/data/uploads"
 
@@ -128,5 +224,12 @@ class Compose(FromRelease, project_route.Projects):
         return fetch(*server, f"/files/{name}", name) and fetch(*server, "/notes", name)
 
     def start_on_plain_host(self, three):
-        self.deploy(three, json.dumps({"services": {"shop": project_route.server()}}))
+        services = {"shop": project_route.server(), "cache": project_route.sidecar()}
+        self.deploy(three, json.dumps({"services": services}))
         self.assertTrue(self.upload("old", (three[0].address, 8000)))
+
+    def check_refusals(self, host):
+        upgrade = "cd /root/new && tar xf marmot-*.tar.gz && marmot-*/bin/marmot upgrade"
+        host.type("chown shop /srv/shop/compose.yaml")
+        self.assertRegex(host.type(f"! ({upgrade})"), "(?s)compose.yaml.*could not start shop")
+        host.type("chown root /srv/shop/compose.yaml")

@@ -28,6 +28,7 @@
 
 #include "base/err.h"
 #include "base/probe.h"
+#include "base/version.h"
 #include "cli/library.h"
 #include "hosting/systemd/strings.h"
 #include "hosting/systemd/system.h"
@@ -55,7 +56,8 @@ bool install_find_release(struct release *out)
 
     (void)!readlink("/proc/self/exe", self, sizeof self - 1);
     len = strlen(self);
-    *out = (struct release){.is_package = install_has_package()};
+    *out = (struct release){.is_package = install_has_package(),
+                            .version = version_text};
     if (out->is_package) {
         return strcmp(self, PACKAGE_PROGRAM) == 0 ||
                system_fail(
@@ -72,6 +74,40 @@ bool install_find_release(struct release *out)
                "%s is neither in an unpacked tarball nor from the Debian "
                "package. Build one with make tarball or make deb",
                self);
+}
+
+const char *install_version_of(const char *program)
+{
+    char *text = system_exists(program)
+                     ? kept(system_ask(NULL, WORDS(program, "version")))
+                     : NULL;
+    char *version = text != NULL ? strpbrk(text, "0123456789") : NULL;
+
+    return version != NULL ? strsep(&version, " \n") : NULL;
+}
+
+bool install_find_1_2(const char *top, struct release *r)
+{
+    if (r->is_package) {
+        return system_fail(
+            "this host has the Debian package of Marmot. Install another "
+            "version with apt");
+    }
+    r->is_1_2 = true;
+    r->version = realpath(top, r->top) != NULL
+                     ? install_version_of(kept_format("%s/bin/marmot", r->top))
+                     : NULL;
+    if (r->version == NULL) {
+        return system_fail(
+            "%s is not an unpacked tarball. Unpack the tarball, and give the "
+            "directory that has bin/marmot",
+            top);
+    }
+    return strncmp(r->version, "1.2.", strlen("1.2.")) == 0 ||
+           system_fail("%s has version %s. %s", top, r->version,
+                       version_is_too_old(r->version)
+                           ? "No host can go back beyond " VERSION_OLDEST_PEER
+                           : "Run its own bin/marmot upgrade instead");
 }
 
 const char *install_program(void)
@@ -343,14 +379,10 @@ bool install_is_running(const struct release *r, const char *pid)
 
 bool install_is_same_version(const struct release *r)
 {
-    char *installed = system_ask(NULL, WORDS(install_program(), "version"));
-    char *own = system_ask(NULL, WORDS("/proc/self/exe", "version"));
-    bool same = r->is_package || (installed != NULL && own != NULL &&
-                                  strcmp(installed, own) == 0);
+    const char *installed = install_version_of(install_program());
 
-    free(own);
-    free(installed);
-    return same;
+    return r->is_package ||
+           (installed != NULL && strcmp(installed, r->version) == 0);
 }
 
 bool install_check_same(const struct release *r)

@@ -10,13 +10,22 @@
 
 struct release {
     bool is_package;
+    bool is_1_2;        /* Otherwise this program belongs to the release. */
     char top[PATH_MAX]; /* The tarball was unpacked here. */
+    const char *version;
 };
 
 bool install_has_package(void);
 
 /* Finds the release that this program belongs to, or prints why it has none. */
 bool install_find_release(struct release *out);
+
+/* Replaces this program's release *r with the tarball in the directory `top`.
+ * That must be of version 1.2, whose own command cannot go back to it. */
+bool install_find_1_2(const char *top, struct release *r);
+
+/* Returns the version that `program` prints, or NULL. */
+const char *install_version_of(const char *program);
 
 /* Installs a tarball's files and its units. A file that differs is replaced
  * atomically, so running programs keep their libraries. Pages of the manual
