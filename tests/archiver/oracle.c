@@ -1,5 +1,5 @@
 /* Restores with the code of `marmot restore -o`, and judges the results by the
- * rules of ARCHIVE.md.
+ * rules of DATA-RULES.md.
  *
  * A restore to a time may be refused. Otherwise it gives a state from that time
  * or earlier. Unless it prints a warning, that state belongs to the database
@@ -22,9 +22,9 @@
 /* The node that records a change applies it this much later than the first node
  * did, at most. */
 #define LAG_MS 100
-/* A node that is cut off notices that only after this time (ARCHIVE.md). */
+/* A node that is cut off notices that only after this time (DATA-RULES.md). */
 #define CUT_OFF_LAG_MS 2000
-/* The index may omit a name that lasted less (ARCHIVE.md). */
+/* The index may omit a name that lasted less (DATA-RULES.md). */
 #define HELD_MS_MIN 1000
 #define TIME_STEP_MS_MAX 1500
 

@@ -138,7 +138,7 @@ def expand(call, method):
             ("sql", f"INSERT INTO t(v) SELECT bytes(count(*), {rest[1]}) FROM t"),
             ("close",),
         ]
-    if call.operation == "copy" and method == "run":  # See COPYING.md.
+    if call.operation == "copy" and method == "run":  # See NODE-RULES.md.
         checkpoint = "checkpoint", "main", "FULL", "api"
         return [
             ("open", name, "rw"),

@@ -12,7 +12,7 @@
    at the instant in which a program on the same host commits. That happens on one file
    too, but less often.
 
-Keep this list consistent with "Differences from one SQLite file" in READS.md.
+Keep this list consistent with "Differences from one SQLite file" in COPIES.md.
 
 For 1, readers.py waits until the reader has the last commit. The others follow.
 """

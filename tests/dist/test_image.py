@@ -140,7 +140,7 @@ class Image(Containers):
         self.assertRegex(said, "cannot write to /opt.* user 999 ")
 
     def test_the_example_of_the_manual(self):
-        (block,) = manual.blocks("console")["KUBERNETES.md#the-image"]
+        (block,) = manual.blocks("console")["CONTAINERS.md#the-image"]
         start, status = block.strip().rsplit("\n", 1)
         run("sh", "-c", start)
         self.wait_healthy("db")

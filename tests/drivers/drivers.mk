@@ -8,6 +8,8 @@ drivers: all
 	    $(MARMOT_DRIVERS_DIR) $(DRIVERS)
 	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 tests/drivers/batching.py \
 	    $(MARMOT_DRIVERS_DIR)
+	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 tests/drivers/recipes.py \
+	    $(MARMOT_DRIVERS_DIR)
 
 # The same drivers and some frameworks, through crashes and outages.
 driver-faults: all

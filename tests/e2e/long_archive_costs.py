@@ -1,4 +1,4 @@
-"""Counts the requests of one node with default settings, for ARCHIVE.md's costs."""
+"""Counts the requests of one node with default settings, for PERFORMANCE.md."""
 
 import collections
 import itertools

@@ -100,7 +100,7 @@ class Alerts(Case):
         self.assertBecomes(server.alerts, set())
 
     def test_the_configuration_of_the_manual_is_valid(self):
-        (text,) = manual.blocks("yaml")["OPERATING.md#set-up-alerts"]
+        (text,) = manual.blocks("yaml")["MONITORING.md#set-up-alerts"]
         config = self.cluster(0).folder / "prometheus.yml"
         config.write_text(text)
         config.with_name("marmot-alerts.yaml").write_text(prometheus.RULES.read_text())

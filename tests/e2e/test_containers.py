@@ -176,7 +176,7 @@ class Exec(Case):
         cluster = self.cluster(1, start=False, databases=())
         node, data = cluster[1], cluster[1].folder / "databases"
         (node.folder / "archive").mkdir()
-        (example,) = manual.blocks("console")["KUBERNETES.md#one-container"]
+        (example,) = manual.blocks("console")["CONTAINERS.md#one-container"]
         example = example.replace("s3://bucket/shop", "/data/archive").replace("\\", "")
         flags = shlex.split(example.replace(" /data/", f" {node.folder}/"))[1:-1]
         application = shlex.join([marmot.PYTHON, "-c", APPLICATION, f"{data}/app.db"])

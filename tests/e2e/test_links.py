@@ -14,15 +14,12 @@ def anchors(page):
 
 
 class Links(unittest.TestCase):
-    def test_every_page_is_linked_from_the_readme_or_the_reference(self):
-        readme, *pages = manual.PAGES
-        linked = {
-            index.parent / name
-            for index in (readme, readme.parent / "docs/REFERENCE.md")
-            for name, _ in LINK.findall(index.read_text("utf-8"))
-        }
-        # Released Compose files name this page, and OPERATING.md links to it.
-        self.assertEqual(set(pages) - linked, {readme.parent / "docs/PANE.md"})
+    def test_the_index_lists_every_page(self):
+        readme, *pages = (page.resolve() for page in manual.PAGES)
+        index = readme.parent / "docs/INDEX.md"
+        names = (name for name, _ in LINK.findall(index.read_text("utf-8")))
+        self.assertCountEqual([index, *((index.parent / n).resolve() for n in names)], pages)
+        self.assertIn("(docs/INDEX.md)", readme.read_text("utf-8"))
 
     def test_page_names_are_unique(self):
         """Messages, comments and tests name a page without its directory."""

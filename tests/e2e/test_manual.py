@@ -67,21 +67,21 @@ class Typed(MachineCase):
         self.assertIn("app.db-wal", self.type("tar tf tenant.tar"))
         self.type(f"{write} 'UPDATE t SET a = 2'")
         self.assertComes("../data2/tenant/app.db", "SELECT a FROM t", ["2"])
-        self.follow("COPYING.md#copy-the-directory")
+        self.follow("PATHS.md#copy-the-directory")
         self.assertComes("file:../data2/tenant/app.db?mode=ro", "SELECT a FROM t", ["1"])
 
     def test_the_ways_in(self):
-        self.follow("LIBRARY.md#choose-an-integration-method")
-        self.follow("LIBRARY.md#ld_preload")
-        self.follow("LIBRARY.md#marmot-run")
+        self.follow("PRELOAD.md#start-a-node")
+        self.follow("PRELOAD.md#ld_preload")
+        self.follow("PRELOAD.md#marmot-run")
         self.assertComes("app.db", "SELECT a FROM t", ["1", "2"])
         position = self.type(f"{SQLITE} app.db 'PRAGMA marmot_position'")
         self.assertRegex(position, r"^2:")  # none went past the node
-        report = self.type('build/marmot doctor -run sqlite3 app.db "PRAGMA user_version=1"')
+        (report,) = self.follow("PRELOAD.md#check-a-program")
         self.assertRegex(report, "works .* a shared SQLite and LD_PRELOAD, with group commit")
 
     def test_the_readme_writes_in_two_ways_and_reads_a_replica(self):
-        *steps, read = manual.steps("README.md#use-your-own-program")
+        *steps, read, clean_up = manual.steps("README.md#use-your-own-program")
         for step in steps:
             step.run_with(self.reader.execute)
         self.reader.running[-1].wait_for(r"\bfollowing db=")
@@ -89,6 +89,10 @@ class Typed(MachineCase):
         read.run_with(self.type)
         refused = self.type(f"! {SQLITE} /tmp/replica.db 'DELETE FROM t'")
         self.assertIn("database is locked", refused)
+        for running in reversed(self.reader.running):
+            running.terminate()
+        clean_up.run_with(self.type)
+        self.assertEqual(self.type("find /tmp -name 'app*' -o -name 'replica*'"), "")
 
     def test_a_follower_and_its_revocation(self):
         self.type(f"mkdir /srv/shop /srv/copy; {SQLITE} /srv/shop/shop.db 'CREATE TABLE t(x)'")
@@ -128,6 +132,26 @@ class Typed(MachineCase):
         self.assertEqual(self.follow("BACKUPS.md#recover-deleted-rows"), ["not copied|2|milk\n"])
         self.assertEqual(sql("SELECT * FROM orders"), ["1|tea", "2|other"])
 
+    def test_a_database_is_shrunk_and_gets_another_page_size(self):
+        shop = "/srv/shop/shop.db"
+        self.type("mkdir /srv/shop")
+        for me, other, path in (1, 2, shop), (2, 1, "/srv/other.db"):
+            self.reader.start(
+                f"marmot -node-id {me} -bind 127.0.0.{me} -bootstrap {other}@127.0.0.{other} "
+                f"-bind-pane localhost:{6010 * me} -raft-path /srv/raft{me} "
+                f"-db-path srv-shop-shop.db={path}"
+            )
+        self.reader.wait_for_nodes()
+        write = f"{SQLITE} {shop} '.timeout 20000'"
+        self.type(f"{write} 'CREATE TABLE t AS SELECT zeroblob(1e6) AS a; UPDATE t SET a = 1'")
+        self.assertComes("/srv/other.db", "SELECT page_count > 200 FROM pragma_page_count", ["1"])
+        self.follow("RESTORE.md#shrink-a-large-database")
+        self.assertComes("/srv/other.db", "PRAGMA page_count; SELECT a FROM t", ["2", "1"])
+        self.follow("RESTORE.md#change-the-page-size")
+        self.type(f"{write} 'INSERT INTO t VALUES(2)'")
+        rows = "PRAGMA page_size; SELECT a FROM t"
+        self.assertComes("file:/srv/other.db?mode=ro", rows, ["16384", "1", "2"])
+
     def test_a_secret(self):
         self.follow("PEERS.md#one-secret-for-all-nodes")
         self.reader.start("marmot -node-id 1 -db-path /tmp/app.db -secret-file /etc/marmot/secret")
@@ -165,8 +189,8 @@ class Typed(MachineCase):
 
     def test_three_nodes_on_one_machine_and_a_singleton(self):
         self.follow("MANUAL-SETUP.md#one-machine")
-        _, standby = self.follow("SINGLETON.md#start-the-program-on-every-host")
-        self.follow("SINGLETON.md#move-the-role")
+        _, standby = self.follow("SINGLETON.md#without-marmot-connect")
+        self.follow("SINGLETON.md#switch-over")
         standby.wait_for("active, generation 2")
 
     def test_a_mirrored_directory(self):
@@ -175,7 +199,7 @@ class Typed(MachineCase):
 
     def test_the_command_and_the_user_of_the_singleton_unit(self):
         """The machine has no systemd, so the test starts and restarts the command."""
-        (text,) = manual.blocks("ini")["SINGLETON.md#start-the-program-on-every-host"]
+        (text,) = manual.blocks("ini")["SINGLETON.md#without-marmot-connect"]
         unit = configparser.ConfigParser()
         unit.read_string(text)
         service = unit["Service"]
@@ -213,14 +237,14 @@ class Typed(MachineCase):
         self.assertIn('"certificate"', self.type("marmot status -json"))
 
     def test_a_cluster_from_its_start_to_a_drop(self):
-        self.follow("MEMBERS.md#fixed-node-ids")
+        self.follow("MANUAL-SETUP.md#fixed-node-ids")
         self.reader.wait_for_nodes()
         self.type(f"{SQLITE} /tmp/two.db 'CREATE TABLE t(a); INSERT INTO t VALUES(1)'")
         self.assertComes("/tmp/three.db", "SELECT a FROM t", ["1"])
         refused = self.type(f"! {SQLITE} /tmp/three.db 'DELETE FROM t'")
         self.assertIn("attempt to write a readonly database", refused)
 
-        self.follow("MEMBERS.md#join-with-a-fixed-id")
+        self.follow("MANUAL-SETUP.md#join-with-a-fixed-id")
         peers = json.loads(self.type("marmot status -json"))["peers"]
         self.assertEqual([peer["id"] for peer in peers], [1, 3, 4])
 
@@ -339,16 +363,13 @@ class Output(unittest.TestCase):
 class Complete(unittest.TestCase):
     """Every block of the user manual is used by a test, or is listed here."""
 
-    DEVELOPERS = (
-        "ARCHITECTURE.md", "BENCHMARKS.md", "BOUNDS.md", "DEVELOPMENT.md", "FORMATS.md",
-        "TESTING.md",
-    )
     # The commands on these pages take minutes or hours.
     LONG = ("TESTING.md", "PERFORMANCE.md")
-    NOT_RUN = frozenset({("python", "LIBRARY.md#marmot_results")})  # code to avoid
+    NOT_RUN = frozenset({("sh", "RECIPES.md#rails-8")})  # The page says so.
+    GENERATED = ("REFERENCE.md", "LOG-EVENTS.md")
 
     def user_pages(self):
-        pages = (page for page in manual.PAGES if page.name not in self.DEVELOPERS)
+        pages = (page for page in manual.PAGES if page.parent.name != "internals")
         return {page.name: page.read_text("utf-8") for page in pages}
 
     def long_ones(self):
@@ -388,24 +409,30 @@ class Complete(unittest.TestCase):
             [step.commands[-1] for step in manual.steps("GETTING-STARTED.md#three-hosts")],
         )
 
+    def test_every_section_that_a_test_names_has_such_a_block(self):
+        used = self.used_blocks()
+        kinds = {kind for kind, _ in used}
+        self.assertEqual(used - {(k, place) for k in kinds for place in manual.blocks(k)}, set())
+
     def test_the_readme_names_the_latest_release(self):
-        changelog = (marmot.ROOT / "CHANGELOG.md").read_text("utf-8")
-        latest = re.search(r"\n## (\S+)\n\n(?!This version is not released)", changelog)
-        self.assertIn(f"[Release {latest[1]}]", self.user_pages()["README.md"])
-
-    def test_the_readme_maps_every_module(self):
-        layers = (marmot.ROOT / "layers.mk").read_text("utf-8")
-        modules = re.search(r"^MODULES := (.*)", layers, re.MULTILINE)[1].split()
-        mapped = re.findall(r"`(\w+)/`", self.user_pages()["README.md"])
-        self.assertLessEqual(set(modules), set(mapped))
-        self.assertEqual([name for name in mapped if not (marmot.ROOT / name).is_dir()], [])
-
-    def test_the_guide_has_fewer_than_9500_words(self):
         pages = self.user_pages()
-        guide = re.findall(r"\n\| \[[^]]+\]\(docs/([\w-]+\.md)\)", pages["README.md"])
-        words = {name: len(pages[name].split()) for name in guide}
-        self.assertEqual(len(words), 7, words)
-        self.assertLess(sum(words.values()), 9500, words)
+        latest = re.search(r"\n## (\S+)\n", pages["CHANGELOG.md"])
+        self.assertIn(f"[Release {latest[1]}]", pages["README.md"])
+
+    def test_the_figures_of_the_readme_are_those_of_the_performance_page(self):
+        pages = self.user_pages()
+        section = pages["README.md"].split("\n## Figures\n")[1].split("\n## ")[0]
+        figure = r"\d+(?:[,.]\d+)*"
+        shown = set(re.findall(figure, section))
+        self.assertTrue(shown)
+        self.assertEqual(shown - set(re.findall(figure, pages["PERFORMANCE.md"])), set())
+
+    def test_the_manual_keeps_its_word_limits(self):
+        uncounted = ("CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", *self.GENERATED)
+        pages = self.user_pages().items()
+        words = {name: len(text.split()) for name, text in pages if name not in uncounted}
+        self.assertLessEqual(words["README.md"], 900)
+        self.assertLessEqual(sum(words.values()), 42000, words)
 
     def test_no_command_stands_outside_the_blocks(self):
         for name, text in self.user_pages().items():
@@ -418,7 +445,6 @@ class Complete(unittest.TestCase):
         commands = {one["name"] for one in known["commands"]}
         flags = {one["name"] for one in known["flags"] + known["command_flags"]}
         suffixes = {"wal", "shm", "journal", "marmot", "marmot-slot", "raft"}
-        others = {"timestamp", "w"}  # of Litestream and Puma
         for name, text in self.user_pages().items():
             if name.startswith(self.LONG):
                 continue
@@ -426,9 +452,9 @@ class Complete(unittest.TestCase):
                 if command := re.match(r"marmot ([a-z]+)", code):
                     self.assertIn(command[1], commands, name)
                 if command or re.match(r"(marmot )?-(?!rw-)[a-z]", code):
-                    own = code.split(" -- ")[0].removesuffix(" -t 1:1")
+                    own = code.split(" -- ")[0]
                     named = set(re.findall(r"(?:^|\s)-([a-z][a-z-]*)", own))
-                    self.assertEqual(named - flags - suffixes - others, set(), name)
+                    self.assertEqual(named - flags - suffixes, set(), name)
         for place, texts in manual.blocks("conf").items():
             named = {line.split()[0] for line in "".join(texts).splitlines()}
             self.assertEqual(named - flags, set(), place)

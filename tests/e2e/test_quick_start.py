@@ -63,11 +63,6 @@ class QuickStart(Case):
         with open(ONE, "rb") as one, open(TWO, "rb") as two:
             self.assertEqual(one.read(), two.read())
 
-    def test_the_first_write_of_the_readme(self):
-        reader = manual.Reader(cwd=marmot.ROOT, env=marmot.environment(False))
-        self.addCleanup(reader.close)
-        reader.follow("README.md#a-first-replicated-write")
-
 
 class Demo(Case):
     def test_the_demo_of_the_readme(self):

@@ -36,7 +36,7 @@ class Renamed(Case):
         outcome = session.receive()
         self.assertEqual(outcome["unknown"], [], tag)
         # The write lock does not move with the database, so a writer on another
-        # node can take it from the transaction in progress (TRANSACTIONS.md).
+        # node can take it from the transaction in progress (CLIENT-RULES.md).
         self.assertLessEqual(outcome["refused"], moves, tag)
         self.assertGreater(len(outcome["acknowledged"]), 10, tag)
         self.assertLess(outcome["longest"] - stalls.seconds(), longest, tag)

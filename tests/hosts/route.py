@@ -189,7 +189,7 @@ class Route(unittest.TestCase):
 
     def upgrade(self, three):
         """The next version is this one with a higher number."""
-        (step,) = manual.steps("OPERATING.md#upgrade")
+        (step,) = manual.steps("UPGRADE.md#upgrade-the-hosts")
         folder = self.network.folder / "next"
         folder.mkdir()
         do("tar", "xf", tarball(), "-C", folder)

@@ -1,4 +1,4 @@
-"""ntfy's image under Docker Compose and Quadlet, as APPLICATIONS.md connects it."""
+"""ntfy's image under Docker Compose and Quadlet, as CONTAINERS.md connects it."""
 
 import json
 import os
@@ -63,7 +63,7 @@ class Singleton:
         self.assertTrue(fetch(self.serving(three).address, 8000, "/notes", "old"))
         self.upload(three[0].address, 8000)
 
-        (step,) = manual.steps("APPLICATIONS.md#connect-a-container")
+        (step,) = manual.steps("CONTAINERS.md#connect-a-container")
         self.create_cluster(three, "-user 101")
         for host in three:
             self.assertIn("reached 3 hosts", host.type(self.adapt(step.commands[0])))
@@ -166,7 +166,7 @@ class ComposeSingleton(Singleton, Containers):
         self.uploads = {}
         self.upload(first.address, 8000)
         self.create_cluster(three, "-user 101")
-        (step,) = manual.steps("APPLICATIONS.md#connect-a-container")
+        (step,) = manual.steps("CONTAINERS.md#connect-a-container")
         for host in three:
             host.type(step.commands[0])
         self.delete_volumes(second, "/srv/ntfy")

@@ -42,7 +42,7 @@ class Engine(Drills):
         three[0].type(self.start)
         self.assertTrue(eventually(lambda: fetch(three[0].address, 8000, "/notes", "old"), PATIENCE))
         self.create_cluster(three, "-user 101")
-        (step,) = manual.steps("APPLICATIONS.md#connect-a-container")
+        (step,) = manual.steps("CONTAINERS.md#connect-a-container")
         self.connect = step.commands[0]
         if self.engine == "podman":
             self.connect = self.connect.replace("-compose /srv/ntfy ", "")

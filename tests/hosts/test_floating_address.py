@@ -1,4 +1,6 @@
-"""Three hosts and no other machine: the guide's HAProxy and keepalived run on each."""
+"""Three hosts and no other machine: the guide's HAProxy, keepalived and nginx run on each."""
+
+import re
 
 import manual
 import route
@@ -13,7 +15,7 @@ PAUSE_SECONDS_MAX = 15
 
 
 class FloatingAddress(ShopRoute, ApplicationRoute):
-    layer = route.Layer("keepalived", "apt-get install -q keepalived")
+    layer = route.Layer("keepalived", "apt-get install -q keepalived nginx openssl")
 
     def setUp(self):
         super().setUp()
@@ -37,6 +39,18 @@ class FloatingAddress(ShopRoute, ApplicationRoute):
         host.write("/etc/keepalived/keepalived.conf", keepalived)
         restart.on(host)
 
+    def add_https(self, host):
+        install, restart = manual.steps("GETTING-STARTED.md#add-https-with-nginx")
+        (site,) = manual.blocks("nginx")["GETTING-STARTED.md#add-https-with-nginx"]
+        install.on(host)
+        host.write("/etc/nginx/conf.d/shop.conf", site)
+        path = "/etc/keepalived/keepalived.conf"
+        text = host.path(path).read_text("utf-8")
+        (script,) = re.findall(r"(?ms)^vrrp_script.*?^}\n", text)
+        text = text.replace(script, script + script.replace("haproxy", "nginx"))
+        host.write(path, text.replace("track_script {", "track_script {\n        nginx"))
+        restart.on(host)
+
     def holder(self, hosts):
         """Returns the one host that has the floating address."""
 
@@ -54,7 +68,7 @@ class FloatingAddress(ShopRoute, ApplicationRoute):
     def assertShortPause(self, event):
         self.assertLess(self.assertWrites(event), PAUSE_SECONDS_MAX)
 
-    def test_clients_outlive_the_active_host_and_haproxy(self):
+    def start_singleton(self):
         three = [self.boot(number) for number in (1, 2, 3)]
         self.create_cluster(three, "-user shop")
         three[0].type("systemctl enable --now shop")
@@ -66,7 +80,34 @@ class FloatingAddress(ShopRoute, ApplicationRoute):
                 host.type(command)
             self.add_load_balancer(host)
         self.assertHealthy(three)
+        return three
 
+    def test_https_outlives_nginx(self):
+        three = first, *others = self.start_singleton()
+        key, certificate = "/etc/ssl/private/shop.key", "/etc/ssl/shop.crt"
+        first.type(
+            "openssl req -x509 -newkey ed25519 -noenc -subj /CN=shop.example.com "
+            f"-keyout {key} -out {certificate}"
+        )
+        for host in others:
+            for path in key, certificate:
+                host.write(path, first.path(path).read_text("ascii"))
+        for host in three:
+            self.add_https(host)
+
+        def serves_the_rows():
+            site = f"--resolve shop.example.com:443:{FLOATING} https://shop.example.com/groups"
+            curl = f"curl -fsm 2 --noproxy '*' --cacert {first.path(certificate)} {site}; :"
+            return "old" in do("sh", "-c", curl).stdout
+
+        self.assertTrue(eventually(serves_the_rows, PATIENCE))
+        holder = self.holder(three)
+        holder.type("systemctl stop nginx")
+        self.assertTrue(eventually(serves_the_rows, PATIENCE))
+        self.assertIsNot(self.holder(three), holder)
+
+    def test_clients_outlive_the_active_host_and_haproxy(self):
+        three = self.start_singleton()
         lost = self.holder(three)
         if self.active(three, "shop") is not lost:
             lost.type(f"marmot switchover shop {lost.name}")

@@ -59,8 +59,9 @@ class Guide(ShopRoute):
         db1.type("mv /var/backups/before-*.db /var/backups/before.db")
         migrate.on(db1)
         drill.on(db1)
-        (doctor,) = manual.steps("APPLICATIONS.md#check-a-program")
-        doctor.on(db3)
+        doctor = f"marmot doctor -run sqlite3 {SHOP} \"INSERT INTO orders(item) VALUES('bread')\""
+        report = db3.type(f"cd /srv/shop; runuser -u shop -- {doctor}")
+        self.assertRegex(report, f"^works +{SHOP}: 1 commit was replicated")
         self.assertOrders(three, ["1|tea|", "2|milk|", "3|bread|"])
         self.undo_the_migration(three, db1)
 
@@ -101,6 +102,19 @@ class Guide(ShopRoute):
         db1.type(insert)
         self.assertOrders(three, [*ORDERS, "3|keys"])
 
+    def test_a_read_replica_serves_the_rows_and_refuses_writes(self):
+        db1, _, _ = self.set_up_shop()
+        db4 = self.boot(4)
+        db4.write("/root/token", db1.type("marmot token"))
+        join, connect = manual.steps("COPIES.md#add-a-read-replica")
+        join.commands[-1] += " < token"  # This stands for pasting it.
+        join.on(db4)
+        self.assertIn("Its writes fail here", connect.on(db4))
+        self.assertOrders([db4], ORDERS)
+        db1.type("curl -fsS db4:6011/health?age=5000")
+        refused = db4.type(f"! marmot exec shop -- sqlite3 {SHOP} 'DELETE FROM orders'")
+        self.assertIn("attempt to write a readonly database", refused)
+
     def test_five_voters_lose_their_majority(self):
         db1, db2, db3 = self.set_up_shop()
         db4, db5 = self.boot(4), self.balancer
@@ -135,6 +149,6 @@ class Guide(ShopRoute):
         three = db1, _, _ = self.three_hosts()
         self.run_alone(db1, "old")
         db1.type("runuser -u shop -- sh -c 'cd /srv/shop; mkdir uploads; echo a >uploads/a'")
-        (connect,) = manual.steps("APPLICATIONS.md#include-keys-and-uploads")
+        (connect,) = manual.steps("FILES.md#include-keys-and-uploads")
         connect.on(*three)
         self.assertPrints(three, "cat /srv/shop/uploads/a", ["a"])

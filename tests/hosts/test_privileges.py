@@ -159,7 +159,7 @@ class UpgradeOfOpenHosts(PrivateApplication):
 
     def test_a_rolling_upgrade_ends_every_old_program(self):
         three = self.set_up(3, route.released_tarball(route.VERSION_1_2))
-        (upgrade,) = manual.steps("OPERATING.md#upgrade")
+        (upgrade,) = manual.steps("UPGRADE.md#upgrade-the-hosts")
         restart = "systemctl restart marmot-companion-shop"
         (active,) = [host for host in three if states(host, "shop") == ["active"]]
         standbys = [host for host in three if host is not active]

@@ -188,7 +188,7 @@ class PocketBase(route.Route):
         self.assertTrue(self.api(RECORDS, server, text="old"))
 
     def connect(self, host):
-        (step,) = manual.steps("APPLICATIONS.md#run-one-instance")
+        (step,) = manual.steps("SINGLETON.md#run-one-instance")
         host.type("systemctl enable pocketbase")
         step.on(host)
 

@@ -25,7 +25,7 @@ class PocketBase(Booted):
         return host
 
     def install_service(self, host):
-        (unit,) = manual.blocks("ini")["SINGLETON.md#start-the-program-on-every-host"]
+        (unit,) = manual.blocks("ini")["SINGLETON.md#without-marmot-connect"]
         start = (
             f"ExecStart=marmot run -singleton {DATABASES}/data.db -check 8000"
             f" -- pocketbase serve --dir {DATABASES} --http 0.0.0.0:8000"

@@ -279,7 +279,7 @@ class Steps(Booted):
             "for h in db2 db3; do scp /etc/marmot/secret $h:/etc/marmot; done"
         )
         for host in three:
-            host.reader.follow("MEMBERS.md#one-command-for-every-host")
+            host.reader.follow("MANUAL-SETUP.md#one-command-for-every-host")
         for host in three:
             host.reader.wait_for_nodes()
             printed = host.type(

@@ -34,7 +34,7 @@ class FromRelease:
         return three
 
     def go_forward(self, host):
-        (upgrade,) = manual.steps("OPERATING.md#upgrade")
+        (upgrade,) = manual.steps("UPGRADE.md#upgrade-the-hosts")
         host.type("cd /root/new")
         return upgrade.on(host)
 

@@ -167,7 +167,7 @@ class Ntfy(Uploads, Containers):
         three[0].type("(cd /srv/ntfy && docker compose up -d)")
         self.assertTrue(eventually(lambda: fetch(three[0].address, 8000, "/v1/health"), PATIENCE))
         self.create_cluster(three, "-user 101")
-        (step,) = manual.steps("APPLICATIONS.md#connect-a-container")
+        (step,) = manual.steps("CONTAINERS.md#connect-a-container")
         for host in three:
             host.type(step.commands[0])
         return three

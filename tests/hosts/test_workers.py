@@ -17,7 +17,7 @@ CONNECT = (
     "marmot connect -singleton -files /srv/shop/uploads -check http://localhost:8000/"
     " web.service worker.service nightly.timer /srv/shop/"
 )
-MIRROR_LAG = 2  # seconds, as FILES.md promises
+MIRROR_LAG = 2  # seconds, as HOSTING-RULES.md promises
 PAUSE_COMPANION = "systemctl kill -s STOP marmot-companion-web; sleep 12"
 
 

@@ -135,7 +135,7 @@ void answers_accepted(struct sim *s, uint64_t key)
 
 /* RESUME identifies a database only by a position, and all databases begin at
  * the same one. The node cannot rule out that a former database of this name
- * accepted the commit (TRANSACTIONS.md, "Unknown outcomes"). */
+ * accepted the commit (CLIENT-RULES.md, "Unknown outcomes"). */
 static bool resumes_first_commit_of_reused_name(const struct guest *g,
                                                 const struct model_db *m)
 {

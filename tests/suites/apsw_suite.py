@@ -53,7 +53,7 @@ DIFFERENCES = [
         {"APSW.testConnectionVfsname": "in testConnectionVfsname\n +self.assertTrue"},
     ),
     Listed(
-        "LIBRARY.md",
+        "PRELOAD.md",
         "A VFS that wraps Marmot's",
         {
             f"APSW.test{name}": "CantOpenError.* in front of marmot"

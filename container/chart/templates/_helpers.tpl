@@ -181,7 +181,7 @@ command:
 {{- else if not .marmot.image }}
 {{- fail "set marmot.image: run make image, and push the image to your registry" }}
 {{- else if not (has (int .replicas) (list 0 3 4 5 6 7 8 9)) }}
-{{- fail "replicas: set 3 to 9, or 0 to stop all pods. Fewer than 3 pods tolerate no failure; see \"One container\" in KUBERNETES.md" }}
+{{- fail "replicas: set 3 to 9, or 0 to stop all pods. Fewer than 3 pods tolerate no failure; see \"One container\" in CONTAINERS.md" }}
 {{- else if eq (int64 .user) 0 }}
 {{- fail "user: the node cannot run as root. If the image needs root, set startAsRoot to true, and user to the id that its entrypoint changes to" }}
 {{- else if has (int .port) (list 6010 6011 8610 8611) }}
