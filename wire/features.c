@@ -5,5 +5,5 @@
 uint64_t features_supported(void)
 {
     return FEATURES_BASE | FEATURE_REPLACE_HOLDER | FEATURE_CHMOD |
-           FEATURE_FOLLOWERS;
+           FEATURE_FOLLOWERS | FEATURE_COMMIT_NOTICE;
 }

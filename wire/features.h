@@ -70,6 +70,9 @@
  * version 11. */
 #define FEATURE_FOLLOWERS (UINT64_C(1) << 22)
 
+/* The node remembers a commit index that arrives before its sync has ended. */
+#define FEATURE_COMMIT_NOTICE (UINT64_C(1) << 23)
+
 /* Every peer has these, because release 1.2.0 does. */
 #define FEATURES_BASE                                                  \
     (FEATURE_EARLY_RETURN | FEATURE_CATALOG | FEATURE_APPLICATIONS |   \

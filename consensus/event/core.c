@@ -288,28 +288,42 @@ void core_tick(struct core *c)
 
 /* ---- early commit -------------------------------------------------------- */
 
-/* Early commit, the follower's side (tests/model/early.pml).
+/* Returns the index up to which the leader's entries are committed once this
+ * follower has stored them. */
+static raft_index committed_if_stored(const struct core *c)
+{
+    bool pairs = c->early.term == core_term(c) &&
+                 c->early.leader == core_leader(c) &&
+                 core_commits_in_pairs(c, c->early.leader);
+
+    return pairs && c->early.index > c->commit_heard ? c->early.index
+                                                     : c->commit_heard;
+}
+
+/* Early commit, the follower's side (tests/model/early.pml). It saves the round
+ * trip between the follower's sync and the leader's answer in two cases:
  *
- * If two voters are a majority, an entry is committed once it is on the disks
- * of the leader and of one follower. The leader announces its own disk, so the
- * follower need not wait a round trip to be told. Both must be in the term of
- * the entry: an entry of an earlier term can be overwritten even after a
- * majority has stored it (Raft paper, figure 8).
+ * 1. The leader has named its commit index before the sync ended.
+ * 2. Two voters are a majority, and the leader has announced its own sync.
+ *
+ * The entry must be of the leader's term. An earlier one may not be the
+ * leader's entry, and can be overwritten even after a majority has stored it
+ * (Raft paper, figure 8).
  *
  * The library learns of the commit from an empty AppendEntries, as if the
  * leader had sent it. persist.c asserts that no applied entry is ever
  * truncated. */
 void core_commit_early(struct core *c)
 {
-    raft_index index = c->early.index < c->stored ? c->early.index : c->stored;
-    raft_term term = c->early.term;
+    raft_index known = committed_if_stored(c);
+    raft_index index = known < c->stored ? known : c->stored;
+    raft_term term = core_term(c);
     struct raft_message m = {.type = RAFT_APPEND_ENTRIES,
-                             .server_id = c->early.leader};
+                             .server_id = core_leader(c)};
 
-    if (index <= core_commit(c) || term != core_term(c) ||
-        core_term_of(c, index) != term || !core_follows(c) ||
-        core_leader(c) != c->early.leader || c->installing || c->needs_repair ||
-        !core_commits_in_pairs(c, c->early.leader)) {
+    if (index <= core_commit(c) || core_term_of(c, index) != term ||
+        !core_follows(c) || m.server_id == 0 || c->installing ||
+        c->needs_repair) {
         return;
     }
     m.append_entries = (struct raft_append_entries){.term = term,

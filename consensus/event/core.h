@@ -122,6 +122,9 @@ int core_transfer(struct core *c, raft_id id);
 /* Sends the commit index to a server whose log matches up to `match`. Does
  * nothing if the server or the term at `match` is unknown. */
 void core_tell_commit(struct core *c, raft_id id, raft_index match);
+/* Returns the last entry that reaches a server before the next message, or 0 if
+ * that is unknown. */
+raft_index core_last_sent(struct core *c, raft_id id);
 /* Returns true unless the entries that the leader has yet to send to a server
  * are known to have at most `bytes`. */
 bool core_lacks_more(struct core *c, raft_id id, uint64_t bytes);

@@ -238,6 +238,15 @@ bool core_lacks_more(struct core *c, raft_id id, uint64_t bytes)
     return false;
 }
 
+raft_index core_last_sent(struct core *c, raft_id id)
+{
+    const struct flow *f = find(c, id);
+
+    return f == NULL || f->lost || f->probing || is_backlogged(c, f)
+               ? 0
+               : f->next - 1;
+}
+
 void core_tell_commit(struct core *c, raft_id id, raft_index match)
 {
     struct flow *f = find(c, id);

@@ -193,6 +193,28 @@ static void a_far_replica_takes_turns_with_the_voters(void **state)
     }
 }
 
+static void a_commit_waits_one_round_trip_for_a_far_replica(void **state)
+{
+    const uint64_t round_trip_us = 100 * MS;
+    struct sim *s = with_far_replica(1, round_trip_us / 2);
+
+    (void)state;
+    for (unsigned i = 0; i < s->n_nodes; i++) {
+        s->nodes[i].node.own_options.read_your_writes = READ_YOUR_WRITES_ALWAYS;
+        s->nodes[i].disk.high_us = MS;
+    }
+    (void)timing_write(s, A);
+    pass(s, 5 * SECOND);
+    for (unsigned voter = 0; voter < 3; voter++) {
+        (void)timing_write(s, voter);
+        for (unsigned i = 0; i < 5; i++) {
+            assert_in_range(timing_write(s, voter), round_trip_us,
+                            round_trip_us * 6 / 5);
+        }
+    }
+    sim_free(s);
+}
+
 static void a_replica_that_is_too_far_says_so_and_delays_nobody(void **state)
 {
     struct sim *s = with_far_replica(1, 160 * MS);
@@ -283,6 +305,7 @@ int main(void)
         cmocka_unit_test(a_flapping_node_leads_again_only_when_it_is_stable),
         cmocka_unit_test(two_hosts_and_a_witness_survive_the_loss_of_any_disk),
         cmocka_unit_test(a_far_replica_takes_turns_with_the_voters),
+        cmocka_unit_test(a_commit_waits_one_round_trip_for_a_far_replica),
         cmocka_unit_test(a_replica_that_is_too_far_says_so_and_delays_nobody),
         cmocka_unit_test(a_new_leader_waits_for_the_claim_of_a_replica),
         cmocka_unit_test(the_link_of_a_replica_may_break_at_any_step),

@@ -5,9 +5,14 @@
  * announces how far its log is stored, and the follower may act on that at any
  * later time. Changes of membership are left to the simulation.
  *
+ * With NOTICE, the leader instead commits with a majority, and names its commit
+ * index to a follower that may not have the entry yet. The follower remembers
+ * the highest such index of any leader.
+ *
  * | here     | in the code                                     |
  * |----------|-------------------------------------------------|
  * | announce | consensus/early_commit.c early_commit_announce  |
+ * | notice   | consensus/group.c may_tell                      |
  * | commit   | consensus/event/core.c core_commit_early        |
  *
  * Checked:
@@ -20,7 +25,11 @@
  *   NO_ENTRY_TERM    the entry may be of an earlier term (Raft, figure 8)
  *   NO_OWN_TERM      the follower may have moved on to a later term
  *   NO_MAJORITY      there are five voters
+ *   NO_NOTICE_TERM   a notice also commits entries of earlier terms
  */
+#ifdef NO_NOTICE_TERM
+#define NOTICE
+#endif
 #ifdef NO_MAJORITY
 #define N 5
 #else
@@ -39,7 +48,7 @@ byte log[N * ENTRIES];    /* An entry is its term. */
 byte chosen[ENTRIES];
 byte told_term[N], told_index[N];
 byte crashes = 1;
-hidden byte k;
+hidden byte k, sure;
 
 #define AT(n, i) log[(n) * ENTRIES + (i) - 1]
 #define LAST(n) (length[n] == 0 -> 0 : AT(n, length[n]))
@@ -57,13 +66,17 @@ hidden byte k;
 #else
 #define BOTH(n) MIN(told_index[n], stored[n])
 #endif
-#ifdef NO_ENTRY_TERM /* The follower still has the leader's own entry. */
+#if defined(NO_NOTICE_TERM)
+#define MATCHES(n) true
+#elif defined(NOTICE)
+#define MATCHES(n) (AT(n, BOTH(n)) == term[n])
+#elif defined(NO_ENTRY_TERM) /* The follower still has the leader's own entry. */
 byte told_entry[N];
 #define MATCHES(n) (BOTH(n) == told_index[n] && AT(n, BOTH(n)) == told_entry[n])
 #else
 #define MATCHES(n) (AT(n, BOTH(n)) == told_term[n])
 #endif
-#ifdef NO_OWN_TERM
+#if defined(NO_OWN_TERM) || defined(NOTICE)
 #define IN_TERM(n) true
 #else
 #define IN_TERM(n) (term[n] == told_term[n])
@@ -101,7 +114,7 @@ inline replicate(from, to)
 inline commit(n)
 {
     do
-    :: committed[n] < BOTH(n) ->
+    :: committed[n] < sure ->
         k = committed[n];
         assert(chosen[k] == 0 || chosen[k] == AT(n, k + 1));    /* E1 */
         chosen[k] = AT(n, k + 1);
@@ -115,6 +128,7 @@ inline commit(n)
 #define A (_pid / (N - 1))
 #define B ((A + 1 + _pid % (N - 1)) % N)
 #define C ((B + 1) % N)
+#define SHARED MIN(stored[A], stored[B])
 #define ALONE (_pid % (N - 1) == 0)
 #ifdef NO_MAJORITY /* Two candidates are enough. */
 #define THIRD_VOTE ((A == 0 || A == 2) && B == A + 1 && VOTES(C, A))
@@ -134,17 +148,26 @@ end:
         term[A] = MAX(term[A], term[B]) + 1; term[B] = term[A];
         leads[A] = true; leads[B] = false }
     :: d_step { leads[A] && term[B] <= term[A] -> replicate(A, B) }
+#ifdef NOTICE
+    :: d_step { leads[A] && term[B] == term[A] && SHARED > committed[A] &&
+        AT(A, SHARED) == term[A] && AT(B, SHARED) == term[A] ->
+        sure = SHARED; commit(A) }
+    :: d_step { leads[A] && term[B] <= term[A] &&
+        committed[A] > told_index[B] ->
+        term[B] = term[A]; leads[B] = false; told_index[B] = committed[A] }
+#else
     :: d_step { leads[A] && ANNOUNCED(A) > 0 ->
         told_term[B] = term[A]; told_index[B] = ANNOUNCED(A)
 #ifdef NO_ENTRY_TERM
         ; told_entry[B] = AT(A, ANNOUNCED(A))
 #endif
         }
+#endif
     :: d_step { ALONE && leads[A] && length[A] < ENTRIES ->
         length[A]++; AT(A, length[A]) = term[A] }
     :: d_step { ALONE && stored[A] < length[A] -> stored[A]++ }
     :: d_step { ALONE && BOTH(A) > committed[A] && IN_TERM(A) && MATCHES(A) ->
-        commit(A) }
+        sure = BOTH(A); commit(A) }
     :: d_step { ALONE && crashes > 0 && stored[A] < length[A] ->
         crashes--; cut(A, stored[A]); leads[A] = false; committed[A] = 0 }
     od
