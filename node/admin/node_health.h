@@ -24,6 +24,7 @@ struct watch {
     uint64_t no_quorum_us[SHARDS_MAX];
     struct pane_source pane_source;
     struct loop_meter loop_meter;
+    uv_prepare_t short_poll;
     struct list verifies;
     struct recent recent;
     struct pane_files pane_files;
