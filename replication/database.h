@@ -236,10 +236,13 @@ struct db_wal_limit {
 
 /* Checkpoints (node/copy/writeback.c). */
 struct db_wal {
-    uint32_t frames;      /* when it was last looked at, */
-    uint64_t grown_us;    /* and since when it has so many */
-    bool written_back;    /* and now it may start over */
-    bool rested;          /* sessions did, so that it can */
+    uint32_t frames;     /* when it was last looked at, */
+    uint64_t grown_us;   /* and since when it has so many */
+    bool written_back;   /* and now it may start over */
+    bool rested;         /* sessions did, so that it can */
+    uint32_t scale;      /* It lengthens the WAL (node/copy/large_commits.h). */
+    uint64_t large_us;   /* The last large commit was seen then. */
+    bool last_was_large; /* The last commit continued such a stream. */
     uint64_t copied_txid; /* The database file alone has this transaction. */
     uint32_t requested, served; /* These number the programs' checkpoints. */
     uint32_t serving, goal;     /* That one is to copy so many frames. */
@@ -251,6 +254,12 @@ struct db_wal {
     struct db_wal_limit limit;
     uint64_t not_before_us;
 };
+
+/* Scales a length of the WAL, such as CHECKPOINT_DUE_FRAMES. */
+static inline uint32_t db_wal_scaled(const struct db_wal *wal, uint32_t frames)
+{
+    return frames << wal->scale;
+}
 
 /* The activity of the writer (replication/commit/idle_writer.c). */
 struct db_writer {

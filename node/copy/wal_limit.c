@@ -92,7 +92,8 @@ static void name_reader(struct database *db, uint64_t now)
 static bool is_resolved(struct database *db, uint32_t frames,
                         uint32_t backfilled)
 {
-    return frames - db->wal.limit.exempt_frames < LIMIT_FRAMES ||
+    return frames - db->wal.limit.exempt_frames <
+               db_wal_scaled(&db->wal, LIMIT_FRAMES) ||
            (backfilled == frames && !apply_wal_is_read(db->apply));
 }
 
@@ -112,7 +113,8 @@ bool wal_limit_step(struct database *db, uint32_t frames, uint32_t backfilled)
     struct db_wal_limit *l = &db->wal.limit;
     uint64_t now = db_now(db);
 
-    if (backfilled != l->backfilled || frames < LIMIT_FRAMES / 4) {
+    if (backfilled != l->backfilled ||
+        frames < db_wal_scaled(&db->wal, LIMIT_FRAMES / 4)) {
         l->backfilled = backfilled;
         l->progress_us = now;
     }

@@ -11,7 +11,8 @@
  *   all is written back              the WAL starts over, once nobody reads
  *
  * A round has a bulk pass, beside which commits continue on every node, and a
- * short last pass, during which the node appends nothing.
+ * short last pass, during which the node appends nothing. large_commits.h
+ * changes these rules.
  *
  * Seldom, since a page that was changed ten times is written back once. What a
  * session commits meanwhile is left for the next round. One that writes without
@@ -29,6 +30,7 @@
 #include "base/out_of_memory.h"
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
+#include "node/copy/large_commits.h"
 #include "node/copy/wal_limit.h"
 #include "node/core/catalog_index.h"
 #include "node/core/job.h"
@@ -50,6 +52,11 @@
 static uint64_t now(const struct database *db)
 {
     return db->env->now_us(db->env->data);
+}
+
+static uint32_t due_frames(const struct database *db)
+{
+    return db_wal_scaled(&db->wal, CHECKPOINT_DUE_FRAMES);
 }
 
 struct backfill {
@@ -214,7 +221,7 @@ static bool is_worth_it(struct database *db, uint32_t frames)
     uint64_t quiet = quiet_us(db, frames);
     uint64_t enough = frames >= QUIET_FRAMES ? QUIET_US : IDLE_US;
 
-    if (frames >= CHECKPOINT_DUE_FRAMES || db->wal.written_back) {
+    if (frames >= due_frames(db) || db->wal.written_back) {
         return true;
     }
     if (quiet < enough) {
@@ -266,8 +273,8 @@ static bool is_idle(const struct database *db, uint32_t frames,
 /* A database keeps its place in a queue until it needs a better one. */
 static bool is_queued(const struct database *db, uint32_t frames)
 {
-    uint32_t enough = db->wal.queue == QUEUED_LARGE ? 2 * CHECKPOINT_DUE_FRAMES
-                                                    : QUIET_FRAMES;
+    uint32_t enough =
+        db->wal.queue == QUEUED_LARGE ? 2 * due_frames(db) : QUIET_FRAMES;
 
     return (db->wal.queue == QUEUED_SMALL || db->wal.queue == QUEUED_LARGE) &&
            frames < enough && !db->wal.written_back;
@@ -327,7 +334,7 @@ static uint64_t small_wait_us(const struct node *n, uint64_t now_us)
  * time, unless it cannot wait. */
 static bool is_its_turn(const struct node *n, const struct database *db)
 {
-    if (db->wal.written_back || db->wal.frames >= 2 * CHECKPOINT_DUE_FRAMES) {
+    if (db->wal.written_back || db->wal.frames >= 2 * due_frames(db)) {
         return true;
     }
     if (n->writing_back > 0 || !is_small(db)) {
@@ -346,6 +353,9 @@ static void start_backfill(struct node *n, struct database *db)
         return; /* later */
     }
     apply_frames(db->apply, &b->frames, &b->before);
+    if (large_commits_go_on(db) && b->frames < 2 * due_frames(db)) {
+        db->wal.written_back = true; /* The first pass is also the last. */
+    }
     if (db->wal.written_back) {
         let_rest(db);
     }
@@ -501,6 +511,7 @@ void writeback_step(struct node *n, struct database *db)
         apply_forget_backfill(db->apply);
         backfilled = 0;
     }
+    large_commits_step(n, db, frames);
     (void)quiet_us(db, frames);
     if (wal->grown_us > n->catalog->wal_grown_us) {
         n->catalog->wal_grown_us = wal->grown_us;

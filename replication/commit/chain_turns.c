@@ -18,7 +18,8 @@ static bool is_on_its_way(const struct database *db)
  * writers, so it must start before more frames collect. */
 static bool yields_to_checkpoint(const struct database *db)
 {
-    return !copy_is_busy(db) && db->wal.frames >= CHECKPOINT_DUE_FRAMES &&
+    return !copy_is_busy(db) &&
+           db->wal.frames >= db_wal_scaled(&db->wal, CHECKPOINT_DUE_FRAMES) &&
            (db->chain.length >= CHAIN_TOTAL_MIN || db->wal.written_back);
 }
 

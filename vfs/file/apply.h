@@ -83,6 +83,9 @@ void apply_wake(struct apply *a);
 /* Pass true while no session is connected. The node may then keep the WRITE
  * slot of the -shm to itself, until it passes false or calls apply_wake. */
 void apply_set_alone(struct apply *a, bool alone);
+/* Expects a WAL that is 2^scale times as long as usual: a checkpoint copies
+ * more in one call, and a reset keeps more of the file. */
+void apply_scale_wal(struct apply *a, unsigned scale);
 
 uint32_t apply_page_size(const struct apply *a);
 

@@ -45,8 +45,9 @@ struct apply {
     bool keeps_locks;             /* They outlive apply_close(). */
     bool keeps_sidecars;          /* So do the -wal and the -shm. */
     _Atomic bool alone;           /* WRITE may stay exclusive. */
-    bool sync_failed;             /* nobody knows what the disk holds */
-    pthread_mutex_t tail_mutex;   /* tail.c owns it and tail_frozen. */
+    _Atomic unsigned wal_scale;
+    bool sync_failed;           /* nobody knows what the disk holds */
+    pthread_mutex_t tail_mutex; /* tail.c owns it and tail_frozen. */
     bool tail_frozen;
 };
 

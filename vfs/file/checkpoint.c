@@ -337,9 +337,9 @@ static int finish_file(struct apply *a)
     }
     /* Overlapping readers must not keep the WAL from being reset. SQLite's own
      * checkpoint also truncates the file beside them. */
-    if (err == 0 ||
-        (err == ERR_BUSY && a->h.frames >= 2 * CHECKPOINT_DUE_FRAMES &&
-         wal_index_unchanged(&a->index, &a->h))) {
+    if (err == 0 || (err == ERR_BUSY &&
+                     a->h.frames >= 2 * CHECKPOINT_DUE_FRAMES << a->wal_scale &&
+                     wal_index_unchanged(&a->index, &a->h))) {
         err = resize_file(a, size);
     }
     return err != 0 ? err : apply_sync_file(a, a->files.db);
@@ -385,7 +385,7 @@ static int backfill(struct apply *a, const struct pass *p, uint32_t after,
     free(pages);
     /* Otherwise the passes over a large WAL would add up to one long sync. */
     if (err == 0 && !p->paced && !p->complete &&
-        safe - after >= FRAMES_AT_ONCE) {
+        safe - after >= FRAMES_AT_ONCE << a->wal_scale) {
         err = apply_sync_file(a, a->files.db);
     }
     if (err == 0 && p->complete && held_back == 0 &&
@@ -416,7 +416,7 @@ static int backfill_what_is_safe(struct apply *a, struct pass *p)
     }
     /* After tail_read() has lowered `done`, stopping short of the previous
      * checkpoint would put older pages into the file that readers use. */
-    most = done + FRAMES_AT_ONCE;
+    most = done + (FRAMES_AT_ONCE << a->wal_scale);
     most = most > info->backfill_attempted ? most : info->backfill_attempted;
     safe = safe < most ? safe : most;
     err = announce_attempt(a, p, &safe);
@@ -508,6 +508,11 @@ bool apply_can_append_beside(const struct apply *a)
            wal_index_backfilled(&a->index) < h.frames;
 }
 
+void apply_scale_wal(struct apply *a, unsigned scale)
+{
+    a->wal_scale = scale;
+}
+
 void apply_forget_backfill(struct apply *a)
 {
     __atomic_store_n(&wal_index_info(&a->index)->backfilled, 0,
@@ -581,7 +586,8 @@ static uint64_t file_bytes(sqlite3_file *file)
 
 static uint64_t wal_bytes_kept(const struct apply *a)
 {
-    return wal_frame_offset(a->files.page_size, WAL_FRAMES_KEPT + 1);
+    return wal_frame_offset(a->files.page_size,
+                            (WAL_FRAMES_KEPT << a->wal_scale) + 1);
 }
 
 /* Until the next transaction writes its header, the file holds the old frames.
