@@ -42,25 +42,59 @@ bool wal_native_big_endian(void)
     return __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__;
 }
 
+struct sum {
+    uint32_t s0, s1;
+};
+
+static inline void add_pair(struct sum *s, const uint8_t *bytes,
+                            bool big_endian)
+{
+    s->s0 += (big_endian ? get_be32(bytes) : get_le32(bytes)) + s->s1;
+    s->s1 += (big_endian ? get_be32(bytes + 4) : get_le32(bytes + 4)) + s->s0;
+}
+
+/* Each word of the checksum waits for the one before it. But the checksum is
+ * linear, so a processor can sum four pieces side by side. The 32 words of a
+ * piece multiply the sum before it by Fibonacci numbers. */
+#define PIECE_BYTES ((size_t)128)
+#define FIBONACCI_31 1346269u
+#define FIBONACCI_32 2178309u
+
+static struct sum join(struct sum before, struct sum piece)
+{
+    piece.s0 += FIBONACCI_31 * before.s0 + FIBONACCI_32 * before.s1;
+    piece.s1 +=
+        FIBONACCI_32 * before.s0 + (FIBONACCI_31 + FIBONACCI_32) * before.s1;
+    return piece;
+}
+
+static struct sum add_four_pieces(struct sum before, const uint8_t *bytes)
+{
+    struct sum a = {0}, b = {0}, c = {0}, d = {0};
+
+    for (size_t i = 0; i < PIECE_BYTES; i += 8) {
+        add_pair(&a, bytes + i, false);
+        add_pair(&b, bytes + i + PIECE_BYTES, false);
+        add_pair(&c, bytes + i + 2 * PIECE_BYTES, false);
+        add_pair(&d, bytes + i + 3 * PIECE_BYTES, false);
+    }
+    return join(join(join(join(before, a), b), c), d);
+}
+
 void wal_checksum(bool big_endian, const uint8_t *bytes, size_t len,
                   uint32_t sum[2])
 {
-    uint32_t s0 = sum[0], s1 = sum[1];
-    const uint8_t *end = bytes + len;
+    struct sum s = {sum[0], sum[1]};
+    size_t at = 0;
 
-    if (big_endian) {
-        for (; bytes < end; bytes += 8) {
-            s0 += get_be32(bytes) + s1;
-            s1 += get_be32(bytes + 4) + s0;
-        }
-    } else {
-        for (; bytes < end; bytes += 8) {
-            s0 += get_le32(bytes) + s1;
-            s1 += get_le32(bytes + 4) + s0;
-        }
+    for (; !big_endian && len - at >= 4 * PIECE_BYTES; at += 4 * PIECE_BYTES) {
+        s = add_four_pieces(s, bytes + at);
     }
-    sum[0] = s0;
-    sum[1] = s1;
+    for (; at < len; at += 8) {
+        add_pair(&s, bytes + at, big_endian);
+    }
+    sum[0] = s.s0;
+    sum[1] = s.s1;
 }
 
 uint64_t wal_frame_offset(uint32_t page_size, uint32_t number)
