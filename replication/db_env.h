@@ -34,6 +34,8 @@ struct db_times {
     uint64_t gather_us;    /* proposals wait for a turn in their chain */
 };
 extern const struct db_times db_times_default;
+/* Parts wait for the last one, at most so many times gather_us. */
+#define GATHER_PARTS_TURNS 10u
 
 /* Unless the stamp is valid, no earlier copy of the write can be accepted. */
 enum stamp_result {
@@ -94,6 +96,8 @@ struct db_env {
      * can't be read now. NULL: never. */
     bool (*page_before)(void *data, struct database *db, uint32_t number,
                         uint8_t *image);
+    /* Returns true if FEATURE_PAGE_PATCH is enabled. NULL means false. */
+    bool (*reads_patches)(void *data);
     /* That page is not what was written. True: it is going to be repaired. */
     bool (*page_damaged)(void *data, struct database *db, uint32_t number);
     /* May programs here see transaction `txid`, and the file have it? False:

@@ -7,7 +7,8 @@
  *
  * - the shard has no leader;
  * - it has parts, and the state machine has not reached its base position;
- * - the next writer of its chain may finish in time to share the sync; or
+ * - its own last part, or the next writer of its chain, may arrive in time to
+ *   share the sync; or
  * - it is a singleton's, and lacks its epoch stamp or its mirrored files.
  *
  * Parts are sent only about a second ahead of the log, at the rate so far.
@@ -195,6 +196,20 @@ static bool gathers(struct database *db, const struct proposal *p)
     return t < until;
 }
 
+/* One sync for all parts takes less time than a sync for each of a few. */
+static bool gathers_parts(struct database *db, const struct proposal *p)
+{
+    uint64_t until =
+        p->since_us + GATHER_PARTS_TURNS * db->env->times.gather_us;
+    uint64_t t = now(db);
+
+    if (p->complete || t >= until) {
+        return false;
+    }
+    db->env->wake_after(db->env->data, db, until - t);
+    return true;
+}
+
 /* The state machine keeps no parts upon a base that it has not reached. */
 static bool is_too_early(const struct database *db, const struct proposal *p)
 {
@@ -287,7 +302,8 @@ struct proposal *proposal_send_due(struct database *db)
         if (p->accepted || may_be_accepted(db, p)) {
             continue;
         }
-        if (p->bad || is_too_early(db, p) || (!leaving && gathers(db, p))) {
+        if (p->bad || is_too_early(db, p) || gathers_parts(db, p) ||
+            (!leaving && gathers(db, p))) {
             return NULL;
         }
         staged = count_staged(db, p);

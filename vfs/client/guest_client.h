@@ -137,6 +137,10 @@ struct proposal {
     const struct proposal_page *pages;
     int (*read)(void *arg, uint32_t frame, uint8_t *image);
     void *arg;
+    /* If this is set, it runs before the last page is sent, while the node
+     * encodes the others. An error fails the transaction. */
+    int (*before_last)(void *arg);
+    void *before_last_arg;
     bool extends_chain; /* The next writer of its chain may build on it. */
 };
 

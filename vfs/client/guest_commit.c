@@ -208,10 +208,13 @@ int guest_client_propose(struct guest_client *c, const struct proposal *p)
     if (sent) {
         return commit_answer(c, p);
     }
-    if (rc == ERR_FULL) {
-        return guest_talk_fail(c, rc,
+    if (rc == ERR_TOO_BIG) {
+        return guest_talk_fail(c, ERR_FULL,
                                "the transaction is too large to be replicated");
     }
     guest_talk_broken(c, rc);
+    if (rc == ERR_FULL) {
+        return guest_talk_fail(c, rc, "the disk has no room for the WAL");
+    }
     return rc == ERR_IO || rc == -ENOMEM ? rc : ERR_CLOSED;
 }

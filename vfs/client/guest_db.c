@@ -355,6 +355,11 @@ bool guest_db_snapshot_is_current(const struct guest_db *db)
            memcmp(now, db->seen, sizeof now) == 0;
 }
 
+static int wal_error(int rc)
+{
+    return rc == SQLITE_OK ? 0 : rc == SQLITE_FULL ? ERR_FULL : ERR_IO;
+}
+
 /* Map the wal-index up to `frame`, so that showing the transaction after it was
  * accepted cannot fail for want of space. */
 static int map_index(struct guest_db *db, uint32_t frame)
@@ -363,13 +368,9 @@ static int map_index(struct guest_db *db, uint32_t frame)
      * blocks up to the one that it is asked for. */
     int last = (int)(((uint64_t)frame + 33) / 4096);
     volatile void *region;
-    int rc = db->main->pMethods->xShmMap(db->main, last, INDEX_REGION_BYTES, 1,
-                                         &region);
 
-    if (rc == SQLITE_OK) {
-        return 0;
-    }
-    return rc == SQLITE_FULL ? ERR_FULL : ERR_IO;
+    return wal_error(db->main->pMethods->xShmMap(
+        db->main, last, INDEX_REGION_BYTES, 1, &region));
 }
 
 /* ---- capture's hooks ----------------------------------------------------- */
@@ -393,26 +394,35 @@ static int reserve_frame(struct guest_db *db, const struct proposal *p,
     return rc;
 }
 
-static int prepare_wal(struct guest_db *db, const struct proposal *p,
-                       uint32_t frame)
+static int write_deferred(void *db)
 {
-    int rc =
-        db->defers ? guest_deferred_prepare(db) : reserve_frame(db, p, frame);
+    return wal_error(guest_deferred_prepare(db));
+}
 
-    return rc == SQLITE_OK ? 0 : rc == SQLITE_FULL ? ERR_FULL : ERR_IO;
+/* A transaction of several log entries is written while the node encodes it. */
+static int prepare_wal(struct guest_db *db, struct proposal *p, uint32_t frame)
+{
+    if (!db->defers) {
+        return wal_error(reserve_frame(db, p, frame));
+    }
+    if ((uint64_t)p->count * p->page_size <= ENTRY_PAGE_BYTES) {
+        return write_deferred(db);
+    }
+    p->before_last = write_deferred;
+    p->before_last_arg = db;
+    return 0;
 }
 
 static int hook_propose(void *arg, const struct proposal *p, uint32_t frame)
 {
     struct guest_db *db = arg;
+    struct proposal checked = *p;
     int rc = map_index(db, frame);
 
     if (rc == 0) {
-        rc = prepare_wal(db, p, frame);
+        rc = prepare_wal(db, &checked, frame);
     }
     if (rc == 0) {
-        struct proposal checked = *p;
-
         checked.extends_chain = guest_view_is_extended_by(&db->view, p);
         rc = guest_client_propose(&db->client, &checked);
     }

@@ -18,7 +18,7 @@ struct part {
     struct iovec *iov;  /* [2 + pages]: header, numbers, images */
     uint8_t *numbers;   /* 4 bytes a page */
     uint8_t *read_back; /* [pages * page size], when needed */
-    uint32_t pages_max;
+    uint32_t pages_max, number;
     uint64_t sequence;
 };
 
@@ -56,25 +56,21 @@ static int part_images(struct part *part, const struct proposal *p,
 }
 
 static int send_part(int fd, const struct proposal *p, struct part *part,
-                     uint32_t first, uint32_t number, uint32_t timeout_ms,
+                     uint32_t first, uint32_t count, uint32_t timeout_ms,
                      bool *sent)
 {
     struct session_message m = {.kind = SESSION_PROPOSE};
-    uint32_t count = p->count - first;
     struct buf head;
     size_t left;
     int rc;
 
-    if (count > part->pages_max) {
-        count = part->pages_max;
-    }
     rc = part_images(part, p, p->pages + first, count);
     if (rc != 0) {
         return rc;
     }
     m.propose.page_size = p->page_size;
     m.propose.count = count;
-    m.propose.number = number;
+    m.propose.number = part->number++;
     m.propose.sequence = part->sequence;
     m.propose.last = first + count == p->count;
     m.propose.db_pages = m.propose.last ? p->db_pages : 0;
@@ -94,16 +90,22 @@ static int send_part(int fd, const struct proposal *p, struct part *part,
 static int send_parts(int fd, const struct proposal *p, struct part *part,
                       uint32_t timeout_ms, bool *sent)
 {
-    uint32_t first = 0;
-    uint32_t number = 0;
+    uint32_t first = 0, end = p->count - (p->before_last != NULL);
     int rc;
 
     do {
-        rc = send_part(fd, p, part, first, number++, timeout_ms, sent);
+        uint32_t count =
+            end - first < part->pages_max ? end - first : part->pages_max;
+
+        rc = send_part(fd, p, part, first, count, timeout_ms, sent);
         FAILPOINT_IF(!*sent, "guest.part");
-        first += part->pages_max;
-    } while (rc == 0 && first < p->count);
-    return rc;
+        first += count;
+    } while (rc == 0 && first < end);
+    if (rc != 0 || p->before_last == NULL) {
+        return rc;
+    }
+    rc = p->before_last(p->before_last_arg);
+    return rc != 0 ? rc : send_part(fd, p, part, end, 1, timeout_ms, sent);
 }
 
 static bool needs_reading(const struct proposal *p)
@@ -128,7 +130,7 @@ int guest_propose_send(int fd, const struct proposal *p, uint64_t sequence,
 
     *sent = false;
     if ((uint64_t)p->count * p->page_size > TXN_BYTES_MAX) {
-        return ERR_FULL;
+        return ERR_TOO_BIG;
     }
     part.pages_max = (uint32_t)most;
     if (large) {

@@ -69,6 +69,17 @@ static void what_is_accepted_is_committed_at_the_new_position(void **state)
     assert_true(list_empty(&w->db.copy.pending));
 }
 
+static void parts_in_quick_succession_leave_together(void **state)
+{
+    struct world *w = *state;
+    struct guest *g = guest_owner(w);
+
+    guest_part_sized(w, g, 1, 1, WORLD_PAGE, 0);
+    assert_int_equal(world_in_flight(w), 0);
+    guest_last(w, g, 2);
+    assert_int_equal(world_in_flight(w), 2);
+}
+
 static void parts_leave_as_they_come_and_the_last_counts_them(void **state)
 {
     struct world *w = *state;
@@ -285,6 +296,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_small_transaction_is_one_entry),
         T(what_is_accepted_is_committed_at_the_new_position),
+        T(parts_in_quick_succession_leave_together),
         T(parts_leave_as_they_come_and_the_last_counts_them),
         T(a_transaction_that_shrinks_the_database_counts_what_is_left),
         T(the_first_transaction_of_an_empty_database_brings_its_page_size),

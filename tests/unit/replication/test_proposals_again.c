@@ -276,7 +276,7 @@ static void at_the_deadline_the_outcome_is_unknown(void **state)
     struct world *w = *state;
     struct guest *g = proposing(w);
 
-    world_pass(w, w->env.times.deadline_us - 1);
+    world_pass(w, w->env.times.deadline_us - first_part_us(w) - 1);
     guest_not_told(g);
     world_pass(w, 1 + w->env.times.propose_again_us);
     guest_told(g, SESSION_UNKNOWN);
@@ -393,7 +393,7 @@ static void what_never_left_the_node_has_failed_at_the_deadline(void **state)
     world_lead(w, 0);
     guest_part(w, g, 1);
     guest_last(w, g, 2);
-    world_pass(w, w->env.times.deadline_us - 1);
+    world_pass(w, w->env.times.deadline_us - first_part_us(w) - 1);
     guest_not_told(g);
     world_pass(w, 1 + w->env.times.propose_again_us);
     guest_failed(g, SESSION_FAILED, REASON_BUSY);
