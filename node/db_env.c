@@ -10,6 +10,7 @@
 #include "node/cluster/in_step.h"
 #include "node/copy/applier.h"
 #include "node/copy/scrub.h"
+#include "node/core/features.h"
 #include "node/core/send.h"
 #include "node/core/work.h"
 #include "node/directory/location.h"
@@ -19,6 +20,7 @@
 #include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server.h"
+#include "wire/features.h"
 
 static uint64_t env_now(void *data)
 {
@@ -29,6 +31,11 @@ static uint64_t env_now(void *data)
 static bool env_path_is_outdated(void *data, const struct database *db)
 {
     return location_is_outdated(data, db);
+}
+
+static bool env_reads_patches(void *data)
+{
+    return features_enabled(data, FEATURE_PAGE_PATCH);
 }
 
 static bool env_restores_deleted(void *data)
@@ -222,6 +229,7 @@ int db_env_fill(struct node *n)
                              .new_chain_buffer = server_new_chain_buffer,
                              .free_chain_buffer = server_free_chain_buffer,
                              .page_before = applier_page,
+                             .reads_patches = env_reads_patches,
                              .page_damaged = scrub_suspect,
                              .may_show = changes_may_show,
                              .awaits_archive = archiver_may_supply,

@@ -8,11 +8,12 @@
 #include "wire/compress.h"
 #include "wire/number_set.h"
 #include "wire/pack.h"
+#include "wire/page_patch.h"
 
 /* Elements of the flat array for each page: number, encoding, blob. */
 #define PAGE_FIELDS 3
 
-#define BIN16_HEADER_BYTES 3
+#define BLOB_AT 4   /* The encoding and the header of a bin 16 come first. */
 #define RUN_BYTES 8 /* The blob of a run has its source and count. */
 
 _Static_assert(NUMBER_SET_MAX >= PART_BYTES_MAX / PAGE_SIZE_MIN,
@@ -46,59 +47,60 @@ static void xor_into(uint8_t *restrict to, const uint8_t *restrict from,
 
 /* ---- packing ------------------------------------------------------------- */
 
-/* Compress into the buffer itself, behind room for a header that is written
- * when the length is known. Returns false when the page does not get smaller
- * or there is no room. */
-static bool pack_compressed(struct buf *out, const uint8_t *bytes, uint32_t len,
-                            enum compress_speed speed)
+/* Returns the length of the page's blob in `blob`, which has room for
+ * compress_max() bytes, or 0 if the page does not get that small. */
+static size_t encode_page(const struct entry_pages *pages, uint32_t number,
+                          const uint8_t *image, uint8_t *blob,
+                          enum page_encoding *encoding)
 {
-    uint8_t *room = buf_room(out, BIN16_HEADER_BYTES + compress_max(len));
-    size_t n;
+    const struct entry_before *before = pages->before;
+    uint32_t size = pages->page_size;
+    uint8_t previous[PAGE_SIZE_MAX];
+    size_t len = 0;
 
-    if (room == NULL) {
-        return false;
+    if (before != NULL && before->get(before->data, number, previous)) {
+        *encoding = PAGE_PATCH;
+        if (before->patches) {
+            len = page_patch_encode(previous, image, size, blob);
+        }
+        if (len == 0) {
+            *encoding = PAGE_CHANGE;
+            xor_into(previous, image, size);
+            len = compress_block(previous, size, COMPRESS_CHANGE, blob);
+        }
     }
-    n = compress_block(bytes, len, speed, room + BIN16_HEADER_BYTES);
-    if (n == 0) {
-        return false;
+    if (len == 0) {
+        *encoding = PAGE_LZ4;
+        len = compress_block(image, size, COMPRESS_PAGE, blob);
     }
-    room[0] = 0xc5; /* bin 16 */
-    room[1] = (uint8_t)(n >> 8);
-    room[2] = (uint8_t)n;
-    buf_added(out, BIN16_HEADER_BYTES + n);
-    return true;
+    return len;
 }
 
-static bool pack_change(const struct entry_pages *pages, uint32_t number,
-                        const uint8_t *image, struct buf *out)
-{
-    uint8_t change[PAGE_SIZE_MAX];
-
-    if (pages->before == NULL ||
-        !pages->before->get(pages->before->data, number, change)) {
-        return false;
-    }
-    xor_into(change, image, pages->page_size);
-    return pack_compressed(out, change, pages->page_size, COMPRESS_CHANGE);
-}
-
+/* Encodes into the buffer itself, behind room for a header that is written when
+ * the encoding and the length are known. */
 static void pack_page(const struct entry_pages *pages, uint32_t number,
                       const uint8_t *image, struct buf *out)
 {
-    size_t encoding_at;
+    enum page_encoding encoding;
+    uint8_t *room;
+    size_t len;
 
     pack_uint(out, number);
-    encoding_at = out->len; /* all of them are one byte in msgpack */
-    pack_uint(out, PAGE_CHANGE);
-    if (pack_change(pages, number, image, out) || out->err != 0) {
+    room = buf_room(out, BLOB_AT + compress_max(pages->page_size));
+    if (room == NULL) {
         return;
     }
-    out->data[encoding_at] = PAGE_LZ4;
-    if (!pack_compressed(out, image, pages->page_size, COMPRESS_PAGE) &&
-        out->err == 0) {
-        out->data[encoding_at] = PAGE_RAW;
+    len = encode_page(pages, number, image, room + BLOB_AT, &encoding);
+    if (len == 0) {
+        pack_uint(out, PAGE_RAW);
         pack_bin(out, image, pages->page_size);
+        return;
     }
+    room[0] = (uint8_t)encoding;
+    room[1] = 0xc5; /* bin 16 */
+    room[2] = (uint8_t)(len >> 8);
+    room[3] = (uint8_t)len;
+    buf_added(out, BLOB_AT + len);
 }
 
 static void pack_run(const struct page_run *run, struct buf *out)
@@ -167,7 +169,7 @@ static void unpack_page(struct unpack *u, uint32_t page_size,
     size_t most, len = 0;
 
     p->number = (uint32_t)unpack_uint(u, PAGE_NUMBER_MAX);
-    p->encoding = (enum page_encoding)unpack_uint(u, PAGE_COPY);
+    p->encoding = (enum page_encoding)unpack_uint(u, PAGE_PATCH);
     most = p->encoding == PAGE_RAW ? page_size : compress_max(page_size);
     p->blob = unpack_bin(u, most, &len);
     p->len = (uint32_t)len;
@@ -278,6 +280,8 @@ int entry_page_unpack(const struct entry_page *page, uint32_t page_size,
             xor_into(image, change, page_size);
         }
         return rc;
+    case PAGE_PATCH:
+        return page_patch_apply(page->blob, page->len, image, page_size);
     case PAGE_COPY:
         break;
     }
@@ -294,7 +298,7 @@ int entry_pages_next_whole(struct entry_page_cursor *c, uint32_t *number,
         return rc;
     }
     *number = page.number;
-    return page.encoding == PAGE_CHANGE
+    return page_encoding_is_change(page.encoding)
                ? ERR_CORRUPT
                : entry_page_unpack(&page, c->page_size, image);
 }

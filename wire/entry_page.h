@@ -4,6 +4,8 @@
  * image XOR the one that the page had at the transaction's base. Who unpacks a
  * change has that image, since the base is where its copy stands.
  *
+ * With FEATURE_PAGE_PATCH, a small change is a patch (page_patch.h).
+ *
  * With FEATURE_PAGE_COPY, a page may also be a copy of another page at the
  * base. An entry stores a run of such pages as one element. */
 #ifndef WIRE_ENTRY_PAGE_H
@@ -17,7 +19,13 @@
 #include "wire/page.h"
 #include "wire/unpack.h"
 
-enum page_encoding { PAGE_RAW, PAGE_LZ4, PAGE_CHANGE, PAGE_COPY };
+enum page_encoding { PAGE_RAW, PAGE_LZ4, PAGE_CHANGE, PAGE_COPY, PAGE_PATCH };
+
+/* Returns true if unpacking needs the page's previous image. */
+static inline bool page_encoding_is_change(enum page_encoding encoding)
+{
+    return encoding == PAGE_CHANGE || encoding == PAGE_PATCH;
+}
 
 /* `count` pages from `number` on get the images of those from `source` on. */
 struct page_run {
@@ -30,6 +38,7 @@ struct entry_before {
      * page goes out whole. */
     bool (*get)(void *data, uint32_t number, uint8_t *image);
     void *data;
+    bool patches; /* Every node has FEATURE_PAGE_PATCH. */
 };
 
 /* Pages as borrowed by the encoder or pointed to by the decoder. */
@@ -81,8 +90,8 @@ void entry_pages_begin(const struct entry_pages *pages,
 /* Returns 0, ERR_NOT_FOUND at the end, ERR_CORRUPT. */
 int entry_pages_next(struct entry_page_cursor *c, struct entry_page *page);
 
-/* The page into `image` (page_size bytes), which for a PAGE_CHANGE holds the
- * image before it. Returns 0, or ERR_CORRUPT when the lz4 block does not give
+/* The page into `image` (page_size bytes), which for a change holds the
+ * image before it. Returns 0, or ERR_CORRUPT when the blob does not give
  * page_size bytes (`image` may then hold anything). A PAGE_COPY is ERR_CORRUPT:
  * the caller reads its source. */
 int entry_page_unpack(const struct entry_page *page, uint32_t page_size,

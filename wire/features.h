@@ -73,6 +73,9 @@
 /* The node remembers a commit index that arrives before its sync has ended. */
 #define FEATURE_COMMIT_NOTICE (UINT64_C(1) << 23)
 
+/* The node reads pages with the encoding PAGE_PATCH. */
+#define FEATURE_PAGE_PATCH (UINT64_C(1) << 24)
+
 /* Every peer has these, because release 1.2.0 does. */
 #define FEATURES_BASE                                                  \
     (FEATURE_EARLY_RETURN | FEATURE_CATALOG | FEATURE_APPLICATIONS |   \

@@ -113,7 +113,11 @@ static bool page_before(void *data, uint32_t number, uint8_t *image)
 static int add_entry(struct database *db, struct proposal *p,
                      const struct session_propose *m)
 {
-    struct entry_before before = {.get = page_before, .data = p};
+    struct entry_before before = {
+        .get = page_before,
+        .data = p,
+        .patches = db->env->reads_patches != NULL &&
+                   db->env->reads_patches(db->env->data)};
     struct entry_txn e = {
         .db = db->m->uuid,
         .base = p->base,

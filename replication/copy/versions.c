@@ -111,10 +111,10 @@ int versions_unpack(const struct versions *v, const struct version *first,
     const struct version *at = first + count - 1;
     int rv = 0;
 
-    while (at > first && at->page.encoding == PAGE_CHANGE) {
+    while (at > first && page_encoding_is_change(at->page.encoding)) {
         at--;
     }
-    if (at->page.encoding == PAGE_CHANGE) {
+    if (page_encoding_is_change(at->page.encoding)) {
         rv = before(data, at->page.number, image);
     } else if (at->page.encoding == PAGE_COPY) {
         uint32_t from = versions_find(v, at->page.source, 0);

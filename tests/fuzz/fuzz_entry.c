@@ -70,7 +70,8 @@ static void unpack_whole(const struct entry_pages *pages)
     entry_pages_begin(pages, &each);
     while (rc == 0 && entry_pages_next(&each, &page) == 0) {
         rc = entry_pages_next_whole(&c, &number, image);
-        CHECK(rc == 0 ? page.encoding != PAGE_CHANGE && number == page.number
+        CHECK(rc == 0 ? !page_encoding_is_change(page.encoding) &&
+                            number == page.number
                       : rc == ERR_CORRUPT && page.encoding != PAGE_RAW);
     }
     CHECK(rc != 0 ||
@@ -90,7 +91,8 @@ static void encode_txn_again(struct entry *e, struct buf *out)
     CHECK(bytes <= PART_BYTES_MAX && numbers != NULL && images != NULL);
     unpack_whole(pages);
     if (unpack_all(pages, numbers, images)) {
-        for (int changes = 0; changes <= 1; changes++) {
+        for (int changes = 0; changes <= 2; changes++) {
+            before.patches = changes == 2;
             pages->before = changes ? &before : NULL;
             buf_reset(out);
             CHECK(entry_encode_txn(e->kind, &e->txn, numbers, images, out) ==

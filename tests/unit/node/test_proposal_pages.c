@@ -158,6 +158,29 @@ static void what_the_file_has_is_the_ground_of_a_change(void **state)
                  page_hash(2, image, WORLD_PAGE)));
 }
 
+static bool every_node_reads_patches(void *data)
+{
+    (void)data;
+    return true;
+}
+
+static void a_small_change_is_a_patch_once_every_node_reads_those(void **state)
+{
+    struct world *w = *state;
+    struct ground *ground = w->user;
+    uint8_t image[WORLD_PAGE];
+    struct entry_page page;
+
+    w->env.reads_patches = every_node_reads_patches;
+    changed(w, 2, image);
+    send_changed(w, guest_owner(w), 2, true);
+    page = proposed(w, 0);
+    assert_int_equal(page.encoding, PAGE_PATCH);
+    assert_int_equal(entry_page_unpack(&page, WORLD_PAGE, ground->images[2]),
+                     0);
+    assert_memory_equal(ground->images[2], image, WORLD_PAGE);
+}
+
 static void every_part_of_a_large_transaction_has_changes(void **state)
 {
     struct world *w = *state;
@@ -299,6 +322,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(what_the_file_has_is_the_ground_of_a_change),
+        TEST(a_small_change_is_a_patch_once_every_node_reads_those),
         TEST(every_part_of_a_large_transaction_has_changes),
         TEST(a_change_is_proposed_again_as_it_was),
         TEST(a_page_without_its_hash_is_no_ground),

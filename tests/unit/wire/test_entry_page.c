@@ -416,6 +416,9 @@ static void one_page_must_be_whole(void **state)
         {1, PAGE_CHANGE, 0, ERR_CORRUPT},
         {1, PAGE_CHANGE, 480, 0},
         {1, PAGE_CHANGE, 481, ERR_TOO_BIG},
+        {1, PAGE_PATCH, 0, ERR_CORRUPT},
+        {1, PAGE_PATCH, 480, 0},
+        {1, PAGE_PATCH, 481, ERR_TOO_BIG},
     };
     struct buf *out = *state;
     struct entry_pages pages;
@@ -432,9 +435,9 @@ static void one_page_must_be_whole(void **state)
     }
 }
 
-static void there_are_four_encodings(void **state)
+static void there_are_five_encodings(void **state)
 {
-    static const unsigned bad[] = {PAGE_COPY + 1, 127, 128, 65536};
+    static const unsigned bad[] = {PAGE_PATCH + 1, 127, 128, 65536};
     struct buf *out = *state;
 
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
@@ -557,7 +560,7 @@ int main(void)
         TEST(a_block_that_is_too_short_or_too_long_is_corrupt),
         TEST(damaged_changes_are_survived),
         TEST(one_page_must_be_whole),
-        TEST(there_are_four_encodings),
+        TEST(there_are_five_encodings),
         TEST(a_run_of_copies_is_read_page_by_page),
         TEST(a_page_comes_only_once),
         TEST(pages_are_whole_triples),
