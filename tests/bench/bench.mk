@@ -20,6 +20,14 @@ $(BUILD)/bench/client: $(call obj,tests/bench/applications/client.c)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS) -o $@ $^ -lsqlite3
 
+$(BUILD)/bench/client_builtin $(BUILD)/bench/client_static: $(call obj,tests/bench/applications/client.c)
+	@mkdir -p $(@D)
+	$(CC) $(if $(filter %_static,$@),-static) -o $@ $^ -l:libsqlite3.a -lm
+
+# WAYS has the arguments of tests/bench/applications/ways.py.
+bench-ways: all $(addprefix $(BUILD)/bench/,client client_builtin client_static)
+	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 tests/bench/applications/ways.py $(WAYS)
+
 $(BUILD)/bench/other_files_dynamic $(BUILD)/bench/other_files_static: $(call obj,tests/bench/applications/other_files.c)
 	@mkdir -p $(@D)
 	$(CC) $(if $(filter %_static,$@),-static) -o $@ $^
@@ -58,4 +66,4 @@ bench-targets: all $(addprefix $(BUILD)/bench/,marmot-bench relay before-$(BEFOR
 bench-rest:
 	$(MAKE) hosts HOSTS='-route test_pauses.Pauses.test_pauses'
 
-.PHONY: bench-applications bench-supervisor bench-begin bench-extension bench-targets bench-rest
+.PHONY: bench-applications bench-supervisor bench-begin bench-extension bench-targets bench-rest bench-ways

@@ -31,6 +31,8 @@ const struct workload workloads[] = {
      .compared_seconds = 10},
     {"W4", "batches of 1,000 rows", TASK_FILL, 1000, 1, 1, .in_short = true,
      .compared = WITH_BOTH},
+    {"W4-200", "200 batches of 1,000 rows", TASK_BATCHES, 200, 1, 1,
+     .compared = WITH_POSTGRES},
     {"R1", "point reads", TASK_READ, 0, 1, 1, .in_short = true,
      .compared = WITH_SQLITE "," ARM_CONTROL, .compared_seconds = 0.5},
     {"R2-follower", "point reads on a follower during writes", TASK_READ, 0, 1,
