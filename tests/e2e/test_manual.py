@@ -310,7 +310,6 @@ class Typed(MachineCase):
         self.assertIn("(db3.example) is no longer a member", self.type("marmot remove db3"))
 
         first.terminate()
-        self.type("echo db-dir /var/lib/marmot/databases >> /etc/marmot/marmot.conf")
         check("OPERATING.md#lose-the-majority")
 
     def test_following_changes(self):

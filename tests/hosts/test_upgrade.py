@@ -58,7 +58,7 @@ class AllHosts(FromRelease, ShopRoute):
         for host in db2, db3:
             self.join(host)
         for host in three:
-            self.connect(host)
+            host.type(f"systemctl -q enable shop && marmot connect shop.service {SHOP}")
         self.start_client(self.add)
 
         self.go_forward(db1)
