@@ -67,6 +67,7 @@ class Host(hosts.Host):
         self.cgroup.mkdir()
         self.reader_problems = []
         self.killed = []  # kill_node() has killed the main process of these units.
+        self.fails_to_start = False  # A test that causes such failures sets this.
         self.machine = self.reader = None
         self.options, self.variables = [], {}
 
@@ -148,6 +149,8 @@ class Host(hosts.Host):
         for unit in self.killed:
             for event in "Main process exited, code=killed, status=9/", "Scheduled restart":
                 exits.remove(next(e for e in exits if e.startswith(f"{unit}.service: {event}")))
+        if self.fails_to_start:
+            exits = [e for e in exits if not re.search("status=1/FAILURE|Scheduled restart", e)]
         return [f"{self.name} {line}" for line in exits] + problems(self.name, [], journal)
 
     def close(self):

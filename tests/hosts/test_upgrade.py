@@ -76,6 +76,7 @@ class AllHosts(FromRelease, ShopRoute):
         self.assertGoingBack(db3, "not possible")
         self.assertWrites("the upgrade")
         # A stopped node cannot tell that it is too late, so the mistake must do no harm.
+        db3.fails_to_start = True
         said = db3.type(f"systemctl stop marmot && ! {GO_BACK} -yes -timeout 10")
         self.assertIn("Warning: the node cannot tell", said)
         self.assertIn("upgrade this node", db3.type("marmot status; journalctl -u marmot"))
