@@ -105,6 +105,7 @@ def measure(paths, name, operation, options):
     ways = [w for w in WAYS.values() if name != "commit" or w.place == "voter"]
     arms = list(dict.fromkeys([*ways, *(way.reference() for way in ways)]))
     rates = {arm: [] for arm in arms}
+    marmot.run(["cksum", *paths.values()])  # This fills the page cache.
     for number in range(options.rounds):
         first = number % len(arms)
         for arm in arms[first:] + arms[:first]:
