@@ -159,9 +159,9 @@ def forgets_saved_hashes(device):
     return saved and forgotten and rows == [(2,)]
 
 
-def keeps_hashes_of_files(device, chance):
-    """A files database keeps its commits, and is not read again after a cut."""
-    name, mib = "app.files", 48
+def fault_of_files_database(device, chance):
+    """A files database must keep its commits, and not be read again after a cut."""
+    name, mib = "app.files", 128  # A start reads up to 70 MB of the WAL and the log.
     cluster = marmot.Cluster(1, (name,), flags=("-max-log-bytes", "2MiB"))
     node = cluster[1]
     node.folder = device.mount / "files"
@@ -169,7 +169,7 @@ def keeps_hashes_of_files(device, chance):
     marmot.make_database(node.path(name), "PRAGMA application_id = 0x4d524d46;"
                          "CREATE TABLE t(a, b); CREATE TABLE filler(b);"
                          f"INSERT INTO filler VALUES(zeroblob({mib << 20}))")
-    rows, good = 0, True
+    rows = 0
     try:
         node.start().wait_ready()
         for _ in range(3):
@@ -185,11 +185,14 @@ def keeps_hashes_of_files(device, chance):
             node.start().wait_ready()
             read = pathlib.Path(f"/proc/{node.process.pid}/io").read_text().split()[1]
             found = marmot.read_plain(node.path(name), "SELECT count(*) FROM t")
-            good &= found == [(rows,)] and int(read) < mib << 20
+            if found != [(rows,)]:
+                return f"a files database has {found} of {rows} rows:\n{node.log()}"
+            if int(read) >= mib << 20:
+                return f"a start read {read} bytes for a files database:\n{node.log()}"
     finally:
         cluster.close()
     shutil.rmtree(node.folder)
-    return good
+    return None
 
 
 def run(args, world, report):
@@ -200,8 +203,8 @@ def run(args, world, report):
     if not forgets_saved_hashes(world.cluster.devices[1]):
         report.problems.append("a power cut after a clean restart left stale hashes")
         return
-    if not keeps_hashes_of_files(world.cluster.devices[1], random.Random(args.seed)):
-        report.problems.append("a files database lost a commit, or was read again")
+    if fault := fault_of_files_database(world.cluster.devices[1], random.Random(args.seed)):
+        report.problems.append(fault)
         return
     world.start()
     nemesis = Nemesis(world, ["none of them"])
