@@ -8,10 +8,15 @@
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
+#include <syslog.h>
 #include <unistd.h>
 
 #include "shim/run/run.h"
 
+#define FORBIDDEN_WARNING                                                   \
+    "marmot: warning: AppArmor or SELinux forbids signals here, so marmot " \
+    "run cannot pass a stop signal to the program. With Podman, remove "    \
+    "NoNewPrivileges=, which Marmot implies"
 #define NAME "sentinel"
 #define ANSWER_BYTES (SENTINEL_SIGNALS_MAX * sizeof(struct signalfd_siginfo))
 
@@ -80,11 +85,12 @@ bool sentinel_send_signal(pid_t pid, int number)
 
     if (!is_sent && errno == EACCES && !has_warned) {
         has_warned = true;
-        fputs(
-            "marmot: warning: AppArmor or SELinux forbids signals here, so "
-            "marmot run cannot pass a stop signal to the program. With "
-            "Podman, remove NoNewPrivileges=, which Marmot implies\n",
-            stderr);
+        /* Only process 1 of a container has kept its stderr. */
+        if (getpid() == 1) {
+            fputs(FORBIDDEN_WARNING "\n", stderr);
+        } else {
+            syslog(LOG_WARNING, FORBIDDEN_WARNING);
+        }
     }
     return is_sent;
 }
@@ -92,8 +98,7 @@ bool sentinel_send_signal(pid_t pid, int number)
 void sentinel_stop(struct sentinel *w)
 {
     if (w->pid != 0) {
-        /* If a security module forbids the signal, the closed socket ends it.
-         */
+        /* If the signal is forbidden, the closed socket ends the sentinel. */
         close(w->socket);
         waitpid(w->pid, NULL,
                 sentinel_send_signal(w->pid, SIGKILL) ? 0 : WNOHANG);

@@ -4,6 +4,8 @@ import json
 import os
 import pathlib
 import re
+import select
+import signal
 import socket
 import subprocess
 import tempfile
@@ -14,7 +16,7 @@ from case import Case
 from marmot import eventually
 from mirrored_files import start_node
 from ports import free_port
-from singleton import Supervisor, role, send
+from singleton import Supervisor, descendants, role, send
 
 OLD = [marmot.PYTHON, "-S", marmot.ROOT / "tests/lib/old_kernel.py"]
 REMEDY = "needs Linux 5.19"
@@ -120,6 +122,27 @@ class OldKernel(Case):
         self.assertIn("main", old("run", "--", "env", *status).stdout)
         self.assertEqual(old("run", "--", "sh", "-c", "exit 7").returncode, 7)
         self.assertEqual(old("run", "--", "no-such-program").returncode, 127)
+
+    def test_nothing_waits_for_a_signal_that_the_kernel_has_denied(self):
+        node = self.rows_cluster(1)[1]
+        denied = [*OLD, "--no-signals", marmot.MARMOT]
+        for words in ["run"], ["run", "-singleton", node.path()], ["doctor", "-run"]:
+            with self.subTest(words):
+                done = marmot.run([*denied, *words, "--", *insert(node, words[-1][-3:])])
+                self.assertEqual(done.returncode, 0, done.stdout)
+
+    def test_a_container_warns_when_it_cannot_pass_a_signal(self):
+        container = ["unshare", "--map-root-user", "--pid", "--fork", "--kill-child", "--mount-proc"]
+        program = ["sh", "-c", "echo started; read line; exit 7"]
+        command = [*container, *OLD, "--no-signals", marmot.MARMOT, "run", "--", *program]
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        with subprocess.Popen(command, text=True, env=marmot.environment(False), **pipes) as running:
+            self.assertEqual(running.stdout.readline(), "started\n")
+            send([descendants(running.pid)[0]], signal.SIGTERM)
+            self.assertTrue(select.select([running.stdout], [], [], marmot.DEADLINE)[0])
+            self.assertIn("cannot pass a stop signal", running.stdout.readline())
+            self.assertEqual(running.communicate(timeout=marmot.DEADLINE)[0], "")
+        self.assertEqual(running.returncode, 7)
 
     def test_other_programs_are_refused_also_in_a_script(self):
         script = self.programs / "script"
