@@ -142,6 +142,11 @@ bool process_facts_get(pid_t pid, struct process_facts *out)
     return c->exists;
 }
 
+bool process_facts_maps_code(const char *line, const char *name)
+{
+    return strstr(line, " r-xp ") != NULL && strstr(line, name) != NULL;
+}
+
 static bool lacks_library(pid_t pid)
 {
     char line[PATH_MAX + 128];
@@ -156,7 +161,7 @@ static bool lacks_library(pid_t pid)
     }
     while (!found && count < MAPPINGS_MAX &&
            fgets(line, sizeof line, maps) != NULL) {
-        found = strstr(line, "/libmarmot") != NULL;
+        found = process_facts_maps_code(line, "/libmarmot");
         count++;
     }
     complete = feof(maps) && count > 0;

@@ -16,6 +16,7 @@
 bool confinement_has_apparmor(void);
 bool confinement_has_selinux(void);
 
+/* `out` is "" if the kernel has not answered. */
 bool confinement_of_process(pid_t pid, char out[LABEL_BYTES]);
 
 /* Finds the label that the program gets as a service. The program runs no

@@ -30,6 +30,7 @@
 
 #include "base/drivers.h"
 #include "base/local_files.h"
+#include "base/process_facts.h"
 #include "base/program_file.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/units/connected.h"
@@ -346,7 +347,7 @@ static bool lacks_marmot(const char *pid)
     }
     while (!has && fgets(line, sizeof line, maps) != NULL) {
         is_read = true;
-        has = strstr(line, "/" LIBRARY_PRELOAD) != NULL ||
+        has = process_facts_maps_code(line, "/" LIBRARY_PRELOAD) ||
               strstr(line, "/bin/marmot") != NULL;
     }
     fclose(maps);
@@ -388,13 +389,12 @@ static void check_service(struct inspector *i, unsigned index,
                           const char *drop_in)
 {
     struct service s;
-    bool is_complete = service_read(&s, &i->units[index]);
+    bool is_read = service_read(&s, &i->units[index]), is_complete;
 
     s.is_wrapped = drop_in_is_wrapping(drop_in);
     check_process(i, index, s.is_wrapped);
-    is_complete =
-        is_complete && (has_own_files(s.unit) ||
-                        (check_directory(&s) && check_programs(i, &s)));
+    is_complete = is_read && (has_own_files(s.unit) ||
+                              (check_directory(&s) && check_programs(i, &s)));
     if (!is_complete || !check_environment(&s)) {
         i->is_incomplete |= !is_complete;
         inspector_blame(i, index);
@@ -403,6 +403,9 @@ static void check_service(struct inspector *i, unsigned index,
                     ", so that the change takes effect",
                     s.name);
         note_problem(i, false);
+    }
+    if (is_read && !inspector_check_processes(i, &s)) {
+        inspector_refute(i);
     }
     i->version +=
         is_complete ? XXH32(s.lines, strlen(s.lines), digest_links(&s)) : 0;

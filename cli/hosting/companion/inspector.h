@@ -84,8 +84,9 @@ void inspector_add_part(struct inspector *i, unsigned unit, const char *name,
 /* Call this after inspector_check_containers(). */
 void inspector_ask_running(struct inspector *i);
 
+/* `s` is no container, and its unit is one of i->units. */
 bool inspector_check_processes(const struct inspector *i,
-                               const struct running_part *p);
+                               const struct service *s);
 
 /* Returns the services that can be read. With containers, that is slow. */
 const struct service *inspector_read_services(const struct inspector *i,

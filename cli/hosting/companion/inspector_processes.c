@@ -15,19 +15,18 @@
 #include "cli/hosting/units/confined.h"
 #include "cli/hosting/units/connected.h"
 #include "cli/hosting/units/processes.h"
-#include "hosting/systemd/drop_in.h"
 
 /* Without its filter, marmot run does not replace the library. */
-static bool lacks_marmot(pid_t pid)
+static bool has_sqlite_without_marmot(pid_t pid)
 {
     const char *status =
         kept(system_read_text(kept_format("/proc/%d/status", (int)pid)));
 
-    return process_facts_lacks_marmot(pid) ||
-           (status != NULL && strstr(status, "\nSeccomp:\t0") != NULL &&
-            !driver_process_maps(pid, "/libmarmot") &&
-            !driver_process_maps(pid, "/bin/marmot") &&
-            driver_process_maps(pid, "sqlite"));
+    return (process_facts_lacks_marmot(pid) ||
+            (status != NULL && strstr(status, "\nSeccomp:\t0") != NULL &&
+             !driver_process_maps(pid, "/libmarmot") &&
+             !driver_process_maps(pid, "/bin/marmot"))) &&
+           driver_process_maps(pid, "sqlite");
 }
 
 /* inspector.c reports a main process, but not what has confined it. */
@@ -37,8 +36,8 @@ static bool check_library(const struct inspector *i, const struct unit *u,
     char label[LABEL_BYTES];
     bool is_main = pid == atoi(u->pid);
 
-    if ((!is_main && !driver_process_maps(pid, "sqlite")) ||
-        !lacks_marmot(pid)) {
+    if (is_main ? i->out->faults[u - i->units] != UNIT_FAULT_LACKS_MARMOT
+                : !has_sqlite_without_marmot(pid)) {
         return true;
     }
     if (!confinement_of_process(pid, label)) {
@@ -49,9 +48,6 @@ static bool check_library(const struct inspector *i, const struct unit *u,
                    "set-user-id or file capabilities",
                    u->name);
     }
-    if (is_main && i->out->faults[u - i->units] != UNIT_FAULT_LACKS_MARMOT) {
-        return true;
-    }
     confined_explain(label, pid);
     return system_fail(
         "a process of %s runs with %s, and lacks Marmot's library. For the "
@@ -60,31 +56,18 @@ static bool check_library(const struct inspector *i, const struct unit *u,
         connected_companion(i->application->name));
 }
 
-static bool check_labels(const struct unit *u)
-{
-    const char *drop_in =
-        kept(system_read_text(kept_format(UNIT_DROP_IN_FORMAT, u->name)));
-    struct service s;
-
-    if (!confinement_has_selinux() || drop_in == NULL || !service_read(&s, u)) {
-        return true;
-    }
-    s.is_wrapped = drop_in_is_wrapping(drop_in);
-    return confined_check_processes(&s, u);
-}
-
 bool inspector_check_processes(const struct inspector *i,
-                               const struct running_part *p)
+                               const struct service *s)
 {
-    const struct unit *u = &i->units[p->unit];
+    const struct unit *u = s->unit;
     struct strings pids;
     bool is_good;
 
-    if (inspector_is_container(u)) {
+    if (strcmp(u->active, "active") != 0 || u->cgroup[0] == '\0') {
         return true;
     }
-    pids = processes_in_cgroup(p->cgroup);
-    is_good = check_labels(u);
+    pids = processes_in_cgroup(u->cgroup);
+    is_good = confined_check_processes(s, u);
     for (unsigned k = 0; is_good && k < pids.count; k++) {
         is_good = check_library(i, u, atoi(pids.items[k]));
     }

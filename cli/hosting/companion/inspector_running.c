@@ -147,11 +147,6 @@ void inspector_ask_running(struct inspector *i)
             inspector_add_part(i, k, u->name, u->cgroup);
         }
     }
-    for (const struct running_part *p = i->parts; p != NULL; p = p->next) {
-        if (!inspector_check_processes(i, p)) {
-            inspector_refute(i);
-        }
-    }
     if (i->parts != NULL) {
         ask_about_database(i);
     }

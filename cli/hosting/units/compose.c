@@ -461,33 +461,53 @@ bool compose_check_existing(const struct container *c)
                c->service, used.items[0], compose_path(p, ".env"));
 }
 
-/* Returns the flag for a file with which a one-off container uses the image of
- * this host, if it has one. Compose has run --pull only since version 2.33. */
+/* Returns the flag for a file with this setting. If the file cannot be written,
+ * Compose fails. */
+static const char * override(const struct container *c, const char *key,
+                             const char *value)
+{
+    const char *path = kept_format("/run/" COMPOSE_RUNTIME "/%s+%s.%s.yaml",
+                                   c->project->name, c->service, key);
+
+    (void)system_write_quietly(
+        path,
+        kept_format("services: {\"%s\": {%s: %s}}\n", c->service, key, value));
+    return kept_format("-f %s", path);
+}
+
+/* A one-off container uses the image of this host, if it has one. Compose has
+ * run --pull only since version 2.33. */
 static const char *keep_image(const struct container *c)
 {
     const char *policy = json_string_value(
         compose_setting(c->project, c->service, "pull_policy"));
-    const char *path = kept_format("/run/" COMPOSE_RUNTIME "/%s+%s.image.yaml",
-                                   c->project->name, c->service);
 
-    return policy != NULL && strcmp(policy, "never") != 0 &&
-                   system_write_quietly(
-                       path,
-                       kept_format(
-                           "services: {\"%s\": {pull_policy: %s}}\n",
-                           c->service,
-                           strcmp(policy, "build") == 0 ? "never" : "missing"))
-               ? kept_format("-f %s", path)
+    return policy != NULL && strcmp(policy, "never") != 0
+               ? override(c, "pull_policy",
+                          strcmp(policy, "build") == 0 ? "never" : "missing")
+               : "";
+}
+
+/* Compose refuses a security option that the project has already. */
+static const char *keep_level(const struct container *c, const char *level)
+{
+    const char *own = kept(
+        json_dumps(compose_setting(c->project, c->service, "security_opt"), 0));
+
+    return level != NULL && (own == NULL || strstr(own, "level:") == NULL)
+               ? override(c, "security_opt", kept_format("[\"%s\"]", level))
                : "";
 }
 
 struct strings compose_one_off(const struct container *c, bool is_connected,
-                               const struct strings *flags)
+                               const char *level, const struct strings *flags)
 {
     struct strings argv = compose_docker(
         c->project,
-        kept_format("compose %s %s run --no-deps --env=" UNIT_LOCK_VARIABLE "=",
-                    file_flags(c->project, is_connected), keep_image(c)));
+        kept_format("compose %s %s %s run --no-deps --env=" UNIT_LOCK_VARIABLE
+                    "=",
+                    file_flags(c->project, is_connected), keep_image(c),
+                    keep_level(c, level)));
 
     strings_append(&argv, flags->items);
     strings_add_all(&argv, &c->one_off_flags);

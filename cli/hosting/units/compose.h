@@ -86,8 +86,9 @@ const char *compose_container_id(const struct container *c);
  * would use. */
 bool compose_check_existing(const struct container *c);
 
-/* Returns the words up to the command of a one-off container. */
+/* Returns the words up to the command of a one-off container. `level` is the
+ * security option for its SELinux level, or NULL. */
 struct strings compose_one_off(const struct container *c, bool is_connected,
-                               const struct strings *flags);
+                               const char *level, const struct strings *flags);
 
 #endif

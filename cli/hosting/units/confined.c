@@ -10,9 +10,9 @@
 #include "cli/hosting/units/processes.h"
 #include "hosting/systemd/drop_in.h"
 
-#define REMEDY                                                            \
-    "Use a build that calls SQLite through a shared glibc, and start it " \
-    "directly with ExecStart="
+#define REMEDY                                                           \
+    "Make ExecStart= name a program that calls SQLite through a shared " \
+    "glibc, and repeat marmot connect"
 
 static const char *setting(const struct service *s, const char *key)
 {
@@ -39,7 +39,7 @@ static bool print_label(void *service)
            confinement_of_program(path, label) && puts(label) >= 0;
 }
 
-const char *confined_own_label(const struct service *s)
+static const char *own_label(const struct service *s)
 {
     bool has_selinux = confinement_has_selinux();
     const char *set =
@@ -61,7 +61,15 @@ const char *confined_label(const struct service *s)
     return s->container == NULL &&
                    confinement_of_process(atoi(s->unit->pid), label)
                ? kept_format("%s", label)
-               : confined_own_label(s);
+               : own_label(s);
+}
+
+bool confined_resists_wrapping(const struct service *s)
+{
+    return confinement_has_selinux()
+               ? own_label(s) != NULL
+               : confinement_has_apparmor() &&
+                     setting(s, "AppArmorProfile")[0] != '\0';
 }
 
 /* AppArmor attaches a profile also behind marmot run. */
@@ -72,7 +80,7 @@ static bool may_lose_label(const struct service *s)
 
 bool confined_check_wrapping(const struct service *s)
 {
-    const char *own = may_lose_label(s) ? confined_own_label(s) : NULL;
+    const char *own = may_lose_label(s) ? own_label(s) : NULL;
     char path[PATH_MAX], label[LABEL_BYTES];
 
     return own == NULL || setting(s, "SELinuxContext")[0] != '\0' ||
@@ -93,13 +101,14 @@ bool confined_check_processes(const struct service *s,
     if (!may_lose_label(s) || running->cgroup[0] == '\0') {
         return true;
     }
-    own = confined_own_label(s);
+    own = own_label(s);
     pids = processes_in_cgroup(running->cgroup);
     for (unsigned i = 0; i < pids.count; i++) {
         const char *link = kept_format("/proc/%s/exe", pids.items[i]);
         char program[PATH_MAX] = "", wanted[LABEL_BYTES], label[LABEL_BYTES];
 
         if (!confinement_of_process(atoi(pids.items[i]), label) &&
+            label[0] != '\0' &&
             readlink(link, program, sizeof program - 1) > 0 &&
             strstr(program, "/bin/marmot") == NULL &&
             strstr(program, "/systemd/") == NULL &&

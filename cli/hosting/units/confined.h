@@ -5,11 +5,13 @@
 
 #include "cli/hosting/units/service.h"
 
-/* Returns the label that the unit or its program asks for, or NULL. */
-const char *confined_own_label(const struct service *s);
-
-/* Returns the label of the main process, or else the service's own, or NULL. */
+/* Returns the label of the main process, or else the one that the unit or its
+ * program asks for, or NULL. */
 const char *confined_label(const struct service *s);
+
+/* Returns true if the service has an SELinux domain, which marmot run could
+ * cost it, or an AppArmorProfile=, which would confine marmot run too. */
+bool confined_resists_wrapping(const struct service *s);
 
 /* Fails if marmot run is certain to cost the service its SELinux domain. */
 bool confined_check_wrapping(const struct service *s);

@@ -107,48 +107,28 @@ struct one_off {
 };
 
 /* The engine gives a volume with :Z the SELinux level of each new container,
- * which would lock the existing one out. So a one-off gets the same level.
- * Compose takes the option only from a file, and refuses it twice. */
-static bool keep_level(struct container *c, struct strings *flags)
+ * which would lock the existing one out. Returns the security option that gives
+ * a one-off the same level, or NULL. */
+static const char *same_level(const struct container *c)
 {
     const char *label =
         confinement_has_selinux()
             ? container_text(local_state_container(c), "ProcessLabel")
             : "";
-    const char *level = strstr(label, ":s0:"), *option, *path, *own;
-    struct compose *project;
+    const char *level = strstr(label, ":s0:");
 
-    if (level == NULL) {
-        return true;
-    }
-    option = kept_format("label=level:%s", level + 1);
-    if (c->project == NULL) {
-        strings_add(flags, kept_format("--security-opt=%s", option));
-        return true;
-    }
-    own = kept(
-        json_dumps(compose_setting(c->project, c->service, "security_opt"), 0));
-    if (own != NULL && strstr(own, "level:") != NULL) {
-        return true;
-    }
-    path = kept_format("/run/marmot-level-%s.json", c->unit);
-    c->project = project =
-        memcpy(kept_alloc(sizeof *project), c->project, sizeof *project);
-    strings_add(&project->files, path);
-    return system_write_quietly(
-        path,
-        kept_format("{\"services\": {\"%s\": {\"security_opt\": [\"%s\"]}}}\n",
-                    c->service, option));
+    return level != NULL ? kept_format("label=level:%s", level + 1) : NULL;
 }
 
 static bool execute(void *arg)
 {
     const struct one_off *o = arg;
-    struct container own = *o->container, *c = &own;
+    const struct container *c = o->container;
+    const char *level = same_level(c);
     struct strings flags = {0}, argv = {0};
 
-    if (!keep_level(c, &flags)) {
-        return false;
+    if (level != NULL && c->project == NULL) {
+        strings_add(&flags, kept_format("--security-opt=%s", level));
     }
     strings_append(&flags, o->flags);
     strings_add(&flags, "--entrypoint=");
@@ -159,7 +139,7 @@ static bool execute(void *arg)
         strings_add(&flags, "-T");
     }
     if (c->project != NULL) {
-        argv = compose_one_off(c, o->is_connected, &flags);
+        argv = compose_one_off(c, o->is_connected, level, &flags);
     } else if (!quadlet_one_off(c, o->is_connected, &flags, &argv)) {
         return false;
     }

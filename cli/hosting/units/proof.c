@@ -47,9 +47,10 @@
 #define ARRIVAL_MS 3000u
 #define TEST_PREFIX "/run/systemd/system/marmot-test-"
 #define TEST_MARK "# marmot connect removes this file after a test.\n"
-/* The test exits with this status if the service may not use the file. */
+/* The test exits with this status if the service may not use the file, or the
+ * filter that it needs. */
 #define NO_ACCESS 3
-/* This stands for the VFS in a test that marmot run has its filter. */
+/* Like PROOF_NO_COMMIT, but marmot run must also have its filter. */
 #define NEEDS_FILTER "filter"
 /* The copy of a confined service gets its label here. */
 #define LABEL_VARIABLE "TEST_COMMIT_LABEL"
@@ -113,6 +114,7 @@ static bool take_label(const char *label)
 int proof_commit(const char *vfs, const char *path)
 {
     bool reads = strncmp(vfs, PROOF_READ, strlen(PROOF_READ)) == 0;
+    bool needs_filter = strcmp(vfs, NEEDS_FILTER) == 0;
     const char *label = getenv(LABEL_VARIABLE);
     sqlite3 *loader = NULL, *db = NULL;
     char why[PATH_MAX + 512];
@@ -123,11 +125,10 @@ int proof_commit(const char *vfs, const char *path)
             "the service would not load the library. Move LD_PRELOAD from its "
             "EnvironmentFile= to Environment=, and do not unset it");
     }
-    if (strcmp(vfs, NEEDS_FILTER) == 0) {
-        return interception_probe() == INTERCEPTION_MISSING &&
-                       !system_fail("%s", interception_remedy())
-                   ? NO_ACCESS
-                   : 0;
+    if (needs_filter && interception_probe() == INTERCEPTION_MISSING) {
+        cli_fail("the service's program needs the supervisor of marmot run. %s",
+                 interception_remedy());
+        return NO_ACCESS;
     }
     if (label != NULL && !take_label(label)) {
         return 1;
@@ -138,7 +139,7 @@ int proof_commit(const char *vfs, const char *path)
                  strerror(errno));
         return NO_ACCESS;
     }
-    if (strcmp(vfs, PROOF_NO_COMMIT) == 0) {
+    if (needs_filter || strcmp(vfs, PROOF_NO_COMMIT) == 0) {
         return 0;
     }
     vfs += reads ? strlen(PROOF_READ) : 0;
@@ -439,21 +440,15 @@ static void explain(const struct service *s, const char *copy)
 
 bool proof_rehearse(const struct service *s, bool has_directories)
 {
+    enum outcome outcome;
     const char *copy;
 
     if (system_is_dry_run()) {
         return true;
     }
-    if (s->needs_filter &&
-        run_copy(s, NEEDS_FILTER, "-", &copy) == LACKS_ACCESS) {
-        node_service_print_journal(copy);
-        return system_fail(
-            "the program of %s needs marmot run, which cannot intercept its "
-            "system calls. Fix the cause above",
-            s->name);
-    }
-    if (run_copy(s, PROOF_NO_COMMIT, "-", &copy) == PASSED ||
-        !has_directories) {
+    outcome = run_copy(s, s->needs_filter ? NEEDS_FILTER : PROOF_NO_COMMIT, "-",
+                       &copy);
+    if (outcome == PASSED || (outcome == FAILED && !has_directories)) {
         return true;
     }
     explain(s, copy);

@@ -4,10 +4,10 @@
  *
  * - a program of ExecStart= needs marmot run, or has file capabilities while
  *   the service is not root, because the loader then ignores LD_PRELOAD;
- * - it has Type=forking or an SELinux domain, and its running daemon needs
- *   marmot run; or
- * - it has neither, and a program of ExecStart= cannot be judged, or one of
- *   ExecStartPre= or ExecStartPost= needs marmot run.
+ * - it has Type=forking, an SELinux domain or AppArmorProfile=, and its running
+ *   daemon needs marmot run; or
+ * - it has none of these, and a program of ExecStart= cannot be judged, or one
+ *   of ExecStartPre= or ExecStartPost= needs marmot run.
  *
  * The decision can miss what a script starts. After the start, a forking
  * service that is not wrapped is therefore checked for the library in its
@@ -25,7 +25,6 @@
 #include "base/elf_look.h"
 #include "base/interception.h"
 #include "base/program_file.h"
-#include "cli/confinement.h"
 #include "cli/hosting/host/install.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/units/confined.h"
@@ -191,14 +190,13 @@ static bool forks(const struct service *s)
 
 /* Under marmot run, a daemon is not systemd's child, so systemd does not learn
  * how it has ended. A start script is therefore not enough to wrap a daemon.
- * The same holds for a service that could lose its SELinux domain. */
+ * The same holds for a label that marmot run would lose, or run under. */
 static bool needs_wrapping(const struct service *s, struct strings programs)
 {
     struct strings helpers = service_programs(s, "ExecStartPre");
     struct strings later = service_programs(s, "ExecStartPost");
     enum loading loading = worst_of(s, programs);
-    bool needs_proof = forks(s) || (confinement_has_selinux() &&
-                                    confined_own_label(s) != NULL);
+    bool needs_proof = forks(s) || confined_resists_wrapping(s);
     char daemon[PATH_MAX];
 
     if (loading == NEEDS_RUN || (loading != LOADS_LIBRARY && !needs_proof)) {
