@@ -5,6 +5,7 @@ from one_host import AT_BOOT, OneHost, write_service, write_unit
 
 DB = "/srv/shop/a.db"
 UNCHANGED = "(?m)^Nothing to change\\."
+SECURITY_MODULES = "AppArmor|SELinux|restorecon|ptrace|kernel|forbids"  # These hosts confine nothing.
 RELEASE = "/root/marmot-*/bin/marmot"
 FAILING = "/absent /data/ ext4 nofail 0 0\n"
 WITH_HANDLER = """#include <signal.h>
@@ -38,6 +39,7 @@ class Refusals(OneHost):
         before = invocations(host, "marmot shop")
         said = host.type(f"! marmot connect {flags} shop {DB}")
         self.assertEqual(invocations(host, "marmot shop"), before, said)
+        self.assertNotRegex(said, SECURITY_MODULES)
         return said
 
     def test_scopes_and_writers_without_access(self):
@@ -58,7 +60,7 @@ class Refusals(OneHost):
 
         host.type("chown -R root: /srv/shop")
         host.type(self.refusal(host, "ExecStart=sleep 999").split("run: ")[1].strip())
-        host.type(f"marmot connect shop {DB}")
+        self.assertNotRegex(host.type(f"marmot connect shop {DB}"), SECURITY_MODULES)
 
     def test_a_node_of_root_is_bound_by_modes(self):
         host = self.boot(1)

@@ -15,7 +15,8 @@ import route
 from hosts import do, eventually
 
 PATIENCE = 900
-# The cloud kernel has NVMe and ext4 built in, so it needs no initrd.
+# The cloud kernel has NVMe and ext4 built in, so it needs no initrd. The removals shorten
+# each boot and each reload of systemd.
 SYSTEM = r"""
 apt-get install -q --no-install-recommends apparmor busybox-static kmod policycoreutils \
     selinux-policy-default selinux-utils
@@ -29,6 +30,9 @@ find /etc/apparmor.d -maxdepth 1 -type f ! -name runc ! -name crun -delete
 systemctl disable haproxy podman podman-auto-update podman-clean-transient podman-restart \
     netavark-dhcp-proxy netavark-firewalld-reload
 systemctl mask getty.target timers.target ldconfig.service modprobe@.service
+find /usr/lib/systemd/system-generators -type f ! -name 'podman-*' ! -name '*fstab*' -delete
+cd /usr/lib/systemd/system
+rm sysinit.target.wants/sys-* sysinit.target.wants/systemd-binfmt.* sysinit.target.wants/*-catalog-update.*
 cat >/etc/systemd/system/address.service <<END
 [Unit]
 ConditionVirtualization=!container
