@@ -142,9 +142,11 @@ bool process_facts_get(pid_t pid, struct process_facts *out)
     return c->exists;
 }
 
-bool process_facts_maps_code(const char *line, const char *name)
+/* An emulator maps code only for reading, so writable data counts too. */
+bool process_facts_has_loaded(const char *line, const char *name)
 {
-    return strstr(line, " r-xp ") != NULL && strstr(line, name) != NULL;
+    return (strstr(line, " r-xp ") != NULL || strstr(line, " rw-p ") != NULL) &&
+           strstr(line, name) != NULL;
 }
 
 static bool lacks_library(pid_t pid)
@@ -161,7 +163,7 @@ static bool lacks_library(pid_t pid)
     }
     while (!found && count < MAPPINGS_MAX &&
            fgets(line, sizeof line, maps) != NULL) {
-        found = process_facts_maps_code(line, "/libmarmot");
+        found = process_facts_has_loaded(line, "/libmarmot");
         count++;
     }
     complete = feof(maps) && count > 0;

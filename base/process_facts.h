@@ -48,9 +48,9 @@ bool process_facts_read(int statistics, struct process_facts *out);
  */
 bool process_facts_lacks_marmot(pid_t pid);
 
-/* Returns true if this line of /proc/PID/maps has code from a file with `name`
- * in its path. A library that a security module has denied stays mapped, but
- * only for reading. */
-bool process_facts_maps_code(const char *line, const char *name);
+/* Returns true if this line of /proc/PID/maps shows a loaded file with
+ * `name` in its path. A library that a security module has denied stays mapped,
+ * but only for reading. */
+bool process_facts_has_loaded(const char *line, const char *name);
 
 #endif

@@ -347,7 +347,7 @@ static bool lacks_marmot(const char *pid)
     }
     while (!has && fgets(line, sizeof line, maps) != NULL) {
         is_read = true;
-        has = process_facts_maps_code(line, "/" LIBRARY_PRELOAD) ||
+        has = process_facts_has_loaded(line, "/" LIBRARY_PRELOAD) ||
               strstr(line, "/bin/marmot") != NULL;
     }
     fclose(maps);
