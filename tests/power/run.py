@@ -170,6 +170,10 @@ def fault_of_files_database(device, chance):
                          "CREATE TABLE t(a, b); CREATE TABLE filler(b);"
                          f"INSERT INTO filler VALUES(zeroblob({mib << 20}))")
     rows = 0
+
+    def count_rows():
+        return marmot.read_plain(node.path(name), "SELECT count(*) FROM t")
+
     try:
         node.start().wait_ready()
         for _ in range(3):
@@ -184,9 +188,9 @@ def fault_of_files_database(device, chance):
             device.restore()
             node.start().wait_ready()
             read = pathlib.Path(f"/proc/{node.process.pid}/io").read_text().split()[1]
-            found = marmot.read_plain(node.path(name), "SELECT count(*) FROM t")
-            if found != [(rows,)]:
-                return f"a files database has {found} of {rows} rows:\n{node.log()}"
+            # The last commits follow from the log.
+            if not marmot.eventually(lambda n=rows: count_rows() == [(n,)]):
+                return f"a files database has {count_rows()} of {rows} rows:\n{node.log()}"
             if int(read) >= mib << 20:
                 return f"a start read {read} bytes for a files database:\n{node.log()}"
     finally:
