@@ -185,7 +185,7 @@ class SELinux:
     def confine(self):
         self.vm.type(f"""restorecon -R /etc /srv /usr/local; chcon -t httpd_exec_t {PYTHON}
             chcon -R -t httpd_sys_content_t /srv/code; chcon -R -t httpd_var_lib_t /srv/shop
-            echo SELINUX=enforcing >/etc/selinux/config; setenforce 1""")
+            sed -i s/^SELINUX=.*/SELINUX=enforcing/ /etc/selinux/config; setenforce 1""")
 
 
 class AppArmorCluster(AppArmor, Service, Machine):
