@@ -218,7 +218,8 @@ const char *confinement_remedy(const char *label)
                  "run semodule -i %s/marmot.cil && restorecon -R /run/marmot*, "
                  "and restart the node. If %s "
                  "is not among the clients in that file, add it as the file "
-                 "describes",
+                 "describes. The database's directory also needs a type that "
+                 "this domain may write",
                  directory, type_of(label));
     } else {
         snprintf(text, sizeof text,

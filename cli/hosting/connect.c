@@ -237,6 +237,11 @@ static bool is_connected(struct connect *k)
         !mirrored_is_complete(&p->mirrored)) {
         return false;
     }
+    for (unsigned i = 0; i < p->service_count; i++) {
+        if (confined_lacks_library(&p->services[i])) {
+            return false;
+        }
+    }
     k->state = state;
     return true;
 }

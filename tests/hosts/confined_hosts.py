@@ -244,7 +244,6 @@ class Alone(Machine):
         journal = self.vm.type("journalctl --sync; journalctl -o cat -u marmot-companion-shop")
         self.assertRegex(journal, f"the kernel reports: .*{self.denial}")
         self.assertIn(f"runs with {name}. To let it use Marmot", journal)
-        self.vm.type("marmot disconnect shop; systemctl stop shop")
 
     def make_image(self, engine):
         """Returns the user of the containers."""
@@ -272,6 +271,10 @@ class AppArmorAlone(AppArmor, Alone):
         self.assertConfinedCommit("connect")
         self.confine()
         self.assertJournalQuotesDenial("the AppArmor profile shop")
+        self.confine(rules)
+        self.assertNotIn("Nothing to change", self.vm.type(CONNECT))
+        self.assertConfinedCommit("corrected")
+        self.vm.type("marmot disconnect shop; systemctl stop shop")
         self.vm.type("apparmor_parser -R /etc/apparmor.d/shop")
 
     def check_container_without_signals(self):
@@ -298,7 +301,7 @@ class AppArmorAlone(AppArmor, Alone):
         self.await_answer(self.vm, "new")
         self.vm.type(f"marmot exec shop -- {COMMAND} exec")
         rows = self.vm.type(f"sqlite3 {DATABASE} 'SELECT name FROM t'")
-        self.assertEqual(rows.split(), ["old", "connect", "new", "exec"])
+        self.assertEqual(rows.split(), ["old", "connect", "corrected", "new", "exec"])
 
 
 class SELinuxAlone(SELinux, Alone):
@@ -331,6 +334,7 @@ class SELinuxAlone(SELinux, Alone):
         self.confine()
         self.vm.type("chcon -R -t usr_t /opt/marmot/lib")
         self.assertJournalQuotesDenial("the SELinux domain httpd_t")
+        self.vm.type("marmot disconnect shop; systemctl stop shop")
         self.vm.type("setenforce 0")
 
     def assertKeepsVolume(self, name, flags, directory):

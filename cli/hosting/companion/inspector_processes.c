@@ -8,26 +8,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/drivers.h"
-#include "base/process_facts.h"
 #include "cli/confinement.h"
 #include "cli/hosting/companion/inspector.h"
 #include "cli/hosting/units/confined.h"
 #include "cli/hosting/units/connected.h"
 #include "cli/hosting/units/processes.h"
-
-/* Without its filter, marmot run does not replace the library. */
-static bool has_sqlite_without_marmot(pid_t pid)
-{
-    const char *status =
-        kept(system_read_text(kept_format("/proc/%d/status", (int)pid)));
-
-    return (process_facts_lacks_marmot(pid) ||
-            (status != NULL && strstr(status, "\nSeccomp:\t0") != NULL &&
-             !driver_process_maps(pid, "/libmarmot") &&
-             !driver_process_maps(pid, "/bin/marmot"))) &&
-           driver_process_maps(pid, "sqlite");
-}
 
 /* inspector.c reports a main process, but not what has confined it. */
 static bool check_library(const struct inspector *i, const struct unit *u,
@@ -37,7 +22,7 @@ static bool check_library(const struct inspector *i, const struct unit *u,
     bool is_main = pid == atoi(u->pid);
 
     if (is_main ? i->out->faults[u - i->units] != UNIT_FAULT_LACKS_MARMOT
-                : !has_sqlite_without_marmot(pid)) {
+                : !processes_has_sqlite_without_marmot(pid)) {
         return true;
     }
     if (!confinement_of_process(pid, label)) {

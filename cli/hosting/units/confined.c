@@ -121,6 +121,23 @@ bool confined_check_processes(const struct service *s,
     return true;
 }
 
+bool confined_lacks_library(const struct service *s)
+{
+    struct strings pids = {0};
+    char label[LABEL_BYTES];
+
+    if (s->container == NULL && s->unit->cgroup[0] != '\0') {
+        pids = processes_in_cgroup(s->unit->cgroup);
+    }
+    for (unsigned i = 0; i < pids.count; i++) {
+        if (confinement_of_process(atoi(pids.items[i]), label) &&
+            processes_has_sqlite_without_marmot(atoi(pids.items[i]))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns true if there was a denial. */
 static bool quote_denials(const char *label, pid_t pid)
 {

@@ -20,6 +20,10 @@ bool confined_check_wrapping(const struct service *s);
 bool confined_check_processes(const struct service *s,
                               const struct unit *running);
 
+/* Returns true if a confined process of the service has not loaded the library.
+ * A corrected policy helps it only after a restart. */
+bool confined_lacks_library(const struct service *s);
+
 /* After a failure, prints what the kernel has denied to `label` since process
  * `pid` began, and the remedy. Prints nothing for NULL. */
 void confined_explain(const char *label, pid_t pid);

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/drivers.h"
+#include "base/process_facts.h"
 #include "base/text.h"
 #include "vfs/shared/db_header.h"
 
@@ -186,4 +187,17 @@ bool processes_is_database(const char *path)
     }
     close(pin);
     return db_header_has_magic(header);
+}
+
+/* Without its filter, marmot run does not replace the library. */
+bool processes_has_sqlite_without_marmot(pid_t pid)
+{
+    const char *status =
+        kept(system_read_text(kept_format("/proc/%d/status", (int)pid)));
+
+    return (process_facts_lacks_marmot(pid) ||
+            (status != NULL && strstr(status, "\nSeccomp:\t0") != NULL &&
+             !driver_process_maps(pid, "/libmarmot") &&
+             !driver_process_maps(pid, "/bin/marmot"))) &&
+           driver_process_maps(pid, "sqlite");
 }

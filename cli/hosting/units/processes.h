@@ -18,6 +18,9 @@ bool processes_map(const struct unit *service, const char *text);
 /* Returns the processes whose cgroup contains `text`. */
 struct strings processes_in_cgroup(const char *text);
 
+/* Returns true if the process uses SQLite, and cannot write with it. */
+bool processes_has_sqlite_without_marmot(pid_t pid);
+
 struct open_file {
     const char *path;      /* The process sees the file here. */
     const char *reachable; /* This leads to that path from any namespace. */
