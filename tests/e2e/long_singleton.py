@@ -169,10 +169,11 @@ class Faults(Case):
 
     @contextlib.contextmanager
     def permissions_lost(self, node):
-        mode = os.stat(node.path()).st_mode
-        os.chmod(node.path(), 0o440)
+        """A stricter chmod would reach all hosts, but another group does not."""
+        group = os.stat(node.path()).st_gid
+        os.chown(node.path(), -1, 0)
         yield
-        os.chmod(node.path(), mode)
+        os.chown(node.path(), -1, group)
 
     @contextlib.contextmanager
     def open_transaction(self, node):
