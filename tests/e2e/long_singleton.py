@@ -169,11 +169,11 @@ class Faults(Case):
 
     @contextlib.contextmanager
     def permissions_lost(self, node):
-        """A stricter chmod would reach all hosts, but another group does not."""
-        group = os.stat(node.path()).st_gid
-        os.chown(node.path(), -1, 0)
+        """A stricter chmod would reach all hosts, but another owner does not."""
+        before = os.stat(node.path())
+        os.chown(node.path(), 0, 0)
         yield
-        os.chown(node.path(), -1, group)
+        os.chown(node.path(), before.st_uid, before.st_gid)
 
     @contextlib.contextmanager
     def open_transaction(self, node):
