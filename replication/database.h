@@ -236,13 +236,13 @@ struct db_wal_limit {
 
 /* Checkpoints (node/copy/writeback.c). */
 struct db_wal {
-    uint32_t frames;     /* when it was last looked at, */
-    uint64_t grown_us;   /* and since when it has so many */
-    bool written_back;   /* and now it may start over */
-    bool rested;         /* sessions did, so that it can */
-    uint32_t scale;      /* It lengthens the WAL (node/copy/large_commits.h). */
-    uint64_t large_us;   /* The last large commit was seen then. */
-    bool last_was_large; /* The last commit continued such a stream. */
+    uint32_t frames;      /* when it was last looked at, */
+    uint64_t grown_us;    /* and since when it has so many */
+    bool written_back;    /* and now it may start over */
+    bool rested;          /* sessions did, so that it can */
+    uint32_t scale;       /* See db_wal_scaled(). */
+    uint64_t large_us;    /* The time of the last large commit. */
+    bool last_was_large;  /* See large_commits_go_on(). */
     uint64_t copied_txid; /* The database file alone has this transaction. */
     uint32_t requested, served; /* These number the programs' checkpoints. */
     uint32_t serving, goal;     /* That one is to copy so many frames. */
@@ -255,7 +255,8 @@ struct db_wal {
     uint64_t not_before_us;
 };
 
-/* Scales a length of the WAL, such as CHECKPOINT_DUE_FRAMES. */
+/* Returns a limit of the WAL, such as CHECKPOINT_DUE_FRAMES, as it applies now.
+ * A stream of large commits raises the limits (node/copy/large_commits.h). */
 static inline uint32_t db_wal_scaled(const struct db_wal *wal, uint32_t frames)
 {
     return frames << wal->scale;

@@ -34,7 +34,7 @@ struct db_times {
     uint64_t gather_us;    /* proposals wait for a turn in their chain */
 };
 extern const struct db_times db_times_default;
-/* Parts wait for the last one, at most so many times gather_us. */
+/* A proposal's parts wait for its last part for this multiple of gather_us. */
 #define GATHER_PARTS_TURNS 10u
 
 /* Unless the stamp is valid, no earlier copy of the write can be accepted. */

@@ -214,7 +214,7 @@ int guest_client_propose(struct guest_client *c, const struct proposal *p)
     }
     guest_talk_broken(c, rc);
     if (rc == ERR_FULL) {
-        return guest_talk_fail(c, rc, "the disk has no room for the WAL");
+        return guest_talk_fail(c, rc, "no disk space for the WAL");
     }
     return rc == ERR_IO || rc == -ENOMEM ? rc : ERR_CLOSED;
 }
