@@ -123,10 +123,10 @@ class CleanRestart(RestartCase):
 class FilesDatabaseAfterCrash(RestartCase):
     NAME, MARK = "app.files", 0x4D524D46
 
-    def crashed_node(self, mark=MARK):
+    def crashed_node(self, mark=MARK, mib=48):
         """Kills a node whose log has been compacted, and has later commits too."""
         flags = ("-max-log-bytes", "2MiB", "-shards", "1")
-        cluster = self.large_cluster(1, 48, [self.NAME], flags)
+        cluster = self.large_cluster(1, mib, [self.NAME], flags)
         node, session = cluster[1], cluster.session(1, self.NAME)
         self.hashes = node.raft / f"{self.NAME}.crash-hashes"
         self.writes(session, f"PRAGMA application_id = {mark}")
@@ -146,9 +146,10 @@ class FilesDatabaseAfterCrash(RestartCase):
         return node
 
     def test_a_start_reads_only_the_pages_of_the_log(self):
-        node = self.crashed_node()
+        """The count includes the recovery of the Raft store, which reads 10 to 40 MB."""
+        node = self.crashed_node(mib=256)
         for _ in range(2):
-            self.assertLess(self.start_and_count(node), 0.6 * self.size)
+            self.assertLess(self.start_and_count(node), 0.3 * self.size)
             node.kill()
         node.start().wait_ready()
         self.assertSees(node, [("first",), ("checkpointed",)], TAGS, self.NAME)
