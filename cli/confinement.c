@@ -237,7 +237,7 @@ void confinement_denials(const char *label, pid_t pid,
 {
     static char shell[] = "/bin/sh", flag[] = "-c";
     static char script[] =
-        "PATH=/usr/bin:/bin; journalctl --sync; t=$(($(date +%s) - $0)); {"
+        "PATH=/usr/bin:/bin; t=$(($(date +%s) - $0)); journalctl --sync; {"
         " journalctl -q -o cat -S @$t _TRANSPORT=audit;"
         " { dmesg -t; tail -n 5000 /var/log/audit/audit.log; } |"
         " awk -F '[(.]' \"\\$2 >= $t\";"
