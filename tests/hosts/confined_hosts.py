@@ -279,7 +279,7 @@ class AppArmorAlone(AppArmor, Alone):
 
     def check_container_without_signals(self):
         self.start_quadlet("Volume=/srv/web:/data\nNoNewPrivileges=true\n")
-        self.assertIn("forbids signals", self.vm.type("timeout 120 marmot connect web /data/shop.db"))
+        self.assertIn("forbids signals", self.vm.type("timeout 120 marmot connect web web.db=/data/shop.db"))
         self.await_answer(self.vm, "cgi-bin/add")
         self.vm.type("timeout 60 marmot exec web -- sqlite3 /data/shop.db 'INSERT INTO t VALUES(2)'")
         self.vm.type("timeout 60 marmot disconnect web; systemctl stop web")

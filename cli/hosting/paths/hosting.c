@@ -208,8 +208,8 @@ static bool check_import(const struct hosting *h, struct hosted_path *p,
     if (other != NULL) {
         return system_fail(
             "the cluster has no database for %1$s, but it has %2$s. If that is "
-            "the same database, write %2$s=%1$s in place of the path. To add a "
-            "separate database, write %3$s=%1$s",
+            "the same database, put %2$s= before the path in the command. To "
+            "add a separate database, put %3$s= there",
             p->path.path, other, p->path.name);
     }
     return placement_has_local(&p->placement) ||
