@@ -295,7 +295,8 @@ int catalog_report_unknown(const struct node *n, const char *holder,
             name);
         return ERR_BUSY;
     }
-    snprintf(why, size, "%s has no database %s", holder, name);
+    snprintf(why, size, "%s has no database %s. marmot list shows the names",
+             holder, name);
     return ERR_NOT_FOUND;
 }
 
