@@ -51,6 +51,8 @@ import pane
 IDLE_SECONDS = 2
 WRITE_TIMEOUT_MS = 60000
 READY_SECONDS = 90
+# A node that keeps failing gets its shards back after up to 160 s (consensus/links.c).
+PROBATION_SECONDS = 200
 # A round has one order for each connection of a pool. The application rejects these.
 REJECTED, ACCEPTED, MIXED = [True] * 4, [False] * 4, [False, True] * 2
 # A pool may need one error to notice each broken connection. Some connections go wrong
@@ -233,7 +235,7 @@ class Run:
             self.local.wait_ready(READY_SECONDS)
             self.each(Trial.resume)
             # The return of a leader is a further event that can fail a commit.
-            pane.placed_leaders(self.local, READY_SECONDS)
+            pane.placed_leaders(self.local, PROBATION_SECONDS)
             self.each(lambda trial: trial.verify(self.fault))
             print(f"{fault}: {time.monotonic() - began:.0f} s", flush=True)
 
