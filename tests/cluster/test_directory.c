@@ -55,12 +55,14 @@ static void no_outside_change_alters_a_database_on_another_host(void **state)
  * a snapshot, a stray file at the target of a rename, a -wal that is
  * truncated before a checkpoint, a renamed database that loses its file to
  * an enrollment, a snapshot in which a moved database is moving again, a
- * lost result while a follower lags, a repair over an empty file, and a
- * refused file whose path another file takes. */
+ * lost result while a follower lags, a repair over an empty file, a
+ * refused file whose path another file takes, and a mounted snapshot with a
+ * file that only the node may write. */
 static void rare_orders_of_events_are_survived(void **state)
 {
-    static const uint64_t rare[] = {3593,  5438, 8074, 8592, 10437, 15836,
-                                    17337, 626,  1385, 4444, 4804,  1115};
+    static const uint64_t rare[] = {3593,  5438,  8074,    8592, 10437,
+                                    15836, 17337, 626,     1385, 4444,
+                                    4804,  1115,  15754214};
     struct run_counts counts = {0};
     char why[TEXT_MAX];
 

@@ -529,6 +529,7 @@ struct directory directory_copy(const struct directory *d)
         const struct inode *from = d->names[k].inode;
         struct inode *to = inode_new(from->mode);
 
+        to->uid = from->uid;
         if (from->size <= from->capacity) { /* A -shm becomes empty. */
             set_size(to, from->size);
             inode_read(from, to->bytes, from->size, 0);
