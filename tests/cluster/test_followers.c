@@ -39,6 +39,13 @@ static void followers_keep_their_promises_through_faults(void **state)
     assert_true(all.followed > 0 && all.sweeps > 0 && all.revocations > 0);
 }
 
+/* A program waits for the write lock while a repair replaces its file. */
+static void a_waiting_writer_does_not_use_a_replaced_file(void **state)
+{
+    (void)state;
+    assert_string_equal(run(804809006, MUTANT_NONE).why, "");
+}
+
 static void a_source_that_answers_unconfirmed_is_detected(void **state)
 {
     uint64_t seed = 1;
@@ -112,6 +119,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(followers_keep_their_promises_through_faults),
+        TEST(a_waiting_writer_does_not_use_a_replaced_file),
         TEST(a_source_that_answers_unconfirmed_is_detected),
         TEST(after_a_b_a_a_lagging_source_does_not_send_b),
         TEST(without_confirmations_it_does),

@@ -9,13 +9,14 @@ void guest_close_file(struct guest *g)
     g->offer.ticket = 0;
 }
 
-/* A program keeps its file open until the node refuses it, and now and then it
- * closes the file by itself. */
+/* A program keeps its file open until the node or SQLite refuses it, and now
+ * and then it closes the file by itself. */
 bool guest_open_file(struct guest *g)
 {
     struct file *f = &g->node->files[g->db];
 
-    if (g->moved || (g->node->sim->faulty && chance(g->node->sim, 1, 200))) {
+    if (g->moved || program_is_retired(&g->program) ||
+        (g->node->sim->faulty && chance(g->node->sim, 1, 200))) {
         guest_close_file(g);
     }
     if (program_inode(&g->program) == NULL && !can_dial(g)) {

@@ -131,6 +131,11 @@ bool program_is_at_path(const struct program *p)
            program_inode(p) == file_inode(p->file, FILE_PART_DB);
 }
 
+bool program_is_retired(const struct program *p)
+{
+    return p->apply != NULL && wal_index_is_retired(&p->apply->index);
+}
+
 bool program_has_sidecars(const struct program *p)
 {
     return p->apply == NULL ||
@@ -242,7 +247,7 @@ static int append(struct apply *a, const struct file_state *next,
 static bool was_replaced_by_repair(const struct program *p)
 {
     return p->file->tamperings > 0 && !program_is_at_path(p) &&
-           wal_index_is_retired(&p->apply->index);
+           program_is_retired(p);
 }
 
 void program_commit(struct program *p, const struct file_state *next,

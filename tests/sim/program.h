@@ -29,6 +29,9 @@ bool program_is_at_path(const struct program *p);
 bool program_has_sidecars(const struct program *p);
 /* Returns true if its -wal is at the path, but its -shm is not. */
 bool program_has_only_the_wal(const struct program *p);
+/* Returns true if SQLite would refuse it a new transaction, because a repair
+ * has replaced its file (vfs/file/retired_index.h). */
+bool program_is_retired(const struct program *p);
 const struct file_state *program_sees(const struct program *p);
 
 /* Returns the number of frames of the WAL that its snapshot uses. */
