@@ -95,19 +95,16 @@ static void program_tell(struct workload *w, const struct workload_news *news)
 
     p->replaced = news->replaced;
     /* A standby may never start its program, and systemd must not wait. */
-    if (!p->ready) {
-        p->ready = true;
-        service_notify(&p->service, "READY=1");
-    }
+    p->ready = p->ready || service_notify(&p->service, "READY=1");
     snprintf(status, sizeof status, "STATUS=%s", news->text);
-    if (news->text[0] != '\0' && strcmp(status, p->status) != 0) {
+    if (news->text[0] != '\0' && strcmp(status, p->status) != 0 &&
+        service_notify(&p->service, status)) {
         memcpy(p->status, status, sizeof status);
-        service_notify(&p->service, status);
     }
     /* The program feeds the service manager's watchdog only while it runs. */
     if (!news->active && now >= p->watchdog_at_us &&
-        getenv("WATCHDOG_USEC") != NULL) {
-        service_notify(&p->service, "WATCHDOG=1");
+        getenv("WATCHDOG_USEC") != NULL &&
+        service_notify(&p->service, "WATCHDOG=1")) {
         p->watchdog_at_us = now + WATCHDOG_US;
     }
 }

@@ -20,8 +20,7 @@ void notify_ready(void)
 
     if (!sent) {
         sent = true;
-        /* The descriptors of many databases may have filled the queue. */
-        (void)service_manager_send(getenv("NOTIFY_SOCKET"), "READY=1", NULL, 0);
+        service_manager_ready(getenv("NOTIFY_SOCKET"));
     }
 }
 

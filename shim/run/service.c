@@ -7,12 +7,15 @@
  *   process.
  * - A notification of another descendant is forwarded by a short-lived process,
  *   so that the unit's NotifyAccess= still applies to it.
- * - Any other notification is discarded. */
+ * - Any other notification is discarded.
+ *
+ * While the manager's queue is full, the child's notification stays in the
+ * relay. The child then waits as it would without Marmot, and this process goes
+ * on. */
 #include "shim/run/service.h"
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,7 +79,7 @@ static bool bind_relay(struct service *s, int fd)
 
 static int open_relay(struct service *s)
 {
-    const struct timeval send_timeout = {.tv_sec = 1};
+    const struct timeval send_timeout = {.tv_usec = 100000};
     int on = 1, fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0), rv;
 
     if (fd < 0) {
@@ -143,7 +146,8 @@ void service_adopt(const struct service *s)
     }
 }
 
-static void send_to_manager(const struct service *s, const char *text,
+/* Returns false if the manager's queue has stayed full. */
+static bool send_to_manager(const struct service *s, const char *text,
                             const int *fds, size_t n_fds)
 {
     union control control = {.head = {.cmsg_len = CMSG_LEN(n_fds * sizeof *fds),
@@ -160,14 +164,13 @@ static void send_to_manager(const struct service *s, const char *text,
         m.msg_control = control.bytes;
         m.msg_controllen = CMSG_SPACE(n_fds * sizeof *fds);
     }
-    (void)sendmsg(s->relay, &m, MSG_NOSIGNAL);
+    return sendmsg(s->relay, &m, MSG_NOSIGNAL) >= 0 ||
+           (errno != EAGAIN && errno != EINTR);
 }
 
-void service_notify(const struct service *s, const char *text)
+bool service_notify(const struct service *s, const char *text)
 {
-    if (s->relay >= 0) {
-        send_to_manager(s, text, NULL, 0);
-    }
+    return s->relay < 0 || send_to_manager(s, text, NULL, 0);
 }
 
 static void read_control(struct msghdr *m, struct notification *n)
@@ -187,7 +190,8 @@ static void read_control(struct msghdr *m, struct notification *n)
     }
 }
 
-static bool receive(const struct service *s, struct notification *n)
+/* The notification stays in the relay until discard_next(). */
+static bool peek(const struct service *s, struct notification *n)
 {
     union control control;
     struct iovec iov = {n->text, NOTIFICATION_BYTES};
@@ -197,11 +201,17 @@ static bool receive(const struct service *s, struct notification *n)
                        .msg_controllen = sizeof control.bytes};
 
     memset(n, 0, sizeof *n);
-    if (recvmsg(s->relay, &m, MSG_DONTWAIT | MSG_CMSG_CLOEXEC) < 0) {
+    if (recvmsg(s->relay, &m, MSG_PEEK | MSG_DONTWAIT | MSG_CMSG_CLOEXEC) < 0) {
         return false;
     }
     read_control(&m, n);
     return true;
+}
+
+/* The kernel closes the notification's descriptors. */
+static bool discard_next(const struct service *s)
+{
+    return recv(s->relay, NULL, 0, MSG_DONTWAIT) >= 0;
 }
 
 /* Many daemons announce their own pid. The manager must keep watching this
@@ -238,7 +248,8 @@ static void forward_from_other(const struct service *s,
 
     if (middle == 0) {
         if (fork() == 0) {
-            send_to_manager(s, n->text, n->fds, n->n_fds);
+            while (!send_to_manager(s, n->text, n->fds, n->n_fds)) {
+            }
             linux_close_range(0, ~0u);
             sleep(1);
         }
@@ -252,23 +263,22 @@ static void forward_from_other(const struct service *s,
 void service_forward(const struct service *s, pid_t child)
 {
     struct notification n;
+    bool is_done = true;
 
-    while (s->relay >= 0 && receive(s, &n)) {
+    while (is_done && s->relay >= 0 && peek(s, &n)) {
         if (n.sender == child && child > 0) {
             keep_main_pid(n.text, child);
-            send_to_manager(s, n.text, n.fds, n.n_fds);
+            is_done = send_to_manager(s, n.text, n.fds, n.n_fds);
         } else if (program_descends_from(n.sender, getpid())) {
             forward_from_other(s, &n);
         }
         close_descriptors(&n);
+        is_done = is_done && discard_next(s);
     }
 }
 
 void service_discard(const struct service *s)
 {
-    struct notification n;
-
-    while (s->relay >= 0 && receive(s, &n)) {
-        close_descriptors(&n);
+    while (s->relay >= 0 && discard_next(s)) {
     }
 }

@@ -8,6 +8,7 @@
 #ifndef SHIM_RUN_SERVICE_H
 #define SHIM_RUN_SERVICE_H
 
+#include <stdbool.h>
 #include <sys/socket.h>
 #include <sys/types.h>
 #include <sys/un.h>
@@ -33,7 +34,8 @@ void service_forward(const struct service *s, pid_t child);
 /* Discards the pending notifications. */
 void service_discard(const struct service *s);
 
-/* Sends a notification from this process. */
-void service_notify(const struct service *s, const char *text);
+/* Sends a notification from this process. Returns false if the manager's queue
+ * is full, and the caller should try again. */
+bool service_notify(const struct service *s, const char *text);
 
 #endif

@@ -578,7 +578,7 @@ static bool run(struct runner *r)
     result = take(r, start);
     if (result == SETTLED) {
         r->started_at = time(NULL);
-        (void)service_manager_notify(manager, "READY=1");
+        service_manager_ready(manager);
         result = watch(r);
         (void)service_manager_notify(manager, "STOPPING=1");
     }
