@@ -274,7 +274,7 @@ static int find_point(struct run *r, const struct rebuild_target *t,
     return rv == 0 && f == NULL ? outside(c, true) : rv;
 }
 
-static int unreachable(struct run *r, struct ltx_file *last)
+static int fail_unreachable(struct run *r, struct ltx_file *last)
 {
     struct ltx_chain *c = r->chain;
     char cause[STORAGE_WHY_BYTES], point[128], flag[128], when[TIMESTAMP_BYTES];
@@ -370,7 +370,7 @@ static int check_coverage(struct run *r, struct ltx_file *f, int64_t time_ms)
     bool has_next = sequel.next_ms > 0;
 
     if (rv == 0 && sequel.skips_file) {
-        return unreachable(r, f);
+        return fail_unreachable(r, f);
     }
     if (rv != 0 || sequel.due_ms == 0 || time_ms <= sequel.due_ms) {
         return rv;
@@ -407,7 +407,7 @@ static int run_plans(struct run *r, const struct rebuild_target *target,
         size_t count = plan_steps(c->files, c->count, point->last, steps);
         struct ltx_file *last = count == 0 ? NULL : &c->files[steps[count - 1]];
         if (gap || last == NULL || last->last != point->last) {
-            return unreachable(r, last);
+            return fail_unreachable(r, last);
         }
         rv = apply_steps(r, steps, count);
     } while (rv == FILE_UNUSABLE);

@@ -12,7 +12,7 @@ PORTABLE := build/portable/$(ARCH)
 # A change to the pinned versions or to their recipe starts a new sysroot.
 SYSROOT  := $(DIST_CACHE)/sysroot-$(ARCH)-$(firstword \
             $(shell cat dist/dependencies.txt dist/sysroot | cksum))
-ZIG_VERSION := 0.14.1
+ZIG_VERSION := 0.17.1
 ZIG      := $(DIST_CACHE)/zig-$(ZIG_VERSION)/ziglang
 
 dist:
@@ -38,7 +38,7 @@ $(SYSROOT)/versions: | dist-tools
 	dist/sysroot $(ARCH) $(SYSROOT)
 
 $(ZIG)/zig: | dist-tools
-	/usr/bin/python3 -m pip install --quiet --disable-pip-version-check \
+	python3 -m pip install --quiet --disable-pip-version-check \
 	    --root-user-action ignore --target $(dir $(ZIG)) ziglang==$(ZIG_VERSION)
 
 # Objects do not record the system headers that they were compiled with.
@@ -67,18 +67,18 @@ portable-glibc portable-musl: portable-%: $(SYSROOT)/versions $(ZIG)/zig \
 # A quick check, without the release's tools, that the libraries use no function,
 # type or constant that musl lacks.
 check-musl:
-	@musl-gcc -fsyntax-only -std=gnu11 -Werror=implicit-function-declaration \
-	    -Werror=incompatible-pointer-types -Werror=int-conversion \
+	@$(CC) -fsyntax-only -std=gnu23 -nostdinc -isystem /usr/include/$(CPU)-linux-musl \
+	    -isystem "$$($(CC) -print-file-name=include)" \
 	    -D_GNU_SOURCE -DXXH_STATIC_LINKING_ONLY -DMARMOT_EXTENSION -I. \
 	    -idirafter /usr/include -idirafter /usr/include/$(CPU)-linux-gnu $(SHIM) $(GUEST)
 
 portable-static: portable-glibc
 	$(MAKE) $(IN_SYSROOT) BUILD=$(PORTABLE)/static PKG_FLAGS= \
-	    CC='clang --target=$(CPU)-linux-gnu --sysroot=$(SYSROOT)' \
+	    CC='clang-22 --target=$(CPU)-linux-gnu --sysroot=$(SYSROOT)' \
 	    $(addprefix $(PORTABLE)/bin/,marmot marmot-nats marmot-run)
 
 # ---- the static programs, which portable-static builds ---------------------
-STATIC   := -static-pie -fuse-ld=lld -s -Wl,--gc-sections
+STATIC   := -static-pie -fuse-ld=lld-22 -s -Wl,--gc-sections
 ANY_HOST := -Wl,--wrap=X509_get_default_cert_file,--wrap=X509_get_default_cert_dir
 # A static program cannot interpose libc's functions or look them up.
 BUILTIN  := $(filter-out shim/preload/% shim/lookup.c %/libc.c \
@@ -92,8 +92,8 @@ check-builtin: $(call ext,$(BUILTIN) base/real_clock.c) $(BUILD)/version.o
 # As in the shared libraries, only the entry points are visible to the node.
 $(PORTABLE)/client.o: $(BUILTIN:%.c=$(PORTABLE)/glibc/ext/%.o) \
                       $(PORTABLE)/glibc/version.o dist/dist.mk
-	ld.lld -r -o $@ $(filter %.o,$^)
-	llvm-objcopy -G sqlite3_marmot_init -G marmot_preload_run -G marmot_preload_supervise \
+	ld.lld-22 -r -o $@ $(filter %.o,$^)
+	llvm-objcopy-22 -G sqlite3_marmot_init -G marmot_preload_run -G marmot_preload_supervise \
 	    -G guest_settings_load $@
 
 $(PORTABLE)/bin/marmot: $(filter-out %/cli/library_load.o,$(NODE_OBJECTS)) \

@@ -262,10 +262,10 @@ FUZZED := $(patsubst %.c,$(BUILD)/fuzz/obj/%.o,pane/access.c pane/route.c \
 
 $(FUZZED): $(BUILD)/fuzz/obj/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 	@mkdir -p $(@D)
-	clang $(FUZZ_FLAGS) -c -o $@ $<
+	clang-22 $(FUZZ_FLAGS) -c -o $@ $<
 
 $(FUZZ): $(BUILD)/fuzz/%: tests/fuzz/%.c $(FUZZED)
-	clang $(filter-out -MMD -MP,$(FUZZ_FLAGS)) -o $@ $^ \
+	clang-22 $(filter-out -MMD -MP,$(FUZZ_FLAGS)) -o $@ $^ \
 	    $(RAFT_LIBS) $(shell pkg-config --libs libuv liblz4 libcrypto jansson libcurl)
 
 $(BUILD)/fuzz/fuzz_index_record: $(wildcard archive/s3*.c) \

@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: debian:12
+      image: debian:13
       # The tests mount file systems and create namespaces.
       options: --privileged --init --shm-size 4g
     steps:
