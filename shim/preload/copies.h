@@ -65,6 +65,7 @@ struct copy_begin {
 #define VALUE_MEMBER(type, name, arg) \
     type (*value_##name)(struct sqlite3_value * value);
 #define ROW_MEMBER(name, arg) step_fn *name;
+/* NOLINTNEXTLINE(bugprone-macro-parentheses): `name` is a declarator. */
 #define CHANGES_MEMBER(type, name, arg) type (*name)(struct sqlite3 * db);
 
 /* The functions of one copy that statements.c and columns.c interpose. */

@@ -77,6 +77,7 @@ static enum MHD_Result mock_send(struct MHD_Connection *connection,
     return result;
 }
 
+/* NOLINTNEXTLINE(readability-function-size): libmicrohttpd calls it so. */
 static enum MHD_Result mock_on_request(void *arg,
                                        struct MHD_Connection *connection,
                                        const char *path, const char *method,

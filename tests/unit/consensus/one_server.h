@@ -267,6 +267,7 @@ static void pass(struct bench *b, unsigned ms)
 
 /* ---- messages ------------------------------------------------------------ */
 
+/* NOLINTNEXTLINE(readability-function-size): each field is a parameter. */
 static void receive_append(struct bench *b, raft_id from, raft_term term,
                            raft_index prev, raft_term prev_term,
                            raft_index commit, const struct made *log,
