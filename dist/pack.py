@@ -10,8 +10,6 @@ Neither format keeps symbolic links. A link NAME is stored as a file NAME.symlin
 its target, and cli/hosting/host/install.c creates the link from that.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import io
@@ -61,7 +59,7 @@ def python_metadata(version: str) -> bytes:
     return (
         f"Metadata-Version: 2.1\nName: {MANIFEST['name']}\nVersion: {version}\n"
         f"Summary: {MANIFEST['description']}\nLicense: {MANIFEST['license']}\n"
-        "Requires-Python: >=3.9\n"
+        "Requires-Python: >=3.11\n"
     ).encode()
 
 

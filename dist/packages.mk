@@ -2,7 +2,7 @@
 
 packages: tarball
 	rm -f build/dist/*_$(CPU).whl build/dist/*-$(ARCH).tgz
-	/usr/bin/python3 dist/pack.py $(PORTABLE)/tree build/dist $(ARCH)
+	python3 dist/pack.py $(PORTABLE)/tree build/dist $(ARCH)
 	dist/checksums build/dist
 
 # What the packages contain if they are built from source.
@@ -14,6 +14,6 @@ bundle: all
 local-packages: bundle
 	rm -rf build/packages
 	mkdir build/packages
-	/usr/bin/python3 dist/pack.py build/bundle build/packages
+	python3 dist/pack.py build/bundle build/packages
 
 .PHONY: packages bundle local-packages

@@ -2,7 +2,7 @@ release-check:
 	scripts/release-check $(SUITES)
 
 explore:
-	/usr/bin/python3 tests/release/explore.py $(or $(MINUTES),60) $(SUITES)
+	python3 tests/release/explore.py $(or $(MINUTES),60) $(SUITES)
 
 # Rolling upgrades under load, from version 1.2.0 or from the later commit FROM.
 upgrade: export MARMOT_BEFORE = build/release-$(or $(FROM),1.2.0)

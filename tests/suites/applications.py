@@ -10,8 +10,7 @@ import urllib.request
 
 from common import MissingError, folder_of, go_program, keep_folder, marmot, nodes
 
-# The newest that Go 1.26 builds.
-POCKETBASE = "github.com/pocketbase/pocketbase@v0.39.0"
+POCKETBASE = "github.com/pocketbase/pocketbase@v0.40.4"
 MAIL, PASSWORD = "a@example.org", "a-long-password"
 
 

@@ -1,7 +1,5 @@
 """Replicated SQLite databases for the standard sqlite3 module."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os

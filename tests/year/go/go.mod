@@ -1,5 +1,5 @@
 module year
 
-go 1.26.0
+go 1.27.0
 
 require modernc.org/sqlite v1.64.0
