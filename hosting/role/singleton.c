@@ -17,7 +17,6 @@
  * the signals come on time even if the node hangs. */
 #include <errno.h>
 #include <inttypes.h>
-#include <libgen.h>
 #include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -306,9 +305,12 @@ static void list_local_files(struct supervisor *s)
                c->seen.role.generation != c->generation + 1) {
         s->details.local_files[0] = '\0';
     } else if (!s->stop.files_listed) {
+        int length = (int)(strrchr(s->path, '/') - s->path);
+
         s->stop.files_listed = true;
-        snprintf(directory, sizeof directory, "%s", s->path);
-        local_files_list(dirname(directory),
+        snprintf(directory, sizeof directory, "%.*s", length > 0 ? length : 1,
+                 s->path);
+        local_files_list(directory,
                          &(struct local_files_search){.time_ms = LIST_FILES_MS},
                          s->details.local_files, sizeof s->details.local_files);
     }
