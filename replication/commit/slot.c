@@ -119,6 +119,7 @@ static bool grant(struct session *s)
     }
     ASSERT(s->local_lock || db->lease.held);
     slot_taken(s);
+    s->was_granted = true;
     if (s->reserves) {
         slot_grant_reserved(db->slot, (uint32_t)s->id, now(db));
     } else {
@@ -309,7 +310,7 @@ static void lock(struct session *s, bool reserves)
 
 static void lock_outside_chain(struct session *s, bool reserves)
 {
-    s->chains = false;
+    s->chains = s->was_granted = false;
     if (s->db->chain.writer == s) {
         (void)chain_withdraw(s->db);
     }
@@ -329,6 +330,7 @@ void slot_reserve(struct session *s)
 void slot_lock_or_chain(struct session *s)
 {
     s->chains = true;
+    s->was_granted = false;
     if (s->turn != TURN_INVITED) { /* or its CHAIN is on its way */
         lock(s, false);
     }
@@ -396,8 +398,10 @@ void slot_park(struct session *s)
 {
     char why[TEXT_MAX / 2];
 
-    if (s->turn == TURN_OWNED) {
-        return; /* our GRANT is on its way and answers the PARK too */
+    /* The turn cannot tell: the session may already have used the lock, and
+     * left it in shared memory. It would take a PARKED for a later answer. */
+    if (s->was_granted) {
+        return;
     }
     if (s->turn == TURN_WAITING) {
         session_turn(s, TURN_PARKED);
@@ -435,6 +439,7 @@ void slot_unlock(struct session *s, const struct session_unlock *u)
     struct database *db = s->db;
 
     FAILPOINT("node.unlock");
+    s->was_granted = false;
     if (session_is_chained(s)) {
         chain_leave(s, false);
         return;

@@ -578,7 +578,10 @@ void guest_told(struct guest *g, const struct letter *l)
     if (kind == SESSION_TURN) {
         guest_direct_map(g, l->buffer);
     }
-    if (g->state == GUEST_LOCKING_LOCALLY) {
+    if (kind == SESSION_PARKED && g->state != GUEST_PARKING) {
+        violation(g->node->sim,
+                  "a session gets a PARKED that it does not await");
+    } else if (g->state == GUEST_LOCKING_LOCALLY) {
         guest_checkpoint_told(g, kind);
     } else if (g->state >= GUEST_LOCKING && g->state <= GUEST_PARKED) {
         while_locking(g, l);

@@ -70,6 +70,19 @@ static void a_kept_slot_is_taken_again_without_a_question(void **state)
     assert_int_equal(w->n_accepted, 2);
 }
 
+/* The session has read its GRANT and rolled back before the node reads the
+ * PARK. It then begins again, and must get only the answer to its commit. */
+static void a_park_that_crossed_the_grant_is_never_answered(void **state)
+{
+    struct world *w = *state;
+    struct guest *g = keeper(w);
+
+    assert_true(guest_retake(w, g));
+    guest_park(w, g);
+    guest_not_told(g);
+    commit(w, g);
+}
+
 /* The node never finds the slot of a fast writer kept, only owned. */
 static void a_refusal_stops_a_writer_that_never_pauses(void **state)
 {
@@ -504,6 +517,7 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(a_kept_slot_is_taken_again_without_a_question),
+        T(a_park_that_crossed_the_grant_is_never_answered),
         T(a_refusal_stops_a_writer_that_never_pauses),
         T(a_rename_revokes_a_retained_write_lock),
         T(a_rename_stops_a_writer_that_never_pauses),
