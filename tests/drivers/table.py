@@ -2,6 +2,7 @@
 
 import dataclasses
 import pathlib
+import platform
 import re
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -12,7 +13,9 @@ METHODS = {"shared": "vfs", "compiled in": "libc", "`marmot run`": "run"}
 PYTHON = "/usr/bin/python3 python.py"
 NODE = "node/bin/node --no-warnings js/main.mjs"
 RUST = "env LD_LIBRARY_PATH=sqlite/lib bin/"
-JAVA = "java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp .:"
+# Only Debian's own Java searches the directory of Debian's sqlite-jdbc.
+JNI = f"/usr/lib/{platform.machine()}-linux-gnu/jni"
+JAVA = f"java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Djava.library.path={JNI} -cp .:"
 # Each driver has a source file, a command, and perhaps a command that uses the
 # shared SQLite instead. Commands run in the directory of the installation.
 PROGRAMS = {
