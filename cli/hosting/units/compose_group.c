@@ -283,9 +283,16 @@ static bool stop(struct runner *r)
 /* The next start replaces the containers, and with them their logs. */
 static void print_log(const struct runner *r, const json_t *container)
 {
+    const char *error =
+        container_text(json_object_get(container, "State"), "Error");
     struct strings argv = {0};
     char *text;
 
+    if (error[0] != '\0') {
+        printf(LOG_PREFIX "%s cannot start: %s\n",
+               compose_label(container, "service"), error);
+        return;
+    }
     strings_append(&argv, WORDS("sh", "-c", "\"$@\" 2>&1", "-"));
     strings_append(&argv, r->project.engine.items);
     strings_append(&argv,
