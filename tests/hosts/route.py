@@ -118,6 +118,7 @@ class Client(threading.Thread):
 
 class Route(unittest.TestCase):
     layer = None
+    is_heavy = False  # Two such tests at once overload two processors.
 
     @classmethod
     def missing_input(cls):

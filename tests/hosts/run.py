@@ -14,7 +14,7 @@ their hosts Debian 12.
 
 -confined selects the tests of confined_hosts.py, which boot a virtual machine.
 -ci selects the tests of ci.txt, and skips them if this machine cannot boot hosts.
--jobs runs that many tests at once, because they mostly wait.
+-jobs runs that many tests at once, because they mostly wait. Heavy tests take turns.
 -prepare only builds what the tests need. The totals are appended to the file
 $MARMOT_COUNTS, and the names of failed tests to $MARMOT_FAILED.
 """
@@ -190,8 +190,10 @@ def run_concurrently(tests, jobs, not_run):
         print(done.stdout, flush=True)
         return done.returncode != 0
 
+    heavy = [test for test in tests if getattr(test, "is_heavy", False)]
+    series = [heavy, *([test] for test in tests if test not in heavy)]
     with ThreadPoolExecutor(jobs) as pool:
-        failed = sum(pool.map(fails, tests))
+        failed = sum(pool.map(lambda members: sum(map(fails, members)), series))
     sys.exit(report(len(tests), failed, not_run))
 
 

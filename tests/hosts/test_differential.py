@@ -104,6 +104,8 @@ class Comparison(route.Route):
 
 
 class Differential(Comparison):
+    is_heavy = True
+
     def test_the_common_shapes_as_a_singleton(self):
         self.compare(COMMON, "-singleton", [*STEPS, *ROLE_STEPS, "reboot"])
 
@@ -122,6 +124,7 @@ class Differential(Comparison):
 
 class Containers(Comparison):
     layer, sites, intended = images.LAYER, container_site, INTENDED_IN_CONTAINERS
+    is_heavy = True
 
     def test_the_shapes_of_container_as_a_singleton(self):
         steps = "start", "reload", "restart", "crash", "update", "maintenance"

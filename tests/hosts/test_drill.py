@@ -111,6 +111,7 @@ class Singleton(Drills):
         first, second, third = three = self.start()
         for host in first, third:
             self.deploy(host, 2)
+        self.assertIs(self.active(three, "notes"), first)
         rows = self.assertDrill(third, "works skipped works")
         self.assertIn("missed an update", rows["db2"]["why"])
         self.assertEqual(list(self.conditions(third)), ["application-outdated"])
