@@ -82,6 +82,13 @@ def upgrade_to_120(members):
         shutil.copy(released_tarball(VERSION_1_2), host.path("/root/1.2.0"))
         host.type("(cd /root/1.2.0 && tar xf marmot-*.tar.gz && marmot-*/bin/marmot upgrade)")
 
+    def knows_all_versions(host):
+        peers = json.loads(host.type("marmot status -json; :")).get("peers", [])
+        return peers and all(str(peer.get("version")).startswith("1.2.") for peer in peers)
+
+    # A node of 1.2.0 shows the former version of a member for a moment.
+    assert eventually(lambda: all(map(knows_all_versions, members)), hosts.DEADLINE, 0.5)
+
 
 def tarball():
     if GIVEN_TARBALL:
