@@ -53,5 +53,6 @@ class ClosingFile(FailCase):
         applied.on()
         self.node.start()
         self.move_during_the_close()
-        self.node.wait_log(r"(?s)another file was put in its place.*\bready db=main\b")
+        # The node finds the file when it reopens the path, or later through its watch.
+        self.node.wait_log(r"(?s) replaced db=main .* replaced db=main .*\bready db=main\b")
         self.assert_saved()
