@@ -305,12 +305,10 @@ static void list_local_files(struct supervisor *s)
                c->seen.role.generation != c->generation + 1) {
         s->details.local_files[0] = '\0';
     } else if (!s->stop.files_listed) {
-        int length = (int)(strrchr(s->path, '/') - s->path);
-
         s->stop.files_listed = true;
-        snprintf(directory, sizeof directory, "%.*s", length > 0 ? length : 1,
-                 s->path);
-        local_files_list(directory,
+        snprintf(directory, sizeof directory, "%s", s->path);
+        *strrchr(directory, '/') = '\0';
+        local_files_list(directory[0] != '\0' ? directory : "/",
                          &(struct local_files_search){.time_ms = LIST_FILES_MS},
                          s->details.local_files, sizeof s->details.local_files);
     }
