@@ -58,7 +58,7 @@ struct session {
     bool passes_turns; /* It can use the turn word and the chain buffer. */
     bool local_lock;   /* Its turn is for a checkpoint, and cannot commit. */
     bool reserves; /* It waits for a reservation, not for the lock itself. */
-    /* A GRANT has answered its last request, and any PARK that follows it. */
+    /* Its last request for the lock was granted, so a PARK gets no answer. */
     bool was_granted;
     uint64_t dev, inode;
     uint32_t pid;         /* The pid that the session reports. */

@@ -398,8 +398,8 @@ void slot_park(struct session *s)
 {
     char why[TEXT_MAX / 2];
 
-    /* The turn cannot tell: the session may already have used the lock, and
-     * left it in shared memory. It would take a PARKED for a later answer. */
+    /* The GRANT also answers this PARK, even if the session has released the
+     * lock since. It would mistake a PARKED for the answer to its commit. */
     if (s->was_granted) {
         return;
     }
