@@ -229,6 +229,8 @@ build("b.db", 1).close(); os.remove("b.db")""")
 
     def test_a_saved_file_has_the_commits_that_arrive_with_the_drop(self):
         self.start()
+        # The rows are visible before the node has opened its new file for appends.
+        self.nodes[3].wait_log(r"\bready db=a\.db .* pages=[1-9]")
         self.nodes[3].process.send_signal(signal.SIGSTOP)
         try:
             self.program("build('a.db', 2).close(); os.remove('a.db')")
