@@ -12,6 +12,14 @@ const loaded = new WeakSet();
 
 /** @type {typeof import('./types').libraryPath} */
 function libraryPath() {
+  // A bundler moves this code away from the libraries, and does not copy them.
+  if (!fs.existsSync(LIBRARIES)) {
+    throw new Error(
+      `cannot load Marmot's extension: ${LIBRARIES} does not exist. If you use a bundler, mark ` +
+        'marmot-sqlite as external (esbuild: --external:marmot-sqlite), and deploy it in ' +
+        'node_modules. Otherwise install the package again',
+    );
+  }
   const musl = join(LIBRARIES, 'musl/libmarmot.so');
   const usesMusl = fs.readFileSync('/proc/self/maps').includes('/ld-musl-');
   return usesMusl && fs.existsSync(musl) ? musl : join(LIBRARIES, 'libmarmot.so');

@@ -11,7 +11,10 @@ export interface Connection {
 /** The class `Database` of better-sqlite3, or `DatabaseSync` of node:sqlite. */
 export type Driver = new (path: string, options?: any) => Connection;
 
-/** Returns the path of the SQLite extension for the libc of this process. */
+/**
+ * Returns the path of the SQLite extension for the libc of this process.
+ * Throws if a bundler has separated this package from its libraries.
+ */
 export function libraryPath(): string;
 
 /**

@@ -111,6 +111,13 @@ class Installed:
         for driver in NODE_DRIVERS:
             self.assertEqual(self.node(driver, script, path).split(), ["5000", "0", "70"])
 
+    def test_a_bundled_package_names_the_remedy(self):
+        bundle = self.top / "service/out/bundle.js"
+        bundle.parent.mkdir(parents=True)
+        shutil.copy(self.top / "node_modules/marmot-sqlite/dist/npm/index.js", bundle)
+        with self.assertRaisesRegex(AssertionError, "mark marmot-sqlite as external"):
+            self.node(NODE_DRIVERS[0], "require(path).load(Database)", bundle)
+
     def test_connect_refuses_a_local_database_and_load_leaves_it_local(self):
         for path in "missing.db", ":memory:", "":
             with self.assertRaisesRegex(AssertionError, "sqlite3.OperationalError"):
