@@ -1,5 +1,6 @@
 /* Makes Debian's static glibc and OpenSSL work on other distributions. */
 #include <nss.h>
+#include <openssl/crypto.h>
 #include <stddef.h>
 #include <unistd.h>
 
@@ -11,6 +12,14 @@ __attribute__((constructor)) static void use_builtin_name_services(void)
     __nss_configure_lookup("passwd", "files");
     __nss_configure_lookup("group", "files");
     __nss_configure_lookup("services", "files");
+}
+
+/* The host's openssl.cnf is written for the host's OpenSSL. It can name options
+ * that this one lacks, and providers or engines that crash a static program.
+ * The first call decides, so libcurl and libnats cannot load the file later. */
+__attribute__((constructor)) static void ignore_host_openssl_settings(void)
+{
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, NULL);
 }
 
 /* OpenSSL calls these unless SSL_CERT_FILE or SSL_CERT_DIR is set. */

@@ -92,22 +92,18 @@ static SSL_SESSION *session_of(SSL *ssl, const struct key *key)
     return session;
 }
 
-/* Dialling: the key of the first line. Asked a second time, with a digest,
- * when the peer wants another cipher: there is only one. */
+/* The client offers the key of the first line. After a HelloRetryRequest,
+ * OpenSSL asks again with the digest of the chosen cipher suite. There is only
+ * one suite, so the key always fits. */
 static int use_key(SSL *ssl, const EVP_MD *digest, const unsigned char **id,
                    size_t *id_len, SSL_SESSION **session)
 {
     const struct key *key = &keys_of(ssl)->of[0];
 
+    (void)digest;
     *session = session_of(ssl, key);
     *id = (const unsigned char *)key->name;
     *id_len = SECRET_NAME_CHARS;
-    if (*session != NULL && digest != NULL &&
-        digest != SSL_CIPHER_get_handshake_digest(
-                      SSL_SESSION_get0_cipher(*session))) {
-        SSL_SESSION_free(*session);
-        *session = NULL;
-    }
     return 1;
 }
 
@@ -160,7 +156,10 @@ static SSL_CTX *new_context(bool dials)
     SSL_CTX_set_num_tickets(ctx, 0);
     SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION);
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
+    /* These override the versions and suites of the host's openssl.cnf. */
+    SSL_CTX_clear_options(ctx, SSL_OP_NO_TLSv1_3);
     if (SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION) != 1 ||
+        SSL_CTX_set_max_proto_version(ctx, 0) != 1 ||
         SSL_CTX_set_ciphersuites(ctx, "TLS_AES_128_GCM_SHA256") != 1) {
         SSL_CTX_free(ctx);
         return NULL;

@@ -17,6 +17,16 @@ mount --rbind /dev root/dev; mount -t proc proc root/proc
 cp "$1"/*.tar.gz root
 chroot root sh -ec "$2"
 """
+LEGACY_PROVIDER = """
+openssl_conf = init
+config_diagnostics = 1
+[init]
+providers = providers
+[providers]
+legacy = active
+[active]
+activate = 1
+"""
 START_AS_THE_UNIT = """
 start=$(sed -n s/^ExecStart=//p /etc/systemd/system/marmot.service)
 setpriv --reuid marmot --regid marmot --clear-groups $start -node-id 1 -exec "marmot status"
@@ -102,6 +112,19 @@ class Systems(Case):
         self.assertIn("certificate of its CA", self.inside(root, *node, ask))
         run("install", "-D", root / "etc/pane.crt", root / "etc/ssl/ca-bundle.pem")
         self.assertIn("\nhealthy", self.inside(root, *node, ask))
+
+    def test_the_host_s_openssl_settings_are_not_read(self):
+        unpack("amd64", self.directory)
+        programs = self.directory / "bin"
+        settings = self.directory / "openssl.cnf"
+        settings.write_text(LEGACY_PROVIDER, "ascii")
+        host = "env", f"OPENSSL_CONF={settings}"
+        self.assertRegex(run(*host, programs / "marmot", "secret"), "[0-9a-f]{32}")
+        node = programs / "marmot", "-node-id", 1, "-db-path", self.directory / "a.db"
+        said = run(*host, *node, "-bind-pane", "localhost:6010", "-exec", f"{node[0]} list")
+        self.assertRegex(said, "(?m)^main ")
+        # The launcher does not even contain the code that reads the file.
+        self.assertNotIn(b"OPENSSL_CONF", (programs / "marmot-run").read_bytes())
 
     def test_a_directory_with_a_space(self):
         top = self.directory / "my programs"

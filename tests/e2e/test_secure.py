@@ -15,6 +15,7 @@ from secret_files import put, secret
 import pane
 
 LOOK = 2.5  # seconds in which a running node has seen new files
+OPENSSL_POLICY = "openssl_conf = a\n[a]\nssl_conf = b\n[b]\nsystem_default = c\n[c]\n"
 
 
 class SecureCase(MemberCase):
@@ -57,6 +58,17 @@ class Secret(SecureCase):
         plain = cluster.add(6, [cluster[1]]).start()
         plain.wait_log(r"joining .*-secret-file")
         self.assertNotIn("ready", stranger.log() + plain.log())
+
+    def test_the_hosts_openssl_settings_may_differ(self):
+        cluster = self.prepare()
+        cluster.flags += ["-secret-file", put(cluster.folder / "secret", secret())]
+        policies = "Groups = secp384r1", "MaxProtocol = TLSv1.2", "Protocol = -TLSv1.3"
+        for node, policy in zip(cluster.nodes, policies, strict=True):
+            settings = node.folder / "openssl.cnf"
+            settings.write_text(OPENSSL_POLICY + policy, "ascii")
+            node.env = {"OPENSSL_CONF": settings}
+        cluster.start()
+        self.assertSecured(cluster, "psk")
 
     def test_garbage_gets_nothing(self):
         cluster = self.prepare(1)

@@ -5,7 +5,9 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <openssl/ssl.h>
 
+#include "consensus/transport/secret_file.h"
 #include "consensus/transport/secure.h"
 #include "tests/unit/consensus/proofs.h"
 
@@ -372,6 +374,43 @@ static void garbage_ends_it(void **state)
     drop_folder(dir);
 }
 
+static bool find_only_key(void *key, const char *name, struct key *out)
+{
+    *out = *(const struct key *)key;
+    return strcmp(name, out->name) == 0;
+}
+
+/* The client's first key share is for a group that the server does not allow.
+ */
+static void meets_after_a_retry(struct secrets *client, struct secrets *server)
+{
+    assert_true(SSL_CTX_set1_groups_list(secrets_context(client, true),
+                                         "X25519:P-256"));
+    assert_true(
+        SSL_CTX_set1_groups_list(secrets_context(server, false), "P-256"));
+    meets_well(client, server, 4096);
+    secrets_close(client);
+    secrets_close(server);
+}
+
+static void a_key_survives_a_hello_retry_request(void **state)
+{
+    struct secrets *follower, *source;
+    struct key key = {.key = {1}};
+    char dir[64];
+
+    (void)state;
+    make_folder(dir);
+    meets_after_a_retry(with_secret(dir, ONE, false),
+                        with_secret(dir, ONE, false));
+    drop_folder(dir);
+
+    memset(key.name, 'a', SECRET_NAME_CHARS);
+    assert_int_equal(secrets_open_key(&key, &follower), 0);
+    assert_int_equal(secrets_open_table(find_only_key, &key, &source), 0);
+    meets_after_a_retry(follower, source);
+}
+
 #define T(name) cmocka_unit_test(name)
 
 int main(void)
@@ -387,6 +426,7 @@ int main(void)
         T(files_are_read_again),
         T(an_expired_certificate_is_refused),
         T(garbage_ends_it),
+        T(a_key_survives_a_hello_retry_request),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
