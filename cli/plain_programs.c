@@ -1,5 +1,6 @@
 #include "cli/plain_programs.h"
 
+#include <ctype.h>
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -12,6 +13,10 @@
 #include "base/process_facts.h"
 #include "cli/internal.h"
 
+/* The kernel walks its list of locks again for each page of /proc/locks, so the
+ * time to read that file grows with the square of its length. */
+#define LOCK_LINES_MAX 4096
+
 static bool is_local(const char *pane)
 {
     const char *scheme_end = strstr(pane, "://");
@@ -21,15 +26,35 @@ static bool is_local(const char *pane)
            strncmp(host, "127.", 4) == 0 || strncmp(host, "[::1]", 5) == 0;
 }
 
-/* Returns an object whose keys are the processes that hold a lock as SQLite
+static void add_all_processes(json_t *pids)
+{
+    DIR *processes = opendir("/proc");
+
+    if (processes == NULL) {
+        return;
+    }
+    for (const struct dirent *e; (e = readdir(processes)) != NULL;) {
+        if (isdigit((unsigned char)e->d_name[0])) {
+            json_object_set_new(pids, e->d_name, json_true());
+        }
+    }
+    closedir(processes);
+}
+
+/* Returns an object whose keys are the processes that may hold a lock as SQLite
  * does. A line of /proc/locks is "1: POSIX ADVISORY READ PID ...". */
 static json_t *lock_holders(void)
 {
     json_t *holders = json_object();
     FILE *locks = fopen("/proc/locks", "re");
     char line[256], pid[16];
+    unsigned count = 0;
 
     while (locks != NULL && fgets(line, sizeof line, locks) != NULL) {
+        if (++count > LOCK_LINES_MAX) {
+            add_all_processes(holders);
+            break;
+        }
         if (sscanf(line, "%*s POSIX %*s %*s %15[0-9]", pid) == 1) {
             json_object_set_new(holders, pid, json_true());
         }
@@ -38,6 +63,25 @@ static json_t *lock_holders(void)
         fclose(locks);
     }
     return holders;
+}
+
+/* A program that only copies the file has no lock on it. */
+static bool has_lock(const char *pid, const char *descriptor)
+{
+    char line[PATH_MAX];
+    bool found = false;
+    FILE *info;
+
+    snprintf(line, sizeof line, "/proc/%s/fdinfo/%s", pid, descriptor);
+    info = fopen(line, "re");
+    if (info == NULL) {
+        return false;
+    }
+    while (!found && fgets(line, sizeof line, info) != NULL) {
+        found = strstr(line, " POSIX ") != NULL;
+    }
+    fclose(info);
+    return found;
 }
 
 /* The node may have listed the process already, without knowing its method. */
@@ -89,7 +133,8 @@ static void examine(const char *pid, const json_t *by_path)
         path[len > 0 ? len : 0] = '\0';
         database = json_object_get(by_path, path);
         if (database != NULL &&
-            is_same_file(dirfd(descriptors), e->d_name, path)) {
+            is_same_file(dirfd(descriptors), e->d_name, path) &&
+            has_lock(pid, e->d_name)) {
             add_program(database, (pid_t)strtol(pid, NULL, 10));
         }
     }

@@ -73,6 +73,20 @@ class Programs(Case):
         self.assertRegex(printed, rf"(?m)^python3 +main +vfs +{application.process.pid}$")
         self.assertRegex(printed, rf"(?m)^python3 +main +none \(cannot write\) +{worker.process.pid}$")
 
+    @unittest.skipUnless(os.geteuid() == 0, "needs root")
+    def test_status_does_not_read_a_long_list_of_locks_to_its_end(self):
+        application, worker = self.hosts.session(1), self.hosts.session(1, preload=False)
+        self.writes(application, INSERT)
+        worker.sql(READ)
+        # Real locks would slow down the other tests. This list omits the worker.
+        locks = self.node.folder / "locks"
+        locks.write_text("1: POSIX ADVISORY READ 1 00:01:1 0 0\n" * 40000, "ascii")
+        script = 'mount --bind "$0" /proc/locks && exec "$@"'
+        status = marmot.MARMOT, "status", "main", "-pane", f"127.0.0.1:{self.node.pane}"
+        with open(self.node.path(), "rb"):  # A process without a lock is not listed.
+            printed = marmot.run(["unshare", "-m", "sh", "-c", script, locks, *status]).stdout
+        self.assertRegex(printed, rf"(?m)^python3 +main +none \(cannot write\) +{worker.process.pid}$")
+
     def test_a_refused_job_is_named_once_after_it_has_exited(self):
         def notices():
             return pane.status(self.node)["health"]["notices"]
