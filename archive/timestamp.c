@@ -6,6 +6,8 @@
 #include <strings.h>
 #include <time.h>
 
+#include "base/flags.h"
+
 #define DIGITS "0123456789"
 
 int64_t timestamp_now(void)
@@ -38,31 +40,19 @@ static bool one_of(const char **at, const char *characters)
 
 static bool parse_ago(const char *text, int64_t *ago_ms)
 {
-    static const struct {
-        const char *names;
-        int64_t seconds;
-    } units[] = {{" s sec secs second seconds ", 1},
-                 {" m min mins minute minutes ", 60},
-                 {" h hour hours ", 3600},
-                 {" d day days ", 86400},
-                 {" w week weeks ", 604800}};
-    size_t len = strspn(text, DIGITS);
-    const char *unit = text + len + strspn(text + len, " ");
-    size_t unit_len = strcspn(unit, " ");
-    char word[16];
+    const char *last = strrchr(text, ' ');
+    char duration[64];
+    uint64_t ms;
 
-    if (len == 0 || len > 9 || unit_len == 0 || unit_len > 8 ||
-        strcasecmp(unit + unit_len, " ago") != 0) {
+    if (last == NULL || strcasecmp(last, " ago") != 0 ||
+        snprintf(duration, sizeof duration, "%.*s", (int)(last - text), text) >=
+            (int)sizeof duration ||
+        duration[strspn(duration, DIGITS)] == '\0' ||
+        !flags_duration(duration, 1, 0, INT64_MAX, &ms)) {
         return false;
     }
-    snprintf(word, sizeof word, " %.*s ", (int)unit_len, unit);
-    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
-        if (strcasestr(units[i].names, word) != NULL) {
-            *ago_ms = strtoll(text, NULL, 10) * units[i].seconds * 1000;
-            return true;
-        }
-    }
-    return false;
+    *ago_ms = (int64_t)ms;
+    return true;
 }
 
 static bool parse_clock(const char **at, struct tm *tm, int *ms)

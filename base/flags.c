@@ -1,6 +1,6 @@
 #include "base/flags.h"
 
-#include <errno.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -80,20 +80,26 @@ int flags_next(struct flags *f, int argc, char **argv, char *why, size_t size)
                              : flag;
 }
 
-bool flags_number(const char *text, uint64_t min, uint64_t max, uint64_t *out)
-{
-    unsigned long long n;
+/* ---- words --------------------------------------------------------------- */
 
-    if (*text == '\0' || text[strspn(text, "0123456789")] != '\0') {
-        return false;
+int flags_choice(const char *words, const char *text)
+{
+    for (int i = 0; *words != '\0'; i++) {
+        size_t len = strcspn(words, "|");
+
+        if (strncasecmp(words, text, len) == 0 && text[len] == '\0') {
+            return i;
+        }
+        words += len + (words[len] == '|');
     }
-    errno = 0;
-    n = strtoull(text, NULL, 10);
-    if (errno != 0 || n < min || n > max) {
-        return false;
-    }
-    *out = n;
-    return true;
+    return -1;
+}
+
+int flags_switch(const char *text)
+{
+    int position = flags_choice("0|1|false|true|no|yes|off|on", text);
+
+    return position < 0 ? -1 : position % 2;
 }
 
 /* ---- quantities ---------------------------------------------------------- */
@@ -106,6 +112,34 @@ struct unit {
     const char *names; /* Each name is followed by a space. */
     uint64_t factor;
 };
+
+/* Returns the text after the digits, or NULL if there is none or they overflow.
+ * Unlike strtoull(), it leaves errno alone, which the client library needs. */
+static const char *take_digits(const char *text, uint64_t *out)
+{
+    const char *end = text + strspn(text, DIGITS);
+
+    *out = 0;
+    for (const char *at = text; at < end; at++) {
+        if (__builtin_mul_overflow(*out, 10, out) ||
+            __builtin_add_overflow(*out, *at - '0', out)) {
+            return NULL;
+        }
+    }
+    return end > text ? end : NULL;
+}
+
+bool flags_number(const char *text, uint64_t min, uint64_t max, uint64_t *out)
+{
+    uint64_t n;
+    const char *rest = take_digits(text, &n);
+
+    if (rest == NULL || *rest != '\0' || n < min || n > max) {
+        return false;
+    }
+    *out = n;
+    return true;
+}
 
 /* Returns the factor of the unit that has this name, or 0. */
 static uint64_t factor_of(const struct unit *unit, const char *name, size_t len)
@@ -127,14 +161,12 @@ static const char *add_term(const char *text, const struct unit *units,
                             uint64_t *sum)
 {
     uint64_t whole, fraction = 0, scale = 1, factor;
-    size_t len = strspn(text, DIGITS);
+    size_t len;
 
-    errno = 0;
-    whole = strtoull(text, NULL, 10);
-    if (len == 0 || errno != 0) {
+    text = take_digits(text, &whole);
+    if (text == NULL) {
         return NULL;
     }
-    text += len;
     if (*text == '.') {
         len = strspn(++text, DIGITS);
         if (len == 0 || len > DECIMALS_MAX) {
@@ -144,7 +176,7 @@ static const char *add_term(const char *text, const struct unit *units,
             fraction = fraction * 10 + (uint64_t)(*text++ - '0');
         }
     }
-    text += *text == ' ';
+    text += strspn(text, " ");
     len = strspn(text, LETTERS);
     factor = factor_of(units, text, len);
     if (factor == 0 || __builtin_mul_overflow(whole, factor, &whole) ||
@@ -174,7 +206,7 @@ bool flags_size(const char *text, uint64_t min, uint64_t max, uint64_t *out)
         return flags_number(text, min, max, out);
     }
     if ((*rest != '\0' && strcmp(rest, "/s") != 0) || bytes < min ||
-        bytes > max) {
+        bytes > max || fnmatch("*[KMGT]b/s", text, 0) == 0) {
         return false;
     }
     *out = bytes;
@@ -185,15 +217,18 @@ bool flags_duration(const char *text, uint64_t unit_ms, uint64_t min,
                     uint64_t max, uint64_t *out)
 {
     static const struct unit units[] = {{"ms ", 1},
-                                        {"s sec second seconds ", 1000},
-                                        {"m min minute minutes ", 60000},
-                                        {"h hour hours ", 3600000},
+                                        {"s sec secs second seconds ", 1000},
+                                        {"m min mins minute minutes ", 60000},
+                                        {"h hr hrs hour hours ", 3600000},
                                         {"d day days ", 86400000},
                                         {"w week weeks ", 604800000},
                                         {NULL, 0}};
     const char *rest = text;
     uint64_t ms = 0;
 
+    if (fnmatch("*M", text, 0) == 0 || fnmatch("*M[ 0-9]*", text, 0) == 0) {
+        return false;
+    }
     do {
         rest = add_term(rest + (rest != text && *rest == ' '), units, &ms);
     } while (rest != NULL && *rest != '\0');

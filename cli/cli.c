@@ -7,6 +7,7 @@
 
 #include "base/flags.h"
 #include "base/out_of_memory.h"
+#include "base/typos.h"
 #include "cli/commands.h"
 #include "cli/database_argument.h"
 #include "cli/internal.h"
@@ -25,10 +26,21 @@ struct storage {
     struct mirror_flags files;
 };
 
+/* Other flags have a strict syntax, or fail if their file is missing. */
+static const char *typo_in_flag(const char *name, const char *value)
+{
+    return command_is_among("files local", name)
+               ? typo_in(value, VALUE_NAMED_PATH)
+           : strcmp(name, "files-exclude") == 0 ? typo_in(value, VALUE_PATTERN)
+           : strcmp(name, "archive") == 0       ? typo_in(value, VALUE_URL)
+                                                : NULL;
+}
+
 /* Takes the flag that flags_next() has just found. */
 static int take_flag(struct call *c, const struct command_flag *row, int argc,
                      char **argv)
 {
+    const char *advice;
     char *value;
 
     if (!command_uses(c->command, row) &&
@@ -47,6 +59,11 @@ static int take_flag(struct call *c, const struct command_flag *row, int argc,
         return cli_fail("out of memory");
     }
     c->flags[c->flag_count++] = (struct call_flag){row, value};
+    advice = typo_in_flag(row->text.name, value);
+    if (advice != NULL) {
+        cli_fail("-%s %s: %s", row->text.name, value, advice);
+        return 2;
+    }
     if (row->mirror != NULL) {
         mirror_flags_add(c->files, row->mirror, value);
     }

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/flags.h"
+#include "base/typos.h"
 #include "cli/library.h"
 #include "hosting/contract/unit_lock.h"
 #include "hosting/mirror/options.h"
@@ -126,6 +127,13 @@ static int launch(int argc, char **argv)
         }
         if (flag == 'h') {
             return puts(synopsis) < 0;
+        }
+        wrong = flag == 'm'   ? typo_in(optarg, VALUE_NAMED_PATH)
+                : flag == 'x' ? typo_in(optarg, VALUE_PATTERN)
+                              : NULL;
+        if (wrong != NULL) {
+            snprintf(why, sizeof why, "%.200s: %s", optarg, wrong);
+            return usage(why);
         }
         if (flag == 's') {
             database = optarg;

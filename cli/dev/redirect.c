@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/flags.h"
 #include "base/new_file.h"
 #include "base/sidecar.h"
 #include "cli/dev/child.h"
@@ -113,7 +114,7 @@ static const char *why_exposed(const char *path)
 {
     const char *require = getenv("MARMOT_REQUIRE");
 
-    if (require != NULL && strcmp(require, "1") != 0) {
+    if (require != NULL && flags_switch(require) != 1) {
         return "MARMOT_REQUIRE is not 1. Unset that variable";
     }
     return managed_confirm_absence(path) != 0

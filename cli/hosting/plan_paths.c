@@ -18,6 +18,7 @@
 
 #include "base/local_files.h"
 #include "base/text.h"
+#include "base/typos.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/paths/renamed.h"
 #include "cli/hosting/plan.h"
@@ -35,6 +36,11 @@
 /* In the configuration, a space before # begins a comment. */
 static bool check_spelling(const char *word, const char *path)
 {
+    const char *advice = typo_in(path, VALUE_PATH);
+
+    if (advice != NULL) { /* The node would refuse its configuration. */
+        return system_fail("%s: %s", word, advice);
+    }
     if (path[0] != '/' || strpbrk(path, "\t\n") != NULL ||
         text_fault(path) != NULL || strstr(path, " #") != NULL ||
         path[strlen(path) - 1] == ' ') {

@@ -29,7 +29,7 @@ int options_take_archive_url(struct parse *p, const char *text)
     return text[0] == '\0' || (size_t)len >= size
                ? options_bad(p, "-%s: the URL is empty or too long",
                              p->flag->text.name)
-               : 0;
+               : options_check_typos(p, text, VALUE_URL);
 }
 
 int options_take_restore(struct parse *p, const char *text)

@@ -29,7 +29,9 @@ int options_take_skip(struct parse *p, const char *pattern)
             p, "-changes-skip %s: must be DB.TABLE or DB.TABLE.COLUMN",
             pattern);
     }
-    return add(p, pattern, &skip->list, &skip->n);
+    return options_check_typos(p, pattern, VALUE_PATTERN) != 0
+               ? -1
+               : add(p, pattern, &skip->list, &skip->n);
 }
 
 static bool has_scheme(const char *text, const char *scheme)
@@ -60,6 +62,10 @@ int options_take_publish(struct parse *p, const char *url)
                            "https://, nats:// or tls://; the first three may "
                            "have the prefix debezium+",
                            shown);
+    }
+    if (!has_scheme(url_target(url), "exec:") &&
+        options_check_typos(p, url, VALUE_URL) != 0) {
+        return -1;
     }
     if (urls->n == PUBLISH_MAX) {
         return options_bad(p, "-publish: at most %d", PUBLISH_MAX);

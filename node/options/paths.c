@@ -62,7 +62,8 @@ int options_take_db(struct parse *p, const char *text)
     if (o->n_dbs == DATABASES_MAX) {
         return options_bad(p, "-db-path: at most %d databases", DATABASES_MAX);
     }
-    if (check_db(p, &db) != 0) {
+    if (options_check_typos(p, text, VALUE_PATH) != 0 ||
+        check_db(p, &db) != 0) {
         return -1;
     }
     dbs = realloc(o->dbs, (o->n_dbs + 1) * sizeof *dbs);
@@ -85,7 +86,7 @@ static int take_directory(struct parse *p, const char *flag, const char *text,
         snprintf(out, PATH_MAX, "%s", path);
     }
     free(path);
-    return usable ? 0
+    return usable ? options_check_typos(p, text, VALUE_PATH)
                   : options_bad(
                         p, "%s %s: not a usable path. Give an absolute one",
                         flag, text);
@@ -151,7 +152,7 @@ int options_check_directories(struct parse *p)
 int options_take_exclude(struct parse *p, const char *text)
 {
     return directory_rules_add(&p->o->rules, text)
-               ? 0
+               ? options_check_typos(p, text, VALUE_PATTERN)
                : options_bad(
                      p,
                      "-db-exclude %s: give a name or a path relative to "

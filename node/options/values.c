@@ -7,6 +7,8 @@
 
 #include "base/flags.h"
 
+#define MONTHS_MAX 24
+
 int options_bad(struct parse *p, const char *format, ...)
 {
     va_list args;
@@ -15,6 +17,17 @@ int options_bad(struct parse *p, const char *format, ...)
     vsnprintf(p->why, p->why_size, format, args);
     va_end(args);
     return -1;
+}
+
+int options_check_typos(struct parse *p, const char *text, enum value_kind kind)
+{
+    const char *advice = typo_in(text, kind);
+    bool shows = kind != VALUE_URL; /* A URL can hold a password. */
+
+    return advice == NULL
+               ? 0
+               : options_bad(p, "-%s%s%.200s: %s", p->flag->text.name,
+                             shows ? " " : "", shows ? text : "", advice);
 }
 
 int options_parse_number(struct parse *p, const char *flag, const char *text,
@@ -66,28 +79,26 @@ int options_take_number(struct parse *p, const char *text)
 
 int options_take_switch(struct parse *p, const char *text)
 {
-    if (text == NULL || strcmp(text, "true") == 0 || strcmp(text, "1") == 0) {
-        return store(p, true);
-    }
-    if (strcmp(text, "false") == 0 || strcmp(text, "0") == 0) {
-        return store(p, false);
-    }
-    return options_bad(p, "-%s %s: must be true or false", p->flag->text.name,
-                       text);
+    int on = text == NULL ? 1 : flags_switch(text);
+
+    return on >= 0 ? store(p, (unsigned)on)
+                   : options_bad(p, "-%s %s: must be true or false",
+                                 p->flag->text.name, text);
 }
 
 int options_take_choice(struct parse *p, const char *text)
 {
     char words[64], listed[2 * sizeof words] = "", *rest = words;
+    int position = flags_choice(p->flag->text.value, text);
 
+    if (position >= 0) {
+        return store(p, (unsigned)position);
+    }
     snprintf(words, sizeof words, "%s", p->flag->text.value);
     for (unsigned i = 0; rest != NULL; i++) {
         const char *word = strsep(&rest, "|");
         const char *separator = rest != NULL ? ", " : " or ";
         size_t len = strlen(listed);
-        if (strcmp(word, text) == 0) {
-            return store(p, i);
-        }
         snprintf(listed + len, sizeof listed - len, "%s%s",
                  i > 0 ? separator : "", word);
     }
@@ -102,7 +113,7 @@ int options_take_path(struct parse *p, const char *text)
                            text);
     }
     snprintf(options_destination(p), p->flag->size, "%s", text);
-    return 0;
+    return options_check_typos(p, text, VALUE_PATH);
 }
 
 static void print_size(uint64_t bytes, char out[32])
@@ -151,6 +162,18 @@ static void print_duration(uint64_t ms, char out[32])
              ms == 0 ? "" : units[i].name);
 }
 
+/* Backup tools such as restic read "6m" as six months. A retention of so few
+ * minutes is unlikely, and would delete the backups. */
+static bool may_mean_months(const char *text)
+{
+    char *unit;
+    unsigned long count = strtoul(text, &unit, 10);
+
+    unit += strspn(unit, " ");
+    return unit != text && (strcmp(unit, "M") == 0 ||
+                            (strcmp(unit, "m") == 0 && count <= MONTHS_MAX));
+}
+
 int options_take_duration(struct parse *p, const char *text)
 {
     const struct node_flag *f = p->flag;
@@ -163,6 +186,12 @@ int options_take_duration(struct parse *p, const char *text)
         return options_bad(p, "-%s %s: add a unit, as in 7d or 36h", flag,
                            text);
     }
+    if (f->bare_unit_ms == 0 && may_mean_months(text)) {
+        return options_bad(p,
+                           "-%s %s: this could mean months or minutes. Write "
+                           "days, as in 90d, or minutes, as in 3min",
+                           flag, text);
+    }
     min = (f->min + unit_ms - 1) / unit_ms;
     if (flags_duration(text, unit_ms, min, f->max / unit_ms, &n)) {
         return store(p, n * unit_ms / f->unit_ms);
@@ -170,9 +199,10 @@ int options_take_duration(struct parse *p, const char *text)
     print_duration(min * unit_ms, least);
     print_duration(f->max, most);
     print_duration(unit_ms, step);
-    return options_bad(
-        p, "-%s %s: must be a duration from %s to %s, in steps of %s", flag,
-        text, least, most, step);
+    return options_bad(p,
+                       "-%s %s: must be a duration from %s to %s, in steps of "
+                       "%s. The units are ms, s, m, h, d and w",
+                       flag, text, least, most, step);
 }
 
 /* The host may be empty, which stands for all addresses. */
@@ -183,7 +213,8 @@ int options_copy_address(struct parse *p, const char *flag, const char *text,
     uint64_t number;
 
     port = address_with_port(text, port, out) ? address_split(out, host) : NULL;
-    if (port == NULL) {
+    if (port == NULL || strchr(host, ' ') != NULL ||
+        typo_in(host, VALUE_PATTERN) != NULL) {
         return options_bad(p, "-%s %s: must be HOST or HOST:PORT", flag, text);
     }
     return options_parse_number(p, flag, port, 1, 65535, &number);

@@ -4,6 +4,7 @@
 #define NODE_OPTIONS_VALUES_H
 
 #include "base/addresses.h"
+#include "base/typos.h"
 #include "node/options/options.h"
 #include "node/options/table.h"
 
@@ -27,6 +28,9 @@ int options_take(struct parse *p, const struct node_flag *flag,
 /* Returns the field of p->o that p->flag sets. */
 void *options_destination(const struct parse *p);
 
+/* Refuses a value of p->flag with a typing mistake (base/typos.h). */
+int options_check_typos(struct parse *p, const char *text,
+                        enum value_kind kind);
 int options_parse_number(struct parse *p, const char *flag, const char *text,
                          uint64_t min, uint64_t max, uint64_t *out);
 /* A host without a port gets `port`. `out` holds ADDRESS_MAX bytes. */

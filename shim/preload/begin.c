@@ -9,16 +9,14 @@
 #include "shim/lookup.h"
 #include "shim/preload/begin_text.h"
 #include "vfs/client/guest_db.h"
+#include "vfs/client/guest_settings.h"
 #include "vfs/shared/managed.h"
 
 static atomic_bool immediate;
 
 bool begin_read_setting(void)
 {
-    const char *value = secure_getenv("MARMOT_BEGIN");
-
-    if (value != NULL &&
-        (strcmp(value, "immediate") == 0 || strcmp(value, "IMMEDIATE") == 0)) {
+    if (guest_settings_begins_immediate()) {
         atomic_store(&immediate, true);
     }
     return atomic_load(&immediate);

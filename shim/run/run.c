@@ -373,6 +373,9 @@ int run_program(char *const argv[], pid_t owner, struct signal_link *link,
     int news[2], rv;
     pid_t supervisor;
 
+    if (guest_settings_fault() != NULL) {
+        return complain(argv[0], guest_settings_fault());
+    }
     if (unfiltered_is_required() && !unfiltered_admits(argv[0])) {
         return CANNOT_RUN;
     }

@@ -461,12 +461,31 @@ static int admit(struct syscall_db *d, int fd)
     return 0;
 }
 
+/* Like guest_vfs.c, refuses a database if a variable has an invalid value. */
+static bool refuses_settings(struct syscall_db *d)
+{
+    const char *fault = guest_settings_fault();
+
+    if (fault == NULL ||
+        (!guest_settings_require() && !syscall_db_managed(d, true))) {
+        return false;
+    }
+    if (!d->refused) {
+        guest_report_refusal(d->db->path, d->db->program, fault);
+    }
+    d->refused = true;
+    return true;
+}
+
 static int lock_main(struct syscall_db *d, int fd, const struct flock *l)
 {
     int answer;
 
     if (l->l_type != F_UNLCK) {
         syscall_restart_note_request();
+    }
+    if (syscall_db_is_first_lock(l) && refuses_settings(d)) {
+        return -EPERM;
     }
     if (!atomic_load_explicit(&d->managed, memory_order_relaxed) &&
         d->allowed != SYSCALL_MAY_WRITE && syscall_db_is_first_lock(l)) {

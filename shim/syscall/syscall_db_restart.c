@@ -12,6 +12,7 @@
 #include "base/escape.h"
 #include "shim/syscall/syscall_db_state.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_settings.h"
 
 /* A thread that was refused begins its sleep within this time. */
 #define SLEEP_BEGINS_US 1000000u
@@ -38,10 +39,9 @@ static const struct driver *find_by_library(const struct syscall_db *d)
 /* Returns true if the calling thread belongs to a driver that loses track. */
 static bool find_driver(struct syscall_db *d)
 {
-    const char *setting = secure_getenv("MARMOT_AFTER_FAILURE");
     struct syscall_restart *r = &d->restart;
 
-    if (setting != NULL && strcmp(setting, "continue") == 0) {
+    if (guest_settings_continues_after_failure()) {
         return false;
     }
     if (r->driver == NULL && d->shm.remote) {

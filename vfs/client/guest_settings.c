@@ -10,30 +10,20 @@
 #include <strings.h>
 
 #include "base/connected_paths.h"
+#include "base/flags.h"
 #include "wire/trace.h"
 
 #define PATHS_MAGIC 0x3153485441504d4dull
 #define WAIT_DEFAULT_MS 5000u
-#define MS_DIGITS_MAX 9
+#define MS_MAX 999999999u
+
+/* The first two are also the results of flags_switch(). */
+enum { BEGIN_OFF, BEGIN_RESERVE, BEGIN_IMMEDIATE };
 
 /* The extension of release 1.2.0 checks all these numbers. */
 static struct guest_settings at_load = {.waits_magic = 0x3153544941574d4dull,
                                         .results_magic = 0x31544c5345524d4dull,
                                         .begin_magic = 0x314e494745424d4dull};
-
-static bool env_require(void)
-{
-    const char *value = secure_getenv("MARMOT_REQUIRE");
-
-    return value != NULL && strcmp(value, "1") == 0;
-}
-
-static const char *env_log(void)
-{
-    const char *value = secure_getenv("MARMOT_LOG");
-
-    return value != NULL && value[0] != '\0' ? value : NULL;
-}
 
 /* Returns `loaded`, or the variable if it was set only later, or "". */
 static const char *setting(const char *loaded, const char *name)
@@ -43,11 +33,25 @@ static const char *setting(const char *loaded, const char *name)
     return value != NULL ? value : "";
 }
 
+/* A value that does not fit is replaced with an invalid one. */
+static void copy_value(char *field, size_t size, const char *value)
+{
+    snprintf(field, size, "%s", strlen(value) < size ? value : "?");
+}
+
 static void load(char *field, size_t size, const char *name)
 {
     if (field[0] == '\0') {
-        snprintf(field, size, "%s", setting("", name));
+        copy_value(field, size, setting("", name));
     }
+}
+
+/* Returns MARMOT_REQUIRE as flags_switch() does, or `unset` if it is empty. */
+static int env_require(int unset)
+{
+    const char *value = setting("", "MARMOT_REQUIRE");
+
+    return value[0] != '\0' ? flags_switch(value) : unset;
 }
 
 static void load_paths(void)
@@ -60,22 +64,19 @@ static void load_paths(void)
     copy = paths[0] != '\0' ? strdup(paths) : NULL;
     at_load.paths_magic = PATHS_MAGIC;
     at_load.paths = copy == NULL && paths[0] != '\0' ? paths : copy;
-    at_load.require_is_off = strcmp(setting("", "MARMOT_REQUIRE"), "0") == 0;
+    at_load.require_is_off = env_require(1) == 0;
     at_load.shows_local = secure_getenv(SHOW_LOCAL_VARIABLE) != NULL;
 }
 
 __attribute__((constructor)) void guest_settings_load(void)
 {
-    const char *log = env_log();
-
     if (marmot_preload_settings != NULL &&
         marmot_preload_settings()->paths_magic == PATHS_MAGIC) {
         at_load = *marmot_preload_settings();
     }
-    at_load.require = at_load.require || env_require();
-    if (at_load.log[0] == '\0' && log != NULL) {
-        snprintf(at_load.log, sizeof at_load.log, "%s", log);
-    }
+    at_load.require = guest_settings_require();
+    at_load.require_is_invalid |= env_require(0) < 0;
+    load(at_load.log, sizeof at_load.log, "MARMOT_LOG");
     load(at_load.read, sizeof at_load.read, "MARMOT_READ");
     load(at_load.lock_wait, sizeof at_load.lock_wait, "MARMOT_LOCK_WAIT");
     load(at_load.results, sizeof at_load.results, "MARMOT_RESULTS");
@@ -90,7 +91,7 @@ const struct guest_settings *guest_settings_at_load(void)
 
 bool guest_settings_require(void)
 {
-    return at_load.require || env_require();
+    return at_load.require || env_require(0) != 0;
 }
 
 const char *guest_settings_paths(void)
@@ -116,48 +117,54 @@ const char *guest_settings_trace(void)
                                                         : NULL;
 }
 
+/* A switch or a log level would otherwise become the name of a file. */
+static bool is_log_valid(const char *log)
+{
+    return strcmp(log, "stderr") == 0 ||
+           (flags_switch(log) < 0 &&
+            flags_choice("stderr|stdout|trace|debug|info|warn|warning|error",
+                         log) < 0);
+}
+
 const char *guest_settings_log(void)
 {
-    if (guest_settings_trace() != NULL) {
-        return NULL;
-    }
-    return at_load.log[0] != '\0' ? at_load.log : env_log();
+    const char *log = setting(at_load.log, "MARMOT_LOG");
+
+    return log[0] != '\0' && guest_settings_trace() == NULL && is_log_valid(log)
+               ? log
+               : NULL;
 }
 
-/* Takes a number of milliseconds from the start of *text. */
-static bool take_ms(const char **text, uint32_t *ms)
+/* A number without a unit counts milliseconds. */
+static bool parse_ms(const char *text, uint32_t *ms)
 {
-    size_t digits = strspn(*text, "0123456789");
+    uint64_t value;
 
-    if (digits == 0 || digits > MS_DIGITS_MAX) {
+    if (!flags_duration(text, 1, 0, MS_MAX, &value)) {
         return false;
     }
-    *ms = (uint32_t)strtoul(*text, NULL, 10);
-    *text += digits;
+    *ms = (uint32_t)value;
     return true;
-}
-
-static bool take_word(const char **text, const char *word)
-{
-    bool found = strncmp(*text, word, strlen(word)) == 0;
-
-    *text += found ? strlen(word) : 0;
-    return found;
 }
 
 struct guest_read_setting guest_settings_read(void)
 {
     const char *text = setting(at_load.read, "MARMOT_READ");
     struct guest_read_setting s = {.wait_ms = WAIT_DEFAULT_MS};
+    char copy[sizeof at_load.read], *timeout = copy;
     bool valid;
 
     if (text[0] == '\0') {
         return s;
     }
-    valid = take_word(&text, "now") ||
-            (take_word(&text, "age:") && take_ms(&text, &s.age_ms));
-    valid = valid && (!take_word(&text, ",") || take_ms(&text, &s.wait_ms));
-    s.level = valid && text[0] == '\0' ? READ_BOUNDED : READ_INVALID;
+    copy_value(copy, sizeof copy, text);
+    flags_trim_list(copy);
+    (void)strsep(&timeout, ",");
+    valid =
+        strcasecmp(copy, "now") == 0 ||
+        (strncasecmp(copy, "age:", 4) == 0 && parse_ms(copy + 4, &s.age_ms));
+    valid = valid && (timeout == NULL || parse_ms(timeout, &s.wait_ms));
+    s.level = valid ? READ_BOUNDED : READ_INVALID;
     return s;
 }
 
@@ -170,23 +177,88 @@ bool guest_settings_strict_reads(void)
             (at_load.paths != NULL && !at_load.require_is_off));
 }
 
+/* The next four functions return -1 for an invalid value. */
+
+static int results_mode(void)
+{
+    const char *text = setting(at_load.results, "MARMOT_RESULTS");
+
+    return flags_switch(text) == 0 ? 0 : flags_choice("|provisional", text);
+}
+
+static int after_failure_mode(void)
+{
+    const char *text = setting("", "MARMOT_AFTER_FAILURE");
+
+    return text[0] == '\0' ? 0 : flags_choice("restart|continue", text);
+}
+
+static int begin_mode(void)
+{
+    const char *text = setting(at_load.begin, "MARMOT_BEGIN");
+    int mode = flags_choice("off|reserve|immediate", text);
+
+    return text[0] == '\0' ? BEGIN_RESERVE
+           : mode >= 0     ? mode
+                           : flags_switch(text);
+}
+
+static int64_t lock_wait_ms(void)
+{
+    const char *text = setting(at_load.lock_wait, "MARMOT_LOCK_WAIT");
+    uint32_t ms = WAIT_DEFAULT_MS;
+
+    return text[0] == '\0' || parse_ms(text, &ms) ? (int64_t)ms : -1;
+}
+
 bool guest_settings_provisional_results(void)
 {
-    return strcmp(setting(at_load.results, "MARMOT_RESULTS"), "provisional") ==
-           0;
+    return results_mode() == 1;
+}
+
+bool guest_settings_continues_after_failure(void)
+{
+    return after_failure_mode() == 1;
 }
 
 bool guest_settings_reserves(void)
 {
-    const char *begin = setting(at_load.begin, "MARMOT_BEGIN");
+    return begin_mode() == BEGIN_RESERVE;
+}
 
-    return strcasecmp(begin, "off") != 0 && strcasecmp(begin, "immediate") != 0;
+bool guest_settings_begins_immediate(void)
+{
+    return begin_mode() == BEGIN_IMMEDIATE;
 }
 
 uint32_t guest_settings_lock_wait_ms(void)
 {
-    const char *text = setting(at_load.lock_wait, "MARMOT_LOCK_WAIT");
-    uint32_t ms;
+    int64_t ms = lock_wait_ms();
 
-    return take_ms(&text, &ms) && text[0] == '\0' ? ms : WAIT_DEFAULT_MS;
+    return ms >= 0 ? (uint32_t)ms : WAIT_DEFAULT_MS;
+}
+
+const char *guest_settings_fault(void)
+{
+    if (at_load.require_is_invalid || env_require(0) < 0) {
+        return "MARMOT_REQUIRE must be 1 or 0, or true or false";
+    }
+    if (guest_settings_read().level == READ_INVALID) {
+        return GUEST_READ_USAGE;
+    }
+    if (begin_mode() < 0) {
+        return "MARMOT_BEGIN must be reserve, immediate or off";
+    }
+    if (results_mode() < 0) {
+        return "MARMOT_RESULTS must be provisional or off";
+    }
+    if (after_failure_mode() < 0) {
+        return "MARMOT_AFTER_FAILURE must be restart or continue";
+    }
+    if (lock_wait_ms() < 0) {
+        return "MARMOT_LOCK_WAIT must be a duration, such as 500ms or 20s";
+    }
+    return is_log_valid(setting(at_load.log, "MARMOT_LOG"))
+               ? NULL
+               : "MARMOT_LOG must be stderr, or the path of a file";
 }

@@ -21,12 +21,18 @@ struct guest_settings {
     uint64_t results_magic;
     char results[16]; /* MARMOT_RESULTS, or "" */
     uint64_t begin_magic;
-    char begin[16];       /* MARMOT_BEGIN, or "" */
-    uint64_t paths_magic; /* It is set once all fields are loaded. */
-    const char *paths;    /* MARMOT_PATHS, or NULL; it is never freed. */
-    bool require_is_off;  /* MARMOT_REQUIRE=0 */
-    bool shows_local;     /* MARMOT_SHOW_LOCAL */
+    char begin[16];          /* MARMOT_BEGIN, or "" */
+    uint64_t paths_magic;    /* It is set once all fields are loaded. */
+    const char *paths;       /* MARMOT_PATHS, or NULL; it is never freed. */
+    bool require_is_off;     /* MARMOT_REQUIRE=0 */
+    bool shows_local;        /* MARMOT_SHOW_LOCAL */
+    bool require_is_invalid; /* Older libraries have zeroed padding here. */
 };
+
+/* Returns a static text that names a variable with an invalid value, or NULL.
+ * The library then refuses every replicated database. An invalid MARMOT_REQUIRE
+ * also counts as on, so it refuses all others too. */
+const char *guest_settings_fault(void);
 
 /* Returns true if databases that no node manages must be refused. */
 bool guest_settings_require(void);
@@ -46,7 +52,7 @@ const char *guest_settings_log(void);
 const char *guest_settings_trace(void);
 
 #define GUEST_READ_USAGE \
-    "MARMOT_READ must be now, age:MS, now,TIMEOUT_MS or age:MS,TIMEOUT_MS"
+    "MARMOT_READ must be now or age:DURATION, optionally followed by ,TIMEOUT"
 
 struct guest_read_setting {
     enum { READ_LOCAL, READ_BOUNDED, READ_INVALID } level;
@@ -70,6 +76,12 @@ bool guest_settings_provisional_results(void);
 
 /* Returns true unless MARMOT_BEGIN is "off" or "immediate". */
 bool guest_settings_reserves(void);
+
+/* Returns true for MARMOT_BEGIN=immediate. */
+bool guest_settings_begins_immediate(void);
+
+/* Returns true for MARMOT_AFTER_FAILURE=continue. */
+bool guest_settings_continues_after_failure(void);
 
 /* Reads the variables. It runs when the library is loaded. */
 void guest_settings_load(void);

@@ -27,6 +27,7 @@ static void times_are_read_as_people_write_them(void **state)
                 {"2026-12-16", 39600000, true},
                 {"now", 0, false},
                 {"10 minutes ago", -600000, false},
+                {"1h30m ago", -5400000, false},
                 {"2h ago", -7200000, false}};
     static const char *const bad[] = {"",
                                       "14:05",
@@ -37,6 +38,8 @@ static void times_are_read_as_people_write_them(void **state)
                                       "2026-12-15 12:00:00.",
                                       "10 minutes",
                                       "1 month ago",
+                                      "3M ago",
+                                      "10 ago",
                                       "999999999 weeks ago"};
     char text[TIMESTAMP_BYTES];
     int64_t ms;

@@ -155,8 +155,8 @@ static uint64_t size(const char *text)
 static void sizes_take_binary_and_decimal_units(void **state)
 {
     static const char *const wrong[] = {
-        "",     "M",   "1.5",  "1.M",       ".5M",        "-1M",
-        "1MiX", "1M2", "1M1K", "16777216T", "1.1234567G", "1Mbit"};
+        "",    "M",    "1.5",       "1.M",        ".5M",   "-1M",   "1MiX",
+        "1M2", "1M1K", "16777216T", "1.1234567G", "1Mbit", "10Mb/s"};
     uint64_t n;
 
     (void)state;
@@ -182,8 +182,9 @@ static uint64_t seconds(const char *text)
 
 static void durations_are_whole_multiples_of_the_flag_s_unit(void **state)
 {
-    static const char *const wrong[] = {"",    "s",  "1500ms", "0s",  "2d",
-                                        "1h5", "1x", " 1s",    "1s ", "1.5"};
+    static const char *const wrong[] = {"",    "s",   "1500ms", "0s",  "2d",
+                                        "1h5", "1x",  " 1s",    "1s ", "1.5",
+                                        "3M",  "3 M", "1M15s"};
 
     (void)state;
     assert_int_equal(seconds("20"), 20);
@@ -193,8 +194,23 @@ static void durations_are_whole_multiples_of_the_flag_s_unit(void **state)
     assert_int_equal(seconds("1h30m"), 5400);
     assert_int_equal(seconds("1h 30m"), 5400);
     assert_int_equal(seconds("1d"), 86400);
+    assert_int_equal(seconds("2 HRS 3MIN 1000MS"), 7381);
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
         assert_int_equal(seconds(wrong[i]), 0);
+    }
+}
+
+static void a_switch_has_the_usual_words(void **state)
+{
+    static const char *const on[] = {"1", "true", "True", "YES", "on"};
+    static const char *const off[] = {"0", "false", "FALSE", "no", "Off"};
+    static const char *const wrong[] = {"", "2", "tru", "truer", "no|yes"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof on / sizeof *on; i++) {
+        assert_int_equal(flags_switch(on[i]), 1);
+        assert_int_equal(flags_switch(off[i]), 0);
+        assert_int_equal(flags_switch(wrong[i]), -1);
     }
 }
 
@@ -216,6 +232,7 @@ int main(void)
         cmocka_unit_test(sizes_take_binary_and_decimal_units),
         cmocka_unit_test(durations_are_whole_multiples_of_the_flag_s_unit),
         cmocka_unit_test(a_list_loses_only_the_blanks_around_its_commas),
+        cmocka_unit_test(a_switch_has_the_usual_words),
         cmocka_unit_test(other_words_are_left),
         cmocka_unit_test(a_number_has_digits_alone),
     };

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -244,6 +245,100 @@ static void a_variable_ranks_between_the_flag_and_the_file(void **state)
     assert_non_null(strstr(f->why, "MARMOT_SHARDS: -shards many: must be"));
 }
 
+static void a_line_that_would_be_misread_is_refused(void **state)
+{
+    static const char *const lines[][2] = {
+        {"archive-keep 3M", "months or minutes"},
+        {"archive-keep 6m", "months or minutes"},
+        {"saved-keep 36 M", "months or minutes"},
+        {"archive-every 1M", "must be a duration"},
+        {"image-rate 100Mb/s", "must be a size"},
+        {"db-exclude *.bak, *.old", "several values"},
+        {"db-exclude tmp,cache", "several values"},
+        {"db-exclude *.bak *.old", "several values"},
+        {"db-exclude *.{bak,old}", "several values"},
+        {"db-exclude “*.bak”", "remove the quotes"},
+        {"db-exclude *.bak;", "remove the final"},
+        {"changes-skip a.users.password, a.users.token", "several values"},
+        {"db-path a.db, b.db", "several values"},
+        {"db-path a.db b.db", "several values"},
+        {"db-path /srv/a.db,b.db", "several values"},
+        {"db-path /srv/a.db /srv/b.db", "several values"},
+        {"db-path a=/srv/a.db, b=/srv/b.db", "several values"},
+        {"db-path a=\"/srv/a.db\"", "remove the quotes"},
+        {"db-path a= /srv/a.db", "remove the space"},
+        {"db-path ‘/srv/a.db’", "remove the quotes"},
+        {"db-path /srv/a.db;", "remove the final"},
+        {"db-dir /srv/data ; the databases", "comment"},
+        {"db-dir /srv/data // the databases", "comment"},
+        {"db-dir ~/data", "not expanded"},
+        {"raft-path $HOME/raft", "not expanded"},
+        {"socket-dir /run/sockets;", "remove the final"},
+        {"archive “s3://bucket/shop”", "remove the quotes"},
+        {"archive s3://bucket/shop;", "remove the final"},
+        {"archive s3://a/shop, s3://b/shop", "several values"},
+        {"publish https://a/hook,https://b/hook", "several values"},
+        {"join db1 db2", "must be HOST"},
+        {"advertise db1;", "must be HOST"},
+    };
+    struct file *f = *state;
+    char text[256];
+
+    for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
+        snprintf(text, sizeof text, "node-id 1\n%s\n", lines[i][0]);
+        bad(f, text, ":2: ");
+        bad(f, text, lines[i][1]);
+    }
+}
+
+static void flags_and_variables_are_checked_like_lines(void **state)
+{
+    static const char *const values[] = {"\"/data\"", "/data\r", "/data "};
+    struct file *f = *state;
+
+    good(f, "node-id 1\ndb-dir /data\n", "");
+    assert_int_equal(start(f, "-db-exclude *.bak,*.old"), -1);
+    for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
+        setenv("MARMOT_DB_DIR", values[i], 1);
+        assert_int_equal(start(f, ""), -1);
+        assert_non_null(strstr(f->why, "MARMOT_DB_DIR: -db-dir"));
+    }
+}
+
+static void unusual_values_can_still_be_written(void **state)
+{
+    struct file *f = *state;
+
+    good(f,
+         "node-id 1\ndb-dir /srv/Smith, Inc\n"
+         "db-path a=/srv/Bob’s shop, old/a.db\ndb-path b=/srv/b, old.db\n"
+         "db-exclude *\\,v\ndb-exclude *[,]v\ndb-exclude ~$*\n"
+         "db-exclude Copy of *\nchanges /c\npublish exec:a, b;\n"
+         "publish nats://a,nats://b/s\narchive s3://bucket/my shop\n"
+         "archive-keep 5min\nsaved-keep 30m\nverbose Yes\ninsecure off\n"
+         "single-copy Warn\n",
+         "");
+    assert_int_equal(f->o.archive.keep_ms, 300000);
+    assert_int_equal(f->o.saved_keep_s, 1800);
+    assert_true(f->o.verbose && !f->o.insecure && !f->o.refuse_single_copy);
+}
+
+/* marmot connect writes whatever path the application has. */
+static void any_path_is_accepted_if_it_exists(void **state)
+{
+    struct file *f = *state;
+    char directory[128], text[512];
+
+    snprintf(directory, sizeof directory, "%s.a, b;", f->path);
+    snprintf(text, sizeof text, "node-id 1\ndb-dir %s\ndb-path %s/new.db\n",
+             directory, directory);
+    bad(f, text, ":2: ");
+    assert_int_equal(mkdir(directory, 0700), 0);
+    good(f, text, "");
+    assert_string_equal(f->o.db_dir, directory);
+    assert_int_equal(rmdir(directory), 0);
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -255,6 +350,10 @@ int main(void)
         T(variables_in_values_are_expanded_once),
         T(a_publisher_s_command_is_left_to_its_shell),
         T(a_variable_ranks_between_the_flag_and_the_file),
+        T(a_line_that_would_be_misread_is_refused),
+        T(flags_and_variables_are_checked_like_lines),
+        T(unusual_values_can_still_be_written),
+        T(any_path_is_accepted_if_it_exists),
         T(a_file_that_cannot_be_read_is_named),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

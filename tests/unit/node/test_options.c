@@ -181,11 +181,11 @@ static void switches_take_true_and_false(void **state)
     static const struct {
         const char *words;
         bool on;
-    } ways[] = {{"-node-id 1 -verbose", true},
-                {"-node-id 1 -verbose=true", true},
-                {"-node-id 1 -verbose=1", true},
-                {"-node-id 1 -verbose=false", false},
-                {"-node-id 1 -verbose=0", false}};
+    } ways[] = {
+        {"-node-id 1 -verbose", true},     {"-node-id 1 -verbose=true", true},
+        {"-node-id 1 -verbose=1", true},   {"-node-id 1 -verbose=yes", true},
+        {"-node-id 1 -verbose=no", false}, {"-node-id 1 -verbose=false", false},
+        {"-node-id 1 -verbose=0", false}};
     struct line *l = *state;
 
     for (size_t i = 0; i < sizeof ways / sizeof ways[0]; i++) {
@@ -194,9 +194,9 @@ static void switches_take_true_and_false(void **state)
     }
     bad(l, "-node-id 1 -verbose=maybe", "-verbose maybe: must be true");
     bad(l, "-node-id 1 -insecure=2", "-insecure 2: must be true");
-    bad(l, "-node-id 1 -cleanup=yes", "-cleanup yes: must be true");
-    bad(l, "-node-id 1 -accept-cluster-copy=no",
-        "-accept-cluster-copy no: must be true");
+    bad(l, "-node-id 1 -cleanup=y", "-cleanup y: must be true");
+    bad(l, "-node-id 1 -accept-cluster-copy=none",
+        "-accept-cluster-copy none: must be true");
 }
 
 static void help_needs_nothing_else(void **state)
