@@ -4,9 +4,11 @@
 #include <signal.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/process_facts.h"
+#include "vfs/file/lock_keeper.h"
 
 #define ANCESTORS_MAX 256
 
@@ -18,6 +20,15 @@ static bool is_spared(const struct leftovers *l, pid_t pid)
         spared = l->spared[i] == pid;
     }
     return spared;
+}
+
+/* The node can start its keeper at any time, and does not stay its parent. */
+static bool is_keeper(pid_t pid)
+{
+    struct process_facts facts;
+
+    return process_facts_get(pid, &facts) &&
+           strcmp(facts.name, LOCK_KEEPER_NAME) == 0;
 }
 
 static bool is_leftover(const struct leftovers *l, pid_t pid)
@@ -53,7 +64,7 @@ static pid_t next_leftover(const struct leftovers *l, DIR *processes)
     while ((entry = readdir(processes)) != NULL) {
         pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
 
-        if (is_leftover(l, pid)) {
+        if (is_leftover(l, pid) && !is_keeper(pid)) {
             return pid;
         }
     }

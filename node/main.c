@@ -77,6 +77,7 @@ static int run(struct options *options)
     }
     folder_claim_read_scope(options);
     if (options->cleanup) {
+        lock_store_release_stopped(options->raft_path);
         return cleanup_run(options);
     }
     owner_make_db_dir(options);
@@ -149,16 +150,16 @@ static int run_node(struct options *options, char **argv)
 {
     int status;
 
-    /* With -exec, the application would inherit the stored descriptors. */
-    if (!options->claim && !options->cleanup && options->exec[0] == '\0') {
-        lock_store_init();
-    }
     init_fork_node(options);
     /* Scripts for log rotation commonly send these signals. */
     signal(SIGUSR1, SIG_IGN);
     signal(SIGUSR2, SIG_IGN);
     process_allow_plain_files();
     process_raise_descriptors();
+    /* With -exec, the application would inherit systemd's descriptors. */
+    if (!options->claim && !options->cleanup) {
+        lock_store_init(options->raft_path, options->exec[0] == '\0');
+    }
     mallopt(M_MMAP_THRESHOLD, LARGE_BLOCK_BYTES);
     mallopt(M_TRIM_THRESHOLD, 2 * LARGE_BLOCK_BYTES);
     log_set_level(options->verbose ? LOG_DEBUG : LOG_INFO);
@@ -168,11 +169,8 @@ static int run_node(struct options *options, char **argv)
     acting_end();
     log_finish(LAST_LINES_MS);
     options_close(options);
-    if (status != NODE_AGAIN) {
-        return status;
-    }
-    lock_store_release_inherited(); /* They would not survive the exec. */
-    return process_again(argv);
+    lock_store_close();
+    return status != NODE_AGAIN ? status : process_again(argv);
 }
 
 int main(int argc, char **argv)
@@ -184,7 +182,7 @@ int main(int argc, char **argv)
         return mirror_process_run(argc, argv, library_load_vfs);
     }
     if (lock_keeper_is_process(argc, argv)) {
-        return lock_keeper_run(argv[1]);
+        lock_keeper_run();
     }
     if (argc < 2 && !options_in_environment()) {
         return cli_usage();

@@ -24,6 +24,7 @@
 #include "node/node.h"
 #include "node/offline.h"
 #include "node/recover.h"
+#include "vfs/file/lock_store.h"
 #include "wire/entry.h"
 
 struct recovery {
@@ -323,6 +324,7 @@ int recover_run(const struct call *c)
     if (!offline_act_as_node(r.raft_path, &r.options)) {
         return 1;
     }
+    lock_store_release_stopped(r.raft_path);
     rv = roster_read(r.raft_path, &r.roster, why, sizeof why);
     if (rv == 0 && r.roster.joining && r.roster.n == 0) {
         snprintf(why, sizeof why, "the node in %s has not joined a cluster",

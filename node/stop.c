@@ -21,7 +21,7 @@
 #include "node/sessions/drain.h"
 #include "node/sessions/server.h"
 #include "node/transfer/images.h"
-#include "vfs/file/lock_keeper.h"
+#include "vfs/file/lock_store.h"
 
 #define DRAIN_MS 3000u
 
@@ -74,6 +74,9 @@ static bool has_empty_wal(const struct database *db)
 /* The -wal and the -shm stay, because a reader may be unable to create them. */
 static void close_files(struct node *n)
 {
+    if (node_exit_status(n) == NODE_AGAIN) {
+        lock_store_leave_systemd();
+    }
     for_each_database (db, n) {
         /* A transaction of an image must not outlive the file. */
         image_fetch_cancel(db);
@@ -84,7 +87,7 @@ static void close_files(struct node *n)
         saved_hashes_write(n, db);
         crash_hashes_remove(n->options->raft_path, db->name);
         if (db->apply != NULL && applier_owns_path(db)) {
-            apply_keep_locks(db->apply, node_exit_status(n) != NODE_AGAIN);
+            apply_keep_locks(db->apply, node_exit_status(n) == 0);
         }
         if (has_empty_wal(db)) {
             applier_release(db);
@@ -92,7 +95,6 @@ static void close_files(struct node *n)
             applier_close(db);
         }
     }
-    lock_keeper_start();
 }
 
 void stop_step(struct node *n)

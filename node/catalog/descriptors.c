@@ -161,13 +161,26 @@ void descriptors_checked(struct database *db)
     }
 }
 
+/* After a crash, a database can wait for minutes while others are scanned. */
+static bool has_unopened_database(struct node *n)
+{
+    for_each_database (db, n) {
+        if (db->copy.state == DB_OPENING && db->copy.open_failures == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void descriptors_tick(struct node *n)
 {
     struct descriptors *d = n->descriptors;
 
     descriptors_read_limits(&n->limits);
     d->ticks++;
-    if (n->ready_said || d->ticks >= INHERITED_TICKS) {
+    lock_store_tick();
+    if ((n->ready_said || d->ticks >= INHERITED_TICKS) &&
+        lock_store_has_inherited() && !has_unopened_database(n)) {
         lock_store_release_inherited();
     }
     while (d->n_open > 0 &&

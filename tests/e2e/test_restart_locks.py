@@ -1,15 +1,18 @@
 """A program without the library cannot commit while its node restarts."""
 
+import contextlib
 import os
+import shutil
+import signal
 import socket
+import sqlite3
 import subprocess
 import threading
-import time
 
 import marmot
+import tenants
 from case import ROWS, Case
 
-KEEPER_SECONDS = 3
 INSERT = "INSERT INTO rows VALUES('plain', 1)"
 # It tries to write without a pause until its input ends, and prints its commits.
 JOB = f"""
@@ -38,11 +41,19 @@ os.execve(sys.argv[2], sys.argv[2:], dict(os.environ, LISTEN_PID=str(os.getpid()
 """
 
 
+def is_writable(path):
+    with contextlib.closing(sqlite3.connect(path, timeout=0, isolation_level=None)) as db:
+        try:
+            return db.execute("BEGIN IMMEDIATE") is not None
+        except sqlite3.OperationalError:
+            return False
+
+
 class Store:
     """Imitates the descriptor store of one unit of systemd."""
 
     def __init__(self, node, size):
-        self.node, self.size, self.stored = node, size, {}
+        self.node, self.size, self.stored, self.most = node, size, {}, 0
         self.path = str(node.folder / "notify")
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind(self.path)
@@ -56,6 +67,7 @@ class Store:
             fields = dict(line.split("=", 1) for line in text.decode().splitlines())
             if "FDSTORE" in fields:
                 self.stored[fields["FDNAME"]] = fds
+                self.most = max(self.most, sum(map(len, self.stored.values())))
             elif "FDSTOREREMOVE" in fields:
                 self.remove(fields["FDNAME"])
             elif "SYNC" in fields:
@@ -76,6 +88,18 @@ class Store:
     def empty(self):
         for name, _ in self.descriptors():
             self.remove(name)
+
+    def end_unit(self, number):
+        """Ends the node with a signal, and then the rest of its unit, as systemd does."""
+        process = self.node.process
+        process.keeps_locks, keepers = True, process.keepers()
+        if number == signal.SIGTERM:
+            os.kill(keepers.pop(), number)
+        process.send_signal(number)
+        process.wait(marmot.DEADLINE)
+        for pid in keepers:
+            os.kill(pid, signal.SIGTERM)
+        marmot.eventually(lambda: not process.keepers())
 
     def close(self):
         self.empty()
@@ -169,38 +193,111 @@ class RestartLocks(Case):
         self.assertFalse(self.is_locked(node, "other"))
         self.assertTrue(self.is_locked(node))
 
-    def test_a_full_store_leaves_the_other_databases_as_they_are(self):
-        names = "main", "second", "third"
-        node, store = self.start_with_store(names, size=4)
-        node.wait_log("lock_store_full")
-        self.assertEqual(len(store.descriptors()), 4)
-        node.kill()
-        self.assertEqual(sum(self.is_locked(node, name) for name in names), 2)
-        store.start_node().wait_ready()
-        self.assertTrue(all(self.is_locked(node, name) for name in names))
-
-    def test_without_a_store_a_waiting_job_stays_locked_out(self):
-        node = self.rows_cluster(1)[1]
-        # The job is not the first holder of a lock on the file.
-        self.enterContext(marmot.Session(node.path())).sql("SELECT * FROM rows")
-        job = self.start_job(node)
-        began = time.monotonic()
-        node.stop()
-        node.start().wait_ready()
-        # On a busy machine, the restart may outlast the locks.
-        if time.monotonic() - began < KEEPER_SECONDS:
+    def test_the_databases_beyond_a_full_store_stay_locked_too(self):
+        names = "main", "second", "third", "fourth"
+        node, store = self.start_with_store(names, size=3)
+        for number in [signal.SIGKILL, signal.SIGTERM] * 2:
+            store.end_unit(number)
+            self.assertTrue(all(self.is_locked(node, name) for name in names))
+            store.start_node().wait_ready()
             self.assertNotIn("waiting db=", node.log())
-            self.assertEqual(job.communicate()[0], "0\n")
+        self.assertEqual(store.most, 3)
+        store.end_unit(signal.SIGTERM)
+        store.empty()
+        self.assertFalse(any(self.is_locked(node, name) for name in names))
 
-    def test_without_a_store_a_stopped_node_soon_releases_its_files(self):
+    # ---- without systemd
+
+    def start_alone(self):
         node = self.rows_cluster(1)[1]
+        node.process.keeps_locks = True
+        return node
+
+    def test_a_waiting_job_stays_locked_out_through_restarts_and_crashes(self):
+        node = self.start_alone()
+        job = self.start_job(node)
+        for end in [node.kill, node.stop] * 2:
+            node.process.keeps_locks = True
+            end()
+            node.start().wait_ready()
+            self.assertNotIn("waiting db=", node.log())
+        self.assertEqual(job.communicate()[0], "0\n")
+
+    def test_hundreds_of_databases_stay_locked_and_so_do_later_ones(self):
+        cluster = tenants.cluster(1)
+        self.addCleanup(cluster.close)
+        node = cluster[1]
+        tenants.make_files(node, 150)
+        node.start().wait_ready()
+        tenants.make_files(node, 150, first=150)
+        counter = tenants.ReadyCounter(node)
+        self.assertTrue(marmot.eventually(lambda: counter.count() >= 300, 120))
+        paths = [path for path in tenants.folder(node).iterdir() if path.suffix == ".db"]
+        self.assertEqual(len(paths), 300)
+        for _ in range(2):
+            node.process.keeps_locks = True
+            node.kill()
+            self.assertEqual(list(filter(is_writable, paths)), [])
+            node.start()
+            self.assertEqual(list(filter(is_writable, paths)), [])
+            node.wait_ready()
+
+    def test_a_node_that_stays_down_releases_its_files(self):
+        node = self.start_alone()
+        node.kill()
+        self.assertTrue(self.is_locked(node))
         with marmot.Session(node.path(), preload=False, busy_ms=20000) as plain:
-            plain.sql("SELECT * FROM rows")
-            node.stop()
             plain.sql(INSERT)
+        self.assertBecomes(node.process.keepers, [])
 
-    def test_without_a_store_programs_with_the_library_leave_no_lock(self):
-        node = self.rows_cluster(1)[1]
-        self.enterContext(marmot.Session(node.path())).sql("SELECT * FROM rows")
+    def test_a_requested_stop_leaves_no_lock_on_an_unused_database(self):
+        node = self.start_alone()
         node.stop()
-        self.assertFalse(self.is_locked(node))
+        self.assertTrue(is_writable(node.path()))
+        self.assertEqual(node.process.keepers(), [])
+
+    def test_cleanup_does_not_wait_for_the_locks(self):
+        node = self.start_alone()
+        node.kill()
+        done = marmot.run(node.command("-cleanup"))
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertTrue(is_writable(node.path()))
+
+    def test_a_file_that_is_overwritten_while_it_is_locked_is_read_anew(self):
+        node = self.start_alone()
+        other = node.folder / "other"
+        marmot.make_database(other, f"{ROWS}; CREATE TABLE b AS SELECT zeroblob(99999)")
+        with marmot.Session(node.path()) as session:
+            session.sql("INSERT INTO rows VALUES('library', 1)")
+        node.kill()
+        shutil.copyfile(other, node.path())
+        os.truncate(node.path() + "-wal", 0)
+        node.start().wait_ready()
+        self.assertSees(node, [(1,)], "SELECT count(*) FROM b")
+
+    def test_a_killed_keeper_is_replaced(self):
+        node = self.start_alone()
+        node.process.kill_keepers()
+        self.assertTrue(marmot.eventually(node.process.keepers))
+        with marmot.Session(node.path()) as session:  # The node has finished its tick.
+            session.sql("INSERT INTO rows VALUES('library', 1)")
+        node.kill()
+        self.assertTrue(self.is_locked(node))
+
+    def test_a_second_node_takes_no_locks_from_a_running_one(self):
+        node = self.start_alone()
+        self.assertEqual(marmot.run(node.command()).returncode, 1)
+        self.assertTrue(self.is_locked(node))
+        node.kill()
+        self.assertTrue(self.is_locked(node))
+
+    def test_the_keeper_holds_no_pipe_of_the_node(self):
+        node = self.start_alone()
+        node.stop()
+        node.spawn(node.command(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        node.process.keeps_locks = True
+        with node.process.stdout as output:
+            next(line for line in output if " ready node=" in line)
+            node.kill()
+            output.read()
+        self.assertTrue(self.is_locked(node))

@@ -4,8 +4,8 @@
  * and deletes the WAL) and the WRITE and CKPT slots of the -shm, both SHARED:
  * programs without our VFS can neither write nor checkpoint. They were held
  * exclusively for a moment before, which proves that no session and no other
- * node is there. They become shared without being released. lock_store.h and
- * lock_keeper.h carry the locks from one process of the node to the next.
+ * node is there. They become shared without being released. lock_store.h
+ * carries the locks from one process of the node to the next.
  *
  * A reader that may not write the -shm needs three things from the node:
  *
@@ -28,7 +28,6 @@
 #include "base/failpoint.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/db_handle.h"
-#include "vfs/file/lock_keeper.h"
 #include "vfs/file/lock_store.h"
 #include "vfs/file/retired_index.h"
 #include "vfs/file/wal_file.h"
@@ -69,12 +68,15 @@ int apply_load(struct apply *a)
 
 /* Nobody else writes or checkpoints now. A stock program that died in the
  * middle of starting the WAL over leaves more frames written back than there
- * are: readers would miss as many of the next ones. */
-static int load_alone(struct apply *a)
+ * are: readers would miss as many of the next ones. Pass `rebuilds` if only
+ * inherited descriptors have kept the index, because the files may have been
+ * replaced since. */
+static int load_alone(struct apply *a, bool rebuilds)
 {
-    int err = apply_load(a);
+    int err = rebuilds ? 0 : apply_load(a);
 
-    if (err == 0 && wal_index_backfilled(&a->index) > a->h.frames) {
+    if (err == 0 &&
+        (rebuilds || wal_index_backfilled(&a->index) > a->h.frames)) {
         err = wal_index_recover(&a->index, a->files.wal, a->files.page_size,
                                 &a->h);
     }
@@ -117,13 +119,13 @@ void apply_set_alone(struct apply *a, bool alone)
 /* After a failure, closing the files releases the locks. */
 static int take_locks(struct apply *a)
 {
-    int err;
+    bool inherits = lock_store_take_over(a->files.db);
+    int err = lock_exclusive(a, SLOT_WRITE);
 
-    lock_store_take_over(a->files.db);
-    lock_keeper_take_over(a->files.db);
-    err = lock_exclusive(a, SLOT_WRITE);
     err = err != 0 ? err : lock_exclusive(a, SLOT_CKPT);
-    err = err != 0 ? err : load_alone(a);
+    if (err == 0) {
+        err = load_alone(a, inherits && !db_handle_has_others(a->files.db));
+    }
     if (err == 0) {
         set_first_mark(a);
     }
@@ -351,15 +353,11 @@ static int checkpoint_for_close(struct apply *a)
     return err;
 }
 
-void apply_keep_locks(struct apply *a, bool in_store)
+void apply_keep_locks(struct apply *a, bool is_requested)
 {
     a->keeps_sidecars = true;
     apply_set_alone(a, false); /* The next node begins by sharing the lock. */
-    if (!in_store) {
-        lock_store_remove(a->files.db);
-    }
-    a->keeps_locks =
-        lock_store_has(a->files.db) || lock_keeper_add(a->files.db);
+    a->keeps_locks = lock_store_keep(a->files.db, is_requested);
     if (a->keeps_locks) {
         db_handle_keep_locks(a->files.db);
     }

@@ -12,7 +12,7 @@
  *
  * Shared locks on the first two slots keep other connections from writing and
  * checkpointing. Copies of the descriptors can hold these locks while the node
- * restarts (lock_store.h, lock_keeper.h). */
+ * restarts (lock_store.h). */
 #include "vfs/file/db_handle.h"
 
 #include <errno.h>
@@ -487,16 +487,12 @@ bool handle_fds_bar_writers(struct handle_fds d)
 void handle_fds_admit_writers(struct handle_fds d)
 {
     (void)set_lock(d.shm, F_UNLCK, SHM_LOCKS_AT, SHM_WRITER_SLOTS);
+    (void)set_lock(d.file, F_UNLCK, 0, 0);
 }
 
 bool handle_fds_share_write_lock(struct handle_fds d)
 {
     return set_lock(d.shm, F_RDLCK, SHM_LOCKS_AT, 1) == SQLITE_OK;
-}
-
-bool handle_fds_have_others(struct handle_fds d)
-{
-    return find_lock(d.file, SHARED_FIRST).l_type != F_UNLCK;
 }
 
 void handle_fds_close(struct handle_fds d)

@@ -72,12 +72,10 @@ struct handle_fds db_handle_fds(sqlite3_file *file);
 /* Leaves exactly the locks of an idle node, with which other connections can
  * read, but neither write nor checkpoint. Returns false if that fails. */
 bool handle_fds_bar_writers(struct handle_fds d);
-/* Releases those of the locks that a write or a checkpoint needs. */
+/* Releases the locks that handle_fds_bar_writers() takes. */
 void handle_fds_admit_writers(struct handle_fds d);
 /* Takes a shared lock on the write slot. xShmLock can make it exclusive. */
 bool handle_fds_share_write_lock(struct handle_fds d);
-/* As db_handle_has_others(). */
-bool handle_fds_have_others(struct handle_fds d);
 /* Releases all locks, also for the copies, and closes the descriptors. */
 void handle_fds_close(struct handle_fds d);
 

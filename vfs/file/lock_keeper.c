@@ -1,269 +1,390 @@
-/* The locks belong to open file descriptions, so they pass to the keeper with
- * copies of the descriptors of the database and its -shm.
+/* The keeper is the node's executable with three sockets in place of the
+ * standard streams, so it keeps no pipe of the node open:
  *
- * 1. The stopping node finds the processes that have a database open in
- *    /proc/locks. If one may lack the library, the node copies the descriptors
- *    and locks the byte KEPT_AT.
- * 2. The node runs its own executable as the keeper, with those copies.
- * 3. The next node sees KEPT_AT. It takes a shared lock on the write slot, so
- *    that writers stay blocked, and then locks the byte WANTED_AT.
- * 4. The keeper polls every 10 ms, sees WANTED_AT, and releases all its locks
- *    on that database. The node waits up to a second for that. */
+ *   NODE       Receives the node's messages. It ends when the node exits.
+ *   LISTENER   Accepts the next node. Its abstract name is derived from the
+ *              path of the Raft directory, which need not exist.
+ *   PARCEL     Leads to systemd's store, if there is one.
+ *
+ * Every message is an int with pairs of descriptors. From the node, the int is
+ * the node's own number for the database file, and a message without a pair
+ * makes the keeper close the pair of that number. */
 #include "vfs/file/lock_keeper.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <signal.h>
 #include <spawn.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/select.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "base/clock.h"
-#include "base/process_facts.h"
-#include "vfs/file/db_handle.h"
+#include "vfs/shared/path.h"
 
-#define PROCESS_NAME "marmot-locks"
-#define FIRST_DESCRIPTOR 3
-#define KEPT_AT 140   /* The keeper locks this byte of the -shm. */
-#define WANTED_AT 141 /* The next node locks this one. */
-#define POLL_US 10000u
-#define TAKE_OVER_MS 1000u
-#define HOLDERS_MAX 65536u
+enum { NODE, LISTENER, PARCEL, FIRST_FREE };
 
-static struct handle_fds kept[LOCK_KEEPER_DATABASES_MAX];
-static unsigned n_kept;
+#define MESSAGE_PAIRS_MAX 126u /* Linux passes 253 descriptors at a time. */
+#define WAIT_S 1
 
-/* A process with a lock on a database file. */
-struct holder {
-    ino_t inode;
-    pid_t pid;
+/* ---- messages ------------------------------------------------------------ */
+
+struct message {
+    int number;
+    size_t n_pairs;
+    struct handle_fds pairs[MESSAGE_PAIRS_MAX];
 };
 
-static struct holder *holders;
-static unsigned n_holders;
+union control {
+    struct cmsghdr header;
+    char bytes[CMSG_SPACE(MESSAGE_PAIRS_MAX * sizeof(struct handle_fds))];
+};
 
-static bool set_byte(int fd, short type, off_t at)
+static bool send_message(int socket, struct message *m, int flags)
 {
-    struct flock lock = {.l_type = type, .l_start = at, .l_len = 1};
+    size_t size = m->n_pairs * sizeof m->pairs[0];
+    union control control = {.bytes = {0}};
+    struct iovec bytes = {&m->number, sizeof m->number};
+    struct msghdr h = {.msg_iov = &bytes,
+                       .msg_iovlen = 1,
+                       .msg_control = &control,
+                       .msg_controllen = (socklen_t)CMSG_SPACE(size)};
 
-    return fcntl(fd, F_OFD_SETLK, &lock) == 0;
+    control.header.cmsg_level = SOL_SOCKET;
+    control.header.cmsg_type = SCM_RIGHTS;
+    control.header.cmsg_len = (socklen_t)CMSG_LEN(size);
+    memcpy(CMSG_DATA(&control.header), m->pairs, size);
+    return TEMP_FAILURE_RETRY(sendmsg(socket, &h, flags | MSG_NOSIGNAL)) > 0;
 }
 
-static bool other_has_byte(int fd, off_t at)
+/* Returns as recv() does. */
+static ssize_t receive_message(int socket, struct message *m, int flags)
 {
-    struct flock lock = {.l_type = F_WRLCK, .l_start = at, .l_len = 1};
+    union control control = {.bytes = {0}};
+    struct iovec bytes = {&m->number, sizeof m->number};
+    struct msghdr h = {.msg_iov = &bytes,
+                       .msg_iovlen = 1,
+                       .msg_control = &control,
+                       .msg_controllen = sizeof control};
+    ssize_t got =
+        TEMP_FAILURE_RETRY(recvmsg(socket, &h, flags | MSG_CMSG_CLOEXEC));
 
-    return fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+    m->n_pairs = 0;
+    if (got > 0 && control.header.cmsg_type == SCM_RIGHTS) {
+        m->n_pairs =
+            (control.header.cmsg_len - CMSG_LEN(0)) / sizeof m->pairs[0];
+        memcpy(m->pairs, CMSG_DATA(&control.header),
+               m->n_pairs * sizeof m->pairs[0]);
+    }
+    return got;
 }
 
-/* ---- the stopping node --------------------------------------------------- */
-
-/* A line is "1: POSIX ADVISORY READ PID MAJOR:MINOR:INODE FIRST LAST". Its
- * device can differ from that of stat(), as on Btrfs. */
-static bool parse_lock(char *line, struct holder *out)
+static int limit_waits(int socket)
 {
-    const char *words[7], *inode;
-    char *rest = NULL;
+    const struct timeval limit = {.tv_sec = WAIT_S};
 
-    for (unsigned i = 0; i < 7; i++) {
-        words[i] = strtok_r(i == 0 ? line : NULL, " ", &rest);
-        if (words[i] == NULL) {
-            return false;
-        }
-    }
-    inode = strrchr(words[5], ':');
-    if (inode == NULL || strtoll(words[6], NULL, 10) < DB_LOCKS_AT) {
-        return false;
-    }
-    *out = (struct holder){.inode = strtoull(inode + 1, NULL, 10),
-                           .pid = (pid_t)strtol(words[4], NULL, 10)};
-    return out->pid > 0;
+    (void)setsockopt(socket, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+    (void)setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
+    return socket;
 }
 
-/* fcntl() names only one holder of a lock, which is usually the application. */
-static void read_holders(void)
+/* Containers that share a network can have the same paths. */
+static struct sockaddr_un address_of(const char *raft_path)
 {
-    FILE *locks = fopen("/proc/locks", "re");
-    char line[256];
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    char *real = path_resolve(raft_path);
+    const char *path = real != NULL ? real : raft_path;
+    struct stat processes = {0};
 
-    holders = calloc(HOLDERS_MAX, sizeof *holders);
-    if (locks == NULL) {
-        return;
-    }
-    while (holders != NULL && n_holders < HOLDERS_MAX &&
-           fgets(line, sizeof line, locks) != NULL) {
-        n_holders += parse_lock(line, &holders[n_holders]);
-    }
-    fclose(locks);
+    (void)stat("/proc/self/ns/pid", &processes);
+    snprintf(
+        address.sun_path + 1, sizeof address.sun_path - 1,
+        LOCK_KEEPER_NAME "-%" PRIx64,
+        (uint64_t)XXH3_64bits_withSeed(path, strlen(path), processes.st_ino));
+    free(real);
+    return address;
 }
 
-/* Only root can see the libraries of another user's process. */
-static bool may_lack_library(pid_t pid)
+/* Every user can bind an abstract name, and connect to one. */
+static bool is_trusted(int socket)
 {
-    struct process_facts facts;
+    struct ucred peer;
+    socklen_t size = sizeof peer;
 
-    return process_facts_lacks_marmot(pid) ||
-           (geteuid() != 0 &&
-            (!process_facts_get(pid, &facts) || facts.user != geteuid()));
+    return getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
+           (peer.uid == geteuid() || peer.uid == 0);
 }
 
-static bool has_plain_program(sqlite3_file *db)
+/* ---- the node ------------------------------------------------------------ */
+
+/* The keeper blocks all signals, so one for all of a unit's processes does not
+ * end it before the node. */
+static bool spawn_keeper(const char *raft_path, const int fds[FIRST_FREE])
 {
-    struct stat st;
+    char *argv[] = {(char *)LOCK_KEEPER_NAME, (char *)raft_path, NULL};
+    posix_spawn_file_actions_t actions;
+    posix_spawnattr_t attributes;
+    sigset_t all;
+    pid_t child;
+    int rv = 0;
 
-    if (!db_handle_has_others(db) || !db_handle_stat(db, &st)) {
-        return false;
+    sigfillset(&all);
+    posix_spawnattr_init(&attributes);
+    posix_spawnattr_setsigmask(&attributes, &all);
+    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
+    posix_spawn_file_actions_init(&actions);
+    for (int to = 0; rv == 0 && to < FIRST_FREE; to++) {
+        rv = fds[to] >= 0
+                 ? posix_spawn_file_actions_adddup2(&actions, fds[to], to)
+                 : posix_spawn_file_actions_addopen(&actions, to, "/dev/null",
+                                                    O_RDWR, 0);
     }
-    if (holders == NULL) {
-        read_holders();
+    if (rv == 0) {
+        rv = posix_spawn(&child, "/proc/self/exe", &actions, &attributes, argv,
+                         environ);
     }
-    for (unsigned i = 0; holders != NULL && i < n_holders; i++) {
-        if (holders[i].inode == st.st_ino && may_lack_library(holders[i].pid)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* The copies lie above the numbers that they get in the keeper. */
-static int copy_descriptor(int fd)
-{
-    return fcntl(fd, F_DUPFD_CLOEXEC,
-                 FIRST_DESCRIPTOR + 2 * (int)LOCK_KEEPER_DATABASES_MAX);
-}
-
-bool lock_keeper_add(sqlite3_file *db)
-{
-    struct handle_fds d = db_handle_fds(db);
-
-    if (n_kept == LOCK_KEEPER_DATABASES_MAX || !has_plain_program(db)) {
-        return false;
-    }
-    d = (struct handle_fds){copy_descriptor(d.file), copy_descriptor(d.shm)};
-    if (d.file < 0 || d.shm < 0 || !set_byte(d.shm, F_RDLCK, KEPT_AT)) {
-        close(d.file);
-        close(d.shm);
-        return false;
-    }
-    kept[n_kept++] = d;
-    return true;
-}
-
-/* A keeper with the node's output would delay a reader of that pipe. */
-static bool add_descriptors(posix_spawn_file_actions_t *actions)
-{
-    int rv = 0, to = 0;
-
-    for (; rv == 0 && to < FIRST_DESCRIPTOR; to++) {
-        rv = posix_spawn_file_actions_addopen(actions, to, "/dev/null", O_RDWR,
-                                              0);
-    }
-    for (unsigned i = 0; rv == 0 && i < n_kept; i++) {
-        rv = posix_spawn_file_actions_adddup2(actions, kept[i].file, to++) ||
-             posix_spawn_file_actions_adddup2(actions, kept[i].shm, to++);
+    posix_spawn_file_actions_destroy(&actions);
+    posix_spawnattr_destroy(&attributes);
+    if (rv == 0) {
+        (void)TEMP_FAILURE_RETRY(waitpid(child, NULL, 0));
     }
     return rv == 0;
 }
 
-static bool spawn_keeper(void)
+int lock_keeper_start(const char *raft_path, int parcel)
 {
-    char name[] = PROCESS_NAME, count[16];
-    char *argv[] = {name, count, NULL};
-    posix_spawn_file_actions_t actions;
+    struct sockaddr_un address = address_of(raft_path);
+    int ends[2], listener;
     bool started;
-    pid_t child;
 
-    snprintf(count, sizeof count, "%u", n_kept);
-    if (posix_spawn_file_actions_init(&actions) != 0) {
-        return false;
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
+        return -1;
     }
-    started = add_descriptors(&actions) &&
-              posix_spawn(&child, "/proc/self/exe", &actions, NULL, argv,
-                          environ) == 0;
-    posix_spawn_file_actions_destroy(&actions);
-    if (started) {
-        (void)TEMP_FAILURE_RETRY(waitpid(child, NULL, 0));
+    listener = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+    if (bind(listener, (struct sockaddr *)&address, sizeof address) != 0 ||
+        listen(listener, SOMAXCONN) != 0) {
+        close(listener);
+        listener = -1; /* The next node then waits for LOCK_KEEPER_MS. */
     }
-    return started;
+    started = spawn_keeper(raft_path, (int[]){ends[1], listener, parcel});
+    close(listener);
+    close(ends[1]);
+    if (!started) {
+        close(ends[0]);
+        return -1;
+    }
+    return limit_waits(ends[0]);
 }
 
-void lock_keeper_start(void)
+/* A frozen keeper delays the node only once. */
+static bool tell(int keeper, struct handle_fds d, size_t n_pairs)
 {
-    bool started = n_kept > 0 && spawn_keeper();
+    static bool failed;
+    struct message m = {.number = d.file, .n_pairs = n_pairs, .pairs = {d}};
 
-    for (unsigned i = 0; i < n_kept; i++) {
-        if (started) {
-            close(kept[i].file);
-            close(kept[i].shm);
-        } else {
-            handle_fds_close(kept[i]);
-        }
-    }
-    free(holders);
-    holders = NULL;
-    n_kept = n_holders = 0;
+    failed = !send_message(keeper, &m, failed ? MSG_DONTWAIT : 0);
+    return !failed;
 }
 
-/* ---- the keeper ---------------------------------------------------------- */
-
-bool lock_keeper_is_process(int argc, char **argv)
+bool lock_keeper_hold(int keeper, struct handle_fds d)
 {
-    return argc == 2 && strcmp(argv[0], PROCESS_NAME) == 0;
+    return tell(keeper, d, 1);
 }
 
-static void release_unneeded(void)
+void lock_keeper_forget(int keeper, struct handle_fds d)
 {
-    for (unsigned i = n_kept; i-- > 0;) {
-        if (other_has_byte(kept[i].shm, WANTED_AT) ||
-            !handle_fds_have_others(kept[i])) {
-            handle_fds_close(kept[i]);
-            kept[i] = kept[--n_kept];
-        }
-    }
+    (void)tell(keeper, d, 0);
 }
 
-int lock_keeper_run(const char *count)
+bool lock_keeper_has_exited(int keeper)
 {
-    uint64_t end_ms = clock_ms() + LOCK_KEEPER_MS;
-    unsigned long given = strtoul(count, NULL, 10);
+    return poll(&(struct pollfd){.fd = keeper}, 1, 0) > 0;
+}
 
-    /* A node that restarts itself would never reap its child. */
-    if (given > LOCK_KEEPER_DATABASES_MAX || chdir("/") != 0 || fork() != 0) {
-        return 0;
-    }
-    (void)setsid();
-    (void)prctl(PR_SET_NAME, PROCESS_NAME);
-    for (int fd = FIRST_DESCRIPTOR; n_kept < given; fd += 2) {
-        kept[n_kept++] = (struct handle_fds){fd, fd + 1};
-    }
-    /* The node may have inherited descriptors, such as that of flock(1). */
-    for (int fd = FIRST_DESCRIPTOR + 2 * (int)given; fd < FD_SETSIZE; fd++) {
-        close(fd);
-    }
-    while (n_kept > 0 && clock_ms() < end_ms) {
-        usleep(POLL_US);
-        release_unneeded();
-    }
-    return 0;
+void lock_keeper_stop(int keeper)
+{
+    char byte;
+
+    (void)shutdown(keeper, SHUT_WR);
+    (void)recv(keeper, &byte, 1, 0);
+    close(keeper);
 }
 
 /* ---- the next node ------------------------------------------------------- */
 
-void lock_keeper_take_over(sqlite3_file *db)
+static void receive_all(int socket, int flags, void (*take)(struct handle_fds))
 {
-    struct handle_fds d = db_handle_fds(db);
-    uint64_t end_ms = clock_ms() + TAKE_OVER_MS;
+    struct message m;
 
-    if (!other_has_byte(d.shm, KEPT_AT) || !handle_fds_share_write_lock(d) ||
-        !set_byte(d.shm, F_RDLCK, WANTED_AT)) {
-        return;
+    while (receive_message(socket, &m, flags) > 0) {
+        for (size_t i = 0; i < m.n_pairs; i++) {
+            take(m.pairs[i]);
+        }
     }
-    while (other_has_byte(d.shm, KEPT_AT) && clock_ms() < end_ms) {
-        usleep(POLL_US / 10);
+}
+
+void lock_keeper_unpack(int parcel, void (*take)(struct handle_fds))
+{
+    receive_all(parcel, MSG_DONTWAIT, take);
+}
+
+void lock_keeper_ask(const char *raft_path, void (*take)(struct handle_fds))
+{
+    struct sockaddr_un address = address_of(raft_path);
+    int fd = limit_waits(socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0));
+
+    if (connect(fd, (struct sockaddr *)&address, sizeof address) == 0 &&
+        is_trusted(fd)) {
+        receive_all(fd, 0, take);
     }
-    (void)set_byte(d.shm, F_UNLCK, WANTED_AT);
+    close(fd);
+}
+
+/* ---- the keeper ---------------------------------------------------------- */
+
+/* The index is the node's number. An unused element is all zeros. */
+static struct handle_fds *kept;
+static size_t n_kept;
+
+bool lock_keeper_is_process(int argc, char **argv)
+{
+    return argc == 2 && strcmp(argv[0], LOCK_KEEPER_NAME) == 0;
+}
+
+static void note(const struct message *m)
+{
+    size_t at = (size_t)m->number;
+
+    if (at >= n_kept) {
+        kept = reallocarray(kept, 2 * at, sizeof *kept);
+        if (kept == NULL) {
+            _exit(EXIT_FAILURE);
+        }
+        memset(kept + n_kept, 0, (2 * at - n_kept) * sizeof *kept);
+        n_kept = 2 * at;
+    }
+    if (kept[at].file != 0) {
+        close(kept[at].file);
+        close(kept[at].shm);
+    }
+    kept[at] = m->n_pairs > 0 ? m->pairs[0] : (struct handle_fds){0};
+}
+
+/* A process that connects while the node runs gets nothing. */
+static void follow_node(struct pollfd *listener)
+{
+    struct pollfd p[] = {{.fd = NODE, .events = POLLIN}, *listener};
+    struct message m;
+    ssize_t got;
+
+    for (;;) {
+        (void)poll(p, 2, -1);
+        while ((got = receive_message(NODE, &m, MSG_DONTWAIT)) > 0) {
+            note(&m);
+        }
+        if (got == 0) {
+            return;
+        }
+        if (p[1].revents != 0) {
+            close(accept(LISTENER, NULL, NULL));
+        }
+    }
+}
+
+/* A node that has crashed may have left locks that keep readers out. Returns
+ * the number of databases, and moves their pairs to the front. */
+static size_t reduce_locks(void)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < n_kept; i++) {
+        if (kept[i].file != 0) {
+            (void)handle_fds_bar_writers(kept[i]);
+            kept[count++] = kept[i];
+        }
+    }
+    return count;
+}
+
+/* The next node binds the listener's name as soon as `socket` ends. */
+[[noreturn]] static void send_all(int socket, size_t count)
+{
+    struct message m = {0};
+    bool sent = true;
+
+    close(LISTENER);
+    limit_waits(socket);
+    for (size_t i = 0; sent && i < count; i += m.n_pairs) {
+        m.n_pairs =
+            count - i < MESSAGE_PAIRS_MAX ? count - i : MESSAGE_PAIRS_MAX;
+        memcpy(m.pairs, kept + i, m.n_pairs * sizeof m.pairs[0]);
+        sent = send_message(socket, &m, 0);
+    }
+    _exit(EXIT_SUCCESS);
+}
+
+static bool is_socket(int fd)
+{
+    struct stat st;
+
+    return fstat(fd, &st) == 0 && S_ISSOCK(st.st_mode);
+}
+
+static void await_next_node(const struct pollfd *listener, size_t count)
+{
+    uint64_t end_ms = clock_ms() + LOCK_KEEPER_MS;
+    struct pollfd p[] = {*listener, {.fd = -1, .events = POLLIN}};
+    sigset_t term;
+
+    sigemptyset(&term);
+    sigaddset(&term, SIGTERM);
+    p[1].fd = is_socket(PARCEL) ? signalfd(-1, &term, 0) : -1;
+    for (uint64_t now_ms = clock_ms(); now_ms < end_ms; now_ms = clock_ms()) {
+        int next;
+
+        (void)poll(p, 2, (int)(end_ms - now_ms));
+        next = p[0].revents != 0 ? accept(LISTENER, NULL, NULL) : -1;
+        if (is_trusted(next)) {
+            send_all(next, count);
+        }
+        close(next);
+        if (p[1].revents != 0) {
+            send_all(PARCEL, count);
+        }
+    }
+}
+
+void lock_keeper_run(void)
+{
+    struct pollfd listener = {.fd = is_socket(LISTENER) ? LISTENER : -1,
+                              .events = POLLIN};
+    size_t count;
+
+    /* The node may have inherited descriptors, such as that of flock(1). */
+    for (int fd = FIRST_FREE; fd < FD_SETSIZE; fd++) {
+        close(fd);
+    }
+    (void)prctl(PR_SET_NAME, LOCK_KEEPER_NAME);
+    /* A node that restarts itself would never reap its child. */
+    if (setsid() < 0 || chdir("/") != 0 || fork() != 0) {
+        _exit(EXIT_SUCCESS);
+    }
+    follow_node(&listener);
+    count = reduce_locks();
+    if (count > 0) {
+        await_next_node(&listener, count);
+    }
+    close(LISTENER);
+    _exit(EXIT_SUCCESS);
 }

@@ -1,41 +1,48 @@
-/* Keeps a database locked through an orderly restart without systemd.
+/* The *keeper* is a process that holds the locks for which systemd's descriptor
+ * store has no space (lock_store.h).
  *
- * A program without the library may have been waiting for the write lock for
- * its whole busy timeout, and would commit as soon as the node stops. If such a
- * program has a database open, the stopping node therefore passes the locks to
- * a short-lived process, the *keeper*. The keeper releases them when the next
- * node asks for them, when no connection is left, or after LOCK_KEEPER_MS.
+ * While the node runs, the keeper only collects copies of its descriptors. When
+ * the node has exited, the keeper passes them to the next process that asks,
+ * or closes them after LOCK_KEEPER_MS. systemd ends a unit's processes before
+ * it restarts the unit. After SIGTERM, the keeper therefore writes the
+ * descriptors into the *parcel*, a socket whose other end is in the store. They
+ * stay open in its queue until the next node reads them.
  *
- * The keeper and the next node signal to each other with locks on two bytes of
- * the -shm that SQLite does not use. */
+ * The queue cannot replace the keeper. While a user has more descriptors in
+ * queues than a process may open, that process cannot send any descriptor. */
 #ifndef VFS_FILE_LOCK_KEEPER_H
 #define VFS_FILE_LOCK_KEEPER_H
 
-#include <sqlite3.h>
 #include <stdbool.h>
 
+#include "vfs/file/db_handle.h"
+
+#define LOCK_KEEPER_NAME "marmot-locks"
 /* This is shorter than the usual busy timeout of 5 s, because a node that stays
  * stopped must not keep its files from an administrator. */
-#define LOCK_KEEPER_MS 3000u
-#define LOCK_KEEPER_DATABASES_MAX 256u
+#define LOCK_KEEPER_MS 4000u
 
-/* In the next two functions, `db` is a handle whose -shm is open. */
+/* Starts a keeper for the node with this Raft directory. `parcel` may be -1.
+ * Returns a socket, or -1. The keeper takes the end of that socket for the exit
+ * of the node, and then changes the locks. */
+int lock_keeper_start(const char *raft_path, int parcel);
 
-/* Notes `db` for the keeper if a program that may lack the library has it open.
- * Returns true in that case, and the handle must then be closed without
- * unlocking. Call this and lock_keeper_start() from one thread. */
-bool lock_keeper_add(sqlite3_file *db);
+/* Gives the keeper copies of `d`, or makes it close them. These wait for up to
+ * a second, unless the previous call has failed. Use one thread at a time. */
+bool lock_keeper_hold(int keeper, struct handle_fds d);
+void lock_keeper_forget(int keeper, struct handle_fds d);
 
-/* Moves a keeper's write lock to `db`, which can then make it exclusive. It may
- * wait for up to a second. */
-void lock_keeper_take_over(sqlite3_file *db);
+bool lock_keeper_has_exited(int keeper);
+/* Ends a keeper that holds nothing, and waits up to a second for its exit. */
+void lock_keeper_stop(int keeper);
 
-/* Starts a keeper if a database was noted. If that fails, it unlocks them. */
-void lock_keeper_start(void);
+/* These call `take` with each pair of descriptors that an earlier keeper has.
+ * `take` must close them. */
+void lock_keeper_ask(const char *raft_path, void (*take)(struct handle_fds));
+void lock_keeper_unpack(int parcel, void (*take)(struct handle_fds));
 
 /* Returns true if lock_keeper_start() has started this process. */
 bool lock_keeper_is_process(int argc, char **argv);
-/* Returns the exit status. */
-int lock_keeper_run(const char *count);
+[[noreturn]] void lock_keeper_run(void);
 
 #endif
