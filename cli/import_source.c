@@ -130,17 +130,17 @@ static int write_pages(struct stream *s, int fd)
     return rv;
 }
 
-static int run_dump(struct stream *s, const char *path, uint32_t page_size,
-                    char *why, size_t size)
+static int run_dump(struct stream *s, const struct import_source *source,
+                    const char *path, char *why, size_t size)
 {
-    struct sql_dump *d = sql_dump_begin(path, page_size);
+    struct sql_dump *d = sql_dump_begin(path, source->page_size);
 
     if (d == NULL) {
         return cannot_read(why, size);
     }
     while (sql_dump_feed(d, s->block, s->len) && next_block(s)) {
     }
-    return sql_dump_end(d, why, size);
+    return sql_dump_end(d, source->omitted, why, size);
 }
 
 static int refuse_format(const struct stream *s, char *why, size_t size)
@@ -235,8 +235,8 @@ static int refuse_without_log(const char *log, char *why, size_t size)
     return ERR_MISMATCH;
 }
 
-static int convert(struct stream *s, const char *path, uint32_t page_size,
-                   char *why, size_t size)
+static int convert(struct stream *s, const struct import_source *source,
+                   const char *path, char *why, size_t size)
 {
     bool is_database = next_block(s) && db_header_has_magic(s->block);
     char log[PATH_MAX];
@@ -260,12 +260,12 @@ static int convert(struct stream *s, const char *path, uint32_t page_size,
     if (rv != 0) {
         return cannot_copy(path, err_str(rv), why, size);
     }
-    return is_database ? 0 : run_dump(s, path, page_size, why, size);
+    return is_database ? 0 : run_dump(s, source, path, why, size);
 }
 
 /* An error of the stream explains any failure that followed it. */
-static int read_stream(int fd, const char *path, uint32_t page_size, char *why,
-                       size_t size)
+static int read_stream(int fd, const struct import_source *source,
+                       const char *path, char *why, size_t size)
 {
     struct stream s = {.fd = fd};
     int rv;
@@ -274,7 +274,7 @@ static int read_stream(int fd, const char *path, uint32_t page_size, char *why,
         return cannot_read(why, size);
     }
     s.gzip = has_input(&s) && memcmp(s.raw, GZIP_MAGIC, 2) == 0;
-    rv = convert(&s, path, page_size, why, size);
+    rv = convert(&s, source, path, why, size);
     if (s.error == ERR_CORRUPT) {
         rv = explain(ERR_CORRUPT, "cannot be decompressed: ",
                      s.z.msg != NULL ? s.z.msg : "it ends early", why, size);
@@ -328,7 +328,7 @@ int import_source_read(const struct import_source *s, const char *path,
         problem = copy_database(&copy);
         rv = problem == NULL ? 0 : cannot_copy(path, problem, why, size);
     } else {
-        rv = read_stream(copy.fd, path, s->page_size, why, size);
+        rv = read_stream(copy.fd, s, path, why, size);
     }
     close(copy.fd);
     return rv;

@@ -24,6 +24,8 @@ struct import_source {
     uint32_t page_size;        /* The target has this page size; 0 if none. */
     struct progress *progress; /* It may be NULL. */
     bool is_named;             /* `file` is opened by cli/named_file.h. */
+    /* For a dump, this receives the mask of sql_dump_end(). It may be NULL. */
+    unsigned *omitted;
 };
 
 struct import_content {

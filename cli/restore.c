@@ -10,17 +10,20 @@
 #include "cli/acting.h"
 #include "cli/scratch.h"
 #include "cli/singleton_pause.h"
+#include "cli/sql_dump.h"
 #include "hosting/mirror/options.h"
 
 /* ---- the steps ----------------------------------------------------------- */
 
-static bool read_source(struct restore *r, char scratch[PATH_MAX])
+static bool read_source(struct restore *r, char scratch[PATH_MAX],
+                        unsigned *omitted)
 {
     struct progress progress = {.what = "read", .name = r->request.label};
     const struct import_source source = {.file = r->request.file,
                                          .page_size = r->page_size,
                                          .progress = &progress,
-                                         .is_named = true};
+                                         .is_named = true,
+                                         .omitted = omitted};
     char why[PATH_MAX + 256];
     int rv = scratch_create(r->marker, scratch);
 
@@ -45,6 +48,16 @@ static bool validate(struct restore *r)
     progress_note("checking", r->request.label);
     return import_validate(r->file, r->page_size, &r->content, why,
                            sizeof why) == 0 ||
+           restore_fail(r, "%s %s", r->request.label, why);
+}
+
+/* An import replaces only a database without tables. */
+static bool check_dump(struct restore *r, unsigned omitted)
+{
+    char why[512];
+
+    return r->request.importing || r->page_size == 0 ||
+           sql_dump_check_target(omitted, r->db, why, sizeof why) == 0 ||
            restore_fail(r, "%s %s", r->request.label, why);
 }
 
@@ -196,6 +209,7 @@ int restore_run(const struct call *c, const struct restore_request *request)
     struct restore r = {
         .call = c, .request = *request, .file = request->file, .fd = -1};
     char scratch[PATH_MAX] = "";
+    unsigned omitted = 0;
 
     interrupt_deliver(); /* It came too late for the previous database. */
     if (request->label == NULL) {
@@ -203,8 +217,9 @@ int restore_run(const struct call *c, const struct restore_request *request)
             strcmp(r.file, "-") == 0 ? "the standard input" : r.file;
     }
     if (restore_find_target(&r) &&
-        (request->is_scratch || read_source(&r, scratch)) && validate(&r) &&
-        restore_open_target(&r) && confirm(&r)) {
+        (request->is_scratch || read_source(&r, scratch, &omitted)) &&
+        validate(&r) && restore_open_target(&r) && check_dump(&r, omitted) &&
+        confirm(&r)) {
         interrupt_defer(true);
         replace(&r);
     }

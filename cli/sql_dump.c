@@ -6,7 +6,12 @@
  * A dump is not trusted. An authorizer refuses ATTACH, VACUUM and functions
  * that load code, and ignores pragmas that do not affect the content. A dump
  * also fails if it contains ROLLBACK, ends inside a statement or a transaction,
- * or creates no table. */
+ * or creates no table.
+ *
+ * Without BEGIN, each statement is a transaction. Grouping them would change
+ * what pragmas and deferred constraints do, so each commit is made cheap
+ * instead: it takes no file lock, and its journal is in memory. The journal has
+ * only the existing pages that one transaction changes. */
 #include "cli/sql_dump.h"
 
 #include <ctype.h>
@@ -26,6 +31,10 @@
 #define UNISTR_SINCE 3050000
 #define STATEMENT_BYTES_MAX 1000000000u /* This is SQLite's own limit. */
 
+/* Applications store these values in the header, and .dump omits them. */
+static const char *const header_pragmas[] = {"user_version", "application_id"};
+#define HEADER_PRAGMAS (sizeof header_pragmas / sizeof *header_pragmas)
+
 struct sql_dump {
     sqlite3 *db;
     /* This text has not run yet. It starts with a semicolon, so that comments
@@ -34,6 +43,7 @@ struct sql_dump {
     size_t scanned;     /* scan_line() has seen this much of `pending`. */
     const char *closer; /* It ends the open quote or comment, or is NULL. */
     unsigned long line;
+    unsigned omitted;   /* Bit i: the dump has not set header_pragmas[i]. */
     const char *denied; /* It says why the authorizer refused a statement. */
     char error[400];    /* It is empty until the first failure. */
 };
@@ -81,6 +91,11 @@ static int authorize(void *arg, int action, const char *first,
     (void)schema;
     (void)trigger;
     if (action == SQLITE_PRAGMA) {
+        for (unsigned i = 0; second != NULL && i < HEADER_PRAGMAS; i++) {
+            if (strcasecmp(first, header_pragmas[i]) == 0) {
+                d->omitted &= ~(1u << i);
+            }
+        }
         return affects_content(first) ? SQLITE_OK : SQLITE_IGNORE;
     }
     if (action == SQLITE_ATTACH) { /* VACUUM attaches its target too. */
@@ -162,12 +177,13 @@ static void unistr(sqlite3_context *context, int count, sqlite3_value **values)
 struct sql_dump *sql_dump_begin(const char *path, uint32_t page_size)
 {
     struct sql_dump *d = calloc(1, sizeof *d);
-    char sql[96];
+    char sql[128];
 
     if (d == NULL) {
         return NULL;
     }
     d->line = 1;
+    d->omitted = (1u << HEADER_PRAGMAS) - 1;
     buf_init(&d->pending, STATEMENT_BYTES_MAX);
     (void)buf_append(&d->pending, ";", 1);
     if (sqlite3_open_v2(path, &d->db, SQLITE_OPEN_READWRITE, "unix") !=
@@ -175,7 +191,9 @@ struct sql_dump *sql_dump_begin(const char *path, uint32_t page_size)
         fail(d, sqlite3_errmsg(d->db));
         return d;
     }
-    snprintf(sql, sizeof sql, "PRAGMA page_size=%u; PRAGMA synchronous=OFF",
+    snprintf(sql, sizeof sql,
+             "PRAGMA page_size=%u; PRAGMA synchronous=OFF; "
+             "PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=MEMORY",
              page_size);
     run(d, sql);
     sqlite3_db_config(d->db, SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, 0, NULL);
@@ -280,7 +298,7 @@ bool sql_dump_feed(struct sql_dump *d, const char *bytes, size_t len)
     return d->error[0] == '\0';
 }
 
-int sql_dump_end(struct sql_dump *d, char *why, size_t size)
+int sql_dump_end(struct sql_dump *d, unsigned *omitted, char *why, size_t size)
 {
     int rv = 0;
 
@@ -297,8 +315,64 @@ int sql_dump_end(struct sql_dump *d, char *why, size_t size)
                  d->line, d->error);
         rv = ERR_MISMATCH;
     }
+    if (rv == 0 && omitted != NULL) {
+        *omitted = d->omitted;
+    }
     sqlite3_close(d->db);
     buf_close(&d->pending);
     free(d);
     return rv;
+}
+
+/* Returns an SQLite result code. */
+static int read_pragma(sqlite3 *db, const char *name, int *value)
+{
+    sqlite3_stmt *s = NULL;
+    char sql[32];
+    int rv;
+
+    snprintf(sql, sizeof sql, "PRAGMA %s", name);
+    rv = sqlite3_prepare_v2(db, sql, -1, &s, NULL);
+    if (rv == SQLITE_OK && sqlite3_step(s) == SQLITE_ROW) {
+        *value = sqlite3_column_int(s, 0);
+    }
+    return rv == SQLITE_OK ? sqlite3_finalize(s) : rv;
+}
+
+/* Both 0 and the present value can be wrong: the dump may be from before or
+ * after a migration, which the application would then skip or repeat. */
+int sql_dump_check_target(unsigned omitted, sqlite3 *target, char *why,
+                          size_t size)
+{
+    char pragmas[96] = "";
+    int rv = SQLITE_OK;
+
+    for (unsigned i = 0; rv == SQLITE_OK && i < HEADER_PRAGMAS; i++) {
+        size_t len = strlen(pragmas);
+        int value = 0;
+
+        if ((omitted & (1u << i)) != 0) {
+            rv = read_pragma(target, header_pragmas[i], &value);
+        }
+        if (value != 0) {
+            snprintf(pragmas + len, sizeof pragmas - len, "%sPRAGMA %s=%d;",
+                     len > 0 ? " " : "", header_pragmas[i], value);
+        }
+    }
+    if (pragmas[0] != '\0') {
+        snprintf(
+            why, size,
+            "is an SQL dump that omits settings of the database, which "
+            "would become 0. Append `%s` to the dump, with other values if "
+            "they have changed since it was made",
+            pragmas);
+        return ERR_MISMATCH;
+    }
+    /* A restore must be able to replace a file with a corrupt header. */
+    if (rv == SQLITE_OK || rv == SQLITE_CORRUPT || rv == SQLITE_NOTADB) {
+        return 0;
+    }
+    snprintf(why, size, "cannot be compared with the database: %s. Try again",
+             sqlite3_errstr(rv));
+    return ERR_IO;
 }

@@ -2,6 +2,7 @@
 #ifndef CLI_SQL_DUMP_H
 #define CLI_SQL_DUMP_H
 
+#include <sqlite3.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -20,7 +21,13 @@ struct sql_dump *sql_dump_begin(const char *path, uint32_t page_size);
 bool sql_dump_feed(struct sql_dump *d, const char *bytes, size_t len);
 
 /* Frees `d`. Returns 0, or ERR_MISMATCH with a text in `why` that completes the
- * sentence "FILE ...". */
-int sql_dump_end(struct sql_dump *d, char *why, size_t size);
+ * sentence "FILE ...". `omitted` may be NULL, and receives a mask of the header
+ * values that the dump has not set: user_version and application_id. */
+int sql_dump_end(struct sql_dump *d, unsigned *omitted, char *why, size_t size);
+
+/* Returns 0 if the dump may replace `target`, ERR_MISMATCH if that would reset
+ * an omitted value, or ERR_IO if `target` cannot be read. `why` is as above. */
+int sql_dump_check_target(unsigned omitted, sqlite3 *target, char *why,
+                          size_t size);
 
 #endif

@@ -17,7 +17,9 @@
 #include "base/probe.h"
 #include "base/sidecar.h"
 #include "cli/acting.h"
+#include "cli/check_file.h"
 #include "cli/import_source.h"
+#include "cli/sql_dump.h"
 #include "node/copy/member_record.h"
 #include "node/import/pending.h"
 
@@ -92,12 +94,33 @@ static int choose(struct source *s)
 
 /* ---- validating FILE ----------------------------------------------------- */
 
+/* The file of the stopped node may be missing or unreadable, which must not
+ * prevent its replacement. Reading its WAL could change the files. */
+static bool resets_settings(const struct source *s, unsigned omitted, char *why,
+                            size_t size)
+{
+    char draft[IMPORT_PATH_BYTES];
+    sqlite3 *db = NULL;
+    bool resets = omitted != 0 &&
+                  open_immutable(s->member.path, &db) == SQLITE_OK &&
+                  sql_dump_check_target(omitted, db, why, size) == ERR_MISMATCH;
+
+    sqlite3_close(db);
+    if (resets) {
+        unlink(import_path(s->given->raft_path, s->name, IMPORT_DRAFT, draft));
+    }
+    return resets;
+}
+
 static int look_at_file(struct source *s)
 {
+    unsigned omitted = 0;
     const struct import_source source = {.file = s->given->file,
                                          .is_named = true,
+                                         .omitted = &omitted,
                                          .page_size = s->member.page_size};
     char wal[PATH_MAX + 8], why[TEXT_MAX] = "it ";
+    size_t len = strlen(why);
     struct stat st;
 
     if (strcmp(source.file, "-") == 0 && !s->given->yes) {
@@ -110,7 +133,8 @@ static int look_at_file(struct source *s)
     }
     acting_resume();
     return import_draft(s->given->raft_path, s->name, &source, &s->import,
-                        why + strlen(why), sizeof why - strlen(why)) == 0
+                        why + len, sizeof why - len) == 0 &&
+                   !resets_settings(s, omitted, why + len, sizeof why - len)
                ? 0
                : fail(source.file, why);
 }

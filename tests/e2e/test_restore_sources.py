@@ -3,6 +3,7 @@
 import gzip
 import lzma
 import os
+import resource
 import sqlite3
 import subprocess
 import unittest
@@ -132,12 +133,56 @@ class Sources(RestoreCase):
         self.assertEqual(self.pipe(dump % rb"\u000")[0], 1)
         self.assertEqual(self.session.value(VALUES), "a\nb\\u000a")
 
-    def test_settings_that_a_dump_resets_are_reported(self):
-        settings = b"PRAGMA auto_vacuum=2; PRAGMA user_version=7; PRAGMA application_id=-9;"
+    def test_a_dump_resets_only_the_settings_that_it_names(self):
+        settings = b"PRAGMA auto_vacuum=2; PRAGMA user_version=7; PRAGMA application_id=-1;"
         for _ in range(2):
             self.assertEqual(self.pipe(settings + b"CREATE TABLE t(a);"), (0, ""))
-        self.assertRegex(self.pipe(b"CREATE TABLE t(a);")[1],
-                         "user_version.* 7,.*\n.*application_id.* -9,.*\n.*auto_vacuum.* 2,")
+        dump = b"CREATE TABLE u(a); PRAGMA user_version;"
+        for more, advice in (
+                (b"", "`PRAGMA user_version=7; PRAGMA application_id=-1;`"),
+                (b"PRAGMA USER_VERSION=6;", "`PRAGMA application_id=-1;`")):
+            status, output = self.pipe(dump + more)
+            self.assertRegex(output, f"{advice}.*nothing was changed")
+            self.assertEqual((status, self.session.value("PRAGMA user_version")), (1, 7))
+        status, output = self.pipe(dump + b"PRAGMA user_version=0; PRAGMA application_id=0;")
+        self.assertRegex(output, "user_version.* 7,.*\n.*application_id.* -1,.*\n.*auto_vacuum.* 2,")
+        self.assertEqual((status, self.session.value("PRAGMA user_version")), (0, 0))
+
+    def test_a_recovery_from_a_dump_does_not_reset_the_user_version(self):
+        self.writes(self.session, "PRAGMA user_version=7")
+        self.one.close_sessions()
+        self.node.stop()
+        dump = self.files / "dump.sql"
+        recover = marmot.MARMOT, "recover", "-yes", "-from", dump, "-raft-path", self.node.raft
+        dump.write_text("CREATE TABLE t(a);")
+        done = marmot.run(recover)
+        self.assertRegex(done.stdout, "PRAGMA user_version=7;.*nothing was changed")
+        self.assertEqual((done.returncode, list(self.node.raft.glob("main.order*"))), (1, []))
+        dump.write_text("CREATE TABLE t(a); PRAGMA user_version=7;")
+        self.assertEqual(marmot.run(recover).returncode, 0)
+
+    def test_a_dump_without_a_transaction_is_about_as_fast(self):
+        def seconds(dump):
+            before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+            self.assertEqual(self.pipe(dump.encode()), (0, ""))
+            self.assertEqual(self.session.value("SELECT count(*) FROM t"), 20000)
+            return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
+
+        rows = "CREATE TABLE t(a);\n" + "INSERT INTO t VALUES('some text');\n" * 20000
+        self.assertLess(seconds(rows), 8 * max(seconds(f"BEGIN;\n{rows}COMMIT;"), 0.1))
+
+    def test_the_transactions_and_pragmas_of_a_dump_keep_their_meaning(self):
+        dump = b"""PRAGMA auto_vacuum=1; PRAGMA encoding='UTF-16le';
+            CREATE TABLE p(k PRIMARY KEY); CREATE TABLE t(a REFERENCES p ON DELETE CASCADE);
+            INSERT INTO p VALUES('gone'); INSERT INTO t VALUES('gone'), ('orphan');
+            PRAGMA foreign_keys=ON; DELETE FROM p; PRAGMA foreign_keys=OFF;
+            SAVEPOINT s; DELETE FROM t; ROLLBACK TO s; RELEASE s;
+            BEGIN; INSERT INTO t VALUES('last'); COMMIT;\n"""
+        self.assertEqual(self.pipe(dump)[0], 0)
+        session = self.one.session(1)
+        self.assertEqual(session.sql(VALUES), [["orphan"], ["last"]])
+        self.assertEqual(session.value("PRAGMA auto_vacuum"), 1)
+        self.assertEqual(session.value("PRAGMA encoding"), "UTF-16le")
 
     def test_a_backup_with_the_name_of_a_compressed_file_warns(self):
         self.assertIn("is not compressed",
