@@ -214,6 +214,14 @@ const struct command commands[] = {
      .example = "/srv/shop/shop.db s3://backups/prod -at '10 minutes ago'",
      .run = restore_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
      .databases = DATABASE_FIRST_OF_TWO},
+    {"create-archive", "URL", "prepare an empty archive for a first deployment",
+     "URL is a directory or s3://BUCKET/PREFIX. A node with -exec or "
+     "-archive-restore that has no data refuses any other empty location. Run "
+     "the command once, as the node's user, and never in a start script, where "
+     "it would hide a missing mount. It does not change an existing archive, "
+     "and needs no node.",
+     .example = "s3://bucket/shop", .run = create_archive_command, .least = 1,
+     .most = 1},
     {"history", "URL [DB]", "list what an archive can restore",
      "Shows the oldest and the newest state of each database. Between them, "
      "the archive has one state for each -archive-every interval. It needs no "

@@ -153,7 +153,7 @@ const struct command_flag command_flags[] = {
      .commands = "init"},
     {{"archive-keys", "FILE", "the environment, then the configuration",
       "a file that sets AWS_ACCESS_KEY_ID and the other S3 variables", ""},
-     .commands = "init restore history verify",
+     .commands = "init restore create-archive history verify",
      .tolerated = true},
     {{"port", "N", "8001",
       "the first of the three ports for {port}; 0 is any free port", ""},

@@ -1,4 +1,4 @@
-/* The commands that read an archive (ARCHIVE.md). This is the only header
+/* The commands for an archive (ARCHIVE.md). This is the only header
  * of the directory that other code may include. A function that returns int
  * returns an exit status. */
 #ifndef CLI_ARCHIVE_ARCHIVE_H
@@ -6,6 +6,7 @@
 
 #include "cli/internal.h"
 
+int create_archive_command(const struct call *c);
 int history_command(const struct call *c);
 
 /* Returns true if the arguments of `marmot restore` name an archive. */

@@ -1,5 +1,6 @@
-/* The commands that read an archive:
+/* The commands for an archive:
  *
+ *   create.c           marmot create-archive
  *   source.c           opens an archive; asks the node to archive
  *   find.c             finds the files for a restore in the index
  *   released_select.c  does that for the histories of 0.9.0 and earlier

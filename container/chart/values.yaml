@@ -159,6 +159,7 @@ ingress:
 
 archive:
   # s3://BUCKET/PREFIX. A cluster with empty volumes restores its databases from here.
+  # A new release waits until `marmot create-archive URL` has run once.
   url: ""
   # A Secret with AWS_ACCESS_KEY_ID and the other S3 variables as its keys.
   existingSecret: ""

@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "archive/document.h"
+#include "archive/root.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/log.h"
@@ -239,6 +240,23 @@ static bool ends_wait(int *rv)
     return true;
 }
 
+/* An empty container writes nothing to a location that is not an archive: a
+ * lease there would not count once the mount has appeared. The survey reports
+ * other backups, or restores them if they are an archive without an index. */
+static void wait_for_archive(void)
+{
+    for (unsigned waits = 0;; usleep(POLL_US)) {
+        int rv = archive_root_check(lease.storage);
+
+        if (rv == 0 || rv == ERR_MISMATCH) {
+            return;
+        }
+        if (waits++ % LOG_EVERY_POLLS == 0) {
+            log_wait(rv);
+        }
+    }
+}
+
 /* Without conditional writes, several containers can take a free lease, and the
  * next poll shows which of them wrote last. Returns 0 or a logged error. */
 static int wait_for_lease(const struct archive_options *o, bool has_data)
@@ -421,6 +439,7 @@ int archiver_acquire_lease(const struct options *o)
 {
     const struct archive_options *a = &o->archive;
     char why[STORAGE_WHY_BYTES], store[PATH_MAX + 16];
+    bool has_data;
     int error;
 
     /* archiver_start() reports an invalid URL. */
@@ -441,8 +460,12 @@ int archiver_acquire_lease(const struct options *o)
     lease.renew_ms = MIN(MAX(a->every_ms, RENEW_MS_MIN), RENEW_MS_MAX);
     snprintf(store, sizeof store, "%s/store.db", o->raft_path);
     lease.is_required = a->requires_lease;
-    if (lease.is_required || probe_path(store) != 0) {
-        error = wait_for_lease(a, probe_path(store) == 0);
+    has_data = probe_path(store) == 0;
+    if (!has_data) {
+        wait_for_archive();
+    }
+    if (lease.is_required || !has_data) {
+        error = wait_for_lease(a, has_data);
         if (error != 0) {
             storage_close(lease.storage);
             return error;

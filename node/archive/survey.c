@@ -10,23 +10,18 @@
  *   -archive-restore=ID names none, the archive is ambiguous, and a recovery
  *   fails.
  *
- * The survey also fails in two cases that suggest a mistake: if a directory has
- * lost the index that the bookmark refers to, as after a failed mount, and if a
- * recovery finds no index but other backups under the URL. */
+ * The survey also fails in two cases that suggest a mistake: if a directory
+ * lacks the archive that the bookmark or a peer refers to, as after a failed
+ * mount, and if a recovery finds no archive under the URL (archive/root.h). */
 #include "node/archive/survey.h"
 
-#include <stdio.h>
-
-#include "archive/released/history.h"
+#include "archive/root.h"
 #include "archive/timestamp.h"
 #include "base/err.h"
-#include "base/probe.h"
 
 #define REMEDY                                                               \
     "Restart every node with -archive-restore=ID, where ID is the timeline " \
     "to restore"
-#define DIRECTORIES_EXAMINED_MAX 16u
-#define HAS_BACKUPS 1
 
 static struct index *find(const struct timelines *all, uint64_t timeline)
 {
@@ -91,63 +86,38 @@ static void record_choice(struct index_survey *v, const struct timelines *all,
     }
 }
 
-/* ---- a prefix without databases ------------------------------------------ */
+/* ---- a location without an index ----------------------------------------- */
 
-static int note_backups(void *arg, const struct storage_entry *entry)
+/* A recovery starts without data only from an archive that is known to be new,
+ * and never beside the backups that it was meant for. */
+static int check_new_archive(struct storage *s)
 {
-    static const char *const signs[] = {
-        INDEX_DIRECTORY, "@manifest.json", "ltx",        "0000",
-        "0001",          "0009",           "generations"};
-    bool is_top = *(const char *)arg == '\0';
+    int rv = archive_root_refuse_other_backups(s);
 
-    for (size_t i = is_top ? 2 : 0; i < sizeof signs / sizeof *signs; i++) {
-        if (strcmp(entry->name, signs[i]) == 0) {
-            return HAS_BACKUPS;
-        }
-    }
-    return entry->is_directory && history_id_valid(entry->name) ? HAS_BACKUPS
-                                                                : 0;
+    return rv == 0 ? archive_root_check(s) : rv;
 }
 
-/* A recovery must not start empty beside the backups that it was meant for. */
-static int refuse_other_backups(struct storage *s)
+/* If this node or a peer has used an archive at this path, a directory without
+ * one is probably a mount point that lacks its mount. */
+static int refuse_mount_point(struct storage *s, const struct index_survey *v)
 {
-    char directory[STORAGE_KEY_BYTES] = "";
-    struct buf names = {0};
-    size_t at = 0;
-    int rv = storage_list(s, directory, note_backups, directory);
+    int rv = storage_is_bucket(s) || (!v->was_emptied && v->peer_timeline == 0)
+                 ? 0
+                 : archive_root_check(s);
 
-    rv = rv == 0 ? history_names(s, "", &names) : rv;
-    for (unsigned i = 0;
-         rv == 0 && at < names.len && i < DIRECTORIES_EXAMINED_MAX; i++) {
-        snprintf(directory, sizeof directory, "%s/", (char *)names.data + at);
-        at += strlen(directory);
-        rv = storage_list(s, directory, note_backups, directory);
+    if (rv != ERR_NOT_FOUND && rv != ERR_MISMATCH) {
+        return rv;
     }
-    buf_close(&names);
-    return rv != HAS_BACKUPS
-               ? rv
-               : storage_fail(
-                     s, ERR_MISMATCH,
-                     "%s has no index, but %s/%s has other backups, for "
-                     "example of Litestream or of another cluster. Correct the "
-                     "URL, or use an empty prefix. `marmot restore -o` reads "
-                     "Litestream's files",
-                     s->url, s->url, directory);
-}
-
-static int refuse_mount_point(struct storage *s)
-{
-    char path[STORAGE_URL_BYTES + 16];
-
-    snprintf(path, sizeof path, "%s/" INDEX_DIRECTORY, s->url);
-    return storage_is_bucket(s) || probe_path(path) == 0
-               ? 0
-               : storage_fail(s, ERR_IO,
+    return v->was_emptied
+               ? storage_fail(s, ERR_IO,
                               "%s no longer has this cluster's archive. Check "
-                              "the mount. To begin a new archive there, create "
-                              "the directory %s as the node's user",
-                              s->url, path);
+                              "the mount. To begin a new archive there, run: "
+                              "marmot create-archive %s",
+                              s->url, s->url)
+               : storage_fail(s, ERR_IO,
+                              "%s lacks the archive that other nodes write. "
+                              "Mount the same directory on every host",
+                              s->url);
 }
 
 /* ---- the survey ---------------------------------------------------------- */
@@ -202,7 +172,7 @@ static int arrive(struct storage *s, struct index_survey *v,
 
     v->was_emptied = v->bookmark.timeline != 0 && v->bookmark.url == v->url &&
                      find(all, v->bookmark.timeline) == NULL;
-    rv = v->was_emptied ? refuse_mount_point(s) : 0;
+    rv = refuse_mount_point(s, v);
     if (rv != 0) {
         return rv;
     }
@@ -218,7 +188,7 @@ static int arrive(struct storage *s, struct index_survey *v,
     rv = adopt(s, v);
     return rv == 0 && v->recovers && chosen == NULL && v->head.count == 0 &&
                    uuid_is_none(&v->head.header.released_cluster)
-               ? refuse_other_backups(s)
+               ? check_new_archive(s)
                : rv;
 }
 

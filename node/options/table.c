@@ -296,8 +296,8 @@ const struct node_flag node_flags[] = {
     {{"archive-restore", "", "true with -exec and -archive",
       "restore from the archive any database that the cluster lacks",
       "Give it on all nodes. After a start, new databases wait until the node "
-      "has read the archive. If the archive is ambiguous, -archive-restore=ID "
-      "chooses a timeline."},
+      "has read the archive. A first deployment needs marmot create-archive. "
+      "If the archive is ambiguous, -archive-restore=ID chooses a timeline."},
      .take = options_take_restore,
      FIELD(archive.restore),
      GIVEN(archive.restore_given)},

@@ -182,6 +182,7 @@ class OneContainer(Containers):
             "utf-8",
         )
         podman("build", "-t", "shop", self.directory)
+        podman("run", "--rm", "-varchive:/archive", "shop", "marmot", "create-archive", "/archive")
         rows = set()
         for volume in "first", "second", "third":
             # With this interval, only the stop can archive the last commits.

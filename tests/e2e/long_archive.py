@@ -268,6 +268,7 @@ class Kills(Long):
 
     def test_all_nodes_are_erased_while_writers_wait(self):
         s3 = self.use_s3()
+        self.prepare_archive()
         every = 2
         cluster = self.started(flags=["-archive-every", every, "-archive-restore"])
         app, times = cluster.session(2), []
@@ -389,6 +390,7 @@ class Operations(Long):
 
     def test_a_replica_waits_and_a_new_tenant_leaves_the_nodes_healthy(self):
         s3 = self.use_s3()
+        self.prepare_archive()
         cluster = self.started(1, replicas=1, flags=[*FAST, "-archive-restore"])
         self.erase(cluster)
         s3.stop()

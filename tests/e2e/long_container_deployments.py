@@ -43,6 +43,15 @@ class Deployments(DeploymentCase):
         self.assertEqual(self.restored_all(), dict.fromkeys(files, rows))
         self.assertLessEqual(requests[-1], 1.5 * requests[1])
 
+    def test_a_container_waits_for_the_command_on_an_empty_prefix(self):
+        self.use_s3()
+        self.url += "-new"
+        node = self.launch(self.volume())
+        node.wait_log("exec_waiting.*marmot create-archive s3://")
+        self.prepare_archive()
+        node.wait_log("application runs")
+        self.retire(node)
+
     def test_a_small_commit_after_a_large_redeployment_uploads_little(self):
         def objects():
             found = [p for p in pathlib.Path(self.url).rglob("*") if p.is_file()]

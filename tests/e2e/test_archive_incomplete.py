@@ -12,7 +12,7 @@ from archive import state
 class Incomplete(RecoveryCase):
     def generation(self, values, *flags):
         """Runs a new cluster. Returns its history's directory, and a time per value."""
-        pathlib.Path(self.url).mkdir(exist_ok=True)
+        self.prepare_archive()
         cluster = self.site(1, *flags)
         times = [self.write(cluster[1], value) for value in values]
         history = state(cluster[1], "a.db")[0]["history"]

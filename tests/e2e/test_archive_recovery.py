@@ -239,7 +239,7 @@ class OtherClusters(RecoveryCase):
         cluster_id = self.command_json("history", self.url)[0]["cluster"]
         old.kill()
         disk = pathlib.Path(self.url).rename(self.folder / "disk")
-        os.mkdir(self.url)
+        self.prepare_archive()  # The operator takes the mount point for a new archive.
         first = self.site(1, "-archive-restore")[1]
         self.assert_warns(first, "found no database")
         self.write(first, "x")
@@ -464,7 +464,7 @@ class Trouble(RecoveryCase):
         self.assertEqual(cluster[1].stop(15), 0)
 
     def test_the_warning_of_a_first_deployment_ends(self):
-        os.mkdir(self.url)
+        self.prepare_archive()
         node = self.site(1, "-archive-restore", "-archive-keep", "1s")[1]
         node.wait_log("archive_nothing_restored.*found no database")
         self.assertBecomes(lambda: "found no" in str(pane.status(node)["health"]), False)
@@ -497,7 +497,7 @@ class Trouble(RecoveryCase):
         """A node whose program exits with status 0 on SIGTERM."""
         script = 'trap "exit 0" TERM; echo trap is set; while :; do sleep 0.1; done'
         flags += "-archive-every", "1h", "-exec", f"sh -c '{script}'"
-        pathlib.Path(self.url).mkdir(exist_ok=True)
+        self.prepare_archive()
         node = self.site(1, *flags)[1]
         node.wait_log("trap is set")
         return node

@@ -13,7 +13,7 @@ import pane
 class Takeover(TakeoverCase):
     def setUp(self):
         super().setUp()
-        (self.folder / "archive").mkdir()
+        self.prepare_archive()
 
     def test_the_old_container_archives_its_rows_and_stops(self):
         mount = self.folder / "mount"

@@ -114,7 +114,7 @@ class OneArchive(Case):
     def setUp(self):
         self.old, self.new = (self.cluster(1, start=False)[1] for _ in range(2))
         self.archive = self.old.folder / "archive"
-        self.archive.mkdir()
+        pane.command("create-archive", self.archive)
 
     def start(self, node, every):
         application = shlex.join([marmot.PYTHON, "-c", APPLICATION, node.path()])
@@ -175,10 +175,14 @@ class Exec(Case):
     def test_an_empty_container_gets_every_row_of_a_stopped_one(self):
         cluster = self.cluster(1, start=False, databases=())
         node, data = cluster[1], cluster[1].folder / "databases"
-        (node.folder / "archive").mkdir()
-        (example,) = manual.blocks("console")["CONTAINERS.md#one-container"]
-        example = example.replace("s3://bucket/shop", "/data/archive").replace("\\", "")
-        flags = shlex.split(example.replace(" /data/", f" {node.folder}/"))[1:-1]
+
+        def arguments(example):
+            example = example.replace("s3://bucket/shop", "/data/archive").replace("\\", "")
+            return shlex.split(example.replace(" /data/", f" {node.folder}/"))[1:]
+
+        create, start = manual.blocks("console")["CONTAINERS.md#one-container"]
+        self.assertEqual(pane.command(*arguments(create)).returncode, 0)
+        flags = arguments(start)[:-1]
         application = shlex.join([marmot.PYTHON, "-c", APPLICATION, f"{data}/app.db"])
         command = node.command("-archive-every", "1h", *flags, application)
         for rows in 20, 60:
@@ -207,7 +211,7 @@ class Exec(Case):
     def test_the_node_repeats_its_last_upload(self):
         node = self.node()
         archive, away = node.folder / "archive", node.folder / "away"
-        archive.mkdir()
+        pane.command("create-archive", archive)
         application = shlex.join([marmot.PYTHON, "-c", APPLICATION, node.path()])
         node.start("-archive", archive, "-exec", application).wait_log("rows: 20")
         archive.rename(away)
@@ -226,7 +230,7 @@ class Exec(Case):
     def test_the_node_does_not_leave_its_last_commits_to_a_peer(self):
         cluster = self.cluster(2, start=False)
         archive, copy = cluster.folder / "archive", cluster.folder / "copy.db"
-        archive.mkdir()
+        pane.command("create-archive", archive)
         flags = "-archive", archive, "-archive-every", "1h"
         application = shlex.join([marmot.PYTHON, "-c", APPLICATION, cluster[2].path()])
         cluster[1].start(*flags)

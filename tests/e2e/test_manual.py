@@ -448,7 +448,7 @@ class Complete(unittest.TestCase):
             if name.startswith(self.LONG):
                 continue
             for code in re.findall(r"`([^`]+)`", manual.PARTS.sub("", text)):
-                if command := re.match(r"marmot ([a-z]+)", code):
+                if command := re.match(r"marmot ([a-z][a-z-]*)", code):
                     self.assertIn(command[1], commands, name)
                 if command or re.match(r"(marmot )?-(?!rw-)[a-z]", code):
                     own = code.split(" -- ")[0]

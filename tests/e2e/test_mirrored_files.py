@@ -207,7 +207,7 @@ class Files(FilesCase):
         cluster = self.cluster(1, databases=(), start=False)
         node, data = cluster[1], cluster.folder / "data"
         script, archive = cluster.folder / "app", cluster.folder / "archive"
-        archive.mkdir()
+        pane.command("create-archive", archive)
         script.write_text(
             f"cd {data}; sqlite3 db/app.db 'CREATE TABLE IF NOT EXISTS t(a)'\n"
             "echo run | tee -a db/state >>uploads/x"

@@ -30,6 +30,8 @@ class Recovery(Deployment):
             "AWS_SECRET_ACCESS_KEY=secret-key\nAWS_REGION=us-east-1\nAWS_EC2_METADATA_DISABLED=true\n",
         )
         self.sh("kubectl create secret generic archive-keys --from-env-file=keys")
+        program = ROOT / "build/portable/amd64/bin/marmot"
+        self.sh(f"{program} create-archive -archive-keys keys s3://bucket/shop")
 
     def test_one_volume(self):
         self.install_django()

@@ -75,6 +75,10 @@ class ArchiveCase(Case):
         self.assertEqual(done.returncode, status, done.stdout)
         return done.stdout
 
+    def prepare_archive(self):
+        """A node that restores from the archive needs this at its first deployment."""
+        return self.command("create-archive", self.url)
+
     def command_json(self, *words, **options):
         lines = self.command(*words, "-json", **options).splitlines()
         return json.loads("".join(x for x in lines if not x.startswith("marmot: ")))

@@ -28,7 +28,12 @@ def tenants(count):
 class DeploymentCase(SiteCase):
     def setUp(self):
         super().setUp()
-        (self.folder / "archive").mkdir()
+        self.prepare_archive()
+
+    def use_s3(self, server=None, **options):
+        s3 = super().use_s3(server, **options)
+        self.prepare_archive()
+        return s3
 
     def volume(self):
         """Returns a node with empty directories that has not started."""

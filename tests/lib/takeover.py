@@ -40,6 +40,7 @@ class TakeoverCase(ArchiveCase):
 
     def check_takeover(self, url, env, set_reachable):
         """Only the old container uses `url` and `env`."""
+        self.prepare_archive()
         old = self.container("old", url, env, "-stop-delay=60s", "-archive-lease=optional")
         self.assertTrue(eventually(lambda: state(old)[0]["txid"]))
         set_reachable(False)
