@@ -42,9 +42,8 @@ static const struct rule {
      ONE_VALUE},
     {PATTERN,
      {"*[!\\\\[][,;|]*", "[*]*[!\\\\] [*].*", "* //*"},
-     LIST
-     "Repeat the setting for each pattern. To match such a character, write * "
-     "in its place"},
+     LIST "Repeat the setting for each pattern. In a pattern for files, write "
+          "\\, for a comma"},
 };
 
 static const char *advice_for(const char *text, unsigned subject)

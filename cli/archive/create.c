@@ -7,6 +7,7 @@
 #include "archive/root.h"
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/typos.h"
 #include "cli/acting.h"
 #include "cli/archive/internal.h"
 
@@ -53,7 +54,9 @@ static int create(struct storage *s)
 int create_archive_command(const struct call *c)
 {
     struct storage *s = NULL;
-    int status = archive_open(c, c->argv[0], &s);
+    const char *advice = typo_in(c->argv[0], VALUE_URL);
+    int status = advice != NULL ? cli_fail("%s: %s", c->argv[0], advice)
+                                : archive_open(c, c->argv[0], &s);
 
     if (status == 0 && !storage_is_bucket(s)) {
         status = prepare_directory(s->url);

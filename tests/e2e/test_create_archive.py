@@ -36,6 +36,7 @@ class Command(RecoveryCase):
             (self.folder / "parent", "has other backups"),
             (self.folder / "unmounted/shop", "Check the mount"),
             (self.folder / "file", "is a file"),
+            (self.folder / "shop;", "remove the final"),
             ("s3:bucket", "write s3://BUCKET/PREFIX"),
         ):
             self.assertIn(message, self.command("create-archive", url, status=1))
