@@ -1,5 +1,7 @@
 #include "pane/health.h"
 
+#include <string.h>
+
 #include "pane/answer.h"
 #include "pane/application.h"
 #include "pane/conditions.h"
@@ -105,6 +107,43 @@ json_t *health_document(const struct pane_source *s,
         "why", why_of(found), "refusal", refusal_of(s, status), "verdict",
         grade_name(conditions_verdict(found, NULL, 0)), "conditions", all,
         "warnings", warnings, "notices", notices);
+}
+
+static void replace_messages(json_t *health)
+{
+    json_t *warnings = json_object_get(health, "warnings");
+    json_t *notices = json_object_get(health, "notices"), *one;
+    size_t i;
+
+    if (json_is_string(json_object_get(health, "why"))) {
+        json_object_set_new(health, "why", json_string(HEALTH_PRIVATE_REASON));
+    }
+    json_array_clear(warnings);
+    json_array_clear(notices);
+    json_array_foreach(json_object_get(health, "conditions"), i, one)
+    {
+        const char *severity =
+            json_string_value(json_object_get(one, "severity"));
+        json_t *cause = json_object_get(one, "cause");
+
+        json_object_set(one, "text", cause);
+        json_object_set_new(one, "messages", json_pack("[O]", cause));
+        if (strcmp(severity, severity_name(SEVERITY_NOTICE)) == 0) {
+            json_array_append(notices, cause);
+        } else if (strcmp(severity, severity_name(SEVERITY_UNHEALTHY)) != 0) {
+            json_array_append(warnings, cause);
+        }
+    }
+}
+
+enum MHD_Result health_answer(const struct pane_options *o,
+                              struct MHD_Connection *c, unsigned status,
+                              json_t *health)
+{
+    if (o->monitor) {
+        replace_messages(health);
+    }
+    return answer_json(c, status, health);
 }
 
 void health_metrics(const struct pane_source *s, const struct conditions *found,

@@ -85,7 +85,7 @@ enum MHD_Result health_age_serve(struct pane *p, struct MHD_Connection *c,
                             "/health?age=MS: MS is a number of milliseconds");
     }
     if (age == NULL || !replicates(status, health)) {
-        return answer_json(c, status, health);
+        return health_answer(&p->options, c, status, health);
     }
     if (*state == NULL) {
         *state = begin(p, c, strtoull(age, NULL, 10) * 1000u);
@@ -106,7 +106,7 @@ enum MHD_Result health_age_serve(struct pane *p, struct MHD_Connection *c,
                             json_string(health_word(PANE_LAGGING)));
         json_object_set_new(health, "why", answer_string((*state)->why));
     }
-    return answer_json(c, status, health);
+    return health_answer(&p->options, c, status, health);
 }
 
 static void on_closed(uv_handle_t *timer)

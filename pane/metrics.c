@@ -172,9 +172,9 @@ static void put_histogram(struct buf *out, const char *name, const char *help,
         (double)h->sum_us / 1e6, name, count);
 }
 
-static void metrics_write(const struct pane_source *s, uint32_t databases_max,
-                          struct buf *out)
+static void metrics_write(const struct pane_options *o, struct buf *out)
 {
+    const struct pane_source *s = o->source;
     struct pane_counters counters = {.commits.sum_us = 0};
     struct rows *rows = calloc(1, sizeof *rows);
     struct pane_node n = {.id = 0};
@@ -199,17 +199,17 @@ static void metrics_write(const struct pane_source *s, uint32_t databases_max,
     archive_metrics(s, out);
     singleton_metrics(s, out);
     application_metrics(s, out);
-    metrics_put_databases(s, databases_max, n.single_copies, out);
+    metrics_put_databases(o, n.single_copies, out);
     free(rows);
 }
 
-enum MHD_Result metrics_answer(const struct pane_source *s,
-                               uint32_t databases_max, struct MHD_Connection *c)
+enum MHD_Result metrics_answer(const struct pane_options *o,
+                               struct MHD_Connection *c)
 {
     struct buf out;
 
     buf_init(&out, TEXT_BYTES_MAX);
-    metrics_write(s, databases_max, &out);
+    metrics_write(o, &out);
     return answer_text(c, MHD_HTTP_OK,
                        "text/plain; version=0.0.4; charset=utf-8", &out);
 }

@@ -6,10 +6,9 @@
 
 #include "pane/pane.h"
 
-/* At most `databases_max` databases get series of their own, those with a
- * problem first. */
-enum MHD_Result metrics_answer(const struct pane_source *s,
-                               uint32_t databases_max,
+/* At most o->database_metrics databases get series of their own, those with a
+ * problem first. -bind-monitor gets no label that can name a file. */
+enum MHD_Result metrics_answer(const struct pane_options *o,
                                struct MHD_Connection *c);
 
 #endif

@@ -16,6 +16,7 @@
 
 #include "base/output.h"
 #include "base/utf8.h"
+#include "pane/health.h"
 #include "pane/metrics_text.h"
 #include "pane/summary.h"
 
@@ -83,6 +84,7 @@ struct rows {
     struct database_row *databases;
     unsigned n_databases, cap_databases;
     struct summary summary;
+    bool is_public; /* The labels are for -bind-monitor. */
 };
 
 static void keep_database(void *arg, const struct pane_database *d)
@@ -102,7 +104,8 @@ static void keep_database(void *arg, const struct pane_database *d)
     row = &r->databases[r->n_databases++];
     row->d = *d;
     snprintf(row->name, sizeof row->name, "%s", d->name);
-    snprintf(row->why, sizeof row->why, "%s", d->health_why);
+    snprintf(row->why, sizeof row->why, "%s",
+             r->is_public ? health_word(d->health) : d->health_why);
 }
 
 /* Each frame has a header of 24 bytes, the WAL one of 32. */
@@ -277,28 +280,35 @@ struct sink_line {
     struct buf *out;
     bool problems; /* This pass lists receivers with a problem, or the rest. */
     uint64_t room;
+    bool is_public; /* The command of an exec: receiver is omitted. */
 };
 
 static void put_sink(void *arg, const struct pane_sink *k)
 {
     struct sink_line *l = arg;
-    char url[2 * PANE_SINK_TEXT];
+    char url[2 * PANE_SINK_TEXT], *command;
 
     if (l->room == 0 || sink_has_problem(k) != l->problems) {
         return;
     }
     l->room--;
     escape(k->url, url, sizeof url);
+    command = strstr(url, "exec:");
+    if (l->is_public && command != NULL) {
+        command[strlen("exec:")] = '\0';
+    }
     put(l->out, "%s{db=\"%s\",id=\"%016" PRIx64 "\",url=\"%s\"} %.15g\n",
         l->column->name, k->db, k->id, url, l->column->of(k));
 }
 
-static void put_sinks(const struct pane_source *s, uint32_t room,
+static void put_sinks(const struct pane_options *o, uint32_t room,
                       struct buf *out)
 {
+    const struct pane_source *s = o->source;
+
     for (size_t i = 0; i < sizeof sink_columns / sizeof *sink_columns; i++) {
         const struct sink_column *c = &sink_columns[i];
-        struct sink_line line = {c, out, true, room};
+        struct sink_line line = {c, out, true, room, o->monitor};
         head(out, c->name, c->type, c->help);
         s->sinks(s->of, "", room, put_sink, &line);
         line.problems = false;
@@ -306,16 +316,18 @@ static void put_sinks(const struct pane_source *s, uint32_t room,
     }
 }
 
-void metrics_put_databases(const struct pane_source *s, uint32_t databases_max,
-                           unsigned single_copies, struct buf *out)
+void metrics_put_databases(const struct pane_options *o, unsigned single_copies,
+                           struct buf *out)
 {
-    struct rows rows = {.databases = NULL};
+    const struct pane_source *s = o->source;
+    uint32_t databases_max = o->database_metrics;
+    struct rows rows = {.is_public = o->monitor};
 
     (void)s->overview(s->of, "", databases_max, &rows.summary, keep_database,
                       &rows);
     put_totals(&rows.summary, single_copies, out);
     put_databases(&rows, out);
-    put_sinks(s,
+    put_sinks(o,
               rows.summary.total <= databases_max ? UINT32_MAX : databases_max,
               out);
     free(rows.databases);

@@ -57,9 +57,9 @@ static inline uint64_t value(const void *row, const struct column *c)
     }
 }
 
-/* Writes the totals, and the series of at most `databases_max` databases and
- * their receivers (metrics_databases.c). */
-void metrics_put_databases(const struct pane_source *s, uint32_t databases_max,
-                           unsigned single_copies, struct buf *out);
+/* Writes the totals, and the series of at most o->database_metrics databases
+ * and their receivers (metrics_databases.c). */
+void metrics_put_databases(const struct pane_options *o, unsigned single_copies,
+                           struct buf *out);
 
 #endif

@@ -187,7 +187,7 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
     struct pane_waiting waiting;
 
     if (r->kind != ROUTE_ACCESS && s->waiting(s->of, &waiting)) {
-        return waiting_serve(c, r, &waiting);
+        return waiting_serve(&p->options, c, r, &waiting);
     }
     switch (r->kind) {
     case ROUTE_PAGE:
@@ -200,7 +200,7 @@ static enum MHD_Result serve(struct pane *p, struct MHD_Connection *c,
     case ROUTE_EVENTS:
         return serve_status(p, c, r->kind == ROUTE_EVENTS);
     case ROUTE_METRICS:
-        return metrics_answer(s, p->options.database_metrics, c);
+        return metrics_answer(&p->options, c);
     case ROUTE_ACCESS:
         return answer_json(c, MHD_HTTP_OK, json_object());
     case ROUTE_BACKUP:

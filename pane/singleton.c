@@ -5,6 +5,7 @@
 #include "base/flags.h"
 #include "pane/answer.h"
 #include "pane/application.h"
+#include "pane/health.h"
 #include "pane/metrics_text.h"
 #include "pane/server_internal.h"
 
@@ -140,6 +141,9 @@ enum MHD_Result singleton_answer_health(const struct pane_options *o,
             c, MHD_HTTP_NOT_FOUND,
             "this node has no such database or application. See "
             "marmot status");
+    }
+    for (unsigned i = 0; o->monitor && i < role.n_unfit; i++) {
+        role.unfit[i].why = HEALTH_PRIVATE_REASON;
     }
     return answer_json(
         c, role.active_here ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,

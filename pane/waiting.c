@@ -74,7 +74,8 @@ static enum MHD_Result send_page(struct MHD_Connection *c, const char *text)
     return answer_response(c, MHD_HTTP_OK, r);
 }
 
-enum MHD_Result waiting_serve(struct MHD_Connection *c, const struct route *r,
+enum MHD_Result waiting_serve(const struct pane_options *o,
+                              struct MHD_Connection *c, const struct route *r,
                               const struct pane_waiting *w)
 {
     char text[sizeof w->why + 64];
@@ -85,7 +86,7 @@ enum MHD_Result waiting_serve(struct MHD_Connection *c, const struct route *r,
     case ROUTE_PAGE:
         return send_page(c, text);
     case ROUTE_HEALTH:
-        return answer_json(c, MHD_HTTP_SERVICE_UNAVAILABLE, health_of(w));
+        return health_answer(o, c, MHD_HTTP_SERVICE_UNAVAILABLE, health_of(w));
     case ROUTE_INFO:
         return answer_json(c, MHD_HTTP_OK, node_of(w));
     case ROUTE_STATUS:

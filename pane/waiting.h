@@ -7,7 +7,8 @@
 #include "pane/pane.h"
 #include "pane/route.h"
 
-enum MHD_Result waiting_serve(struct MHD_Connection *c, const struct route *r,
+enum MHD_Result waiting_serve(const struct pane_options *o,
+                              struct MHD_Connection *c, const struct route *r,
                               const struct pane_waiting *w);
 
 #endif

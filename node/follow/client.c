@@ -181,9 +181,15 @@ static void disconnect(struct client *c)
 static void fail_file(struct client *c, int rv)
 {
     char why[FOLLOWER_PROBLEM_BYTES];
+    const char *path;
 
     follower_file_explain(&c->file, rv, why, sizeof why);
     set_problem(c, OF_FILE, why);
+    /* /health needs no key, so it omits the path. */
+    path = strstr(why, c->file.path);
+    snprintf(c->report.problem, sizeof c->report.problem,
+             "cannot update the copy%s",
+             path != NULL ? path + strlen(c->file.path) : "");
     disconnect(c);
     if (rv != ERR_FULL) {
         follower_reset(&c->follower);

@@ -324,7 +324,8 @@ const struct node_flag node_flags[] = {
     {{"bind-monitor", "HOST:PORT", "none",
       "serve only /health and /metrics here, without a key",
       "Use it for load balancers and Prometheus on other hosts. It speaks "
-      "plain HTTP, and shows the names and paths of databases."},
+      "plain HTTP, and shows the names of databases and conditions, but no "
+      "paths."},
      ADDRESS_OR_NONE(monitor, "6011"),
      .of_host = true},
     {{"bind-follow", "HOST:PORT", "none", "serve followers here",

@@ -247,6 +247,7 @@ class Files(MistakeCase):
             disk.fill()
             cluster.session(1).sql(fill_blobs(megabytes))
             self.assertBecomes(lambda: "disk is full" in str(follower.health("?age=0")), True)
+            self.assertNotIn(follower.path.name, str(follower.health("?age=0")))
             self.assertEqual(marmot.pages(follower.path), before)
         disk.free()
         self.assertCopies(follower, cluster[1])

@@ -8,6 +8,7 @@ import marmot
 import tenants
 from case import Case
 from marmot import eventually
+from singleton import Supervisor, role
 
 from pane import ask, command, status
 
@@ -34,6 +35,28 @@ class Monitoring(Case):
         self.assertEqual(ask(monitor, "/drop/main", "POST", key).status, 403)
         self.assertEqual(ask(monitor, "/health", "POST").status, 405)
         self.assertEqual(ask(monitor, "/health?check=writes").status, 400)
+
+    def test_the_monitor_names_conditions_but_no_files(self):
+        cluster = self.rows_cluster(3)
+        node = tenants.use_folder(cluster[2])
+        node.stop()
+        (tenants.folder(node) / "payslip.pdf").write_text("private" * 100)
+        for one, content in (cluster[1], "a"), (node, "b"):
+            marmot.make_database(one.path("extra"), f"CREATE TABLE t AS SELECT '{content}'")
+        command("attach", f"extra={cluster[1].path('extra')}", node=cluster[1])
+        cluster[1].wait_log(r"\bready db=extra\b")
+        events = "-changes", node.folder / "changes", "-publish", f"exec:cat >{node.folder}/events"
+        monitor = monitored(node, "-db-path", f"extra={node.path('extra')}", *events)
+        node.wait_log(r"\bmonitor url")
+        for path, private in ("/health", b"payslip"), ("/metrics", b"extra.db"):
+            self.assertBecomes(lambda path=path, private=private: private in ask(node, path).body, True)
+        self.addCleanup(Supervisor(node, "sleep", "infinity").kill)
+        self.assertBecomes(lambda: bool(role(node).get("unfit")), True)
+        self.assertNotIn(b"extra", ask(monitor, "/health?singleton=main").body)
+        queries = "", "?check=reads", "?check=node", "?age=0", "?singleton=main"
+        for path in "/metrics", *(f"/health{query}" for query in queries):
+            self.assertNotRegex(ask(monitor, path).body.decode(), f"payslip|{node.folder}", path)
+        self.assertIn("other-files", [one["name"] for one in ask(monitor, "/health").json()["conditions"]])
 
     def test_the_verdict_and_the_reads_check_as_nodes_fail(self):
         cluster = self.rows_cluster(3)
