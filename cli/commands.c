@@ -169,7 +169,7 @@ const struct command commands[] = {
      .traits = CLIENT | COMMAND_WAITS, .databases = DATABASE_FIRST},
     {"drop", "NAME", "remove a database from all nodes",
      "Each node renames its file to PATH.dropped-TIME. The command asks for "
-     "confirmation unless you pass -yes.",
+     "confirmation unless you pass -yes, and refuses while a singleton runs.",
      .example = "blog", .run = databases_drop, .most = ANY,
      .traits = CLIENT | COMMAND_WAITS, .databases = DATABASE_FIRST},
     {"rename", "OLD NEW", "rename a database on all nodes",

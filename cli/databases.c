@@ -111,7 +111,8 @@ int databases_drop(const struct call *c)
     if (!call_has(c, "yes") && !is_confirmed(c->argv[0])) {
         return cli_fail("nothing was done");
     }
-    snprintf(path, sizeof path, "/drop/%s", c->argv[0]);
+    snprintf(path, sizeof path, "/drop/%s%s", c->argv[0],
+             call_has(c, "online") ? "?online=1" : "");
     return post(c, path) != 0 ? 1
                               : print_done(c, c->argv[0],
                                            "dropped. Each node renames its "

@@ -124,9 +124,10 @@ const struct command_flag command_flags[] = {
       "Use it on a node that has lost the majority. The backup can lack "
       "acknowledged commits."},
      .commands = "backup"},
-    {{"online", "", "", "do not stop any singleton",
-      "Use it only if no singleton keeps rows of that database in memory."},
-     .commands = "restore",
+    {{"online", "", "", "proceed while singletons keep running",
+      "Use it only if no singleton depends on the present rows of that "
+      "database."},
+     .commands = "drop restore",
      .tolerated = true},
     {{"at", "TIME", "the newest state",
       "the last archived state up to this time",

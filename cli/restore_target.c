@@ -384,7 +384,7 @@ bool restore_open_target(struct restore *r)
 /* The write lock keeps other programs from committing before the drop. */
 static void drop_if_empty(struct restore *r, const struct call *quiet)
 {
-    char path[DB_NAME_MAX + 16];
+    char path[DB_NAME_MAX + 32];
     json_t *answer = NULL;
     int64_t objects;
 
@@ -394,7 +394,7 @@ static void drop_if_empty(struct restore *r, const struct call *quiet)
     }
     objects = query_number(r->db, "SELECT count(*) FROM sqlite_master");
     if (objects == 0) {
-        snprintf(path, sizeof path, "/drop/%s", r->name);
+        snprintf(path, sizeof path, "/drop/%s?online=1", r->name);
         answer = http_post(quiet, path);
     }
     /* A database with tables belongs to another program. */

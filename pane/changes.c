@@ -118,11 +118,15 @@ struct changing {
 };
 
 static int begin(const struct pane_source *s, const struct route *r,
-                 const char *to, struct catalog_request **out,
+                 struct MHD_Connection *c, struct catalog_request **out,
                  char why[TEXT_MAX])
 {
+    const char *to = argument(c, "to"), *online = argument(c, "online");
+
     if (r->kind == ROUTE_DROP) {
-        return s->drop(s->of, r->name, out, why, TEXT_MAX);
+        return s->drop(s->of, r->name,
+                       online != NULL && strcmp(online, "1") == 0, out, why,
+                       TEXT_MAX);
     }
     if (r->kind == ROUTE_RENAME && to != NULL) {
         return s->rename(s->of, r->name, to, out, why, TEXT_MAX);
@@ -151,7 +155,7 @@ enum MHD_Result changes_catalog(struct pane *p, struct MHD_Connection *c,
             return MHD_NO;
         }
         waiter_init(&(*state)->waiter, p, c);
-        rv = begin(s, r, to, &(*state)->request, why);
+        rv = begin(s, r, c, &(*state)->request, why);
     }
     if (rv == 0) {
         rv = s->request_result((*state)->request, waiter_wake,

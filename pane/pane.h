@@ -417,8 +417,9 @@ struct pane_source {
     int (*attach)(struct node *n, const char *name, const char *path, char *why,
                   size_t size);
     int (*detach)(struct node *n, const char *name, char *why, size_t size);
-    int (*drop)(struct node *n, const char *name, struct catalog_request **out,
-                char *why, size_t size);
+    /* Unless `online` is set, it refuses under a running singleton. */
+    int (*drop)(struct node *n, const char *name, bool online,
+                struct catalog_request **out, char *why, size_t size);
     /* Begins a staged restore from the file at `path`, and sets its id. Returns
      * 0, or < 0 with a line in `why`. */
     int (*restore)(struct node *n, const char *name, const char *path,

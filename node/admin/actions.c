@@ -19,6 +19,7 @@
 #include "node/core/members.h"
 #include "node/core/send.h"
 #include "node/hosting/roles.h"
+#include "node/hosting/singleton_commands.h"
 #include "node/node.h"
 
 static void prefer(struct node *n, unsigned group,
@@ -230,9 +231,12 @@ int action_rename(struct node *n, const char *name, const char *to,
                                      : move_rename(n, name, to, out, why, size);
 }
 
-int action_drop(struct node *n, const char *name, struct catalog_request **out,
-                char *why, size_t size)
+int action_drop(struct node *n, const char *name, bool online,
+                struct catalog_request **out, char *why, size_t size)
 {
+    if (!online && singleton_refuses_drop(n, name, why, size)) {
+        return ERR_MISMATCH;
+    }
     return is_stopping(n, why, size) ? ERR_CLOSED
                                      : commands_drop(n, name, out, why, size);
 }

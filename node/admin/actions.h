@@ -15,8 +15,8 @@ int action_remove(struct node *n, uint64_t id, bool accept_loss, char *why,
 int action_attach(struct node *n, const char *name, const char *path, char *why,
                   size_t size);
 int action_detach(struct node *n, const char *name, char *why, size_t size);
-int action_drop(struct node *n, const char *name, struct catalog_request **out,
-                char *why, size_t size);
+int action_drop(struct node *n, const char *name, bool online,
+                struct catalog_request **out, char *why, size_t size);
 int action_shards(struct node *n, uint64_t shards, struct catalog_request **out,
                   char *why, size_t size);
 int action_rename(struct node *n, const char *name, const char *to,

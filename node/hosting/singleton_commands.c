@@ -106,6 +106,50 @@ static int retire(struct node *n, const struct role *r, bool *done, char *why,
     return 0;
 }
 
+/* ---- drop ---------------------------------------------------------------- */
+
+static bool is_running(const struct node *n, const struct role *r)
+{
+    return role_is_held(n, r) && !singleton_is_paused(&r->state) &&
+           !(maintenance_is_on(&r->state) && r->state.phase == SINGLETON_HELD);
+}
+
+/* As in a restore, a database without a singleton of its own may belong to any.
+ * DB.files is in use only while the active host mirrors a directory. */
+static bool may_use(struct node *n, const struct role *r, const char *name)
+{
+    const struct singleton_report *holder = role_report_of(n, r, r->state.node);
+    const struct role *own = role_find(n, name);
+    size_t len = strlen(r->name);
+
+    if (own != NULL && singleton_is_used(&own->state)) {
+        return own == r;
+    }
+    if (strncmp(name, r->name, len) == 0 &&
+        strcmp(name + len, MIRROR_DB_SUFFIX) == 0) {
+        return holder == NULL || holder->details.directories > 0;
+    }
+    return catalog_find(n, name) != NULL;
+}
+
+bool singleton_refuses_drop(struct node *n, const char *name, char *why,
+                            size_t size)
+{
+    for_each_role (r, n) {
+        const struct application_report *a = role_any_companion(n, r);
+
+        if (is_running(n, r) && may_use(n, r, name)) {
+            snprintf(why, size,
+                     "cannot drop %1$s, because the singleton %2$s is running "
+                     "and would continue without its rows. Run marmot stop "
+                     "%2$s first, or add -online if it does not use %1$s",
+                     name, a != NULL ? a->name : r->name);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- maintenance --------------------------------------------------------- */
 
 static int set_maintenance(struct node *n, struct role *r,

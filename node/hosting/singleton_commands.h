@@ -16,4 +16,9 @@ int singleton_command(struct node *n, struct pane_singleton_change *change,
  * is handing a role over to a standby. */
 int singleton_evacuate(struct node *n, uint64_t id, char *why, size_t size);
 
+/* Returns true, with the reason, if a running singleton may use the database.
+ * After a drop, that program would continue with an empty one. */
+bool singleton_refuses_drop(struct node *n, const char *name, char *why,
+                            size_t size);
+
 #endif

@@ -104,6 +104,20 @@ class Singleton(Case):
         self.assertEqual(done.returncode, 1, done.stdout)
         self.assertRegex(done.stdout, saying)
 
+    def test_a_drop_is_refused_until_the_singleton_stops(self):
+        cluster = self.cluster(2)
+        node = cluster[2]
+        self.supervise(cluster[1], "sleep", "infinity")
+        self.assertRole(node, running=True)
+        self.succeeds(node, "attach", f"second={node.path('second')}")
+        with marmot.Session(node.path("second")) as session:
+            session.sql("CREATE TABLE t(a)")
+        for name in "main", "second":
+            self.fails(node, "drop", "-yes", name, saying="singleton main is running.*marmot stop main")
+        self.succeeds(node, "drop", "-yes", "-online", "second")
+        self.succeeds(node, "stop", "main")
+        self.succeeds(node, "drop", "-yes", "main")
+
     def test_the_role_moves_after_an_exit_and_a_switchover(self):
         """The database does not exist until the first instance creates it."""
         cluster = self.cluster(3)
