@@ -152,22 +152,17 @@ bool local_files_is_installed(const char *path)
                name, strlen(name));
 }
 
+/* PHP names its sessions sess_ID. */
 bool local_files_is_disposable(const char *path)
 {
-    static const char *const tops[] = {"/dev", "/proc", "/run", "/sys"};
-    const char *name = path;
+    static const char *const tops[] = {"/dev", "/proc",    "/run",    "/sys",
+                                       "/tmp", "/var/log", "/var/tmp"};
+    const char *slash = strrchr(path, '/');
+    const char *name = slash != NULL ? slash + 1 : path;
 
-    for (const char *end; (end = strchr(name, '/')) != NULL; name = end + 1) {
-        if (has_word("/.npm/__pycache__/backup/backups/cache/caches/log/logs/"
-                     "sessions/temp/tmp/",
-                     name, (size_t)(end - name)) ||
-            has_suffix("/cache/", name, (size_t)(end - name))) {
-            return true;
-        }
-    }
     return local_files_covers(tops, sizeof tops / sizeof *tops, path) ||
            has_suffix("/cache/lock/log/pid/tmp/", name, strlen(name)) ||
-           strstr(name, ".log.") != NULL;
+           strstr(name, ".log.") != NULL || fnmatch("sess_*", name, 0) == 0;
 }
 
 static bool is_ignored(const char *path)
@@ -219,14 +214,6 @@ struct search {
     bool incomplete;
 };
 
-static bool is_disposable_directory(const struct dirent *e)
-{
-    char name[NAME_MAX + 2];
-
-    snprintf(name, sizeof name, "%s/", e->d_name);
-    return e->d_type == DT_DIR && local_files_is_disposable(name);
-}
-
 /* Appends the next name in `dir` to the first `len` bytes of s->path, and skips
  * installed files. */
 static bool next_path(struct search *s, DIR *dir, size_t len)
@@ -239,8 +226,7 @@ static bool next_path(struct search *s, DIR *dir, size_t len)
             (size_t)snprintf(s->path + len, sizeof s->path - len, "/%s",
                              e->d_name) < sizeof s->path - len &&
             !local_files_is_installed(s->path) &&
-            !local_files_is_disposable(s->path + len + 1) &&
-            !is_disposable_directory(e) &&
+            (e->d_type == DT_DIR || !local_files_is_disposable(e->d_name)) &&
             (s->options->skips == NULL ||
              !s->options->skips(s->options->arg, s->path))) {
             return true;

@@ -32,10 +32,11 @@ bool local_files_includes(const char *path);
  * file. */
 bool local_files_is_exempt(const char *path);
 
-/* These judge by the name. A *disposable* file is a log, a cache, a backup or a
- * temporary file, or is in a directory of those. The user puts *installed*
- * files on every host: code, templates, configuration and documentation. Only
- * the first function takes a relative path. */
+/* These judge by the name. A *disposable* file is a log, a cache, a lock or a
+ * temporary file. Only system directories such as /tmp count, because an
+ * application can give any name to a directory of uploads. The user puts
+ * *installed* files on every host: code, templates, configuration and
+ * documentation. Only the first function takes a relative path. */
 bool local_files_is_disposable(const char *path);
 bool local_files_is_code(const char *path);
 bool local_files_is_installed(const char *path);

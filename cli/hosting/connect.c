@@ -36,6 +36,8 @@
 /* A program that cannot use its database usually exits within this time, and
  * the companion has noticed it. */
 #define SETTLE_MS 3000u
+/* The companion needs this long to tell whether a new local database stays. */
+#define LOCAL_SETTLE_MS 7000u
 /* A unit gets this long to recover from a failure. */
 #define FAILURE_MS 8000u
 
@@ -132,6 +134,23 @@ static bool is_failure(enum application_state state)
     return state == APPLICATION_FAILED || state == APPLICATION_IMPAIRED;
 }
 
+/* The application may have created a database in place of the connected one. */
+static bool has_only_local_commit(const char *name)
+{
+    json_t *status = node_service_status(), *one;
+    bool has = false;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "applications"), i, one)
+    {
+        has |= strcmp(container_text(one, "name"), name) == 0 &&
+               json_object_get(one, "local_commit") != NULL &&
+               !json_is_true(json_object_get(one, "uses_database"));
+    }
+    json_decref(status);
+    return has;
+}
+
 /* A standby may copy files for a long time, so its progress extends the wait.
  */
 static bool await_companion(struct connect *k)
@@ -152,7 +171,10 @@ static bool await_companion(struct connect *k)
         if (k->state == APPLICATION_WAITING && strcmp(text, before) != 0) {
             end_ms = now_ms + timeout_ms;
         }
-        if (is_success(k->state) && now_ms - since_ms >= SETTLE_MS) {
+        if (is_success(k->state) && now_ms - since_ms >= SETTLE_MS &&
+            (k->state != APPLICATION_RUNNING ||
+             now_ms - since_ms >= LOCAL_SETTLE_MS ||
+             !has_only_local_commit(name))) {
             return true;
         }
         if (is_failure(k->state) && now_ms - since_ms >= FAILURE_MS) {

@@ -242,7 +242,7 @@ static bool report_places(struct plan *p, const struct stored_places *found,
 void plan_report_local(struct plan *p)
 {
     struct application *rest = kept_alloc(sizeof *rest);
-    struct strings samples = stored_samples_read();
+    struct strings samples = stored_samples_read(false);
     struct stored_places places =
         stored_samples_judge(&p->application, p->services, p->service_count,
                              &(struct strings){0}, &samples);

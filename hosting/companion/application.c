@@ -106,16 +106,21 @@ bool application_check(const struct application *a, struct failure *failure)
     return valid && check_line(a->role, failure) && check_flags(a, failure);
 }
 
-bool application_is_local(const struct application *a, const char *path)
+bool application_declares_local(const struct application *a, const char *path)
 {
-    bool is = path_is_within(path, "/tmp") ||
-              path_is_within(path, "/var/tmp") ||
-              path_is_within(path, "/run") || path_is_within(path, "/dev/shm");
+    bool is = false;
 
     for (unsigned i = 0; !is && i < a->n_locals; i++) {
         is = path_is_within(path, a->locals[i]);
     }
     return is;
+}
+
+bool application_is_local(const struct application *a, const char *path)
+{
+    return path_is_within(path, "/tmp") || path_is_within(path, "/var/tmp") ||
+           path_is_within(path, "/run") || path_is_within(path, "/dev/shm") ||
+           application_declares_local(a, path);
 }
 
 unsigned application_count_singletons(const struct application *a)

@@ -73,6 +73,9 @@ bool application_read(struct application *a, const char *path,
                       struct failure *failure);
 void application_close(struct application *a);
 
+/* Returns true if -local covers `path`. Nothing else excuses a database. */
+bool application_declares_local(const struct application *a, const char *path);
+
 /* Returns true if other hosts do not need the file at `path`, because -local
  * covers it or it is in a temporary directory. */
 bool application_is_local(const struct application *a, const char *path);

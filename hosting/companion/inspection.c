@@ -17,6 +17,7 @@
  * recovered before its restart is due. */
 #define AFTER_PROBLEM_US 10000000u
 #define AFTER_FAULT_US 3000000u
+#define UNDECIDED_US 2000000u
 /* A service that systemd restarts constantly is inspected no more often. */
 #define AFTER_START_US 3000000u
 /* Writers that were only waiting have got their locks by then. */
@@ -86,6 +87,7 @@ static bool is_due(const struct inspection *i, const struct inspection_facts *f,
            (f->drill_token != 0 && f->drill_token != i->observed.drill.token) ||
            loaded.tv_sec != i->began.loaded.tv_sec ||
            loaded.tv_nsec != i->began.loaded.tv_nsec ||
+           i->began.us < i->steady_us ||
            (i->steady_us != 0 && i->began.us < confirm_us &&
             now_us >= confirm_us) ||
            (now_us - i->began.us >= AFTER_START_US &&
@@ -121,6 +123,7 @@ static void begin_child(struct inspection *i, const struct inspection_facts *f,
                 .is_idle = f->is_idle,
                 .follows_outage = i->settled_us != 0 && !i->is_settled,
                 .is_drill = is_drill,
+                .drill = f->drill_token / DRILL_ROUNDS,
                 .suspect = i->suspect,
                 .since_s = i->run_s},
             i->draft);
@@ -160,6 +163,7 @@ static bool take_findings(struct inspection *i, struct unit_watch *w)
                      i->began.us >= i->steady_us + CONFIRM_US;
     i->observed.uses_database = found->uses_database;
     i->next_us = i->began.us + (is_unsettled                ? AFTER_FAULT_US
+                                : found->is_undecided       ? UNDECIDED_US
                                 : found->problem[0] != '\0' ? AFTER_PROBLEM_US
                                                             : INTERVAL_US);
     if (history_note_version(&i->observed.history, found->version,
@@ -298,6 +302,11 @@ void inspection_report(const struct inspection *i, struct companion_report *r)
     }
     snprintf(r->health.warning, sizeof r->health.warning, "%s",
              r->obstacle[0] != '\0' ? r->obstacle : warning);
+    if (found->uses_substitute) {
+        r->health.is_broken = r->health.uses_substitute = true;
+        memcpy(r->health.why, found->problem, sizeof r->health.why);
+    }
+    r->health.has_role_files = found->has_role_files;
     r->observed = i->observed;
     /* Log lines leave this host only during a drill. */
     if (i->drill_token == 0) {

@@ -3,8 +3,9 @@
  *
  * An *inspection* may block, so a child process makes it. There is one every
  * 30 s, and one after each reload of systemd, each start and each request of a
- * drill. Transactions fail in an outage, so inspections are frequent then, and
- * one follows its end. If one cannot tell, the earlier findings remain.
+ * drill, and one when the application begins to work. Transactions fail in an
+ * outage, so inspections are frequent then, and one follows its end. If one
+ * cannot tell, the earlier findings remain.
  *
  * The application is *confirmed* on this host when it has worked for 5 s
  * without a crash, and an inspection after that time has found no fault in the
@@ -28,6 +29,7 @@ struct inspection_order {
     bool is_idle;        /* No singleton unit may run. */
     bool follows_outage; /* Look for UNIT_FAULT_LOST_TRACK, which costs more. */
     bool is_drill;       /* Fill `drill` too. */
+    uint64_t drill;      /* All requests of the present drill share it; or 0. */
     /* The drill wants the log of the unit at this index, since that time. */
     unsigned suspect;
     uint64_t since_s;
@@ -39,13 +41,17 @@ struct findings {
     bool is_obstacle; /* The problem would keep the singleton from working. */
     uint32_t version; /* It is 0 if a part of the application is missing. */
     uint8_t faults[APPLICATION_UNITS_MAX]; /* Each is an enum unit_fault. */
-    bool is_refuted;    /* The problem is that of the running application. */
-    bool uses_database; /* It was seen to use a replicated database. */
-    bool is_early;      /* A process is still starting, so try again soon. */
+    bool is_refuted;      /* The problem is that of the running application. */
+    bool uses_database;   /* It was seen to use a replicated database. */
+    bool uses_substitute; /* It uses a local one in its place. */
+    bool
+        is_undecided; /* A new instance has shown neither, so ask again soon. */
+    bool is_early;    /* A process is still starting, so try again soon. */
     char doubt[SINGLETON_PROBLEM_BYTES]; /* The fields above are not valid. */
 
     struct drill_result drill; /* Its token is not set. */
     char local_files[SINGLETON_PROBLEM_BYTES];
+    bool has_role_files; /* A unit that needs the role has written them. */
     /* The inspector keeps expensive results here for its next run. */
     char memo[FINDINGS_MEMO_BYTES];
 };

@@ -55,6 +55,9 @@ struct units_health {
     enum unit_health main, singletons, all;
     /* A unit runs, but is known not to work, whatever the check says. */
     bool is_broken;
+    bool uses_substitute; /* It writes a local database, so the role must move.
+                           */
+    bool has_role_files;  /* A singleton unit has written local files. */
     bool is_job;          /* No unit runs permanently. */
     uint32_t main_pid;    /* It may be 0. */
     uint64_t main_starts; /* It changes when the main service starts again. */

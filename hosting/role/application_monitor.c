@@ -119,3 +119,10 @@ void application_monitor_update(struct application_monitor *m,
            sizeof found.problem);
     report->starting |= active && found.state == APPLICATION_STARTING;
 }
+
+/* No restart helps an application that has opened the wrong database. */
+bool application_monitor_gives_up(const struct application_monitor *m)
+{
+    return m->recovery.state == RECOVERY_OFFERING ||
+           m->workload->health.uses_substitute;
+}

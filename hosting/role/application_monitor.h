@@ -30,4 +30,7 @@ void application_monitor_update(struct application_monitor *m,
                                 uint64_t now_us,
                                 struct singleton_details *report);
 
+/* Returns true if the role should move to a standby. */
+bool application_monitor_gives_up(const struct application_monitor *m);
+
 #endif

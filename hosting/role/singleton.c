@@ -177,8 +177,8 @@ static int send_details(struct supervisor *s,
     struct singleton_details d = s->details;
     char *skipped = d.problems[SINGLETON_PROBLEM_FILES_SKIPPED];
 
-    if (s->workload->local_files != NULL && d.local_files[0] != '\0' &&
-        !s->options->companion.on_all_hosts && skipped[0] == '\0') {
+    if (s->workload->health.has_role_files && d.local_files[0] != '\0' &&
+        skipped[0] == '\0') {
         snprintf(skipped, SINGLETON_PROBLEM_BYTES,
                  "other hosts do not get %.340s", d.local_files);
     }
@@ -590,8 +590,7 @@ static void supervise_role(struct supervisor *s)
         routing_update(&s->routing, c, is_active(s), &s->details);
         application_monitor_update(&s->monitor, c, is_active(s), now,
                                    &s->details);
-        c->failing =
-            c->running && s->monitor.recovery.state == RECOVERY_OFFERING;
+        c->failing = c->running && application_monitor_gives_up(&s->monitor);
         tell_workload(s);
         if (is_request_due(s, now)) {
             ask(s, now);

@@ -57,7 +57,7 @@ bool applications_have_local(const struct node *n, const char *path)
         snprintf(file, sizeof file, "%s/%s", top, e->d_name);
         if (is_description(e->d_name) &&
             application_read(a, file, &(struct failure){0})) {
-            have = application_is_local(a, path);
+            have = application_declares_local(a, path);
             application_close(a);
         }
     }

@@ -17,6 +17,7 @@ static struct entry {
     uint64_t identity;
     uint64_t first_ms, last_ms; /* The reports with this identity. */
     uint64_t in_use_until_ms;
+    uint64_t alone_ms; /* The last report with an even identity; or 0. */
 } entries[ENTRIES];
 
 /* Returns the path's entry, or else clears the one with the oldest report. */
@@ -51,6 +52,8 @@ bool local_databases_add_report(const char *text, size_t len, uint64_t now_ms)
         return true;
     }
     e = take_entry(rest + 1);
+    e->alone_ms = identity % 2 == 0 ? now_ms : 0;
+    identity |= 1;
     if (e->identity != identity || now_ms - e->last_ms > APART_MS_MAX) {
         e->identity = identity;
         e->first_ms = now_ms;
@@ -77,8 +80,8 @@ const char *local_databases_last(uint64_t *at_ms)
     const struct entry *last = entries;
 
     for (const struct entry *e = entries; e < entries + ENTRIES; e++) {
-        last = e->last_ms > last->last_ms ? e : last;
+        last = e->alone_ms > last->alone_ms ? e : last;
     }
-    *at_ms = last->last_ms;
-    return last->path[0] != '\0' ? last->path : NULL;
+    *at_ms = last->alone_ms;
+    return last->alone_ms != 0 ? last->path : NULL;
 }

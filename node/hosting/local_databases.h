@@ -21,7 +21,8 @@ bool local_databases_add_report(const char *text, size_t len, uint64_t now_ms);
 void local_databases_each(uint64_t now_ms,
                           bool (*each)(void *arg, const char *path), void *arg);
 
-/* Returns the path of the last reported commit and sets its time, or NULL. */
+/* Returns the path and sets the time of the last commit by a process that had
+ * opened no replicated database, or returns NULL. */
 const char *local_databases_last(uint64_t *at_ms);
 
 #endif

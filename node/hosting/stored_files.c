@@ -68,16 +68,20 @@ bool stored_files_add_report(const char *text, size_t len)
 {
     size_t skip = strlen(STORED_REPORT);
     struct sample *s;
+    bool is_of_role;
 
     if (len <= skip || memcmp(text, STORED_REPORT, skip) != 0) {
         return false;
     }
-    if (text[skip] != '/' || len - skip >= STORED_SLOT_BYTES ||
+    is_of_role = len > skip + 1 && memcmp(text + skip, "//", 2) == 0;
+    skip += is_of_role;
+    if (text[skip] != '/' || len - skip + 2 >= STORED_SLOT_BYTES ||
         waiting == WAITING_MAX) {
         return true;
     }
     s = must_alloc(sizeof *s);
     memcpy(s->path, text + skip, len - skip);
+    s->path[len - skip + 1] = (char)is_of_role;
     if (waiting++ > 0) {
         last = last->next = s;
     } else {

@@ -27,9 +27,12 @@ class Units(Drills):
         self.assertIn("uses the local database /srv/shop/default.db", rows["db2"]["why"])
         self.assertTrue(rows["db1"]["uses_database"])
 
-        second.type("rm /srv/shop/default.db; marmot switchover notes")
         self.assertCondition(first, "application-fault", "uses the local database")
-        second.type(f"mv {SETTINGS}.good {SETTINGS}; systemctl restart notes")
+        self.assertIn("uses the local database", second.type("! marmot switchover notes"))
+        self.assertTrue(fetch(first.address, 6011, "/health"))
+
+        second.type(f"mv {SETTINGS}.good {SETTINGS}")
+        self.assertDrill(first, "works works")
         self.assertTrue(eventually(lambda: "application-fault" not in self.conditions(first), PATIENCE, 1))
         first.type(f"sed -i s/200/204/ {SETTINGS}")  # It then opens no database.
         rows = self.assertDrill(first, "works works")

@@ -13,7 +13,7 @@ while sleep 0.2; do
     [ ! -e /srv/orders/next ] || { sh /srv/orders/next; rm /srv/orders/next; }
 done
 """
-HARMLESS = "cache/page", "logs/today", "shop.log", "shop.pid", "scratch/gone"
+HARMLESS = "cache/page.cache", "logs/today.log", "shop.log", "shop.pid", "scratch/gone"
 QUADLET = f"""[Container]
 Image=localhost/plain
 Exec=sh -c "chown shop /data; exec gosu shop {SHOP} serve"
@@ -65,6 +65,23 @@ class Stored(Reports, ApplicationRoute):
         self.assertReport(r"(?i)warning.*other hosts do not get /srv/shop/media\. Use shared storage", "healthy")
         self.host.type(f"marmot connect -add -local /srv/shop/media keeper {DATABASE}")
         self.assertTrue(eventually(lambda: "do not get" not in self.host.type("marmot status -all"), PATIENCE, 1))
+
+    def test_a_unit_with_only_one_counts_as_a_singleton(self):
+        (self.host,) = self.quick_cluster(1)
+        self.host.write("/etc/systemd/system/web.service", "[Service]\nUser=shop\nExecStart=sh -c 'date >/srv/shop/web/a; exec sleep 999'\n")
+        self.host.type(f"""sqlite3 {DATABASE} VACUUM; chmod +x /srv/shop/program/run
+            install -d -o shop /srv/orders /srv/shop/web; chown -R shop: /srv/shop
+            marmot connect -only-one keeper web keeper {DATABASE}""")
+        self.assertReport(r"other hosts do not get /srv/shop/web\.", "healthy")
+        self.store("backup/invoice.pdf")
+        self.assertReport(r"other hosts do not get /srv/shop/backup\.")
+
+    def test_no_name_or_link_hides_uploads(self):
+        self.connect("-singleton")
+        self.host.type("runuser -u shop -- sh -c 'date >/mnt/videos/old; ln -s /mnt/videos /srv/shop/cache'")
+        self.assertIn("link /srv/shop/cache. To mirror", self.host.type(f"marmot connect -add -dry-run keeper {DATABASE}"))
+        self.store("sessions/2027/slides.pdf", "cache/new")
+        self.assertReport("(?=.*-files /srv/shop/sessions).*-files /mnt/videos")
 
     def test_exactly_the_directories_of_data_are_advised(self):
         self.connect("-singleton")

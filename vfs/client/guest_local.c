@@ -98,7 +98,7 @@ void guest_local_init(struct guest_local *l, const char *path,
     facts[2] = st.stx_btime_nsec;
     /* Some file systems reuse inodes and have no birth times. */
     facts[3] = cookie != 0 ? cookie : clock_us();
-    l->identity = XXH3_64bits(facts, sizeof facts) | 1;
+    l->identity = XXH3_64bits(facts, sizeof facts) | 3;
 }
 
 static bool is_repetition(const char *path, uint64_t period)
@@ -120,7 +120,7 @@ static void send_report(const struct guest_local *l, const char *path)
         return; /* The user has excluded the file. */
     }
     snprintf(text, sizeof text, SESSION_REPORT_LOCAL "%" PRIx64 " %s",
-             (uint64_t)l->identity, path);
+             l->identity - !guest_report_has_opened(), path);
     while (next_resolved(&list, entry) && !guest_report_send(entry, text)) {
     }
 }

@@ -7,8 +7,9 @@
  *
  * A report has the file's *identity*, which changes when the file is recreated
  * or its schema changes. Every backup does one of the two, so only ordinary
- * commits repeat an identity. Paths are absolute and resolved. The functions
- * are thread-safe. */
+ * commits repeat an identity. Its lowest bit is 0 if the process has opened no
+ * replicated database, so that the file is no backup of one. Paths are absolute
+ * and resolved. The functions are thread-safe. */
 #ifndef VFS_CLIENT_GUEST_LOCAL_H
 #define VFS_CLIENT_GUEST_LOCAL_H
 

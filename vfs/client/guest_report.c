@@ -38,6 +38,13 @@ static struct iovec with_terminator(const char *text)
     return (struct iovec){(void *)(uintptr_t)text, strlen(text) + 1};
 }
 
+static _Atomic bool has_opened;
+
+bool guest_report_has_opened(void)
+{
+    return has_opened;
+}
+
 void guest_report_trace(enum trace_event event, enum trace_method method,
                         const char *path, const char *why)
 {
@@ -45,6 +52,9 @@ void guest_report_trace(enum trace_event event, enum trace_method method,
     int error = errno;
     int fd = trace == NULL ? -1 : open(trace, O_WRONLY | O_APPEND | O_CLOEXEC);
 
+    if (event == TRACE_OPENED) {
+        has_opened = true;
+    }
     if (fd >= 0) {
         char head[] = {(char)event, (char)method};
         const struct iovec record[] = {

@@ -36,4 +36,7 @@ bool guest_report_was_refused(const char *path);
 void guest_report_trace(enum trace_event event, enum trace_method method,
                         const char *path, const char *why);
 
+/* Returns true if this process has reported TRACE_OPENED. */
+bool guest_report_has_opened(void);
+
 #endif

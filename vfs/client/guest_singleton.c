@@ -33,6 +33,11 @@ void guest_singleton_read_helper(void)
     read_variable(SINGLETON_HELPER_VARIABLE, true);
 }
 
+bool guest_singleton_is_set(void)
+{
+    return own.generation != 0;
+}
+
 bool guest_singleton_message(struct session_message *m)
 {
     *m = (struct session_message){.kind = SESSION_GENERATION, .singleton = own};

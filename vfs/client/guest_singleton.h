@@ -18,6 +18,9 @@ void guest_singleton_read(void);
 /* Reads SINGLETON_HELPER_VARIABLE, which applies to later connections. */
 void guest_singleton_read_helper(void);
 
+/* Returns true if the program is a singleton. */
+bool guest_singleton_is_set(void);
+
 /* Fills *m with SESSION_GENERATION. Returns false if the program is not a
  * singleton. */
 bool guest_singleton_message(struct session_message *m);

@@ -10,21 +10,38 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 #include <xxhash.h>
 
 #include "base/clock.h"
 #include "base/connected_paths.h"
+#include "base/linux_calls.h"
 #include "base/local_files.h"
 #include "base/stored_record.h"
 #include "vfs/client/guest_report.h"
 #include "vfs/client/guest_settings.h"
+#include "vfs/client/guest_singleton.h"
 
 #define PERIOD_MS 60000u
 #define RECENT 256u
 #define COUNTERS 32u
 #define SAMPLES_MAX 8u /* For each counter and period. */
+
+/* The numbered subdirectories of a busy cache share one counter, so that they
+ * leave the others to the uploads. */
+static unsigned counter_of(int directory, const char *name, const char *last)
+{
+    unsigned hash = (unsigned)directory;
+
+    for (; name < last; name++) {
+        if (strchr("0123456789abcdefABCDEF", *name) == NULL) {
+            hash = hash * 33 + (uint8_t)*name;
+        }
+    }
+    return hash % COUNTERS;
+}
 
 static bool is_due(int directory, const char *name, const char *last)
 {
@@ -32,7 +49,8 @@ static bool is_due(int directory, const char *name, const char *last)
     uint64_t period = clock_ms() / PERIOD_MS, first = period * SAMPLES_MAX;
     uint64_t parent = XXH64(name, (size_t)(last - name), (uint64_t)directory);
     uint64_t hash = XXH64(last, strlen(last), parent);
-    uint64_t count = counters[parent % COUNTERS];
+    unsigned counter = counter_of(directory, name, last);
+    uint64_t count = counters[counter];
 
     if (count >= first + SAMPLES_MAX ||
         atomic_exchange(&recent[hash % RECENT], hash + period) ==
@@ -40,31 +58,38 @@ static bool is_due(int directory, const char *name, const char *last)
         local_files_is_disposable(name)) {
         return false;
     }
-    counters[parent % COUNTERS] = (count > first ? count : first) + 1;
+    counters[counter] = (count > first ? count : first) + 1;
     return true;
 }
 
-/* Resolves the links in the file's directory, as this program sees them. */
+/* Resolves the path's links, as this program sees them. Unless it leads to a
+ * regular file, only those in its directory count. */
 static bool resolve(int directory, const char *name, const char *last,
                     char out[STORED_SLOT_BYTES])
 {
+    struct linux_statx st;
+    bool is_file = linux_statx(directory, name, 0, LINUX_STATX_INO, &st) == 0 &&
+                   S_ISREG(st.stx_mode);
     char own[32];
     ssize_t len;
     int fd;
 
     if (snprintf(out, STORED_SLOT_BYTES, "%.*s.", (int)(last - name), name) >=
             STORED_SLOT_BYTES ||
-        (fd = (int)syscall(SYS_openat, directory, out,
-                           O_PATH | O_DIRECTORY | O_CLOEXEC)) < 0) {
+        (fd = (int)syscall(SYS_openat, directory, is_file ? name : out,
+                           O_PATH | O_CLOEXEC)) < 0) {
         return false;
     }
     snprintf(own, sizeof own, "/proc/self/fd/%d", fd);
     len = readlink(own, out, STORED_SLOT_BYTES);
     (void)syscall(SYS_close, fd);
-    if (len <= 0 || (size_t)len + strlen(last) + 2 > STORED_SLOT_BYTES) {
+    if (len <= 0 || (size_t)len + strlen(last) + 3 > STORED_SLOT_BYTES) {
         return false;
     }
-    snprintf(len > 1 ? out + len : out, strlen(last) + 2, "/%s", last);
+    out[len] = '\0';
+    if (!is_file) {
+        snprintf(len > 1 ? out + len : out, strlen(last) + 2, "/%s", last);
+    }
     return true;
 }
 
@@ -73,8 +98,10 @@ __attribute__((noinline)) static void send_sample(int directory,
                                                   const char *name,
                                                   const char *last)
 {
-    char text[sizeof STORED_REPORT + STORED_SLOT_BYTES];
-    char *path = stpcpy(text, STORED_REPORT), entry[PATH_MAX];
+    char text[sizeof STORED_ROLE_REPORT + STORED_SLOT_BYTES];
+    char *path = stpcpy(text, guest_singleton_is_set() ? STORED_ROLE_REPORT
+                                                       : STORED_REPORT),
+         entry[PATH_MAX];
     const char *list = guest_settings_paths();
 
     if (resolve(directory, name, last, path) &&

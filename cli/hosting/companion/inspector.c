@@ -88,6 +88,13 @@ void inspector_refute(struct inspector *i)
     i->out->is_refuted = true;
 }
 
+void inspector_disqualify(struct inspector *i)
+{
+    note_problem(i, true);
+    i->out->uses_substitute = true;
+    i->out->is_refuted |= i->parts != NULL;
+}
+
 void inspector_doubt(struct inspector *i)
 {
     snprintf(i->out->doubt, sizeof i->out->doubt, "%s", system_last_failure());

@@ -2,7 +2,7 @@
  * of marmot connect. They run as root in a child of the companion, so nothing
  * is freed. A check that returns false has called system_fail().
  *
- * The findings reach the health port and every user's status. A message must
+ * The findings reach every user's status. A message must
  * therefore never quote another program's output, or a value from a file that
  * may be private, such as .env. What the checks and their programs print to
  * stderr goes only to the companion's journal, when it explains a new problem.
@@ -51,6 +51,8 @@ void inspector_blame(struct inspector *i, unsigned index);
 void inspector_warn(struct inspector *i);
 /* The same for the answer "no" to a question about the running application. */
 void inspector_refute(struct inspector *i);
+/* Records the last failure as the use of a substitute (substitute.h). */
+void inspector_disqualify(struct inspector *i);
 /* Records the last failure as the reason why the inspection cannot tell. */
 void inspector_doubt(struct inspector *i);
 

@@ -39,7 +39,8 @@ static const char *describe(const struct application *a,
                      "-singleton and -files DIR, or with -local DIR",
                      strings_join(&places, ", "))
                : kept_format(
-                     "%s. On each host, beginning with the active one, run: "
+                     "%s. For a cache, use -local in place of -files. On each "
+                     "host, beginning with the active one, run: "
                      "marmot connect -add %s %s",
                      strings_join(&places, ", "), strings_join(&flags, " "),
                      arguments);
@@ -89,14 +90,17 @@ static json_t *list_evidence(const struct stored_places *found)
     return all;
 }
 
-void inspector_check_files(struct inspector *i)
+/* Returns true if it has found files. */
+static bool check_samples(struct inspector *i, bool of_role)
 {
+    const char *stored = of_role ? "role_stored" : "stored";
+    const char *stamped = of_role ? "role_samples" : "samples";
     const struct application *a = i->application;
     struct findings *out = i->out;
     json_t *memo = i->memo;
-    const json_t *before = json_object_get(memo, "stored");
+    const json_t *before = json_object_get(memo, stored);
     const struct service *services;
-    struct strings samples = stored_samples_read(), known = {0};
+    struct strings samples = stored_samples_read(of_role), known = {0};
     const char *all = strings_join(&samples, "\n");
     json_int_t stamp = XXH32(all, strlen(all), 0) + time(NULL) / AGAIN_S;
     struct stored_places found;
@@ -107,13 +111,13 @@ void inspector_check_files(struct inspector *i)
     }
     if (known.count == 0 &&
         (samples.count == 0 ||
-         (stamp == json_integer_value(json_object_get(memo, "samples")) &&
+         (stamp == json_integer_value(json_object_get(memo, stamped)) &&
           !i->order->is_drill))) {
-        return;
+        return false;
     }
     services = inspector_read_services(i, &count);
     if (count == 0) {
-        return;
+        return false;
     }
     found = stored_samples_judge(a, services, count, &known, &samples);
     snprintf(
@@ -121,7 +125,21 @@ void inspector_check_files(struct inspector *i)
         describe_all(a, &found,
                      data_directory_flag(services[0].name, found.connected)));
     escape_text(out->local_files, TEXT_BYTES);
-    json_object_set_new(memo, "stored", list_evidence(&found));
-    json_object_set_new(memo, "samples",
+    json_object_set_new(memo, stored, list_evidence(&found));
+    json_object_set_new(memo, stamped,
                         json_integer(out->local_files[0] == '\0' ? stamp : 0));
+    return out->local_files[0] != '\0';
+}
+
+/* The files of a unit with -only-one come first, because they degrade the
+ * verdict as those of a singleton do. */
+void inspector_check_files(struct inspector *i)
+{
+    unsigned singletons = application_count_singletons(i->application);
+    bool on_all_hosts = singletons < i->application->n_units;
+
+    i->out->has_role_files = singletons > 0 && check_samples(i, on_all_hosts);
+    if (on_all_hosts && !i->out->has_role_files) {
+        (void)check_samples(i, false);
+    }
 }

@@ -1,31 +1,41 @@
 /* The questions about the running application. Its *parts* are its running
  * services, and those of its Compose containers that have Marmot. The answer
  * "no" is a problem that keeps the application from being confirmed, so it
- * appears in status and fails the drill. It restarts and moves nothing.
+ * appears in status and fails the drill.
  *
  * 1. Does it use a replicated database? Yes, if one of its processes has one
- *    open, or is known to the node. No, if it has a local database open for
- *    writing instead, or has committed to one while it started. Otherwise the
- *    inspection cannot tell.
+ *    open, or is known to the node. No, if it has a substitute
+ *    (substitute.h) open for writing instead, or has committed to one. The host
+ *    then also fails /health, and is unfit. Otherwise the inspection cannot
+ *    tell.
  * 2. Does all of it stay up? The companion watches the units
  *    (hosting/companion/unit_watch.h), and inspector_docker.c the containers
  *    that have no unit.
  * 3. Does every process have Marmot, and its security label? See
  *    inspector_processes.c. */
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/linux_calls.h"
 #include "cli/hosting/companion/inspector.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/units/compose.h"
 #include "cli/hosting/units/processes.h"
+#include "cli/hosting/units/substitute.h"
 #include "cli/internal.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
 
-/* A later commit to a local database may be a backup. */
-#define START_MS 60000u
+/* An application without an answer is asked again soon for this long after its
+ * start, and for longer if it has a new file that may be a substitute. */
+#define START_MS 10000u
+#define YOUNG_START_MS 60000u
+/* A job's scratch database can have any tables, but does not get older. */
+#define SCRATCH_S 3
+/* The databases of many tenants have the same tables. */
+#define COMPARED_MAX 16u
 
 void inspector_add_part(struct inspector *i, unsigned unit, const char *name,
                         const char *cgroup)
@@ -40,29 +50,44 @@ void inspector_add_part(struct inspector *i, unsigned unit, const char *name,
 
 struct database_use {
     bool is_replicated;
-    const char *local; /* The path as the application sees it, or "". */
+    struct strings pids, replicated;
+    /* The paths as the application sees them, of the local databases that it
+     * writes and of those that a main process has open. */
+    struct strings locals, held;
 };
 
-/* A local database in a connected directory has been excluded on purpose. */
-static void read_open_files(const struct inspector *i,
-                            const struct strings *pids,
-                            struct database_use *use)
+static bool is_of_main_process(const struct inspector *i,
+                               const struct open_file *f)
 {
-    for (const struct open_file *f = processes_open_files(pids); f != NULL;
-         f = f->next) {
+    for (const struct running_part *p = i->parts; p != NULL; p = p->next) {
+        if (atoi(f->link + strlen("/proc/")) == atoi(i->units[p->unit].pid)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A local database in a connected directory has been excluded on purpose. */
+static void read_open_files(const struct inspector *i, struct database_use *use)
+{
+    for (const struct open_file *f = processes_open_files(&use->pids);
+         f != NULL; f = f->next) {
         if (marker_is_beside(f->reachable)) {
             use->is_replicated = true;
         } else if (f->is_writable && processes_is_database(f->link) &&
-                   !application_is_local(i->application, f->path) &&
                    managed_claim_find(f->reachable) == 0) {
-            use->local = f->path;
+            strings_add(&use->locals, f->path);
+            if (is_of_main_process(i, f)) {
+                strings_add(&use->held, f->path);
+            }
         }
     }
 }
 
-/* Many programs open their database only during a request. */
-static void ask_node(const struct inspector *i, const struct strings *pids,
-                     uint64_t age_ms, struct database_use *use)
+/* Many programs open their database only during a request. Returns false if the
+ * node does not answer. */
+static bool ask_node(const struct inspector *i, uint64_t age_ms,
+                     struct database_use *use)
 {
     json_t *status = node_service_status(), *one, *program;
     size_t k, n;
@@ -72,30 +97,60 @@ static void ask_node(const struct inspector *i, const struct strings *pids,
         json_array_foreach(json_object_get(one, "programs"), n, program)
         {
             use->is_replicated |= strings_has(
-                pids, kept_format("%d", (int)show_number(program, "pid")));
+                &use->pids,
+                kept_format("%d", (int)show_number(program, "pid")));
+        }
+        if (use->replicated.count < COMPARED_MAX &&
+            !json_is_true(json_object_get(one, "internal"))) {
+            strings_add(&use->replicated, container_text(one, "path"));
         }
     }
     json_array_foreach(json_object_get(status, "applications"), k, one)
     {
         const json_t *commit = json_object_get(one, "local_commit");
-        uint64_t ago_ms = show_number(commit, "age_ms");
 
-        if (json_is_object(commit) && ago_ms < age_ms &&
-            age_ms - ago_ms < START_MS &&
+        if (json_is_object(commit) && show_number(commit, "age_ms") < age_ms &&
             strcmp(container_text(one, "name"), i->application->name) == 0) {
-            use->local = container_text(commit, "path");
+            strings_add(&use->locals, container_text(commit, "path"));
         }
     }
+    return status != NULL;
 }
 
-/* An answer lasts until a part starts again. The node's status can be long, so
- * an application that opens nothing is asked about only while it starts. */
-static void ask_about_database(struct inspector *i)
+/* Returns the path of a substitute, or "". */
+static const char *find_substitute(const struct inspector *i,
+                                   const struct database_use *use,
+                                   uint64_t age_ms)
 {
-    const json_t *known = json_object_get(i->memo, "database");
-    struct database_use use = {.local = ""};
+    for (unsigned k = 0; k < use->locals.count; k++) {
+        const char *path = use->locals.items[k], *reachable = NULL;
+        struct linux_statx st = {0};
+
+        for (unsigned n = 0; n < use->pids.count && st.stx_ino == 0; n++) {
+            reachable =
+                kept_format("/proc/%s/root%s", use->pids.items[n], path);
+            (void)linux_statx(AT_FDCWD, reachable, 0,
+                              LINUX_STATX_INO | LINUX_STATX_BTIME, &st);
+        }
+        if (st.stx_ino == 0 ||
+            application_declares_local(i->application, path) ||
+            !substitute_matches(reachable, &use->replicated)) {
+            continue;
+        }
+        if (time(NULL) - st.stx_btime_sec > SCRATCH_S ||
+            strings_has(&use->held, path)) {
+            return path;
+        }
+        i->out->is_undecided |= age_ms < YOUNG_START_MS;
+    }
+    return "";
+}
+
+/* The answer "yes" lasts until a part starts again. */
+static void ask_about_database(struct inspector *i, const json_t *known)
+{
+    struct database_use use = {0};
     uint64_t start_ms = 0, age_ms;
-    struct strings pids = {0};
 
     for (const struct running_part *p = i->parts; p != NULL; p = p->next) {
         uint64_t ms =
@@ -106,32 +161,51 @@ static void ask_about_database(struct inspector *i)
     age_ms = clock_ms() - start_ms;
     if (known != NULL && show_number(known, "start") == start_ms) {
         use.is_replicated = json_is_true(json_object_get(known, "replicated"));
-        use.local = kept_format("%s", container_text(known, "local"));
+        strings_add(&use.locals,
+                    kept_format("%s", container_text(known, "local")));
     }
     for (const struct running_part *p = i->parts;
          p != NULL && !use.is_replicated; p = p->next) {
         struct strings own = processes_in_cgroup(p->cgroup);
 
-        strings_add_all(&pids, &own);
+        strings_add_all(&use.pids, &own);
     }
-    read_open_files(i, &pids, &use);
-    if (pids.count > 0 && !use.is_replicated &&
-        (age_ms < 2 * (uint64_t)START_MS || i->order->is_drill ||
-         use.local[0] != '\0')) {
-        ask_node(i, &pids, age_ms, &use);
+    read_open_files(i, &use);
+    if (!use.is_replicated && !ask_node(i, age_ms, &use)) {
+        return;
     }
+    i->out->uses_database = use.is_replicated;
+    i->out->is_undecided = !use.is_replicated && age_ms < START_MS;
     json_object_set_new(
         i->memo, "database",
-        json_pack("{sI sb ss}", "start", (json_int_t)start_ms, "replicated",
-                  use.is_replicated, "local", use.local));
-    i->out->uses_database = use.is_replicated;
-    if (!use.is_replicated && use.local[0] != '\0') {
+        json_pack("{sI sb ss sI}", "start", (json_int_t)start_ms, "replicated",
+                  use.is_replicated, "local",
+                  use.is_replicated ? "" : find_substitute(i, &use, age_ms),
+                  "drill", (json_int_t)i->order->drill));
+}
+
+/* A host that has used a substitute stays unfit after the application has
+ * stopped there, until the next drill tries it again. */
+static void check_database(struct inspector *i)
+{
+    const json_t *known = json_object_get(i->memo, "database");
+    const char *local;
+
+    if (i->parts != NULL) {
+        ask_about_database(i, known);
+    } else if (i->order->drill != 0 &&
+               i->order->drill != show_number(known, "drill")) {
+        json_object_del(i->memo, "database");
+    }
+    local = container_text(json_object_get(i->memo, "database"), "local");
+    if (local[0] != '\0') {
         system_fail(
-            "it uses the local database %.160s, and no replicated one so far. "
-            "Correct the database's path in its settings on that host. If it "
-            "needs both, give marmot connect -local with this path",
-            use.local);
-        inspector_refute(i);
+            "it uses the local database %.160s in place of the replicated one. "
+            "Correct the path in its settings on that host, and restart it or "
+            "run marmot drill. If it needs both, give marmot connect -local "
+            "with this path",
+            local);
+        inspector_disqualify(i);
     }
 }
 
@@ -147,7 +221,5 @@ void inspector_ask_running(struct inspector *i)
             inspector_add_part(i, k, u->name, u->cgroup);
         }
     }
-    if (i->parts != NULL) {
-        ask_about_database(i);
-    }
+    check_database(i);
 }

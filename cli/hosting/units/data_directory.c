@@ -155,7 +155,8 @@ bool data_directory_may_mirror(const char *path, const struct strings *programs)
 
 /* ---- the top of a tree --------------------------------------------------- */
 
-/* An empty file is a placeholder, such as .gitkeep. */
+/* An empty file is a placeholder, such as .gitkeep. A directory that may hold
+ * a cache is advised separately, so that the user can leave it out. */
 static bool is_data_entry(const char *parent, const char *name)
 {
     const char *path = kept_format("%s/%s", parent, name);
@@ -164,7 +165,10 @@ static bool is_data_entry(const char *parent, const char *name)
     return lstat(path, &st) == 0 &&
            (S_ISDIR(st.st_mode)
                 ? !local_files_is_installed(path) &&
-                      !local_files_is_disposable(kept_format("%s/", name)) &&
+                      !is_listed(
+                          name, WORDS(".cache", ".npm", "__pycache__", "backup",
+                                      "backups", "cache", "caches", "log",
+                                      "logs", "sessions", "temp", "tmp")) &&
                       !local_files_has_mark(path)
                 : S_ISREG(st.st_mode) && st.st_size == 0);
 }

@@ -161,15 +161,6 @@ static void search_volumes(struct survey *s, const json_t *mounts)
 
 /* ---- open files ---------------------------------------------------------- */
 
-static bool is_disposable(const char *path)
-{
-    static const char *const tops[] = {"/var/log", "/var/cache", "/proc",
-                                       "/sys", "/dev"};
-
-    return local_files_covers(tops, sizeof tops / sizeof *tops, path) ||
-           unit_is(path, ".log");
-}
-
 static void add_open_file(struct survey *s, const char *path)
 {
     const char *directory = dirname(kept_format("%s", path));
@@ -188,11 +179,13 @@ static void search_processes(struct survey *s, const char *cgroup,
 
     for (const struct open_file *f = processes_open_files(&pids); f != NULL;
          f = f->next) {
-        if (!f->is_writable || application_is_local(s->application, f->path)) {
+        if (!f->is_writable ||
+            application_declares_local(s->application, f->path)) {
             continue;
         }
         if (!processes_is_database(f->link)) {
-            if (!is_covered(s, f->path) && !is_disposable(f->path) &&
+            if (!is_covered(s, f->path) &&
+                !local_files_is_disposable(f->path) &&
                 local_files_includes(f->reachable)) {
                 add_open_file(s, f->path);
             }

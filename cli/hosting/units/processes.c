@@ -167,14 +167,14 @@ const struct open_file *processes_open_files(const struct strings *pids)
 
 /* The user can replace the file at any time, so it is pinned and examined
  * before root opens it. */
-bool processes_is_database(const char *path)
+size_t processes_read_start(const char *path, void *out, size_t size)
 {
-    uint8_t header[DB_HEADER_BYTES] = {0};
     int pin = open(path, O_PATH | O_CLOEXEC), fd = -1;
+    ssize_t len = 0;
     struct stat st;
 
     if (pin < 0) {
-        return false;
+        return 0;
     }
     if (fstat(pin, &st) == 0 && S_ISREG(st.st_mode) && st.st_nlink > 0 &&
         st.st_size >= DB_HEADER_BYTES) {
@@ -182,10 +182,18 @@ bool processes_is_database(const char *path)
                   O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     }
     if (fd >= 0) {
-        (void)!read(fd, header, sizeof header);
+        len = read(fd, out, size);
         close(fd);
     }
     close(pin);
+    return len > 0 ? (size_t)len : 0;
+}
+
+bool processes_is_database(const char *path)
+{
+    uint8_t header[DB_HEADER_BYTES] = {0};
+
+    (void)processes_read_start(path, header, sizeof header);
     return db_header_has_magic(header);
 }
 

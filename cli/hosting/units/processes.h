@@ -31,6 +31,10 @@ struct open_file {
 
 const struct open_file *processes_open_files(const struct strings *pids);
 
+/* Reads the first bytes of a regular file, and returns their number. A user may
+ * control the path. */
+size_t processes_read_start(const char *path, void *out, size_t size);
+
 /* Returns true if `path` has SQLite's header. A user may control the path. */
 bool processes_is_database(const char *path);
 

@@ -39,7 +39,7 @@ struct judge {
     struct stored_places found;
 };
 
-struct strings stored_samples_read(void)
+struct strings stored_samples_read(bool of_role)
 {
     const struct host_node *n = node_service_node();
     char raft[PATH_MAX], slot[STORED_SLOT_BYTES];
@@ -54,7 +54,8 @@ struct strings stored_samples_read(void)
     }
     for (unsigned i = 0;
          i < STORED_SLOTS && read(fd, slot, sizeof slot) == sizeof slot; i++) {
-        if (slot[0] == '/' && slot[sizeof slot - 1] == '\0') {
+        if (slot[0] == '/' && slot[sizeof slot - 1] == '\0' &&
+            (!of_role || slot[strnlen(slot, sizeof slot - 2) + 1] == 1)) {
             strings_add(&all, kept_format("%s", slot));
         }
     }
@@ -121,20 +122,27 @@ static bool is_of_service(const struct service *s, const struct stat *st)
            s->user.uid == st->st_uid;
 }
 
+static bool has_local_files(const char *directory)
+{
+    char names[NAME_MAX + 16];
+
+    local_files_list(directory,
+                     &(struct local_files_search){.time_ms = SEARCH_MS}, names,
+                     sizeof names);
+    return names[0] != '\0';
+}
+
 /* A program can also rename a whole directory into place. A local database has
  * a warning of its own. */
 static bool is_stored(const struct judge *j, const char *path, struct stat *st)
 {
     const char *real = kept(realpath(path, NULL));
-    char names[NAME_MAX + 16];
 
     if (real == NULL || strcmp(real, path) != 0 || lstat(path, st) != 0 ||
         !is_of_service(j->service, st) || is_shared_storage(path)) {
         return false;
     }
-    local_files_list(path, &(struct local_files_search){.time_ms = SEARCH_MS},
-                     names, sizeof names);
-    return names[0] != '\0' ||
+    return has_local_files(path) ||
            (local_files_includes(path) && !processes_is_database(path));
 }
 
@@ -238,7 +246,8 @@ static void follow_link(struct judge *j, const char *link)
 
     if (target == NULL || is_covered(j, target) || stat(target, &st) != 0 ||
         !is_of_service(j->service, &st) || local_files_is_installed(target) ||
-        local_files_is_disposable(kept_format("%s/", target)) ||
+        local_files_is_disposable(
+            S_ISDIR(st.st_mode) ? kept_format("%s/", target) : target) ||
         local_files_is_exempt(target) || is_shared_storage(target)) {
         return;
     }
@@ -258,20 +267,32 @@ struct stored_places stored_samples_of_links(const struct application *a,
                       .service = services,
                       .programs = data_directory_programs(services, count)};
     uint64_t until_ms = clock_ms() + SEARCH_MS;
+    struct strings tops = {0};
     FTS *tree = NULL;
 
     add_mirrored(&j, NULL);
-    if (j.mirrored.count > 0 && count > 0 && services->container == NULL) {
-        tree = fts_open((char *const *)(uintptr_t)j.mirrored.items,
+    strings_add_all(&tops, &j.mirrored);
+    for (unsigned i = 0; i < a->n_paths; i++) {
+        if (!app_path_is_own(app_path_parse(a->paths[i]))) {
+            strings_add(&tops, app_path_directory(app_path_parse(a->paths[i])));
+        }
+    }
+    if (tops.count > 0 && count > 0 && services->container == NULL) {
+        tree = fts_open((char *const *)(uintptr_t)tops.items,
                         FTS_PHYSICAL | FTS_NOCHDIR | FTS_XDEV, NULL);
     }
     if (tree == NULL) {
         return j.found;
     }
-    for (const FTSENT *e;
-         clock_ms() < until_ms && (e = fts_read(tree)) != NULL;) {
-        if (e->fts_info == FTS_SL) {
+    for (FTSENT *e; clock_ms() < until_ms && (e = fts_read(tree)) != NULL;) {
+        bool is_mirrored =
+            local_files_covers(j.mirrored.items, j.mirrored.count, e->fts_path);
+
+        if (e->fts_info == FTS_SL &&
+            (is_mirrored || has_local_files(kept_format("%s/", e->fts_path)))) {
             follow_link(&j, e->fts_path);
+        } else if (!is_mirrored && e->fts_level > 0) {
+            fts_set(tree, e, FTS_SKIP);
         }
     }
     fts_close(tree);

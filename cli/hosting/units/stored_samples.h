@@ -20,8 +20,9 @@ struct stored_places {
     const char *connected;
 };
 
-/* Returns the samples that the selected node has recorded. */
-struct strings stored_samples_read(void);
+/* Returns the samples that the selected node has recorded, or only those of
+ * the units that need the role. */
+struct strings stored_samples_read(bool of_role);
 
 /* The samples in `known` are from an earlier call, and are never young. */
 struct stored_places stored_samples_judge(const struct application *a,
@@ -30,8 +31,9 @@ struct stored_places stored_samples_judge(const struct application *a,
                                           const struct strings *known,
                                           const struct strings *samples);
 
-/* Finds the symbolic links that lead out of the mirrored directories, because
- * the mirror copies a link but not its target. `files` has the links. */
+/* Finds the symbolic links that lie beside a database or lead out of the
+ * mirrored directories, because no search or mirror follows a link. `files` has
+ * the links. */
 struct stored_places stored_samples_of_links(const struct application *a,
                                              const struct service *services,
                                              unsigned count);

@@ -67,12 +67,26 @@ static void many_scratch_files_do_not_hide_a_database(void **state)
     assert_string_equal(in_use, "/c\n\xff");
 }
 
+static void a_backup_is_not_the_last_commit(void **state)
+{
+    uint64_t at_ms;
+
+    (void)state;
+    report(DAY_S, "2 /alone");
+    report(1, "3 /backup");
+    assert_string_equal(local_databases_last(&at_ms), "/alone");
+    assert_int_equal(at_ms, now_ms - 1000);
+    assert_string_equal(report(10, "3 /alone"), "/alone");
+    assert_null(local_databases_last(&at_ms));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(commits_ten_seconds_apart_count_for_an_hour),
         cmocka_unit_test(nightly_commits_and_new_files_do_not_count),
         cmocka_unit_test(many_scratch_files_do_not_hide_a_database),
+        cmocka_unit_test(a_backup_is_not_the_last_commit),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
