@@ -225,7 +225,7 @@ const struct node_flag node_flags[] = {
       "let the writers of one database share round trips and syncs",
       "With on, a write transaction can read a commit that is still in "
       "progress, and fails if that commit fails."},
-     CHOICE(group_commit)},
+     SWITCH(group_commit)},
     {{"read-your-writes", "auto|always|never|serving",
       "serving; never on a read-only replica",
       "let commits on other nodes wait until this node's files show them",

@@ -316,10 +316,11 @@ static void unusual_values_can_still_be_written(void **state)
          "db-exclude Copy of *\nchanges /c\npublish exec:a, b;\n"
          "publish nats://a,nats://b/s\narchive s3://bucket/my shop\n"
          "archive-keep 5min\nsaved-keep 30m\nverbose Yes\ninsecure off\n"
-         "single-copy Warn\n",
+         "single-copy Warn\ngroup-commit false\n",
          "");
     assert_int_equal(f->o.archive.keep_ms, 300000);
     assert_int_equal(f->o.saved_keep_s, 1800);
+    assert_false(f->o.group_commit);
     assert_true(f->o.verbose && !f->o.insecure && !f->o.refuse_single_copy);
 }
 
