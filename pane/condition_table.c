@@ -281,6 +281,12 @@ static const struct condition_info table[CONDITIONS] = {
          "Copy the rows that you need, and move the file elsewhere; the file "
          "'replaced' in -raft-path lists all copies",
          .severity = SEVERITY_WARNING, .own_advice = true},
+    [CONDITION_DELETION_UNDONE] =
+        {"deletion-undone",
+         "in the last hour, the node has undone a deletion or rename made "
+         "without Marmot",
+         "If you meant it, repeat it under marmot run",
+         .severity = SEVERITY_WARNING},
     [CONDITION_FILES_SAVED] = {"files-saved",
                                "a host has saved files that the mirror lacks",
                                "Copy those that you need to the active host, "

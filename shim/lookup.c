@@ -61,6 +61,15 @@ static int raw_renameat2(int from_directory, const char *from, int to_directory,
                         flags);
 }
 
+/* In musl, nothing comes after a library that dlopen() has loaded. */
+static void *find_next(const char *name)
+{
+    void *function = dlsym(RTLD_NEXT, name);
+
+    return function != NULL ? function
+                            : lookup_in(dlopen("libc.so", RTLD_LAZY), name);
+}
+
 /* A program can find every function that this library exports, so each must
  * work, also if musl lacks it. */
 void *lookup_next(const char *name)
@@ -75,10 +84,10 @@ void *lookup_next(const char *name)
         return (void *)raw_renameat2;
     }
     if (suffix == NULL || strncmp(name, "sqlite3", strlen("sqlite3")) == 0) {
-        return dlsym(RTLD_NEXT, name);
+        return find_next(name);
     }
     snprintf(plain, sizeof plain, "%.*s", (int)(suffix - name), name);
-    return dlsym(RTLD_NEXT, plain);
+    return find_next(plain);
 }
 #endif
 

@@ -339,6 +339,9 @@ static int decode_fields(struct unpack *u, uint32_t fields, struct entry *e)
     if (e->kind == ENTRY_ROLE_MOVE) {
         return entry_decode_role_move(u, fields, &e->role_move);
     }
+    if (e->kind == ENTRY_NAME_RESERVATION) {
+        return entry_decode_name_reservation(u, fields, &e->name_reservation);
+    }
     if (e->kind == ENTRY_SHARDS) {
         return entry_decode_shards(u, fields, &e->shards);
     }

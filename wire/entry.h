@@ -18,6 +18,7 @@
 #include "wire/follower_token.h"
 #include "wire/ids.h"
 #include "wire/member.h"
+#include "wire/name_reservation.h"
 #include "wire/role_move.h"
 #include "wire/singleton.h"
 
@@ -42,12 +43,13 @@ enum entry_kind {
     ENTRY_CHANGE,      /* a catalog change with its token and base */
     ENTRY_SINGLETON,   /* a change of a database's singleton role */
     ENTRY_EPOCH,       /* the shard rejects all earlier stamps from here on */
-    ENTRY_REPLACE_HOLDER, /* ENTRY_HOLDS for a full list of holders */
-    ENTRY_FOLLOWER_TOKEN, /* a token is added or revoked; group 0 only */
-    ENTRY_ROLE_MOVE       /* a role has moved to another host; group 0 only */
+    ENTRY_REPLACE_HOLDER,  /* ENTRY_HOLDS for a full list of holders */
+    ENTRY_FOLLOWER_TOKEN,  /* a token is added or revoked; group 0 only */
+    ENTRY_ROLE_MOVE,       /* a role has moved to another host; group 0 only */
+    ENTRY_NAME_RESERVATION /* a path is reserved or released; group 0 only */
 };
 
-#define ENTRY_KIND_MAX ENTRY_ROLE_MOVE
+#define ENTRY_KIND_MAX ENTRY_NAME_RESERVATION
 
 static inline bool entry_kind_has_stamps(uint64_t kind)
 {
@@ -123,6 +125,7 @@ struct entry {
         struct entry_epoch epoch;
         struct entry_follower_token follower_token;
         struct role_move role_move;
+        struct name_reservation name_reservation;
         uint64_t features; /* FEATURE_* of wire/features.h */
     };
 };

@@ -76,6 +76,9 @@
 /* The node reads pages with the encoding PAGE_PATCH. */
 #define FEATURE_PAGE_PATCH (UINT64_C(1) << 24)
 
+/* The node reads ENTRY_NAME_RESERVATION and snapshots of version 12. */
+#define FEATURE_NAME_RESERVATIONS (UINT64_C(1) << 25)
+
 /* Every peer has these, because release 1.2.0 does. */
 #define FEATURES_BASE                                                  \
     (FEATURE_EARLY_RETURN | FEATURE_CATALOG | FEATURE_APPLICATIONS |   \

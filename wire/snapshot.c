@@ -27,12 +27,16 @@ static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
                                        [SNAPSHOT_VERSION_EPOCH] = 13,
                                        [SNAPSHOT_VERSION_FORMER_NAMES] = 14,
                                        [SNAPSHOT_VERSION_CHMODS] = 14,
-                                       [SNAPSHOT_VERSION_TOKENS] = 17};
+                                       [SNAPSHOT_VERSION_TOKENS] = 17,
+                                       [SNAPSHOT_VERSION_RESERVATIONS] = 19};
 
 /* ---- encoding ------------------------------------------------------------ */
 
 static unsigned version_for(const struct snapshot_head *h)
 {
+    if (h->name_reservations.granted != 0) {
+        return SNAPSHOT_VERSION_RESERVATIONS;
+    }
     if (h->tokens.version != 0 || h->role_moves.count != 0) {
         return SNAPSHOT_VERSION_TOKENS;
     }
@@ -113,6 +117,13 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
             role_move_pack(out, &h->role_moves.all[i]);
         }
     }
+    if (version >= SNAPSHOT_VERSION_RESERVATIONS) {
+        pack_uint(out, h->name_reservations.granted);
+        pack_array(out, h->name_reservations.count);
+        for (unsigned i = 0; i < h->name_reservations.count; i++) {
+            name_reservation_pack(out, &h->name_reservations.all[i]);
+        }
+    }
     pack_array(out, h->n_dbs);
     return out->err;
 }
@@ -169,7 +180,7 @@ static uint64_t read_version(struct unpack *u)
     uint32_t fields = unpack_array(u);
     uint64_t version = unpack_uint(u, UINT32_MAX);
 
-    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_TOKENS) {
+    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_RESERVATIONS) {
         unpack_fail(u, ERR_VERSION);
     } else if (fields != head_fields[version]) {
         unpack_fail(u, ERR_CORRUPT);
@@ -240,6 +251,23 @@ static void check_role_moves(struct unpack *u, struct snapshot_head *h)
     unpack_leave(u);
 }
 
+static void check_name_reservations(struct unpack *u, struct snapshot_head *h)
+{
+    struct name_reservations *t = &h->name_reservations;
+    struct name_reservation r;
+
+    t->granted = unpack_uint(u, INT64_MAX);
+    t->count = unpack_count(u, 1, NAME_RESERVATIONS_MAX);
+    h->packed_name_reservations = *u;
+    for (unsigned i = 0; i < t->count; i++) {
+        name_reservation_unpack(u, &r);
+        if (r.number == 0 || r.number > t->granted) {
+            unpack_fail(u, ERR_CORRUPT);
+        }
+    }
+    unpack_leave(u);
+}
+
 void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
                     struct snapshot_head *h)
 {
@@ -287,6 +315,9 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
     if (version >= SNAPSHOT_VERSION_TOKENS) {
         check_tokens(u, h);
         check_role_moves(u, h);
+    }
+    if (version >= SNAPSHOT_VERSION_RESERVATIONS) {
+        check_name_reservations(u, h);
     }
     h->n_dbs = unpack_array(u);
     if (h->n_dbs > GROUP_DATABASES_MAX) {

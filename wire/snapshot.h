@@ -16,6 +16,7 @@
 #include "wire/ids.h"
 #include "wire/member.h"
 #include "wire/moves.h"
+#include "wire/name_reservation.h"
 #include "wire/role_move.h"
 #include "wire/singleton.h"
 #include "wire/unpack.h"
@@ -23,9 +24,10 @@
 /* Version 2 adds `moves`, version 3 adds `features` and `catalog`, version
  * 4 allows extended database records, version 5 adds paths, version 6 adds
  * vacant votes, version 7 adds drops, version 8 adds the epoch, version 9
- * adds former names, version 10 allows a count of chmods, and version 11 adds
- * the tokens of followers and the moves of roles. The encoder writes the lowest
- * version that holds the state, so that older nodes can read it. */
+ * adds former names, version 10 allows a count of chmods, version 11 adds
+ * the tokens of followers and the moves of roles, and version 12 adds name
+ * reservations. The encoder writes the lowest version that holds the state, so
+ * that older nodes can read it. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3
@@ -37,6 +39,7 @@
 #define SNAPSHOT_VERSION_FORMER_NAMES 9
 #define SNAPSHOT_VERSION_CHMODS 10
 #define SNAPSHOT_VERSION_TOKENS 11
+#define SNAPSHOT_VERSION_RESERVATIONS 12
 
 struct snapshot_head {
     struct uuid cluster; /* none: not named yet, or not group 0 */
@@ -60,6 +63,8 @@ struct snapshot_head {
     struct unpack packed_tokens;
     struct role_moves role_moves; /* Likewise, with role_move_unpack(). */
     struct unpack packed_role_moves;
+    struct name_reservations name_reservations; /* Likewise. */
+    struct unpack packed_name_reservations;
     bool extended; /* At least one database has an extended record. */
     bool paths;    /* At least one database has a path. */
     bool chmods;   /* At least one database has a count of chmods. */

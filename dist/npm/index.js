@@ -25,6 +25,16 @@ function libraryPath() {
   return usesMusl && fs.existsSync(musl) ? musl : join(LIBRARIES, 'libmarmot.so');
 }
 
+/** @type {(Database: import('./types').Driver, entryPoint: string) => void} */
+function loadExtension(Database, entryPoint) {
+  const loader = new Database(':memory:', { allowExtension: true });
+  try {
+    loader.loadExtension(libraryPath(), entryPoint);
+  } finally {
+    loader.close();
+  }
+}
+
 /** @type {typeof import('./types').load} */
 function load(Database) {
   if (typeof Database !== 'function') {
@@ -35,12 +45,8 @@ function load(Database) {
   if (loaded.has(Database)) {
     return;
   }
-  const loader = new Database(':memory:', { allowExtension: true });
-  try {
-    loader.loadExtension(libraryPath(), 'sqlite3_marmot_default_init');
-  } finally {
-    loader.close();
-  }
+  loadExtension(Database, 'sqlite3_marmot_files_init');
+  loadExtension(Database, 'sqlite3_marmot_default_init');
   loaded.add(Database);
 }
 
@@ -64,6 +70,13 @@ function connect(path, Database, options) {
     throw error;
   }
   return /** @type {InstanceType<typeof Database>} */ (db);
+}
+
+// A program may delete a database before it opens one.
+try {
+  loadExtension(process.getBuiltinModule('node:sqlite').DatabaseSync, 'sqlite3_marmot_files_init');
+} catch {
+  // load() tries again, and reports the failure.
 }
 
 module.exports = { libraryPath, load, connect };

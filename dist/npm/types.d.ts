@@ -1,4 +1,9 @@
-/** Replicated SQLite databases for better-sqlite3 and node:sqlite. */
+/**
+ * Replicated SQLite databases for better-sqlite3 and node:sqlite.
+ *
+ * After the import, deleting, renaming or exclusively creating a replicated database
+ * takes effect on all hosts, or fails.
+ */
 
 /** The methods of a driver's connection that this package calls. */
 export interface Connection {

@@ -44,7 +44,7 @@ void features_receive(struct node *n, uint64_t peer, const void *body,
 
     if (n->groups == NULL ||
         extension_decode_features(body, len, &features) != 0 ||
-        features_of_member(n, peer, features)) {
+        (groups_features(n->groups, peer) & features) == features) {
         return;
     }
     groups_add_features(n->groups, peer, features);

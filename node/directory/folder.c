@@ -33,12 +33,14 @@
 #include "node/directory/folder_attach.h"
 #include "node/directory/folder_claim.h"
 #include "node/directory/folder_lookup.h"
+#include "node/directory/folder_reserve.h"
 #include "node/directory/folder_walk.h"
 #include "node/directory/location.h"
 #include "node/directory/move_journal.h"
 #include "node/directory/path_lock.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/managed.h"
+#include "vfs/shared/reserve_request.h"
 
 #define SCAN_MS 200u
 #define TICK_MS 1000u
@@ -377,6 +379,8 @@ static void on_request(void *arg, const char *file, int reply)
     if (f->node->stopping) {
         /* A program that asks for a file waits, and then asks again. */
         folder_news_answer(reply, file[0] == '/' ? "the node is stopping" : "");
+    } else if (strncmp(file, RESERVE_PREFIX, strlen(RESERVE_PREFIX)) == 0) {
+        folder_reserve_begin(f, file + strlen(RESERVE_PREFIX), reply);
     } else if (file[0] == '/') {
         location_directory_removed(f->node, file + 1);
         folder_news_answer(reply, "");
@@ -406,13 +410,6 @@ void folder_path_released(struct node *n)
     if (f != NULL && folder_queue_count(&f->unhosted) > 0) {
         f->released = true;
         uv_timer_start(&f->scan_timer, on_scan, 0, 0);
-    }
-}
-
-void folder_logs_read(struct node *n)
-{
-    if (n->folder != NULL) {
-        folder_host_waiting(n->folder, UINT_MAX);
     }
 }
 
@@ -591,6 +588,7 @@ static void on_tick(uv_timer_t *timer)
         scan_all(f, enqueue_if_new);
     }
     examine_skipped(f);
+    folder_reserve_release(f, NULL);
     walk_if_due(f);
 }
 
@@ -617,6 +615,7 @@ static struct folder *folder_new(struct node *n)
                                    .request = on_request,
                                    .arg = f};
     list_init(&f->lookups);
+    list_init(&f->reserve_requests);
     folder_queue_init(&f->changed);
     folder_queue_init(&f->requests);
     folder_queue_init(&f->skipped);
@@ -682,6 +681,7 @@ void folder_close(struct node *n)
         return;
     }
     folder_lookup_close(f);
+    folder_reserve_close(f);
     n->folder = NULL;
     atomic_store(&f->walk.cancelled, true);
     f->closing = f->walk.running;

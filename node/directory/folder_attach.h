@@ -30,6 +30,7 @@ struct folder {
     uv_timer_t scan_timer, tick_timer;
     struct folder_news news;
     struct list lookups;          /* folder_lookup.c owns these requests. */
+    struct list reserve_requests; /* folder_reserve.c owns these. */
     unsigned closing;             /* handles and walks that have yet to end */
     struct folder_queue changed;  /* files to examine soon */
     bool overflowed;              /* Some changes are not in that queue. */

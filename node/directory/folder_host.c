@@ -91,6 +91,13 @@ void folder_host_waiting(struct folder *f, unsigned most)
     }
 }
 
+void folder_logs_read(struct node *n)
+{
+    if (n->folder != NULL) {
+        folder_host_waiting(n->folder, UINT_MAX);
+    }
+}
+
 /* Earlier releases can leave two member files for a path or a database. The one
  * that is hosted in the earlier pass is valid. */
 enum pass { NAMED_AFTER_FILE, HAS_FILE, HAS_DIRECTORY, PASSES };

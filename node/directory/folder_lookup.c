@@ -10,6 +10,7 @@
 #include "node/copy/found_file.h"
 #include "node/core/catalog.h"
 #include "node/directory/folder_attach.h"
+#include "node/directory/folder_reserve.h"
 #include "node/directory/location.h"
 #include "vfs/file/displace.h"
 
@@ -236,6 +237,9 @@ void folder_lookup_receive(struct node *n, uint64_t peer,
             note_answer(f, peer, m);
         }
         return;
+    }
+    if (f != NULL) {
+        folder_reserve_release(f, m->path);
     }
     if (f != NULL && catalog_lookup(n, m->name) != NULL) {
         return; /* One of the two nodes lags, and the question is repeated. */

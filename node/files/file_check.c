@@ -225,6 +225,8 @@ static bool check_target(struct node *n, const struct database *db,
 {
     const struct entry_change *e = &v->change;
     const struct machine_db *old = catalog_lookup(n, e->new_name);
+    const struct name_reservation *held = name_reservations_find(
+        &n->group[0].machine.name_reservations, e->file.path);
 
     if (shards_active(n) || n->group[db->group].machine.moves.active ||
         (old != NULL && old->frozen)) {
@@ -240,6 +242,10 @@ static bool check_target(struct node *n, const struct database *db,
     if (old != NULL && old != db->m &&
         call->operation == FILE_RENAME_NOREPLACE &&
         !may_replace(n, call, e->new_name)) {
+        return stop(v, EEXIST, "");
+    }
+    if (call->operation == FILE_RENAME_NOREPLACE && old == NULL &&
+        held != NULL && held->node != n->env.node_id) {
         return stop(v, EEXIST, "");
     }
     return check_shard(n, e->to, v);

@@ -8,6 +8,7 @@
 #include "pane/conditions.h"
 
 #define SHOWN_MS (UINT64_C(10) * 60 * 1000)
+#define UNDONE_SHOWN_MS (UINT64_C(60) * 60 * 1000)
 #define ENTRIES 16u
 
 /* A job that runs again and again has one entry for each database. */
@@ -63,6 +64,17 @@ void refused_programs_add_exited(const char *path, const char *name, pid_t pid)
     snprintf(e->text, sizeof e->text,
              "%s (pid %d) had %s open without Marmot, so it could only read",
              name, (int)pid, path);
+}
+
+void refused_programs_add_undone(const char *path)
+{
+    struct entry *e = take_entry(CONDITION_DELETION_UNDONE, path, "", 0);
+
+    e->until_ms = clock_ms() + UNDONE_SHOWN_MS;
+    snprintf(e->text, sizeof e->text,
+             "%s was deleted, renamed or replaced without Marmot, so the node "
+             "has restored the database with all its rows",
+             path);
 }
 
 void refused_programs_conditions(struct conditions *found)

@@ -1,4 +1,4 @@
-/* The programs that could not write on this host recently, for status.
+/* The programs that could not write or delete on this host, for status.
  *
  * The client library reports the writes that it refuses. A program without the
  * library is refused by the node's file locks, and the kernel reports no failed
@@ -19,6 +19,9 @@ void refused_programs_add_restart(const char *path, const char *why);
 
 /* Notes a program that had `path` open without Marmot, and has exited. */
 void refused_programs_add_exited(const char *path, const char *name, pid_t pid);
+
+/* Notes that the node restores the database that was at `path`. */
+void refused_programs_add_undone(const char *path);
 
 void refused_programs_conditions(struct conditions *found);
 

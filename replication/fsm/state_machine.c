@@ -45,6 +45,7 @@ void machine_close(struct machine *m)
     free(m->former_names);
     follower_tokens_close(&m->tokens);
     role_moves_close(&m->role_moves);
+    name_reservations_close(&m->name_reservations);
     hash_table_close(&m->by_name);
     hash_table_close(&m->by_path);
     hash_table_close(&m->by_uuid);
@@ -499,6 +500,9 @@ static void dispatch(struct machine *m, const struct entry *e,
         break;
     case ENTRY_ROLE_MOVE:
         role_moves_add(&m->role_moves, &e->role_move);
+        break;
+    case ENTRY_NAME_RESERVATION:
+        name_reservations_apply(&m->name_reservations, &e->name_reservation);
         break;
     case ENTRY_FEATURES:
         m->features |= e->features;

@@ -152,8 +152,9 @@ struct machine {
     struct former_name *former_names;
     unsigned n_former_names;
     bool stores_former_names; /* All members can read them in a snapshot. */
-    struct follower_tokens tokens; /* Group 0 only. */
-    struct role_moves role_moves;  /* Group 0 only. */
+    struct follower_tokens tokens;              /* Group 0 only. */
+    struct role_moves role_moves;               /* Group 0 only. */
+    struct name_reservations name_reservations; /* Group 0 only. */
     const struct machine_events *events;
     uint64_t ignored; /* entries that were no-ops: unknown, malformed */
 };

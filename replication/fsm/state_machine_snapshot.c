@@ -44,7 +44,8 @@ int machine_snapshot(const struct machine *m, struct buf *out)
                               .catalog = m->catalog,
                               .epoch = m->epoch,
                               .tokens = m->tokens,
-                              .role_moves = m->role_moves};
+                              .role_moves = m->role_moves,
+                              .name_reservations = m->name_reservations};
     struct snapshot_db d;
     const struct list *l;
 
@@ -179,6 +180,18 @@ static void restore_role_moves(struct machine *m, struct snapshot_head *h)
     }
 }
 
+static void restore_reservations(struct machine *m, struct snapshot_head *h)
+{
+    struct name_reservation r;
+
+    name_reservations_close(&m->name_reservations);
+    m->name_reservations.granted = h->name_reservations.granted;
+    for (unsigned i = 0; i < h->name_reservations.count; i++) {
+        name_reservation_unpack(&h->packed_name_reservations, &r);
+        name_reservations_add(&m->name_reservations, &r);
+    }
+}
+
 int machine_restore(struct machine *m, const void *bytes, size_t len)
 {
     int rv = snapshot_check(bytes, len);
@@ -208,6 +221,7 @@ int machine_restore(struct machine *m, const void *bytes, size_t len)
     restore_former_names(m, &h);
     restore_tokens(m, &h);
     restore_role_moves(m, &h);
+    restore_reservations(m, &h);
     mark_old(m);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
         snapshot_next(&u, &s);

@@ -19,7 +19,7 @@
 #include "vfs/shared/rights.h"
 
 /* The node reports every second that it is still working. */
-#define SILENCE_US 30000000u
+#define SILENCE_US 8000000u
 /* The node closes a database's socket for a moment while it renames a file. */
 #define ATTEMPTS 3u
 #define RETRY_MS 20

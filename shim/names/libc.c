@@ -106,12 +106,21 @@ EXPORT int rmdir(const char *name)
     return rv == NAMES_PASS ? PASS(cache, rmdir, (long)name) : rv;
 }
 
-/* libc's own remove() would not call the two functions above. */
+/* libc's own remove() would not call the functions above. If this library was
+ * loaded with dlopen(), their names lead to libc too. */
 EXPORT int remove(const char *name)
 {
-    int rv = unlink(name);
+    static void *cache;
+    int rv = try_unlink(AT_FDCWD, name, 0);
 
-    return rv != 0 && errno == EISDIR ? rmdir(name) : rv;
+    rv = rv == NAMES_PASS ? PASS(cache, unlinkat, AT_FDCWD, (long)name, 0) : rv;
+    if (rv == 0 || errno != EISDIR) {
+        return rv;
+    }
+    rv = try_unlink(AT_FDCWD, name, AT_REMOVEDIR);
+    return rv == NAMES_PASS
+               ? PASS(cache, unlinkat, AT_FDCWD, (long)name, AT_REMOVEDIR)
+               : rv;
 }
 
 EXPORT int rename(const char *from, const char *to)

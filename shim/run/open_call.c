@@ -9,6 +9,8 @@
  *    program's locks and writes on it. The descriptor is recorded in the
  *    process's *use* of the database (served.h).
  *
+ * An exclusive creation in -db-dir first reserves its name (exclusive.h).
+ *
  * An open fails if it would truncate a hosted database, or would let the
  * program write locally to a database that must be replicated. SQLite retries
  * most failed opens read-only, so EISDIR is returned where it must not. */
@@ -39,6 +41,7 @@
 #include "shim/run/unserved.h"
 #include "shim/run/workers.h"
 #include "shim/run/written_files.h"
+#include "shim/syscall/exclusive.h"
 #include "shim/syscall/syscall_db.h"
 #include "shim/syscall/unlocked.h"
 #include "vfs/client/guest_local.h"
@@ -396,6 +399,13 @@ static void log_read_only(const char *path)
     }
 }
 
+static bool enter(struct open_request *r)
+{
+    return caller_enter(&r->caller) ||
+           (r->caller.root >= 0 && caller_share_root(&r->caller, r->name) &&
+            caller_enter(&r->caller));
+}
+
 /* Returns SYSCALL_DONE for a file of a managed database, SYSCALL_PASS for any
  * other file, or -errno. */
 static int classify(struct open_request *r)
@@ -403,9 +413,7 @@ static int classify(struct open_request *r)
     bool reads = (r->flags & O_WRONLY) == 0;
     int what = SYSCALL_PASS, found = 0;
 
-    if (!caller_enter(&r->caller) &&
-        !(r->caller.root >= 0 && caller_share_root(&r->caller, r->name) &&
-          caller_enter(&r->caller))) {
+    if (!enter(r)) {
         return classify_from_outside(r);
     }
     if (reads && guest_uri_is_unparsed(r->name)) {
@@ -492,11 +500,56 @@ static int classify_blindly(const struct seccomp_notif *call, int flags)
     return unserved_refuse(call, -EPERM);
 }
 
+/* Returns SYSCALL_PASS or -errno, and sets *lock as exclusive_begin() does. */
+static int reserve_name(struct open_request *r, int *lock)
+{
+    int what = SYSCALL_PASS;
+
+    if (!enter(r)) {
+        r->flags &= exclusive_names_database(r->name) ? ~O_WRONLY : ~0;
+        return classify_from_outside(r);
+    }
+    workers_may_wait();
+    if (!exclusive_begin(AT_FDCWD, r->name, r->flags, r->mode, lock)) {
+        what = -errno;
+    } else if (*lock >= 0) {
+        int found;
+
+        (void)belongs(r->name, r->base, &r->region, &found);
+    }
+    caller_leave(&r->caller);
+    return what;
+}
+
+/* Nothing would tell us when the kernel has carried out a call that passes, so
+ * a reserved file is created here. Returns as open_managed(). */
+static int create_reserved(const struct seccomp_notif *call,
+                           const struct open_request *r)
+{
+    int number, fd = reply_is_awaited(call) ? open_as_caller(r) : -ESRCH;
+
+    if (fd < 0) {
+        return fd;
+    }
+    number = reply_give(call, fd, (uint32_t)r->flags & O_CLOEXEC);
+    close(fd);
+    if (number >= 0) {
+        reply_with(call, SYSCALL_DONE, number);
+    }
+    return number < 0 ? number : 0;
+}
+
+/* No database engine opens its files like this. */
+static bool only_adds(int flags)
+{
+    return (flags & O_RDWR) == 0 && (flags & (O_APPEND | O_EXCL)) != 0;
+}
+
 /* The filter stops these calls only for written_files_note(). */
 static bool needs_no_decision(int flags)
 {
     return (flags & OPEN_UNSUPERVISED) != 0 ||
-           ((flags & O_RDWR) == 0 && (flags & (O_APPEND | O_EXCL)) != 0);
+           (only_adds(flags) && !exclusive_is_requested(flags));
 }
 
 void open_call_answer(const struct seccomp_notif *call, int folder,
@@ -506,7 +559,7 @@ void open_call_answer(const struct seccomp_notif *call, int folder,
     struct open_request r = {.flags = flags, .mode = (mode_t)mode, .tid = tid};
     char said[PATH_MAX];
     bool named;
-    int what;
+    int what, lock = -1;
 
     handlers_check_at_path(call);
     written_files_note(tid, folder, name_at);
@@ -524,13 +577,17 @@ void open_call_answer(const struct seccomp_notif *call, int folder,
         reply_with(call, classify_blindly(call, flags), 0);
         return;
     }
-    what = classify(&r);
-    if (what == SYSCALL_DONE) {
+    what =
+        exclusive_is_requested(flags) ? reserve_name(&r, &lock) : SYSCALL_PASS;
+    what = what != SYSCALL_PASS || only_adds(flags) ? what : classify(&r);
+    if (what == SYSCALL_DONE || (what == SYSCALL_PASS && lock >= 0)) {
         workers_may_wait();
         pthread_mutex_lock(&opening);
-        what = open_managed(call, &r);
+        what = what == SYSCALL_DONE ? open_managed(call, &r)
+                                    : create_reserved(call, &r);
         pthread_mutex_unlock(&opening);
     }
+    exclusive_end(lock);
     if (what != SYSCALL_DONE) {
         reply_with(call, what, 0);
     }

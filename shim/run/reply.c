@@ -132,6 +132,15 @@ int reply_lend(const struct seccomp_notif *call, int fd, enum region region,
     return number;
 }
 
+int reply_give(const struct seccomp_notif *call, int fd, uint32_t flags)
+{
+    struct seccomp_notif_addfd add = {
+        .id = call->id, .srcfd = (uint32_t)fd, .newfd_flags = flags};
+    int number = ioctl(listener, SECCOMP_IOCTL_NOTIF_ADDFD, &add);
+
+    return number < 0 ? -errno : number;
+}
+
 int reply_replace(const struct seccomp_notif *call, int fd, int number)
 {
     struct seccomp_notif_addfd add = {.id = call->id,

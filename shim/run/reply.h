@@ -30,6 +30,8 @@ void reply_with(const struct seccomp_notif *call, int what, int64_t value);
  * none. */
 int reply_lend(const struct seccomp_notif *call, int fd, enum region region,
                uint32_t flags);
+/* As reply_lend(), but with the lowest free number. Returns it, or -errno. */
+int reply_give(const struct seccomp_notif *call, int fd, uint32_t flags);
 /* Replaces the program's descriptor `number` with a copy of `fd`, which closes
  * on exec. Returns `number` or -1. */
 int reply_replace(const struct seccomp_notif *call, int fd, int number);

@@ -34,6 +34,7 @@
 #include "shim/lookup.h"
 #include "shim/null_name.h"
 #include "shim/syscall/copied.h"
+#include "shim/syscall/exclusive.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/guard.h"
 #include "shim/syscall/syscall_db.h"
@@ -201,15 +202,20 @@ static int unseen(int flags)
 static int open_path(int which, const char *name, int flags, mode_t mode,
                      const void *caller)
 {
+    int fd, lock;
+
     if (may_write(flags)) {
         guest_unfiltered_note_written(AT_FDCWD, name);
     }
     if (may_write(flags) && guard_refuses_open(name, flags, caller)) {
         return fail(-EACCES);
     }
-    return opened(
-        NEXT(which, int, const char *, int, ...)(name, unseen(flags), mode),
-        name, flags, caller);
+    if (!exclusive_begin(AT_FDCWD, name, flags, mode, &lock)) {
+        return -1;
+    }
+    fd = NEXT(which, int, const char *, int, ...)(name, unseen(flags), mode);
+    exclusive_end(lock);
+    return opened(fd, name, flags, caller);
 }
 
 EXPORT int open(const char *name, int flags, ...)
@@ -228,6 +234,20 @@ EXPORT int open64(const char *name, int flags, ...)
     return open_path(OPEN64, name, flags, mode, CALLER);
 }
 
+static int next_openat(int which, int directory, const char *name, int flags,
+                       mode_t mode)
+{
+    int fd, lock;
+
+    if (!exclusive_begin(directory, name, flags, mode, &lock)) {
+        return -1;
+    }
+    fd = NEXT(which, int, int, const char *, int, ...)(directory, name,
+                                                       unseen(flags), mode);
+    exclusive_end(lock);
+    return fd;
+}
+
 static int open_below(int which, int directory, const char *name, int flags,
                       mode_t mode, const void *caller)
 {
@@ -236,9 +256,8 @@ static int open_below(int which, int directory, const char *name, int flags,
 
     if (!may_write(
             flags)) { /* tar passes O_NOFOLLOW, as SQLite does in open(). */
-        return opened(NEXT(which, int, int, const char *, int, ...)(
-                          directory, name, flags, mode),
-                      name, flags & ~O_NOFOLLOW, caller);
+        return opened(next_openat(which, directory, name, flags, mode), name,
+                      flags & ~O_NOFOLLOW, caller);
     }
     guest_unfiltered_note_written(directory, name);
     if (directory != AT_FDCWD && !name_is_null(name) && name[0] != '/') {
@@ -248,9 +267,8 @@ static int open_below(int which, int directory, const char *name, int flags,
     if (guard_refuses_open(path, flags, caller)) {
         return fail(-EACCES);
     }
-    return opened(NEXT(which, int, int, const char *, int, ...)(
-                      directory, name, unseen(flags), mode),
-                  path, flags, caller);
+    return opened(next_openat(which, directory, name, flags, mode), path, flags,
+                  caller);
 }
 
 EXPORT int openat(int directory, const char *name, int flags, ...)
@@ -315,7 +333,7 @@ static FILE *open_stream(int which, const char *name, const char *mode)
     bool updates = mode[0] == 'r' && strchr(mode, '+') != NULL;
     int flags = updates ? O_WRONLY : O_WRONLY | O_TRUNC;
     FILE *stream;
-    int error;
+    int error, lock;
 
     if (updates || mode[0] != 'r') {
         guest_unfiltered_note_written(AT_FDCWD, name);
@@ -327,9 +345,14 @@ static FILE *open_stream(int which, const char *name, const char *mode)
     if (updates && guard_is_hosted(name)) {
         mode = strchr(mode, 'e') != NULL ? "re" : "r";
     }
+    if (!exclusive_begin(AT_FDCWD, name, exclusive_stream_flags(mode), 0,
+                         &lock)) {
+        return NULL;
+    }
     do {
         stream = NEXT(which, FILE *, const char *, const char *)(name, mode);
     } while (stream == NULL && is_spurious_interrupt(name));
+    exclusive_end(lock);
     error = errno;
     if (stream != NULL && mode[0] == 'r' &&
         !guest_checkpoint_before_copy(fileno(stream))) {

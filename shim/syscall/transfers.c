@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "shim/lookup.h"
+#include "shim/syscall/exclusive.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/guard.h"
 #include "shim/syscall/syscall_db.h"
@@ -113,12 +114,17 @@ EXPORT int creat(const char *name, mode_t mode)
 EXPORT FILE *freopen(const char *name, const char *mode, FILE *stream)
 {
     static void *cache;
-    bool refused = mode[0] == 'w' && refuses_name(name);
+    int lock = -1;
+    bool refused = (mode[0] == 'w' && refuses_name(name)) ||
+                   !exclusive_begin(AT_FDCWD, name,
+                                    exclusive_stream_flags(mode), 0, &lock);
+    int error = errno;
     /* A failed call must still close the stream. An empty name always fails. */
     FILE *result = NEXT(freopen, cache)(refused ? "" : name, mode, stream);
 
+    exclusive_end(lock);
     if (refused) {
-        errno = EACCES;
+        errno = error;
     }
     return result;
 }
@@ -128,7 +134,16 @@ EXPORT int posix_spawn_file_actions_addopen(posix_spawn_file_actions_t *actions,
                                             mode_t mode)
 {
     static void *cache;
+    int lock;
 
+    if (!exclusive_begin(AT_FDCWD, name, flags, mode, &lock)) {
+        return errno;
+    }
+    /* The reservation can end before the child creates the file. */
+    exclusive_end(lock);
+    if (lock >= 0 && exclusive_names_database(name)) {
+        return EACCES;
+    }
     return (flags & O_TRUNC) != 0 && refuses_name(name)
                ? EACCES
                : NEXT(posix_spawn_file_actions_addopen, cache)(

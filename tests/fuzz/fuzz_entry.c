@@ -129,6 +129,68 @@ static void encode_members_again(const struct entry_members *e, struct buf *out)
     CHECK(entry_encode_members(e, list, out) == 0);
 }
 
+static void encode_again(struct entry *e, struct buf *out)
+{
+    switch (e->kind) {
+    case ENTRY_CLUSTER:
+        CHECK(entry_encode_cluster(&e->cluster, out) == 0);
+        break;
+    case ENTRY_ENROLL:
+        CHECK(entry_encode_enroll(&e->enroll, out) == 0);
+        break;
+    case ENTRY_HOLDS:
+    case ENTRY_REPLACE_HOLDER:
+        CHECK(entry_encode_holds(&e->holds, out) == 0);
+        break;
+    case ENTRY_DROP:
+        CHECK(entry_encode_drop(&e->holds, out) == 0);
+        break;
+    case ENTRY_MEMBERS:
+        encode_members_again(&e->members, out);
+        break;
+    case ENTRY_MOVE:
+        CHECK(entry_encode_move(&e->move, out) == 0);
+        break;
+    case ENTRY_HELD:
+        CHECK(entry_encode_held(&e->move, out) == 0);
+        break;
+    case ENTRY_ADOPT:
+        encode_adopt_again(&e->move, out);
+        break;
+    case ENTRY_MOVED:
+        CHECK(entry_encode_moved(&e->move, out) == 0);
+        break;
+    case ENTRY_SHARDS:
+        CHECK(entry_encode_shards(&e->shards, out) == 0);
+        break;
+    case ENTRY_FEATURES:
+        CHECK(entry_encode_features(e->features, out) == 0);
+        break;
+    case ENTRY_CHANGE:
+        CHECK(entry_encode_change(&e->change, out) == 0);
+        break;
+    case ENTRY_SINGLETON:
+        CHECK(entry_encode_singleton(&e->singleton, out) == 0);
+        break;
+    case ENTRY_FOLLOWER_TOKEN:
+        CHECK(entry_encode_follower_token(&e->follower_token, out) == 0);
+        break;
+    case ENTRY_ROLE_MOVE:
+        CHECK(entry_encode_role_move(&e->role_move, out) == 0);
+        break;
+    case ENTRY_NAME_RESERVATION:
+        CHECK(entry_encode_name_reservation(&e->name_reservation, out) == 0);
+        break;
+    case ENTRY_EPOCH:
+        CHECK(entry_encode_epoch(&e->epoch, out) == 0);
+        break;
+    case ENTRY_PART:
+    case ENTRY_TXN:
+        encode_txn_again(e, out);
+        break;
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct entry e, again;
@@ -138,61 +200,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     buf_init(&out, PACKET_BYTES_MAX);
-    switch (e.kind) {
-    case ENTRY_CLUSTER:
-        CHECK(entry_encode_cluster(&e.cluster, &out) == 0);
-        break;
-    case ENTRY_ENROLL:
-        CHECK(entry_encode_enroll(&e.enroll, &out) == 0);
-        break;
-    case ENTRY_HOLDS:
-    case ENTRY_REPLACE_HOLDER:
-        CHECK(entry_encode_holds(&e.holds, &out) == 0);
-        break;
-    case ENTRY_DROP:
-        CHECK(entry_encode_drop(&e.holds, &out) == 0);
-        break;
-    case ENTRY_MEMBERS:
-        encode_members_again(&e.members, &out);
-        break;
-    case ENTRY_MOVE:
-        CHECK(entry_encode_move(&e.move, &out) == 0);
-        break;
-    case ENTRY_HELD:
-        CHECK(entry_encode_held(&e.move, &out) == 0);
-        break;
-    case ENTRY_ADOPT:
-        encode_adopt_again(&e.move, &out);
-        break;
-    case ENTRY_MOVED:
-        CHECK(entry_encode_moved(&e.move, &out) == 0);
-        break;
-    case ENTRY_SHARDS:
-        CHECK(entry_encode_shards(&e.shards, &out) == 0);
-        break;
-    case ENTRY_FEATURES:
-        CHECK(entry_encode_features(e.features, &out) == 0);
-        break;
-    case ENTRY_CHANGE:
-        CHECK(entry_encode_change(&e.change, &out) == 0);
-        break;
-    case ENTRY_SINGLETON:
-        CHECK(entry_encode_singleton(&e.singleton, &out) == 0);
-        break;
-    case ENTRY_FOLLOWER_TOKEN:
-        CHECK(entry_encode_follower_token(&e.follower_token, &out) == 0);
-        break;
-    case ENTRY_ROLE_MOVE:
-        CHECK(entry_encode_role_move(&e.role_move, &out) == 0);
-        break;
-    case ENTRY_EPOCH:
-        CHECK(entry_encode_epoch(&e.epoch, &out) == 0);
-        break;
-    case ENTRY_PART:
-    case ENTRY_TXN:
-        encode_txn_again(&e, &out);
-        break;
-    }
+    encode_again(&e, &out);
     if (out.len > 0) {
         CHECK(entry_decode(out.data, out.len, &again) == 0);
         CHECK(again.kind == e.kind);

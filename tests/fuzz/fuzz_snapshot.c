@@ -6,6 +6,8 @@ static void encode(const uint8_t *data, size_t size, struct buf *out)
 {
     static struct former_name names[FORMER_NAMES_MAX];
     static struct follower_token tokens[FOLLOWER_TOKENS_MAX];
+    static struct name_reservation reservations[NAME_RESERVATIONS_MAX];
+    static struct role_move role_moves[ROLE_MOVES_MAX];
     struct snapshot_head h;
     struct snapshot_db db;
     struct unpack u;
@@ -20,6 +22,14 @@ static void encode(const uint8_t *data, size_t size, struct buf *out)
         follower_token_unpack(&h.packed_tokens, &tokens[i]);
     }
     h.tokens.all = tokens;
+    for (unsigned i = 0; i < h.role_moves.count; i++) {
+        role_move_unpack(&h.packed_role_moves, &role_moves[i]);
+    }
+    h.role_moves.all = role_moves;
+    for (unsigned i = 0; i < h.name_reservations.count; i++) {
+        name_reservation_unpack(&h.packed_name_reservations, &reservations[i]);
+    }
+    h.name_reservations.all = reservations;
     CHECK(snapshot_encode_head(&h, out) == 0);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
         snapshot_next(&u, &db);

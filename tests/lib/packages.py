@@ -1,5 +1,7 @@
 """What an installed wheel and npm package must do, wherever they came from."""
 
+import contextlib
+import functools
 import json
 import os
 import pathlib
@@ -10,6 +12,7 @@ import subprocess
 import tempfile
 
 import marmot
+import tenants
 
 NODE_DRIVERS = "require('node:sqlite').DatabaseSync", "require('better-sqlite3')"
 PYTHON = "import marmot_sqlite, os, pathlib, sqlite3, sys\npath = sys.argv[1]\n"
@@ -93,6 +96,37 @@ class Installed:
             plain = f"marmot.load(Database); new Database(path, {{timeout: 5000}}).exec{insert}"
             self.node(driver, plain, link)
         self.assertSees(cluster[3], [(8,)], "SELECT count(*) FROM rows")
+
+    def test_deletions_renames_and_exclusive_creations_reach_all_hosts(self):
+        """No program opens a database first."""
+        cluster = self.enterContext(contextlib.closing(tenants.cluster(2, ["-shards", 2])))
+        in_node = functools.partial(self.node, NODE_DRIVERS[0])
+        removals = [
+            (self.python, "os.remove(path)"),
+            (self.python, "os.rename(path, path + '.old')"),
+            (in_node, "fs.unlinkSync(path)"),
+            (in_node, "fs.rmSync(path)"),
+            (in_node, "fs.promises.rename(path, path + '.old')"),
+        ]
+        tenants.make_files(cluster[1], len(removals) + 1)
+        cluster.start()
+        for number, (run, script) in enumerate(removals):
+            there = tenants.path(cluster[2], f"t{number}")
+            cluster[2].wait_log(rf"ready db=t{number}\b")
+            run(script, tenants.path(cluster[1], f"t{number}"))
+            self.assertBecomes(functools.partial(os.path.exists, there), False)
+            self.assertEqual(os.path.exists(there + ".old"), "rename" in script)
+        creations = (self.python, "open(path, 'x')"), (in_node, "fs.openSync(path, 'wx')")
+        for number, (run, script) in enumerate(creations):
+            run(script, tenants.path(cluster[1], f"new{number}"))
+            with self.assertRaisesRegex(AssertionError, "FileExistsError|EEXIST"):
+                run(script, tenants.path(cluster[2], f"new{number}"))
+        cluster.stop()
+        last = tenants.path(cluster[1], f"t{len(removals)}")
+        for run, script in removals:
+            with self.assertRaisesRegex(AssertionError, "(?i)busy"):
+                run(script, last)
+        self.assertTrue(os.path.exists(last))
 
     def test_python_takes_a_uri(self):
         uri = f"file:{self.rows_cluster(1)[1].path()}"

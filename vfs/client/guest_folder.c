@@ -21,6 +21,7 @@
 #include "vfs/client/guest_talk.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
+#include "vfs/shared/reserve_request.h"
 #include "vfs/shared/slot_word.h"
 #include "vfs/shared/uploads.h"
 
@@ -121,6 +122,18 @@ void guest_folder_removed(const char *directory)
     if (len > 0) {
         (void)send_to_directory(directory, len, directory + len - 1, &r);
     }
+}
+
+int guest_folder_reserve(const char *path, int wait_ms, char *answer,
+                         size_t size)
+{
+    size_t len = managed_claim_find(path);
+    struct request r = {.wait_ms = wait_ms, .size = size};
+    char text[PATH_MAX + sizeof RESERVE_PREFIX];
+
+    r.why = answer;
+    snprintf(text, sizeof text, RESERVE_PREFIX "%s", path + len);
+    return len > 0 ? send_to_directory(path, len, text, &r) : -ENOENT;
 }
 
 static bool sees_claim(const char *path, size_t dir_len)

@@ -35,6 +35,13 @@ int guest_folder_remind(struct guest_client *c, const char *path);
  * is left to the first write. */
 int guest_folder_open(struct guest_db *db, bool creates);
 
+/* Sends the request of vfs/shared/reserve_request.h for a claimed `path`.
+ * Returns ERR_READONLY with the text in `answer`, 0 if that is empty, or
+ * -errno.
+ */
+int guest_folder_reserve(const char *path, int wait_ms, char *answer,
+                         size_t size);
+
 /* Reports that this program has removed a claimed subdirectory. */
 void guest_folder_removed(const char *directory);
 

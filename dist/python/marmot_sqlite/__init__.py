@@ -1,4 +1,8 @@
-"""Replicated SQLite databases for the standard sqlite3 module."""
+"""Replicated SQLite databases for the standard sqlite3 module.
+
+After the import, deleting, renaming or exclusively creating a replicated database
+takes effect on all hosts, or raises OSError.
+"""
 
 import contextlib
 import functools
@@ -10,7 +14,8 @@ from typing import Any
 __all__ = ["connect", "library_path", "load"]
 
 _BUNDLE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "bundle")
-_ENTRY_POINT = "sqlite3_marmot_default_init"
+_VFS_ENTRY_POINT = "sqlite3_marmot_default_init"
+_FILES_ENTRY_POINT = "sqlite3_marmot_files_init"
 
 
 def library_path() -> str:
@@ -28,13 +33,8 @@ def load() -> None:
     A database that is opened afterwards is replicated if a node manages it, and
     is otherwise local. Raises sqlite3.OperationalError if loading fails.
     """
-    if hasattr(sqlite3.Connection, "enable_load_extension"):
-        with contextlib.closing(sqlite3.connect(":memory:")) as loader:
-            loader.enable_load_extension(True)
-            # The method load_extension() takes an entry point only since Python 3.12.
-            loader.execute("SELECT load_extension(?, ?)", (library_path(), _ENTRY_POINT))
-    else:
-        _load_with_ctypes()
+    _load_extension(_FILES_ENTRY_POINT)
+    _load_extension(_VFS_ENTRY_POINT)
     # With musl or without ctypes, commits are replicated one at a time.
     if not _uses_musl():
         with contextlib.suppress(ImportError):
@@ -57,6 +57,16 @@ def connect(path: str | bytes | os.PathLike[Any], **options: Any) -> sqlite3.Con
     return connection
 
 
+def _load_extension(entry_point: str) -> None:
+    if hasattr(sqlite3.Connection, "enable_load_extension"):
+        with contextlib.closing(sqlite3.connect(":memory:")) as loader:
+            loader.enable_load_extension(True)
+            # The method load_extension() takes an entry point only since Python 3.12.
+            loader.execute("SELECT load_extension(?, ?)", (library_path(), entry_point))
+    else:
+        _load_with_ctypes(entry_point.encode())
+
+
 def _uses_musl() -> bool:
     with open("/proc/self/maps", "rb") as maps:
         return b"/ld-musl-" in maps.read()
@@ -74,7 +84,7 @@ def _enable_group_commit() -> None:
     library.marmot_preload_adopt(driver and os.fsencode(driver))
 
 
-def _load_with_ctypes() -> None:
+def _load_with_ctypes(entry_point: bytes) -> None:
     """Call SQLite directly, for a Python that was built without load_extension()."""
     import _sqlite3
     import ctypes
@@ -86,7 +96,7 @@ def _load_with_ctypes() -> None:
             "the SQLite of this Python cannot load extensions. Use another build of Python"
         )
     loader, message = ctypes.c_void_p(), ctypes.c_char_p()
-    path, entry_point = os.fsencode(library_path()), _ENTRY_POINT.encode()
+    path = os.fsencode(library_path())
     try:
         if (
             sqlite.sqlite3_open(b":memory:", ctypes.byref(loader))
@@ -97,3 +107,8 @@ def _load_with_ctypes() -> None:
     finally:
         sqlite.sqlite3_free(message)
         sqlite.sqlite3_close(loader)
+
+
+# A program may delete a database before it opens one. load() reports a failure.
+with contextlib.suppress(sqlite3.Error, ImportError, OSError):
+    _load_extension(_FILES_ENTRY_POINT)

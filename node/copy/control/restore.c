@@ -26,6 +26,7 @@
 #include "node/core/job.h"
 #include "node/directory/folder_claim.h"
 #include "node/directory/location.h"
+#include "node/sessions/refused_programs.h"
 #include "node/sessions/server.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/late_log.h"
@@ -272,6 +273,9 @@ void restore_files(struct node *n, struct database *db)
     location_make_parents(n, db->path);
     copy_path_reclaimed(db, true);
     if (managed_is_protected(db->path)) {
+        if (changed_paths(db) != PATHS_BESIDE) {
+            refused_programs_add_undone(db->path);
+        }
         start(n, db, run_restore, restore_done);
     } else if ((rv = location_check_writable(db->path)) != 0) {
         try_later(db, rv);

@@ -32,6 +32,7 @@
 #include "node/import/local_file.h"
 #include "node/import/pending.h"
 #include "node/import/staging.h"
+#include "node/sessions/refused_programs.h"
 #include "node/transfer/images.h"
 #include "replication/copy/file_position.h"
 #include "replication/copy/log_tail.h"
@@ -112,6 +113,10 @@ static bool observe(struct node *n, struct database *db)
         return true;
     }
     if (db->m != NULL && db->import == NULL && db->caught_up) {
+        if (db->copy.kind == FILE_MISSING && db->copy.record.member &&
+            db->m->pages > 0) {
+            refused_programs_add_undone(db->path);
+        }
         file_position_noted(db);
         db_group_place(n, db);
         return may_be_in_unread_log(n, db);

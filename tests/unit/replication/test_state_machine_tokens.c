@@ -1,5 +1,5 @@
-/* The tokens of followers and the moves of roles, as parts of the state of
- * shard 0 and of its snapshot. */
+/* The tokens of followers, the moves of roles and the name reservations, as
+ * parts of the state of shard 0 and of its snapshot. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -63,6 +63,7 @@ static unsigned reload(struct world *w)
     assert_int_equal(machine_snapshot(&w->machine, &out), 0);
     follower_tokens_close(&w->machine.tokens);
     role_moves_close(&w->machine.role_moves);
+    name_reservations_close(&w->machine.name_reservations);
     assert_int_equal(machine_restore(&w->machine, out.data, out.len), 0);
     unpack_init(&u, out.data, out.len);
     unpack_array(&u);
@@ -166,6 +167,72 @@ static void a_full_history_drops_its_oldest_role_move(void **state)
                      ROLE_MOVES_MAX + 1);
 }
 
+static void reserve(struct world *w, const char *path, uint64_t node,
+                    uint64_t number)
+{
+    struct name_reservation e = {.node = node, .number = number};
+    struct buf out;
+
+    snprintf(e.path, sizeof e.path, "%s", path);
+    buf_init(&out, PACKET_BYTES_MAX);
+    assert_int_equal(entry_encode_name_reservation(&e, &out), 0);
+    apply(w, &out);
+}
+
+static uint64_t holder_of(struct world *w, const char *path)
+{
+    const struct name_reservation *r =
+        name_reservations_find(&w->machine.name_reservations, path);
+
+    return r != NULL ? r->node : 0;
+}
+
+static void a_path_stays_with_its_first_node_until_it_is_released(void **state)
+{
+    struct world *w = *state;
+
+    reserve(w, "a.db", 1, 0);
+    assert_int_equal(reload(w), SNAPSHOT_VERSION_RESERVATIONS);
+    reserve(w, "a.db", 2, 0);
+    assert_int_equal(holder_of(w, "a.db"), 1);
+    reserve(w, "a.db", 1, 1);
+    reserve(w, "a.db", 2, 0);
+    assert_int_equal(holder_of(w, "a.db"), 2);
+}
+
+static void a_late_release_does_not_end_a_newer_reservation(void **state)
+{
+    struct world *w = *state;
+
+    reserve(w, "a.db", 1, 0);
+    reserve(w, "a.db", 1, 0);
+    reserve(w, "a.db", 1, 1);
+    assert_int_equal(holder_of(w, "a.db"), 1);
+    reserve(w, "a.db", 1, 2);
+    reload(w);
+    reserve(w, "a.db", 1, 0);
+    reserve(w, "a.db", 1, 1);
+    reserve(w, "a.db", 1, 2);
+    assert_int_equal(holder_of(w, "a.db"), 1);
+}
+
+static void a_full_table_reserves_a_path_only_after_a_release(void **state)
+{
+    struct world *w = *state;
+    char path[16];
+
+    for (unsigned i = 1; i <= NAME_RESERVATIONS_MAX + 1; i++) {
+        snprintf(path, sizeof path, "%u", i);
+        reserve(w, path, 1, 0);
+    }
+    reload(w);
+    assert_int_equal(holder_of(w, path), 0);
+    assert_int_equal(holder_of(w, "1"), 1);
+    reserve(w, "1", 1, 1);
+    reserve(w, path, 2, 0);
+    assert_int_equal(holder_of(w, path), 2);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -174,6 +241,9 @@ int main(void)
         TEST(a_repeated_role_move_only_fills_in_an_unknown_pause),
         TEST(a_full_history_drops_its_oldest_role_move),
         TEST(a_repeated_proposal_does_not_bring_a_revoked_token_back),
+        TEST(a_path_stays_with_its_first_node_until_it_is_released),
+        TEST(a_late_release_does_not_end_a_newer_reservation),
+        TEST(a_full_table_reserves_a_path_only_after_a_release),
         TEST(a_label_and_an_id_name_one_token),
         TEST(a_full_table_takes_a_token_only_after_a_revocation),
         TEST(a_state_without_tokens_keeps_the_previous_version),

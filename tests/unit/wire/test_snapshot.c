@@ -241,7 +241,7 @@ static void a_newer_version_is_told_from_damage(void **state)
     (void)state;
     encode(&out, h, NULL);
     assert_int_equal(out.data[1], SNAPSHOT_VERSION);
-    out.data[1] = SNAPSHOT_VERSION_TOKENS + 1;
+    out.data[1] = SNAPSHOT_VERSION_RESERVATIONS + 1;
     assert_int_equal(snapshot_check(out.data, out.len), ERR_VERSION);
     buf_close(&out);
 }
