@@ -15,18 +15,19 @@ from archive import FAST, Minio, state
 
 FULL = 403, b"<Error><Code>QuotaExceeded</Code></Error>"
 LARGE = "CREATE TABLE large AS SELECT randomblob(70000000)"
+OPTIONAL_LEASE = "-archive-lease=optional"  # rclone has no conditional writes.
 
 
 class BucketTakeover(TakeoverCase):
-    def check_server(self, s3):
+    def check_server(self, s3, *flags):
         def set_reachable(up):
             s3.fault = lambda kind, path: None if up else (503, b"")
 
         self.env["AWS_ENDPOINT_URL"] = f"http://127.0.0.1:{s3.port}"
-        self.check_takeover(self.url, s3.environment(), set_reachable)
+        self.check_takeover(self.url, s3.environment(), set_reachable, *flags)
 
     def test_the_old_container_stops_with_rclone(self):
-        self.check_server(self.use_s3(relayed=True))
+        self.check_server(self.use_s3(relayed=True), OPTIONAL_LEASE)
 
     def test_the_old_container_stops_with_minio(self):
         self.check_server(self.use_s3(Minio, relayed=True))
@@ -134,7 +135,7 @@ class FullBucket(RecoveryCase, DeploymentCase):
     def test_a_new_container_deletes_that_copy_when_it_has_expired(self):
         self.leave_a_copy_unrecorded()
         self.node.kill()
-        self.write(self.deploy(*FAST, "-archive-keep", "1s"), "c")
+        self.write(self.deploy(*FAST, "-archive-keep", "1s", OPTIONAL_LEASE), "c")
         self.assertEqual(self.text(), "ac")
 
 

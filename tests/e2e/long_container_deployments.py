@@ -46,7 +46,7 @@ class Deployments(DeploymentCase):
     def test_a_container_waits_for_the_command_on_an_empty_prefix(self):
         self.use_s3()
         self.url += "-new"
-        node = self.launch(self.volume())
+        node = self.launch(self.volume(), "-archive-lease=optional")
         node.wait_log("exec_waiting.*marmot create-archive s3://")
         self.prepare_archive()
         node.wait_log("application runs")
@@ -111,9 +111,9 @@ class Deployments(DeploymentCase):
         self.assertEqual([other.stop(), node.stop()], [0, 0])
         self.assertIn(self.timeline(node), self.refused("a.db"))
 
-    def check_stop(self, files):
+    def check_stop(self, files, *flags):
         """Returns the duration of the stop in seconds."""
-        node = self.deploy()
+        node = self.deploy(*flags)
         self.add_to_all(node, files, "a")
         began = time.monotonic()
         self.retire(node)
@@ -132,5 +132,5 @@ class Deployments(DeploymentCase):
             time.sleep(2 if kind == "PUT" and ".ltx" in path else 0)
 
         s3.fault = delay
-        self.assertGreater(self.check_stop(files), 25)
+        self.assertGreater(self.check_stop(files, "-archive-lease=optional"), 25)
         self.assertEqual(self.restored_all(), dict.fromkeys(files, ("a",)))

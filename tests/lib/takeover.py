@@ -38,13 +38,13 @@ class TakeoverCase(ArchiveCase):
     def assert_writes(self, node):
         node.wait_log(f"acknowledged {acknowledged(node) + 2}$")
 
-    def check_takeover(self, url, env, set_reachable):
-        """Only the old container uses `url` and `env`."""
+    def check_takeover(self, url, env, set_reachable, *flags):
+        """Only the old container uses `url` and `env`, and only the new one `flags`."""
         self.prepare_archive()
         old = self.container("old", url, env, "-stop-delay=60s", "-archive-lease=optional")
         self.assertTrue(eventually(lambda: state(old)[0]["txid"]))
         set_reachable(False)
-        new = self.container("new", self.url, self.env)
+        new = self.container("new", self.url, self.env, *flags)
         self.assert_writes(old)
         self.assertTrue(eventually(lambda: state(new)[0]["txid"]))
 
