@@ -88,6 +88,7 @@ class Stored(Reports, ApplicationRoute):
         self.store(*HARMLESS, "media/2027/01/script.py", "media/images/a.png", then="rm scratch/gone")
         self.assertReport(f"marmot connect -add -files /srv/shop/media keeper.service [^ ]*{DATABASE}")
         self.host.type("systemctl restart marmot marmot-companion-keeper")
+        self.assertTrue(eventually(lambda: fetch(self.host.address, 6011, "/health"), PATIENCE))
         self.host.type(self.assertReport(f"marmot connect -add -files /srv/shop/media keeper.service [^ ]*{DATABASE}"))
 
         self.host.type("runuser -u shop -- ln -s /mnt/videos /srv/shop/media/videos")
