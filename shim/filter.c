@@ -43,11 +43,13 @@
 #define OLD_UNLINK SYS_unlink
 #define OLD_RMDIR SYS_rmdir
 #define OLD_RENAME SYS_rename
+#define OLD_LINK SYS_link
 #else
 #define OLD_OPEN SYS_openat
 #define OLD_UNLINK SYS_unlinkat
 #define OLD_RMDIR SYS_unlinkat
 #define OLD_RENAME SYS_renameat
+#define OLD_LINK SYS_linkat
 #endif
 
 #define DESCRIPTORS_MIN 64
@@ -113,6 +115,8 @@ enum {
     IS_RMDIR,
     IS_RENAME,
     IS_RENAMEAT,
+    IS_LINK,
+    IS_LINKAT,
     ACTION_NEW,
     ACTION_IS_QUERY,
     SLEEP_REST,
@@ -284,7 +288,9 @@ int filter_install(const struct regions *r, bool all_locks, bool all_files)
         IF(IS_UNLINK, BPF_JEQ, OLD_UNLINK, NAME_MARK, IS_RMDIR),
         IF(IS_RMDIR, BPF_JEQ, OLD_RMDIR, NAME_MARK, IS_RENAME),
         IF(IS_RENAME, BPF_JEQ, OLD_RENAME, NAME_MARK, IS_RENAMEAT),
-        IF(IS_RENAMEAT, BPF_JEQ, SYS_renameat, NAME_MARK, PASS),
+        IF(IS_RENAMEAT, BPF_JEQ, SYS_renameat, NAME_MARK, IS_LINK),
+        IF(IS_LINK, BPF_JEQ, OLD_LINK, NAME_MARK, IS_LINKAT),
+        IF(IS_LINKAT, BPF_JEQ, SYS_linkat, NAME_MARK, PASS),
 
         GET(ACTION_NEW, args[1]),
         IF(ACTION_IS_QUERY, BPF_JEQ, 0, PASS, GET_CALLER),

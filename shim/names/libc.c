@@ -152,3 +152,22 @@ EXPORT int renameat2(int from_directory, const char *from, int to_directory,
                                    to_directory, (long)to, flags)
                             : rv;
 }
+
+/* A program can give an upload its final name with a hard link. */
+EXPORT int link(const char *from, const char *to)
+{
+    static void *cache;
+
+    guest_unfiltered_note_written(AT_FDCWD, to);
+    return PASS(cache, link, (long)from, (long)to);
+}
+
+EXPORT int linkat(int from_directory, const char *from, int to_directory,
+                  const char *to, int flags)
+{
+    static void *cache;
+
+    guest_unfiltered_note_written(to_directory, to);
+    return PASS(cache, linkat, from_directory, (long)from, to_directory,
+                (long)to, flags);
+}

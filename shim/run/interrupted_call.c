@@ -144,10 +144,12 @@ static bool is_interruptible(const struct interrupted_call *c)
     case SYS_unlink:
     case SYS_rmdir:
     case SYS_rename:
+    case SYS_link:
 #endif
     case SYS_unlinkat:
     case SYS_renameat:
     case SYS_renameat2:
+    case SYS_linkat:
     case SYS_fsync:
     case SYS_fdatasync:
     case SYS_ftruncate:

@@ -27,6 +27,7 @@ struct name {
 struct name_request {
     struct name from, to;
     unsigned flags;
+    bool is_link; /* It is stopped only for written_files_note(). */
 };
 
 static bool decode(const struct seccomp_data *c, struct name_request *r)
@@ -42,7 +43,15 @@ static bool decode(const struct seccomp_data *c, struct name_request *r)
         r->to = (struct name){AT_FDCWD, c->args[1]};
         r->from = (struct name){AT_FDCWD, r->to.at == 0 ? 0 : c->args[0]};
         return true;
+    case SYS_link:
+        r->to = (struct name){AT_FDCWD, c->args[1]};
+        r->is_link = true;
+        return true;
 #endif
+    case SYS_linkat:
+        r->to = (struct name){(int)c->args[2], c->args[3]};
+        r->is_link = true;
+        return true;
     case SYS_unlinkat:
         r->from = (struct name){(int)c->args[0], c->args[1]};
         r->flags = (unsigned)c->args[2];
@@ -155,9 +164,9 @@ bool name_call_answer(const struct seccomp_notif *call)
     if (r.to.at != 0) {
         written_files_note((pid_t)call->pid, r.to.directory, r.to.at);
     }
-    if (is_refused_on_standby((pid_t)call->pid, &r)) {
+    if (!r.is_link && is_refused_on_standby((pid_t)call->pid, &r)) {
         reply_with(call, -EROFS, 0);
-    } else if (needs_no_decision(&call->data)) {
+    } else if (r.is_link || needs_no_decision(&call->data)) {
         reply_with(call, SYSCALL_PASS, 0);
     } else if (r.to.at == 0 && r.flags == GUEST_LOG_FLAGS) {
         reply_with(call, print_notice(call, r.from.at), 0);

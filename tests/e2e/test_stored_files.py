@@ -17,6 +17,8 @@ open("link/behind", "w").close()
 os.close(os.open("b/exclusive", os.O_WRONLY | os.O_CREAT | os.O_EXCL))
 os.close(os.open("below", os.O_WRONLY | os.O_CREAT, dir_fd=os.open("c", os.O_RDONLY)))
 open("shortcut", "w").close()
+os.link("read", "linked")
+os.link("read", "c/linked", follow_symlinks=False)
 os.rename("sessions/a", "d/renamed")
 """
 
@@ -41,7 +43,7 @@ class Samples(Connected):
 
     def test_written_files_are_sampled_with_and_without_the_library(self):
         expected = {"a/relative", "disk/behind", "b/exclusive", "c/below", "d/renamed"}
-        expected |= {"sessions/a", "disk/target"}
+        expected |= {"sessions/a", "disk/target", "linked", "c/linked"}
         for name, words in ("preloaded", []), ("supervised", WITHOUT_LIBRARY):
             # A hash of the path chooses the slot, so a sample can displace another one.
             for _ in range(4):
