@@ -195,6 +195,12 @@ static void report(const struct restore *r)
             "data, and repeat the command if needed",
             r->why, r->name);
     }
+    if (r->has_stub) {
+        cli_fail(
+            "until an import completes, programs may get \"unsupported file "
+            "format\" for %s. To use it without an import, run marmot drop",
+            r->name);
+    }
     if (r->saved[0] != '\0') {
         cli_fail("the content from before this command is saved as %s",
                  r->saved);
@@ -229,6 +235,7 @@ int restore_run(const struct call *c, const struct restore_request *request)
     report(&r);
     fflush(stdout);
     restore_close_target(&r);
+    restore_unlock_created();
     scratch_remove(scratch);
     acting_end();
     interrupt_defer(false);

@@ -4,6 +4,7 @@
  *   restore.c          the steps, and the report of their result
  *   restore_target.c   finds or creates the database, and opens it
  *   restore_replace.c  saves the old content, and commits the new one
+ *   restore_empty.c    keeps programs from reading it as an empty one
  *   import.c           the arguments of the two commands */
 #ifndef CLI_RESTORE_H
 #define CLI_RESTORE_H
@@ -39,7 +40,7 @@ int restore_run(const struct call *c, const struct restore_request *request);
  * acting_end(). Returns false after it has printed the reason. */
 bool restore_act_as_node(const struct call *c, const char *path);
 
-/* ---- between the three restore files ---- */
+/* ---- between the restore files ---- */
 
 struct restore {
     const struct call *call;
@@ -62,6 +63,7 @@ struct restore {
     const char *file; /* This scratch file has the new content. */
     struct import_content content;
     char saved[PATH_MAX]; /* This file has the old content; "" if none. */
+    bool has_stub;        /* The database has a stub (restore_empty.c). */
 };
 
 /* Sets r->why, and returns false. The steps below return false likewise. */
@@ -76,6 +78,16 @@ bool restore_check_name(struct restore *r);
 /* Removes the database that the command has created, if it is still empty. */
 void restore_remove_target(struct restore *r);
 void restore_close_target(struct restore *r);
+
+/* Creates an empty file as O_EXCL does. Other processes cannot read it before
+ * this one commits to it or calls restore_unlock_created(), which it may do
+ * only without an open connection. */
+int restore_create_locked(const char *path);
+void restore_unlock_created(void);
+/* Returns the number of schema objects, which is 0 for a stub, or -1. */
+int64_t restore_count_objects(sqlite3 *db);
+/* Writes a stub or an empty database to a new file from scratch_create(). */
+bool restore_write_blank(struct restore *r, bool is_stub, char file[PATH_MAX]);
 
 /* Sets r->result. */
 void restore_replace(struct restore *r);

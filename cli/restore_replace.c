@@ -39,6 +39,7 @@
 #define APPLICATION_ID_AT 68
 #define STEP_PAGES 256
 #define BUSY_MS 30000
+#define REMOVE_BUSY_MS 5000
 #define POLL_US 100000u
 /* Larger files are staged, which sends only the pages that differ. */
 #define ONE_TRANSACTION_BYTES_MAX (32u << 20)
@@ -124,7 +125,7 @@ static int64_t count_objects(const struct restore *r)
     }
     (void)sqlite3_open_v2(r->path, &old, SQLITE_OPEN_READWRITE, "marmot");
     sqlite3_busy_timeout(old, BUSY_MS);
-    objects = query_number(old, "SELECT count(*) FROM sqlite_master");
+    objects = restore_count_objects(old);
     sqlite3_close(old);
     return objects;
 }
@@ -298,31 +299,59 @@ static void await_node(struct restore *r, uint64_t id)
     progress_end(&progress);
 }
 
-/* Staging needs a first page, which also fixes the page size. If another
- * program has just written one, the transaction changes nothing. */
-static bool create_first_page(struct restore *r)
-{
-    char sql[96];
-    int rv;
-
-    snprintf(sql, sizeof sql, "PRAGMA page_size=%u; BEGIN IMMEDIATE; COMMIT",
-             r->content.page_size);
-    rv = sqlite3_exec(r->db, sql, NULL, NULL, NULL);
-    return rv == SQLITE_OK || cannot_write(r, rv);
-}
-
 /* ---- both ---------------------------------------------------------------- */
 
 /* A step of no pages takes the write lock without reading either schema. */
-static bool lock(struct restore *r, sqlite3 **from, sqlite3_backup **b)
+static bool lock(struct restore *r, const char *file, sqlite3 **from,
+                 sqlite3_backup **b)
 {
-    int rv = open_immutable(r->file, from);
+    int rv = open_immutable(file, from);
 
     if (rv == SQLITE_OK) {
         *b = sqlite3_backup_init(r->db, "main", *from, "main");
         rv = *b == NULL ? sqlite3_errcode(r->db) : sqlite3_backup_step(*b, 0);
     }
     return rv == SQLITE_OK || cannot_write(r, rv);
+}
+
+/* A stub of an earlier import is not blank, so it also outlasts this one. */
+static bool is_blank(const struct restore *r)
+{
+    return query_number(r->db, "SELECT count(*) FROM sqlite_master") == 0 &&
+           query_number(r->db, "PRAGMA user_version") == 0;
+}
+
+/* Gives a database without tables a stub, or an empty first page. Staging needs
+ * that page, which also fixes the page size. */
+static bool replace_blank(struct restore *r, bool is_stub)
+{
+    char file[PATH_MAX] = "";
+    sqlite3_backup *b = NULL;
+    sqlite3 *from = NULL;
+    bool done = restore_write_blank(r, is_stub, file) &&
+                lock(r, file, &from, &b) && restore_check_name(r);
+
+    if (done && count_objects(r) == 0) {
+        int rv = sqlite3_backup_step(b, -1) & 0xff;
+
+        done = rv == SQLITE_DONE || cannot_write(r, rv);
+        r->has_stub = done ? is_stub : true;
+    }
+    (void)sqlite3_backup_finish(b);
+    sqlite3_close(from);
+    scratch_remove(file);
+    return done;
+}
+
+/* The reason for the failure of the restore stays. */
+static void remove_stub(struct restore *r)
+{
+    char why[sizeof r->why];
+
+    memcpy(why, r->why, sizeof why);
+    sqlite3_busy_timeout(r->db, REMOVE_BUSY_MS);
+    (void)replace_blank(r, false);
+    memcpy(r->why, why, sizeof why);
 }
 
 /* The header stores the values of these pragmas. */
@@ -397,11 +426,12 @@ void restore_replace(struct restore *r)
     sqlite3_backup *b = NULL;
     sqlite3 *from = NULL;
 
-    if (staged && r->page_size == 0 && !create_first_page(r)) {
+    if (staged && (r->page_size == 0 || is_blank(r)) &&
+        !replace_blank(r, true)) {
         return;
     }
-    if (lock(r, &from, &b) && restore_check_name(r) && protect_old(r) &&
-        !interrupt_is_pending()) {
+    if (lock(r, r->file, &from, &b) && restore_check_name(r) &&
+        protect_old(r) && !interrupt_is_pending()) {
         if (staged) {
             id = hand_over(r);
         } else {
@@ -412,6 +442,9 @@ void restore_replace(struct restore *r)
     sqlite3_close(from);
     if (id != 0) {
         await_node(r, id);
+    }
+    if (r->result == RESULT_NOT_DONE && r->has_stub && !r->created) {
+        remove_stub(r);
     }
     warn_of_settings(r, &settings);
 }

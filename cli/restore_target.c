@@ -5,7 +5,8 @@
  *    import chooses a new path in -db-dir. The marker, which is the node's
  *    socket beside the database or in -db-dir, must exist on this host. Root
  *    then acts as the node's user (acting.h).
- * 2. If the cluster does not have the database yet, create an empty file.
+ * 2. If the cluster does not have the database yet, create an empty file
+ *    that other processes cannot read.
  * 3. Open the file through the client library, as an application does, and
  *    check that the library reaches the node that gave the status.
  *
@@ -24,7 +25,6 @@
 #include "base/probe.h"
 #include "base/sidecar.h"
 #include "cli/acting.h"
-#include "cli/check_file.h"
 #include "cli/library.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
@@ -280,7 +280,7 @@ static bool create_empty(struct restore *r)
     }
     owner.st_uid = node.st_uid;
     create_parents(r->path, top, &owner);
-    fd = open(r->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    fd = restore_create_locked(r->path);
     if (fd < 0) {
         return errno == EEXIST || restore_fail(r, "cannot create %s: %s",
                                                r->path, strerror(errno));
@@ -392,13 +392,14 @@ static void drop_if_empty(struct restore *r, const struct call *quiet)
     if (sqlite3_exec(r->db, "BEGIN IMMEDIATE", NULL, NULL, NULL) != SQLITE_OK) {
         return;
     }
-    objects = query_number(r->db, "SELECT count(*) FROM sqlite_master");
+    objects = restore_count_objects(r->db);
     if (objects == 0) {
         snprintf(path, sizeof path, "/drop/%s?online=1", r->name);
         answer = http_post(quiet, path);
     }
     /* A database with tables belongs to another program. */
     r->created = answer == NULL && objects <= 0;
+    r->has_stub = r->has_stub && r->created;
     json_decref(answer);
     (void)sqlite3_exec(r->db, "ROLLBACK", NULL, NULL, NULL);
 }

@@ -21,6 +21,7 @@
 #include "node/sessions/drain.h"
 #include "node/sessions/server.h"
 #include "node/transfer/images.h"
+#include "vfs/file/image/image.h"
 #include "vfs/file/lock_store.h"
 
 #define DRAIN_MS 3000u
@@ -80,6 +81,7 @@ static void close_files(struct node *n)
     for_each_database (db, n) {
         /* A transaction of an image must not outlive the file. */
         image_fetch_cancel(db);
+        image_end_reservation(db->path);
         restore_at_stop(db);
         saved_hashes_prepare(db);
     }

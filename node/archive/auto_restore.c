@@ -36,6 +36,7 @@
 #include "node/directory/location.h"
 #include "replication/copy/plan.h"
 #include "vfs/file/image/image.h"
+#include "vfs/shared/managed.h"
 
 /* A failure other than an outage would repeat a whole download. */
 #define OTHER_RETRY_US 60000000u
@@ -208,6 +209,9 @@ void archiver_download(struct node *n, struct database *db)
                                     .row = &r->wanted->row,
                                     .replaces = copy_is_blank(db)};
     applier_abandon(db);
+    if (!r->download.replaces && managed_is_protected(db->path)) {
+        image_reserve(db->path, &r->wanted->row.access);
+    }
     snprintf(r->download.path, sizeof r->download.path, "%s", db->path);
     r->request = (struct copy_request){0};
     copy_hold(db, ACCESS_REPLACE, &r->request);

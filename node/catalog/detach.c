@@ -116,8 +116,10 @@ static void remember(const struct database *db, struct former *out)
 void detach_finish(struct node *n, struct database *db, bool stays,
                    struct former *left)
 {
-    bool ours = detach_has_file(db);
+    bool ours;
 
+    image_end_reservation(db->path);
+    ours = detach_has_file(db);
     ASSERT(gate_is_idle(&db->copy.gate) && list_empty(&db->sessions));
     remember(db, left);
     staging_detach(db);

@@ -30,7 +30,7 @@
 #include "node/import/pending.h"
 #include "vfs/shared/managed.h"
 
-/* Programs wait this long for a file that is renamed onto their database. */
+/* Programs wait this long for a file that replaces their database. */
 #define IMPORT_US 10000000u
 
 /* Also when it has just come from another node and is not open yet. */
@@ -109,7 +109,7 @@ void dropped_now(struct node *n, struct database *db, bool is_logged)
         return;
     }
     db->catalog.import_due_us =
-        db->m->import_follows ? db_now(db) + IMPORT_US : 0;
+        db->m->import_follows || db->m->replaced ? db_now(db) + IMPORT_US : 0;
     db->catalog.replaced = db->m->replaced;
     save_dropped_note_end(db, is_logged ? db->m->position.txid : 0);
     if (db->m->replaced && db->saved.before_swap != NULL) {

@@ -168,6 +168,9 @@ void save_dropped(const struct node *n, const struct database *db, bool stays,
         (void)displace_remove(db->path, db->saved.copied);
         clear_sidecars(db, NULL);
     }
+    if (db->catalog.replaced && db->copy.successor != NULL) {
+        image_reserve(db->path, NULL);
+    }
     (void)folder_sync_of(db->path);
     report_saved(db->name, aside, has_last_commit(db));
     if (db->catalog.replaced) {

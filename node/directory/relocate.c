@@ -15,6 +15,7 @@
 #include "node/directory/location.h"
 #include "node/directory/move_journal.h"
 #include "node/sessions/server.h"
+#include "vfs/file/image/image.h"
 
 #define POLL_US 20000u
 #define RETRY_US 1000000u
@@ -63,6 +64,7 @@ static void move(struct node *n, struct database *db, const char *to,
     server_stop(db);
     server_rest(db);
     applier_close(db);
+    image_end_reservation(db->path);
     if (replaced != NULL) {
         detach_finish(n, replaced, true, &former);
     }

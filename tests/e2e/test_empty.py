@@ -126,11 +126,12 @@ class Empty(Case):
         self.assertEqual(session.value(TABLES), 2)
 
     def test_what_nobody_has_is_empty_at_once(self):
-        """And is made by whoever writes first, as on a replica is seen."""
+        """The first writer creates it. A read-only replica waits for that."""
         cluster = self.cluster(2, replicas=1)
         sessions = [cluster.session(i, busy_ms=0) for i in (1, 2, 3)]
-        for session in sessions:
+        for session in sessions[:2]:
             self.assertEqual(session.value(TABLES), 0)
+        self.assertWaits(sessions[2], "replica has no content")
         self.writes(sessions[1], "CREATE TABLE t(a)")
         for node in cluster.nodes:
             self.assertSees(node, [(1,)], TABLES)

@@ -91,8 +91,12 @@ class OtherAccounts(Case):
                              ROWS + "; INSERT INTO rows VALUES(randomblob(3000000), 1)")
         for node in cluster.nodes:
             node.start()
-        self.assertTrue(marmot.eventually(lambda: os.path.exists(cluster[2].path() + "-wal")))
-        self.assertIn("database is locked", self.read_as(OTHER, cluster[2]))
+
+        def answer():  # Other users cannot open the file until its permissions are known.
+            said = self.read_as(OTHER, cluster[2])
+            return "unable to open" not in said and said
+
+        self.assertIn("database is locked", marmot.eventually(answer))
         cluster[2].kill()
         self.assertIn("disk I/O error", self.read_as(OTHER, cluster[2]))
 

@@ -21,6 +21,7 @@
 #include "node/turn.h"
 #include "tests/sim/syscalls.h"
 #include "tests/sim/wrap.h"
+#include "vfs/file/image/image.h"
 
 struct sim *sim_now;
 
@@ -153,6 +154,7 @@ void process_free(struct sim_node *n)
         struct database *db = LIST_ENTRY(l, struct database, link);
 
         catalog_remove(&n->node, db);
+        image_end_reservation(db->path);
         staging_close(db);
         database_close(db);
         free(db);

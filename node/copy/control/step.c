@@ -23,6 +23,7 @@
 #include "node/copy/control/catch_up.h"
 #include "node/copy/control/restore.h"
 #include "node/copy/known_positions.h"
+#include "node/copy/reserved_path.h"
 #include "node/copy/save_dropped.h"
 #include "node/copy/scrub.h"
 #include "node/core/group_state.h"
@@ -308,6 +309,7 @@ bool copy_step(struct node *n, struct database *db)
     } while (db->copy.state != before);
     if (!copy_is_leaving(db)) {
         binding_check(db);
+        reserved_path_step(db);
     }
     return action == ACTION_CLOSE && gate_is_idle(&db->copy.gate);
 }

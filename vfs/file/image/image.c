@@ -26,9 +26,6 @@
 /* An image is synced in pieces of this size, so that a sync of the Raft log on
  * the same disk never waits behind the whole database. */
 #define SYNC_BYTES (4u << 20)
-/* Such an image arrives at once. A node may fetch thousands of them, and a new
- * placeholder for each would only make that slower. */
-#define INSTANT_BYTES (64u << 10)
 
 void image_folder_of(const char *path, char folder[PATH_MAX])
 {
@@ -60,18 +57,23 @@ int image_room(const char *path, uint64_t bytes)
                : 0;
 }
 
-int image_take_owner(int fd, const char *path,
-                     const struct file_access *restricted)
+static int give_new_rights(int fd, const char *path,
+                           const struct file_access *restricted)
 {
     char folder[PATH_MAX];
     struct stat st;
 
-    if (probe_path(path) != ERR_NOT_FOUND) {
-        return rights_copy(fd, path, RIGHTS_SAME);
-    }
     image_folder_of(path, folder);
     return stat(folder, &st) != 0 ? -errno
                                   : restricted_give_new(fd, &st, restricted);
+}
+
+int image_take_owner(int fd, const char *path,
+                     const struct file_access *restricted)
+{
+    return probe_path(path) != ERR_NOT_FOUND
+               ? rights_copy(fd, path, RIGHTS_SAME)
+               : give_new_rights(fd, path, restricted);
 }
 
 int image_sync_folder(const char *path)
@@ -188,7 +190,8 @@ static void restrict_empty_file(const char *path,
 static int create_temp(struct image_writer *w,
                        const struct file_access *restricted)
 {
-    bool replaces = probe_path(w->path) != ERR_NOT_FOUND;
+    bool is_reserved = w->placeholder.is_own && placeholder_is_at_path(w);
+    bool replaces = !is_reserved && probe_path(w->path) != ERR_NOT_FOUND;
     /* What SQLite would make; but nobody may look into what replaces a private
      * file, not even for a moment. */
     mode_t mode =
@@ -211,8 +214,12 @@ static int create_temp(struct image_writer *w,
     if (w->fd < 0) {
         return -errno;
     }
-    err = replaces ? rights_copy(w->fd, w->path, RIGHTS_SAME)
-                   : image_take_owner(w->fd, w->path, restricted);
+    err = replaces      ? rights_copy(w->fd, w->path, RIGHTS_SAME)
+          : is_reserved ? give_new_rights(w->fd, w->path, restricted)
+                        : image_take_owner(w->fd, w->path, restricted);
+    if (err == 0 && is_reserved) {
+        (void)rights_copy(w->placeholder.fd, w->temp, RIGHTS_SAME);
+    }
     if (replaces && err == -ENOENT) {
         return ERR_BUSY; /* The file has just been deleted. */
     }
@@ -245,6 +252,7 @@ static int writer_new(const char *path, uint32_t page_size, uint32_t pages,
         image_writer_keep(w);
         return err;
     }
+    placeholder_exchange(w);
     *out = w;
     return 0;
 }
@@ -371,7 +379,7 @@ int image_writer_resume(const char *path, uint32_t page_size, uint32_t pages,
         image_writer_keep(w);
         return err;
     }
-    placeholder_hold(w, (uint64_t)pages * page_size > INSTANT_BYTES);
+    placeholder_hold(w, (uint64_t)pages * page_size > IMAGE_INSTANT_BYTES);
     *out = w;
     return 0;
 }
@@ -490,6 +498,9 @@ uint32_t image_writer_page_size(const struct image_writer *w)
 
 void image_writer_keep(struct image_writer *w)
 {
+    if (!w->placed && !w->placeholder.is_seized && placeholder_is_at_path(w)) {
+        placeholder_exchange(w);
+    }
     placeholder_release(w);
     if (w->fd >= 0) {
         close(w->fd);

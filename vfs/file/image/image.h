@@ -43,6 +43,17 @@ int image_writer_resume(const char *path, uint32_t page_size, uint32_t pages,
 int image_writer_await(const char *path, struct image_writer **out);
 void image_writer_end_wait(struct image_writer *w, struct image_writer *heir);
 
+/* Such an image arrives at once. A node may fetch thousands of them, and a new
+ * placeholder for each would only make that slower. */
+#define IMAGE_INSTANT_BYTES (64u << 10)
+
+/* Makes readers of a missing or empty file wait, until a writer has installed
+ * an image or the reservation ends. Pass NULL if the database's permissions are
+ * not known yet. No writer may be working on the path. A failure is ignored. */
+void image_reserve(const char *path, const struct file_access *access);
+bool image_is_reserved(const char *path);
+void image_end_reservation(const char *path);
+
 /* From now on it is an image of `pages` pages. */
 int image_writer_resize(struct image_writer *w, uint32_t pages);
 

@@ -43,6 +43,9 @@ struct image_writer {
 /* Locks an empty file at the path, or creates a locked one if there is no file.
  * If that fails, the fetch goes on without a placeholder. */
 void placeholder_hold(struct image_writer *w, bool may_create);
+/* Borrows the placeholder of a reserved path, or returns the one that `w` has.
+ */
+void placeholder_exchange(struct image_writer *w);
 bool placeholder_is_at_path(const struct image_writer *w);
 /* Returns true if the placeholder is the writer's own, and no program has it
  * open or can open it before the release. */

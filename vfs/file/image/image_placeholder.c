@@ -6,16 +6,25 @@
  * file, the *placeholder*, on which the node has the lock that makes new
  * transactions wait.
  *
+ * A path can wait long before it has a writer, so the node may *reserve* it. A
+ * writer borrows the placeholder of a reserved path, and returns it if it
+ * fails.
+ *
  * The lock ends if the node is killed. The placeholder therefore also has a
  * -wal of one byte. SQLite insists on deleting that, which a reader without
  * write permission on the directory cannot do. */
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/hash_table.h"
+#include "base/list.h"
+#include "base/out_of_memory.h"
 #include "base/sidecar.h"
 #include "vfs/file/db_handle.h"
 #include "vfs/file/displace.h"
@@ -78,13 +87,19 @@ static void add_wal(const struct image_writer *w)
     }
 }
 
+static bool has_own_wal(const char *path, char wal[PATH_MAX + 8])
+{
+    struct stat st;
+
+    sidecar_path(wal, PATH_MAX + 8, path, SIDECAR_WAL);
+    return lstat(wal, &st) == 0 && st.st_size == 1;
+}
+
 static void remove_wal(const struct image_writer *w)
 {
     char wal[PATH_MAX + 8];
-    struct stat st;
 
-    sidecar_path(wal, sizeof wal, w->path, SIDECAR_WAL);
-    if (lstat(wal, &st) == 0 && st.st_size == 1) {
+    if (has_own_wal(w->path, wal)) {
         (void)unlink(wal);
     }
 }
@@ -95,7 +110,7 @@ void placeholder_hold(struct image_writer *w, bool may_create)
     bool creates = lstat(w->path, &st) != 0 && errno == ENOENT;
     int fd;
 
-    if (creates && !may_create) {
+    if (w->placeholder.fd >= 0 || (creates && !may_create)) {
         return;
     }
     fd = creates ? open_unnamed(w)
@@ -159,7 +174,7 @@ void placeholder_release(struct image_writer *w)
     *p = (struct placeholder){.fd = -1};
 }
 
-/* The image beside it tells a placeholder from a file of a user. */
+/* The image or the -wal tells a placeholder from a file of a user. */
 void image_remove_placeholder(const char *path)
 {
     char temp[PATH_MAX + sizeof IMAGE_SUFFIX];
@@ -168,8 +183,9 @@ void image_remove_placeholder(const char *path)
     int fd;
 
     if (lstat(path, &st) != 0 || st.st_size != 0 ||
-        access(sidecar_path(temp, sizeof temp, path, IMAGE_SUFFIX), F_OK) !=
-            0) {
+        (!has_own_wal(path, temp) &&
+         access(sidecar_path(temp, sizeof temp, path, IMAGE_SUFFIX), F_OK) !=
+             0)) {
         return;
     }
     fd = unlocked_file_open(path, O_RDWR | O_NOFOLLOW);
@@ -179,4 +195,104 @@ void image_remove_placeholder(const char *path)
         (void)lock_pending_byte(fd, 1);
         placeholder_release(&w);
     }
+}
+
+/* ---- reserved paths ------------------------------------------------------ */
+
+struct reservation {
+    struct hash_link link;
+    struct placeholder placeholder; /* Its fd is -1 while a writer has it. */
+    char path[];
+};
+
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+static struct hash_table reservations;
+
+static struct reservation *find_reservation(const char *path)
+{
+    for_each_hashed (l, &reservations, hash_text(path)) {
+        struct reservation *r = LIST_ENTRY(l, struct reservation, link);
+
+        if (strcmp(r->path, path) == 0) {
+            return r;
+        }
+    }
+    return NULL;
+}
+
+bool image_is_reserved(const char *path)
+{
+    bool is;
+
+    pthread_mutex_lock(&mutex);
+    is = reservations.count > 0 && find_reservation(path) != NULL;
+    pthread_mutex_unlock(&mutex);
+    return is;
+}
+
+/* The placeholder copies its permissions from an unnamed file. A program that
+ * opens it can read the content later, which may turn out to be private. */
+void image_reserve(const char *path, const struct file_access *access)
+{
+    char directory[PATH_MAX], model[32];
+    struct image_writer w = {.path = path, .temp = model, .placeholder.fd = -1};
+    struct reservation *r;
+    int fd;
+
+    if (image_is_reserved(path)) {
+        return;
+    }
+    image_folder_of(path, directory);
+    fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC,
+              access != NULL ? 0644 : 0640);
+    if (fd < 0) {
+        return;
+    }
+    snprintf(model, sizeof model, "/proc/self/fd/%d", fd);
+    if (image_take_owner(fd, path, access) == 0) {
+        placeholder_hold(&w, true);
+    }
+    close(fd);
+    if (w.placeholder.fd >= 0) {
+        r = must_alloc(sizeof *r + strlen(path) + 1);
+        r->placeholder = w.placeholder;
+        memcpy(r->path, path, strlen(path) + 1);
+        pthread_mutex_lock(&mutex);
+        hash_table_put(&reservations, &r->link, hash_text(path));
+        pthread_mutex_unlock(&mutex);
+    }
+}
+
+void image_end_reservation(const char *path)
+{
+    struct image_writer w = {.path = path};
+    struct reservation *r;
+
+    pthread_mutex_lock(&mutex);
+    r = find_reservation(path);
+    if (r != NULL) {
+        hash_table_remove(&reservations, &r->link);
+    }
+    pthread_mutex_unlock(&mutex);
+    if (r != NULL && r->placeholder.fd >= 0) {
+        w.placeholder = r->placeholder;
+        remove_wal(&w);
+        placeholder_release(&w);
+    }
+    free(r);
+}
+
+void placeholder_exchange(struct image_writer *w)
+{
+    struct reservation *r;
+
+    pthread_mutex_lock(&mutex);
+    r = find_reservation(w->path);
+    if (r != NULL && (r->placeholder.fd < 0) != (w->placeholder.fd < 0)) {
+        struct placeholder other = r->placeholder;
+
+        r->placeholder = w->placeholder;
+        w->placeholder = other;
+    }
+    pthread_mutex_unlock(&mutex);
 }
