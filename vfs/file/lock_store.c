@@ -38,9 +38,10 @@
 #define PARCEL_NAME PREFIX "parcel"
 #define NAME_BYTES 40
 #define FIRST_INHERITED 3
-/* A new node's descriptors must stay below the usual limit of 1,024 until it
- * has raised that limit. */
-#define STORED_DATABASES_MAX 500
+/* systemd needs a free descriptor number between the count of stored ones and
+ * 1,024, or it cannot start the node. The stored ones can have those numbers.
+ */
+#define STORED_DATABASES_MAX 256
 
 enum holder { NO_HOLDER, SYSTEMD, KEEPER, HOLDERS };
 

@@ -7,8 +7,8 @@
  * without a moment in which it is unlocked.
  *
  * The holder is systemd's descriptor store while that has space, because it
- * survives even SIGKILL for the whole unit. It cannot be large: systemd
- * compares each new descriptor with all that it has. The keeper (lock_keeper.h)
+ * survives even SIGKILL for the whole unit. It cannot be large, because systemd
+ * then fails to start the node. The keeper (lock_keeper.h)
  * holds all other databases.
  *
  * Without lock_store_init(), the functions do nothing. They are thread-safe. */
