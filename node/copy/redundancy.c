@@ -197,9 +197,10 @@ static void describe(const struct node *n, unsigned group,
         "and %s is known to have a file that reaches transaction %" PRIu64
         ". %s",
         m->name, who, txid,
-        c.hosts > 1 ? "Start the other nodes that host the database, and "
-                      "let them catch up"
-                    : "Host it on a second voter with marmot attach");
+        c.hosts > 1 || c.voters < n->env.voters
+            ? "Start the other nodes that host the database, and "
+              "let them catch up"
+            : "Host it on a second voter with marmot attach");
 }
 
 static void set_single_copy(struct node *n, unsigned group,
@@ -289,9 +290,11 @@ bool redundancy_refuses_writes(const struct node *n, const struct database *db)
 {
     const struct options *o = n->options;
     const struct machine_db *m = db->m;
+    uint64_t ids[NODES_MAX];
 
+    /* A host that joins a sole voter has no vote until it has its copies. */
     if (!o->refuse_single_copy || m == NULL || n->groups == NULL ||
-        n->env.voters < 2) {
+        n->env.voters < 2 || groups_voters(n->groups, db->group, ids) < 2) {
         return false;
     }
     if (groups_log_bytes(n->groups) >=
@@ -304,6 +307,7 @@ bool redundancy_refuses_writes(const struct node *n, const struct database *db)
     }
     /* A restart while a host is down must not stop writers by itself. */
     return m->filed.single_copy &&
+           count(n, db->group, m, horizon(n, db->group, m)).have < 2 &&
            (m->filed.overflowed ||
             count(n, db->group, m, m->filed.txid).unknown == 0);
 }

@@ -317,6 +317,48 @@ static void the_log_waits_for_a_scan_if_only_one_file_is_left(void **state)
     finish(r.sim, C);
 }
 
+/* The imported file is on one disk until B has its copy, as it was before. */
+static void a_sole_voter_keeps_writing_while_a_second_one_copies(void **state)
+{
+    struct sim_plan plan = {.seed = 1,
+                            .voters = 1,
+                            .spares = 1,
+                            .members = true,
+                            .print = getenv("MARMOT_TRACE") != NULL,
+                            .quiet = true,
+                            .refuse_single_copy = true,
+                            .log_entries_keep = 1000,
+                            .log_bytes_keep = 1u << 30};
+    struct sim *s = sim_new(&plan);
+    struct sim_node *a = &s->nodes[A], *b = &s->nodes[B];
+    unsigned seconds = 0;
+
+    (void)state;
+    log_set_level(plan.print ? LOG_DEBUG : LOG_ERROR + 1);
+    s->calm = true;
+    s->rest_us = 200;
+    file_bring_new(file_of(s, A));
+    node_start(a);
+    guests_init(a);
+    pass(s, 5 * SECOND);
+    write_widely(s, 1);
+    a->node.transfers->pace.bytes_per_s = SIM_PAGE / 3;
+    s->plan.image_rate = SIM_PAGE / 3;
+    b->joins = true;
+    b->out = false;
+    node_start(b);
+    for (; !node_is_ready(b, 0); seconds++) {
+        uint64_t txid = check_txid(s, 0);
+
+        assert_true(seconds < 300);
+        guest_ask(a->guests[0]);
+        pass(s, SECOND);
+        assert_true(check_txid(s, 0) > txid);
+    }
+    assert_in_range(seconds, 10, 300);
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -324,6 +366,7 @@ int main(void)
         cmocka_unit_test(a_patch_ends_beside_a_bounded_log),
         cmocka_unit_test(a_repair_ends_beside_a_bounded_log),
         cmocka_unit_test(a_copy_from_the_only_other_host_is_bounded),
+        cmocka_unit_test(a_sole_voter_keeps_writing_while_a_second_one_copies),
         cmocka_unit_test(a_long_append_does_not_hold_the_log_back),
         cmocka_unit_test(a_long_sync_does_not_hold_the_log_back),
         cmocka_unit_test(a_long_scan_does_not_hold_the_log_back),

@@ -21,6 +21,21 @@ INSERT INTO wide SELECT x, randomblob(20000) FROM n;
 REWRITE = "UPDATE wide SET bytes = randomblob(20000) WHERE id = (SELECT abs(random()) % 200)"
 
 
+class SecondVoter(Case):
+    def test_writes_continue_while_it_copies_an_imported_file(self):
+        cluster = self.cluster(1, start=False, flags=["-image-rate", 400_000])
+        marmot.make_database(cluster[1].path(), SCRIPT)
+        writer = cluster.start().session(1, busy_ms=3000)
+        self.writes(writer, REWRITE)
+        joiner = cluster.add(2, via=[cluster[1]]).start()
+        deadline = time.monotonic() + 2 * marmot.DEADLINE
+        while "single_copy_ended" not in cluster[1].log():
+            self.assertLess(time.monotonic(), deadline, joiner.log())
+            writer.sql(REWRITE)
+            time.sleep(0.1)
+        self.assertSamePages(cluster)
+
+
 class LongCopy(Case):
     def setUp(self):
         self.nodes = self.cluster(3, start=False, flags=FLAGS)
