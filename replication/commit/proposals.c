@@ -175,7 +175,7 @@ static bool answer_accepted(struct database *db, struct proposal *p)
         return false;
     }
     if (!visibility_reached(db, p->position.txid, p->accepted_us,
-                            p->raw_bytes > VISIBLE_LARGE_BYTES)) {
+                            p->raw_bytes)) {
         return true;
     }
     histogram_add(&db->stats.commit_times, now(db) - p->since_us);

@@ -67,7 +67,7 @@ static void answer_committed(struct session *s, const struct position *after)
     }
     if (lease_answer_wait(db, s->resume.found_us) == 0 &&
         (proposal_may_show(db, after->txid) || skips_transaction(s)) &&
-        visibility_reached(db, after->txid, s->resume.found_us, false)) {
+        visibility_reached(db, after->txid, s->resume.found_us, 0)) {
         if (!db->caught_up || !db->copy.scanned) {
             db->resumed.valid = true;
             db->resumed.txn =

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/backoff.h"
 #include "base/log.h"
@@ -131,7 +132,7 @@ void visibility_step(struct database *db, bool wanted)
 
     follow_database(db);
     if (v->awaited_txid != 0 &&
-        visibility_reached(db, v->awaited_txid, v->awaited_us, false)) {
+        visibility_reached(db, v->awaited_txid, v->awaited_us, 0)) {
         v->awaited_txid = 0;
     }
     if (!wanted || db->m == NULL) {
@@ -234,23 +235,41 @@ static const struct visibility_peer *find_lacking(const struct visibility *v,
     return NULL;
 }
 
+/* Returns the time at which the wait for transaction `txid` ends. */
+static uint64_t wait_end_us(struct database *db, uint64_t txid,
+                            uint64_t since_us, uint64_t bytes)
+{
+    struct visibility *v = &db->reads.visibility;
+    uint64_t limit_us = visibility_limit_us(db->env);
+    uint64_t extra_us = (bytes >> 20) * VISIBLE_US_PER_MIB;
+
+    if (v->large_txid != 0 && find_lacking(v, v->large_txid) == NULL) {
+        v->large_txid = 0;
+        v->large_until_us = db_now(db) + limit_us;
+    }
+    if (extra_us > 0 && txid > v->large_txid) {
+        v->large_txid = txid;
+        v->large_until_us =
+            MAX(v->large_until_us, since_us + limit_us) + extra_us;
+    }
+    return MAX(v->large_until_us, since_us + limit_us);
+}
+
 bool visibility_reached(struct database *db, uint64_t txid, uint64_t since_us,
-                        bool large)
+                        uint64_t bytes)
 {
     struct visibility *v = &db->reads.visibility;
     const struct visibility_peer *peer = find_lacking(v, txid);
-    uint64_t now, end;
+    uint64_t now, end = wait_end_us(db, txid, since_us, peer ? bytes : 0);
 
     if (peer == NULL) {
         return true;
     }
-    if (!large &&
-        (v->awaited_txid == 0 || find_lacking(v, v->awaited_txid) == NULL)) {
+    if (v->awaited_txid == 0 || find_lacking(v, v->awaited_txid) == NULL) {
         v->awaited_txid = txid;
         v->awaited_us = since_us;
     }
     now = db_now(db);
-    end = since_us + visibility_limit_us(db->env);
     if (now >= end) {
         v->overdue_us = v->overdue_us < end ? now : v->overdue_us;
         end = v->overdue_us + GRACE_US;
@@ -260,7 +279,7 @@ bool visibility_reached(struct database *db, uint64_t txid, uint64_t since_us,
         return false;
     }
     v->timeouts++;
-    for (; !large && peer != NULL; peer = find_lacking(v, txid)) {
+    for (; peer != NULL; peer = find_lacking(v, txid)) {
         visibility_forget(db, peer->node, true);
     }
     return true;

@@ -3,8 +3,8 @@
  *
  * A node asks to be waited for, one database at a time. Its copy is then "in
  * step", and it reports each append to the node that wrote. A writer's node
- * waits for visibility_limit_us() at most. It then expels the copy, which asks
- * again once it has kept up for a while:
+ * waits for visibility_limit_us() at most, plus a time for each MiB of pages.
+ * It then expels the copy, which asks again once it has kept up for a while:
  *
  *   not waited for --JOIN--> in step --EXPELLED--> out of step
  *          ^                  |   ^                     |
@@ -25,8 +25,8 @@ struct db_env;
 
 /* As the receiver of a record, this means every other member. */
 #define VISIBLE_TO_ALL 0
-/* A transaction with more bytes of pages is `large`. */
-#define VISIBLE_LARGE_BYTES (1u << 20)
+/* A copy has this much more time for each whole MiB of a transaction. */
+#define VISIBLE_US_PER_MIB 250000u
 
 /* The state of this node's own copy. */
 enum step_state { STEP_NOT_WAITED_FOR, STEP_IN, STEP_OUT };
@@ -57,11 +57,14 @@ struct visibility {
     unsigned n_peers;
     /* The oldest wait goes on even if its program does not; txid 0: none. */
     uint64_t awaited_txid, awaited_us;
+    /* No wait ends before `large_until_us`, because later transactions queue
+     * behind a large one. `large_txid` is 0 once all copies show that one. */
+    uint64_t large_txid, large_until_us;
     uint64_t overdue_us; /* When a wait was first seen to have expired. */
     uint64_t timeouts;
 };
 
-/* Returns the longest time that a commit waits for other copies. */
+/* Returns the longest time that a small commit waits for other copies. */
 uint64_t visibility_limit_us(const struct db_env *env);
 
 /* Call at the end of every step. `wanted` is true if writers should wait for
@@ -76,10 +79,10 @@ void visibility_receive(struct database *db, uint64_t node,
                         const struct visible *record);
 
 /* Returns true if transaction `txid`, accepted at `since_us`, may be answered.
- * Otherwise the database is woken when that changes. If the transaction is
- * `large`, a copy that takes too long stays in step. */
+ * Otherwise the database is woken when that changes. `bytes` is the size of its
+ * pages, or 0 if that is unknown. */
 bool visibility_reached(struct database *db, uint64_t txid, uint64_t since_us,
-                        bool large);
+                        uint64_t bytes);
 
 /* Returns true if writers here wait for the copy on `node`, or, if that is this
  * node, if writers elsewhere have been asked to. */

@@ -46,6 +46,21 @@ class LargeCommits(ReadsCase):
         for node in cluster.nodes:
             self.assertEqual(pane.ask(node, "/health").json()["warnings"], [])
 
+    def test_commit_waits_for_a_host_that_needs_a_second_to_apply_it(self):
+        cluster = self.led_by_one()
+        writer, reader = cluster.session(1), cluster.session(3, preload=False)
+        self.writes(writer, ONE_ROW)
+        self.assertWaitsFor(cluster[1], {2, 3})
+        writer.sql("BEGIN")
+        writer.sql("INSERT INTO rows VALUES(zeroblob(?), 2)", 30 * MB)
+        self.pause(cluster[3])
+        writer.send("sql", sql="COMMIT", parameters=[])
+        self.assertSees(cluster[2], [(2,)], COUNT)
+        time.sleep(0.6)  # This is longer than a small commit waits.
+        self.resume(cluster[3])
+        writer.receive()
+        self.assertEqual(reader.value(COUNT), 2)
+
     def test_a_commit_whose_wal_cannot_be_written_takes_no_effect(self):
         """The node has most of its pages by the time that the write fails."""
         cluster = self.rows_cluster(3)

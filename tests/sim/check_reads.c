@@ -7,7 +7,8 @@
 #include "tests/sim/wrap.h"
 
 WRAP(void, in_step_send, (void *data, uint64_t to, const struct visible *r));
-WRAP(bool, visibility_reached, (struct database *, uint64_t, uint64_t, bool));
+WRAP(bool, visibility_reached,
+     (struct database *, uint64_t, uint64_t, uint64_t));
 WRAP(bool, read_index_answer, (struct group_state *, uint64_t proved_us));
 
 /* Returns true if the file has the content after `txid` or a later one. */
@@ -81,10 +82,10 @@ void reads_committed(struct sim_node *n, struct database *db, uint64_t txid)
 }
 
 bool sim_visibility_reached(struct database *db, uint64_t txid,
-                            uint64_t since_us, bool large)
+                            uint64_t since_us, uint64_t bytes)
 {
     return sim_now->plan.mutant == MUTANT_NO_VISIBILITY ||
-           real_visibility_reached(db, txid, since_us, large);
+           real_visibility_reached(db, txid, since_us, bytes);
 }
 
 bool sim_read_index_answer(struct group_state *g, uint64_t proved_us)

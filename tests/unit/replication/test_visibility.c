@@ -118,17 +118,40 @@ static void a_silent_copy_is_expelled_within_the_limit(void **state)
     assert_false(visibility_in_step(&w->db, NODE_THERE));
 }
 
-static void a_large_transaction_expels_nobody(void **state)
+static void a_large_transaction_waits_longer_and_then_expels(void **state)
 {
     struct world *w = *state;
     uint64_t accepted_us = w->now_us;
 
     receive(w, NODE_THERE, VISIBLE_JOIN, 0);
-    w->now_us += visibility_limit_us(&w->env);
-    assert_false(visibility_reached(&w->db, 1, accepted_us, true));
+    w->now_us += visibility_limit_us(&w->env) + 1999 * MS;
+    assert_false(visibility_reached(&w->db, 1, accepted_us, 8 << 20));
     w->now_us += MS;
-    assert_true(visibility_reached(&w->db, 1, accepted_us, true));
-    assert_true(visibility_in_step(&w->db, NODE_THERE));
+    assert_false(visibility_reached(&w->db, 1, accepted_us, 8 << 20));
+    assert_int_equal(n_sent, 0);
+    w->now_us += MS;
+    assert_true(visibility_reached(&w->db, 1, accepted_us, 8 << 20));
+    only_sent(VISIBLE_EXPELLED, NODE_THERE);
+}
+
+static void the_wait_behind_a_large_transaction_begins_after_it(void **state)
+{
+    struct world *w = *state;
+    uint64_t accepted_us = w->now_us;
+
+    receive(w, NODE_THERE, VISIBLE_JOIN, 0);
+    for (unsigned ms = 0; ms < 1000; ms += 10, w->now_us += 10 * MS) {
+        assert_false(visibility_reached(&w->db, 1, accepted_us, 8 << 20));
+        assert_false(visibility_reached(&w->db, 2, accepted_us, 4096));
+    }
+    receive(w, NODE_THERE, VISIBLE_PROGRESS, 1);
+    assert_true(visibility_reached(&w->db, 1, accepted_us, 8 << 20));
+    w->now_us += visibility_limit_us(&w->env);
+    assert_false(visibility_reached(&w->db, 2, accepted_us, 4096));
+    assert_int_equal(n_sent, 0);
+    w->now_us += MS;
+    assert_true(visibility_reached(&w->db, 2, accepted_us, 4096));
+    only_sent(VISIBLE_EXPELLED, NODE_THERE);
 }
 
 static void accept_and_append(struct world *w, uint64_t writer)
@@ -202,7 +225,8 @@ int main(void)
         TEST(a_commit_waits_for_every_copy_that_is_in_step),
         TEST(a_copy_that_leaves_ends_the_wait),
         TEST(a_silent_copy_is_expelled_within_the_limit),
-        TEST(a_large_transaction_expels_nobody),
+        TEST(a_large_transaction_waits_longer_and_then_expels),
+        TEST(the_wait_behind_a_large_transaction_begins_after_it),
         TEST(progress_goes_to_the_nodes_that_wrote),
         TEST(the_pause_doubles_up_to_a_minute),
         TEST(a_copy_without_a_majority_does_not_join),
