@@ -27,6 +27,7 @@
 #include "node/copy/chmod.h"
 #include "node/copy/known_positions.h"
 #include "node/copy/redundancy.h"
+#include "node/copy/truncation.h"
 #include "node/core/catalog.h"
 #include "node/core/catalog_change.h"
 #include "node/core/features.h"
@@ -189,6 +190,7 @@ static void on_accepted(void *data, struct machine_db *m,
     }
     health_accepted(db);
     visibility_accepted(db, a->position.txid, a->txn->token.node);
+    truncation_accepted(db, a->position.txid, &a->txn->token);
     import_saw(db, a);
     file_position_accepted(db, a);
     proposal_judge(db);

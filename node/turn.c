@@ -23,6 +23,7 @@
 #include "node/copy/before_forgetting.h"
 #include "node/copy/control/step.h"
 #include "node/copy/scrub.h"
+#include "node/copy/truncation.h"
 #include "node/copy/writeback.h"
 #include "node/core/activity.h"
 #include "node/core/catalog.h"
@@ -99,6 +100,7 @@ static void database_step(struct node *n, struct database *db)
     }
     staging_step(db);
     archiver_step(n, db);
+    truncation_step(db);
     gate_step(db);
     image_send_step(db);
     forgetting_step(n, db);

@@ -246,6 +246,8 @@ struct db_wal {
     uint64_t copied_txid; /* The database file alone has this transaction. */
     uint32_t requested, served; /* These number the programs' checkpoints. */
     uint32_t serving, goal;     /* That one is to copy so many frames. */
+    bool wants_reset;           /* A waiting request is more than a backfill. */
+    bool keeps_wal;             /* The one being served is only a backfill. */
     bool complete;              /* The last one has copied the whole WAL. */
     bool stopped;               /* The last one has ended before its goal. */
     uint64_t urgent_us;         /* The last copy outside a round began then. */
@@ -253,6 +255,15 @@ struct db_wal {
     struct list queue_link;
     struct db_wal_limit limit;
     uint64_t not_before_us;
+};
+
+/* Truncating checkpoints that reach every host (node/copy/truncation.h). */
+struct db_truncation {
+    uint64_t txid; /* This is the last fence that announced one. */
+    bool is_owed;  /* This node has yet to commit such a fence. */
+    bool is_due;   /* The local WAL may have frames from before `txid`. */
+    bool has_salt; /* It has them for as long as its salt is `salt`. */
+    uint32_t salt;
 };
 
 /* Returns a limit of the WAL, such as CHECKPOINT_DUE_FRAMES, as it applies now.
@@ -319,6 +330,7 @@ struct database {
     struct db_standby standby;
     struct db_scrub scrub;
     struct db_wal wal;
+    struct db_truncation truncation;
     uint64_t slow_until_us;        /* appending goes to the pool */
     struct capture *capture;       /* changes.h; NULL: nobody wants its rows */
     struct pending_import *import; /* It is NULL if there is none. */

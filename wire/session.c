@@ -59,6 +59,8 @@ static const struct shape {
     [SESSION_RESERVE] = {true, 0, 0},
     [SESSION_CHECKPOINT] = {true, 0, 0},
     [SESSION_CHECKPOINT_LOCK] = {true, 0, 0},
+    [SESSION_BACKFILL] = {true, 0, 0},
+    [SESSION_TRUNCATED] = {true, 0, 0},
     [SESSION_SINGLETON] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_GENERATION] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_SUPERVISOR] = {true, SESSION_SUPERVISOR_BYTES, TEXT_MAX},

@@ -70,6 +70,9 @@
  *                                          ok: the whole WAL is copied
  *   CHECKPOINT_LOCK          ->   GRANT | REFUSED          (at once)
  *                                          the slot, without a lease
+ *   BACKFILL                 ->   TEXT | REFUSED           (may take long)
+ *                                          as CHECKPOINT, but the WAL goes on
+ *   TRUNCATED                     (no answer) the session has emptied the WAL
  *
  * A program renames or deletes the database. This needs no HELLO, and is the
  * last message of its connection:
@@ -125,6 +128,8 @@ enum session_kind {
     SESSION_RESERVE,
     SESSION_CHECKPOINT = 20,
     SESSION_CHECKPOINT_LOCK,
+    SESSION_BACKFILL,
+    SESSION_TRUNCATED,
     SESSION_SINGLETON = 24,
     SESSION_GENERATION,
     SESSION_SUPERVISOR,

@@ -5,8 +5,11 @@
  *   files could be smaller, and
  *   0.7 s without a commit
  *   a program asks for it
+ *   a program has truncated the WAL
+ *   on any host (truncation.h)
  *
  *   0.7 s without a commit           written back, but the WAL goes on
+ *   a writer ends
  *
  *   all is written back              the WAL starts over, once nobody reads
  *
@@ -31,6 +34,7 @@
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "node/copy/large_commits.h"
+#include "node/copy/truncation.h"
 #include "node/copy/wal_limit.h"
 #include "node/core/catalog_index.h"
 #include "node/core/job.h"
@@ -143,7 +147,8 @@ struct single_copy {
     struct job job;
     uint64_t txid; /* The file had at least this one at the start. */
     uint32_t before;
-    bool complete;
+    bool keeps_wal;
+    bool complete; /* Only a copy that keeps the WAL sets this. */
 };
 
 static void run_idle_copy(struct job *job)
@@ -177,10 +182,13 @@ static void urgent_copy_done(struct job *job)
     job->node->writing_back--;
     note_failure(job);
     apply_frames(job->db->apply, &frames, &backfilled);
-    job->db->stats.checkpoints += backfilled > c->before;
+    job->db->stats.checkpoints += !c->keeps_wal && backfilled > c->before;
+    if (job->rv == 0 && c->complete) {
+        wal->copied_txid = c->txid;
+    }
     if (backfilled <= c->before || backfilled >= wal->goal) {
         wal->served = wal->serving;
-        wal->complete = backfilled == frames;
+        wal->complete = backfilled == frames || (job->rv == 0 && c->complete);
         wal->stopped = backfilled < wal->goal;
     }
     free(c);
@@ -199,7 +207,8 @@ static void start_copy(struct node *n, struct database *db,
     c->txid = db->copy.at.position.txid;
     apply_frames(db->apply, &frames, &c->before);
     n->writing_back++;
-    if (run == run_idle_copy) {
+    c->keeps_wal = run == run_idle_copy;
+    if (c->keeps_wal) {
         job_start_concurrent(n, db, &c->job, run, done);
     } else {
         job_start_background(n, db, &c->job, run, done);
@@ -283,6 +292,7 @@ static bool is_queued(const struct database *db, uint32_t frames)
 enum writeback writeback_due(struct database *db)
 {
     uint32_t frames, backfilled;
+    enum truncation_need truncation;
     bool worth_it;
 
     if (db->apply == NULL) {
@@ -292,16 +302,21 @@ enum writeback writeback_due(struct database *db)
     if (db->wal.written_back && backfilled == 0 && frames > 0) {
         end_round(db, 0); /* it has started over with a transaction */
     }
-    if (backfilled < frames && is_queued(db, frames)) {
+    truncation = truncation_need(db);
+    if (backfilled < frames && is_queued(db, frames) &&
+        truncation != TRUNCATION_CUT) {
         return WRITEBACK_NOTHING;
     }
-    worth_it = is_worth_it(db, frames);
+    worth_it = is_worth_it(db, frames) || truncation != TRUNCATION_NONE;
     if (!worth_it && !is_idle(db, frames, backfilled)) {
         return WRITEBACK_NOTHING;
     }
     if (now(db) < db->wal.not_before_us) {
         db->env->wake_after(db->env->data, db, db->wal.not_before_us - now(db));
         return WRITEBACK_NOTHING;
+    }
+    if (truncation == TRUNCATION_CUT) {
+        return WRITEBACK_RESET;
     }
     if (backfilled < frames) {
         return worth_it ? WRITEBACK_BACKFILL : WRITEBACK_IDLE;
@@ -396,11 +411,26 @@ static void reset_done(struct job *job)
     free(job);
 }
 
+static void run_cut(struct job *job)
+{
+    job->rv = apply_trim(job->db->apply);
+}
+
+static void cut_done(struct job *job)
+{
+    if (job->rv == 0) {
+        truncation_done(job->db);
+    }
+    reset_done(job);
+}
+
 /* A reset that shortens the WAL syncs it and frees blocks. Both wait for the
  * disk, for seconds if it is discarding a large file, so the pool does that. */
 static void start_reset(struct node *n, struct database *db)
 {
-    if (apply_has_spare_room(db->apply)) {
+    if (truncation_need(db) == TRUNCATION_CUT) {
+        job_start(n, db, must_alloc(sizeof(struct job)), run_cut, cut_done);
+    } else if (apply_has_spare_room(db->apply)) {
         job_start(n, db, must_alloc(sizeof(struct job)), run_reset, reset_done);
     } else {
         end_reset(db, apply_start_over(db->apply));
@@ -469,8 +499,9 @@ void writeback_start(struct node *n, struct database *db, enum writeback what)
     }
 }
 
-uint32_t writeback_request(struct database *db)
+uint32_t writeback_request(struct database *db, bool keeps_wal)
 {
+    db->wal.wants_reset |= !keeps_wal;
     db_wake(db);
     return ++db->wal.requested;
 }
@@ -519,11 +550,16 @@ void writeback_step(struct node *n, struct database *db)
     pausing = wal_limit_step(db, frames, backfilled);
     if (wal->serving == wal->served && wal->requested != wal->served) {
         wal->serving = wal->requested;
-        wal->goal = frames;
+        wal->keeps_wal = !wal->wants_reset;
+        wal->wants_reset = false;
+        wal->goal = wal->keeps_wal ? frames - 1 : frames;
     }
     if (wal->serving != wal->served && backfilled == frames) {
         wal->served = wal->serving = wal->requested;
+        wal->wants_reset = false;
         wal->complete = true;
+    } else if (wal->serving != wal->served && wal->keeps_wal) {
+        start_copy(n, db, run_idle_copy, urgent_copy_done);
     } else if (wal->serving != wal->served ||
                (pausing && now(db) - wal->urgent_us >= URGENT_US)) {
         wal->urgent_us = now(db);

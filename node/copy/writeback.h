@@ -8,7 +8,7 @@ enum writeback {
     WRITEBACK_NOTHING,
     WRITEBACK_BACKFILL, /* beside sessions */
     WRITEBACK_IDLE,     /* the same, for a small WAL that is not to be reset */
-    WRITEBACK_RESET     /* needs the slot */
+    WRITEBACK_RESET     /* needs the slot; may also cut off old frames */
 };
 enum writeback writeback_due(struct database *db);
 void writeback_start(struct node *n, struct database *db, enum writeback what);
@@ -16,8 +16,9 @@ void writeback_start(struct node *n, struct database *db, enum writeback what);
 /* Serves the programs' checkpoints and limits the WAL, even while appends wait.
  * Call it before the applier's step. */
 void writeback_step(struct node *n, struct database *db);
-/* A program asks for a checkpoint. Returns the number of the request. */
-uint32_t writeback_request(struct database *db);
+/* A program asks for a checkpoint. With `keeps_wal`, it only needs the commits
+ * in the database file. Returns the number of the request. */
+uint32_t writeback_request(struct database *db, bool keeps_wal);
 /* Returns true if that request can be answered, and then sets *complete if the
  * database file has the whole WAL. */
 bool writeback_is_served(const struct database *db, uint32_t request,

@@ -189,8 +189,13 @@ static int tidy_wal(struct follower_file *f)
     f->wal.tick_frames = frames;
     if ((copied < frames &&
          (is_idle || frames - copied >= CHECKPOINT_DUE_FRAMES)) ||
-        apply_has_spare_room(f->apply)) {
+        apply_has_spare_room(f->apply) || f->wal.must_truncate) {
         rv = apply_checkpoint_all(f->apply, &is_complete);
+    }
+    if (rv == 0 && is_complete && f->wal.must_truncate) {
+        rv = apply_start_over(f->apply);
+        rv = rv == 0 ? apply_trim(f->apply) : rv;
+        f->wal.must_truncate = rv != 0;
     }
     for (unsigned i = 0; rv == 0 && is_complete && i < SHRINKS_PER_TICK &&
                          apply_has_spare_room(f->apply);
@@ -262,6 +267,11 @@ int follower_file_apply(void *file, const struct follower_message *commits)
             return rv;
         }
     }
+    /* A source leaves out empty transactions if it can, so any transaction that
+     * the follower has not seen may have announced a truncation. */
+    f->wal.must_truncate |=
+        commits->state.txid != f->wal.txid + follower_commits_count(commits);
+    f->wal.txid = commits->state.txid;
     if (commits->len == 0) {
         return commits->state.checksum == f->hashes.sum ? 0 : ERR_MISMATCH;
     }

@@ -26,6 +26,8 @@ struct follower_file {
         uint32_t tick_frames;       /* Its length at the last tick. */
         uint32_t pause_frames;      /* A pause at this length has failed. */
         uint64_t pause_until_us;    /* It is 0 unless commits are paused. */
+        uint64_t txid;              /* The last COMMITS ended with it. */
+        bool must_truncate;         /* See node/copy/truncation.h. */
     } wal;
 };
 

@@ -4,6 +4,7 @@
 
 #include "base/err.h"
 #include "base/out_of_memory.h"
+#include "replication/commit/fence.h"
 #include "replication/database.h"
 #include "vfs/file/image/image_source.h"
 
@@ -74,6 +75,19 @@ int follower_commits_apply(const struct follower_message *commits,
 
     free(p);
     return rv;
+}
+
+uint64_t follower_commits_count(const struct follower_message *commits)
+{
+    struct piece piece;
+    struct entry e;
+    uint64_t count = 0;
+
+    for (size_t at = 0; follower_body_next_entry(commits, &at, &piece);) {
+        count += entry_decode(piece.bytes, piece.len, &e) == 0 &&
+                 e.kind == ENTRY_TXN && !fence_truncates(&e.txn.token);
+    }
+    return count;
 }
 
 struct filter {

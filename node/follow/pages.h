@@ -18,6 +18,8 @@ int follower_range_read(struct follower_range *r, struct image_source *snapshot,
 int follower_commits_apply(const struct follower_message *commits,
                            struct apply *a, struct checksum *hashes,
                            uint32_t *corrupt);
+/* Returns how many transactions a COMMITS has, without truncating fences. */
+uint64_t follower_commits_count(const struct follower_message *commits);
 /* Applies a COMMITS to the pages of `draft` that are not in `skipped`. */
 int follower_commits_merge(const struct follower_message *commits,
                            const struct batch_target *draft,

@@ -45,7 +45,7 @@ static void fence_if_undecided(struct node *n, unsigned group,
 {
     if (m->position.txid + 1 == txid && m->page_size != 0 && !n->stopping &&
         n->env.leader(n, group) == n->env.node_id) {
-        (void)fence_position(&n->env, group, m);
+        (void)fence_position(&n->env, group, m, false);
     }
 }
 

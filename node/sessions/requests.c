@@ -7,6 +7,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "node/copy/changed.h"
+#include "node/copy/truncation.h"
 #include "node/copy/writeback.h"
 #include "node/hosting/files_barrier.h"
 #include "node/hosting/mirror_watch.h"
@@ -220,13 +221,13 @@ static void on_wait(struct session *s, const struct session_wait *w)
     server_step(db);
 }
 
-static void on_checkpoint(struct session *s)
+static void on_checkpoint(struct session *s, bool keeps_wal)
 {
     if (!changed_has_file(s, true)) {
         changed_refuse(s, session_refuse);
     } else if (request_may_stay(s)) {
         conn_of(s)->awaits_checkpoint = true;
-        conn_of(s)->checkpoint = writeback_request(s->db);
+        conn_of(s)->checkpoint = writeback_request(s->db, keeps_wal);
     }
 }
 
@@ -357,7 +358,8 @@ static int session_request(struct session *s, const struct session_message *m)
         on_resume(s, m);
         return 0;
     case SESSION_CHECKPOINT:
-        on_checkpoint(s);
+    case SESSION_BACKFILL:
+        on_checkpoint(s, m->kind == SESSION_BACKFILL);
         return 0;
     case SESSION_CHECKPOINT_LOCK:
         on_checkpoint_lock(s);
@@ -393,6 +395,12 @@ int request(struct session *s, const struct session_message *m)
     }
     if (!s->welcomed && m->kind != SESSION_HELLO) {
         return ERR_CORRUPT;
+    }
+    if (m->kind == SESSION_TRUNCATED) {
+        if (conn_may(conn_of(s)) == MAY_WRITE) {
+            truncation_announce(s->db);
+        }
+        return 0;
     }
     return session_request(s, m);
 }

@@ -20,6 +20,7 @@
 #include "node/copy/changed.h"
 #include "node/copy/member_file.h"
 #include "node/copy/replaced.h"
+#include "node/copy/truncation.h"
 #include "node/core/job.h"
 #include "node/transfer/image_fetch.h"
 #include "node/transfer/images.h"
@@ -382,6 +383,7 @@ static void installed(struct node *n, struct database *db, const char *aside)
     image_fetch_cancel(db);
     copy_fetched(db, &version, patched);
     if (patched && db->m != NULL) {
+        truncation_assume(db);
         (void)member_file_note(n, db); /* It may be ahead of the own log. */
     }
 }

@@ -7,6 +7,9 @@
 
 #define IDLE_US 60000000u
 #define IDLE_PRESSING_US 5000000u
+/* No session has these numbers. */
+#define PLAIN_SESSION UINT64_MAX
+#define TRUNCATING_SESSION (UINT64_MAX - 1)
 
 int fence_propose(const struct db_env *env, unsigned group,
                   const struct machine_db *m, const struct token *token)
@@ -25,15 +28,20 @@ int fence_propose(const struct db_env *env, unsigned group,
 }
 
 int fence_position(const struct db_env *env, unsigned group,
-                   const struct machine_db *m)
+                   const struct machine_db *m, bool truncates)
 {
-    /* No session has this number. */
-    const struct token token = {.node = env->node_id,
-                                .start = env->start,
-                                .session = UINT64_MAX,
-                                .sequence = FENCE_SEQUENCE + m->position.txid};
+    const struct token token = {
+        .node = env->node_id,
+        .start = env->start,
+        .session = truncates ? TRUNCATING_SESSION : PLAIN_SESSION,
+        .sequence = FENCE_SEQUENCE + m->position.txid};
 
     return fence_propose(env, group, m, &token);
+}
+
+bool fence_truncates(const struct token *token)
+{
+    return token->session == TRUNCATING_SESSION;
 }
 
 /* ---- abandoned parts ------------------------------------------------------

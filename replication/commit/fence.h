@@ -11,9 +11,13 @@ int fence_propose(const struct db_env *env, unsigned group,
                   const struct machine_db *m, const struct token *token);
 
 /* Like fence_propose(), with a token that depends only on this start of the
- * node and on the position of `m`. A repeated call proposes the same entry. */
+ * node and on the position of `m`. A repeated call proposes the same entry.
+ * With `truncates`, the fence also makes every node truncate its WAL. */
 int fence_position(const struct db_env *env, unsigned group,
-                   const struct machine_db *m);
+                   const struct machine_db *m, bool truncates);
+
+/* Returns true if `token` belongs to a fence that was proposed that way. */
+bool fence_truncates(const struct token *token);
 
 /* Parts of a transaction wait in the state machine for the rest, and no
  * snapshot can be made of it meanwhile. The rest may never come: its session or

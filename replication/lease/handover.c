@@ -120,7 +120,7 @@ void handover_fence(struct database *db)
         return;
     }
     if (leader != 0 && !is_on_its_way(db, leader) &&
-        fence_position(env, db->group, db->m) == 0) {
+        fence_position(env, db->group, db->m, db->truncation.is_owed) == 0) {
         h->leader = leader;
         h->sent_us = env->now_us(env->data);
         h->sent_txid = db->m->position.txid;

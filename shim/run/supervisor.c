@@ -30,6 +30,7 @@
 #include "shim/run/tracer.h"
 #include "shim/run/unfiltered.h"
 #include "shim/run/workers.h"
+#include "vfs/client/guest_backfill.h"
 #include "vfs/client/guest_log.h"
 
 #define KILL_AGAIN_MS 50
@@ -84,6 +85,9 @@ static void look_at_children(pid_t *program, int *news)
         if (WIFSTOPPED(status)) {
             notify_front(news, NEWS_STOPPED, status);
             continue;
+        }
+        if (WIFEXITED(status)) {
+            guest_backfill_all();
         }
         local_watch_flush();
         notices_release();

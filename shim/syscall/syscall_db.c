@@ -33,6 +33,7 @@
 #include "shim/syscall/syscall_db_wait.h"
 #include "shim/syscall/unlocked.h"
 #include "vfs/capture/guest_resum.h"
+#include "vfs/client/guest_backfill.h"
 #include "vfs/client/guest_create.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/client/guest_folder.h"
@@ -512,9 +513,11 @@ static int lock_main(struct syscall_db *d, int fd, const struct flock *l)
             guest_create_from_upload(d->db);
             return leave(d, -EAGAIN);
         }
-        return l->l_type == F_WRLCK && syscall_db_managed(d, false)
-                   ? -EAGAIN
-                   : SYSCALL_PASS;
+        if (l->l_type != F_WRLCK || !syscall_db_managed(d, false)) {
+            return SYSCALL_PASS;
+        }
+        guest_backfill_at_close(d->db); /* SQLite wants to checkpoint. */
+        return -EAGAIN;
     }
     if (!syscall_db_enter(d, true)) {
         return l->l_type == F_UNLCK ? SYSCALL_PASS : -EAGAIN;

@@ -14,6 +14,9 @@ static bool is_due(const struct guest *g, uint64_t in)
 
 static void begin(struct guest *g)
 {
+    if (chance(g->node->sim, 1, 2)) {
+        post_to_node(g, SESSION_BACKFILL); /* Another program has exited. */
+    }
     post_to_node(g, SESSION_CHECKPOINT);
     guest_continue(g, GUEST_CHECKPOINTING, draw(g->node->sim, 60 * MS));
 }
@@ -66,5 +69,8 @@ void guest_checkpoint_end(struct guest *g)
         violation(s, "node %u db %u: a checkpoint has lost the write lock",
                   g->node->number + 1, g->db);
     }
-    s->report.truncations += program_truncate_wal(&g->program);
+    if (program_truncate_wal(&g->program)) {
+        s->report.truncations++;
+        post_to_node(g, SESSION_TRUNCATED);
+    }
 }

@@ -8,6 +8,7 @@
 #include "base/out_of_memory.h"
 #include "node/copy/changed.h"
 #include "node/copy/socket_path.h"
+#include "node/copy/truncation.h"
 #include "node/copy/writeback.h"
 #include "node/sessions/server.h"
 #include "replication/commit/proposals.h"
@@ -310,8 +311,11 @@ static void on_node_letter(struct sim *s, void *data)
             take_lock(&c->session, slot_lock_or_chain);
         } else if (l->kind == SESSION_CHECKPOINT_LOCK) {
             take_lock(&c->session, slot_lock_locally);
-        } else if (l->kind == SESSION_CHECKPOINT) {
-            (void)writeback_request(c->session.db);
+        } else if (l->kind == SESSION_CHECKPOINT ||
+                   l->kind == SESSION_BACKFILL) {
+            (void)writeback_request(c->session.db, l->kind == SESSION_BACKFILL);
+        } else if (l->kind == SESSION_TRUNCATED) {
+            truncation_announce(c->session.db);
         } else if (l->kind == SESSION_PARK) {
             slot_park(&c->session);
         } else if (l->kind == SESSION_PROPOSE) {

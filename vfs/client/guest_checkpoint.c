@@ -139,8 +139,9 @@ int guest_checkpoint_lock_write(struct guest_db *db)
 
 /* SQLite's own call to truncate the WAL is ignored, because it cannot be told
  * from the one for journal_size_limit. */
-static void truncate_empty_wal(const struct guest_db *db)
+static void truncate_empty_wal(struct guest_db *db)
 {
+    struct guest_client *c = &db->client;
     uint8_t header[INDEX_HEADER_BYTES];
     char path[PATH_MAX + 8];
     uint32_t frames;
@@ -149,11 +150,17 @@ static void truncate_empty_wal(const struct guest_db *db)
         return;
     }
     memcpy(&frames, header + INDEX_FRAMES_AT, sizeof frames);
-    if (frames == 0) {
-        sidecar_path(path, sizeof path, db->path, SIDECAR_WAL);
-        /* The library's own truncate() would refuse. After a failure, the node
-         * shortens the file later. */
-        (void)syscall(SYS_truncate, path, (off_t)0);
+    if (frames != 0) {
+        return;
+    }
+    sidecar_path(path, sizeof path, db->path, SIDECAR_WAL);
+    /* The library's own truncate() would refuse. After a failure, the node
+     * shortens the file later. */
+    (void)syscall(SYS_truncate, path, (off_t)0);
+    if (guest_client_alive(c) && c->slot != NULL &&
+        slot_takes_backfill(c->slot, c->token.start)) {
+        (void)guest_talk_send(
+            c, &(struct session_message){.kind = SESSION_TRUNCATED});
     }
 }
 

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "base/sidecar.h"
+#include "vfs/client/guest_backfill.h"
 #include "vfs/client/guest_checkpoint.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/client/guest_log.h"
@@ -104,6 +105,7 @@ void guest_checkpoint_at_close(struct guest_db *db)
         db->checkpoint.rewrote = false;
         (void)await_checkpoint(&db->client, &hello);
     }
+    guest_backfill_at_close(db);
 }
 
 static enum answer checkpoint_path(const char *path)

@@ -27,6 +27,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "vfs/client/guest_attached.h"
+#include "vfs/client/guest_backfill.h"
 #include "vfs/client/guest_below.h"
 #include "vfs/client/guest_code.h"
 #include "vfs/client/guest_folder.h"
@@ -172,6 +173,7 @@ static int propose(struct guest_db *db, const struct proposal *p)
         guest_db_refused(db, "it could not be created", err);
         return guest_code_commit(err);
     }
+    guest_backfill_note_commit(db);
     db->fresh.accepted = true;
     guest_db_trace(db, TRACE_COMMITTED);
     FAILPOINT("guest.creating");

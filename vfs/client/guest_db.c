@@ -12,6 +12,7 @@
 #include "vfs/capture/guest_deferred.h"
 #include "vfs/capture/guest_order.h"
 #include "vfs/client/guest_attached.h"
+#include "vfs/client/guest_backfill.h"
 #include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_fresh.h"
 #include "vfs/client/guest_inherit.h"
@@ -64,6 +65,7 @@ struct guest_db *guest_db_new(char *path, char *marker, sqlite3_file *main)
     db->path = path;
     db->marker = marker;
     db->pid = guest_fork_pid();
+    db->opened_us = clock_us();
     db->read_setting = guest_settings_read();
     capture_init(&db->capture, &hooks, guest_order());
     guest_new_init(&db->fresh);
@@ -430,6 +432,7 @@ static int hook_propose(void *arg, const struct proposal *p, uint32_t frame)
         guest_db_refused(db, "a commit failed", rc);
     } else {
         guest_db_trace(db, TRACE_COMMITTED);
+        guest_backfill_note_commit(db);
     }
     db->client.direct.welcome = rc == 0 && db->view.active;
     guest_checkpoint_note_commit(db, p);

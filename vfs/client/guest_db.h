@@ -51,6 +51,7 @@ struct guest_db {
     char *marker;          /* the socket: path + "-marmot" */
     pid_t pid;             /* of the process whose connection it is */
     pid_t program;         /* that we stand in for; 0: this one */
+    uint64_t opened_us;    /* This is a time of clock_us(). */
     int open_flags;        /* The main file was opened with these. */
     bool has_read;         /* SQLite has locked the main file at least once. */
     struct log_once fork_log;

@@ -160,6 +160,10 @@ void apply_expect(struct apply *a, const struct wal_state *state);
 void apply_frames(const struct apply *a, uint32_t *frames,
                   uint32_t *backfilled);
 
+/* Gets a number that changes whenever the WAL is reset. Returns false while a
+ * session is writing the header of the wal-index. */
+bool apply_wal_salt(const struct apply *a, uint32_t *salt);
+
 /* Has anybody begun to read since the last transaction? A hint, for which no
  * lock is taken. */
 bool apply_newest_was_read(const struct apply *a);

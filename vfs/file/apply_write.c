@@ -367,6 +367,17 @@ void apply_resize(struct apply *a, uint32_t db_pages)
     a->txn.db_pages = db_pages;
 }
 
+bool apply_wal_salt(const struct apply *a, uint32_t *salt)
+{
+    struct wal_index_header h;
+
+    if (wal_index_read(&a->index, &h) != 0) {
+        return false;
+    }
+    *salt = get_be32(h.salt);
+    return true;
+}
+
 int apply_trim(struct apply *a)
 {
     sqlite3_file *wal = a->files.wal;

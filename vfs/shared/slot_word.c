@@ -387,6 +387,7 @@ void slot_reset(struct slot_page *page, uint64_t start)
     slot_set_fresh(page, 0);
     slot_set_paused(page, 0);
     __atomic_store_n(&page->checkpoint_start, start, __ATOMIC_SEQ_CST);
+    __atomic_store_n(&page->backfill_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->method_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->release_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->reserve_start, start, __ATOMIC_SEQ_CST);
@@ -609,6 +610,11 @@ bool slot_take_too_large(struct slot_page *page)
 bool slot_checkpoints(const struct slot_page *page, uint64_t start)
 {
     return __atomic_load_n(&page->checkpoint_start, __ATOMIC_SEQ_CST) == start;
+}
+
+bool slot_takes_backfill(const struct slot_page *page, uint64_t start)
+{
+    return __atomic_load_n(&page->backfill_start, __ATOMIC_SEQ_CST) == start;
 }
 
 bool slot_takes_method(const struct slot_page *page, uint64_t start)

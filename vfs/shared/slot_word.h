@@ -118,6 +118,9 @@ struct slot_page {
     /* Equals `start` if it also has -role replica, and so is meant to stay one.
      */
     uint64_t lasting_replica_start;
+    /* Equals `start` if the node takes SESSION_BACKFILL and SESSION_TRUNCATED.
+     */
+    uint64_t backfill_start;
 };
 
 enum slot_role {
@@ -296,6 +299,8 @@ bool slot_take_too_large(struct slot_page *page);
 
 /* Returns true if this start of the node takes SESSION_CHECKPOINT. */
 bool slot_checkpoints(const struct slot_page *page, uint64_t start);
+/* The same for SESSION_BACKFILL and SESSION_TRUNCATED. */
+bool slot_takes_backfill(const struct slot_page *page, uint64_t start);
 bool slot_is_paused(const struct slot_page *page, uint64_t offset_us);
 void slot_set_paused(struct slot_page *page, uint64_t until_us);
 
