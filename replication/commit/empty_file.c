@@ -69,11 +69,14 @@ bool empty_file_refuses(const struct database *db, char *why, size_t size)
     }
     if (may_be_made_anew(db) || is_new_name(db) ||
         (db->m != NULL && db->m->page_size == 0)) {
+        if (db_env_may_write(db->env)) {
+            return false;
+        }
         /* A replica cannot tell whether a voter is importing the database. */
         snprintf(why, size,
                  "this read-only replica has no content for the database yet. "
                  "Create or import it on a voter");
-        return !db_env_may_write(db->env);
+        return true;
     }
     if (db->m == NULL) {
         say_unknown(db, why, size);

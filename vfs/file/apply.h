@@ -59,10 +59,8 @@ int apply_open_as(const char *path, bool alone, struct apply **out);
 int apply_look(const char *path, struct apply **out);
 
 /* Call this when the node stops. apply_close then leaves the -wal and the -shm,
- * and also the locks if systemd or a keeper can hold them for the next node.
- * Pass false for `in_store` if systemd is not going to start that node. Call
- * lock_keeper_start() after the last apply_close. */
-void apply_keep_locks(struct apply *a, bool in_store);
+ * and also the locks if lock_store_keep() keeps them for the next node. */
+void apply_keep_locks(struct apply *a, bool is_requested);
 /* Makes apply_close leave the -wal and the -shm, which a reader that may not
  * write the directory cannot create. */
 void apply_keep_sidecars(struct apply *a);

@@ -74,6 +74,10 @@ static void a_database_that_nobody_has_written_to_is_empty(void **state)
     p->m.page_size = 0;
     place_enroll(p);
     assert_read(p);
+    p->env.replica = true;
+    assert_refused(p, "replica has no content");
+    p->env.write_through = true;
+    assert_read(p);
     p->m.page_size = 4096;
     assert_refused(p, "about to be fetched");
 }
