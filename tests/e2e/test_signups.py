@@ -4,6 +4,8 @@ import contextlib
 import errno
 import os
 import pathlib
+import signal
+import time
 import unittest
 
 import marmot
@@ -143,3 +145,19 @@ class Signups(Races):
         self.nodes[2].start().wait_ready()
         self.assertRows("a.db", 5)
         self.assertEqual([is_reported(node) for node in (1, 2, 3)], [True, True, False])
+
+    def test_a_frozen_node_holds_up_no_call_for_long(self):
+        self.start()
+        self.program("build('b.db', 0).close(); build('a.db', 5).close()")
+        freeze = f"os.kill({self.nodes[1].process.pid}, {signal.SIGSTOP:d})\n"
+        self.addCleanup(self.nodes[1].process.send_signal, signal.SIGCONT)
+        for code, expected in (
+            (f"db = build('c.db', 0); db.execute('VACUUM'); {freeze}print(db.close())", "None"),
+            ("print(error_of(open, 'b.db', 'rb'))", "None"),
+            ("print(error_of(open, 'a.db', 'rb'))", "EBUSY"),
+            ("print(error_of(open, 'd.db', 'x'))", "EBUSY"),
+            ("print(error_of(os.remove, 'b.db'))", "EIO"),
+        ):
+            began = time.monotonic()
+            self.assertEqual(self.program(code), [expected], code)
+            self.assertLess(time.monotonic() - began, 15, code)

@@ -16,6 +16,7 @@
 #include "vfs/client/guest_talk.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
+#include "vfs/shared/wal_format.h"
 
 #define COPY_WAIT_MS 30000u
 #define ASK_AGAIN_MS 10
@@ -67,6 +68,21 @@ static bool is_final(enum answer answer)
     return answer != ANSWER_LATE && answer != ANSWER_DELAYED;
 }
 
+/* A checkpoint can take long, but a running node answers a greeting, and a
+ * request for the position, at once. */
+static bool is_frozen(struct guest_client *c, const struct session_hello *hello,
+                      uint32_t wait_ms)
+{
+    char text[TEXT_MAX + 1];
+    bool was_connected = c->fd >= 0, ok;
+
+    c->parked = c->timed_out = false;
+    if (guest_client_await_ready(c, hello, &wait_ms) == 0 && was_connected) {
+        (void)guest_client_ask(c, hello, SESSION_POSITION, NULL, text, &ok);
+    }
+    return c->timed_out;
+}
+
 static enum answer await_checkpoint(struct guest_client *c,
                                     const struct session_hello *hello)
 {
@@ -103,9 +119,20 @@ void guest_checkpoint_at_close(struct guest_db *db)
     if (db->checkpoint.rewrote && db->commit_frame != 0 && !db->writer &&
         db->client.fd >= 0) {
         db->checkpoint.rewrote = false;
-        (void)await_checkpoint(&db->client, &hello);
+        if (!is_frozen(&db->client, &hello, ANSWER_WAIT_MS)) {
+            (void)await_checkpoint(&db->client, &hello);
+        }
     }
     guest_backfill_at_close(db);
+}
+
+static bool has_empty_wal(const char *path)
+{
+    char wal[PATH_MAX + 16];
+    struct stat st;
+
+    return stat(sidecar_path(wal, sizeof wal, path, SIDECAR_WAL), &st) == 0 &&
+           st.st_size <= WAL_HEADER_BYTES;
 }
 
 static enum answer checkpoint_path(const char *path)
@@ -120,9 +147,14 @@ static enum answer checkpoint_path(const char *path)
         stat(path, &st) == 0 && st.st_size > 0) {
         struct session_hello hello = {
             .dev = st.st_dev, .inode = st.st_ino, .pid = (uint32_t)getpid()};
+        bool is_complete = has_empty_wal(path);
 
         guest_client_init(&c, marker);
-        answer = await_checkpoint(&c, &hello);
+        if (!is_frozen(&c, &hello, is_complete ? 0 : ANSWER_WAIT_MS)) {
+            answer = await_checkpoint(&c, &hello);
+        } else {
+            answer = is_complete ? ANSWER_COMPLETE : ANSWER_LATE;
+        }
         guest_client_close(&c);
     }
     return answer;
@@ -147,10 +179,11 @@ static bool checkpoint_file(int fd)
     if (is_final(checkpoint_path(target))) {
         return true;
     }
-    guest_log(SQLITE_BUSY,
-              "%s cannot be copied now, because its node is too busy to "
-              "checkpoint it. Try again, or use marmot backup",
-              target);
+    guest_log(
+        SQLITE_BUSY,
+        "%s cannot be copied now, because its node is frozen, or too busy to "
+        "checkpoint it. Try again, or use marmot backup",
+        target);
     return false;
 }
 
