@@ -65,6 +65,36 @@ for row in jobs:
     db.execute("INSERT INTO rows VALUES('done', ?)", row)
 print(jobs.rowcount, db.execute("DELETE FROM rows WHERE n < 0").rowcount)
 """
+# The UPDATE changes nothing, and runs on another thread than the calls around it.
+THREADS = """
+import ctypes as t, sys, threading
+c, db = t.CDLL("libsqlite3.so.0"), t.c_void_p()
+def run(sql):
+    s = t.c_void_p()
+    assert c.sqlite3_prepare_v2(db, sql, -1, t.byref(s), None) == 0
+    while c.sqlite3_step(s) == 100:
+        pass
+    assert c.sqlite3_finalize(s) == 0
+assert c.sqlite3_open(sys.argv[1].encode(), t.byref(db)) == 0
+c.sqlite3_busy_timeout(db, 20000)
+run(b"INSERT INTO rows VALUES('a', 1) RETURNING n")
+other = threading.Thread(target=run, args=[b"UPDATE rows SET n = 2 WHERE n = 0"])
+other.start(), other.join()
+print(c.sqlite3_changes(db))
+"""
+# Prints a digest of 200,000 rows, their count, and the MB that they add to the peak memory.
+BULK = """
+import hashlib, sqlite3, sys
+db = sqlite3.connect(sys.argv[1], 20, isolation_level=None)
+peak = lambda: int(open("/proc/self/status").read().split("VmHWM:")[1].split()[0]) >> 10
+db.execute('''WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n LIMIT 200000)
+    INSERT INTO rows SELECT 'é' || i, i FROM n''')
+before, digest = peak(), hashlib.sha256()
+rows = db.execute("DELETE FROM rows RETURNING tag, n, n / 4.0, '07', x'00ff', NULL, '', x''")
+for row in rows:
+    digest.update(repr(row).encode())
+print(digest.hexdigest(), rows.rowcount, peak() - before)
+"""
 WAYS = "linked", "dlsym"
 
 
@@ -100,6 +130,19 @@ class Returning(Case):
     def test_writes_between_the_rows_do_not_change_the_count(self):
         done = marmot.run([marmot.PYTHON, "-c", COUNTER, self.rows_cluster(1)[1].path()], preload=True)
         self.assertEqual(done.stdout.split(), ["5", "0"])
+
+    def test_the_count_is_that_of_the_last_write_on_any_thread(self):
+        path = self.rows_cluster(1)[1].path()
+        self.assertEqual(marmot.run([marmot.PYTHON, "-c", THREADS, path], True).stdout, "0\n")
+
+    def test_many_rows_keep_their_values_and_take_little_memory(self):
+        node = self.rows_cluster(1)[1]
+        plain = node.folder / "plain.db"
+        marmot.make_database(plain, ROWS)
+        expected = marmot.run([marmot.PYTHON, "-c", BULK, plain]).stdout.split()
+        got = marmot.run([marmot.PYTHON, "-c", BULK, node.path()], True).stdout.split()
+        self.assertEqual(got[:2], [expected[0], "200000"])
+        self.assertLess(int(got[2]), int(expected[2]) + 30)
 
     def test_inside_a_transaction_nothing_commits(self):
         cluster = self.rows_cluster(1)

@@ -17,20 +17,15 @@
 extern struct pointer_table guest_replays;
 
 /* SQLite counts a statement's changes when it ends, so a write between the
- * replayed rows would hide them. This has the count of the replay that has just
- * ended in this thread. */
-extern _Thread_local struct guest_replay_count {
-    const struct sqlite3 *connection; /* It is NULL if there is none. */
-    int changes, total;
-} guest_replay_count;
+ * replayed rows would hide them. This has the count of such a replay under its
+ * connection, until that connection writes again. Only this module changes it.
+ */
+extern struct pointer_table guest_replay_counts;
 
-/* Call this before any other statement runs. */
-static inline void guest_replay_forget_changes(void)
-{
-    if (pointer_table_was_used(&guest_replays)) {
-        guest_replay_count.connection = NULL;
-    }
-}
+/* Call this before a connection runs a statement. If `statement` is NULL, the
+ * caller cannot see it. */
+void guest_replay_forget_changes(const struct sqlite3 *connection,
+                                 struct sqlite3_stmt *statement);
 
 /* Call this when the step that has locked a replicated database returns a row.
  * Returns the result that the program gets instead. `run` makes the further
@@ -39,7 +34,7 @@ int guest_replay_begin(struct sqlite3_stmt *statement,
                        int (*run)(step_fn *step, struct sqlite3_stmt *),
                        step_fn *step);
 
-/* Returns SQLITE_ROW or SQLITE_DONE, or 0 if the statement has no replay. */
+/* Returns the result of a step, or 0 if the statement has no replay. */
 int guest_replay_step(struct sqlite3_stmt *statement);
 
 /* See struct guest_rows. */

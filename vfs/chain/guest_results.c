@@ -217,7 +217,7 @@ static int hold(step_fn *step, sqlite3_stmt *statement, int rc, bool lost)
     sqlite3 *connection = sqlite3_db_handle(statement);
     struct guest_db *db;
 
-    sqlite3_mutex_enter(sqlite3_db_mutex(connection));
+    guest_sqlite_enter(connection);
     db = chained_database(connection);
     if (db != NULL && is_final(db, statement, rc)) {
         lost = !guest_chain_confirm(db);
@@ -226,7 +226,7 @@ static int hold(step_fn *step, sqlite3_stmt *statement, int rc, bool lost)
     if (lost && (rc & 0xff) != SQLITE_ABORT) {
         rc = fail(step, connection, statement);
     }
-    sqlite3_mutex_leave(sqlite3_db_mutex(connection));
+    guest_sqlite_leave(connection);
     return rc;
 }
 
@@ -236,13 +236,13 @@ static int results_step(step_fn *step, sqlite3_stmt *statement);
 
 static int step_with_spare(step_fn *step, sqlite3_stmt *statement)
 {
-    sqlite3_mutex *mutex = sqlite3_db_mutex(sqlite3_db_handle(statement));
+    sqlite3 *connection = sqlite3_db_handle(statement);
     int rc;
 
-    sqlite3_mutex_enter(mutex);
+    guest_sqlite_enter(connection);
     guest_rollback_prepare(statement);
     rc = step(statement);
-    sqlite3_mutex_leave(mutex);
+    guest_sqlite_leave(connection);
     return rc;
 }
 
@@ -280,10 +280,10 @@ static int begin_reading(sqlite3 *connection, sqlite3_stmt *statement)
 {
     int rc;
 
-    sqlite3_mutex_enter(sqlite3_db_mutex(connection));
+    guest_sqlite_enter(connection);
     (void)sqlite3_reset(statement);
     rc = sqlite3_exec(connection, "SAVEPOINT marmot_begin", NULL, NULL, NULL);
-    sqlite3_mutex_leave(sqlite3_db_mutex(connection));
+    guest_sqlite_leave(connection);
     return rc == SQLITE_OK ? SQLITE_DONE : rc;
 }
 
@@ -307,7 +307,9 @@ static int rows_step(step_fn *step, sqlite3 *connection,
     if (rc != 0) {
         return rc;
     }
-    guest_replay_forget_changes();
+    if (!pointer_table_is_empty(&guest_replay_counts)) {
+        guest_replay_forget_changes(connection, statement);
+    }
     if (outer.connection == connection) {
         return step(statement); /* part of another statement, as in FTS5 */
     }
@@ -370,7 +372,7 @@ static bool results_exec(step_fn *step, sqlite3 *connection, const char *sql,
     if (sql == NULL || *sql == '\0' || main_database(connection) == NULL) {
         return false;
     }
-    sqlite3_mutex_enter(sqlite3_db_mutex(connection));
+    guest_sqlite_enter(connection);
     while (rc == SQLITE_OK && *sql != '\0') {
         sqlite3_stmt *statement = NULL;
 
@@ -380,7 +382,7 @@ static bool results_exec(step_fn *step, sqlite3 *connection, const char *sql,
         }
     }
     *result = report(connection, rc, message);
-    sqlite3_mutex_leave(sqlite3_db_mutex(connection));
+    guest_sqlite_leave(connection);
     return true;
 }
 
@@ -393,17 +395,17 @@ static int results_before_read(step_fn *step, sqlite3 *connection,
     if (call.connection == connection) {
         return SQLITE_OK;
     }
-    guest_replay_forget_changes();
+    guest_replay_forget_changes(connection, NULL);
     guest_rollback_trace(connection);
     if (atomic_load(&chained_writers) == 0) {
         return SQLITE_OK;
     }
-    sqlite3_mutex_enter(sqlite3_db_mutex(connection));
+    guest_sqlite_enter(connection);
     db = chained_database(connection);
     if (db != NULL && db->view.read_uncommitted && !guest_chain_confirm(db)) {
         rc = report(connection, fail(step, connection, NULL), message);
     }
-    sqlite3_mutex_leave(sqlite3_db_mutex(connection));
+    guest_sqlite_leave(connection);
     return rc;
 }
 
@@ -418,7 +420,7 @@ __attribute__((visibility("default"))) unsigned char *marmot_serialize_v1(
     struct guest_db *db;
     unsigned char *bytes;
 
-    sqlite3_mutex_enter(sqlite3_db_mutex(connection));
+    guest_sqlite_enter(connection);
     db = chained_database(connection);
     if (db != NULL) {
         call = (struct call){.connection = connection};
@@ -434,7 +436,7 @@ __attribute__((visibility("default"))) unsigned char *marmot_serialize_v1(
             *size = -1;
         }
     }
-    sqlite3_mutex_leave(sqlite3_db_mutex(connection));
+    guest_sqlite_leave(connection);
     return bytes;
 }
 

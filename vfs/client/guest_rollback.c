@@ -172,7 +172,7 @@ static int on_statement(unsigned event, void *connection, void *statement,
 
 void guest_rollback_trace(sqlite3 *connection)
 {
-    if (guest_rollback_has_spare(connection)) {
+    if (guest_rollback_has_spare(connection) && guest_sqlite_can_trace()) {
         sqlite3_trace_v2(connection, SQLITE_TRACE_STMT, on_statement,
                          connection);
     }

@@ -21,11 +21,6 @@ static inline bool pointer_table_is_empty(const struct pointer_table *t)
     return atomic_load_explicit(&t->count, memory_order_relaxed) == 0;
 }
 
-static inline bool pointer_table_was_used(const struct pointer_table *t)
-{
-    return atomic_load_explicit(&t->first, memory_order_relaxed) != NULL;
-}
-
 /* The key must be absent, and neither pointer may be NULL. Returns false if
  * memory is short. */
 bool pointer_table_add(struct pointer_table *t, const void *key, void *value);
