@@ -23,7 +23,7 @@ USES_node        := replication cli follow pane consensus archive changes hostin
 # directory.
 ORDER_archive     := .+released
 ORDER_changes     := rows sinks
-ORDER_vfs         := shared file+file/image client+capture+chain
+ORDER_vfs         := search shared file+file/image client+capture+chain
 ORDER_shim        := . syscall names preload run
 ORDER_hosting     := contract forward role mirror systemd companion
 ORDER_consensus   := store transport event .

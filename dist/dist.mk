@@ -82,7 +82,7 @@ STATIC   := -static-pie -fuse-ld=lld-22 -s -Wl,--gc-sections
 ANY_HOST := -Wl,--wrap=X509_get_default_cert_file,--wrap=X509_get_default_cert_dir
 # A static program cannot interpose libc's functions or look them up.
 BUILTIN  := $(filter-out shim/preload/% shim/lookup.c %/libc.c \
-            shim/syscall/transfers.c shim/syscall/stat_calls.c \
+            shim/syscall/transfers.c shim/syscall/stat_calls.c shim/syscall/builtin.c \
             base/real_clock.c,$(SHIM) $(GUEST))
 
 # A quick check, with the ordinary objects, that BUILTIN needs no other file.

@@ -1,7 +1,7 @@
 /* Maps the descriptors of a compiled-in SQLite to their syscall_db, and passes
  * it their locks, writes, syncs and truncations. A -wal or -shm is recognized
  * by its name when it is opened, and a database file at SQLite's first lock.
- * Code that has Marmot's VFS is *covered*, and its files are not tracked.
+ * The files of an SQLite that has Marmot's VFS are not tracked (covered.h).
  *
  * All descriptors of one database in a process share a reference-counted
  * syscall_db, the *door*, which is freed when the last of them closes. A child
@@ -15,7 +15,6 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <link.h>
 #include <pthread.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -26,10 +25,10 @@
 #include <unistd.h>
 
 #include "shim/no_sqlite.h"
+#include "shim/syscall/covered.h"
 #include "shim/syscall/syscall_db.h"
 #include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_inherit.h"
-#include "vfs/client/guest_vfs.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/path.h"
 
@@ -70,12 +69,6 @@ static pthread_once_t once = PTHREAD_ONCE_INIT;
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct shared_door *doors;
 
-/* Code that has our VFS. */
-static struct range {
-    uintptr_t first, end;
-    const struct range *next;
-} * covered;
-
 /* ---- fork ---------------------------------------------------------------- */
 
 static void before_fork(void)
@@ -95,55 +88,6 @@ static void install(void)
      * takes the mutexes in the usual order. */
     (void)guest_fork_pid();
     pthread_atfork(before_fork, after_fork, after_fork);
-}
-
-/* ---- code that has the VFS ----------------------------------------------- */
-
-static int find_range(struct dl_phdr_info *info, size_t size, void *arg)
-{
-    struct range *r = arg;
-    uintptr_t first, end;
-
-    (void)size;
-    for (unsigned i = 0; i < info->dlpi_phnum; i++) {
-        first = info->dlpi_addr + info->dlpi_phdr[i].p_vaddr;
-        end = first + info->dlpi_phdr[i].p_memsz;
-        if (info->dlpi_phdr[i].p_type == PT_LOAD && r->first >= first &&
-            r->first < end) {
-            *r = (struct range){.first = first, .end = end};
-            return 1;
-        }
-    }
-    return 0;
-}
-
-void marmot_preload_covers(const void *code)
-{
-    struct range *r = malloc(sizeof *r);
-
-    if (r == NULL) {
-        return;
-    }
-    *r = (struct range){.first = (uintptr_t)code};
-    if (dl_iterate_phdr(find_range, r) != 1) {
-        free(r);
-        return;
-    }
-    pthread_mutex_lock(&mutex);
-    r->next = covered;
-    __atomic_store_n(&covered, r, __ATOMIC_RELEASE);
-    pthread_mutex_unlock(&mutex);
-}
-
-bool files_is_covered(const void *caller)
-{
-    for (const struct range *r = __atomic_load_n(&covered, __ATOMIC_ACQUIRE);
-         r != NULL; r = r->next) {
-        if ((uintptr_t)caller >= r->first && (uintptr_t)caller < r->end) {
-            return true;
-        }
-    }
-    return false;
 }
 
 /* ---- the table ----------------------------------------------------------- */
@@ -365,7 +309,7 @@ bool files_opened(int fd, const char *name, const void *caller)
         files_closed(fd); /* An earlier close may have bypassed this library. */
     }
     if ((kind == SHM && strcmp(end, "-shm") != 0) || len >= sizeof base ||
-        files_is_covered(caller) || managed_is_misnamed(name)) {
+        covered_has_sqlite(caller) || managed_is_misnamed(name)) {
         return true;
     }
     snprintf(base, sizeof base, "%.*s", (int)(len - 4), name);

@@ -22,8 +22,6 @@ struct shim_file *files_get(int fd);
 /* Returns true if the descriptor still refers to the file that was opened. */
 bool files_is_still(const struct shim_file *f, int fd);
 
-/* Returns true if the code at `caller` is an SQLite that has our VFS. */
-bool files_is_covered(const void *caller);
 /* Returns true if an SQLite without our VFS has locked the database. */
 bool files_has_database(const char *path);
 /* Finds the path of any descriptor. That of a deleted file has a suffix. */

@@ -12,6 +12,7 @@
 
 #include "base/sidecar.h"
 #include "shim/no_sqlite.h"
+#include "shim/syscall/covered.h"
 #include "shim/syscall/delivered.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/unlocked.h"
@@ -135,12 +136,23 @@ bool guard_is_hosted(const char *name)
     return hosted;
 }
 
-/* After EACCES, SQLite opens the file read-only. */
-static bool refuses_on_replica(const char *name, int flags, const void *caller)
+static bool looks_like_sqlite(int flags)
 {
     const int of_sqlite = O_RDWR | O_NOFOLLOW | O_CLOEXEC;
 
-    return (flags & of_sqlite) == of_sqlite && !files_is_covered(caller) &&
+    return (flags & (of_sqlite | O_TRUNC)) == of_sqlite;
+}
+
+static bool is_for_vfs(int flags, const void *caller)
+{
+    return covered_is_exempt(caller) ||
+           (looks_like_sqlite(flags) && covered_has_sqlite(caller));
+}
+
+/* After EACCES, SQLite opens the file read-only. */
+static bool refuses_on_replica(const char *name, int flags, const void *caller)
+{
+    return looks_like_sqlite(flags) && !is_for_vfs(flags, caller) &&
            slot_demands_read_only(name);
 }
 
@@ -165,7 +177,7 @@ bool guard_refuses_open(const char *name, int flags, const void *caller)
     bool refused =
         refuses_uri(name, flags) || !delivered_prepare_open(name, flags) ||
         (suffix != NULL && is_guarded_sidecar(suffix, flags)
-             ? !files_is_covered(caller) &&
+             ? !is_for_vfs(flags, caller) &&
                    refuses_sidecar(name, (size_t)(suffix - name), flags)
              : name != NULL && ((flags & O_TRUNC) != 0
                                     ? refuses_overwrite(name)

@@ -1,6 +1,5 @@
 /* Interposes libc's file functions for programs that have their own SQLite
- * compiled in, such as better-sqlite3, sqlite-jdbc, Python wheels, cgo and
- * Rust's "bundled" feature.
+ * compiled in, if that SQLite cannot get Marmot's VFS (builtin.h).
  *
  * Only SQLite's files are *tracked* (files.h): those whose names end in -wal or
  * -shm, and those that the program locks as SQLite does. A lock, write, sync or
@@ -12,7 +11,7 @@
  * handler, and ends early when the node offers the lock.
  *
  * Marmot's VFS also calls libc, so an SQLite that has the VFS is recognized by
- * the caller's address and left alone (files_is_covered). */
+ * the caller's address and left alone (covered.h). */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -34,6 +33,7 @@
 #include "shim/lookup.h"
 #include "shim/null_name.h"
 #include "shim/syscall/copied.h"
+#include "shim/syscall/covered.h"
 #include "shim/syscall/exclusive.h"
 #include "shim/syscall/files.h"
 #include "shim/syscall/guard.h"
@@ -144,7 +144,7 @@ static bool may_copy(int flags, const void *caller)
     return (flags & (O_WRONLY | O_DIRECTORY | O_PATH)) == 0 &&
            (flags & of_sqlite) != of_sqlite &&
            (flags & (O_RDWR | O_CREAT | O_APPEND)) != (O_RDWR | O_CREAT) &&
-           !files_is_covered(caller);
+           !covered_is_exempt(caller);
 }
 
 static int opened(int fd, const char *name, int flags, const void *caller)
@@ -408,11 +408,11 @@ static int lock(int which, int fd, int command, struct flock *l,
     int answer;
 
     /* A connection skips the first lock if another one is reading. */
-    if (f == NULL && files_is_covered(caller)) {
+    if (f == NULL && covered_has_sqlite(caller)) {
         guard_exempt(fd);
     } else if (f == NULL ||
                (syscall_db_is_first_lock(l) && !files_is_still(f, fd))) {
-        f = files_is_covered(caller) ? NULL : files_locked(fd);
+        f = covered_has_sqlite(caller) ? NULL : files_locked(fd);
     }
     answer = f == NULL ? SYSCALL_PASS : files_lock(f, fd, l);
     if (answer == SYSCALL_PASS) {

@@ -10,16 +10,12 @@
 
 #include "base/linux_calls.h"
 #include "shim/lookup.h"
-#include "shim/syscall/files.h"
+#include "shim/syscall/builtin.h"
+#include "shim/syscall/covered.h"
 #include "shim/syscall/pending_size.h"
 
 #define EXPORT __attribute__((visibility("default")))
-#define HIDDEN __attribute__((visibility("hidden")))
 #define CALLER __builtin_return_address(0)
-
-/* The linker defines the bounds of this library. */
-extern HIDDEN const char library_start[] __asm__("__ehdr_start");
-extern HIDDEN const char library_end[] __asm__("_end");
 
 /* Returns NULL if libc lacks the function. `cache` then points to itself. */
 static void *next(const char *name, void **cache)
@@ -39,7 +35,12 @@ static bool may_copy(const void *caller)
 {
     return ((uintptr_t)caller < (uintptr_t)library_start ||
             (uintptr_t)caller >= (uintptr_t)library_end) &&
-           !files_is_covered(caller);
+           !covered_is_exempt(caller);
+}
+
+static bool is_lstat(const char *symbol)
+{
+    return symbol[0] == 'l' || symbol[2] == 'l';
 }
 
 /* `parameters` must include `name` and `st`. */
@@ -54,6 +55,9 @@ static bool may_copy(const void *caller)
         int rv = real != NULL ? real arguments                                \
                               : (int)syscall(SYS_newfstatat, directory, name, \
                                              st, flags);                      \
+        if (is_lstat(symbol) && may_copy(CALLER)) {                           \
+            builtin_note_lstat(CALLER);                                       \
+        }                                                                     \
         if (rv == 0 && may_copy(CALLER)) {                                    \
             pending_size_apply(directory, name, st);                          \
         }                                                                     \

@@ -59,6 +59,7 @@ struct guest_db {
     bool managed;
     bool was_upload;  /* It was opened without a request to the node. */
     bool compiled_in; /* Only the system calls of its SQLite are seen. */
+    bool builtin;     /* Its SQLite is compiled in, and has the VFS. */
     bool on_replica;  /* That is why the write lock was last refused. */
     bool maybe_empty; /* it was, when last looked at */
     uint64_t dev, inode;
@@ -84,6 +85,8 @@ struct guest_db {
     struct guest_rollback rollback;
 
     struct guest_client client;
+    /* MARMOT_LOCK_WAIT ends then in this outage; 0 after a write lock. */
+    uint64_t lock_wait_until_us;
     struct guest_busy busy; /* The connection's busy handler. */
     struct guest_read_setting read_setting;
     struct guest_fresh *fresh_reads; /* Owned; NULL until a read is checked. */

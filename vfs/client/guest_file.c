@@ -297,13 +297,23 @@ static int file_size(sqlite3_file *file, sqlite3_int64 *size)
     return f->real->pMethods->xFileSize(f->real, size);
 }
 
+/* It is only compared, because another thread may have freed it. */
+static _Thread_local const struct guest_db *last_locked;
+
+bool guest_file_was_last_locked(const struct guest_db *db)
+{
+    return db == last_locked;
+}
+
 static int file_lock(sqlite3_file *file, int level)
 {
     struct guest_file *f = of(file);
 
-    return f->kind == GUEST_MAIN
-               ? guest_failure_of_lock(f->db, guest_lock(f->db, level))
-               : f->real->pMethods->xLock(f->real, level);
+    if (f->kind != GUEST_MAIN) {
+        return f->real->pMethods->xLock(f->real, level);
+    }
+    last_locked = f->db;
+    return guest_failure_of_lock(f->db, guest_lock(f->db, level));
 }
 
 static int file_unlock(sqlite3_file *file, int level)

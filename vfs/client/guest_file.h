@@ -41,4 +41,7 @@ int guest_file_sector_size(sqlite3_file *file);
 /* The database that `file` belongs to; NULL when it is not one of ours. */
 struct guest_db *guest_file_db(sqlite3_file *file);
 
+/* Returns true if the calling thread's last xLock was for `db`. */
+bool guest_file_was_last_locked(const struct guest_db *db);
+
 #endif

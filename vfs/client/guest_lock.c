@@ -120,6 +120,7 @@ static int lock_write(struct guest_db *db)
     if (rc != SQLITE_OK) {
         return rc;
     }
+    db->lock_wait_until_us = 0;
     if (!guest_db_snapshot_is_current(db)) {
         guest_db_stale(db);
         guest_slot_release(db);

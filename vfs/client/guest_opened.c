@@ -92,6 +92,10 @@ static int past_us(sqlite3 *db, sqlite3_file *file, const char *name,
         guest_report_refusal(name, 0, why);
         return refuse(message, why);
     }
+    /* Every other way to the file is guarded already (guest_foreign.h). */
+    if (guest_vfs_is_builtin()) {
+        return sqlite3_busy_timeout(db, BUSY_TIMEOUT_MS);
+    }
     if (is_in_front(db)) {
         snprintf(why, sizeof why,
                  "%s is managed by a node and cannot be opened with vfs=%s in "

@@ -198,3 +198,15 @@ void guest_report_refusal(const char *path, pid_t program, const char *why)
 
     guest_report_refusal_of(path, &named, why);
 }
+
+static _Atomic enum no_vfs_reason no_vfs = NO_VFS_NOT_FOUND;
+
+void guest_report_no_vfs(enum no_vfs_reason reason)
+{
+    no_vfs = reason;
+}
+
+enum no_vfs_reason guest_report_why_no_vfs(void)
+{
+    return no_vfs;
+}

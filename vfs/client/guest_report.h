@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
+#include "vfs/search/sqlite_search.h"
 #include "wire/trace.h"
 
 /* Reports a write that the library refuses without asking the node. `why` gives
@@ -35,6 +36,11 @@ bool guest_report_was_refused(const char *path);
  * `why` is "" unless something has failed. */
 void guest_report_trace(enum trace_event event, enum trace_method method,
                         const char *path, const char *why);
+
+/* These keep the reason why an SQLite of this process lacks the VFS. Until one
+ * is known, that is NO_VFS_NOT_FOUND. */
+void guest_report_no_vfs(enum no_vfs_reason reason);
+enum no_vfs_reason guest_report_why_no_vfs(void);
 
 /* Returns true if this process has reported TRACE_OPENED. */
 bool guest_report_has_opened(void);

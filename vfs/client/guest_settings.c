@@ -25,6 +25,9 @@ static struct guest_settings at_load = {.waits_magic = 0x3153544941574d4dull,
                                         .results_magic = 0x31544c5345524d4dull,
                                         .begin_magic = 0x314e494745424d4dull};
 
+/* Only the preloaded library acts on MARMOT_FIND_SQLITE. */
+static char find_sqlite[8];
+
 /* Returns `loaded`, or the variable if it was set only later, or "". */
 static const char *setting(const char *loaded, const char *name)
 {
@@ -81,6 +84,7 @@ __attribute__((constructor)) void guest_settings_load(void)
     load(at_load.lock_wait, sizeof at_load.lock_wait, "MARMOT_LOCK_WAIT");
     load(at_load.results, sizeof at_load.results, "MARMOT_RESULTS");
     load(at_load.begin, sizeof at_load.begin, "MARMOT_BEGIN");
+    load(find_sqlite, sizeof find_sqlite, "MARMOT_FIND_SQLITE");
     load_paths();
 }
 
@@ -177,7 +181,14 @@ bool guest_settings_strict_reads(void)
             (at_load.paths != NULL && !at_load.require_is_off));
 }
 
-/* The next four functions return -1 for an invalid value. */
+/* The next five functions return -1 for an invalid value. */
+
+static int find_mode(void)
+{
+    const char *text = setting(find_sqlite, "MARMOT_FIND_SQLITE");
+
+    return text[0] == '\0' ? 1 : flags_switch(text);
+}
 
 static int results_mode(void)
 {
@@ -209,6 +220,11 @@ static int64_t lock_wait_ms(void)
     uint32_t ms = WAIT_DEFAULT_MS;
 
     return text[0] == '\0' || parse_ms(text, &ms) ? (int64_t)ms : -1;
+}
+
+bool guest_settings_finds_sqlite(void)
+{
+    return find_mode() == 1;
 }
 
 bool guest_settings_provisional_results(void)
@@ -254,6 +270,9 @@ const char *guest_settings_fault(void)
     }
     if (after_failure_mode() < 0) {
         return "MARMOT_AFTER_FAILURE must be restart or continue";
+    }
+    if (find_mode() < 0) {
+        return "MARMOT_FIND_SQLITE must be on or off";
     }
     if (lock_wait_ms() < 0) {
         return "MARMOT_LOCK_WAIT must be a duration, such as 500ms or 20s";

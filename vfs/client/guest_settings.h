@@ -71,6 +71,9 @@ bool guest_settings_strict_reads(void);
 /* Returns how long a compiled-in SQLite waits for the cluster to recover. */
 uint32_t guest_settings_lock_wait_ms(void);
 
+/* Returns false if MARMOT_FIND_SQLITE is off, or invalid. */
+bool guest_settings_finds_sqlite(void);
+
 /* Returns true for MARMOT_RESULTS=provisional, and for no other value. */
 bool guest_settings_provisional_results(void);
 

@@ -8,6 +8,7 @@
 
 #define HANDOVER_CHECK_MS 1
 #define HELD_CHECK_MS 5
+#define RECOVERY_CHECK_MS 5
 #define PATIENCE_US (FIRST_LOCK_WAIT_MS * (uint64_t)1000)
 
 /* A writer has no place in the queue if the node is down
@@ -105,6 +106,26 @@ static void await_held_commit(const struct guest_client *c)
     }
 }
 
+/* Some drivers that compile SQLite in, such as node:sqlite, set a busy timeout
+ * of 0. Their programs still get MARMOT_LOCK_WAIT, once in each outage. */
+static bool await_recovery(struct guest_db *db, uint64_t now)
+{
+    const struct guest_client *c = &db->client;
+    struct pollfd turn = {.fd = c->parked ? c->fd : -1, .events = POLLIN};
+
+    if (!db->builtin) {
+        return false;
+    }
+    if (db->lock_wait_until_us == 0) {
+        db->lock_wait_until_us =
+            now + guest_settings_lock_wait_ms() * (uint64_t)1000;
+    }
+    if (now < db->lock_wait_until_us && !guest_client_has_news(c)) {
+        (void)poll(&turn, 1, RECOVERY_CHECK_MS);
+    }
+    return now < db->lock_wait_until_us;
+}
+
 bool outage_wait_sleep(struct guest_db *db, uint64_t *since_us)
 {
     const struct guest_client *c = &db->client;
@@ -118,12 +139,14 @@ bool outage_wait_sleep(struct guest_db *db, uint64_t *since_us)
         *since_us = clock_us();
         return true;
     }
-    if (db->busy.sleep == NULL || guest_client_another_writes(c) ||
-        !guest_db_snapshot_is_current(db) || !may_have_read(db)) {
+    if (guest_client_another_writes(c) || !guest_db_snapshot_is_current(db)) {
         return false;
     }
     if (outage_wait_is_outage(c)) {
         *since_us = now;
     }
-    return now - *since_us < PATIENCE_US && db->busy.sleep(db->busy.arg) != 0;
+    return now - *since_us < PATIENCE_US &&
+           ((outage_wait_is_outage(c) && await_recovery(db, now)) ||
+            (db->busy.sleep != NULL && may_have_read(db) &&
+             db->busy.sleep(db->busy.arg) != 0));
 }
