@@ -15,7 +15,7 @@ QUICK := -Og -DXXH_NO_INLINE_HINTS=1
 UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/syscall_db% hosting/role/candidate.c \
             hosting/forward/forwarder.c hosting/forward/relay.c hosting/forward/tcp.c \
             hosting/forward/source_address.c hosting/role/recovery.c \
-            hosting/role/assessment.c hosting/role/check.c base/%,$(SHIM))
+            hosting/role/assessment.c hosting/role/check.c base/% vfs/%,$(SHIM))
 $(MODULES:%=$(BUILD)/%.a): $(BUILD)/%.a: \
     $$(call obj,$$(filter-out $(UNLINKED),$$(call sources,$$*)))
 $(BUILD)/pane.a: $(BUILD)/obj/pane/page_html.o
@@ -253,6 +253,12 @@ failpoints:
 model:
 	scripts/run-tests model
 
+# Runs the search for a compiled-in SQLite on every ELF file below DIRS.
+.PHONY: search-files
+search-files: $(call obj,tests/search/search_files.c $(wildcard vfs/search/*.c))
+	$(CC) $(LDFLAGS) -o $(BUILD)/$@ $^
+	find $(or $(DIRS),/) -xdev -type f -size +1 -print0 | $(BUILD)/$@
+
 # A libFuzzer program a decoder, over the layers below and with sanitizers.
 FUZZ_SECONDS ?= 60
 FUZZ_FLAGS = $(CFLAGS) -Wno-everything -O1 -fsanitize=fuzzer,address,undefined
@@ -270,6 +276,7 @@ $(FUZZ): $(BUILD)/fuzz/%: tests/fuzz/%.c $(FUZZED)
 
 $(BUILD)/fuzz/fuzz_index_record: $(wildcard archive/s3*.c) \
     $(patsubst %,archive/%.c,record index document chain plan storage directory timestamp)
+$(BUILD)/fuzz/fuzz_sqlite_search: $(wildcard vfs/search/*.c)
 $(BUILD)/fuzz/fuzz_s3_xml: archive/s3_xml.c
 $(BUILD)/fuzz/fuzz_folder_names: vfs/file/folder_names.c
 

@@ -14,10 +14,12 @@ METHODS = {
     "vfs": "shared",
     "plain-paths": "builtin",
     "compiled-in": "builtin",
+    "system-calls": "builtin",  # Its SQLite does not get the VFS.
     "run": "static",
 }
 # These methods load the extension, and the executor gets these further arguments.
 EXTENSION_METHODS = {"vfs": [], "plain-paths": ["sqlite3_marmot_default_init"]}
+PRELOADED_METHODS = "preload", "compiled-in", "system-calls"
 LINK_FLAGS = {
     "shared": ["-lsqlite3"],
     "builtin": ["-l:libsqlite3.a", "-lm", "-lz", "-ldl"],
@@ -52,8 +54,10 @@ def launch(program, method):
     command = [runner, "run", "--", program] if method == "run" else [program]
     if method in EXTENSION_METHODS:
         command += [libraries / marmot.EXTENSION.name, *EXTENSION_METHODS[method]]
-    preloads = [libraries / marmot.PRELOAD.name] * (method in ("preload", "compiled-in"))
+    preloads = [libraries / marmot.PRELOAD.name] * (method in PRELOADED_METHODS)
     env = marmot.environment(False, MARMOT_BEGIN=os.environ.get("MARMOT_BEGIN"))
+    if method == "system-calls":
+        env["MARMOT_FIND_SQLITE"] = "off"
     if method == RETURNING_FIRST:
         env["RETURNING_FIRST"] = "1"
     elif SANITIZED and method:

@@ -3,7 +3,7 @@
 1. Late reads. A commit can reach the file of another node after COMMIT has returned.
 2. The write lock. Taking it can need a busy timeout even if it is free. While another
    node has it, a stale snapshot can give SQLITE_BUSY_SNAPSHOT instead of SQLITE_BUSY.
-   A compiled-in SQLite can get SQLITE_BUSY for 0.2 s after a refusal.
+   An SQLite without the VFS can get SQLITE_BUSY for 0.2 s after a refusal.
 3. Checkpoints. Each node has its own WAL, and also checkpoints it. That changes the
    frame counts, the readers that block a checkpoint, the snapshots that a program's
    reset of the WAL invalidates, and whether mmap_size can change during a read.
@@ -31,7 +31,7 @@ from calls import BUSY, BUSY_SNAPSHOT, DONE, FILES, OK, ROW, TXN_READ, TXN_WRITE
 # The busy timeout of a call that has to wait for another connection in vain.
 BLOCKED_MS = 2
 # A program pauses this long between such a call and one that must not be blocked.
-REFUSAL_SECONDS = {"compiled-in": 0.2, "run": 0.2}
+REFUSAL_SECONDS = {"system-calls": 0.2, "run": 0.2}
 
 
 def nodes_with(step, schema, state):

@@ -42,7 +42,8 @@ from users import GROUP, OTHER, SERVICE
 
 import pane
 
-METHODS = "plain", "preload", "compiled-in", "vfs", "run"
+METHODS = "plain", "preload", "compiled-in", "system-calls", "vfs", "run"
+APSW_METHODS = "compiled-in", "system-calls"
 STYLES = "lasting", "per request", "mmap", "mode=ro"
 ACCESSES = "node's user", "read permission", "writable directory", "read-only mount"
 COPIES = "voter", "replica", "follower"
@@ -121,12 +122,13 @@ class Reader:
         if scenario.access == "read-only mount":
             mount = 'mount --bind -o ro "$0" "$0" && exec "$@"'
             command = ["unshare", "-m", "sh", "-c", mount, os.path.dirname(path), *command]
-        if with_marmot and method in ("preload", "compiled-in"):
+        if with_marmot and method in ("preload", *APSW_METHODS):
             command += ["env", f"LD_PRELOAD={tools / marmot.PRELOAD.name}"]
+            command += ["MARMOT_FIND_SQLITE=off"] * (method == "system-calls")
         if with_marmot and method == "run":
             command += [tools / marmot.MARMOT.name, "run", "--", "env", "-u", "LD_PRELOAD"]
         command += [marmot.PYTHON, "-S", tools / "reader_program.py", path,
-                    "apsw" if method == "compiled-in" else "sqlite3", scenario.style]
+                    "apsw" if method in APSW_METHODS else "sqlite3", scenario.style]
         if with_marmot and method == "vfs":
             command.append(tools / "libmarmot")
         self.seen = []
@@ -166,7 +168,7 @@ class PlainSide:
         self.states = []
         self.write("")
         self.readers = {}
-        for method in "plain", "compiled-in":
+        for method in "plain", *APSW_METHODS:
             self.readers[method] = Reader(tools, self.path, scenario, method, False)
             stack.callback(self.readers[method].close)
             self.readers[method].begin()

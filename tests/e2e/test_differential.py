@@ -48,6 +48,9 @@ class SameAsPlainSqlite(unittest.TestCase):
     def test_with_ld_preload_and_a_compiled_in_sqlite(self):
         self.compare("compiled-in", 101)
 
+    def test_with_a_compiled_in_sqlite_that_lacks_the_vfs(self):
+        self.compare("system-calls", 101)
+
     def test_with_the_loadable_extension(self):
         self.compare("vfs", 201)
 

@@ -329,11 +329,7 @@ static int file_check_reserved(sqlite3_file *file, int *reserved)
     return base_of(file)->xCheckReservedLock(of(file)->real, reserved);
 }
 
-/* SQLITE_NOTFOUND: for the base VFS.
- *
- * A SQLite built with SQLITE_ENABLE_SETLK_TIMEOUT asks for the write lock
- * before the read lock where locks can block. That would look like a recovery
- * (guest_lock.c), so they cannot. */
+/* SQLITE_NOTFOUND: for the base VFS. */
 static int managed_control(struct guest_db *db, int op, void *argument)
 {
     if (guest_db_forked(db)) {
@@ -352,8 +348,6 @@ static int managed_control(struct guest_db *db, int op, void *argument)
                    : SQLITE_NOTFOUND;
     case SQLITE_FCNTL_SIZE_HINT:
         return db->fresh.active ? SQLITE_OK : SQLITE_NOTFOUND;
-    case SQLITE_FCNTL_LOCK_TIMEOUT:
-        return SQLITE_ERROR;
     default:
         return SQLITE_NOTFOUND;
     }
@@ -370,6 +364,12 @@ static int file_control(sqlite3_file *file, int op, void *argument)
     }
     if (op == SQLITE_FCNTL_BUSYHANDLER && f->kind == GUEST_MAIN) {
         memcpy(&f->db->busy, argument, sizeof f->db->busy);
+    }
+    /* With SQLITE_ENABLE_SETLK_TIMEOUT, SQLite asks for the write lock before
+     * the read lock if locks can block. That would look like a recovery. */
+    if (op == SQLITE_FCNTL_LOCK_TIMEOUT && f->kind == GUEST_MAIN &&
+        is_managed(f)) {
+        return SQLITE_NOTFOUND;
     }
     if (f->kind == GUEST_MAIN && is_managed(f)) {
         rc = managed_control(f->db, op, argument);
