@@ -143,10 +143,11 @@ static bool looks_like_sqlite(int flags)
     return (flags & (of_sqlite | O_TRUNC)) == of_sqlite;
 }
 
+/* sqlite-jdbc is built for a libc that has no O_CLOEXEC. */
 static bool is_for_vfs(int flags, const void *caller)
 {
     return covered_is_exempt(caller) ||
-           (looks_like_sqlite(flags) && covered_has_sqlite(caller));
+           (looks_like_sqlite(flags | O_CLOEXEC) && covered_has_sqlite(caller));
 }
 
 /* After EACCES, SQLite opens the file read-only. */
