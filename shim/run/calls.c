@@ -184,6 +184,7 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
         }
     }
     if (l->l_type == F_RDLCK && syscall_db_checks_reads(u->door)) {
+        syscall_db_connections(u->door, served_count(u));
         workers_may_wait();
     }
     what = lock_as_caller(call, u, l, region);

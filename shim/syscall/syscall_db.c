@@ -251,6 +251,17 @@ static bool has_header(const struct syscall_db *d)
 
 /* ---- the write lock ------------------------------------------------------ */
 
+static bool has_no_name(int fd)
+{
+    struct stat st;
+
+    return fstat(fd, &st) == 0 && st.st_nlink == 0;
+}
+
+/* SQLite takes every error of this lock for SQLITE_BUSY, and retries until its
+ * timeout. A deleted database therefore seems to grant the lock, and refuses
+ * the first frame. That would be unsafe for a renamed database, because a
+ * rollback edits the wal-index, to which the node still appends. */
 static int lock_write(struct syscall_db *d, int fd)
 {
     struct guest_db *db = d->db;
@@ -277,6 +288,8 @@ static int lock_write(struct syscall_db *d, int fd)
     /* What the program has read is not newer than this. */
     guest_db_index_header(db, db->seen);
     rc = syscall_db_await_lock(d, !syscall_db_tries_again(d));
+    d->is_deleted = rc == SQLITE_READONLY_DBMOVED && has_no_name(fd);
+    rc = d->is_deleted ? SQLITE_OK : rc;
     syscall_db_note_refusal(d, rc);
     return rc == SQLITE_OK ? SYSCALL_DONE : -EAGAIN;
 }
@@ -643,6 +656,9 @@ int syscall_db_write_wal(struct syscall_db *d, int fd, const void *bytes,
     }
     if (!syscall_db_enter(d, true)) {
         return -EIO;
+    }
+    if (!db->writer && d->is_deleted) {
+        return leave(d, -ESTALE);
     }
     if (!db->writer || d->held_until_us != 0) {
         return leave(d, syscall_db_write_other(d));

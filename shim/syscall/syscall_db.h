@@ -65,8 +65,8 @@ bool syscall_db_managed(struct syscall_db *d, bool look);
 /* Makes `d` act for another process (shim/run/supervisor.c). All descriptors
  * are then the supervisor's, and the program makes the calls that pass. */
 void syscall_db_serve(struct syscall_db *d, pid_t program);
-/* Sets the program's number of connections before it requests a write lock. 2
- * stands for several. */
+/* Sets the program's number of connections before it requests a write lock or
+ * a checked read mark. 2 stands for several. */
 void syscall_db_connections(struct syscall_db *d, int count);
 /* Sets the program's thread for which the calling thread acts from now on. */
 void syscall_db_speak_for(pid_t thread);
@@ -106,12 +106,10 @@ void syscall_db_connection(struct syscall_db *d, int change);
  * another one lasts makes no system call, and cannot be checked. Returns false
  * if that rules out the connection that was counted last, and reports it. */
 bool syscall_db_admits_connection(struct syscall_db *d);
-#define SYSCALL_POOL_REFUSAL                                               \
-    "with MARMOT_READ=now and MARMOT_REQUIRE=1 or marmot connect, a "      \
-    "compiled-in SQLite may "                                              \
-    "have only one connection to a database in each process, because the " \
-    "reads of a second one cannot be checked. Limit the pool to one "      \
-    "connection, or link the program to the shared SQLite"
+#define SYSCALL_POOL_REFUSAL                                                 \
+    "with MARMOT_READ, a program without Marmot's VFS may have only one "    \
+    "connection to a database, because the reads of a second one cannot be " \
+    "checked. Limit the pool to one connection, or unset MARMOT_READ"
 
 /* Returns true if a read lock may wait for the node, because of MARMOT_READ. */
 bool syscall_db_checks_reads(const struct syscall_db *d);

@@ -271,19 +271,28 @@ static int end_first(struct guest_db *db)
     return rc == SQLITE_OK ? SYSCALL_PASS : -EIO;
 }
 
+static bool refuses_moved(const struct guest_db *db)
+{
+    if (!db->managed || !guest_db_has_moved(db)) {
+        return false;
+    }
+    guest_log(SQLITE_IOERR,
+              "%s was replaced or deleted after it was opened. Open it again",
+              db->path);
+    return true;
+}
+
 static int begin_first(struct guest_db *db)
 {
-    return guest_create_lock(db) == SQLITE_OK ? SYSCALL_PASS : -EAGAIN;
+    return guest_create_lock(db) == SQLITE_OK ? SYSCALL_PASS
+           : refuses_moved(db)                ? -ESTALE
+                                              : -EAGAIN;
 }
 
 static int begin_to_read(struct guest_db *db)
 {
     /* SQLite would go on to open the -wal of the file that has the path now. */
-    if (db->managed && guest_db_has_moved(db) && !guest_db_empty(db)) {
-        guest_log(
-            SQLITE_IOERR,
-            "%s was replaced or deleted after it was opened. Open it again",
-            db->path);
+    if (refuses_moved(db)) {
         return -ESTALE;
     }
     return !guest_db_managed_empty(db) || guest_create_read(db) == SQLITE_OK

@@ -55,6 +55,7 @@ int syscall_db_ofd_shm(struct syscall_db *d, int fd, const struct flock *l,
         slot == SYSCALL_WRITE ? &d->holders.write : &d->holders.checkpoint;
     int answer;
 
+    atomic_store(&d->locks_per_connection, true);
     if (slot < SYSCALL_WRITE || slot > SYSCALL_CHECKPOINT || l->l_len != 1 ||
         l->l_type == F_RDLCK) {
         return syscall_db_lock_shm(d, fd, l);

@@ -27,8 +27,10 @@ struct syscall_db {
     atomic_bool managed;
     /* What the program was allowed to do while the file is not managed. */
     enum { SYSCALL_UNCHECKED, SYSCALL_MAY_READ, SYSCALL_MAY_WRITE } allowed;
-    bool refused; /* The refusal has been logged. */
+    bool refused;    /* The refusal has been logged. */
+    bool is_deleted; /* The last request for the write lock has shown that. */
     atomic_int connections;
+    atomic_bool locks_per_connection; /* The driver uses F_OFD_SETLK. */
     struct syscall_wait wait;
     struct syscall_restart restart;
     uint64_t checkpointer;     /* This thread began the current checkpoint. */

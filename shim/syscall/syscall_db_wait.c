@@ -1,14 +1,16 @@
 #include "shim/syscall/syscall_db_wait.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <poll.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/clock.h"
+#include "base/sidecar.h"
 #include "shim/syscall/syscall_db_state.h"
 #include "vfs/client/guest_fresh.h"
 #include "vfs/client/guest_lock.h"
-#include "vfs/client/guest_log.h"
 #include "vfs/client/guest_report.h"
 
 /* A waiting writer checks this often whether its snapshot is still current. */
@@ -91,11 +93,32 @@ bool syscall_db_checks_reads(const struct syscall_db *d)
            !guest_db_is_upload(d->db);
 }
 
+/* SQLite would open the -shm read-only, and its read marks would not be seen.
+ */
+static bool refuses_read_only_index(const struct guest_db *db)
+{
+    char shm[PATH_MAX + 16];
+
+    sidecar_path(shm, sizeof shm, db->path, SIDECAR_SHM);
+    if (faccessat(AT_FDCWD, shm, W_OK, AT_EACCESS) == 0 ||
+        (errno != EACCES && errno != EROFS)) {
+        return false;
+    }
+    guest_report_refusal(db->path, db->program,
+                         "with MARMOT_READ, a program without Marmot's VFS "
+                         "needs write permission for the database's -shm "
+                         "file. Grant it, or unset MARMOT_READ");
+    return true;
+}
+
 /* After -EAGAIN, the busy handler would repeat the whole wait many times. */
 int syscall_db_await_file(struct syscall_db *d, int fd)
 {
     int err;
 
+    if (refuses_read_only_index(d->db)) {
+        return -EPERM;
+    }
     d->main.fd = fd;
     pthread_mutex_lock(&d->wait.read_mutex);
     err = guest_fresh_await_file(d->db);
@@ -149,8 +172,8 @@ static bool rest(struct syscall_db *d)
 
 bool syscall_db_admits_connection(struct syscall_db *d)
 {
-    if (atomic_load(&d->connections) < 2 || !guest_settings_strict_reads() ||
-        !syscall_db_managed(d, true)) {
+    if (atomic_load(&d->connections) < 2 || !syscall_db_checks_reads(d) ||
+        atomic_load(&d->locks_per_connection) || !syscall_db_managed(d, true)) {
         return true;
     }
     guest_report_refusal(d->db->path, d->db->program, SYSCALL_POOL_REFUSAL);
@@ -168,15 +191,11 @@ bool syscall_db_admits_reader(struct syscall_db *d)
     if (!syscall_db_checks_reads(d) || is_writing(d)) {
         return true;
     }
-    pthread_mutex_lock(&d->wait.read_mutex);
-    if (pool && !d->wait.pool_logged) {
-        d->wait.pool_logged = true;
-        guest_log(SQLITE_WARNING,
-                  "%s: this program has a compiled-in SQLite and several "
-                  "connections. MARMOT_READ cannot check a read that begins "
-                  "while another connection is reading",
-                  d->db->path);
+    /* The connections may be older than the node's claim of the file. */
+    if (!syscall_db_admits_connection(d)) {
+        return false;
     }
+    pthread_mutex_lock(&d->wait.read_mutex);
     fresh = guest_fresh_poll(d->db, pool ? syscall_db_thread() : 0);
     pthread_mutex_unlock(&d->wait.read_mutex);
     return fresh;

@@ -31,7 +31,6 @@ struct syscall_wait {
     /* This one serializes the checks of MARMOT_READ, which a commit of another
      * thread must not hold up. */
     pthread_mutex_t read_mutex;
-    bool pool_logged;
     /* The process has committed while the node asks writers to pause. */
     atomic_bool paused;
 };

@@ -39,13 +39,13 @@ class RequiredReads(ReadsCase):
         marmot.make_database(cluster[1].path(), "CREATE TABLE rows(a)")
         self.check_every_method(cluster[1].path(), self.assertUnreadable)
 
-    def test_only_a_shared_sqlite_may_have_a_second_connection(self):
+    def test_only_a_program_with_the_vfs_may_have_a_second_connection(self):
         cluster = self.rows_cluster(1)
         for method in METHODS:
             with self.subTest(method):
                 session = session_with(self, method, cluster[1].path(), STRICT)
                 self.assertEqual(session.value(COUNT), 0)
-                if method == "shared":
+                if method in ("shared", "compiled-in"):
                     session.call("open_idle")
                 else:
                     self.assertRaisesRegex(marmot.SqlError, "CANTOPEN", session.call, "open_idle")

@@ -49,12 +49,12 @@ static void load(char *field, size_t size, const char *name)
     }
 }
 
-/* Returns MARMOT_REQUIRE as flags_switch() does, or `unset` if it is empty. */
-static int env_require(int unset)
+/* Returns MARMOT_REQUIRE as flags_switch() does, or 0 if it is empty. */
+static int env_require(void)
 {
     const char *value = setting("", "MARMOT_REQUIRE");
 
-    return value[0] != '\0' ? flags_switch(value) : unset;
+    return value[0] != '\0' ? flags_switch(value) : 0;
 }
 
 static void load_paths(void)
@@ -67,7 +67,6 @@ static void load_paths(void)
     copy = paths[0] != '\0' ? strdup(paths) : NULL;
     at_load.paths_magic = PATHS_MAGIC;
     at_load.paths = copy == NULL && paths[0] != '\0' ? paths : copy;
-    at_load.require_is_off = env_require(1) == 0;
     at_load.shows_local = secure_getenv(SHOW_LOCAL_VARIABLE) != NULL;
 }
 
@@ -78,7 +77,7 @@ __attribute__((constructor)) void guest_settings_load(void)
         at_load = *marmot_preload_settings();
     }
     at_load.require = guest_settings_require();
-    at_load.require_is_invalid |= env_require(0) < 0;
+    at_load.require_is_invalid |= env_require() < 0;
     load(at_load.log, sizeof at_load.log, "MARMOT_LOG");
     load(at_load.read, sizeof at_load.read, "MARMOT_READ");
     load(at_load.lock_wait, sizeof at_load.lock_wait, "MARMOT_LOCK_WAIT");
@@ -95,7 +94,7 @@ const struct guest_settings *guest_settings_at_load(void)
 
 bool guest_settings_require(void)
 {
-    return at_load.require || env_require(0) != 0;
+    return at_load.require || env_require() != 0;
 }
 
 const char *guest_settings_paths(void)
@@ -174,11 +173,7 @@ struct guest_read_setting guest_settings_read(void)
 
 bool guest_settings_strict_reads(void)
 {
-    struct guest_read_setting read = guest_settings_read();
-
-    return read.level != READ_LOCAL && read.age_ms == 0 &&
-           (guest_settings_require() ||
-            (at_load.paths != NULL && !at_load.require_is_off));
+    return guest_settings_read().level != READ_LOCAL;
 }
 
 /* The next five functions return -1 for an invalid value. */
@@ -256,7 +251,7 @@ uint32_t guest_settings_lock_wait_ms(void)
 
 const char *guest_settings_fault(void)
 {
-    if (at_load.require_is_invalid || env_require(0) < 0) {
+    if (at_load.require_is_invalid || env_require() < 0) {
         return "MARMOT_REQUIRE must be 1 or 0, or true or false";
     }
     if (guest_settings_read().level == READ_INVALID) {

@@ -24,7 +24,7 @@ struct guest_settings {
     char begin[16];          /* MARMOT_BEGIN, or "" */
     uint64_t paths_magic;    /* It is set once all fields are loaded. */
     const char *paths;       /* MARMOT_PATHS, or NULL; it is never freed. */
-    bool require_is_off;     /* MARMOT_REQUIRE=0 */
+    bool unused;             /* It keeps the next field in its place. */
     bool shows_local;        /* MARMOT_SHOW_LOCAL */
     bool require_is_invalid; /* Older libraries have zeroed padding here. */
 };
@@ -63,9 +63,8 @@ struct guest_read_setting {
 /* Returns MARMOT_READ. */
 struct guest_read_setting guest_settings_read(void);
 
-/* Returns true with MARMOT_READ=now and MARMOT_REQUIRE=1, which is the default
- * for this purpose in a connected application. A read that cannot be checked
- * must then fail. */
+/* Returns true if MARMOT_READ is set. A read that cannot be checked must then
+ * fail. */
 bool guest_settings_strict_reads(void);
 
 /* Returns how long a compiled-in SQLite waits for the cluster to recover. */
