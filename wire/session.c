@@ -73,6 +73,7 @@ static const struct shape {
     [SESSION_REPORT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_METHOD] = {true, METHOD_BYTES, 0},
     [SESSION_RELEASE] = {true, RELEASE_BYTES, 0},
+    [SESSION_EXTEND] = {true, 0, 0},
     [SESSION_WELCOME] = {true, WELCOME_BYTES, 0},
     [SESSION_REFUSED] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_GRANT] = {true, POSITION_BYTES, 0},

@@ -88,6 +88,9 @@
  *
  *   METHOD                        (no answer) the integration method
  *   RELEASE                       (no answer) the release of the library
+ *   EXTEND                        (no answer) the session waits for the answer
+ *                                          to its PROPOSE for SESSION_EXTEND_US
+ *                                          more, even beyond the deadline
  *
  * On the socket, the node sends CONFLICT as FAILED or REFUSED
  * (session_failure.h).
@@ -105,6 +108,7 @@
 
 #define SESSION_VERSION 1
 #define SESSION_HEADER_BYTES 8
+#define SESSION_EXTEND_US 2000000u
 
 /* The text that answers CHECKPOINT if a later request can copy more. */
 #define SESSION_CHECKPOINT_DELAYED "delayed"
@@ -138,6 +142,7 @@ enum session_kind {
     SESSION_REPORT = 32,
     SESSION_METHOD,
     SESSION_RELEASE,
+    SESSION_EXTEND,
     SESSION_WELCOME = 64,
     SESSION_REFUSED,
     SESSION_GRANT,

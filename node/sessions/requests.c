@@ -396,6 +396,11 @@ int request(struct session *s, const struct session_message *m)
     if (!s->welcomed && m->kind != SESSION_HELLO) {
         return ERR_CORRUPT;
     }
+    if (m->kind == SESSION_EXTEND) {
+        s->extended_us =
+            s->db->env->now_us(s->db->env->data) + SESSION_EXTEND_US;
+        return 0;
+    }
     if (m->kind == SESSION_TRUNCATED) {
         if (conn_may(conn_of(s)) == MAY_WRITE) {
             truncation_announce(s->db);

@@ -222,9 +222,12 @@ uint64_t proposal_deadline_us(const struct database *db,
                               const struct proposal *p)
 {
     uint64_t start = p->staged_us > p->since_us ? p->staged_us : p->since_us;
+    uint64_t end = start + db->env->times.deadline_us +
+                   p->raw_bytes / COMMIT_BYTES_PER_MS * 1000u;
 
-    return start + db->env->times.deadline_us +
-           p->raw_bytes / COMMIT_BYTES_PER_MS * 1000u;
+    return p->session != NULL && p->session->extended_us > end
+               ? p->session->extended_us
+               : end;
 }
 
 /* Returns false if the transaction of a singleton may not be sent now. It is

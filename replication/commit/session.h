@@ -67,6 +67,7 @@ struct session {
     struct position base; /* The position in its grant. */
     uint64_t sequence;    /* The number of its last proposal. */
     uint64_t confirm_us;  /* When it requested slot_confirm(), or 0. */
+    uint64_t extended_us; /* Its proposal is not given up before this time. */
     uint64_t wait_txid, wait_until_us; /* PRAGMA marmot_wait; 0 = none */
     uint64_t wait_from_us; /* When the wait began, for SESSION_WAIT_NOW. */
     struct singleton_instance singleton;

@@ -1,5 +1,6 @@
 """A commit whose node is killed gets a definite answer after a quick restart,
-even if the other nodes have compacted their logs in the meantime."""
+even if the other nodes have compacted their logs in the meantime. A long busy
+timeout prolongs the wait for that answer."""
 
 import signal
 import time
@@ -62,3 +63,42 @@ class Outcome(Case):
 
     def test_a_commit_in_a_database_that_nobody_else_writes(self):
         self.assertDefinite([1], "other")
+
+
+class LongWait(Case):
+    """A commit without a long busy timeout gives up after 10 s, or 13 s if its node is gone."""
+
+    def commit_in_outage(self, stop, start):
+        cluster = self.cluster(3, databases=("main", "other"))
+        hasty, patient = cluster.session(1, "other"), cluster.session(1, busy_ms=60000)
+        for session in hasty, patient:
+            self.writes(session, "CREATE TABLE rows(tag, n)")
+            session.script("BEGIN IMMEDIATE; INSERT INTO rows VALUES('doubt', 1)")
+        for node in cluster.nodes[1:]:
+            node.process.send_signal(signal.SIGSTOP)
+        for session in hasty, patient:
+            session.send("sql", sql="COMMIT")
+        time.sleep(0.3)
+        stop(cluster[1])
+        with self.assertRaises(marmot.SqlError) as failed:
+            hasty.receive()
+        self.assertTrue(9 < failed.exception.seconds < 20, failed.exception)
+        time.sleep(2)
+        for node in cluster.nodes[1:]:
+            node.process.send_signal(signal.SIGCONT)
+        start(cluster[1])
+        try:
+            patient.receive()
+            expected = 1
+        except marmot.SqlError as error:
+            self.assertEqual(error.name, "SQLITE_ABORT_ROLLBACK", str(error))
+            self.assertGreater(error.seconds, failed.exception.seconds + 1)
+            expected = 0
+        self.writes(patient, "INSERT INTO rows VALUES('doubt', 2)")
+        self.assertSees(cluster[2], [(expected + 1,)], "SELECT count(*) FROM rows")
+
+    def test_the_busy_timeout_outlasts_the_loss_of_the_majority(self):
+        self.commit_in_outage(lambda _: None, lambda _: None)
+
+    def test_the_busy_timeout_outlasts_a_crash_of_the_node(self):
+        self.commit_in_outage(marmot.Node.kill, marmot.Node.start)

@@ -78,6 +78,9 @@ struct guest_client {
     pthread_mutex_t *mutex;  /* held by who uses it; NULL: nobody else can */
     enum attached_role role; /* Owned by guest_attached.c. */
 
+    /* The connection's busy handler, or NULL. It can prolong a commit. */
+    const struct guest_busy *busy;
+
     /* The connection that is calling the VFS, or NULL if SQLite has not told
      * us. With a shared cache, it is only valid during a call on this file. */
     sqlite3 *const *user;

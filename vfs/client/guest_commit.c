@@ -2,8 +2,13 @@
  *
  * When the node goes away with it, the next one that starts is asked what
  * became of its token. The write lock stays ours meanwhile: the WRITE slot of
- * the -shm, which we hold, keeps a new node from the file. */
+ * the -shm, which we hold, keeps a new node from the file.
+ *
+ * The node gives up on a proposal after 10 s. A connection whose busy timeout
+ * is longer moves that deadline with SESSION_EXTEND. SQLite does not reveal the
+ * timeout, so the busy handler is called until it gives up. */
 #include <errno.h>
+#include <sys/socket.h>
 #include <time.h>
 
 #include "base/clock.h"
@@ -15,9 +20,22 @@
 #include "vfs/client/guest_propose.h"
 #include "vfs/client/guest_socket.h"
 #include "vfs/client/guest_talk.h"
+#include "vfs/client/guest_wait.h"
 
 /* Between two attempts to find a node that has gone. */
 #define RESUME_PAUSE_NS 20000000
+/* The busy handler is not called before a commit has waited this long. */
+#define HANDLER_AFTER_US 5000000u
+#define EXTEND_EVERY_US (SESSION_EXTEND_US / 4)
+
+/* One wait for an outcome. All times are those of clock_us(). */
+struct outcome_wait {
+    uint64_t began_us;
+    uint64_t deadline_us;  /* It ends then, unless the busy timeout lasts. */
+    uint64_t handler_us;   /* The busy handler has allowed it until then. */
+    uint64_t extend_at_us; /* The next SESSION_EXTEND is due then. */
+    bool has_timed_out;    /* The busy handler has given up. */
+};
 
 static int unknown(struct guest_client *c, const char *why)
 {
@@ -25,10 +43,69 @@ static int unknown(struct guest_client *c, const char *why)
     return guest_talk_fail(c, ERR_UNKNOWN_OUTCOME, why);
 }
 
+/* Returns true while the busy timeout lasts, counted from the beginning of the
+ * wait. A program's own handler may sleep by itself, and is called once. */
+static bool busy_timeout_lasts(const struct guest_client *c,
+                               struct outcome_wait *w)
+{
+    uint64_t before_us = 0;
+
+    w->has_timed_out |= c->busy == NULL || c->busy->sleep == NULL;
+    while (!w->has_timed_out && w->handler_us != before_us &&
+           w->handler_us <= clock_us()) {
+        before_us = w->handler_us;
+        w->has_timed_out = !guest_wait_count(c->busy, &w->handler_us);
+    }
+    return !w->has_timed_out;
+}
+
+/* The socket of a node that hangs may be full, so this does not wait. */
+static void extend(const struct guest_client *c, struct outcome_wait *w)
+{
+    const struct session_message m = {.kind = SESSION_EXTEND};
+    uint8_t bytes[SESSION_HEADER_BYTES];
+    struct buf out = {.data = bytes, .cap = sizeof bytes, .max = sizeof bytes};
+    uint64_t now = clock_us();
+
+    if (now < w->extend_at_us || c->slot == NULL ||
+        !slot_takes_extend(c->slot, c->token.start) ||
+        session_encode(&m, &out) != 0) {
+        return;
+    }
+    (void)send(c->fd, out.data, out.len, MSG_DONTWAIT | MSG_NOSIGNAL);
+    w->extend_at_us = now + EXTEND_EVERY_US;
+    if (w->deadline_us < w->extend_at_us + SESSION_EXTEND_US) {
+        w->deadline_us = w->extend_at_us + SESSION_EXTEND_US;
+    }
+}
+
+/* Reads what has arrived, even if `until_us` has passed. */
+static int receive_until(struct guest_client *c, uint64_t until_us,
+                         struct session_message *m)
+{
+    return guest_talk_receive(c, until_us > clock_us() ? until_us : 0, m);
+}
+
+static int receive_outcome(struct guest_client *c, struct outcome_wait *w,
+                           struct session_message *m)
+{
+    uint64_t until_us = w->began_us + HANDLER_AFTER_US;
+    int rc = receive_until(
+        c, until_us < w->deadline_us ? until_us : w->deadline_us, m);
+
+    while (rc == -ETIMEDOUT && busy_timeout_lasts(c, w)) {
+        if (!c->resumed) { /* A RESUME has no deadline in the node. */
+            extend(c, w);
+        }
+        rc = receive_until(c, w->handler_us, m);
+    }
+    return rc == -ETIMEDOUT ? receive_until(c, w->deadline_us, m) : rc;
+}
+
 /* Ask a node that has (re)started; 0 with its answer in *m. */
 static int ask_again(struct guest_client *c,
                      const struct session_message *question,
-                     uint64_t deadline_us, struct session_message *m)
+                     struct outcome_wait *w, struct session_message *m)
 {
     struct session_welcome welcome;
     int rc = guest_talk_connect(c, ANSWER_WAIT_MS, &welcome);
@@ -37,7 +114,7 @@ static int ask_again(struct guest_client *c,
         rc = guest_talk_send(c, question);
     }
     if (rc == 0) {
-        rc = guest_talk_receive(c, deadline_us, m);
+        rc = receive_outcome(c, w, m);
     }
     if (rc != 0) {
         guest_client_drop(c);
@@ -46,8 +123,8 @@ static int ask_again(struct guest_client *c,
 }
 
 static int resume(struct guest_client *c,
-                  const struct session_message *question, uint64_t deadline_us,
-                  struct session_message *m)
+                  const struct session_message *question,
+                  struct outcome_wait *w, struct session_message *m)
 {
     const struct timespec pause = {.tv_nsec = RESUME_PAUSE_NS};
     int rc;
@@ -56,11 +133,12 @@ static int resume(struct guest_client *c,
     guest_client_drop(c);
     FAILPOINT("guest.resume");
     do {
-        rc = ask_again(c, question, deadline_us, m);
+        rc = ask_again(c, question, w, m);
         if (rc != 0) {
             nanosleep(&pause, NULL);
         }
-    } while (rc != 0 && clock_us() < deadline_us);
+    } while (rc != 0 &&
+             (clock_us() < w->deadline_us || busy_timeout_lasts(c, w)));
     return rc;
 }
 
@@ -78,18 +156,23 @@ static int await(struct guest_client *c, const struct session_message *question,
                  uint64_t bytes)
 {
     struct session_message m;
-    uint64_t deadline_us =
-        guest_talk_in_ms(c->answer_ms + bytes / SLOW_LINK_BYTES_PER_MS);
+    uint64_t now = clock_us();
+    struct outcome_wait w = {
+        .began_us = now,
+        .handler_us = now,
+        .deadline_us =
+            guest_talk_in_ms(c->answer_ms + bytes / SLOW_LINK_BYTES_PER_MS)};
     int rc;
 
     FAILPOINT("guest.wait");
-    rc = c->fd < 0 ? ERR_CLOSED : guest_talk_receive(c, deadline_us, &m);
+    rc = c->fd < 0 ? ERR_CLOSED : receive_outcome(c, &w, &m);
     if (rc != 0 && rc != -ETIMEDOUT) {
         /* A restarted node has no pages to send, so the link does not count. */
         uint64_t end_us =
             guest_talk_in_ms(c->answer_ms + bytes / COMMIT_BYTES_PER_MS);
-        rc = resume(c, question, end_us < deadline_us ? end_us : deadline_us,
-                    &m);
+
+        w.deadline_us = end_us < w.deadline_us ? end_us : w.deadline_us;
+        rc = resume(c, question, &w, &m);
     }
     if (rc != 0) {
         return unknown(c, rc == -ETIMEDOUT

@@ -70,6 +70,7 @@ struct guest_db *guest_db_new(char *path, char *marker, sqlite3_file *main)
     capture_init(&db->capture, &hooks, guest_order());
     guest_new_init(&db->fresh);
     guest_client_init(&db->client, marker);
+    db->client.busy = &db->busy;
     return db;
 }
 

@@ -9,6 +9,7 @@
 static _Thread_local int refused_fd = -1;
 static _Thread_local int slept_fd = -1;
 static _Thread_local bool skip;
+static _Thread_local uint64_t *counter_us; /* See guest_wait_count(). */
 
 /* The attempts and sleeps of one busy timeout follow each other at once. */
 #define PAUSE_US 100000u
@@ -103,11 +104,26 @@ static int poll_for(int fd, int microseconds)
     return 0;
 }
 
+bool guest_wait_count(const struct guest_busy *busy, uint64_t *asked_us)
+{
+    bool goes_on;
+
+    counter_us = asked_us;
+    goes_on = busy->sleep(busy->arg) != 0;
+    counter_us = NULL;
+    return goes_on;
+}
+
 int guest_wait_sleep(sqlite3_vfs *base, int microseconds)
 {
     bool first = wait.began_us != 0 && wait.counted_us == 0;
-    int left = balance(microseconds);
+    int left;
 
+    if (counter_us != NULL) {
+        *counter_us += (uint64_t)microseconds;
+        return microseconds;
+    }
+    left = balance(microseconds);
     slept_fd = refused_fd;
     if (skip) {
         refused_fd = -1;

@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 #include "vfs/client/guest_sqlite.h"
+#include "vfs/client/outage_wait.h"
 
 /* This thread's next sleep ends when the socket `fd` becomes readable. The
  * socket is only polled: should it be closed meanwhile, nothing is lost but the
@@ -34,6 +35,10 @@ bool guest_wait_goes_on(void);
 /* The thread has got or released a write lock, so its next wait is a new one.
  */
 void guest_wait_end(void);
+
+/* Calls the busy handler once, and returns false if its time is over. Instead
+ * of sleeping, xSleep adds the time that the handler asks for to *asked_us. */
+bool guest_wait_count(const struct guest_busy *busy, uint64_t *asked_us);
 
 /* xSleep over the base VFS. */
 int guest_wait_sleep(sqlite3_vfs *base, int microseconds);

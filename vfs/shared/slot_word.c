@@ -390,6 +390,7 @@ void slot_reset(struct slot_page *page, uint64_t start)
     __atomic_store_n(&page->backfill_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->method_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->release_start, start, __ATOMIC_SEQ_CST);
+    __atomic_store_n(&page->extend_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->reserve_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->turn, 0, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->turn_start, start, __ATOMIC_SEQ_CST);
@@ -620,6 +621,11 @@ bool slot_takes_backfill(const struct slot_page *page, uint64_t start)
 bool slot_takes_method(const struct slot_page *page, uint64_t start)
 {
     return __atomic_load_n(&page->method_start, __ATOMIC_SEQ_CST) == start;
+}
+
+bool slot_takes_extend(const struct slot_page *page, uint64_t start)
+{
+    return __atomic_load_n(&page->extend_start, __ATOMIC_SEQ_CST) == start;
 }
 
 bool slot_takes_release(const struct slot_page *page, uint64_t start)

@@ -121,6 +121,8 @@ struct slot_page {
     /* Equals `start` if the node takes SESSION_BACKFILL and SESSION_TRUNCATED.
      */
     uint64_t backfill_start;
+    /* Equals `start` if the running node takes SESSION_EXTEND. */
+    uint64_t extend_start;
 };
 
 enum slot_role {
@@ -205,6 +207,8 @@ bool slot_confirms(const struct slot_page *page, uint64_t start);
 bool slot_takes_method(const struct slot_page *page, uint64_t start);
 /* Returns true if this start of the node takes SESSION_RELEASE. */
 bool slot_takes_release(const struct slot_page *page, uint64_t start);
+/* The same for SESSION_EXTEND. */
+bool slot_takes_extend(const struct slot_page *page, uint64_t start);
 
 /* ---- node ---------------------------------------------------------------- */
 

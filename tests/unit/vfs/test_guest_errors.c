@@ -223,6 +223,7 @@ static void a_node_that_stays_away_is_an_unknown_outcome_at_the_deadline(
 
     (void)state;
     be_hasty(db, 400);
+    sqlite3_busy_timeout(db, 100);
     r.f->node.answer = FAKE_SILENCE;
     pthread_create(&thread, NULL, restart_in_the_middle, &r);
     start = clock_ms();

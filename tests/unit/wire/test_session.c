@@ -177,7 +177,8 @@ static void messages_without_content_come_back(void **state)
         SESSION_POSITION, SESSION_PARKED,        SESSION_OFFER,
         SESSION_CONFLICT, SESSION_UNKNOWN,       SESSION_CONFIRM,
         SESSION_QUEUE,    SESSION_LOCK_OR_CHAIN, SESSION_QUEUE_DIRECT,
-        SESSION_PASSED,   SESSION_RESERVE,       SESSION_ROLE_CHANGED};
+        SESSION_PASSED,   SESSION_RESERVE,       SESSION_ROLE_CHANGED,
+        SESSION_EXTEND};
 
     for (size_t i = 0; i < sizeof kinds; i++) {
         struct session_message m = {.kind = kinds[i]};
