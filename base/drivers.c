@@ -1,48 +1,33 @@
 #include "base/drivers.h"
 
+#include <dlfcn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 
 #define RESTARTS "the program exits with status 75 before it writes again"
+#define PYTHON_3_12 0x030c0000ul
 
 const struct driver drivers[DRIVERS] = {
     [DRIVER_SQLX] =
         {.name = "sqlx",
          .thread = "sqlx-sqlite",
          .mark = "sqlx-sqlite",
-         .loses_track = true,
          .needs_rollbacks = true,
-         .bug = "https://github.com/transact-rs/sqlx/issues/4031",
-         .effect = "after a failed transaction, " RESTARTS
-                   ". RETURNING outside a transaction can give a row that is "
-                   "never committed",
-         .remedy = "let a supervisor restart it, or use sqlx 0.9 with "
-                   "MARMOT_AFTER_FAILURE=continue. Put RETURNING into a "
-                   "transaction"},
+         .effect = "outside a transaction, fetch_one with RETURNING can give a "
+                   "row that is never committed. If it lacks Marmot's VFS and "
+                   "a transaction fails, " RESTARTS,
+         .remedy = "use fetch_all or a transaction for RETURNING, and let a "
+                   "supervisor restart the program"},
     [DRIVER_JDBC] = {.name = "sqlite-jdbc",
                      .library = "libsqlitejdbc",
                      .mark = "org_sqlite_core_NativeDB",
-                     .loses_track = true,
                      .ignores_timeout = true,
-                     .bug = "https://github.com/xerial/sqlite-jdbc/issues/683",
-                     .effect =
-                         "after a failed transaction, or a busy timeout in an "
-                         "outage, " RESTARTS,
-                     .remedy =
-                         "let a supervisor restart it. To avoid restarts, give "
-                         "HikariCP 7 an SQLExceptionOverride that returns "
-                         "MUST_EVICT, and set MARMOT_AFTER_FAILURE=continue. "
-                         "With a shared SQLite or the extension, omit "
-                         "transaction_mode=IMMEDIATE"},
-    [DRIVER_BETTER_SQLITE3] =
-        {.name = "better-sqlite3",
-         .library = "better_sqlite3.node",
-         .mark = "better_sqlite3",
-         .effect = "outside a transaction, get() on a statement with RETURNING "
-                   "can give a row that is never committed",
-         .remedy = "use all() for such a statement, or a transaction"},
+                     .effect = "if BEGIN IMMEDIATE times out in an outage, or "
+                               "a transaction fails without Marmot's "
+                               "VFS, " RESTARTS,
+                     .remedy = "let a supervisor restart the program"},
 };
 
 const struct driver *driver_of_thread(const char *name)
@@ -69,6 +54,53 @@ const struct driver *driver_of_own_thread(void)
         is_known = true;
     }
     return driver;
+}
+
+const struct driver *driver_of_process(pid_t pid)
+{
+    for (const struct driver *d = drivers; d < drivers + DRIVERS; d++) {
+        if (d->library != NULL && driver_process_maps(pid, d->library)) {
+            return d;
+        }
+    }
+    return NULL;
+}
+
+bool driver_handles_failed_rollback(const char *module)
+{
+    static const char *const paths[] = {
+        "/libsqlite3.", "/libsqlite3-",     "/libsqlcipher",
+        "/@libsql",     "/libpython",       "/_sqlite3.",
+        "/apsw",        "/sqlite3_native.", "/DBD/SQLite/"};
+
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+        if (strstr(module, paths[i]) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool driver_may_be_python_without_autocommit(void)
+{
+    const unsigned long *version = dlsym(RTLD_DEFAULT, "Py_Version");
+
+    return version != NULL && *version >= PYTHON_3_12;
+}
+
+/* PHP's fetchAll() and Perl's fetch drop the error of a later step. Go and Bun
+ * report both errors. sqlx has already passed the row to another thread. */
+enum driver_drops driver_dropped_errors(void)
+{
+    if (dlsym(RTLD_DEFAULT, "zend_throw_exception") != NULL ||
+        dlsym(RTLD_DEFAULT, "perl_run") != NULL) {
+        return DROPS_RESET_AND_STEP;
+    }
+    return dlsym(RTLD_DEFAULT, "_cgo_topofstack") != NULL ||
+                   driver_process_maps(0, "/bin/bun") ||
+                   driver_of_own_thread() == &drivers[DRIVER_SQLX]
+               ? DROPS_NOTHING
+               : DROPS_RESET;
 }
 
 bool driver_process_maps(pid_t pid, const char *text)

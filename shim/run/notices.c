@@ -14,8 +14,8 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
-#include "shim/syscall/syscall_db_restart.h"
 #include "vfs/client/guest_log.h"
+#include "vfs/client/guest_restart.h"
 #include "vfs/client/guest_settings.h"
 
 #define PERIOD_MS 10000u
@@ -124,7 +124,7 @@ void notices_print(const char *text)
 {
     char line[PATH_MAX + GUEST_LOG_BYTES];
 
-    if (strcmp(text, SYSCALL_RESTART_NOTICE) == 0) {
+    if (strcmp(text, GUEST_RESTART_NOTICE) == 0) {
         restart_until_ms = clock_ms() + RESTART_MS;
         return;
     }

@@ -27,6 +27,7 @@
 #include "shim/no_sqlite.h"
 #include "shim/syscall/covered.h"
 #include "shim/syscall/syscall_db.h"
+#include "shim/syscall/syscall_db_restart.h"
 #include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_inherit.h"
 #include "vfs/shared/managed.h"
@@ -406,7 +407,8 @@ static struct shim_file *own(struct shim_file *f, int fd)
     return f;
 }
 
-int files_lock(struct shim_file *f, int fd, const struct flock *l)
+int files_lock(struct shim_file *f, int fd, const struct flock *l,
+               const void *caller)
 {
     if (l->l_whence != SEEK_SET ||
         (l->l_type == F_WRLCK && !files_is_still(f, fd))) {
@@ -415,6 +417,9 @@ int files_lock(struct shim_file *f, int fd, const struct flock *l)
     f = own(f, fd);
     if (f == NULL) {
         return -EAGAIN;
+    }
+    if (l->l_type == F_WRLCK) {
+        syscall_restart_note_caller(f->door->door, caller);
     }
     return f->kind == MAIN  ? syscall_db_lock_main(f->door->door, fd, l)
            : f->kind == SHM ? syscall_db_lock_shm(f->door->door, fd, l)

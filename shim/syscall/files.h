@@ -35,7 +35,8 @@ struct shim_file *files_locked(int fd);
 void files_closed(int fd);
 
 /* Return enum syscall_answer or -errno. */
-int files_lock(struct shim_file *f, int fd, const struct flock *l);
+int files_lock(struct shim_file *f, int fd, const struct flock *l,
+               const void *caller);
 int files_write(struct shim_file *f, int fd, const void *bytes, size_t len,
                 off_t offset);
 /* SQLite makes no vectored writes. */

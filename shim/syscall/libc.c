@@ -414,14 +414,14 @@ static int lock(int which, int fd, int command, struct flock *l,
                (syscall_db_is_first_lock(l) && !files_is_still(f, fd))) {
         f = covered_has_sqlite(caller) ? NULL : files_locked(fd);
     }
-    answer = f == NULL ? SYSCALL_PASS : files_lock(f, fd, l);
+    answer = f == NULL ? SYSCALL_PASS : files_lock(f, fd, l, caller);
     if (answer == SYSCALL_PASS) {
         answer = next_control(which, fd, command, l);
         if (answer == 0 || f == NULL || errno != EAGAIN ||
             !files_managed_now(f)) {
             return answer;
         }
-        answer = files_lock(f, fd, l);
+        answer = files_lock(f, fd, l, caller);
         answer = answer == SYSCALL_PASS ? -EAGAIN : answer;
     }
     return answer == SYSCALL_DONE ? 0 : fail(answer);

@@ -1,17 +1,14 @@
 #include "shim/syscall/syscall_db_restart.h"
 
-#include <signal.h>
-#include <stdio.h>
+#include <dlfcn.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <unistd.h>
+#include <sys/auxv.h>
 
 #include "base/clock.h"
 #include "base/drivers.h"
-#include "base/escape.h"
 #include "shim/syscall/syscall_db_state.h"
-#include "vfs/client/guest_log.h"
+#include "vfs/client/guest_restart.h"
 #include "vfs/client/guest_settings.h"
 
 /* A thread that was refused begins its sleep within this time. */
@@ -25,25 +22,31 @@ static _Thread_local bool may_sleep;
 
 /* ---- the driver ---------------------------------------------------------- */
 
-static const struct driver *find_by_library(const struct syscall_db *d)
+void syscall_restart_note_caller(struct syscall_db *d, const void *caller)
 {
-    for (const struct driver *at = drivers; at < drivers + DRIVERS; at++) {
-        if (at->loses_track && at->library != NULL &&
-            driver_process_maps(d->db->program, at->library)) {
-            return at;
-        }
-    }
-    return NULL;
+    atomic_store_explicit(&d->restart.sqlite_code, caller,
+                          memory_order_relaxed);
 }
 
-/* Returns true if the calling thread belongs to a driver that loses track. */
+/* Returns the file name of the module that contains SQLite, or NULL if that is
+ * the executable or is known to handle a failed ROLLBACK. */
+static const char *find_unknown_module(const struct syscall_restart *r)
+{
+    Dl_info module, program;
+
+    return dladdr(r->sqlite_code, &module) != 0 &&
+                   dladdr((const void *)getauxval(AT_PHDR), &program) != 0 &&
+                   module.dli_fbase != program.dli_fbase &&
+                   !driver_handles_failed_rollback(module.dli_fname)
+               ? basename(module.dli_fname)
+               : NULL;
+}
+
+/* Returns true if the calling thread belongs to a driver of base/drivers.h. */
 static bool find_driver(struct syscall_db *d)
 {
     struct syscall_restart *r = &d->restart;
 
-    if (guest_settings_continues_after_failure()) {
-        return false;
-    }
     if (r->driver == NULL && d->shm.remote) {
         struct guest_program thread =
             guest_report_program((pid_t)syscall_db_thread());
@@ -53,47 +56,23 @@ static bool find_driver(struct syscall_db *d)
         r->driver = driver_of_own_thread();
     }
     if (r->driver == NULL && !r->has_no_driver) {
-        r->driver = find_by_library(d);
+        r->driver = driver_of_process(d->db->program);
         r->has_no_driver = r->driver == NULL;
     }
-    return r->driver != NULL && r->driver->loses_track;
-}
-
-/* ---- the mapping --------------------------------------------------------- */
-
-static void add_mapping(struct syscall_restart *r)
-{
-    int fd = r->mapping != NULL
-                 ? -1
-                 : memfd_create(DRIVER_RESTART_MAPPING, MFD_CLOEXEC);
-
-    if (fd >= 0) {
-        void *mapping = mmap(NULL, 1, PROT_NONE, MAP_SHARED, fd, 0);
-
-        r->mapping = mapping != MAP_FAILED ? mapping : NULL;
-        close(fd);
-    }
-}
-
-void syscall_restart_close(struct syscall_restart *r)
-{
-    void *mapping = atomic_exchange(&r->mapping, NULL);
-
-    if (mapping != NULL) {
-        munmap(mapping, 1);
-    }
+    return r->driver != NULL;
 }
 
 /* ---- failures ------------------------------------------------------------ */
 
 void syscall_db_note_failure(struct syscall_db *d, int wal)
 {
-    if (!syscall_db_managed(d, false) || !syscall_db_enter(d, true)) {
+    if (guest_settings_continues_after_failure() ||
+        !syscall_db_managed(d, false) || !syscall_db_enter(d, true)) {
         return;
     }
-    if (find_driver(d)) {
+    if (find_driver(d) || find_unknown_module(&d->restart) != NULL) {
         d->restart.failed = wal >= 0 ? wal + 1 : UNKNOWN_CONNECTION;
-        add_mapping(&d->restart);
+        guest_restart_announce(&d->restart.mapping);
     }
     pthread_mutex_unlock(&d->mutex);
 }
@@ -121,7 +100,8 @@ void syscall_restart_note_refusal(struct syscall_db *d, bool is_outage)
     struct syscall_restart *r = &d->restart;
 
     counted = NULL; /* The next sleep does not follow the earlier refusal. */
-    if (!is_outage || !find_driver(d) || !r->driver->ignores_timeout) {
+    if (!is_outage || guest_settings_continues_after_failure() ||
+        !find_driver(d) || !r->driver->ignores_timeout) {
         return;
     }
     if (r->unslept == NULL) {
@@ -135,7 +115,7 @@ void syscall_restart_note_refusal(struct syscall_db *d, bool is_outage)
     counted = r->unslept;
     may_sleep = true;
     r->refused_us = clock_us();
-    add_mapping(r);
+    guest_restart_announce(&r->mapping);
 }
 
 void syscall_restart_note_request(void)
@@ -153,27 +133,19 @@ void syscall_restart_note_sleep(void)
 
 /* ---- the end ------------------------------------------------------------- */
 
+void syscall_restart_close(struct syscall_restart *r)
+{
+    guest_restart_withdraw(&r->mapping);
+}
+
 static void end_process(const struct syscall_db *d)
 {
-    struct guest_program program =
-        d->shm.remote ? d->served : guest_report_program(0);
-    char why[256], report[512];
+    const struct syscall_restart *r = &d->restart;
+    const char *driver =
+        r->driver != NULL ? r->driver->name : find_unknown_module(r);
 
-    snprintf(why, sizeof why,
-             "%s (pid %d) exits with status %d to be restarted, because its "
-             "driver %s has lost track of a transaction that failed",
-             program.name, (int)program.pid, DRIVER_RESTART_STATUS,
-             d->restart.driver->name);
-    snprintf(report, sizeof report, SESSION_REPORT_RESTART "%s", why);
-    (void)guest_report_send(d->db->path, report);
-    guest_log_print(SYSCALL_RESTART_NOTICE);
-    if (d->shm.remote) {
-        guest_log_print(why);
-        kill(d->db->program, SIGKILL);
-    } else {
-        dprintf(STDERR_FILENO, "marmot: %s\n", escape_text(why, sizeof why));
-        _exit(DRIVER_RESTART_STATUS);
-    }
+    guest_restart_driver(d->db->path, d->shm.remote ? &d->served : NULL,
+                         driver != NULL ? driver : "for SQLite");
 }
 
 /* Another thread that was just refused may need SQLite's mutex to reach its
@@ -184,9 +156,7 @@ bool syscall_restart_admits_writer(struct syscall_db *d)
     bool has_unslept = r->unslept != NULL && *r->unslept > 0;
 
     if (r->failed == 0 && !has_unslept) {
-        if (r->mapping != NULL) {
-            syscall_restart_close(r);
-        }
+        syscall_restart_close(r);
         return true;
     }
     if (r->failed != 0 || counted == r->unslept || d->shm.remote ||

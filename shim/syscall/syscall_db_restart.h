@@ -1,7 +1,12 @@
-/* Ends a process whose compiled-in driver has lost track of a transaction.
+/* Ends a process without the VFS whose driver may have lost track of a
+ * transaction (vfs/client/guest_restart.h).
  *
  * With only system calls, the driver's ROLLBACK cannot be made to succeed
- * (vfs/client/guest_rollback.h). A driver of base/drivers.h has *lost track*
+ * (vfs/client/guest_rollback.h). That concerns the drivers of base/drivers.h,
+ * and any loadable module that brings its own SQLite, unless it is known to
+ * handle the error. An executable that contains SQLite is left alone otherwise,
+ * because it is a C program without a driver, or has the driver of Go, rusqlite
+ * or its runtime, which all handle it. A driver has *lost track*
  *
  * 1. if a write of its transaction has failed, until that connection closes its
  *    WAL; or
@@ -10,9 +15,7 @@
  *    that. The connection is then unknown, so all of them must close.
  *
  * The process keeps running until it is next granted the write lock. It thus
- * reports the error, serves reads during the outage, and restarts only once.
- * Meanwhile it has a mapping by which a companion can restart it in order.
- * MARMOT_AFTER_FAILURE=continue turns all of this off. */
+ * reports the error, serves reads during the outage, and restarts only once. */
 #ifndef SHIM_SYSCALL_SYSCALL_DB_RESTART_H
 #define SHIM_SYSCALL_SYSCALL_DB_RESTART_H
 
@@ -20,15 +23,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The supervisor of `marmot run` takes this message for no text to print, but
- * for the news that one of its processes exits to be restarted. */
-#define SYSCALL_RESTART_NOTICE "a process exits to be restarted"
-
 struct syscall_db;
 
 /* Part of struct syscall_db, whose mutex protects the fields that are not
  * atomic. It is zeroed at first. */
 struct syscall_restart {
+    /* This address is in the SQLite that has last asked for a write lock. It is
+     * NULL in a supervisor. */
+    const void *_Atomic sqlite_code;
     const struct driver *driver; /* It is NULL until something has failed. */
     bool has_no_driver;          /* The process maps no driver's library. */
     /* The descriptor of the failed connection's WAL, plus 1. It is 0 without
@@ -39,10 +41,13 @@ struct syscall_restart {
      * may outlive the database, so the counter is never freed. */
     atomic_int *unslept;
     uint64_t refused_us;   /* The time of the last such refusal, or 0. */
-    void *_Atomic mapping; /* See DRIVER_RESTART_MAPPING. */
+    void *_Atomic mapping; /* See guest_restart_announce(). */
 };
 
-/* The functions with `d` need its mutex. */
+/* The code at `caller` asks for a write lock. */
+void syscall_restart_note_caller(struct syscall_db *d, const void *caller);
+
+/* The other functions with `d` need its mutex. */
 
 /* The calling thread was refused the write lock. */
 void syscall_restart_note_refusal(struct syscall_db *d, bool is_outage);

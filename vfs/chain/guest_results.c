@@ -170,7 +170,7 @@ static int fail(step_fn *step, sqlite3 *connection, sqlite3_stmt *statement)
     }
     sqlite3_finalize(pin);
     if (is_explicit && db != NULL) {
-        guest_rollback_grant(db);
+        guest_rollback_grant(db, statement);
         db->rollback.may_abort = may_abort;
     }
     return SQLITE_INTERRUPT;

@@ -19,6 +19,7 @@
 #include "vfs/client/guest_checkpoint.h"
 #include "vfs/client/guest_claim.h"
 #include "vfs/client/guest_client.h"
+#include "vfs/client/guest_driver.h"
 #include "vfs/client/guest_exclusive.h"
 #include "vfs/client/guest_local.h"
 #include "vfs/client/guest_new.h"
@@ -83,6 +84,7 @@ struct guest_db {
     struct guest_checkpoint checkpoint;
     struct guest_reserve reserve;
     struct guest_rollback rollback;
+    struct guest_driver driver;
 
     struct guest_client client;
     /* MARMOT_LOCK_WAIT ends then in this outage; 0 after a write lock. */

@@ -2,6 +2,7 @@
 
 #include "vfs/chain/guest_results.h"
 #include "vfs/client/guest_attached.h"
+#include "vfs/client/guest_driver.h"
 #include "vfs/client/guest_file.h"
 #include "vfs/shared/db_header.h"
 
@@ -64,6 +65,7 @@ int guest_failure_of_write(struct guest_db *db, int rc)
     if (rc == SQLITE_OK) {
         return rc;
     }
+    guest_driver_after_failed_write(db);
     is_partial = follows_local_commit(db);
     if (!is_partial && db->client.role != ATTACHED_FOLLOWS && !db->broken) {
         guest_results_note_error(db, rc);

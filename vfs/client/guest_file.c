@@ -10,6 +10,7 @@
 #include "vfs/chain/guest_results.h"
 #include "vfs/client/guest_code.h"
 #include "vfs/client/guest_create.h"
+#include "vfs/client/guest_driver.h"
 #include "vfs/client/guest_failure.h"
 #include "vfs/client/guest_fork.h"
 #include "vfs/client/guest_lock.h"
@@ -176,6 +177,7 @@ static int file_close(sqlite3_file *file)
 
     if (--f->db->handles == 0) {
         guest_rollback_forget(f->db);
+        guest_driver_close(f->db);
         guest_db_free(f->db);
     }
     guest_file_real_free(f->real);
@@ -305,6 +307,35 @@ bool guest_file_was_last_locked(const struct guest_db *db)
     return db == last_locked;
 }
 
+static int request_reserved_lock(struct guest_db *db)
+{
+    return guest_lock(db, SQLITE_LOCK_RESERVED);
+}
+
+static int request_wal_lock(struct guest_db *db)
+{
+    return guest_shm_lock(db, WRITE, 1, SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE);
+}
+
+/* `request` asks for the write lock. A new database has no WAL yet. */
+static int lock_for_writing(struct guest_db *db,
+                            int (*request)(struct guest_db *))
+{
+    int rc;
+
+    if (guest_rollback_refuses_write(db)) {
+        return SQLITE_ABORT_ROLLBACK;
+    }
+    guest_driver_before_lock(db);
+    do {
+        rc = request(db);
+    } while (guest_driver_after_lock(db, &rc));
+    if (db->writer) {
+        guest_results_note_lock(db);
+    }
+    return guest_failure_of_lock(db, rc);
+}
+
 static int file_lock(sqlite3_file *file, int level)
 {
     struct guest_file *f = of(file);
@@ -313,7 +344,9 @@ static int file_lock(sqlite3_file *file, int level)
         return f->real->pMethods->xLock(f->real, level);
     }
     last_locked = f->db;
-    return guest_failure_of_lock(f->db, guest_lock(f->db, level));
+    return level == SQLITE_LOCK_RESERVED
+               ? lock_for_writing(f->db, request_reserved_lock)
+               : guest_failure_of_lock(f->db, guest_lock(f->db, level));
 }
 
 static int file_unlock(sqlite3_file *file, int level)
@@ -425,7 +458,6 @@ static int file_shm_map(sqlite3_file *file, int region, int size, int extend,
 static int file_shm_lock(sqlite3_file *file, int slot, int count, int flags)
 {
     struct guest_file *f = of(file);
-    int rc;
 
     if (f->kind != GUEST_MAIN) {
         return f->real->pMethods->xShmLock(f->real, slot, count, flags);
@@ -434,15 +466,15 @@ static int file_shm_lock(sqlite3_file *file, int slot, int count, int flags)
     if (slot != WRITE && ((flags & SQLITE_SHM_UNLOCK) != 0 || !is_managed(f))) {
         return guest_shm_lock(f->db, slot, count, flags);
     }
-    if (slot == WRITE && f->db->rollback.is_aborted &&
-        (flags & SQLITE_SHM_LOCK) != 0) {
-        return SQLITE_ABORT_ROLLBACK;
+    if (slot == WRITE && count == 1 &&
+        flags == (SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE)) {
+        return lock_for_writing(f->db, request_wal_lock);
     }
-    rc = guest_shm_lock(f->db, slot, count, flags);
-    if (slot == WRITE && f->db->writer) {
-        guest_results_note_lock(f->db);
+    if (slot == WRITE) {
+        guest_driver_before_unlock(f->db);
     }
-    return guest_failure_of_lock(f->db, rc);
+    return guest_failure_of_lock(f->db,
+                                 guest_shm_lock(f->db, slot, count, flags));
 }
 
 static void file_shm_barrier(sqlite3_file *file)

@@ -10,7 +10,16 @@
  *
  * 1. A statement outside a transaction earns no spare rollback.
  * 2. Neither does a transaction of which a part is known to have committed.
- * 3. Any write and any new transaction uses the spare rollback up.
+ * 3. Any new transaction uses the spare rollback up. So does any write, unless
+ *    the transaction failed at its *end*, in COMMIT or ROLLBACK. Later writes
+ *    were then never a part of it, and only BEGIN counts as a new transaction:
+ *    a driver that still believes in the old one nests with SAVEPOINT.
+ *
+ * Python with autocommit=False begins the next transaction only if the last one
+ * has ended without an error. Its later writes would commit one by one,
+ * although their COMMIT fails. They are therefore *refused* until it rolls
+ * back. Other drivers must not be refused: Knex never rolls back after a failed
+ * COMMIT, and an error in a catch block would make TypeORM skip its ROLLBACK.
  *
  * A group commit can fail a transaction in the middle. If the program then runs
  * ROLLBACK TO, it believes that the transaction goes on, and its later writes
@@ -20,8 +29,7 @@
  * began with SAVEPOINT would never end it.
  *
  * The preloaded library shows each statement to guest_rollback_prepare(). If
- * it does not see a connection's calls, a trace callback does that instead, and
- * replaces the program's own callback. */
+ * it does not see a connection's calls, guest_trace.h does that instead. */
 #ifndef VFS_CLIENT_GUEST_ROLLBACK_H
 #define VFS_CLIENT_GUEST_ROLLBACK_H
 
@@ -35,6 +43,10 @@ struct guest_rollback {
     bool lacks_begin; /* The last transaction began with SAVEPOINT. */
     bool may_abort;   /* ROLLBACK TO would open an aborted transaction. */
     bool is_aborted;
+    bool failed_at_end;
+    bool awaits_rollback; /* It seems to be Python with autocommit=False. */
+    bool refuses_next;    /* The running statement must not write. */
+    bool has_refused;
 };
 
 /* The connections that have a spare rollback. Only this module changes it. */
@@ -50,8 +62,9 @@ static inline bool guest_rollback_has_spare(const sqlite3 *connection)
  * or ends such a transaction with `statement`, which may be NULL. */
 bool guest_rollback_is_explicit(sqlite3 *connection, sqlite3_stmt *statement);
 
-/* Gives a spare rollback to the connection that is using `db`. */
-void guest_rollback_grant(struct guest_db *db);
+/* Gives a spare rollback to the connection that is using `db`. `failed` is the
+ * statement that reports the error, or NULL. */
+void guest_rollback_grant(struct guest_db *db, sqlite3_stmt *failed);
 
 /* Returns true if the statement's first word is the lowercase `keyword`. */
 bool guest_rollback_has_keyword(sqlite3_stmt *statement, const char *keyword);
@@ -67,6 +80,10 @@ void guest_rollback_prepare(sqlite3_stmt *statement);
 
 /* Call this before a connection runs statements that the caller cannot see. */
 void guest_rollback_trace(sqlite3 *connection);
+
+/* Call this before a request for the write lock, which must fail if it returns
+ * true. */
+bool guest_rollback_refuses_write(struct guest_db *db);
 
 /* Call this when the connection that is using `db` takes the write lock. */
 void guest_rollback_cancel(const struct guest_db *db);
