@@ -7,6 +7,9 @@ program has reported, and decides which rows the request may have:
     failed      The program reported an error, or rolled back. No row exists.
     unknown     The error means an unknown outcome (docs/GUARANTEES.md), or the program
                 exited before it answered. All rows exist, or none.
+
+If an error says "(audited)", the program has written one more row after its COMMIT failed,
+and before any ROLLBACK. That row has the tag "TAG audit", and must exist.
 """
 
 import collections
@@ -48,8 +51,8 @@ class Request:
     def has_worked(self):
         return "rejected" in self.text if self.rejected else self.outcome == "committed"
 
-    def check(self, ids):
-        """`ids` are those of the rows that have this request's tag."""
+    def check(self, ids_by_tag):
+        ids = ids_by_tag[self.tag]
         seen = f"{self.verb} {self.tag} is {self.outcome} ({self.text}), and has the rows {ids}"
         if self.rejected and ids:
             raise Violation("KEPT", f"although it was rolled back, {seen}")
@@ -59,6 +62,8 @@ class Request:
             raise Violation("PARTIAL", seen)
         if self.outcome == "committed" and (not ids or (self.text and int(self.text) != ids[0])):
             raise Violation("LOST", seen)
+        if "(audited)" in self.text and not ids_by_tag[f"{self.tag} audit"]:
+            raise Violation("LOST", f"the audit row is missing: {seen}")
 
 
 class Application:
@@ -67,6 +72,7 @@ class Application:
     def __init__(self, setup, path, directory):
         self.setup, self.path, self.directory = setup, path, directory
         self.process, self.restarts = None, 0
+        self.may_restart = False  # The current fault may end the program with status 75.
         self.requests, self.unanswered = [], {}
         self.numbers = itertools.count()
         self.gate = None  # The descriptor of the FIFO at which an order waits.
@@ -153,7 +159,7 @@ class Application:
     def restart(self):
         self.process.communicate(timeout=marmot.DEADLINE)
         status = self.process.returncode
-        if status != RESTART_STATUS or not self.setup.may_restart:
+        if status != RESTART_STATUS or not self.may_restart:
             log = (self.directory / "log").read_text(errors="replace")
             raise Violation("EXIT", f"the program exited with status {status}: {log[-600:]}")
         while self.unanswered:
@@ -184,4 +190,4 @@ class Application:
             ids[tag].append(row_id)
         for request in self.requests:
             if request.outcome:
-                request.check(ids[request.tag])
+                request.check(ids)

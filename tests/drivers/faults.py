@@ -100,10 +100,10 @@ class Trial:
         self.app.check(self.paths[0])
         return [request for request in requests if not request.has_worked()]
 
-    def prepare(self):
+    def prepare(self, fault):
         if self.app.process is None:
             self.app.start()
-        self.app.restarts = 0
+        self.app.restarts, self.app.may_restart = 0, fault in self.setup.may_restart
         if failed := self.work():
             raise Violation("ERROR", f"before the fault: {failed[0].text}")
         self.first = len(self.app.requests)
@@ -117,7 +117,7 @@ class Trial:
     def hold_before_returning(self):
         """The order keeps the write lock on this node for the next request."""
         self.app.hold(rejected=True)
-        self.app.send("returning" if self.setup.returning else "order")
+        self.app.send("order" if "MANUAL_COMMIT" in self.setup.variables else "returning")
 
     def await_failure(self, seconds):
         """Waits for the answer to the first request that should commit."""
@@ -146,6 +146,9 @@ class Trial:
             raise Violation("NO EXIT", "the program has written again without a restart")
         if not self.was_hit:
             raise Violation("MISSED", "every request has committed")
+        audited = any("(audited)" in request.text for request in self.during_fault())
+        if fault == "crash" and "AUDIT" in self.setup.variables and not audited:
+            raise Violation("MISSED", "the write after the failed COMMIT has not succeeded")
 
     def passed(self):
         """A setup that the manual calls unsafe must show that in each of its faults."""
@@ -230,7 +233,7 @@ class Run:
         list(self.threads.map(lambda trial: trial.write_on(1, CREATE), self.trials))
         for fault in faults:
             began, self.fault = time.monotonic(), fault
-            self.each(Trial.prepare)
+            self.each(lambda trial: trial.prepare(self.fault))
             getattr(self, fault)()
             self.local.wait_ready(READY_SECONDS)
             self.each(Trial.resume)

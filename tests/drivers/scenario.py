@@ -15,7 +15,8 @@ if the program knows it.
     order FILE      In one transaction, inserts a row with the tag FILE, reads that
                     file, and inserts a second row. If the file is not empty, the
                     program rolls back instead. A pool runs these concurrently.
-    returning FILE  Inserts one such row with RETURNING, outside a transaction.
+    returning FILE  Inserts one such row with RETURNING, outside a transaction. The
+                    program fetches only that row, or all rows if $FETCH is `all`.
 
 If $EXTENSION is set, the program loads that library and uses vfs=marmot.
 """

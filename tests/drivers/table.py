@@ -39,19 +39,6 @@ PROGRAMS = {
         f"{JAVA}/usr/share/java/sqlite-jdbc.jar Jdbc",
     ),
 }
-# The same for the table "Frameworks and pools". Only faults.py runs these.
-FRAMEWORK = "env PYTHONPATH=wheels /usr/bin/python3 frameworks.py"
-FRAMEWORKS = {
-    "Django": ("frameworks.py", f"{FRAMEWORK} django"),
-    "SQLAlchemy": ("frameworks.py", f"{FRAMEWORK} sqlalchemy"),
-    "Prisma": ("prisma/main.mjs", "node/bin/node prisma/main.mjs"),
-    "Spring": (
-        "Jdbc.java",
-        f"{JAVA}spring/jars/*:sqlite-jdbc.jar Spring",
-        f"{JAVA}spring/jars/*:/usr/share/java/sqlite-jdbc.jar Spring",
-    ),
-    "sqlx 0.8": ("rust/src/bin/sqlx.rs", "bin/sqlx08", f"{RUST}sqlx08-shared"),
-}
 
 
 @dataclasses.dataclass
@@ -78,37 +65,6 @@ def rows_under(heading):
     page = (ROOT / "docs/reference/DRIVERS.md").read_text()
     lines = page.partition(f"# {heading}\n")[2].partition("\n#")[0].splitlines()
     return [line.strip("| ").split(" | ") for line in lines if line.startswith("| ")][1:]
-
-
-def restarted_drivers():
-    """Returns the names in the manual's table, which must agree with the library's."""
-    rows = rows_under("Drivers that are restarted")
-    listed = [(name, re.search(r"\((.+)\)", bug)[1]) for name, _, bug in rows]
-    source = (ROOT / "base/drivers.c").read_text()
-    entries = [entry for entry in source.split(".name = ") if ".loses_track = true" in entry]
-    built = [re.match(r'"(.+?)".*?\.bug = "(.+?)"', entry, re.DOTALL).groups() for entry in entries]
-    assert listed == built, f"the manual has {listed}, but base/drivers.c has {built}"
-    return [name for name, _ in listed]
-
-
-def require_safe_settings_used():
-    rows = rows_under("Safe settings")
-    files = [file for file in (HERE / "programs").rglob("*") if file.is_file()]
-    assert rows, "the manual has no safe settings"
-    for *_, setting in rows:
-        require_used(setting, *files)
-
-
-def frameworks():
-    rows = rows_under("Frameworks and pools")
-    assert [row[0] for row in rows] == list(FRAMEWORKS), "the table has other frameworks"
-    for name, _, method, timeout, transactions in rows:
-        source, command, *shared = FRAMEWORKS[name]
-        require_used(timeout, HERE / "programs" / source)
-        require_used(transactions, HERE / "programs" / source)
-        yield Driver(name, command.split(), METHODS[method], method == "shared")
-        if shared:
-            yield Driver(f"{name}, shared", shared[0].split(), "vfs", joins_group_commit(name))
 
 
 def drivers():

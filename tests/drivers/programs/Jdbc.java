@@ -62,7 +62,12 @@ public class Jdbc {
     static String returning(String tag) throws SQLException {
         try (var insert = db.prepareStatement(INSERT + " RETURNING id")) {
             insert.setString(1, tag);
-            return tag + " " + insert.executeQuery().getInt(1);
+            var rows = insert.executeQuery();
+            int id = rows.getInt(1);
+            while ("all".equals(System.getenv("FETCH")) && rows.next()) {
+                id = rows.getInt(1);
+            }
+            return tag + " " + id;
         }
     }
 

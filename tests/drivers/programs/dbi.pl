@@ -37,7 +37,11 @@ my %commands = (
     },
     returning => sub {
         my $tag = shift;
-        return "$tag " . $db->selectrow_array("$insert RETURNING id", undef, $tag);
+        my ($sql, $way) = ("$insert RETURNING id", $ENV{FETCH} // 'first');
+        return "$tag " . $db->selectrow_array($sql, undef, $tag) if $way eq 'first';
+        return "$tag " . $db->selectall_arrayref($sql, undef, $tag)->[0][0] if $way eq 'all';
+        (my $statement = $db->prepare($sql))->execute($tag);
+        return "$tag " . $statement->fetchrow_arrayref->[0];
     },
     open => sub {
         ($cursor = $db->prepare(shift))->execute;

@@ -1,4 +1,4 @@
-"""Usage: frameworks.py django|sqlalchemy PATH
+"""Usage: frameworks.py django|sqlalchemy|sqlalchemy-pep-249 PATH
 
 ../scenario.py describes its commands, `order` and `returning`.
 """
@@ -47,7 +47,7 @@ def with_django(uri):
     return {"order": order, "returning": lambda tag: Row.objects.create(tag=tag).id}
 
 
-def with_sqlalchemy(uri):
+def with_sqlalchemy(uri, pep_249=False):
     from sqlalchemy import create_engine, event, insert, orm
 
     class Base(orm.DeclarativeBase):
@@ -59,16 +59,20 @@ def with_sqlalchemy(uri):
         tag: orm.Mapped[str]
 
     url = f"sqlite:///{uri}&uri=true"
-    engine = create_engine(url, connect_args={"timeout": 30})
-    event.listen(engine, "begin", lambda db: db.exec_driver_sql("BEGIN IMMEDIATE"))
+    if pep_249:
+        engine = create_engine(url, connect_args={"timeout": 30, "autocommit": False})
+    else:
+        engine = create_engine(url, connect_args={"timeout": 30})
+        event.listen(engine, "begin", lambda db: db.exec_driver_sql("BEGIN IMMEDIATE"))
     autocommit = create_engine(url, connect_args={"timeout": 30}, isolation_level="AUTOCOMMIT")
 
     def order(tag):
-        with orm.Session(engine) as session, session.begin():
+        with orm.Session(engine, expire_on_commit=False) as session:
             session.add(row := Row(tag=tag))
             session.flush()
             check(tag)
             session.add(Row(tag=tag))
+            session.commit()
             return row.id
 
     def returning(tag):
@@ -98,7 +102,10 @@ def main(framework, path):
         loader.enable_load_extension(True)
         loader.load_extension(os.environ["EXTENSION"])
         uri += "&vfs=marmot"
-    commands = {"django": with_django, "sqlalchemy": with_sqlalchemy}[framework](uri)
+    if framework == "django":
+        commands = with_django(uri)
+    else:
+        commands = with_sqlalchemy(uri, framework == "sqlalchemy-pep-249")
     with concurrent.futures.ThreadPoolExecutor(4) as threads:
         for line in sys.stdin:
             verb, tag = line.split()

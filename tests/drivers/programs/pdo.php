@@ -46,7 +46,7 @@ function returning(PDO $db, string $tag): string
 {
     $insert = $db->prepare(INSERT . ' RETURNING id');
     $insert->execute([$tag]);
-    return "$tag {$insert->fetchColumn()}";
+    return "$tag " . (getenv('FETCH') === 'all' ? $insert->fetchAll()[0][0] : $insert->fetchColumn());
 }
 
 while (($line = fgets(STDIN)) !== false) {

@@ -47,7 +47,8 @@ def order(tag):
 
 
 def returning(tag):
-    (row_id,) = db.execute(f"{INSERT} RETURNING id", (tag,)).fetchone()
+    rows = db.execute(f"{INSERT} RETURNING id", (tag,))
+    (row_id,) = rows.fetchall()[0] if os.environ.get("FETCH") == "all" else rows.fetchone()
     return f"{tag} {row_id}"
 
 

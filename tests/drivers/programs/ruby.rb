@@ -32,7 +32,8 @@ commands = {
     tag
   end,
   "returning" => lambda do |tag|
-    "#{tag} #{db.get_first_value("#{INSERT} RETURNING id", [tag.encode("UTF-8")])}"
+    insert = ["#{INSERT} RETURNING id", [tag.encode("UTF-8")]]
+    "#{tag} #{ENV["FETCH"] == "all" ? db.execute(*insert)[0][0] : db.get_first_value(*insert)}"
   end,
   "open" => ->(sql) { (cursor = db.query(sql)).next[0] },
   "drain" => ->(_) { (1 + cursor.count).tap { cursor.close } }

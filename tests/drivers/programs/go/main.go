@@ -50,6 +50,22 @@ func order(db *sql.DB, tag string) error {
 	return tx.Commit()
 }
 
+func returning(db *sql.DB, tag string) (id int, err error) {
+	if os.Getenv("FETCH") != "all" {
+		err = db.QueryRow(insert+" RETURNING id", tag).Scan(&id)
+		return id, err
+	}
+	rows, err := db.Query(insert+" RETURNING id", tag)
+	if err != nil {
+		return 0, err
+	}
+	defer rows.Close()
+	for err == nil && rows.Next() {
+		err = rows.Scan(&id)
+	}
+	return id, errors.Join(err, rows.Err())
+}
+
 func reply(argument string, value any, err error) {
 	if err != nil {
 		fmt.Printf("error %s: %v\n", argument, err)
@@ -82,8 +98,7 @@ func main() {
 		case "order":
 			go func() { reply(argument, argument, order(db, argument)) }()
 		case "returning":
-			var id int
-			err = db.QueryRow(insert+" RETURNING id", argument).Scan(&id)
+			id, err := returning(db, argument)
 			reply(argument, fmt.Sprint(argument, " ", id), err)
 		case "open":
 			cursor, err = db.Query(argument)

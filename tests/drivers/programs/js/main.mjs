@@ -14,6 +14,18 @@ function check(tag) {
   if (readFileSync(tag).length > 0) throw new Error("rejected");
 }
 
+// Each of these returns the id of the row that `insert` adds.
+const FETCHES = {
+  first: (insert, tag) => insert.get(tag, null).id,
+  all: (insert, tag) => insert.all(tag, null)[0].id,
+  iterate(insert, tag) {
+    const [row] = insert.iterate(tag, null);
+    return row.id;
+  },
+  ignore: (insert, tag) => insert.run(tag, null).lastInsertRowid,
+};
+const fetchId = FETCHES[process.env.FETCH ?? "first"];
+
 function synchronous(db, transact) {
   return {
     exec: (sql) => db.exec(sql),
@@ -29,7 +41,7 @@ function synchronous(db, transact) {
       });
       return tag;
     },
-    returning: (tag) => `${tag} ${db.prepare(`${INSERT} RETURNING id`).all(tag, null)[0].id}`,
+    returning: (tag) => `${tag} ${fetchId(db.prepare(`${INSERT} RETURNING id`), tag)}`,
     open(sql) {
       const statement = db.prepare(sql); // It must outlive its iterator.
       cursor = { statement, rows: statement.iterate() };
@@ -98,6 +110,10 @@ function libsql() {
         tx.close();
       }
       return tag;
+    },
+    async returning(tag) {
+      const { rows } = await client.execute({ sql: `${INSERT} RETURNING id`, args: [tag, null] });
+      return `${tag} ${rows[0].id}`;
     },
     async open(sql) {
       cursor = { sql, tx: await client.transaction("read") };

@@ -1,6 +1,4 @@
 import com.zaxxer.hikari.HikariDataSource;
-import com.zaxxer.hikari.SQLExceptionOverride;
-import java.sql.SQLException;
 import java.util.Scanner;
 import java.util.concurrent.Executors;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -11,12 +9,6 @@ import org.springframework.transaction.support.TransactionTemplate;
 public class Spring {
     static JdbcTemplate db;
     static TransactionTemplate transactions;
-
-    static class Evict implements SQLExceptionOverride {
-        public Override adjudicate(SQLException error) {
-            return Override.MUST_EVICT;
-        }
-    }
 
     static String order(String tag) {
         return transactions.execute(status -> {
@@ -45,9 +37,6 @@ public class Spring {
         var pool = new HikariDataSource();
         pool.setJdbcUrl(Jdbc.url(args[0]));
         pool.setAutoCommit(System.getenv("MANUAL_COMMIT") == null);
-        if (System.getenv("EVICT") != null) {
-            pool.setExceptionOverride(new Evict());
-        }
         db = new JdbcTemplate(pool);
         transactions = new TransactionTemplate(new JdbcTransactionManager(pool));
         var threads = Executors.newFixedThreadPool(4);

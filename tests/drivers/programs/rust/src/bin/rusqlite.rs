@@ -24,7 +24,12 @@ fn order(db: &mut Connection, tag: &str) -> Result<String> {
 }
 
 fn returning(db: &Connection, tag: &str) -> Result<String> {
-    let id: i64 = db.query_row(&format!("{INSERT} RETURNING id"), [tag], |row| row.get(0))?;
+    let mut insert = db.prepare(&format!("{INSERT} RETURNING id"))?;
+    let id: i64 = if std::env::var("FETCH").is_ok_and(|way| way == "all") {
+        insert.query_one([tag], |row| row.get(0))?
+    } else {
+        insert.query_row([tag], |row| row.get(0))?
+    };
     Ok(format!("{tag} {id}"))
 }
 

@@ -1,6 +1,6 @@
 //! Usage: sqlx PATH. tests/drivers/scenario.py describes the commands.
 use futures_util::TryStreamExt;
-use sqlx::sqlite::{SqliteConnectOptions, SqlitePool, SqlitePoolOptions};
+use sqlx::sqlite::{SqliteConnectOptions, SqlitePool};
 #[cfg(not(feature = "sqlx08"))]
 use sqlx::AssertSqlSafe;
 use sqlx::{ConnectOptions, Connection, Error, Result};
@@ -43,7 +43,11 @@ async fn order(pool: SqlitePool, tag: String) -> Result<String> {
 
 async fn returning(pool: &SqlitePool, tag: &str) -> Result<String> {
     let insert = sqlx::query_scalar(RETURNING).bind(tag);
-    let id: i64 = insert.fetch_one(pool).await?;
+    let id: i64 = if std::env::var("FETCH").is_ok_and(|way| way == "all") {
+        insert.fetch_all(pool).await?[0]
+    } else {
+        insert.fetch_one(pool).await?
+    };
     Ok(format!("{tag} {id}"))
 }
 
@@ -78,11 +82,7 @@ async fn connect() -> Result<SqlitePool> {
         loader.connect().await?.close().await?;
         options = options.vfs("marmot");
     }
-    let mut pool = SqlitePoolOptions::new();
-    if is_set("EVICT") {
-        pool = pool.after_release(|db, _| Box::pin(async move { Ok(!db.is_in_transaction()) }));
-    }
-    pool.connect_with(options).await
+    SqlitePool::connect_with(options).await
 }
 
 async fn serve() -> Result<()> {
