@@ -152,7 +152,7 @@ class Roles(Case):
         for method in METHODS:
             session = session_with(self, method, cluster[2].path(f"d/{method}"))
             self.assertRefused(session, COUNT,
-                               "SQLITE_CANTOPEN" if method == "shared" else "SQLITE_PERM")
+                               "SQLITE_CANTOPEN" if method in ("shared", "compiled-in") else "SQLITE_PERM")
         self.assertEqual(sorted(os.listdir(cluster[2].folder / "d")), before)
         self.writes(cluster.session(1, "d/shared"), ROWS)
         self.assertSees(cluster[2], [(0,)], COUNT, "d/shared")
