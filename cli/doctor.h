@@ -18,6 +18,7 @@
 #include "base/elf_look.h"
 #include "cli/confinement.h"
 #include "cli/internal.h"
+#include "vfs/search/sqlite_search.h"
 
 enum finding {
     FINDING_WORKS,
@@ -63,6 +64,9 @@ bool doctor_find(struct doctor *d, const char *command);
 void doctor_program(struct doctor *d);
 /* Returns true if the command is a static or a musl program. */
 bool doctor_lacks_glibc(const struct call *c);
+/* Returns why the library that we would preload cannot serve a file, or NULL.
+ */
+const char *doctor_filter_reason(const char *path);
 /* Reports which SQLCipher databases are refused. */
 void doctor_cipher(struct doctor *d, enum finding finding, const char *path);
 /* A library or module by itself: what does it say about SQLite? */
@@ -75,6 +79,12 @@ bool doctor_modules(struct doctor *d);
 
 /* ---- doctor_settings.c ---- */
 
+#define DOCTOR_NO_VFS_ADVICE \
+    "see \"Programs without the VFS\" in PRELOAD.md for what differs"
+
+/* Returns NO_VFS_NONE unless the file with SQLite shows a reason. */
+enum no_vfs_reason doctor_why_no_vfs(const struct doctor *d, const char *path,
+                                     const struct elf_look *e);
 void doctor_settings_shared(struct doctor *d, const char *path);
 void doctor_settings_compiled_in(struct doctor *d, const char *path,
                                  const struct elf_look *e);

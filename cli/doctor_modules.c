@@ -9,6 +9,12 @@
 
 #define SAID_BYTES 16384
 
+#ifdef __aarch64__
+#define NODE_PLATFORM "linux-arm64"
+#else
+#define NODE_PLATFORM "linux-x64"
+#endif
+
 static const char *base_name(const char *path)
 {
     const char *slash = strrchr(path, '/');
@@ -38,8 +44,7 @@ static void python_module(struct doctor *d, const char *name, const char *file)
                    "Turso is not SQLite: if the program uses it, its writes "
                    "are refused");
     } else if (strcmp(name, "_sqlite3") != 0) {
-        doctor_say(d, FINDING_NOTE, file, NULL,
-                   "Python's module %s usually has SQLite compiled in", name);
+        doctor_say(d, FINDING_NOTE, file, NULL, "Python's module %s", name);
         doctor_settings_module(d, file);
     } else if (file[0] != '\0') {
         doctor_module(d, file, "Python's module sqlite3");
@@ -80,14 +85,17 @@ static void python(struct doctor *d)
 /* The package beside the script, or where the command is given. */
 static void node_packages(struct doctor *d)
 {
-    static const char *const packages[] = {"better-sqlite3", "sqlite3"};
+    static const char *const modules[] = {
+        "better-sqlite3/build/*/*.node",
+        "better-sqlite3/prebuilds/" NODE_PLATFORM ".node",
+        "sqlite3/build/*/*.node"};
     int folder = (int)(base_name(d->script) - d->script);
     char pattern[PATH_MAX + 96];
 
-    for (size_t i = 0; i < sizeof packages / sizeof packages[0]; i++) {
+    for (size_t i = 0; i < sizeof modules / sizeof modules[0]; i++) {
         glob_t found;
-        snprintf(pattern, sizeof pattern, "%.*snode_modules/%s/build/*/*.node",
-                 folder, d->script, packages[i]);
+        snprintf(pattern, sizeof pattern, "%.*snode_modules/%s", folder,
+                 d->script, modules[i]);
         if (glob(pattern, 0, NULL, &found) == 0) {
             doctor_module(d, found.gl_pathv[0], "a package of Node");
             globfree(&found);

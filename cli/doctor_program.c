@@ -188,7 +188,7 @@ static bool lacks_kernel(struct doctor *d, const char *path, const char *why)
     return true;
 }
 
-static const char *filter_reason(const char *path)
+const char *doctor_filter_reason(const char *path)
 {
     char entry[LIBRARY_ENTRY_BYTES];
 
@@ -271,11 +271,10 @@ static bool look_at(struct doctor *d, const char *path)
                    "SQLite is compiled in, in Go, which bypasses libc: marmot "
                    "run handles its system calls");
     } else if (e.holds) {
-        doctor_say(d, FINDING_WORKS, path, NULL,
-                   "SQLite is compiled in, and is supported through its calls "
-                   "to libc");
+        doctor_say(d, FINDING_WORKS, path, NULL, "SQLite is compiled in");
     }
-    if (is_sqlite_library(&e) && is_shared_sqlite(path)) {
+    if (is_sqlite_library(&e) && is_shared_sqlite(path) &&
+        doctor_why_no_vfs(d, path, &e) == NO_VFS_NONE) {
         doctor_settings_shared(d, path);
     } else if (e.holds) {
         doctor_settings_compiled_in(d, path, &e);
@@ -362,7 +361,7 @@ void doctor_program(struct doctor *d)
                    strerror(-rv));
         return;
     }
-    if (lacks_kernel(d, d->program, filter_reason(d->program)) ||
+    if (lacks_kernel(d, d->program, doctor_filter_reason(d->program)) ||
         !can_be_preloaded(d, &e) || has_rights(d)) {
         return;
     }

@@ -1,18 +1,22 @@
-/* Reports whether MARMOT_BEGIN applies to a program, whether the program lacks
- * a busy timeout, and what its driver needs after a failed commit. All depend
- * on how it is linked to SQLite. These findings do not change the verdict. */
+/* Reports whether a program's SQLite can get Marmot's VFS, what follows from
+ * that, and what its driver needs after a failed commit. These findings do not
+ * change the verdict. */
 #include <fnmatch.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/drivers.h"
+#include "base/flags.h"
 #include "cli/doctor.h"
+#include "vfs/search/elf_image.h"
 
 void doctor_settings_shared(struct doctor *d, const char *path)
 {
     doctor_say(d, FINDING_NOTE, path, NULL,
-               "MARMOT_BEGIN applies, and the default busy timeout "
-               "is 5 s, if the shared SQLite is version 3.32 or later");
+               "gets Marmot's VFS if the shared SQLite is version 3.32 or "
+               "later. MARMOT_BEGIN applies, and the default busy timeout is "
+               "5 s");
 }
 
 static void describe_driver(struct doctor *d, const char *path,
@@ -22,14 +26,38 @@ static void describe_driver(struct doctor *d, const char *path,
                driver->name, driver->effect);
 }
 
+enum no_vfs_reason doctor_why_no_vfs(const struct doctor *d, const char *path,
+                                     const struct elf_look *e)
+{
+    const char *search = getenv("MARMOT_FIND_SQLITE");
+    enum no_vfs_reason reason = NO_VFS_NOT_FOUND;
+
+    if (e->past_libc ||
+        (strcmp(path, d->program) == 0 && doctor_filter_reason(path) != NULL)) {
+        return NO_VFS_SUPERVISED;
+    }
+    (void)elf_image_search(path, &reason);
+    if (e->exports && e->interp[0] == '\0') { /* It needs no search. */
+        return reason == NO_VFS_NO_TABLE ? reason : NO_VFS_NONE;
+    }
+    return search != NULL && flags_switch(search) == 0 ? NO_VFS_TURNED_OFF
+                                                       : reason;
+}
+
 void doctor_settings_compiled_in(struct doctor *d, const char *path,
                                  const struct elf_look *e)
 {
-    doctor_say(d, FINDING_NOTE, path,
-               "configure the program to use BEGIN IMMEDIATE for transactions "
-               "that read before they write",
-               "MARMOT_BEGIN does not apply, because the program "
-               "calls its own SQLite directly");
+    enum no_vfs_reason reason = doctor_why_no_vfs(d, path, e);
+
+    if (reason == NO_VFS_NONE) {
+        doctor_say(d, FINDING_NOTE, path, NULL,
+                   "gets Marmot's VFS, unless it registers a VFS of its own");
+    } else {
+        doctor_say(
+            d, FINDING_NOTE, path, DOCTOR_NO_VFS_ADVICE,
+            "lacks Marmot's VFS, because %s. MARMOT_BEGIN does not apply",
+            no_vfs_text(reason));
+    }
     if (e->driver != NULL) {
         describe_driver(d, path, "uses", e->driver);
     } else {
@@ -39,7 +67,7 @@ void doctor_settings_compiled_in(struct doctor *d, const char *path,
             "outside a transaction, RETURNING gives its first row before the "
             "commit, which can still fail");
     }
-    if (!e->sets_timeout) {
+    if (reason != NO_VFS_NONE && !e->sets_timeout) {
         doctor_say(
             d, FINDING_NOTE, path,
             "run PRAGMA busy_timeout=5000 on every connection, unless "
@@ -79,7 +107,6 @@ void doctor_settings_interpreter(struct doctor *d, const char *name)
 {
     char flag[4], script[128], module[PATH_MAX];
     char *argv[] = {d->program, flag, script, NULL};
-    size_t before = json_array_size(d->findings);
 
     for (size_t i = 0; i < sizeof interpreters / sizeof interpreters[0]; i++) {
         snprintf(flag, sizeof flag, "%s", interpreters[i].flag);
@@ -88,13 +115,6 @@ void doctor_settings_interpreter(struct doctor *d, const char *name)
             doctor_run(argv, module, sizeof module) == 0) {
             doctor_settings_module(d, module);
         }
-    }
-    if (json_array_size(d->findings) == before) {
-        doctor_say(d, FINDING_NOTE, d->program,
-                   "if the module has SQLite compiled in, set a busy timeout "
-                   "and use BEGIN IMMEDIATE",
-                   "MARMOT_BEGIN and the default busy timeout apply "
-                   "only to modules that use a shared SQLite");
     }
     if (strcmp(name, "java") == 0) {
         describe_driver(d, d->program, "if it uses", &drivers[DRIVER_JDBC]);

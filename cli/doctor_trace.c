@@ -19,10 +19,10 @@
 static const struct {
     const char *key, *text;
 } methods[TRACE_METHODS] = {
-    [TRACE_LIBC] = {"libc", "a compiled-in SQLite and LD_PRELOAD"},
+    [TRACE_LIBC] = {"libc", "the program's calls to libc"},
     [TRACE_SUPERVISOR] = {"run", "the supervisor of marmot run"},
-    [TRACE_VFS] = {"vfs", "a shared SQLite and LD_PRELOAD"},
-    [TRACE_VFS_GROUP] = {"vfs", "a shared SQLite and LD_PRELOAD"},
+    [TRACE_VFS] = {"vfs", "Marmot's VFS"},
+    [TRACE_VFS_GROUP] = {"vfs", "Marmot's VFS"},
 };
 
 static const char *text_of(const json_t *db, const char *key)
@@ -35,21 +35,35 @@ static json_t *database_at(struct doctor *d, const char *path)
     if (json_object_get(d->databases, path) == NULL) {
         json_object_set_new(
             d->databases, path,
-            json_pack("{s:b, s:n, s:b, s:i, s:n, s:n}", "managed", true,
-                      "method", "group_commit", false, "commits", 0, "refused",
-                      "last_failure"));
+            json_pack("{s:b, s:n, s:n, s:b, s:i, s:n, s:n}", "managed", true,
+                      "method", "no_vfs_reason", "group_commit", false,
+                      "commits", 0, "refused", "last_failure"));
     }
     return json_object_get(d->databases, path);
 }
 
+static void set_method(json_t *db, enum trace_method method,
+                       enum no_vfs_reason of_libc)
+{
+    const char *reason = method == TRACE_LIBC ? no_vfs_text(of_libc)
+                         : method == TRACE_SUPERVISOR
+                             ? no_vfs_text(NO_VFS_SUPERVISED)
+                             : "";
+
+    json_object_set_new(db, "method", json_string(methods[method].key));
+    json_object_set_new(db, "no_vfs_reason",
+                        reason[0] != '\0' ? json_string(reason) : json_null());
+}
+
 static void add_event(struct doctor *d, json_t *db, enum trace_event event,
-                      enum trace_method method, const char *why)
+                      enum trace_method method, char *why, size_t why_size)
 {
     json_t *commits = json_object_get(db, "commits");
 
     if (method != TRACE_NO_METHOD &&
         (event == TRACE_COMMITTED || text_of(db, "method") == NULL)) {
-        json_object_set_new(db, "method", json_string(methods[method].key));
+        set_method(db, method,
+                   event == TRACE_FAILED ? NO_VFS_NONE : (uint8_t)why[0]);
     }
     if (method == TRACE_VFS_GROUP) {
         json_object_set_new(db, "group_commit", json_true());
@@ -60,7 +74,7 @@ static void add_event(struct doctor *d, json_t *db, enum trace_event event,
     } else if (event == TRACE_FAILED || event == TRACE_REFUSED) {
         json_object_set_new(db,
                             event == TRACE_FAILED ? "last_failure" : "refused",
-                            json_string(why));
+                            json_string(escape_text(why, why_size)));
     } else {
         json_object_set_new(db, "managed", json_boolean(event == TRACE_OPENED));
     }
@@ -83,7 +97,7 @@ static bool read_trace(struct doctor *d, FILE *trace, json_t *written)
         }
         path = output_line(head + 2);
         add_event(d, database_at(d, path), (uint8_t)head[0], (uint8_t)head[1],
-                  escape_text(why, why_size));
+                  why, why_size);
         free(path);
         committed = committed || head[0] == TRACE_COMMITTED;
     }
@@ -123,6 +137,12 @@ static void judge(struct doctor *d, const char *path, const json_t *db,
                    json_is_true(json_object_get(db, "group_commit"))
                        ? ", with group commit"
                        : "");
+    }
+    if (text_of(db, "no_vfs_reason") != NULL &&
+        json_is_true(json_object_get(db, "managed"))) {
+        doctor_say(d, FINDING_NOTE, path, DOCTOR_NO_VFS_ADVICE,
+                   "the program lacks Marmot's VFS, because %s",
+                   text_of(db, "no_vfs_reason"));
     }
     if (text_of(db, "refused") != NULL) {
         doctor_say(d, FINDING_NOT, path, NULL, "refused: %s",

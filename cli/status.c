@@ -264,11 +264,19 @@ static void print_databases(const json_t *document, bool detailed)
     }
 }
 
+static const char *no_vfs_reason(const json_t *program)
+{
+    const json_t *reason = json_object_get(program, "no_vfs_reason");
+
+    return json_is_string(reason) ? json_string_value(reason) : "";
+}
+
 static bool is_same_program(const json_t *a, const json_t *b)
 {
     return json_equal(json_object_get(a, "name"), json_object_get(b, "name")) &&
            json_equal(json_object_get(a, "method"),
-                      json_object_get(b, "method"));
+                      json_object_get(b, "method")) &&
+           strcmp(no_vfs_reason(a), no_vfs_reason(b)) == 0;
 }
 
 /* The processes of one program share the row of the first one. */
@@ -306,6 +314,7 @@ static void add_program(struct table *t, const json_t *database, size_t first)
                      ? "none (cannot write)"
                      : show_text(program, "method", room));
     table_add(t, pids);
+    table_add(t, no_vfs_reason(program));
 }
 
 /* The brief table has only the programs that cannot write. */
@@ -316,7 +325,7 @@ static void print_programs(const json_t *databases, bool detailed)
     char room[32];
     size_t i, k;
 
-    table_init(&t, "PROGRAM DATABASE METHOD PIDS");
+    table_init(&t, "PROGRAM DATABASE METHOD PIDS NO-VFS-BECAUSE");
     json_array_foreach(databases, i, d)
     {
         json_array_foreach(json_object_get(d, "programs"), k, program)

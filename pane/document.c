@@ -272,9 +272,11 @@ static void add_program(void *arg, const struct pane_program *p)
     if (programs->user == SELECTION_EVERY_USER || programs->user == p->user) {
         json_array_append_new(
             programs->list,
-            json_pack("{s:o, s:o, s:o, s:o}", "name", string_or_null(p->name),
-                      "pid", p->pid == 0 ? json_null() : integer(p->pid),
-                      "method", string_or_null(p->method), "version",
+            json_pack("{s:o, s:o, s:o, s:o, s:o}", "name",
+                      string_or_null(p->name), "pid",
+                      p->pid == 0 ? json_null() : integer(p->pid), "method",
+                      string_or_null(p->method), "no_vfs_reason",
+                      string_or_null(p->no_vfs), "version",
                       release_or_null(p->release)));
     }
 }

@@ -217,6 +217,7 @@ struct pane_database {
 struct pane_program {
     const char *name;   /* It is NULL if the node cannot see the process. */
     const char *method; /* It is NULL if the node cannot tell. */
+    const char *no_vfs; /* Why it lacks the VFS; NULL or "" without a reason. */
     uint32_t release;   /* That of its library (base/version.h), or 0. */
     uint32_t pid;       /* It is 0 in another process namespace. */
     uint32_t user;

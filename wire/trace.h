@@ -3,7 +3,10 @@
  * The command sets MARMOT_LOG to TRACE_PREFIX and the path of a file.
  * Each record is one write: a byte for the event, a byte for the method, the
  * database's path and a reason. Both strings end with a zero byte. The command
- * and the library are of the same release, so the format has no version. */
+ * and the library are of the same release, so the format has no version.
+ *
+ * With TRACE_LIBC, the reason of each event but TRACE_FAILED is one byte, the
+ * enum no_vfs_reason. */
 #ifndef WIRE_TRACE_H
 #define WIRE_TRACE_H
 

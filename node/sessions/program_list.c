@@ -12,10 +12,11 @@
 #include "node/sessions/refused_programs.h"
 #include "node/sessions/server_internal.h"
 #include "vfs/file/other_users.h"
+#include "vfs/search/sqlite_search.h"
 
 struct known_program {
     pid_t pid;
-    uint32_t method, release;
+    uint32_t method, no_vfs, release;
     /* A process that has started after this time only reuses the pid. */
     uint64_t seen_boot_us;
 };
@@ -45,17 +46,13 @@ static void forget_exited(struct program_list *l)
     l->count = kept;
 }
 
-static void remember(struct program_list *l, pid_t pid, uint32_t method,
-                     uint32_t release)
+static void remember(struct program_list *l, struct known_program now)
 {
-    struct known_program now = {pid, method, release, clock_boot_us()};
-
+    now.seen_boot_us = clock_boot_us();
     for (unsigned i = 0; i < l->count; i++) {
-        if (l->known[i].pid == pid) {
-            now.method = method != METHOD_UNKNOWN ? method : l->known[i].method;
-            now.release =
-                method != METHOD_UNKNOWN ? release : l->known[i].release;
-            l->known[i] = now;
+        if (l->known[i].pid == now.pid) {
+            l->known[i] = now.method != METHOD_UNKNOWN ? now : l->known[i];
+            l->known[i].seen_boot_us = now.seen_boot_us;
             return;
         }
     }
@@ -65,6 +62,18 @@ static void remember(struct program_list *l, pid_t pid, uint32_t method,
     }
     l->known = must_grow(l->known, (l->count + 1) * sizeof *l->known);
     l->known[l->count++] = now;
+}
+
+void program_list_note_method(struct session *s, uint32_t value)
+{
+    struct conn *c = conn_of(s);
+
+    if (value >= NO_VFS_METHOD) {
+        c->no_vfs = value - NO_VFS_METHOD;
+    } else {
+        c->method = value;
+        c->no_vfs = value == METHOD_RUN ? NO_VFS_SUPERVISED : c->no_vfs;
+    }
 }
 
 static bool is_of_program(const struct conn *c)
@@ -77,8 +86,11 @@ void program_list_add(struct session *s)
     const struct conn *c = conn_of(s);
 
     if (is_of_program(c) && s->seen_pid != 0) {
-        remember(&c->server->programs, (pid_t)s->seen_pid, c->method,
-                 c->release);
+        remember(&c->server->programs,
+                 (struct known_program){.pid = (pid_t)s->seen_pid,
+                                        .method = c->method,
+                                        .no_vfs = c->no_vfs,
+                                        .release = c->release});
     }
 }
 
@@ -158,6 +170,7 @@ static void list_session(struct listing *l, const struct conn *c)
     struct pane_program p = {.pid = s->seen_pid,
                              .user = c->peer.uid,
                              .method = method_name(c->method),
+                             .no_vfs = no_vfs_text(c->no_vfs),
                              .release = c->release};
     struct process_facts facts;
 
@@ -178,6 +191,7 @@ static void list_known(struct listing *l, const struct known_program *k)
     struct pane_program p = {.name = facts.name,
                              .pid = (uint32_t)k->pid,
                              .method = method_name(k->method),
+                             .no_vfs = no_vfs_text(k->no_vfs),
                              .release = k->release};
 
     if (!process_facts_get(k->pid, &facts) ||
@@ -207,7 +221,7 @@ void program_list_see(struct node *n, const char *name,
     /* The holder is remembered, because a job often has the file. */
     holder = first_holder(db);
     if (holder != 0) {
-        remember(programs, holder, METHOD_UNKNOWN, 0);
+        remember(programs, (struct known_program){.pid = holder});
     }
     for (struct list *s = db->sessions.next; s != &db->sessions; s = s->next) {
         list_session(&l, conn_of(LIST_ENTRY(s, struct session, link)));

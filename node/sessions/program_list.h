@@ -33,6 +33,9 @@ struct program_list {
 
 void program_list_close(struct program_list *l);
 
+/* Takes the value of a SESSION_METHOD. */
+void program_list_note_method(struct session *s, uint32_t value);
+
 /* Remembers the process of a session that is ending. */
 void program_list_add(struct session *s);
 

@@ -13,6 +13,7 @@
 #include "node/hosting/mirror_watch.h"
 #include "node/hosting/singleton.h"
 #include "node/sessions/program.h"
+#include "node/sessions/program_list.h"
 #include "node/sessions/server_internal.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/resume.h"
@@ -321,7 +322,7 @@ static int session_request(struct session *s, const struct session_message *m)
         on_hello(s, &m->hello);
         return 0;
     case SESSION_METHOD:
-        conn_of(s)->method = m->method;
+        program_list_note_method(s, m->method);
         return 0;
     case SESSION_RELEASE:
         conn_of(s)->release = m->release;

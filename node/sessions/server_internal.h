@@ -43,6 +43,7 @@ struct conn {
     int statistics;   /* program.c reads this /proc/PID/stat; it may be -1. */
     int mirror_watch; /* mirror_watch.c opens this; it may be -1. */
     uint32_t method;  /* This is the enum session_method that it has sent. */
+    uint32_t no_vfs;  /* This is an enum no_vfs_reason, or a later one. */
     uint32_t release; /* That of its library, or 0 up to release 1.2. */
     struct visitor *visitor;
     struct buf in; /* of a message that is not all here yet */

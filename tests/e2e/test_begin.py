@@ -165,8 +165,10 @@ class Begin(SharedCase):
             check=True,
         )
 
-        def findings(program):
+        def findings(program, *variables):
             report = self.output(
+                "env",
+                *variables,
                 marmot.MARMOT,
                 "doctor",
                 "-json",
@@ -178,7 +180,10 @@ class Begin(SharedCase):
 
         self.assertIn("MARMOT_BEGIN applies", findings(self.folder / "probe"))
         self.assertNotIn("no busy timeout", findings(self.folder / "probe"))
-        self.assertRegex(findings(own), "does not apply.*no busy timeout by default")
+        self.assertRegex(findings(own), "gets Marmot's VFS")
+        self.assertNotIn("no busy timeout", findings(own))
+        without = findings(own, "MARMOT_FIND_SQLITE=off")
+        self.assertRegex(without, "does not apply.*no busy timeout by default")
         self.assertEqual(len(self.output(own, self.shared[1].path()).split()), 9)
 
 

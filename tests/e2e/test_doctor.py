@@ -114,9 +114,44 @@ class Doctor(Case):
     def test_sqlite_compiled_in(self):
         program = self.built("inside", "-Wl,-Bstatic", "-lsqlite3",
                              "-Wl,-Bdynamic", "-lm", "-lpthread", "-ldl", "-lz")
-        self.assertSays([program], "works", "compiled in")
+        self.assertSays([program], "works", "compiled in / gets Marmot's VFS")
+        self.assertSays([program], "works", "lacks Marmot's VFS, because MARMOT_FIND_SQLITE is off",
+                        env={"MARMOT_FIND_SQLITE": "off"})
         self.assertReached([program, str(self.folder / "c.db"),
                             "CREATE TABLE t(a)"], True)
+
+    def test_a_sqlite_that_is_not_recognized(self):
+        texts = ('const char *texts[] = {"SQLite format 3", "CREATE TABLE sqlite_sequence(name,seq)"};'
+                 'int main(void) { return texts[0] == 0; }')
+        said = self.assertSays([self.built("odd", text=texts)], "works", "because its SQLite was not recognized")
+        self.assertEqual((said["supported"], said["needs_run"]), (True, False))
+
+    def test_an_old_shared_sqlite(self):
+        old = f"-Wl,--disable-new-dtags,-rpath,{marmot.ROOT}/build/sqlite-3.26.0"
+        self.assertSays([self.built("old", "-lsqlite3", old)], "works", "lacks Marmot's VFS.* older than 3.32")
+
+    def test_a_run_names_the_method_and_why_the_vfs_is_missing(self):
+        node = self.rows_cluster(1)[1]
+        static = "-Wl,-Bstatic", "-lsqlite3", "-Wl,-Bdynamic", "-lm", "-lz"
+        own, shared = self.built("own", *static), self.built("shared", "-lsqlite3")
+        whole = self.built("whole", "-static", "-Wl,--no-warnings", "-lsqlite3", "-lm", "-lz")
+        self.assertSays([whole], "works", "lacks Marmot's VFS, because it is static")
+        old = {"LD_LIBRARY_PATH": str(marmot.ROOT / "build/sqlite-3.26.0")}
+        for program, env, method, reason in (
+            (shared, {}, "vfs", None),
+            (own, {}, "vfs", None),
+            (own, {"MARMOT_FIND_SQLITE": "off"}, "libc", "MARMOT_FIND_SQLITE is off"),
+            (shared, old, "libc", "its shared SQLite is older than 3.32"),
+            (whole, {}, "run", "it is static or pure Go, or does not load the library"),
+        ):
+            with self.subTest(program=program, env=env):
+                insert = "PRAGMA busy_timeout=30000; INSERT INTO rows VALUES('a', 1)"
+                # The marmot command itself needs a recent SQLite.
+                variables = [f"{name}={value}" for name, value in env.items()]
+                what = f"because {reason}" if reason else "replicated through Marmot's VFS"
+                said = self.assertSays(["-run", "env", *variables, program, str(node.path()), insert], "works", what)
+                seen = said["databases"][str(node.path())]
+                self.assertEqual((seen["method"], seen["no_vfs_reason"]), (method, reason))
 
     def test_sqlite_in_go(self):
         """What tells it from others is the name of a module."""
@@ -124,7 +159,7 @@ class Doctor(Case):
                  '"CREATE TABLE sqlite_sequence(name,seq)"};'
                  'int main(void) { return texts[0] == 0; }')
         said = self.assertSays([self.built("go", text=texts)], "works",
-                               "compiled in, in Go.*marmot run")
+                               "compiled in, in Go.*marmot run.*lacks Marmot's VFS")
         self.assertTrue(said["needs_run"])
 
     def test_a_program_behind_a_shim(self):
@@ -187,19 +222,25 @@ class Doctor(Case):
                             "-Wl,--exclude-libs,ALL")
         shutil.copy(module, package / "better_sqlite3.node")
         self.assertSays([str(node), str(app)], "works", "compiled in")
+        (package / "better_sqlite3.node").unlink()
+        prebuilds = package.parents[1] / "prebuilds"
+        prebuilds.mkdir()
+        for name in "linux-x64.node", "linux-arm64.node":
+            shutil.copy(module, prebuilds / name)
+        (prebuilds / "darwin-arm64.node").write_text("another system")
+        self.assertSays([str(node), str(app)], "works", "compiled in / gets Marmot's VFS")
 
     def test_a_driver_is_named_with_its_safe_setting(self):
         static = "-Wl,-Bstatic", "-lsqlite3", "-Wl,-Bdynamic", "-lm"
         for mark, what, setting in (
-            ("sqlx-sqlite-worker", "uses sqlx: .*status 75", "MARMOT_AFTER_FAILURE=continue"),
-            ("better_sqlite3", "uses better-sqlite3: .*RETURNING", "use all()"),
+            ("sqlx-sqlite-worker", "uses sqlx: .*status 75", "use fetch_all"),
             ("another", "RETURNING gives its first row before", "into a transaction"),
         ):
             program = self.built(mark, *static, text=f'{OPENS}const char mark[] = "{mark}";')
             self.assertIn(setting, str(self.assertSays([str(program)], "works", what)))
         java = shutil.copy("/bin/true", self.folder / "java")
         said = self.assertSays([str(java)], "cannot tell", "if it uses sqlite-jdbc")
-        self.assertIn("MUST_EVICT", str(said))
+        self.assertIn("let a supervisor restart", str(said))
 
     def test_what_is_not_there_or_no_program(self):
         self.assertSays(["no-such-program"], "not replicated", "not in PATH")

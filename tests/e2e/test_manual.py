@@ -78,7 +78,7 @@ class Typed(MachineCase):
         position = self.type(f"{SQLITE} app.db 'PRAGMA marmot_position'")
         self.assertRegex(position, r"^2:")  # none went past the node
         (report,) = self.follow("PRELOAD.md#check-a-program")
-        self.assertRegex(report, "works .* a shared SQLite and LD_PRELOAD, with group commit")
+        self.assertRegex(report, "works .* Marmot's VFS, with group commit")
 
     def test_the_readme_writes_in_two_ways_and_reads_a_replica(self):
         *steps, read, clean_up = manual.steps("README.md#use-your-own-program")

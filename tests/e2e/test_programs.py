@@ -33,7 +33,7 @@ class Programs(Case):
         self.assertNotIn("PROGRAM", pane.command("status", "-all", node=self.node).stdout)
         sessions = [
             session_with(self, method, self.node.path())
-            for method in ("shared", "shared", "compiled-in", "supervised")
+            for method in ("shared", "compiled-in", "system-calls", "supervised")
         ]
         for session in sessions:
             self.writes(session, INSERT)
@@ -47,7 +47,20 @@ class Programs(Case):
         self.assertNotIn("PROGRAM", pane.command("status", node=self.node).stdout)
         printed = pane.command("status", "-all", node=self.node).stdout
         self.assertRegex(printed, rf"(?m)^python3 +main +vfs +{first} {second}$")
-        self.assertRegex(printed, rf"(?m)^python3 +main +libc +{third}$")
+        self.assertRegex(printed, rf"(?m)^python3 +main +libc +{third} +MARMOT_FIND_SQLITE is off$")
+        self.assertRegex(printed, r"(?m)^python3 +main +run +\d+ +it is static or pure Go")
+        self.assertEqual([p["no_vfs_reason"] for p in listed[:3]], [None, None, "MARMOT_FIND_SQLITE is off"])
+
+    def test_the_reason_outlasts_the_connection(self):
+        library = marmot.alone(marmot.PRELOAD, self.hosts.folder)
+        command, env = ["sqlite3", self.node.path()], marmot.environment(False, LD_PRELOAD=library)
+        with marmot.spawn(command, stdin=subprocess.PIPE, text=True, env=env) as shell:
+            print(f".timeout 20000\n{INSERT};\n.open :memory:", file=shell.stdin, flush=True)
+            self.assertSees(self.node, [(1,)], READ)
+            self.assertBecomes(lambda: pane.status(self.node)["node"]["sessions"], 0)
+            [listed] = programs(self.node)
+            self.assertEqual(listed["method"], "libc")
+            self.assertIsNotNone(listed["no_vfs_reason"])
 
     def test_a_program_is_listed_between_its_connections_until_it_exits(self):
         command, env = ["sqlite3", self.node.path()], marmot.environment(True)
@@ -154,7 +167,8 @@ class Users(ServiceUserCase):
             print(f"{ROWS}; {INSERT};", file=program.stdin, flush=True)
             self.assertSees(self.hosts[2], [(1,)], READ, "d/a")
             version = pane.status(self.hosts[1])["node"]["version"].partition("+")[0]
-            own = [{"name": "sqlite3", "pid": program.pid, "method": "vfs", "version": version}]
+            own = [{"name": "sqlite3", "pid": program.pid, "method": "vfs", "version": version,
+                    "no_vfs_reason": None}]
             for user, expected in (0, own), (SERVICE, own), (WEB, own), (OTHER, []):
                 listed = self.command(user, "status")["databases"][0]["programs"]
                 self.assertEqual(listed, expected, user)

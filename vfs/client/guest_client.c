@@ -15,6 +15,7 @@
 #include "vfs/client/guest_clock.h"
 #include "vfs/client/guest_direct.h"
 #include "vfs/client/guest_fork.h"
+#include "vfs/client/guest_report.h"
 #include "vfs/client/guest_socket.h"
 #include "vfs/client/guest_talk.h"
 
@@ -145,6 +146,13 @@ static void describe_library(struct guest_client *c)
                                 .method = c->hello.method};
 
     if (c->slot != NULL && slot_takes_method(c->slot, c->token.start)) {
+        if (m.method == METHOD_LIBC) {
+            const struct session_message why = {
+                .kind = SESSION_METHOD,
+                .method = NO_VFS_METHOD + guest_report_why_no_vfs()};
+
+            (void)guest_talk_add(c, &why);
+        }
         (void)guest_talk_add(c, &m); /* An error stays in c->out. */
     }
     if (c->slot != NULL && slot_takes_release(c->slot, c->token.start)) {

@@ -57,8 +57,11 @@ void guest_report_trace(enum trace_event event, enum trace_method method,
     }
     if (fd >= 0) {
         char head[] = {(char)event, (char)method};
-        const struct iovec record[] = {
-            {head, sizeof head}, with_terminator(path), with_terminator(why)};
+        const char no_vfs[] = {(char)guest_report_why_no_vfs(), '\0'};
+        bool is_libc = method == TRACE_LIBC && event != TRACE_FAILED;
+        const struct iovec record[] = {{head, sizeof head},
+                                       with_terminator(path),
+                                       with_terminator(is_libc ? no_vfs : why)};
 
         (void)!writev(fd, record, 3);
         close(fd);
@@ -203,7 +206,10 @@ static _Atomic enum no_vfs_reason no_vfs = NO_VFS_NOT_FOUND;
 
 void guest_report_no_vfs(enum no_vfs_reason reason)
 {
-    no_vfs = reason;
+    /* The search for an old SQLite follows, and fails for a vaguer reason. */
+    if (no_vfs != NO_VFS_TOO_OLD) {
+        no_vfs = reason;
+    }
 }
 
 enum no_vfs_reason guest_report_why_no_vfs(void)

@@ -30,6 +30,10 @@ const char *no_vfs_text(enum no_vfs_reason reason)
     case NO_VFS_NO_LIBRARY:
         return "libmarmot.so could not be loaded from the directory of "
                "libmarmot-preload.so";
+    case NO_VFS_TOO_OLD:
+        return "its shared SQLite is older than 3.32";
+    case NO_VFS_SUPERVISED:
+        return "it is static or pure Go, or does not load the library";
     default:
         return "";
     }

@@ -21,7 +21,12 @@ enum no_vfs_reason {
     NO_VFS_NO_TABLE,
     NO_VFS_OTHER_VFS,
     NO_VFS_NO_LIBRARY,
+    NO_VFS_TOO_OLD,
+    NO_VFS_SUPERVISED,
 };
+
+/* A SESSION_METHOD of this value plus a reason precedes METHOD_LIBC. */
+#define NO_VFS_METHOD 256u
 
 /* Returns a clause such as "its SQLite was not recognized", or "". */
 const char *no_vfs_text(enum no_vfs_reason reason);
