@@ -92,6 +92,7 @@ class Trial:
         seen = json.loads(done.stdout)["databases"][path]
         expected = self.driver.method, self.driver.group_commit, 2
         assert (seen["method"], seen["group_commit"], seen["commits"]) == expected, seen
+        assert (seen["no_vfs_reason"] is None) == (seen["method"] == "vfs"), seen
 
     def recover(self):
         self.replicated.collect_writes()
@@ -107,7 +108,8 @@ class Trial:
         if self.failure:
             return f"FAILED {self.driver.name}: {self.failure}"
         return (
-            f"ok     {self.driver.name:25} {len(self.replicated.acknowledged)} rows; "
+            f"ok     {self.driver.name:25} {self.driver.method:4} "
+            f"{len(self.replicated.acknowledged)} rows; "
             f"errors: {len(self.plain.errors)} plain, {self.healthy_errors} healthy, "
             f"{len(self.replicated.errors) - self.healthy_errors} during faults"
         )

@@ -7,8 +7,6 @@ import re
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-# The values are those of `marmot doctor -run -json`.
-METHODS = {"shared": "vfs", "compiled in": "libc", "`marmot run`": "run"}
 
 PYTHON = "/usr/bin/python3 python.py"
 NODE = "node/bin/node --no-warnings js/main.mjs"
@@ -45,7 +43,7 @@ PROGRAMS = {
 class Driver:
     name: str
     command: list
-    method: str
+    method: str  # It is that of `marmot doctor -run -json`.
     group_commit: bool
 
 
@@ -54,11 +52,6 @@ def require_used(cell, *files):
     text = "".join(file.read_text() for file in files)
     settings = re.findall(r"`(.+?)`", cell.replace(r"\|", "|"))
     assert settings and all(s in text for s in settings), f"{cell} is not in {files}"
-
-
-def joins_group_commit(name):
-    """Returns whether the driver does so with a shared SQLite."""
-    return not name.startswith("sqlx")
 
 
 def rows_under(heading):
@@ -70,14 +63,13 @@ def rows_under(heading):
 def drivers():
     rows = rows_under("Drivers")
     assert [row[0] for row in rows] == list(PROGRAMS), "the table has other drivers"
-    for name, method, group_commit, timeout, immediate, linking in rows:
+    for name, method, timeout, immediate, group_commit in rows:
         source, command, *shared = PROGRAMS[name]
+        joins = group_commit != "No"
         require_used(timeout, HERE / "programs" / source)
         require_used(immediate, HERE / "programs" / source)
-        if shared or method == "shared":
-            require_used(linking, HERE / "install", ROOT / "scripts/install-deps")
-        else:
-            assert "`" not in linking, f"{linking} is not tested"
-        yield Driver(name, command.split(), METHODS[method], group_commit == "yes")
+        if joins:
+            require_used(group_commit, HERE / "install", ROOT / "scripts/install-deps")
+        yield Driver(name, command.split(), method.strip("`"), joins and not shared)
         if shared:
-            yield Driver(f"{name}, shared", shared[0].split(), "vfs", joins_group_commit(name))
+            yield Driver(f"{name}, shared", shared[0].split(), "vfs", joins)
