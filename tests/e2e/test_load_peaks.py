@@ -107,10 +107,10 @@ class LoadPeaks(Case):
         return int(server.stdout.readline())
 
     def sessions(self, node):
-        """Counts the node's connected Unix sockets."""
+        """Counts the Unix sockets that the node has accepted, which have a name."""
         listing = marmot.run(["ls", "-l", f"/proc/{node.process.pid}/fd"]).stdout
         with open("/proc/net/unix") as table:
-            rows = [line.split() for line in table]
+            rows = [row for row in map(str.split, table) if len(row) > 7]
         return sum(row[5] == "03" and f"socket:[{row[6]}]" in listing for row in rows)
 
     def test_a_server_that_visits_one_tenant_at_a_time_needs_no_more_descriptors(self):
