@@ -176,7 +176,8 @@ static const bool is_optional[SLOTS] = {
 
 static uint32_t word_at(const uint8_t *bytes)
 {
-    return bytes[0] | bytes[1] << 8 | bytes[2] << 16 | (uint32_t)bytes[3] << 24;
+    return bytes[0] | (uint32_t)bytes[1] << 8 | (uint32_t)bytes[2] << 16 |
+           (uint32_t)bytes[3] << 24;
 }
 
 /* Returns the constant that the code at `at` loads as its result, or 0. */
