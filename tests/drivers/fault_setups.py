@@ -47,7 +47,8 @@ WITH_SHARED_SQLITE = ("Python sqlite3", "PHP PDO", "Ruby sqlite3", "Perl DBD::SQ
 SQLX, JDBC = ("sqlx", "sqlx 0.8"), ("sqlite-jdbc", "Spring")
 RESTARTED_WITHOUT_VFS = (*SQLX, *JDBC, "better-sqlite3", "TypeORM")
 # If the commit of RETURNING fails, these drop the error of sqlite3_reset(), or even of a step.
-RESTARTED_AT_RESET = ("apsw", "Ruby sqlite3", "better-sqlite3", "Drizzle", "rusqlite", "sqlite-jdbc")
+RESTARTED_AT_RESET = ("apsw", "Ruby sqlite3", "better-sqlite3", "node:sqlite", "Drizzle", "rusqlite",
+                      "sqlite-jdbc")
 RESTARTED_AT_STEP = ("PHP PDO", "Perl DBD::SQLite")
 PREFIXES = {
     "run": [marmot.MARMOT, "run", "--"],

@@ -23,7 +23,8 @@ PROGRAMS = {
     "Ruby sqlite3": ("ruby.rb", "ruby ruby.rb"),
     "Perl DBD::SQLite": ("dbi.pl", "perl dbi.pl"),
     "better-sqlite3": ("js/main.mjs", f"{NODE} better-sqlite3"),
-    "node:sqlite": ("js/main.mjs", f"{NODE} node:sqlite"),
+    # Node's official release must be in PATH. The installed Node links the shared SQLite.
+    "node:sqlite": ("js/main.mjs", "node --no-warnings js/main.mjs node:sqlite", f"{NODE} node:sqlite"),
     "@libsql/client": ("js/main.mjs", f"{NODE} @libsql/client"),
     "bun:sqlite": ("js/main.mjs", "js/node_modules/.bin/bun js/main.mjs bun:sqlite"),
     "mattn/go-sqlite3": ("go/mattn.go", "bin/mattn", "bin/mattn-shared"),
