@@ -1,4 +1,5 @@
-/* Explains why a compiled-in SQLite cannot change its journal or locking mode.
+/* Explains why a program without the VFS cannot change its journal or locking
+ * mode.
  *
  * Both changes need an exclusive lock on the database file, which is refused:
  * afterwards SQLite would write without the WAL, or without its shared index.
@@ -17,9 +18,8 @@ static void report_exclusive_mode(const struct syscall_db *d)
 {
     guest_report_refusal(
         d->db->path, d->db->program,
-        "PRAGMA locking_mode=EXCLUSIVE cannot be used with a compiled-in "
-        "SQLite. "
-        "Remove the pragma, or link the program to the shared SQLite");
+        "PRAGMA locking_mode=EXCLUSIVE cannot be used without Marmot's VFS. "
+        "Remove the pragma");
 }
 
 /* The file is unchanged, but SQLite's rollback will fail too and leave a hot
@@ -42,10 +42,9 @@ void syscall_db_report_mode(struct syscall_db *d)
 
         guest_report_refusal_of(
             d->db->path, &program,
-            "a compiled-in SQLite needs PRAGMA journal_mode=WAL and "
-            "locking_mode=NORMAL, and the program "
-            "asked for another mode. Remove that pragma, or link the program "
-            "to the shared SQLite");
+            "a program without Marmot's VFS needs PRAGMA journal_mode=WAL and "
+            "locking_mode=NORMAL, but it asked for another mode. Remove that "
+            "pragma");
     }
 }
 

@@ -33,13 +33,16 @@ void syscall_restart_note_caller(struct syscall_db *d, const void *caller)
 static const char *find_unknown_module(const struct syscall_restart *r)
 {
     Dl_info module, program;
+    const char *slash;
 
-    return dladdr(r->sqlite_code, &module) != 0 &&
-                   dladdr((const void *)getauxval(AT_PHDR), &program) != 0 &&
-                   module.dli_fbase != program.dli_fbase &&
-                   !driver_handles_failed_rollback(module.dli_fname)
-               ? basename(module.dli_fname)
-               : NULL;
+    if (dladdr(r->sqlite_code, &module) == 0 ||
+        dladdr((const void *)getauxval(AT_PHDR), &program) == 0 ||
+        module.dli_fbase == program.dli_fbase ||
+        driver_handles_failed_rollback(module.dli_fname)) {
+        return NULL;
+    }
+    slash = strrchr(module.dli_fname, '/');
+    return slash != NULL ? slash + 1 : module.dli_fname;
 }
 
 /* Returns true if the calling thread belongs to a driver of base/drivers.h. */
