@@ -79,9 +79,10 @@ class Application:
         directory.mkdir()
 
     def start(self):
+        """A hundred programs must not starve the nodes, so they get a lower priority."""
         with open(self.directory / "log", "a") as log:
             self.process = marmot.spawn_cheaply(
-                [*self.setup.command, self.path], env=self.setup.environment(), bufsize=0,
+                ["nice", *self.setup.command, self.path], env=self.setup.environment(), bufsize=0,
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, process_group=0,
             )
 
