@@ -1,8 +1,9 @@
 /* Usage: orders DATABASE PORT
  *
- * A server with a compiled-in SQLite, which has the thread name of sqlx. A GET
- * of /begin opens a transaction and writes, /commit ends it, and /add does
- * both. The answer is "ok" or SQLite's message. */
+ * A server with a compiled-in SQLite, which has the thread name of sqlx. Its
+ * own default VFS keeps it from getting Marmot's. A GET of /begin opens a
+ * transaction and writes, /commit ends it, and /add does both. The answer is
+ * "ok" or SQLite's message. */
 #include <netinet/in.h>
 #include <sqlite3.h>
 #include <stdio.h>
@@ -29,9 +30,12 @@ int main(int argc, char **argv)
 {
     struct sockaddr_in address = {.sin_family = AF_INET};
     int listener = socket(AF_INET, SOCK_STREAM, 0), yes = 1;
+    sqlite3_vfs own = *sqlite3_vfs_find(NULL);
     sqlite3 *db = NULL;
 
-    if (argc != 3 || sqlite3_open(argv[1], &db) != SQLITE_OK) {
+    own.zName = "own";
+    if (argc != 3 || sqlite3_vfs_register(&own, 1) != SQLITE_OK ||
+        sqlite3_open(argv[1], &db) != SQLITE_OK) {
         return 1;
     }
     prctl(PR_SET_NAME, "sqlx-sqlite-worker-0");
