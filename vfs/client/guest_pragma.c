@@ -7,6 +7,7 @@
 
 #include "base/err.h"
 #include "base/limits.h"
+#include "vfs/shared/db_header.h"
 
 #define WAIT_DEFAULT_MS 5000u
 
@@ -132,14 +133,28 @@ static int wait(struct guest_db *db, char **argument)
     return result(argument, ok ? "ok" : "timeout");
 }
 
-/* Without a schema, the pragma also applies to attached databases. SQLite may
- * run it if that cannot change this database. */
-static bool sets_wal_for_attached(const struct guest_db *db, const char *mode)
+/* Returns true if SQLite itself would report WAL mode. A connection that has
+ * read the file while it was empty learns of it only at its next read. */
+static bool is_in_wal_mode(const struct guest_db *db)
 {
-    return db->wal != NULL && db->client.user != NULL && mode != NULL &&
-           sqlite3_stricmp(mode, "wal") == 0 &&
-           sqlite3_libversion_number() >= DB_NAME_VERSION_MIN &&
-           sqlite3_db_name(*db->client.user, 2) != NULL;
+    uint8_t header[DB_HEADER_BYTES];
+
+    return db->wal != NULL ||
+           (!db->has_read &&
+            db->main->pMethods->xRead(db->main, header, sizeof header, 0) ==
+                SQLITE_OK &&
+            db_header_is_plain(header) && db_header_is_wal(header));
+}
+
+/* SQLite runs a pragma that changes nothing here. It then also applies to
+ * attached databases, and its column gets the usual name: SQLite names that of
+ * a VFS's answer after the value. */
+static int keep_mode(char **argument, const char *mode, bool has_it)
+{
+    return has_it && (argument[2] == NULL ||
+                      sqlite3_stricmp(argument[2], mode) == 0)
+               ? SQLITE_NOTFOUND
+               : result(argument, mode);
 }
 
 /* Reads the value of a boolean pragma. */
@@ -155,11 +170,10 @@ int guest_pragma(struct guest_db *db, char **argument)
     const char *name = argument[1];
 
     if (sqlite3_stricmp(name, "journal_mode") == 0) {
-        return sets_wal_for_attached(db, argument[2]) ? SQLITE_NOTFOUND
-                                                      : result(argument, "wal");
+        return keep_mode(argument, "wal", is_in_wal_mode(db));
     }
     if (sqlite3_stricmp(name, "locking_mode") == 0) {
-        return result(argument, "normal");
+        return keep_mode(argument, "normal", true);
     }
     if (sqlite3_stricmp(name, "wal_checkpoint") == 0) {
         db->checkpoint.due_us = 0; /* The next one is not the automatic one. */

@@ -226,6 +226,33 @@ static void reading_never_talks_to_the_node(void **state)
     fixture_free(f);
 }
 
+static void the_modes_have_their_usual_column_names(void **state)
+{
+    static const char *const pragmas[][3] = {
+        {"PRAGMA journal_mode", "journal_mode", "wal"},
+        {"PRAGMA journal_mode = WAL", "journal_mode", "wal"},
+        {"PRAGMA locking_mode", "locking_mode", "normal"},
+        {"PRAGMA locking_mode = NORMAL", "locking_mode", "normal"}};
+    struct fixture *f = fixture_new(SETUP);
+
+    (void)state;
+    for (size_t i = 0; i < 2 * sizeof pragmas / sizeof pragmas[0]; i++) {
+        const char *const *p = pragmas[i / 2];
+        sqlite3 *db = open_managed(f);
+        sqlite3_stmt *s;
+
+        if (i % 2 == 1) {
+            must(db, "SELECT * FROM t");
+        }
+        assert_int_equal(sqlite3_prepare_v2(db, p[0], -1, &s, NULL), SQLITE_OK);
+        assert_string_equal(sqlite3_column_name(s, 0), p[1]);
+        sqlite3_finalize(s);
+        assert_string_equal(text_of(db, p[0]), p[2]);
+        assert_int_equal(sqlite3_close(db), SQLITE_OK);
+    }
+    fixture_free(f);
+}
+
 static void journal_and_locking_mode_stay_as_they_must(void **state)
 {
     static const char *const modes[] = {"delete", "memory", "off", "truncate",
@@ -539,6 +566,7 @@ int main(void)
         cmocka_unit_test(a_path_longer_than_a_socket_address_works),
         cmocka_unit_test(the_hello_names_the_file_that_was_opened),
         cmocka_unit_test(reading_never_talks_to_the_node),
+        cmocka_unit_test(the_modes_have_their_usual_column_names),
         cmocka_unit_test(journal_and_locking_mode_stay_as_they_must),
         cmocka_unit_test(nobody_but_the_node_checkpoints_or_deletes_the_wal),
         cmocka_unit_test(pragmas_ask_the_node),
