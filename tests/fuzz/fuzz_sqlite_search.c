@@ -1,13 +1,16 @@
 /* The search reads only a module's readable segments, and finds only what lies
  * within them. Random bytes would never resemble SQLite, so the input is a list
  * of changes to a file that does: two bytes of offset, and the new byte. */
-#include <sanitizer/asan_interface.h>
-
 #include "tests/fuzz/fuzz.h"
 #include "tests/search/model.h"
 #include "vfs/search/elf_image.h"
 
 #define IMAGE_BYTES_MAX (1u << 20)
+
+/* The linter lacks the sanitizer's headers. */
+void poison(const void *at, size_t len) __asm__("__asan_poison_memory_region");
+void unpoison(const void *at,
+              size_t len) __asm__("__asan_unpoison_memory_region");
 
 static bool is_within(const struct module *m, uintptr_t address, size_t len,
                       unsigned flags)
@@ -31,10 +34,10 @@ static void search(const struct elf_image *image)
 
     memcpy(copy, image->memory, image->size);
     m.shift = (uintptr_t)copy;
-    ASAN_POISON_MEMORY_REGION(copy, image->size);
+    poison(copy, image->size);
     for (const Elf64_Phdr *s = m.segments; s < m.segments + m.count; s++) {
         if (s->p_type == PT_LOAD && (s->p_flags & PF_R) != 0) {
-            ASAN_UNPOISON_MEMORY_REGION(copy + s->p_vaddr, s->p_filesz);
+            unpoison(copy + s->p_vaddr, s->p_filesz);
         }
     }
     vfs = sqlite_search_vfs(&m);
@@ -42,7 +45,7 @@ static void search(const struct elf_image *image)
     CHECK(vfs == 0 || is_within(&m, vfs, 2 * sizeof(sqlite3_vfs), PF_W));
     CHECK(table == 0 ||
           is_within(&m, table, sizeof((struct model *)0)->tables[0], PF_R));
-    ASAN_UNPOISON_MEMORY_REGION(copy, image->size);
+    unpoison(copy, image->size);
     free(copy);
 }
 
