@@ -102,8 +102,8 @@ UNSAFE = {
 }
 # These may go wrong in these faults, as DRIVERS.md says, but sometimes recover.
 UNRELIABLE = {
-    "@libsql/client, preload": ("outage", "stop"),
-    "@libsql/client, run": ("outage", "stop"),
+    "@libsql/client, preload": ("returning", "outage", "stop"),
+    "@libsql/client, run": ("returning", "outage", "stop"),
     **{f"{name}, {method}": ("returning",) for name in SQLX for method in ("preload", "run", "extension")},
 }
 

@@ -19,8 +19,12 @@ const FETCHES = {
   first: (insert, tag) => insert.get(tag, null).id,
   all: (insert, tag) => insert.all(tag, null)[0].id,
   iterate(insert, tag) {
-    const [row] = insert.iterate(tag, null);
-    return row.id;
+    const rows = insert.iterate(tag, null);
+    try {
+      return rows.next().value.id;
+    } finally {
+      rows.return(); // After SQLITE_BUSY, node:sqlite would leave the statement running.
+    }
   },
   ignore: (insert, tag) => insert.run(tag, null).lastInsertRowid,
 };
