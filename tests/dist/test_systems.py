@@ -66,10 +66,11 @@ class Systems(Case):
     def test_musl(self):
         root = self.root("musl")
         self.assertIn("/lib/musl/libmarmot.so", self.loaded_by_sqlite(root))
-        # Without the VFS beside it, the library treats SQLite as compiled in.
+        # Without the VFS beside it, the library intercepts system calls.
         run("cp", root / "opt/marmot/lib/musl/libmarmot-preload.so", root)
         alone = "env LD_PRELOAD=/libmarmot-preload.so"
-        self.replicates(root, f"{PRELOAD_MUSL} sqlite3", f"{alone} sqlite3")
+        builtin = f"{PRELOAD_MUSL} builtin", "marmot run builtin"
+        self.replicates(root, f"{PRELOAD_MUSL} sqlite3", f"{alone} sqlite3", *builtin)
 
     def test_doctor_does_not_offer_the_glibc_library_to_a_musl_program(self):
         doctor = "marmot doctor -run sqlite3 /tmp/a.db 'CREATE TABLE t(a)'"
@@ -150,6 +151,8 @@ class Systems(Case):
             [
                 f"{PRELOAD} sqlite3",
                 f"{PRELOAD_MUSL} sqlite3-musl",
+                f"{PRELOAD} builtin",
+                f"{PRELOAD_MUSL} builtin-musl",
                 "marmot-run sqlite3",
                 "marmot run env -u LD_PRELOAD sqlite3",
             ]
