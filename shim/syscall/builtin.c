@@ -52,7 +52,7 @@ static guest_open_fn armed_open;
 /* ---- step 2 -------------------------------------------------------------- */
 
 /* An earlier VFS of the program may have saved the xOpen of "unix", and would
- * bypass Marmot's VFS. */
+ * bypass Marmot's VFS. Those of SQLite itself and of its shell do not. */
 static bool has_other_vfs(const sqlite3_api_routines *api,
                           const sqlite3_vfs *unix_vfs)
 {
@@ -62,7 +62,8 @@ static bool has_other_vfs(const sqlite3_api_routines *api,
     for (; !has_other && v != NULL; v = v->pNext) {
         has_other = v != unix_vfs && v->xOpen != unix_vfs[1].xOpen &&
                     strcmp(v->zName, "memdb") != 0 &&
-                    strcmp(v->zName, "kvvfs") != 0;
+                    strcmp(v->zName, "kvvfs") != 0 &&
+                    strcmp(v->zName, "apndvfs") != 0;
     }
     return has_other;
 }
