@@ -406,6 +406,9 @@ static void a_file_that_arrives_during_a_fetch_is_saved(void **state)
     (void)state;
     assert_string_equal(
         sweep("start-without-file", "replace", LONG_PAUSE_US, MUTANT_NONE), "");
+    assert_string_equal(
+        sweep("start-without-file", "overwrite", LONG_PAUSE_US, MUTANT_NONE),
+        "");
 }
 
 static void a_file_that_arrives_during_a_restore_is_saved(void **state)

@@ -11,13 +11,14 @@
 #include "base/log.h"
 #include "base/saved_file.h"
 
-static void delete_if_expected(const char *saved, struct file_identity expected)
+static void delete_if_expected(const char *saved, struct file_identity expected,
+                               bool is_empty)
 {
     struct stat st;
 
     FAILPOINT("file.displaced");
     if (stat(saved, &st) == 0 && st.st_dev == expected.device &&
-        st.st_ino == expected.inode) {
+        st.st_ino == expected.inode && (!is_empty || st.st_size == 0)) {
         (void)unlink(saved);
         return;
     }
@@ -28,14 +29,15 @@ static void delete_if_expected(const char *saved, struct file_identity expected)
              saved);
 }
 
-int displace_remove(const char *path, struct file_identity expected)
+static int vacate(const char *path, struct file_identity expected,
+                  bool is_empty)
 {
     char saved[PATH_MAX];
     int err =
         saved_file_make(path, path, SAVED_REPLACED, SAVED_BY_RENAME, saved);
 
     if (err == 0) {
-        delete_if_expected(saved, expected);
+        delete_if_expected(saved, expected, is_empty);
     }
     return err == -ENOENT ? 0 : err;
 }
@@ -53,15 +55,15 @@ static int exchange(const char *from, const char *path, char saved[PATH_MAX])
     return err;
 }
 
-int displace_with(const char *from, const char *path,
-                  struct file_identity expected)
+static int replace(const char *from, const char *path,
+                   struct file_identity expected, bool is_empty)
 {
     char saved[PATH_MAX];
     int err = exchange(from, path, saved);
 
     switch (-err) {
     case 0:
-        delete_if_expected(saved, expected);
+        delete_if_expected(saved, expected, is_empty);
         return 0;
     case ENOENT: /* The path is vacant. link(2) fails if a file arrives. */
         return link(from, path) == 0 ? 0 : -errno;
@@ -73,4 +75,22 @@ int displace_with(const char *from, const char *path,
     default:
         return err;
     }
+}
+
+int displace_remove(const char *path, struct file_identity expected)
+{
+    return vacate(path, expected, false);
+}
+
+int displace_with(const char *from, const char *path,
+                  struct file_identity expected)
+{
+    return replace(from, path, expected, false);
+}
+
+int displace_empty(const char *from, const char *path,
+                   struct file_identity expected)
+{
+    return from == NULL ? vacate(path, expected, true)
+                        : replace(from, path, expected, true);
 }

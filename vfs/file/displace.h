@@ -23,4 +23,9 @@ int displace_remove(const char *path, struct file_identity expected);
 int displace_with(const char *from, const char *path,
                   struct file_identity expected);
 
+/* As above, or as displace_remove() if `from` is NULL, for a file that was
+ * empty. It is kept if a program has copied something into it since. */
+int displace_empty(const char *from, const char *path,
+                   struct file_identity expected);
+
 #endif

@@ -167,7 +167,7 @@ static int place_new(struct image_writer *w)
     }
     FAILPOINT("image.link");
     if (w->placeholder.is_seized) {
-        err = displace_with(w->temp, w->path, w->placeholder.identity);
+        err = displace_empty(w->temp, w->path, w->placeholder.identity);
         if (err != 0) {
             return err;
         }

@@ -160,7 +160,7 @@ void placeholder_release(struct image_writer *w)
         return;
     }
     if (!w->placed && placeholder_seize(w) &&
-        displace_remove(w->path, p->identity) == 0) {
+        displace_empty(NULL, w->path, p->identity) == 0) {
         remove_wal(w);
     }
     was_opened = p->is_seized && fcntl(p->fd, F_GETLEASE) != F_WRLCK;
