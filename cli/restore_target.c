@@ -21,6 +21,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/err.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
@@ -32,7 +33,7 @@
 #include "vfs/shared/slot_word.h"
 
 #define BUSY_STEP_US 10000u
-#define BUSY_STEPS 3000
+#define BUSY_MS 30000u
 #define REMOVE_BUSY_MS 5000
 
 bool restore_fail(struct restore *r, const char *format, ...)
@@ -311,9 +312,14 @@ static bool load_library(struct restore *r)
 
 static int on_busy(void *arg, int count)
 {
+    static uint64_t until_ms;
+
     (void)arg;
+    if (count == 0) {
+        until_ms = clock_ms() + BUSY_MS;
+    }
     usleep(BUSY_STEP_US);
-    return count < BUSY_STEPS && !interrupt_is_pending();
+    return clock_ms() < until_ms && !interrupt_is_pending();
 }
 
 /* The path may belong to another node on this host than the pane does. */
