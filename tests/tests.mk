@@ -2,7 +2,8 @@
 
 # ---- tests ---------------------------------------------------------------
 UNIT := $(patsubst tests/unit/%.c,$(BUILD)/tests/%,$(wildcard tests/unit/*/test_*.c))
-CLUSTER := $(patsubst tests/%.c,$(BUILD)/tests/%,$(wildcard tests/cluster/test_*.c))
+CLUSTER_SOURCES := $(wildcard tests/cluster/test_*.c tests/sim/cluster/test_*.c)
+CLUSTER := $(patsubst %.c,$(BUILD)/tests/cluster/%,$(sort $(notdir $(CLUSTER_SOURCES))))
 FUZZ := $(patsubst tests/fuzz/%.c,$(BUILD)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
 GOLD := $(shell command -v ld.gold)
 # These flags compile fast. With -Og, GCC 14 cannot inline what xxHash forces inline.
@@ -37,7 +38,7 @@ $(BUILD)/system.h.gch: tests/system.h | $(MISSING)
 	$(CC) $(CFLAGS) -x c-header -o $@ $(@:.gch=)
 
 WITH_HEADERS := $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/unit/*/*.c \
-                tests/cluster/*.c tests/sim/*.c) \
+                tests/sim/*.c) $(CLUSTER_SOURCES) \
                 $(if $(SANITIZE)$(filter -O0,$(OPT)),$(call sources,$(MODULES))))
 $(WITH_HEADERS): $(BUILD)/system.h.gch
 $(WITH_HEADERS): PRECOMPILED = -include $(BUILD)/system.h
@@ -64,16 +65,19 @@ CLUSTER_WORLD := $(patsubst %.c,$(TESTS)/obj/%.o,$(filter-out \
 CLUSTER_WRAP = $(patsubst __wrap_%,-Wl$(COMMA)--wrap=%,$(filter __wrap_%, \
     $(shell nm --defined-only --extern-only $(filter %.o,$^))))
 COMMA := ,
+# The object with the main() of the simulation $(1), such as test_locks.
+main_object = $(patsubst %.c,$(TESTS)/obj/%.o,$(filter %/$(1).c,$(CLUSTER_SOURCES) tests/sim/sim.c))
 
 SCALE := $(BUILD)/tests/cluster/test_many_databases
 
-$(filter-out $(SCALE) %/test_directory %/test_archiver,$(CLUSTER)) $(BUILD)/tests/sim/sim: $(BUILD)/tests/%: $(TESTS)/obj/tests/%.o $(CLUSTER_WORLD) $(call archives,node)
+$(filter-out $(SCALE) %/test_directory %/test_archiver,$(CLUSTER)) $(BUILD)/tests/sim/sim: \
+    $$(call main_object,$$(@F)) $(CLUSTER_WORLD) $(call archives,node)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS) $(CLUSTER_WRAP) -o $@ $^ $(LIBS) -lcmocka
 
-# tests/scale/ runs nodes with many databases on the lower half of the simulator,
+# tests/sim/scale/ runs nodes with many databases on the lower half of the simulator,
 # which is compiled again with enough shards and descriptors for them.
-SCALE_SOURCES := $(wildcard tests/scale/*.c) tests/cluster/test_many_databases.c \
+SCALE_SOURCES := $(wildcard tests/sim/scale/*.c) tests/sim/cluster/test_many_databases.c \
     $(patsubst %,tests/sim/%.c,changes clock disk exemptions fs loop members net \
     notifications pins platter process sqlite_vfs syscalls syscalls_names tell worker)
 
@@ -119,7 +123,7 @@ $(BUILD)/coverage/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 $(BUILD)/coverage/sim: $(BUILD)/obj/tests/sim/sim.o
 COVERING := $(addprefix $(BUILD)/coverage/test_,clones dropped enrollment failing_file \
     files long_readers only_keeper single_copy snapshots)
-$(COVERING): $(BUILD)/coverage/%: $(BUILD)/obj/tests/cluster/%.o
+$(COVERING): $$(call main_object,$$(@F))
 $(BUILD)/coverage/sim $(COVERING): $(COVERED) \
     $(filter-out $(call obj,$(COVERED_SWITCHES)),$(CLUSTER_WORLD)) $(call archives,node)
 	$(CC) $(LDFLAGS) --coverage $(CLUSTER_WRAP) -o $@ $(filter %.o,$^) \
@@ -140,7 +144,7 @@ check:
 # The end-to-end tests need these besides the products.
 .PHONY: test-inputs
 test-inputs:
-	scripts/python-modules
+	scripts/get/python-modules
 	scripts/build-sqlite
 	scripts/build-release
 
@@ -161,7 +165,7 @@ PAUSE_MS ?= 150
 pauses: all failpoint-build $(BUILD)/libpauses.so
 	MARMOT_PAUSE_MS=$(PAUSE_MS) scripts/run-tests e2e $(TEST)
 
-$(BUILD)/libpauses.so: $(call obj,tests/e2e/pauses.c)
+$(BUILD)/libpauses.so: $(call obj,tests/e2e/project/pauses.c)
 	$(CC) $(LDFLAGS) -shared -o $@ $^ -ldl
 
 # The recipes of the manual with real applications on three booted hosts. RECIPES
@@ -284,7 +288,7 @@ fuzz: $(FUZZ)
 	scripts/run-fuzz $(FUZZ_SECONDS) $(FUZZ)
 
 # A suite can define its targets in its own directory.
-include $(wildcard tests/*/*.mk)
+include $(wildcard tests/*/*.mk tests/sim/*/*.mk)
 
 # ---- bench -----------------------------------------------------------------
 BENCH_PARTS := tests/bench/dqlite_node.c tests/bench/probe.c

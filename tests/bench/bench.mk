@@ -7,7 +7,7 @@ $(BUILD)/bench/relay: $(call obj,$(addprefix tests/bench/,applications/relay.c d
 $(BUILD)/bench/go/client: tests/bench/applications/client.go tests/drivers/programs/go/go.mod
 	@mkdir -p $(@D)
 	cp $^ $(@D)
-	CGO_ENABLED=0 "$$(scripts/get-go)" build -C $(@D) -mod=mod -buildvcs=false -o client
+	CGO_ENABLED=0 "$$(scripts/get/go)" build -C $(@D) -mod=mod -buildvcs=false -o client
 
 $(BUILD)/bench/wheels:
 	/usr/bin/python3 -m pip install --quiet --root-user-action ignore --target $@ apsw==3.55.0.0

@@ -16,7 +16,7 @@
 #include "node/core/group_state.h"
 #include "replication/database.h"
 #include "replication/fsm/registry.h"
-#include "tests/cluster/pass.h"
+#include "tests/sim/cluster/pass.h"
 #include "tests/sim/check.h"
 
 #define KEEP 16u

@@ -12,12 +12,12 @@ differential-extension: all
 
 # Compares apsw's own tests on plain files and through the extension. TEST selects some.
 differential-apsw: all
-	scripts/python-modules
+	scripts/get/python-modules
 	MARMOT_BUILD=$(BUILD) /usr/bin/python3 tests/suites/apsw_suite.py $(TEST)
 
 # Compares the readers of a copy with those of a plain file, in every scenario.
 differential-readers: all
-	scripts/python-modules
+	scripts/get/python-modules
 	MARMOT_BUILD=$(BUILD) /usr/bin/python3 tests/differential/readers.py --all
 
 # Datasette reads a replica through MINUTES (60) of commits, restarts and kills.

@@ -19,7 +19,7 @@ dist-test: dist
 dist-e2e: dist-unpacked
 	scripts/install-deps
 	$(MAKE) failpoint-build
-	scripts/python-modules
+	scripts/get/python-modules
 	scripts/build-sqlite
 	scripts/build-release
 	ln $(UNPACKED)/bin/* $(UNPACKED)/lib

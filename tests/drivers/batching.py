@@ -37,7 +37,7 @@ def go_program():
     (code,) = manual.blocks("go")["DRIVERS.md#batch-concurrent-requests"]
     header = 'package main\nimport ("cmp"; "database/sql"; "fmt")\n'
     pathlib.Path("go/batch/manual.go").write_text(header + code)
-    go = subprocess.check_output([marmot.ROOT / "scripts/get-go"], text=True).strip()
+    go = subprocess.check_output([marmot.ROOT / "scripts/get/go"], text=True).strip()
     build = [go, "build", "-C", "go", "-mod=mod", "-buildvcs=false", "-o", "../bin/batch"]
     subprocess.run([*build, "./batch"], env={**os.environ, "CGO_ENABLED": "0"}, check=True)
     return ["bin/batch"]

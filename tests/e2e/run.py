@@ -1,7 +1,9 @@
 """Run the end-to-end suites: run.py [--short|--expensive|--long] [PATTERN...]
 
-The suites are the files test_*.py. --short omits their tests that are marked
-@marmot.expensive, and --expensive runs only those. --long adds the files long_*.py.
+The suites are the files test_*.py, here and in the subdirectories. --short omits
+their tests that are marked @marmot.expensive, and --expensive runs only those.
+--long adds the files long_*.py. A test's name omits its directory, so no two files
+may have the same name.
 
 A pattern selects tests whose name (test_file.Class.test) contains it, and must
 select at least one. Prints what each test took, the logs of the nodes behind a
@@ -44,7 +46,9 @@ def select_tests(directory, option):
     """Returns the tests for "--short", "--expensive", "--long" or None."""
 
     def discover(files):
-        return list(tests_in(unittest.TestLoader().discover(str(directory), files)))
+        paths = sorted(pathlib.Path(directory).rglob(files), key=lambda path: path.name)
+        return [test for path in paths for test in
+                tests_in(unittest.TestLoader().discover(str(path.parent), path.name))]
 
     tests = discover("test_*.py")
     if option == "--short":

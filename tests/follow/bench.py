@@ -90,7 +90,7 @@ def lags_ms(session, copy, count):
 
 def find_litestream():
     return os.environ.get("LITESTREAM") or subprocess.check_output(
-        [marmot.ROOT / "scripts/get-archive-tool", "litestream"], text=True).strip()
+        [marmot.ROOT / "scripts/get/archive-tool", "litestream"], text=True).strip()
 
 
 def measure_litestream(stack, litestream, directory):

@@ -11,7 +11,7 @@ CONFIG = "/etc/marmot/marmot.conf"
 
 
 def prepare():
-    hosts.do(hosts.ROOT / "scripts/get-archive-tool", "minio")
+    hosts.do(hosts.ROOT / "scripts/get/archive-tool", "minio")
 
 
 def start(host):

@@ -28,7 +28,7 @@ def from_conda(name, package):
     """The programs are in PROGRAMS/NAME/bin."""
     WORK.mkdir(parents=True, exist_ok=True)
     if not (WORK / name / "bin").exists():
-        need(ROOT / "scripts/conda-install", WORK / name, package)
+        need(ROOT / "scripts/get/conda-install", WORK / name, package)
 
 
 def from_npm(name, package, native):

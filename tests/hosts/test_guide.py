@@ -38,7 +38,7 @@ class Guide(ShopRoute):
         self.assertPrints(these, f"sqlite3 {SHOP} 'SELECT * FROM orders'", expected)
 
     def undo_the_migration(self, three, with_file):
-        """tests/e2e/test_manual.py runs the step that copies later rows."""
+        """tests/e2e/project/test_manual.py runs the step that copies later rows."""
         stop, restore, _, start = manual.steps("BACKUPS.md#undo-a-bad-migration")
         stop.on(with_file)
         restore.on(with_file)

@@ -202,7 +202,7 @@ class SiteCase(ArchiveCase):
 
 @functools.cache
 def tool(name):
-    script = marmot.ROOT / "scripts/get-archive-tool"
+    script = marmot.ROOT / "scripts/get/archive-tool"
     return pathlib.Path(subprocess.check_output([script, name], text=True).strip())
 
 

@@ -21,7 +21,7 @@ def need(*command, cwd=WORK, **variables):
     """Run a step of an installation, which must succeed; what it prints."""
     if command[0] == "go":
         command = (
-            need(marmot.ROOT / "scripts/get-go", cwd=cwd).splitlines()[-1],
+            need(marmot.ROOT / "scripts/get/go", cwd=cwd).splitlines()[-1],
             *command[1:],
         )
     if shutil.which(str(command[0])) is None:

@@ -30,7 +30,7 @@ BUILD = pathlib.Path(os.environ.get("MARMOT_BUILD", ROOT / "build")).resolve()
 MARMOT = pathlib.Path(os.environ.get("MARMOT_NODE", BUILD / "marmot")).resolve()
 PRELOAD = BUILD / "libmarmot-preload.so"
 EXTENSION = BUILD / "libmarmot"  # SQLite adds the suffix
-# scripts/build-release and scripts/python-modules provide these directories.
+# scripts/build-release and scripts/get/python-modules provide these directories.
 RELEASE = pathlib.Path(os.environ.get("MARMOT_BEFORE", ROOT / "build/release-1.2.0")).resolve()
 MODULES = ROOT / "build" / "python"
 CHILD = ROOT / "tests" / "lib" / "child.py"

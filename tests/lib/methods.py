@@ -15,7 +15,7 @@ def session_with(case, method, path, env=(), **options):
         env.update(MARMOT_FIND_SQLITE="off")
     if method in ("compiled-in", "system-calls"):
         if not marmot.MODULES.exists():
-            case.skipTest("run scripts/python-modules")
+            case.skipTest("run scripts/get/python-modules")
         env.update(CHILD_APSW=1, PYTHONPATH=marmot.MODULES, PYTHONDONTWRITEBYTECODE=1)
     if method == "supervised":
         options.update(via=SUPERVISED, preload=False)

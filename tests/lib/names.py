@@ -4,7 +4,7 @@ Each name is a line "KIND NAME". After a release, record its names with:
 
     python3 tests/lib/names.py | sort -u -o FILE - FILE
 
-where FILE is tests/e2e/released_names.txt.
+where FILE is tests/e2e/upgrade/released_names.txt.
 """
 
 import json

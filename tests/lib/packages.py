@@ -28,7 +28,7 @@ def need(*command, **options):
 
 
 def node_tools():
-    return pathlib.Path(need(marmot.ROOT / "scripts/node-tools").strip())
+    return pathlib.Path(need(marmot.ROOT / "scripts/get/node-tools").strip())
 
 
 def pack(directory):

@@ -14,7 +14,7 @@ RULES = marmot.ROOT / "container/chart/prometheus-alerts.yaml"
 
 def program(name):
     """Returns the path of prometheus or promtool, and fetches them if necessary."""
-    subprocess.run([marmot.ROOT / "scripts" / "fetch-prometheus"], check=True)
+    subprocess.run([marmot.ROOT / "scripts/get/prometheus"], check=True)
     return marmot.ROOT / "build" / "prometheus" / name
 
 

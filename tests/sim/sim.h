@@ -27,7 +27,7 @@
 #include "vfs/shared/slot_word.h"
 
 #define SIM_NODES_MAX 8
-#ifndef SIM_SHARDS /* tests/scale/ has more. */
+#ifndef SIM_SHARDS /* tests/sim/scale/ has more. */
 #define SIM_SHARDS 2
 #endif
 /* Each node has two sessions for each database, and some runs add more. */

@@ -22,7 +22,7 @@
 
 /* A call that is not simulated fails with EBADF for such a number. */
 #define FIRST_FD 2000000
-#ifndef DESCRIPTORS_MAX /* tests/scale/ has more. */
+#ifndef DESCRIPTORS_MAX /* tests/sim/scale/ has more. */
 #define DESCRIPTORS_MAX 512
 #endif
 #define FD_PATH "/proc/self/fd/"

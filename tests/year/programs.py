@@ -22,9 +22,9 @@ STOP_SECONDS_MAX = 60
 def install(with_go):
     """Installs apsw, and builds the Go program. Raises CalledProcessError."""
     scripts = marmot.ROOT / "scripts"
-    subprocess.run([scripts / "python-modules"], stdout=subprocess.DEVNULL, check=True)
+    subprocess.run([scripts / "get/python-modules"], stdout=subprocess.DEVNULL, check=True)
     if with_go:
-        go = subprocess.check_output([scripts / "get-go"], text=True).strip()
+        go = subprocess.check_output([scripts / "get/go"], text=True).strip()
         # The build adds to go.mod, so it uses a copy.
         source = shutil.copytree(HERE / "go", GO_PROGRAM.parent, dirs_exist_ok=True)
         command = ["env", "CGO_ENABLED=0", go, "build", "-mod=mod", "-buildvcs=false"]

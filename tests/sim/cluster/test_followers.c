@@ -1,0 +1,129 @@
+/* Runs with followers and relays (tests/sim/followers.h). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <string.h>
+
+#include "tests/sim/cluster/calm.h"
+#include "tests/sim/followers.h"
+
+#define SEEDS 6
+#define MUTANT_SEEDS 100
+
+static struct sim_report run(uint64_t seed, enum sim_mutant mutant)
+{
+    struct sim_plan plan = sim_plan_of(seed);
+
+    plan.followers = true;
+    plan.mutant = mutant;
+    return sim_run(&plan);
+}
+
+static void followers_keep_their_promises_through_faults(void **state)
+{
+    struct sim_report all = {0};
+
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct sim_report r = run(seed, MUTANT_NONE);
+
+        assert_string_equal(r.why, "");
+        all.followed += r.followed;
+        all.sweeps += r.sweeps;
+        all.revocations += r.revocations;
+    }
+    assert_true(all.followed > 0 && all.sweeps > 0 && all.revocations > 0);
+}
+
+/* A program waits for the write lock while a repair replaces its file. */
+static void a_waiting_writer_does_not_use_a_replaced_file(void **state)
+{
+    (void)state;
+    assert_string_equal(run(804809006, MUTANT_NONE).why, "");
+}
+
+static void a_source_that_answers_unconfirmed_is_detected(void **state)
+{
+    uint64_t seed = 1;
+
+    (void)state;
+    while (strstr(run(seed, MUTANT_SERVE_UNCONFIRMED).why, "has gone back") ==
+           NULL) {
+        assert_true(++seed <= MUTANT_SEEDS);
+    }
+}
+
+static void cut_off_c(struct sim *s, bool is_cut)
+{
+    for (unsigned other = A; other < C; other++) {
+        net_block(s, C, other, is_cut);
+        net_block(s, other, C, is_cut);
+    }
+}
+
+/* The database has a first content, a second, and the first again. Node C
+ * misses the last change. A follower that has all three then restarts at C. */
+static struct sim *restart_at_a_lagging_source(enum sim_mutant mutant)
+{
+    struct sim *s = create(3, 0);
+    struct file_state first;
+
+    s->plan.followers = true;
+    followers_world_new(s);
+    followers_restart_at(&s->nodes[B]);
+    file_bring_new(file_of(s, A));
+    write_on(start(s), A, 1);
+    assert_converges(s);
+    first = *file_now(file_of(s, A));
+    write_on(s, A, 1);
+    assert_converges(s);
+    cut_off_c(s, true);
+    s->undo = &first;
+    write_on(s, A, 1);
+    pass(s, 10 * SECOND);
+    s->undo = NULL;
+    assert_int_equal(file_now(file_of(s, B))->sum, first.sum);
+    assert_int_not_equal(file_now(file_of(s, C))->sum, first.sum);
+    s->plan.mutant = mutant;
+    followers_restart_at(&s->nodes[C]);
+    sim_pass(s, 10 * SECOND);
+    return s;
+}
+
+static void after_a_b_a_a_lagging_source_does_not_send_b(void **state)
+{
+    struct sim *s = restart_at_a_lagging_source(MUTANT_NONE);
+
+    (void)state;
+    cut_off_c(s, false);
+    followers_settle(s);
+    finish(s, C);
+}
+
+static void without_confirmations_it_does(void **state)
+{
+    struct sim *s = restart_at_a_lagging_source(MUTANT_SERVE_UNCONFIRMED);
+
+    (void)state;
+    assert_non_null(strstr(s->report.why, "has gone back"));
+    sim_free(s);
+}
+
+#define TEST(name) cmocka_unit_test(name)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(followers_keep_their_promises_through_faults),
+        TEST(a_waiting_writer_does_not_use_a_replaced_file),
+        TEST(a_source_that_answers_unconfirmed_is_detected),
+        TEST(after_a_b_a_a_lagging_source_does_not_send_b),
+        TEST(without_confirmations_it_does),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

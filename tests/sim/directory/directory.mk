@@ -1,0 +1,11 @@
+# Random runs of -db-dir, on the hosts of tests/sim/scale/ with two shards.
+DIRECTORY_SOURCES := $(wildcard tests/sim/directory/*.c) tests/sim/cluster/test_directory.c \
+    $(filter-out tests/sim/cluster/%,$(SCALE_SOURCES))
+
+$(BUILD)/tests/cluster/test_directory: $(DIRECTORY_SOURCES:%.c=$(TESTS)/obj/%.o) $(call archives,node)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS) $(CLUSTER_WRAP) -o $@ $^ $(LIBS) -lcmocka
+
+.PHONY: sim-directory
+sim-directory: $(BUILD)/tests/cluster/test_directory
+	MARMOT_SEEDS=1-$(SEEDS) $<
