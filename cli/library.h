@@ -7,7 +7,6 @@
 #include <stddef.h>
 
 #include "hosting/contract/library_name.h"
-#include "hosting/contract/singleton_options.h"
 
 struct sqlite3;
 
@@ -22,21 +21,9 @@ bool library_preload_entry(char *entry, size_t size);
  * supervisor alone serves the program. Returns 0, or -1 without memory. */
 int library_preload(void);
 
-/* The entry points of shim/run/run.h and hosting/role/entry_points.h. */
-struct library_runner {
-    int (*run)(char *const argv[]);
-    int (*singleton)(const struct singleton_options *options,
-                     char *const argv[]);
-};
-
-/* library_load.c implements the next two functions with dlopen(). A static
- * program links dist/builtin_library.c instead. */
-
-/* Returns 0, or the exit status after printing an error. */
-int library_load_runner(struct library_runner *out);
-
 /* Registers the VFS "marmot". The caller closes *loader in any case. Returns
- * false with the cause in `why`. */
+ * false with the cause in `why`. library_load.c does this with dlopen(), and a
+ * static program links dist/builtin_library.c instead. */
 bool library_load_vfs(struct sqlite3 **loader, char *why, size_t size);
 
 #endif

@@ -1,32 +1,10 @@
-/* Loads the client libraries into a dynamically linked command. */
-#include <dlfcn.h>
+/* Loads the extension into a dynamically linked command. */
 #include <limits.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/internal.h"
 #include "cli/library.h"
-
-int library_load_runner(struct library_runner *out)
-{
-    char library[PATH_MAX + 64];
-    void *handle;
-
-    if (library_find(LIBRARY_PRELOAD, library, sizeof library) != 0) {
-        return cli_fail(LIBRARY_PRELOAD
-                        " is neither beside this program nor in ../lib");
-    }
-    handle = dlopen(library, RTLD_NOW | RTLD_LOCAL);
-    if (handle != NULL) {
-        *(void **)&out->run = dlsym(handle, "marmot_preload_run");
-        *(void **)&out->singleton = dlsym(handle, "marmot_preload_supervise");
-    }
-    if (handle == NULL || out->run == NULL || out->singleton == NULL) {
-        return cli_fail("%s cannot be loaded: %s", library, dlerror());
-    }
-    return 0;
-}
 
 bool library_load_vfs(sqlite3 **loader, char *why, size_t size)
 {

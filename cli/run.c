@@ -1,8 +1,9 @@
-/* marmot run: the library that is preloaded does the work (shim/run/run.h). */
+/* marmot run: checks the flags, and starts the supervisor (shim/run/run.h). */
 #include <limits.h>
 
 #include "cli/internal.h"
 #include "cli/library.h"
+#include "hosting/contract/supervisor.h"
 #include "hosting/mirror/options.h"
 
 static bool check_files(const struct call *c)
@@ -20,10 +21,8 @@ int run_command(const struct call *c)
     const char *forward = call_value(c, "forward");
     const char *check = call_value(c, "check");
     const char *grace = call_value(c, "grace");
-    struct library_runner runner;
     char database[PATH_MAX];
-    struct singleton_options options = {.size = sizeof options,
-                                        .database = database,
+    struct singleton_options options = {.database = database,
                                         .stop_timeout_s = c->timeout_s};
     const char *mirror_argv[MIRROR_ARGV_MAX];
     int status;
@@ -47,17 +46,13 @@ int run_command(const struct call *c)
     if (!check_files(c)) {
         return 2;
     }
-    status = library_load_runner(&runner);
-    if (status != 0) {
-        return status;
-    }
     if (library_preload() != 0) {
         return cli_fail("cannot set LD_PRELOAD: out of memory");
     }
     if (!call_has(c, "singleton")) {
-        return runner.run(c->argv);
+        return supervisor_main(NULL, c->argv);
     }
     status = singleton_path(c, database, sizeof database);
     options.mirror_argv = mirror_flags_argv(c->files, database, mirror_argv);
-    return status != 0 ? status : runner.singleton(&options, c->argv);
+    return status != 0 ? status : supervisor_main(&options, c->argv);
 }

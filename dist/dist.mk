@@ -80,24 +80,15 @@ portable-static: portable-glibc
 # ---- the static programs, which portable-static builds ---------------------
 STATIC   := -static-pie -fuse-ld=lld-22 -s -Wl,--gc-sections
 ANY_HOST := -Wl,--wrap=X509_get_default_cert_file,--wrap=X509_get_default_cert_dir
-# A static program cannot interpose libc's functions or look them up.
-BUILTIN  := $(filter-out shim/preload/% shim/lookup.c %/libc.c \
-            shim/syscall/transfers.c shim/syscall/stat_calls.c shim/syscall/builtin.c \
-            base/real_clock.c,$(SHIM) $(GUEST))
 
-# A quick check, with the ordinary objects, that BUILTIN needs no other file.
-check-builtin: $(call ext,$(BUILTIN) base/real_clock.c) $(BUILD)/version.o
-	@$(CC) -shared -Wl,--no-undefined -o $(BUILD)/builtin.so $^ -ldl -lpthread
-
-# As in the shared libraries, only the entry points are visible to the node.
-$(PORTABLE)/client.o: $(BUILTIN:%.c=$(PORTABLE)/glibc/ext/%.o) \
-                      $(PORTABLE)/glibc/version.o dist/dist.mk
-	ld.lld-22 -r -o $@ $(filter %.o,$^)
-	llvm-objcopy-22 -G sqlite3_marmot_init -G marmot_preload_run -G marmot_preload_supervise \
-	    -G guest_settings_load $@
+# A static program cannot look up libc's clock.
+$(PORTABLE)/builtin.o: $(patsubst %.c,$(PORTABLE)/glibc/ext/%.o,$(filter-out \
+    base/real_clock.c,$(BUILTIN))) $(PORTABLE)/glibc/version.o
+	ld.lld-22 -r -o $@.whole $^
+	llvm-objcopy-22 $(ENTRY_POINTS) $@.whole $@
 
 $(PORTABLE)/bin/marmot: $(filter-out %/cli/library_load.o,$(NODE_OBJECTS)) \
-    $(call obj,dist/builtin_library.c dist/any_host.c) $(PORTABLE)/client.o
+    $(call obj,dist/builtin_library.c dist/any_host.c) $(PORTABLE)/builtin.o
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS) $(STATIC) $(ANY_HOST) -o $@ $^ $(LIBS)
 
@@ -107,8 +98,8 @@ $(PORTABLE)/bin/marmot-nats: $(NATS_OBJECTS) $(call obj,dist/any_host.c)
 	    $(shell $(PKG_CONFIG) --libs openssl)
 
 $(PORTABLE)/bin/marmot-run: $(call obj,dist/launcher.c cli/library.c dist/builtin_library.c) \
-    $(PORTABLE)/client.o $(patsubst %,$(BUILD)/%.a,hosting $(USES_hosting))
+    $(PORTABLE)/builtin.o $(patsubst %,$(BUILD)/%.a,hosting $(USES_hosting))
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS) $(STATIC) -o $@ $^ $(shell $(PKG_CONFIG) --libs sqlite3 libcrypto)
 
-.PHONY: check-musl check-builtin dist dist-tools tarball image image-root portable-static portable-glibc portable-musl
+.PHONY: check-musl dist dist-tools tarball image image-root portable-static portable-glibc portable-musl

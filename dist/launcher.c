@@ -8,11 +8,10 @@
 #include "base/flags.h"
 #include "base/typos.h"
 #include "cli/library.h"
+#include "hosting/contract/supervisor.h"
 #include "hosting/contract/unit_lock.h"
 #include "hosting/mirror/options.h"
 #include "hosting/mirror/process.h"
-#include "hosting/role/entry_points.h"
-#include "shim/run/run.h"
 #include "vfs/client/guest_singleton.h"
 
 #define STOP_TIMEOUT_S 30
@@ -67,9 +66,7 @@ static int start(struct singleton_options options,
     }
     options.mirror_argv =
         mirror_flags_argv(files, options.database, mirror_argv);
-    return options.database == NULL
-               ? marmot_preload_run(program)
-               : marmot_preload_supervise(&options, program);
+    return supervisor_main(options.database != NULL ? &options : NULL, program);
 }
 
 /* Returns NULL, or what is wrong. */
@@ -114,7 +111,7 @@ static int launch(int argc, char **argv)
     struct mirror_flags files = {0};
     struct flags flags = {
         .known = known, .repeatable = repeatable, .in_order = true};
-    struct singleton_options options = {.size = sizeof options};
+    struct singleton_options options = {0};
     const char *database = NULL, *forward = NULL, *check = NULL, *grace = NULL,
                *wrong;
     uint64_t stop_timeout_s = STOP_TIMEOUT_S;

@@ -16,18 +16,20 @@ QUICK := -Og -DXXH_NO_INLINE_HINTS=1
 UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/syscall_db% hosting/role/candidate.c \
             hosting/forward/forwarder.c hosting/forward/relay.c hosting/forward/tcp.c \
             hosting/forward/source_address.c hosting/role/recovery.c \
-            hosting/role/assessment.c hosting/role/check.c base/% vfs/%,$(SHIM))
+            hosting/role/assessment.c hosting/role/check.c base/% vfs/%,$(SHIM) $(SUPERVISORS))
 $(MODULES:%=$(BUILD)/%.a): $(BUILD)/%.a: \
     $$(call obj,$$(filter-out $(UNLINKED),$$(call sources,$$*)))
+$(BUILD)/builtin.a: $(BUILD)/builtin.o
 $(BUILD)/pane.a: $(BUILD)/obj/pane/page_html.o
-$(MODULES:%=$(BUILD)/%.a) $(BUILD)/bench.a:
+$(MODULES:%=$(BUILD)/%.a) $(BUILD)/bench.a $(BUILD)/builtin.a:
 	@mkdir -p $(@D)
 	rm -f $@
 	ar rcs $@ $^
 
 USES_bench := base
 module = $(firstword $(subst /, ,$(1)))
-archives = $(foreach m,$(call module,$(1)) $(USES_$(call module,$(1))),$(BUILD)/$(m).a)
+archives = $(foreach m,$(patsubst cli,cli builtin,$(call module,$(1)) \
+           $(USES_$(call module,$(1)))),$(BUILD)/$(m).a)
 
 # To optimize a unit test takes longer than to run it.
 $(BUILD)/obj/tests/unit/%.o: private override CFLAGS += $(QUICK)

@@ -1,5 +1,5 @@
 /* The flags of `marmot run -singleton` or a companion. The commands read them,
- * and pass them to the supervisor in the library (shim/run/run.h). */
+ * and pass them to the supervisor (supervisor.h). */
 #ifndef HOSTING_CONTRACT_SINGLETON_OPTIONS_H
 #define HOSTING_CONTRACT_SINGLETON_OPTIONS_H
 
@@ -13,7 +13,6 @@
     "-grace needs a singleton, and a duration from 1s to 7d, such as 30m"
 
 struct singleton_options {
-    size_t size; /* This sizeof exposes a library of another version. */
     const char *database;    /* This is the path of the role's database. */
     unsigned stop_timeout_s; /* The time from SIGTERM to SIGKILL. */
     unsigned grace_s;        /* The value of -grace, or 0 for the default. */

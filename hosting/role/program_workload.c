@@ -4,11 +4,12 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "hosting/role/entry_points.h"
+#include "hosting/contract/supervisor.h"
 #include "hosting/role/host_check.h"
 #include "hosting/role/instance.h"
 #include "hosting/role/workload.h"
 #include "shim/run/run.h"
+#include "vfs/client/guest_settings.h"
 
 #define WATCHDOG_US 500000u
 
@@ -160,16 +161,13 @@ static int supervise_program(const struct singleton_options *options,
     return singleton_supervise(options, &p.base);
 }
 
-int marmot_preload_supervise(const struct singleton_options *options,
-                             char *const argv[])
+int supervisor_main(const struct singleton_options *singleton,
+                    char *const argv[])
 {
-    if (options->size != sizeof *options) {
-        fputs(
-            "marmot: this command and its libmarmot-preload.so have different "
-            "versions. Install both again\n",
-            stderr);
-        return EXIT_FAILURE;
+    guest_settings_load(); /* `marmot doctor -run` has set MARMOT_LOG. */
+    if (singleton == NULL) {
+        return run_program(argv, 0, NULL, NULL);
     }
-    return argv != NULL ? supervise_program(options, argv)
-                        : unit_workload_supervise(options);
+    return argv != NULL ? supervise_program(singleton, argv)
+                        : unit_workload_supervise(singleton);
 }

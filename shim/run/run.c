@@ -417,8 +417,3 @@ int run_program(char *const argv[], pid_t owner, struct signal_link *link,
     service_close(&inherited.service);
     return exit_like(inherited.has_s6_overlay ? s6_overlay_status(rv) : rv);
 }
-
-int marmot_preload_run(char *const argv[])
-{
-    return run_program(argv, 0, NULL, NULL);
-}

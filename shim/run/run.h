@@ -45,14 +45,10 @@ struct news {
 _Noreturn void supervise(int listener, const struct regions *regions,
                          pid_t program, int news, struct served *served);
 
-/* Runs the program and returns its exit status. This is the entry point of
- * `marmot run` (cli/run.c). */
-__attribute__((visibility("default"))) int marmot_preload_run(
-    char *const argv[]);
-
-/* Like marmot_preload_run(). Unless `owner` is 0, all processes of the program
- * are killed when that process exits. `link` is as in signals_open(). Unless
- * `pid` is NULL, it is shared memory that receives the pid of the program. */
+/* Runs the program and returns its exit status. Unless `owner` is 0, all
+ * processes of the program are killed when that process exits. `link` is as in
+ * signals_open(). Unless `pid` is NULL, it is shared memory that receives the
+ * pid of the program. */
 int run_program(char *const argv[], pid_t owner, struct signal_link *link,
                 _Atomic pid_t *pid);
 

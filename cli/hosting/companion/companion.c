@@ -34,9 +34,9 @@
 #include "base/service_manager.h"
 #include "cli/hosting/companion/companion.h"
 #include "cli/hosting/companion/inspector.h"
-#include "cli/library.h"
 #include "hosting/companion/controller.h"
 #include "hosting/companion/identity.h"
+#include "hosting/contract/supervisor.h"
 #include "hosting/contract/tool_control.h"
 
 #define REQUESTS_MAX 256
@@ -97,7 +97,6 @@ static int run_supervisor(const struct application *a, int controller,
     unsigned singletons = application_count_singletons(a);
     const char *mirror_argv[MIRROR_ARGV_MAX];
     struct singleton_options options = {
-        .size = sizeof options,
         .database = a->role,
         .stop_timeout_s = application_stop_timeout_s(a),
         .mirror_argv = mirror_flags_argv(&a->files, a->role, mirror_argv),
@@ -108,7 +107,6 @@ static int run_supervisor(const struct application *a, int controller,
                       .on_all_hosts = a->n_units > singletons,
                       .needs_no_role = singletons == 0,
                       .has_containers = a->n_container_files > 0}};
-    struct library_runner runner;
 
     if (a->forward != NULL) {
         (void)forward_ports_parse(a->forward, &options.forward);
@@ -123,13 +121,12 @@ static int run_supervisor(const struct application *a, int controller,
     options.companion.tools =
         a->files.count > 0 ? tool_socket_open(getenv("RUNTIME_DIRECTORY"), true)
                            : -1;
-    if (library_load_runner(&runner) != 0 || !identity_assume(a)) {
+    if (!identity_assume(a)) {
         return EXIT_FAILURE;
     }
     /* A change of the user would clear this setting. */
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    return getppid() == parent ? runner.singleton(&options, NULL)
-                               : EXIT_FAILURE;
+    return getppid() == parent ? supervisor_main(&options, NULL) : EXIT_FAILURE;
 }
 
 static bool start_supervisor(struct companion *k)
