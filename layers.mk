@@ -1,7 +1,7 @@
 # The layers of the source tree. The Makefile links each unit test with the
 # modules that its own module uses, and scripts/check-layers enforces the rest.
 
-MODULES := base wire archive changes vfs shim hosting consensus follow pane cli replication node
+MODULES := base wire archive changes vfs shim hosting import consensus follow pane cli replication node
 
 # The modules that each module may use, in link order.
 USES_base        :=
@@ -11,12 +11,17 @@ USES_changes     := base
 USES_vfs         := wire base
 USES_shim        := vfs wire base
 USES_hosting     := shim vfs wire base
+USES_import      := hosting vfs wire base
 USES_consensus   := wire base
 USES_follow      := vfs wire base
 USES_pane        := base
-USES_cli         := follow pane archive changes hosting vfs wire base
+USES_cli         := follow import pane archive changes hosting vfs wire base
 USES_replication := vfs wire base
-USES_node        := replication cli follow pane consensus archive changes hosting vfs wire base
+USES_node        := replication cli follow import pane consensus archive changes hosting vfs wire base
+
+# Of the other modules' files and directories, only these may include cli/. They
+# are the commands and flags that node/ provides.
+USERS_cli := node/main.c node/recover.c node/options node/follow/client.c
 
 # The directories of a module, lowest first. A directory may use those before
 # it. Directories joined by "+" may use each other, and "." is the module's own

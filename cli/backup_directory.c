@@ -11,8 +11,8 @@
 #include "base/new_file.h"
 #include "base/probe.h"
 #include "base/state_file.h"
-#include "cli/import_source.h"
-#include "cli/named_file.h"
+#include "import/import_source.h"
+#include "import/named_file.h"
 #include "vfs/shared/db_header.h"
 
 #define PATH_FILE "%s/.%s.path"

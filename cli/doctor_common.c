@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "cli/acting.h"
+#include "import/acting.h"
 
 #define RUN_MS 10000u
 

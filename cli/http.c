@@ -7,9 +7,9 @@
 
 #include "base/clock.h"
 #include "base/out_of_memory.h"
-#include "cli/acting.h"
 #include "cli/exchange.h"
 #include "cli/internal.h"
+#include "import/acting.h"
 
 /* For so long a question is repeated, where the node says Retry-After. */
 #define AGAIN_MS 10000u

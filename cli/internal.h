@@ -239,7 +239,8 @@ struct progress {
 bool progress_wanted(void);
 /* Erases the terminal's current line. */
 void progress_erase(void);
-void progress_show(struct progress *p, uint64_t done, uint64_t all);
+/* `progress` is a struct progress, so that this can be a callback. */
+void progress_show(void *progress, uint64_t done, uint64_t all);
 /* The same in pages. */
 void progress_pages(struct progress *p, uint64_t done, uint64_t all,
                     uint64_t page_size);

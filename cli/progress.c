@@ -61,8 +61,9 @@ static void print(const struct progress *p, uint64_t done, uint64_t all,
     }
 }
 
-void progress_show(struct progress *p, uint64_t done, uint64_t all)
+void progress_show(void *progress, uint64_t done, uint64_t all)
 {
+    struct progress *p = progress;
     char room[32];
 
     if (is_due(p)) {

@@ -7,11 +7,11 @@
 #include <unistd.h>
 
 #include "base/err.h"
-#include "cli/acting.h"
 #include "cli/scratch.h"
 #include "cli/singleton_pause.h"
-#include "cli/sql_dump.h"
 #include "hosting/mirror/options.h"
+#include "import/acting.h"
+#include "import/sql_dump.h"
 
 /* ---- the steps ----------------------------------------------------------- */
 
@@ -21,7 +21,7 @@ static bool read_source(struct restore *r, char scratch[PATH_MAX],
     struct progress progress = {.what = "read", .name = r->request.label};
     const struct import_source source = {.file = r->request.file,
                                          .page_size = r->page_size,
-                                         .progress = &progress,
+                                         .progress = {progress_show, &progress},
                                          .is_named = true,
                                          .omitted = omitted};
     char why[PATH_MAX + 256];

@@ -13,8 +13,8 @@
 #include <sqlite3.h>
 
 #include "base/limits.h"
-#include "cli/import_source.h"
 #include "cli/internal.h"
+#include "import/import_source.h"
 
 struct restore_request {
     const char *name; /* This is the name of the database. */
@@ -24,7 +24,7 @@ struct restore_request {
     uint32_t mode; /* A created file gets this mode, or the default for 0. */
     /* This is the directory of backups if all of it is restored, or NULL. */
     const char *backups;
-    const char *file; /* This is a source as in cli/import_source.h. */
+    const char *file; /* This is a source as in import/import_source.h. */
     /* `file` is from scratch_create(), and is used up instead of copied. */
     bool is_scratch;
     const char *label;  /* Messages call the content by this text, or `file`. */

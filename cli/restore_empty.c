@@ -18,9 +18,9 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "cli/check_file.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
+#include "import/check_file.h"
 #include "vfs/file/db_handle.h"
 #include "vfs/shared/db_header.h"
 

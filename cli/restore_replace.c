@@ -25,10 +25,10 @@
 #include "base/probe.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
-#include "cli/check_file.h"
-#include "cli/copy_database.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
+#include "import/check_file.h"
+#include "import/copy_database.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/rights.h"
 
@@ -61,7 +61,7 @@ static const char *write_saved(struct restore *r, const char *scratch, int fd)
     struct progress progress = {.what = "save", .name = r->name};
     struct database_copy copy = {.from = r->path,
                                  .to = scratch,
-                                 .progress = &progress,
+                                 .progress = {progress_show, &progress},
                                  .cancelled = interrupt_is_pending};
     const char *problem;
     char name[PATH_MAX];

@@ -25,10 +25,10 @@
 #include "base/err.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
-#include "cli/acting.h"
 #include "cli/library.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
+#include "import/acting.h"
 #include "vfs/file/folder_names.h"
 #include "vfs/shared/slot_word.h"
 

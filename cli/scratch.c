@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/sidecar.h"
-#include "cli/copy_database.h"
+#include "import/copy_database.h"
 
 #define FILES_MAX 4
 

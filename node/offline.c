@@ -7,8 +7,8 @@
 
 #include "base/err.h"
 #include "base/probe.h"
-#include "cli/acting.h"
 #include "hosting/mirror/path.h"
+#include "import/acting.h"
 #include "node/catalog/attached_list.h"
 #include "node/copy/member_record.h"
 #include "node/copy/socket_path.h"

@@ -1,5 +1,5 @@
 /* The user for the commands that work on a stopped node's files: marmot
- * recover, -cleanup and -claim. See cli/acting.h. */
+ * recover, -cleanup and -claim. See import/acting.h. */
 #ifndef NODE_OFFLINE_H
 #define NODE_OFFLINE_H
 

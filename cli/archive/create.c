@@ -8,8 +8,8 @@
 #include "base/err.h"
 #include "base/new_file.h"
 #include "base/typos.h"
-#include "cli/acting.h"
 #include "cli/archive/internal.h"
+#include "import/acting.h"
 
 /* Root acts as the owner of the directory, so that the node can use the result.
  * A missing parent is an error, because it may be a missing mount. */

@@ -19,12 +19,12 @@
 #include "archive/timestamp.h"
 #include "base/err.h"
 #include "base/new_file.h"
-#include "cli/acting.h"
 #include "cli/archive/internal.h"
-#include "cli/check_file.h"
-#include "cli/named_file.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
+#include "import/acting.h"
+#include "import/check_file.h"
+#include "import/named_file.h"
 
 #define RUN_BYTES (1u << 20)
 

@@ -6,7 +6,7 @@
 #include "archive/timestamp.h"
 #include "base/flags.h"
 #include "cli/archive/internal.h"
-#include "cli/check_file.h"
+#include "cli/check_unused.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
 

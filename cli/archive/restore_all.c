@@ -20,10 +20,10 @@
 #include "base/err.h"
 #include "cli/archive/internal.h"
 #include "cli/archive/pairing.h"
-#include "cli/check_file.h"
-#include "cli/named_file.h"
+#include "cli/check_unused.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
+#include "import/named_file.h"
 #include "vfs/file/folder_names.h"
 
 struct restore_all {

@@ -8,7 +8,7 @@
 #include "base/err.h"
 #include "cli/archive/internal.h"
 #include "cli/config.h"
-#include "cli/named_file.h"
+#include "import/named_file.h"
 #include "vfs/file/folder_names.h"
 
 #define POLL_US 50000u

@@ -32,8 +32,8 @@
 #include "cli/dev/hosts.h"
 #include "cli/dev/keeper.h"
 #include "cli/dev/redirect.h"
-#include "cli/import_source.h"
 #include "cli/internal.h"
+#include "import/import_source.h"
 #include "pane/key_file.h"
 #include "vfs/file/folder_names.h"
 
@@ -169,8 +169,8 @@ static bool copy_source(const struct dev *d)
 
     if (pid == 0) {
         struct progress progress = {.what = "copy", .name = d->source};
-        const struct import_source source = {.file = d->source,
-                                             .progress = &progress};
+        const struct import_source source = {
+            .file = d->source, .progress = {progress_show, &progress}};
         char path[HOST_PATH_BYTES], why[PATH_MAX + 512];
         struct import_content content;
         int rv;

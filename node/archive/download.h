@@ -14,7 +14,7 @@
 
 #include "archive/index.h"
 #include "archive/rebuild.h"
-#include "cli/import_source.h"
+#include "import/import_source.h"
 #include "node/archive/stamps.h"
 #include "vfs/shared/db_header.h"
 

@@ -15,7 +15,7 @@
 #include "base/err.h"
 #include "base/sidecar.h"
 #include "base/timestamp.h"
-#include "cli/check_file.h"
+#include "import/check_file.h"
 #include "vfs/file/locked_files.h"
 #include "vfs/file/stamp.h"
 #include "vfs/shared/db_header.h"

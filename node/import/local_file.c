@@ -8,7 +8,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
-#include "cli/import_source.h"
+#include "import/import_source.h"
 #include "node/copy/applier.h"
 #include "node/core/job.h"
 #include "node/import/pending.h"

@@ -20,7 +20,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
-#include "cli/import_source.h"
+#include "import/import_source.h"
 #include "node/copy/applier.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog_change.h"

@@ -61,7 +61,7 @@ int import_write(const char *directory, const char *name,
 void import_remove(const char *directory, const char *name);
 
 /* Reads the source into the draft, validates it and sets the sizes. The result
- * and `why` are as in cli/import_source.h. A failure leaves no draft. */
+ * and `why` are as in import/import_source.h. A failure leaves no draft. */
 int import_draft(const char *directory, const char *name,
                  const struct import_source *source, struct pending_import *o,
                  char *why, size_t size);

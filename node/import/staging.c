@@ -25,7 +25,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/sidecar.h"
-#include "cli/import_source.h"
+#include "import/import_source.h"
 #include "node/core/job.h"
 #include "node/core/work.h"
 #include "node/import/transaction.h"

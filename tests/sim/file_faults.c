@@ -20,7 +20,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "cli/import_source.h"
+#include "import/import_source.h"
 #include "node/import/pending.h"
 #include "replication/database.h"
 #include "tests/sim/guest.h"

@@ -12,9 +12,9 @@
 #include "base/local_files.h"
 #include "base/output.h"
 #include "cli/internal.h"
-#include "cli/named_file.h"
 #include "hosting/mirror/files_db.h"
 #include "hosting/mirror/tree.h"
+#include "import/named_file.h"
 #include "vfs/shared/managed.h"
 
 /* ---- import -------------------------------------------------------------- */

@@ -25,12 +25,12 @@
 #include "base/new_file.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
-#include "cli/copy_database.h"
 #include "cli/hosting/host/install.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/paths/renamed.h"
 #include "cli/internal.h"
 #include "hosting/mirror/path.h"
+#include "import/copy_database.h"
 #include "vfs/file/folder_names.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/db_header.h"
@@ -434,7 +434,7 @@ static bool copy(const char *from, const char *to)
     const struct database_copy c = {.from = from,
                                     .to = draft,
                                     .fd = open(from, O_RDONLY | O_CLOEXEC),
-                                    .progress = &progress};
+                                    .progress = {progress_show, &progress}};
     mode_t directory = make_parents(to);
     const char *why;
     struct stat st = {0};

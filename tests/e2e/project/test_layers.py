@@ -39,6 +39,13 @@ class Planted(unittest.TestCase):
         self.assertEqual(self.check("node/core/x.c", "hosting/mirror/path.h"), "")
         self.assertEqual(self.check("cli/x.c", "hosting/contract/x.h"), "")
 
+    def test_only_the_commands_of_the_node_include_cli(self):
+        for name in ("node/recover.c", "node/options/x.c", "cli/x.c"):
+            self.assertEqual(self.check(name, "cli/internal.h"), "")
+        for name in ("node/x.c", "node/import/x.c", "node/follow/x.c"):
+            self.assertIn("only USERS_cli", self.check(name, "cli/internal.h"))
+        self.assertIn("must not include", self.check("import/x.c", "cli/internal.h"))
+
     def test_a_feature_has_three_directories(self):
         (self.root / "cli" / "changes").rmdir()
         found = self.check("node/x.c", "base/list.h")

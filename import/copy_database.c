@@ -1,7 +1,7 @@
 /* SQLite must write beside a database to recover it, and even to read one in
  * WAL mode. So the files of an idle database are copied as they are, and SQLite
  * recovers the copy. Only a database in use is read through SQLite. */
-#include "cli/copy_database.h"
+#include "import/copy_database.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,8 +14,7 @@
 #include "base/err.h"
 #include "base/new_file.h"
 #include "base/sidecar.h"
-#include "cli/internal.h"
-#include "cli/named_file.h"
+#include "import/named_file.h"
 #include "vfs/shared/db_header.h"
 
 #define BLOCK_BYTES (64u << 10)
@@ -48,8 +47,8 @@ void copy_database_remove(const char *path)
 /* Returns false if the copy is cancelled. */
 static bool report(const struct database_copy *c, uint64_t done, uint64_t all)
 {
-    if (c->progress != NULL) {
-        progress_show(c->progress, done, all);
+    if (c->progress.show != NULL) {
+        c->progress.show(c->progress.arg, done, all);
     }
     return c->cancelled == NULL || !c->cancelled();
 }

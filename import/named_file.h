@@ -1,12 +1,12 @@
 /* Opens the files that a command line names, such as a source or a backup.
  *
  * Root opens them with its own permissions, also while it acts as a node's user
- * (cli/acting.h). They may be in another user's directory, so root follows
+ * (import/acting.h). They may be in another user's directory, so root follows
  * links only by the rule of hosting/mirror/path.h. For any other link, the
  * functions print the remedy and fail with EPERM. Other users follow all links.
  */
-#ifndef CLI_NAMED_FILE_H
-#define CLI_NAMED_FILE_H
+#ifndef IMPORT_NAMED_FILE_H
+#define IMPORT_NAMED_FILE_H
 
 #include <limits.h>
 #include <stdbool.h>

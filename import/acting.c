@@ -1,4 +1,4 @@
-#include "cli/acting.h"
+#include "import/acting.h"
 
 #include <errno.h>
 #include <fcntl.h>

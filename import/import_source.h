@@ -3,16 +3,16 @@
  *
  * The functions return 0, ERR_CORRUPT or ERR_MISMATCH if the content is
  * unusable, and otherwise ERR_IO. `why` completes the sentence "FILE ...". */
-#ifndef CLI_IMPORT_SOURCE_H
-#define CLI_IMPORT_SOURCE_H
+#ifndef IMPORT_SOURCE_H
+#define IMPORT_SOURCE_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#define GZIP_MAGIC "\x1f\x8b"
+#include "import/copy_database.h"
 
-struct progress;
+#define GZIP_MAGIC "\x1f\x8b"
 
 /* Whether an import has given the database its new content. */
 enum import_result { RESULT_NOT_DONE, RESULT_DONE, RESULT_UNKNOWN };
@@ -21,9 +21,9 @@ struct import_source {
     /* This is a database or an SQL dump, either of which may be compressed with
      * gzip. It may be a pipe, or "-" for the standard input. */
     const char *file;
-    uint32_t page_size;        /* The target has this page size; 0 if none. */
-    struct progress *progress; /* It may be NULL. */
-    bool is_named;             /* `file` is opened by cli/named_file.h. */
+    uint32_t page_size; /* The target has this page size; 0 if none. */
+    struct copy_progress progress;
+    bool is_named; /* `file` is opened by import/named_file.h. */
     /* For a dump, this receives the mask of sql_dump_end(). It may be NULL. */
     unsigned *omitted;
 };

@@ -11,7 +11,7 @@
  * counts, truncates it to that size, and sets WAL mode in the header. It then
  * compares the page size with the target's, and checks the content
  * (check_file.h). */
-#include "cli/import_source.h"
+#include "import/import_source.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -27,11 +27,11 @@
 #include "base/new_file.h"
 #include "base/sidecar.h"
 #include "base/unsupervised.h"
-#include "cli/acting.h"
-#include "cli/check_file.h"
-#include "cli/copy_database.h"
-#include "cli/named_file.h"
-#include "cli/sql_dump.h"
+#include "import/acting.h"
+#include "import/check_file.h"
+#include "import/copy_database.h"
+#include "import/named_file.h"
+#include "import/sql_dump.h"
 #include "vfs/shared/db_header.h"
 
 #define BLOCK_BYTES (64u << 10)

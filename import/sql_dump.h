@@ -1,6 +1,6 @@
 /* Builds a database from SQL text, such as the output of sqlite3's .dump. */
-#ifndef CLI_SQL_DUMP_H
-#define CLI_SQL_DUMP_H
+#ifndef IMPORT_SQL_DUMP_H
+#define IMPORT_SQL_DUMP_H
 
 #include <sqlite3.h>
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-#include "cli/named_file.h"
+#include "import/named_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -11,8 +11,8 @@
 
 #include "base/new_file.h"
 #include "base/unsupervised.h"
-#include "cli/acting.h"
 #include "hosting/mirror/path.h"
+#include "import/acting.h"
 
 static sqlite3_syscall_ptr former_open, former_unlink;
 

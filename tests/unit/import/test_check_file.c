@@ -8,7 +8,7 @@
 #include <fcntl.h>
 
 #include "base/err.h"
-#include "cli/check_file.h"
+#include "import/check_file.h"
 #include "tests/unit/failing_calls.h"
 #include "tests/unit/folder.h"
 

@@ -1,6 +1,6 @@
 /* Checks a database file before it is used as a backup or restored. */
-#ifndef CLI_CHECK_FILE_H
-#define CLI_CHECK_FILE_H
+#ifndef IMPORT_CHECK_FILE_H
+#define IMPORT_CHECK_FILE_H
 
 #include <sqlite3.h>
 #include <stddef.h>
@@ -27,9 +27,5 @@ int check_path(const char *path, char *why, size_t size);
 /* Checks only the structure of the database at `path` with its -wal, in one
  * pass over the pages. Returns as check_file(), or ERR_BUSY. */
 int check_structure_at(const char *path, char *why, size_t size);
-
-/* Returns 0 if a database can be written to `file`, or 1 after a message.
- * SQLite would apply a leftover -wal or -journal to the new file. */
-int check_unused(const char *file);
 
 #endif

@@ -12,7 +12,7 @@
  * what pragmas and deferred constraints do, so each commit is made cheap
  * instead: it takes no file lock, and its journal is in memory. The journal has
  * only the existing pages that one transaction changes. */
-#include "cli/sql_dump.h"
+#include "import/sql_dump.h"
 
 #include <ctype.h>
 #include <sqlite3.h>
@@ -23,7 +23,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
-#include "cli/check_file.h"
+#include "import/check_file.h"
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 /* The output of sqlite3's .recover starts with this command for the shell. */

@@ -3,22 +3,27 @@
  *
  * The original may be in use or on a read-only volume, and is never changed.
  * Its schema is not read, so it may be encrypted or need a newer SQLite. */
-#ifndef CLI_COPY_DATABASE_H
-#define CLI_COPY_DATABASE_H
+#ifndef IMPORT_COPY_DATABASE_H
+#define IMPORT_COPY_DATABASE_H
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
-struct progress;
+/* Receives the bytes done and their total. `show` may be NULL. */
+struct copy_progress {
+    void (*show)(void *arg, uint64_t done, uint64_t all);
+    void *arg;
+};
 
 struct database_copy {
     const char *from, *to;
     /* This descriptor reads `from`. Closing it drops the process's locks on
      * that file, so the caller decides when. */
     int fd;
-    struct progress *progress; /* It may be NULL. */
-    bool (*cancelled)(void);   /* It may be NULL. */
-    bool is_named;             /* `from` is opened by cli/named_file.h. */
+    struct copy_progress progress;
+    bool (*cancelled)(void); /* It may be NULL. */
+    bool is_named;           /* `from` is opened by import/named_file.h. */
 };
 
 /* Creates or overwrites `to`, without a sync. Returns NULL, or the reason for

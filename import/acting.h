@@ -3,12 +3,12 @@
  * A node's user can replace the node's files with links, and chooses the paths
  * in its status and its Raft directory. A command of root therefore takes that
  * user's permissions, and the kernel refuses what the user could not do itself.
- * Files that the administrator has named are opened by cli/named_file.h.
+ * Files that the administrator has named are opened by import/named_file.h.
  *
  * Only the effective ids of the calling thread change, so the user can neither
  * signal nor trace the command. For other users than root, nothing changes. */
-#ifndef CLI_ACTING_H
-#define CLI_ACTING_H
+#ifndef IMPORT_ACTING_H
+#define IMPORT_ACTING_H
 
 #include <stdbool.h>
 #include <sys/types.h>
