@@ -117,7 +117,9 @@ static void find_formers(struct plan *p)
     }
 }
 
-/* A unit is left out on purpose only if the command names its application. */
+/* Fails if the plan merges several connected applications and omits a unit of
+ * any but the first. The command reconnects the first application, so a unit of
+ * that one is omitted on purpose. */
 static bool check_formers(const struct plan *p)
 {
     for (const struct connected *c = p->formers; c != NULL; c = c->next) {

@@ -1,6 +1,6 @@
 /* Puts back a store that an earlier release mistook for corrupt.
  *
- * With SQLite 3.46, release b7f1a39c failed to run its integrity check and
+ * With SQLite 3.46, release 0.5.0 failed to run its integrity check and
  * salvaged the store, twice in each attempt to start. The rebuilt store lacks
  * the writes of store.ring and may not vote. The original is in one of the
  * corrupt-TIME directories, and the others hold stores rebuilt from it.

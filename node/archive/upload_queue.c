@@ -20,8 +20,9 @@ static struct upload *find_unused(struct archiver *a)
     return NULL;
 }
 
-/* The other node may be cut off from the log without knowing it. Returns the
- * time of the next reminder. */
+/* Reports to the peers that an upload of another node is overdue, because that
+ * node may be cut off from the log without knowing it. The first call only
+ * starts the timer. Returns the time of the next reminder. */
 static uint64_t remind_peer(struct archiver *a, struct tracked *t, uint64_t now)
 {
     if (t->overdue_us <= now) {

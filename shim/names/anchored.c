@@ -39,7 +39,8 @@ bool anchored_is_claim(const char *path)
     return is;
 }
 
-/* A copy of a database has a socket too, but not its own mark. */
+/* Returns true if `path` is the socket of a replicated database. A file that
+ * was copied with its socket lacks its own mark, and does not count. */
 static bool is_socket_of_database(const char *path)
 {
     const char *suffix = strrchr(path, '-');

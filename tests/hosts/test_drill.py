@@ -304,5 +304,5 @@ class LocalState(Drills):
     def test_files_are_added_removed_and_added_again(self):
         self.change_files(DATABASE)
 
-    def test_the_same_works_for_a_connected_directory(self):
+    def test_files_are_added_removed_and_added_again_in_a_connected_directory(self):
         self.change_files("/srv/shop/")

@@ -111,7 +111,7 @@ class Boot(OneHost):
     def test_a_writable_mount_point_does_not_replace_the_disk(self):
         self.boot_without_disk("install -d -o shop /data/my-shop")
 
-    def test_the_same_for_a_directory_of_databases(self):
+    def test_a_writable_mount_point_does_not_replace_the_disk_of_a_directory(self):
         self.boot_without_disk("install -d -o shop /data/my-shop", file="")
 
     def test_a_disk_that_fstab_has_lost_is_used_when_it_is_mounted(self):

@@ -117,7 +117,7 @@ class FullBucket(RecoveryCase, DeploymentCase):
         self.write(self.node, "c")
         self.assertEqual(self.text(), "abc")
 
-    def test_that_copy_is_restored_if_its_record_never_follows(self):
+    def test_an_uploaded_copy_is_restored_if_its_record_never_follows(self):
         self.leave_a_copy_unrecorded()
         self.refuse_uploads_if(lambda: True)
         self.shorten_the_retention()

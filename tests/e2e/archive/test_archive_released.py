@@ -9,7 +9,7 @@ import marmot
 from archive_recovery import RecoveryCase
 from archive_renames import RenameCase
 
-# Version 0.9.0 (6c5132bc) wrote it in a RenameCase with renames, a drop and three
+# Version 0.9.0 wrote it in a RenameCase with renames, a drop and three
 # recoveries. moments.json has the case's `moments`.
 STORED = pathlib.Path(__file__).with_name("archive-0.9.0.tar.gz")
 

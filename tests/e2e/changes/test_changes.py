@@ -180,7 +180,7 @@ class Changes(lines.LinesCase):
         cluster[1].start("-changes", "/dev/null/changes")
         cluster[1].wait_log("-changes /dev/null/changes: .*directory")
 
-    def test_they_are_followed_from_any_node(self):
+    def test_change_events_can_be_followed_from_any_node(self):
         """By `marmot changes`, from where it was left, and by a browser."""
         cluster = self.changes_cluster(2)
         placed_leaders(cluster[1])  # A change of leader can add an empty transaction.

@@ -153,7 +153,7 @@ class Recoveries(ReceiverCase):
         self.assertBecomes(hook.story, ["gap 0-1"])
 
     @marmot.expensive
-    def test_that_gap_also_reaches_a_publisher_without_the_archive(self):
+    def test_the_gap_of_a_recovery_reaches_a_publisher_without_the_archive(self):
         hook, flags, cluster = self.hook(), self.archive(), self.hosts(3)
         self.host(cluster[3], hook.url)
         cluster.flags += flags
@@ -164,7 +164,7 @@ class Recoveries(ReceiverCase):
         self.assertBecomes(hook.story, ["gap 0-1", "new"])
 
     @marmot.expensive
-    def test_that_gap_is_not_left_to_the_peers(self):
+    def test_the_gap_of_a_recovery_is_not_left_to_the_peers(self):
         hooks = plain, strict = self.hook(), self.hook()
         cluster = self.hosts(3, *self.archive())
         for node in cluster.nodes:
@@ -213,7 +213,7 @@ class Routes(ReceiverCase):
         self.assertEqual(marmot.eventually(hooks[2].story, 90), ["first"])
 
     @marmot.expensive
-    def test_a_gap_that_all_nodes_have_moves_too(self):
+    def test_publishing_moves_if_a_receiver_refuses_a_gap_that_all_nodes_have(self):
         cluster, (broken, working) = self.routes(204, 204, prefix="debezium+")
         self.assertBecomes(broken.story, ["first"])
         broken.answer = lambda _: (502, {})

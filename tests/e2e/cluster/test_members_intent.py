@@ -363,7 +363,7 @@ class Bootstrap(IntentCase):
         return cluster
 
     @marmot.expensive
-    def test_the_archive_makes_them_wait_and_the_remedy_works(self):
+    def test_wiped_nodes_with_an_archive_wait_and_the_remedy_works(self):
         cluster = self.lose_two(archive=True)
         wiped, survivor = cluster.nodes[:2], cluster[3]
         self.assertReports(wiped[0], "no-quorum", "the archive has an earlier cluster.*node 3")
@@ -381,7 +381,7 @@ class Bootstrap(IntentCase):
             node.via = [survivor]
             self.assertSees(node.start(), [("kept",)], "SELECT tag FROM rows")
 
-    def test_their_files_make_them_wait_until_all_have_started(self):
+    def test_wiped_nodes_with_database_files_wait_until_all_have_started(self):
         cluster = self.lose_two(keep_files=True)
         self.assertReports(cluster[1], "no-quorum", "main.db belonged to an earlier cluster")
         cluster[3].wipe()

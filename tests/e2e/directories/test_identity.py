@@ -22,7 +22,7 @@ class Identity(SiteCase):
         other.stop()
         new = cluster.add(2, [cluster[1]])
         data = (other[1].folder / "data").rename(new.folder / "data")
-        os.removexattr(data / "unmarked.db", "user.marmot-of")  # Release 6c5132bc sets none.
+        os.removexattr(data / "unmarked.db", "user.marmot-of")  # Release 0.9.0 sets none.
         new.start("-db-dir", data).wait_ready()
         cluster[1].wait_log(r"image_installed db=foreign.db")
         self.assert_values(cluster[1], "foreign.db", "b")

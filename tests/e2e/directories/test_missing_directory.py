@@ -33,7 +33,7 @@ class DbDir(DirectoryCase):
         self.start()
         self.assert_recreated_with_its_claim()
 
-    def test_a_node_with_the_library_does_too(self):
+    def test_a_node_with_the_library_creates_the_directory_with_its_claim(self):
         self.start()
         node = self.nodes[1]
         node.stop()

@@ -401,7 +401,7 @@ class Health(Companions):
         second.start()
         self.assertCondition(cluster[2], "application-differs", "on node 1")
 
-    def test_marmot_run_takes_a_check_too(self):
+    def test_marmot_run_accepts_a_check(self):
         node = self.nodes(1)[1]
         port, answer = free_port(), node.folder / "answer"
         answer.write_text("503")

@@ -40,7 +40,7 @@ class Unconnected(Case):
         self.assertBecomes(says, True)
         self.assertEqual(self.codes(), [503, 503])
 
-    def test_it_lasts_until_the_other_host_gives_up_the_path(self):
+    def test_the_condition_lasts_until_the_other_host_gives_up_the_path(self):
         self.start("shop.db")
         (self.own / "shop.db").touch()
         self.assertNotConnected("shop.db")
@@ -51,7 +51,7 @@ class Unconnected(Case):
         self.first.start("-db-dir", self.data, "-unconnected-dir", self.data).wait_ready()
         self.assertBecomes(self.codes, [200, 200])
 
-    def test_a_host_with_a_connected_directory_is_checked_too(self):
+    def test_a_host_with_a_connected_directory_reports_a_separate_file(self):
         self.start("shop.db", unconnected="unused")
         (self.own / "shop.db").touch()
         self.assertNotConnected("shop.db")

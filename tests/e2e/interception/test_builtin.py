@@ -156,7 +156,7 @@ class Builtin(Case):
             self.nodes[1].start()
             self.assertPrints(program.communicate(timeout=marmot.DEADLINE)[0], "", 2)
 
-    def test_that_wait_happens_once_in_an_outage_and_never_behind_a_writer(self):
+    def test_without_a_busy_timeout_a_write_waits_once_per_outage_and_not_for_writers(self):
         session = session_with(self, "compiled-in", self.path, {"MARMOT_LOCK_WAIT": "2s"})
         self.writes(session, INSERT)
         session.sql("PRAGMA busy_timeout = 0")

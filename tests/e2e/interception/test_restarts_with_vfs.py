@@ -122,7 +122,7 @@ class Returning(Program):
         subprocess.run(["cc", "-shared", "-xc", "-", "-o", library], input=f"int {symbol};", text=True, check=True)
         return library
 
-    def test_php_and_perl_are_ended_in_a_step_too(self):
+    def test_php_and_perl_are_ended_if_a_step_fails_after_a_row(self):
         for symbol in "zend_throw_exception", "perl_run":
             self.start(self.runtime_with(symbol))
             self.assertIsNone(self.fail_after_the_row("step"))

@@ -90,7 +90,7 @@ class DeletedDatabase(Case):
                 self.assertEqual(marmot.run(["rm", there], preload=True).stdout, "")
                 self.assertWriteFails(session, INSERT)
 
-    def test_so_does_the_first_write_to_an_empty_one(self):
+    def test_the_first_write_to_a_deleted_empty_database_fails_at_once(self):
         for method in METHODS:
             with self.subTest(method):
                 path = tenants.path(self.hosts[1], method)

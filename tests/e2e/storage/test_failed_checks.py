@@ -14,7 +14,7 @@ DEBIAN_13 = marmot.ROOT / "build" / "sqlite-3.46.1"
 
 @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
 class MistakenForCorrupt(Case):
-    """With SQLite 3.46.1, release b7f1a39c replaces an intact log at each start."""
+    """With SQLite 3.46.1, release 0.5.0 replaces an intact log at each start."""
 
     def upgrade(self, size, stop):
         self.assertTrue(DEBIAN_13.exists(), "run scripts/build-sqlite")

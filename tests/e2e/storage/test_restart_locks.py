@@ -193,7 +193,7 @@ class RestartLocks(Case):
         self.assertFalse(self.is_locked(node, "other"))
         self.assertTrue(self.is_locked(node))
 
-    def test_the_databases_beyond_a_full_store_stay_locked_too(self):
+    def test_the_databases_beyond_a_full_store_stay_locked(self):
         names = "main", "second", "third", "fourth"
         node, store = self.start_with_store(names, size=3)
         for number in [signal.SIGKILL, signal.SIGTERM] * 2:

@@ -99,7 +99,7 @@ class Crowds(LinesCase):
     def test_a_connection_with_a_temporary_database_joins_no_chain(self):
         self.assertEqual(self.draw([1], setup="CREATE TEMP TABLE copy(a)"), 0)
 
-    def test_it_can_be_switched_off(self):
+    def test_group_commit_can_be_switched_off(self):
         self.assertEqual(self.draw([1], flags=["-group-commit", "off"]), 0)
 
     def test_programs_that_wait_in_their_own_way_have_their_turns(self):
@@ -227,7 +227,7 @@ class Behind(ChainCase):
         self.assertEqual(self.second.call("rest"), [["second", 2]])
         self.assertWhole(self.nodes, BOTH | {("first", 3)})
 
-    def test_it_fails_with_the_one_before(self):
+    def test_a_chained_commit_fails_with_its_predecessor(self):
         self.chain(rules="guest.chain_proposed:1:delay=1")
         self.write()
         self.second.send("sql", sql="COMMIT")

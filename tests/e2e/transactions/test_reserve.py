@@ -204,7 +204,7 @@ class Reserve(SharedCase):
         count_and_commit(poller)
         writer.receive()
 
-    def test_a_worker_whose_polls_are_brief_stops_reserving_too(self):
+    def test_a_worker_whose_polls_are_brief_stops_reserving(self):
         poller, writer = self.connect(1), self.connect(1)
         for _ in range(12):
             begin_reading(poller)
@@ -259,7 +259,7 @@ class Reserve(SharedCase):
     def test_vacuum_works(self):
         self.connect(1).sql("VACUUM")
 
-    def test_the_loadable_extension_reserves_too(self):
+    def test_the_loadable_extension_reserves(self):
         shell = [
             *("sqlite3", ":memory:", f".load {marmot.BUILD}/libmarmot.so"),
             f".open file:{self.shared[1].path()}?vfs=marmot",

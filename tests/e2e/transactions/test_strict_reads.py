@@ -16,7 +16,7 @@ def fake_time(setting, library=""):
 
 
 class StrictReads(ReadsCase):
-    def test_an_empty_file_is_checked_too(self):
+    def test_a_read_of_an_empty_file_is_checked(self):
         cluster = tenants.cluster(3, flags=["-shards", "1"])
         self.addCleanup(cluster.close)
         cluster.start()

@@ -67,7 +67,7 @@ class Upgrade(PathsCase):
             self.assertArrives(node.dbs / CACHE, [("host 3", 3)])
             self.assertArrives(node.dbs / TENANT, [("local", 1)])
 
-    def test_a_member_that_is_down_may_have_a_file_too(self):
+    def test_a_file_stays_local_while_a_member_that_may_have_one_is_down(self):
         cluster = self.left_by_release()
         (cluster[2].dbs / CACHE).unlink()
         self.start(cluster.nodes)

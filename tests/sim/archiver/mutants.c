@@ -11,7 +11,7 @@ WRAP(struct tracked *, tracked_update,
      (struct archiver * a, const struct group_state *g,
       const struct machine_db *m, const struct machine_accept *accept));
 
-/* This is the logic before commit 6de20285. It ignores that a restarted node
+/* This mutant ignores that a restarted node
  * can read a database's old shard after its new one. */
 static void take_name(struct tracked *t, const struct group_state *g,
                       const struct machine_db *m)

@@ -104,7 +104,8 @@ static void after_a_b_a_a_lagging_source_does_not_send_b(void **state)
     finish(s, C);
 }
 
-static void without_confirmations_it_does(void **state)
+static void without_confirmations_a_lagging_source_sets_a_follower_back(
+    void **state)
 {
     struct sim *s = restart_at_a_lagging_source(MUTANT_SERVE_UNCONFIRMED);
 
@@ -122,7 +123,7 @@ int main(void)
         TEST(a_waiting_writer_does_not_use_a_replaced_file),
         TEST(a_source_that_answers_unconfirmed_is_detected),
         TEST(after_a_b_a_a_lagging_source_does_not_send_b),
-        TEST(without_confirmations_it_does),
+        TEST(without_confirmations_a_lagging_source_sets_a_follower_back),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

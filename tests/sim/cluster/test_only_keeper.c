@@ -68,7 +68,7 @@ static void others_go_on(struct sim *s)
     }
 }
 
-static void its_last_commit_waits_for_it(void **state)
+static void the_last_commit_waits_for_the_only_keeper(void **state)
 {
     unsigned unheard = 0;
 
@@ -94,7 +94,7 @@ static void its_last_commit_waits_for_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(its_last_commit_waits_for_it),
+        cmocka_unit_test(the_last_commit_waits_for_the_only_keeper),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

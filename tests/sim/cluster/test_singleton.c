@@ -528,7 +528,7 @@ static bool hide_shard_1_from_c(struct sim *s, unsigned from, unsigned to,
 }
 
 /* The program writes in shard 0, and its role is in the other one. */
-static void a_role_in_an_unread_shard_holds_a_commit_too(void **state)
+static void a_role_in_an_unread_shard_holds_a_commit(void **state)
 {
     struct sim *s = cluster(3, 1);
     struct sim_node *c = &s->nodes[C];
@@ -578,7 +578,7 @@ int main(void)
         cmocka_unit_test(a_held_commit_outlasts_the_lease_of_its_write_lock),
         cmocka_unit_test(a_held_commit_does_not_survive_a_takeover),
         cmocka_unit_test(a_restarted_node_waits_for_files),
-        cmocka_unit_test(a_role_in_an_unread_shard_holds_a_commit_too),
+        cmocka_unit_test(a_role_in_an_unread_shard_holds_a_commit),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -342,13 +342,13 @@ static void assert_noticed(enum sim_mutant mutant)
     fail_msg("not noticed in %d runs", MUTANT_SEEDS);
 }
 
-static void a_majority_of_old_copies_loses_some_of_it(void **state)
+static void a_majority_of_old_copies_loses_commits(void **state)
 {
     (void)state;
     assert_noticed(MUTANT_MAJORITY);
 }
 
-static void an_election_among_some_of_them_loses_it_too(void **state)
+static void an_election_among_some_old_copies_loses_commits(void **state)
 {
     (void)state;
     assert_noticed(MUTANT_NO_FLOOR);
@@ -358,8 +358,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_a_disk_has_as_committed_stays),
-        cmocka_unit_test(a_majority_of_old_copies_loses_some_of_it),
-        cmocka_unit_test(an_election_among_some_of_them_loses_it_too),
+        cmocka_unit_test(a_majority_of_old_copies_loses_commits),
+        cmocka_unit_test(an_election_among_some_old_copies_loses_commits),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

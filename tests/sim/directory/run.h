@@ -7,7 +7,7 @@
  *
  * Some runs add a crash while a host imports a backup under a former name, a
  * host that misses a rename, or a rename while the importer is down. Half of
- * the crashes leave the records of release 6c5132bc, and the node can crash
+ * the crashes leave the records of release 0.9.0, and the node can crash
  * again while it converts them. */
 #ifndef TESTS_SIM_DIRECTORY_RUN_H
 #define TESTS_SIM_DIRECTORY_RUN_H
@@ -42,7 +42,7 @@ struct run {
     unsigned next_name;
     uint64_t next_value;
     bool crashes;  /* Nodes may crash now. */
-    bool upgrades; /* A crash may leave the records of release 6c5132bc. */
+    bool upgrades; /* A crash may leave the records of release 0.9.0. */
     /* These directories can be mounted on the victim. */
     struct directory volumes[VOLUMES_MAX];
     unsigned n_volumes;
@@ -50,7 +50,7 @@ struct run {
 };
 
 /* Returns false with the violation in `why`. With `old_policy`, a node takes
- * any file that it finds for a replacement, as release b7f1a39c does. */
+ * any file that it finds for a replacement, as release 0.5.0 does. */
 bool directory_run(uint64_t seed, bool old_policy, struct run_counts *counts,
                    char why[TEXT_MAX]);
 
@@ -66,7 +66,7 @@ void disturb_crash(struct sim_node *n);
 
 /* ---- records.c ---- */
 
-/* Gives a stopped node the records that a crash of release 6c5132bc leaves: an
+/* Gives a stopped node the records that a crash of release 0.9.0 leaves: an
  * enrollment without its id, or a second member file from a rename. */
 void records_downgrade(struct sim_node *n);
 bool records_are_old(const struct sim_node *n);

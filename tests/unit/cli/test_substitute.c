@@ -56,7 +56,7 @@ static void another_version_of_the_schema_matches(void **state)
         matches(SHOP "CREATE TABLE added(a)", SHOP "CREATE TABLE removed(a)"));
 }
 
-static void a_cache_with_the_tables_of_its_framework_does_not(void **state)
+static void a_cache_with_its_framework_tables_does_not_match(void **state)
 {
     (void)state;
     assert_false(matches(FRAMEWORK "CREATE TABLE entries(a)", SHOP));
@@ -77,7 +77,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_same_tables_match),
         cmocka_unit_test(another_version_of_the_schema_matches),
-        cmocka_unit_test(a_cache_with_the_tables_of_its_framework_does_not),
+        cmocka_unit_test(a_cache_with_its_framework_tables_does_not_match),
         cmocka_unit_test(
             any_table_matches_while_the_replicated_database_is_empty),
     };

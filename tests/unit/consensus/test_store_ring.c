@@ -85,7 +85,7 @@ static void the_format_tells_who_can_have_the_store(void **state)
     assert_int_equal(ask(f, "SELECT count(*) FROM log WHERE grp = 1"), 8);
 }
 
-/* As b3ea596 made it. */
+/* Release 0.1.0 creates this schema. */
 static void a_store_of_the_version_before_opens(void **state)
 {
     static const char sql[] =

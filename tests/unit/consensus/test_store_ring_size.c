@@ -120,7 +120,7 @@ static void copying_the_ring_is_not_taken_for_a_hang(void **state)
 
 /* ---- format 3 ------------------------------------------------------------ */
 
-/* Writes a record with one entry as the releases up to 13068c6 do, and returns
+/* Writes a record with one entry as the releases up to 0.4.0 do, and returns
  * the block of the next record. */
 static uint64_t put_record(int fd, struct record_place place, uint64_t index,
                            size_t blocks)

@@ -158,7 +158,7 @@ static void a_copy_of_the_first_moments_learns_which_cluster_it_is(void **state)
     cluster_free(c);
 }
 
-static void without_one_of_them_nothing_begins(void **state)
+static void restored_nodes_wait_for_a_missing_member(void **state)
 {
     struct cluster *c = named_cluster();
 
@@ -337,7 +337,7 @@ int main(void)
         cmocka_unit_test(stores_of_different_days_go_on_with_the_newest),
         cmocka_unit_test(
             a_copy_of_the_first_moments_learns_which_cluster_it_is),
-        cmocka_unit_test(without_one_of_them_nothing_begins),
+        cmocka_unit_test(restored_nodes_wait_for_a_missing_member),
         cmocka_unit_test(a_member_whom_no_backup_knows_is_in_the_way),
         cmocka_unit_test(copies_that_fit_wait_for_who_knows_more),
         cmocka_unit_test(who_went_on_without_the_newest_stays_apart),

@@ -44,7 +44,7 @@ static void a_child_is_killed_before_it_opens_a_refused_path(void **state)
     assert_string_equal(t.refused, "/etc/passwd");
 }
 
-static void a_missing_file_is_examined_too(void **state)
+static void a_missing_file_is_examined(void **state)
 {
     struct file_trace t = {.allows = may_not_use, .arg = "missing"};
 
@@ -58,7 +58,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_approved_program_runs_as_usual),
         cmocka_unit_test(a_child_is_killed_before_it_opens_a_refused_path),
-        cmocka_unit_test(a_missing_file_is_examined_too),
+        cmocka_unit_test(a_missing_file_is_examined),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -70,7 +70,7 @@ static void an_older_state_is_no_rename(void **state)
     assert_int_equal(when.earliest_ms, when.ms);
 }
 
-static void without_a_commit_between_them_the_time_is_unknown(void **state)
+static void renames_without_a_commit_between_have_no_time(void **state)
 {
     (void)state;
     assert_int_equal(rename_back(TXID).ms, 0);
@@ -124,7 +124,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_older_state_is_no_rename),
-        cmocka_unit_test(without_a_commit_between_them_the_time_is_unknown),
+        cmocka_unit_test(renames_without_a_commit_between_have_no_time),
         cmocka_unit_test(a_node_that_was_cut_off_records_a_period),
         cmocka_unit_test(a_past_name_keeps_its_unknown_beginning),
     };

@@ -518,14 +518,14 @@ static struct outcome play_all(unsigned hosts, unsigned expect, double loss,
     return sum;
 }
 
-static void with_the_right_number_there_is_always_one(void **state)
+static void the_expected_hosts_always_create_one_cluster(void **state)
 {
     (void)state;
     assert_int_equal(play_all(3, 3, 0, false).one, seeds(RUNS));
     assert_int_equal(play_all(5, 5, 0, false).one, seeds(RUNS));
 }
 
-static void there_are_never_two(void **state)
+static void two_clusters_are_never_created(void **state)
 {
     (void)state;
     for (unsigned hosts = 3; hosts <= HOSTS_MAX; hosts++) {
@@ -535,7 +535,7 @@ static void there_are_never_two(void **state)
 }
 
 /* What the promise is for: the same hosts without it. */
-static void without_the_promise_there_are_two(void **state)
+static void without_the_promise_two_clusters_are_created(void **state)
 {
     (void)state;
     assert_int_not_equal(play_all(6, 3, 0, true).more, 0);
@@ -557,9 +557,9 @@ int main(void)
         cmocka_unit_test(of_two_clusters_none_is_entered),
         cmocka_unit_test(a_promise_to_a_store_that_is_gone_is_told),
         cmocka_unit_test(who_has_begun_speaks_for_all),
-        cmocka_unit_test(with_the_right_number_there_is_always_one),
-        cmocka_unit_test(there_are_never_two),
-        cmocka_unit_test(without_the_promise_there_are_two),
+        cmocka_unit_test(the_expected_hosts_always_create_one_cluster),
+        cmocka_unit_test(two_clusters_are_never_created),
+        cmocka_unit_test(without_the_promise_two_clusters_are_created),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

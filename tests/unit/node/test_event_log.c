@@ -72,7 +72,7 @@ static unsigned count_lines(const struct world *w, uint64_t first)
     return n;
 }
 
-static void they_go_on_after_a_stop(void **state)
+static void the_event_log_continues_after_a_stop(void **state)
 {
     struct world *w = *state;
 
@@ -189,7 +189,7 @@ int main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        T(they_go_on_after_a_stop),
+        T(the_event_log_continues_after_a_stop),
         T(half_a_transaction_is_cut_off),
         T(a_file_with_nothing_whole_goes),
         T(what_is_taken_back_may_be_told_anew),

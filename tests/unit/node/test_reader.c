@@ -146,7 +146,7 @@ static void says(struct world *w, uint64_t after, unsigned events,
     lines_reader_close(&r);
 }
 
-static void they_begin_behind_any_transaction(void **state)
+static void a_reader_can_begin_after_any_transaction(void **state)
 {
     struct world *w = *state;
 
@@ -162,7 +162,7 @@ static void they_begin_behind_any_transaction(void **state)
     says(w, READ_OLDEST, 5, "1 2 3");
 }
 
-static void they_go_on_in_the_next_file(void **state)
+static void a_reader_continues_in_the_next_file(void **state)
 {
     struct world *w = *state;
     struct lines_reader r;
@@ -373,8 +373,8 @@ int main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        T(they_begin_behind_any_transaction),
-        T(they_go_on_in_the_next_file),
+        T(a_reader_can_begin_after_any_transaction),
+        T(a_reader_continues_in_the_next_file),
         T(a_commit_and_its_reader_ask_for_no_file_times),
         T(what_is_not_kept_is_said),
         T(a_gap_is_told_as_a_line),

@@ -39,7 +39,7 @@ static void only_what_people_want_to_see(void **state)
     assert_string_equal(s.text[1], "info leader shard=3 node=2 +0");
 }
 
-static void many_at_once_are_one(void **state)
+static void a_burst_of_one_event_is_one_entry(void **state)
 {
     static struct seen s;
 
@@ -53,7 +53,7 @@ static void many_at_once_are_one(void **state)
     assert_string_equal(s.text[1], "info peer_down node=15 +15");
 }
 
-static void there_is_an_end_to_it(void **state)
+static void the_list_of_events_is_bounded(void **state)
 {
     static struct seen s;
     char what[32], text[1000];
@@ -75,8 +75,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_what_people_want_to_see),
-        cmocka_unit_test(many_at_once_are_one),
-        cmocka_unit_test(there_is_an_end_to_it),
+        cmocka_unit_test(a_burst_of_one_event_is_one_entry),
+        cmocka_unit_test(the_list_of_events_is_bounded),
     };
 
     recent_events_start();

@@ -81,7 +81,7 @@ static void a_slow_writer_is_not_waited_for(void **state)
     assert_int_equal(world_in_flight(w), 1);
 }
 
-static void one_that_came_before_its_base_is_sent_again(void **state)
+static void a_commit_that_precedes_its_base_is_sent_again(void **state)
 {
     struct world *w = *state;
     struct guest *first, *second = behind(w, &first);
@@ -196,7 +196,7 @@ static void a_chain_follows_the_file_until_its_end(void **state)
     assert_int_equal(w->file.sum, w->log.sum);
 }
 
-static void one_page_too_many_ends_it(void **state)
+static void one_page_too_many_ends_the_chain(void **state)
 {
     struct world *w = *state;
     struct guest *first, *second = behind(w, &first), *third = queued(w);
@@ -307,14 +307,14 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(two_leave_together_and_the_second_waits_for_the_file),
         TEST(a_slow_writer_is_not_waited_for),
-        TEST(one_that_came_before_its_base_is_sent_again),
+        TEST(a_commit_that_precedes_its_base_is_sent_again),
         TEST(all_fail_with_the_first_and_the_offer_is_withdrawn),
         TEST(nobody_passes_one_that_cannot_take_part),
         TEST(a_park_that_crosses_the_offer_is_no_refusal),
         TEST(a_chain_stays_near_the_file),
         TEST(a_batch_leaves_while_the_next_writer_works),
         TEST(a_chain_follows_the_file_until_its_end),
-        TEST(one_page_too_many_ends_it),
+        TEST(one_page_too_many_ends_the_chain),
         TEST(a_lease_that_is_wanted_ends_it_and_goes_with_it),
         TEST(no_writer_joins_a_chain_after_a_rename),
         TEST(sessions_that_say_anything_at_any_time_do_no_harm),

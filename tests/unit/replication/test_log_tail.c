@@ -108,7 +108,7 @@ static void what_leads_to_the_snapshot_is_applied(void **state)
     assert_false(file_position_behind(&o->p.db));
 }
 
-static void what_leads_elsewhere_is_not(void **state)
+static void a_tail_that_misses_the_snapshot_is_not_applied(void **state)
 {
     struct own_log *o = *state;
     struct position there;
@@ -197,7 +197,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(what_leads_to_the_snapshot_is_applied),
-        T(what_leads_elsewhere_is_not),
+        T(a_tail_that_misses_the_snapshot_is_not_applied),
         T(what_came_too_late_is_passed_over),
         T(a_transaction_rejected_during_a_move_is_skipped),
         T(repeated_transactions_do_not_lose_their_parts),

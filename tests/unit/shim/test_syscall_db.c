@@ -200,7 +200,7 @@ static void a_refused_commit_leaves_nothing(void **state)
     finish(f);
 }
 
-static void it_is_locked_without_a_node(void **state)
+static void a_database_is_locked_without_a_node(void **state)
 {
     struct fixture *f = begin(SETUP);
     sqlite3 *db = open_own(f);
@@ -380,7 +380,7 @@ int main(void)
         cmocka_unit_test(commits_are_proposed),
         cmocka_unit_test(a_large_transaction_with_savepoints),
         cmocka_unit_test(a_refused_commit_leaves_nothing),
-        cmocka_unit_test(it_is_locked_without_a_node),
+        cmocka_unit_test(a_database_is_locked_without_a_node),
         cmocka_unit_test(a_refusal_comes_soon_and_keeps_the_place),
         cmocka_unit_test(a_new_database_is_the_programs_own),
         cmocka_unit_test(a_refused_first_transaction_leaves_an_empty_file),

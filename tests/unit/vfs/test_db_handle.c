@@ -63,7 +63,7 @@ static void only_the_first_user_empties_the_shm(void **state)
     base_files_close(&second);
 }
 
-static void its_locks_and_those_of_sqlite_exclude_each_other(void **state)
+static void the_locks_of_a_handle_and_sqlite_exclude_each_other(void **state)
 {
     struct fixture *f = *state;
     sqlite3 *db = open_sql(f->path);
@@ -84,7 +84,7 @@ static void its_locks_and_those_of_sqlite_exclude_each_other(void **state)
     assert_true(file_exists(f->path, "-wal"));
 }
 
-static void it_cannot_be_opened_beside_an_exclusive_lock(void **state)
+static void a_handle_cannot_open_beside_an_exclusive_lock(void **state)
 {
     struct fixture *f = *state;
     sqlite3 *db = open_sql(f->path);
@@ -95,7 +95,7 @@ static void it_cannot_be_opened_beside_an_exclusive_lock(void **state)
     sqlite3_close(db);
 }
 
-static void its_exclusive_lock_and_a_connection_exclude_each_other(void **state)
+static void exclusive_handles_and_connections_conflict(void **state)
 {
     struct fixture *f = *state;
     sqlite3 *db = open_sql(f->path);
@@ -117,9 +117,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(only_the_first_user_empties_the_shm),
-        TEST(its_locks_and_those_of_sqlite_exclude_each_other),
-        TEST(it_cannot_be_opened_beside_an_exclusive_lock),
-        TEST(its_exclusive_lock_and_a_connection_exclude_each_other),
+        TEST(the_locks_of_a_handle_and_sqlite_exclude_each_other),
+        TEST(a_handle_cannot_open_beside_an_exclusive_lock),
+        TEST(exclusive_handles_and_connections_conflict),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
