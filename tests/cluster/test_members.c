@@ -16,8 +16,8 @@
 #include "node/core/group_state.h"
 #include "replication/database.h"
 #include "replication/fsm/registry.h"
-#include "tests/sim/cluster/pass.h"
 #include "tests/sim/check.h"
+#include "tests/sim/cluster/pass.h"
 
 #define KEEP 16u
 #define LONG_US (30 * SECOND)

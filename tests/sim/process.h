@@ -1,5 +1,6 @@
 /* The parts of a simulated process that do not depend on the number of
- * databases. The random runs and tests/sim/scale/ both build their nodes on them.
+ * databases. The random runs and tests/sim/scale/ both build their nodes on
+ * them.
  */
 #ifndef TESTS_SIM_PROCESS_H
 #define TESTS_SIM_PROCESS_H

@@ -11,8 +11,8 @@ WRAP(struct tracked *, tracked_update,
      (struct archiver * a, const struct group_state *g,
       const struct machine_db *m, const struct machine_accept *accept));
 
-/* This mutant ignores that a restarted node
- * can read a database's old shard after its new one. */
+/* This mutant ignores that a restarted node can read a database's old shard
+ * after its new one. */
 static void take_name(struct tracked *t, const struct group_state *g,
                       const struct machine_db *m)
 {

@@ -12,8 +12,8 @@
 #include "node/cluster/move.h"
 #include "node/core/group_state.h"
 #include "replication/database.h"
-#include "tests/sim/cluster/script.h"
 #include "tests/sim/check_answers.h"
+#include "tests/sim/cluster/script.h"
 #include "tests/sim/stage.h"
 #include "wire/placement.h"
 

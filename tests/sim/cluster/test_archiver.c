@@ -1,5 +1,5 @@
-/* Random runs of tests/sim/archiver/run.h. $MARMOT_SEEDS selects them, as FROM-TO
- * or one number, and $MARMOT_TRACE prints their events. */
+/* Random runs of tests/sim/archiver/run.h. $MARMOT_SEEDS selects them, as
+ * FROM-TO or one number, and $MARMOT_TRACE prints their events. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "tests/sim/archiver/run.h"
 #include "tests/seeds.h"
+#include "tests/sim/archiver/run.h"
 
 /* Only about one run in a hundred detects the replayed names. */
 #define MUTANT_RUNS_MAX 1000u

@@ -16,8 +16,8 @@
 #include "node/core/features.h"
 #include "node/core/group_state.h"
 #include "replication/database.h"
-#include "tests/sim/cluster/pass.h"
 #include "tests/sim/check.h"
+#include "tests/sim/cluster/pass.h"
 #include "wire/features.h"
 #include "wire/packet.h"
 

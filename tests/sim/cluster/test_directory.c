@@ -1,5 +1,5 @@
-/* Random runs of tests/sim/directory/run.h. $MARMOT_SEEDS selects them, as FROM-TO
- * or one number, and $MARMOT_TRACE prints their events. */
+/* Random runs of tests/sim/directory/run.h. $MARMOT_SEEDS selects them, as
+ * FROM-TO or one number, and $MARMOT_TRACE prints their events. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "tests/sim/directory/run.h"
 #include "tests/seeds.h"
+#include "tests/sim/directory/run.h"
 
 static void no_outside_change_alters_a_database_on_another_host(void **state)
 {

@@ -12,8 +12,8 @@
 #include "node/catalog/commands.h"
 #include "node/cluster/move.h"
 #include "replication/database.h"
-#include "tests/sim/cluster/pass.h"
 #include "tests/sim/check.h"
+#include "tests/sim/cluster/pass.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
 

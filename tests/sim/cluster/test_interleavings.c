@@ -13,8 +13,8 @@
 #include "base/log.h"
 #include "node/catalog/commands.h"
 #include "replication/database.h"
-#include "tests/sim/cluster/pass.h"
 #include "tests/seeds.h"
+#include "tests/sim/cluster/pass.h"
 #include "tests/sim/file_faults.h"
 #include "tests/sim/guest.h"
 

@@ -17,8 +17,8 @@
 #include "node/peers/reports.h"
 #include "pane/conditions.h"
 #include "replication/database.h"
-#include "tests/sim/cluster/timing.h"
 #include "tests/sim/check.h"
+#include "tests/sim/cluster/timing.h"
 
 #define PLACE 1u /* Its name belongs to shard 1. */
 

@@ -9,8 +9,8 @@
 
 #include "node/transfer/transfers.h"
 #include "replication/copy/file_position.h"
-#include "tests/sim/cluster/calm.h"
 #include "tests/seeds.h"
+#include "tests/sim/cluster/calm.h"
 
 /* These have the ratio of the default flags. */
 #define KEEP_BYTES (8u << 10)

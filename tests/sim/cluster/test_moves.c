@@ -14,8 +14,8 @@
 #include "node/cluster/move.h"
 #include "node/core/group_state.h"
 #include "replication/database.h"
-#include "tests/sim/cluster/pass.h"
 #include "tests/sim/check.h"
+#include "tests/sim/cluster/pass.h"
 #include "tests/sim/guest.h"
 #include "wire/placement.h"
 

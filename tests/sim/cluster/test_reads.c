@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "replication/database.h"
-#include "tests/sim/cluster/script.h"
 #include "tests/sim/check.h"
+#include "tests/sim/cluster/script.h"
 #include "tests/sim/stage.h"
 
 enum { A, B, C };

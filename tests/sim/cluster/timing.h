@@ -12,8 +12,8 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "tests/sim/cluster/pass.h"
 #include "tests/seeds.h"
+#include "tests/sim/cluster/pass.h"
 #include "tests/sim/guest.h"
 
 /* Starts all nodes, and lets node 1 create the databases. */

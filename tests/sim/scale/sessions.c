@@ -10,8 +10,8 @@
 #include "replication/commit/proposals.h"
 #include "replication/commit/slot.h"
 #include "replication/commit/slot_kept.h"
-#include "tests/sim/scale/hosts.h"
 #include "tests/sim/process.h"
+#include "tests/sim/scale/hosts.h"
 
 struct server {
     int fd;
