@@ -7,7 +7,7 @@
 /* The Makefile defines it for the programs, but not for unit tests, so that a
  * commit does not relink all of them. */
 #ifndef MARMOT_VERSION
-#define MARMOT_VERSION "0"
+#define MARMOT_VERSION VERSION_OLDEST_PEER
 #endif
 
 _Static_assert(sizeof MARMOT_VERSION <= VERSION_MAX, "peers would ignore it");

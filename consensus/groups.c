@@ -52,28 +52,6 @@ void groups_reread(const struct groups *g, unsigned group,
     }
 }
 
-bool groups_may_have_after(const struct groups *g, unsigned group,
-                           uint64_t index, bool (*test)(struct piece entry))
-{
-    const struct group *of = g->groups[group];
-
-    if (index < core_first(of->core) - 1) {
-        return true;
-    }
-    for (raft_index i = core_last(of->core); i > index; i--) {
-        struct piece entry = core_command(of->core, i);
-        if (entry.len > 0 && test(entry)) {
-            return true;
-        }
-    }
-    for (unsigned i = 0; i < of->n_pending; i++) {
-        if (test(piece_of(of->pending[i]->bytes, of->pending[i]->len))) {
-            return true;
-        }
-    }
-    return false;
-}
-
 uint64_t groups_last_index(const struct groups *g, unsigned group)
 {
     assert(group < g->options.shards);

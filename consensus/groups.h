@@ -115,9 +115,6 @@ struct groups_options {
      * as far as its files are concerned? Asked again until it may. May be NULL:
      * always. */
     bool (*may_vote)(struct node *n, unsigned group, uint64_t id);
-    /* The leader of `group` calls this for each proposal, and discards the
-     * proposal if the result is false. If it is NULL, none is discarded. */
-    bool (*may_append)(struct node *n, unsigned group, struct piece entry);
     /* Proposals with the same result reach the log in order. Otherwise a small
      * one may overtake large ones. If it is NULL, all stay in order. */
     uint64_t (*stream_of)(struct piece entry);
@@ -166,10 +163,6 @@ struct piece groups_last_snapshot(const struct groups *g, unsigned group);
  * while the next one is on its way. */
 void groups_reread(const struct groups *g, unsigned group,
                    void (*take)(void *data, struct piece entry), void *data);
-/* Returns true if an entry after `index` passes `test`, or has been compacted.
- * Proposals that wait to be appended count as entries. */
-bool groups_may_have_after(const struct groups *g, unsigned group,
-                           uint64_t index, bool (*test)(struct piece entry));
 uint64_t groups_last_index(const struct groups *g, unsigned group);
 /* Borrows a proposed entry from the log. It is empty if the log has none at
  * `index`. */

@@ -8,7 +8,6 @@
  *   members.c        who may connect, and from which store
  *   founders.c       initial members that belong to an earlier cluster
  *   duplicates.c     clones of a running member
- *   peer_version.c   peers that are too old
  *   intake.c         large proposals wait until the links can carry them
  *   group.c          one group: proposals, what it tells node/
  *   early_commit.c   the leader announces what is on its disk
@@ -35,7 +34,6 @@
 #include "consensus/event/core.h"
 #include "consensus/groups.h"
 #include "consensus/links.h"
-#include "consensus/peer_version.h"
 #include "consensus/refusal.h"
 #include "consensus/store/store.h"
 #include "consensus/transport/transport.h"
@@ -81,7 +79,7 @@ struct member {
     enum groups_conflict conflict;
     bool in_cluster; /* Its last accepted hello had a cluster id. */
     bool never_leads, write_through; /* Its last hello said so. */
-    struct peer_version version;
+    bool too_old; /* Its last hello was refused for its release. */
     struct link link;
     struct bulk bulk;
     struct duplicate_peer duplicate;
@@ -304,8 +302,6 @@ int members_conf_of(const struct groups_member *list, unsigned n,
 /* After the store was opened. */
 void members_load(struct groups *g);
 void members_ping(struct groups *g);
-/* Lets a connected peer take part, if its store and its version allow that. */
-void members_admit(struct member *m);
 /* Returns true while a new store must stay out of Raft, because it may replace
  * a lost one that only some founders have met. It waits until all other voters
  * have accepted it, for at most two election timeouts unless one has refused

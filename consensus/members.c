@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "base/status.h"
+#include "base/version.h"
 #include "consensus/groups_internal.h"
 #include "consensus/store/starts.h"
 #include "consensus/unanimous.h"
@@ -60,9 +61,6 @@ void members_ping(struct groups *g)
         if (m->up && now - m->sent_ms >= (uint64_t)PING_MS * links_stretch(m)) {
             m->sent_ms = now;
             transport_send(g->transport, m->id, PACKET_PING, 0, NULL, 0);
-            if (m->version.verdict == VERSION_UNKNOWN) {
-                peer_version_ask(m);
-            }
         }
     }
 }
@@ -104,7 +102,7 @@ void members_hello(void *data, uint64_t peer, struct hello *out)
 
     memset(out, 0, sizeof *out);
     out->version_min = WIRE_VERSION_MIN;
-    out->version_max = WIRE_VERSION_MAX;
+    out->version_max = version_release();
     out->cluster = g->identity.cluster;
     out->store = g->identity.store;
     out->starts = g->identity.starts;
@@ -252,20 +250,37 @@ void members_stranger(void *data, const struct hello *peer, char *why,
     }
 }
 
+/* An old peer would accept this node's votes and entries, and then stop at the
+ * first entry that it cannot read. One node that is upgraded by mistake could
+ * thus stop a whole cluster. */
+static bool accept_release(struct member *m, const struct hello *peer,
+                           char *why, size_t size)
+{
+    bool too_old = peer->version_max != WIRE_VERSION_MAX &&
+                   release_is_too_old(peer->version_max);
+
+    m->too_old = too_old && !m->up; /* It can be a second process. */
+    return !too_old ||
+           refuse(why, size,
+                  "node %" PRIu64 " runs version " VERSION_TOO_OLD
+                  ", and node %" PRIu64 " needs " VERSION_OLDEST_PEER
+                  " or later. " VERSION_REMEDY,
+                  m->id, m->all->options.node_id);
+}
+
+bool groups_is_too_old(const struct groups *g, uint64_t id)
+{
+    const struct member *m = groups_peek_member(g, id);
+
+    return m != NULL && m->too_old;
+}
+
 bool members_accept(void *data, const struct hello *peer, char *why,
                     size_t size)
 {
     struct groups *g = data;
     struct member *m = groups_member(g, peer->node_id);
 
-    if (peer->version_min > WIRE_VERSION_MAX ||
-        peer->version_max < WIRE_VERSION_MIN) {
-        return refuse(why, size,
-                      "no common version: node %" PRIu64
-                      " speaks %u to %u, this one %d to %d; upgrade the older",
-                      peer->node_id, peer->version_min, peer->version_max,
-                      WIRE_VERSION_MIN, WIRE_VERSION_MAX);
-    }
     if (m == NULL) {
         return refuse(why, size, "node %" PRIu64 " is not a member here",
                       peer->node_id);
@@ -292,7 +307,7 @@ bool members_accept(void *data, const struct hello *peer, char *why,
     m->compares = (peer->features & HELLO_STANDING) != 0;
     return same_beginning(m, peer, why, size) &&
            same_plan(g, peer, why, size) && same_store(g, m, peer, why, size) &&
-           peer_version_accept(m, peer, why, size);
+           accept_release(m, peer, why, size);
 }
 
 /* Nothing else reads the text of a refusal. */
@@ -393,10 +408,9 @@ static bool is_recorded(const struct member *m)
            m->recorded.starts == m->now.starts;
 }
 
-void members_admit(struct member *m)
+static void admit(struct member *m)
 {
-    if (m->up && !m->ready && is_recorded(m) &&
-        m->version.verdict == VERSION_SUPPORTED) {
+    if (m->up && !m->ready && is_recorded(m)) {
         become_ready(m);
     }
 }
@@ -410,7 +424,7 @@ static void recorded(struct store_write *write)
         m->recorded = write->peer;
     }
     free(write);
-    members_admit(m);
+    admit(m);
 }
 
 static void record(struct member *m)
@@ -445,9 +459,8 @@ void members_up(void *data, uint64_t peer, const struct hello *hello)
     m->sent_ms = groups_now(g);
     m->now = (struct store_peer){
         .node_id = peer, .store = hello->store, .starts = hello->starts};
-    peer_version_up(m, hello);
     if (is_recorded(m)) {
-        members_admit(m);
+        admit(m);
     } else if (g->state <= GROUPS_DRAINING) {
         record(m);
     }

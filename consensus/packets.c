@@ -153,10 +153,6 @@ void packets_take(void *data, uint64_t peer, const struct packet *p)
     struct packet whole;
     struct buf storage;
 
-    if (m != NULL && m->version.verdict == VERSION_UNKNOWN) {
-        peer_version_receive(m, p);
-        members_admit(m);
-    }
     if (g->state > GROUPS_DRAINING || !g->booted || m == NULL || !m->ready ||
         p->kind == PACKET_PING || p->group >= g->options.shards) {
         return;

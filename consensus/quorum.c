@@ -4,6 +4,7 @@
 #include "base/addresses.h"
 #include "base/err.h"
 #include "base/forward_ports.h"
+#include "base/version.h"
 #include "consensus/groups_internal.h"
 
 /* Of a busy machine, beyond two heartbeats. */
@@ -187,8 +188,8 @@ static size_t describe(const struct groups *g, const struct member *m,
     }
     silent = transport_silent_ms(g->transport, m->id);
     label(g, m->id, name);
-    if (m->version.verdict == VERSION_TOO_OLD) {
-        n = snprintf(out, size, ", %s runs version %s", name, m->version.text);
+    if (m->too_old) {
+        n = snprintf(out, size, ", %s runs version " VERSION_TOO_OLD, name);
     } else if (m->refused[0] != '\0' && !m->ready) {
         n = snprintf(out, size, ", %s refuses this node: %s", name, m->refused);
     } else if (silent == UINT64_MAX) {

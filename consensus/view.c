@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <time.h>
 
+#include "base/version.h"
 #include "consensus/groups_internal.h"
 
 void groups_view_peer(struct groups *g, uint64_t id, struct peer_status *out)
@@ -25,7 +26,7 @@ void groups_view_peer(struct groups *g, uint64_t id, struct peer_status *out)
     out->silent_ms = transport_silent_ms(g->transport, id);
     out->heard = out->silent_ms != UINT64_MAX;
     out->refused = m->ready ? "" : m->refused;
-    out->too_old = m->version.text;
+    out->too_old = m->too_old ? VERSION_TOO_OLD : "";
     out->secured = transport_secured(g->transport, id);
     transport_traffic(g->transport, id, &out->sent_bytes, &out->received_bytes);
 }

@@ -20,7 +20,6 @@
 #include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server.h"
-#include "wire/features.h"
 
 static uint64_t env_now(void *data)
 {
@@ -35,7 +34,7 @@ static bool env_path_is_outdated(void *data, const struct database *db)
 
 static bool env_reads_patches(void *data)
 {
-    return features_enabled(data, FEATURE_PAGE_PATCH);
+    return features_have_base(data);
 }
 
 static bool env_restores_deleted(void *data)

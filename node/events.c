@@ -359,7 +359,10 @@ static int on_snapshot(struct node *n, unsigned group, struct buf *out)
 {
     int rv;
 
-    if (!forgetting_may_take(n, group)) {
+    /* A node that its cluster is too old for must be able to go back, so it
+     * writes no snapshot in a format that the former release lacks. */
+    if ((!features_have_base(n) && !groups_quorum_fresh(n->groups, group)) ||
+        !forgetting_may_take(n, group)) {
         return ERR_BUSY;
     }
     rv = machine_snapshot(&n->group[group].machine, out);
@@ -584,7 +587,6 @@ void events_fill(struct node *n, struct groups_options *o)
     o->left = membership_left;
     o->may_go = member_may_leave;
     o->may_vote = member_may_vote;
-    o->may_append = catalog_may_append;
     o->stream_of = proposal_stream;
     o->join = membership_join;
     o->meet = admission_answer;

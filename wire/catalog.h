@@ -48,7 +48,8 @@ enum change_verdict {
 
 /* In `to` of a DROP, this means that the proposer imports a successor next. */
 #define DROP_FOR_IMPORT 1u
-/* In `from` of a RENAME, this means that FEATURE_FORMER_NAMES is enabled. */
+/* In `from` of a RENAME, this makes release 1.3.0 keep the former name in its
+ * snapshots. */
 #define RENAME_STORES_NAME 1u
 
 /* Fields that an action does not use are zero or empty. */

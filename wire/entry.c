@@ -115,27 +115,13 @@ int entry_encode_cluster(const struct entry_cluster *e, struct buf *out)
     return out->err;
 }
 
-int entry_encode_enroll(const struct entry_enroll *e, struct buf *out)
+int entry_encode_holds(const struct entry_holds *e, struct buf *out)
 {
-    if (may_write(out, valid_enroll(e))) {
-        pack_head(out, ENROLL_FIELDS, ENTRY_ENROLL);
-        pack_str(out, e->name);
-        pack_uuid(out, &e->db);
-        pack_uint(out, e->node);
-        pack_uint(out, e->page_size);
-        pack_uint(out, e->pages);
-        pack_uint(out, e->checksum);
-    }
-    return out->err;
-}
-
-static int encode_holds(enum entry_kind kind, const struct entry_holds *e,
-                        struct buf *out)
-{
-    bool replaces = kind == ENTRY_REPLACE_HOLDER;
+    bool replaces = e->former != 0;
 
     if (may_write(out, valid_holds(e))) {
-        pack_head(out, replaces ? REPLACE_HOLDER_FIELDS : HOLDS_FIELDS, kind);
+        pack_head(out, replaces ? REPLACE_HOLDER_FIELDS : HOLDS_FIELDS,
+                  replaces ? ENTRY_REPLACE_HOLDER : ENTRY_HOLDS);
         pack_uuid(out, &e->db);
         pack_uint(out, e->node);
         if (replaces) {
@@ -143,17 +129,6 @@ static int encode_holds(enum entry_kind kind, const struct entry_holds *e,
         }
     }
     return out->err;
-}
-
-int entry_encode_holds(const struct entry_holds *e, struct buf *out)
-{
-    return encode_holds(e->former != 0 ? ENTRY_REPLACE_HOLDER : ENTRY_HOLDS, e,
-                        out);
-}
-
-int entry_encode_drop(const struct entry_holds *e, struct buf *out)
-{
-    return encode_holds(ENTRY_DROP, e, out);
 }
 
 int entry_encode_features(uint64_t features, struct buf *out)

@@ -133,13 +133,11 @@ struct entry {
 /* The encoders append to `out`. They return 0, out->err, or what entry_decode
  * would say of such an entry, which then stays in out->err too. */
 int entry_encode_cluster(const struct entry_cluster *e, struct buf *out);
-int entry_encode_enroll(const struct entry_enroll *e, struct buf *out);
 /* With `former`, the kind is ENTRY_REPLACE_HOLDER. */
 int entry_encode_holds(const struct entry_holds *e, struct buf *out);
 /* ENTRY_DROP has the same fields: `node` is who was asked to, and says in its
  * highest bit that another database of that name follows. */
 #define DROP_MADE_ANEW (1ull << 63)
-int entry_encode_drop(const struct entry_holds *e, struct buf *out);
 
 int entry_encode_features(uint64_t features, struct buf *out);
 

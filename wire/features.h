@@ -79,13 +79,15 @@
 /* The node reads ENTRY_NAME_RESERVATION and snapshots of version 12. */
 #define FEATURE_NAME_RESERVATIONS (UINT64_C(1) << 25)
 
-/* Every peer has these, because release 1.2.0 does. */
+/* Every peer has these, because VERSION_OLDEST_PEER does. */
 #define FEATURES_BASE                                                  \
     (FEATURE_EARLY_RETURN | FEATURE_CATALOG | FEATURE_APPLICATIONS |   \
      FEATURE_REPORT_CHANGES | FEATURE_KEYED_EVENTS | FEATURE_DURABLE | \
      FEATURE_FILE_NAMES | FEATURE_PAGE_COPY | FEATURE_EXTENSION |      \
      FEATURE_FILES | FEATURE_SINGLETON_HOSTS | FEATURE_VACANCIES |     \
-     FEATURE_EPOCHS | FEATURE_MAINTENANCE | FEATURE_FORMER_NAMES)
+     FEATURE_EPOCHS | FEATURE_MAINTENANCE | FEATURE_FORMER_NAMES |     \
+     FEATURE_REPLACE_HOLDER | FEATURE_CHMOD | FEATURE_FOLLOWERS |      \
+     FEATURE_COMMIT_NOTICE | FEATURE_PAGE_PATCH)
 
 /* The other bits of the hello's field have other meanings (wire/hello.h). */
 #define FEATURES_IN_HELLO UINT64_C(0xff8)

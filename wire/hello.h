@@ -11,13 +11,13 @@
 
 #define WIRE_VERSION_MIN 1
 #define WIRE_VERSION_MAX 2
-/* This version has the same packets as version 1. It only shows that the sender
- * is newer than release 1.2 (consensus/peer_version.c). */
-#define WIRE_VERSION_CHECKED 2
 #define HELLO_MAGIC "MARMOT-PEER"
 
 struct hello {
-    uint32_t version_min, version_max; /* of everything inside packets */
+    uint32_t version_min; /* of everything inside packets */
+    /* The sender's version_release(). Release 1.3.0 sends WIRE_VERSION_MAX
+     * instead, and earlier releases send 1. */
+    uint32_t version_max;
     struct uuid cluster; /* none: this node has not learned it yet */
     struct uuid store;   /* of this node's store.db */
     uint64_t starts;     /* how often that store was opened */

@@ -10,7 +10,8 @@ enum {
     GROWTH_FIELDS = 4,
     ACTIVE_FIELDS = 4,
     DECIDED_FIELDS = 3,
-    LEFT_FIELDS = 3
+    LEFT_FIELDS = 3,
+    LEFT_MAX = 256
 };
 
 bool moves_any(const struct moves *m)
@@ -47,12 +48,7 @@ void moves_pack(struct buf *out, const struct moves *m)
         pack_uint(out, m->decided[i].number);
         pack_bool(out, m->decided[i].adopted);
     }
-    pack_array(out, m->n_left * LEFT_FIELDS);
-    for (unsigned i = 0; i < m->n_left; i++) {
-        pack_bin(out, m->left[i].db.b, sizeof m->left[i].db.b);
-        pack_uint(out, m->left[i].to);
-        pack_uint(out, m->left[i].number);
-    }
+    pack_array(out, 0); /* See skip_departures(). */
     pack_array(out, GROWTH_FIELDS);
     pack_uint(out, m->rule_from);
     pack_uint(out, m->rule_to);
@@ -106,6 +102,19 @@ static void unpack_growth(struct unpack *u, struct moves *m)
     }
 }
 
+/* Snapshots up to release 1.3.0 list the databases that have left. */
+static void skip_departures(struct unpack *u)
+{
+    struct uuid db;
+
+    for (unsigned n = unpack_count(u, LEFT_FIELDS, LEFT_MAX); n > 0; n--) {
+        unpack_bin_exact(u, db.b, sizeof db.b);
+        (void)unpack_uint(u, SHARDS_MAX - 1);
+        (void)unpack_uint(u, UINT64_MAX);
+    }
+    unpack_leave(u);
+}
+
 void moves_unpack(struct unpack *u, struct moves *m)
 {
     memset(m, 0, sizeof *m);
@@ -119,13 +128,7 @@ void moves_unpack(struct unpack *u, struct moves *m)
         m->decided[i].adopted = unpack_bool(u);
     }
     unpack_leave(u);
-    m->n_left = unpack_count(u, LEFT_FIELDS, MOVES_LEFT_MAX);
-    for (unsigned i = 0; i < m->n_left; i++) {
-        unpack_bin_exact(u, m->left[i].db.b, sizeof m->left[i].db.b);
-        m->left[i].to = (uint32_t)unpack_uint(u, SHARDS_MAX - 1);
-        m->left[i].number = unpack_uint(u, UINT64_MAX);
-    }
-    unpack_leave(u);
+    skip_departures(u);
     unpack_growth(u, m);
     unpack_leave(u);
 }
@@ -137,16 +140,6 @@ const struct move_decided *moves_decided(const struct moves *m, uint32_t from)
     for (unsigned i = 0; i < m->n_decided; i++) {
         if (m->decided[i].from == from) {
             return &m->decided[i];
-        }
-    }
-    return NULL;
-}
-
-const struct move_left *moves_left(const struct moves *m, const struct uuid *db)
-{
-    for (unsigned i = m->n_left; i > 0; i--) {
-        if (uuid_equal(&m->left[i - 1].db, db)) {
-            return &m->left[i - 1];
         }
     }
     return NULL;

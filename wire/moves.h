@@ -11,21 +11,11 @@
 #include "wire/ids.h"
 #include "wire/unpack.h"
 
-/* A shard remembers this many departures, for nodes up to version 0.9.0. They
- * take any other database that a snapshot lacks for dropped. */
-#define MOVES_LEFT_MAX HISTORY_LENGTH(256u)
-
 /* The last move out of another group that was decided here. */
 struct move_decided {
     uint32_t from;
     uint64_t number;
     bool adopted;
-};
-
-struct move_left {
-    struct uuid db;
-    uint32_t to;
-    uint64_t number;
 };
 
 /* What a rename means for the database's file. It needs FEATURE_FILES. */
@@ -48,8 +38,6 @@ struct moves {
     struct rename_file file; /* moves_pack() leaves it to the snapshot. */
     struct move_decided decided[SHARDS_MAX]; /* one a group at most */
     unsigned n_decided;
-    struct move_left left[MOVES_LEFT_MAX]; /* oldest first */
-    unsigned n_left;
     /* New names must be at home here by both; 0: nobody has said. */
     uint32_t rule_from, rule_to;
     /* Group 0: there were so many groups before more were added, and these of
@@ -58,15 +46,12 @@ struct moves {
     uint8_t done[SHARDS_MAX / 8];
 };
 
-/* Was anything moved yet? Otherwise there is nothing to write. */
+/* Returns true if the shard has taken part in a move, or in adding shards. */
 bool moves_any(const struct moves *m);
 void moves_pack(struct buf *out, const struct moves *m);
 void moves_unpack(struct unpack *u, struct moves *m);
 
 /* NULL: none was decided here. */
 const struct move_decided *moves_decided(const struct moves *m, uint32_t from);
-/* The last time that it left; NULL: never, or long ago. */
-const struct move_left *moves_left(const struct moves *m,
-                                   const struct uuid *db);
 
 #endif

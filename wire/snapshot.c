@@ -32,44 +32,11 @@ static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
 
 /* ---- encoding ------------------------------------------------------------ */
 
-static unsigned version_for(const struct snapshot_head *h)
-{
-    if (h->name_reservations.granted != 0) {
-        return SNAPSHOT_VERSION_RESERVATIONS;
-    }
-    if (h->tokens.version != 0 || h->role_moves.count != 0) {
-        return SNAPSHOT_VERSION_TOKENS;
-    }
-    if (h->chmods) {
-        return SNAPSHOT_VERSION_CHMODS;
-    }
-    if (h->former_names.stored) {
-        return SNAPSHOT_VERSION_FORMER_NAMES;
-    }
-    if (h->epoch != 0) {
-        return SNAPSHOT_VERSION_EPOCH;
-    }
-    if (h->catalog.n_drops > 0) {
-        return SNAPSHOT_VERSION_DROPS;
-    }
-    if (h->registry.vacancies > 0) {
-        return SNAPSHOT_VERSION_VACANCIES;
-    }
-    if (h->paths || h->moves.file.path[0] != '\0') {
-        return SNAPSHOT_VERSION_PATHS;
-    }
-    if (h->extended) {
-        return SNAPSHOT_VERSION_EXTENDED;
-    }
-    if (h->features != 0 || h->catalog.active) {
-        return SNAPSHOT_VERSION_CATALOG;
-    }
-    return moves_any(&h->moves) ? SNAPSHOT_VERSION_MOVES : SNAPSHOT_VERSION;
-}
-
 int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
 {
-    unsigned version = version_for(h);
+    unsigned version = h->name_reservations.granted != 0
+                           ? SNAPSHOT_VERSION_RESERVATIONS
+                           : SNAPSHOT_VERSION_TOKENS;
 
     pack_array(out, head_fields[version]);
     pack_uint(out, version);
@@ -77,45 +44,29 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
              uuid_is_none(&h->cluster) ? 0 : sizeof h->cluster.b);
     pack_uint(out, h->shards);
     registry_pack(out, &h->registry);
-    if (version >= SNAPSHOT_VERSION_MOVES) {
-        moves_pack(out, &h->moves);
+    moves_pack(out, &h->moves);
+    pack_uint(out, h->features);
+    catalog_state_pack(out, &h->catalog);
+    rename_file_pack(out, &h->moves.file);
+    pack_uint(out, h->registry.vacancies);
+    pack_array(out, 2 * h->catalog.n_drops);
+    for (unsigned i = 0; i < h->catalog.n_drops; i++) {
+        pack_bin(out, h->catalog.drops[i].db.b, sizeof(struct uuid));
+        pack_str(out, h->catalog.drops[i].name);
     }
-    if (version >= SNAPSHOT_VERSION_CATALOG) {
-        pack_uint(out, h->features);
-        catalog_state_pack(out, &h->catalog);
+    pack_uint(out, h->epoch);
+    pack_array(out, h->former_names.count);
+    for (unsigned i = 0; i < h->former_names.count; i++) {
+        former_name_pack(out, &h->former_names.all[i]);
     }
-    if (version >= SNAPSHOT_VERSION_PATHS) {
-        rename_file_pack(out, &h->moves.file);
+    pack_uint(out, h->tokens.version);
+    pack_array(out, h->tokens.count);
+    for (unsigned i = 0; i < h->tokens.count; i++) {
+        follower_token_pack(out, &h->tokens.all[i]);
     }
-    if (version >= SNAPSHOT_VERSION_VACANCIES) {
-        pack_uint(out, h->registry.vacancies);
-    }
-    if (version >= SNAPSHOT_VERSION_DROPS) {
-        pack_array(out, 2 * h->catalog.n_drops);
-        for (unsigned i = 0; i < h->catalog.n_drops; i++) {
-            pack_bin(out, h->catalog.drops[i].db.b, sizeof(struct uuid));
-            pack_str(out, h->catalog.drops[i].name);
-        }
-    }
-    if (version >= SNAPSHOT_VERSION_EPOCH) {
-        pack_uint(out, h->epoch);
-    }
-    if (version >= SNAPSHOT_VERSION_FORMER_NAMES) {
-        pack_array(out, h->former_names.count);
-        for (unsigned i = 0; i < h->former_names.count; i++) {
-            former_name_pack(out, &h->former_names.all[i]);
-        }
-    }
-    if (version >= SNAPSHOT_VERSION_TOKENS) {
-        pack_uint(out, h->tokens.version);
-        pack_array(out, h->tokens.count);
-        for (unsigned i = 0; i < h->tokens.count; i++) {
-            follower_token_pack(out, &h->tokens.all[i]);
-        }
-        pack_array(out, h->role_moves.count);
-        for (unsigned i = 0; i < h->role_moves.count; i++) {
-            role_move_pack(out, &h->role_moves.all[i]);
-        }
+    pack_array(out, h->role_moves.count);
+    for (unsigned i = 0; i < h->role_moves.count; i++) {
+        role_move_pack(out, &h->role_moves.all[i]);
     }
     if (version >= SNAPSHOT_VERSION_RESERVATIONS) {
         pack_uint(out, h->name_reservations.granted);
@@ -130,15 +81,7 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
 
 int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
 {
-    bool has_chmods = db->chmods != 0;
-    bool has_path = has_chmods || db->path[0] != '\0';
-    bool extended =
-        has_path || db->singleton.version != 0 || db->access.mode != 0;
-
-    pack_array(out, has_chmods ? DB_FIELDS_CHMODS
-                    : has_path ? DB_FIELDS_PATH
-                    : extended ? DB_FIELDS_EXTENDED
-                               : DB_FIELDS);
+    pack_array(out, DB_FIELDS_CHMODS);
     pack_str(out, db->name);
     pack_bin(out, db->db.b, sizeof db->db.b);
     pack_uint(out, db->position.txid);
@@ -160,16 +103,10 @@ int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
         pack_uint(out, db->ring[i].token.session);
         pack_uint(out, db->ring[i].token.sequence);
     }
-    if (extended) {
-        singleton_pack(out, &db->singleton);
-        file_access_pack(out, &db->access);
-    }
-    if (has_path) {
-        pack_str(out, db->path);
-    }
-    if (has_chmods) {
-        pack_uint(out, db->chmods);
-    }
+    singleton_pack(out, &db->singleton);
+    file_access_pack(out, &db->access);
+    pack_str(out, db->path);
+    pack_uint(out, db->chmods);
     return out->err;
 }
 
@@ -214,7 +151,6 @@ static void check_former_names(struct unpack *u, struct snapshot_head *h)
 {
     struct former_name f;
 
-    h->former_names.stored = true;
     h->former_names.count = unpack_count(u, 1, FORMER_NAMES_MAX);
     h->former_names.packed = *u;
     for (unsigned i = 0; i < h->former_names.count; i++) {
@@ -295,9 +231,7 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
     if (version >= SNAPSHOT_VERSION_CATALOG) {
         read_catalog(u, h);
     }
-    h->extended = version >= SNAPSHOT_VERSION_EXTENDED;
-    h->paths = version >= SNAPSHOT_VERSION_PATHS;
-    if (h->paths) {
+    if (version >= SNAPSHOT_VERSION_PATHS) {
         rename_file_unpack(u, &h->moves.file);
     }
     if (version >= SNAPSHOT_VERSION_VACANCIES) {

@@ -26,8 +26,8 @@
  * vacant votes, version 7 adds drops, version 8 adds the epoch, version 9
  * adds former names, version 10 allows a count of chmods, version 11 adds
  * the tokens of followers and the moves of roles, and version 12 adds name
- * reservations. The encoder writes the lowest version that holds the state, so
- * that older nodes can read it. */
+ * reservations. The encoder writes version 11 until a name has been reserved,
+ * because release 1.3.0 cannot read version 12. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3
@@ -52,7 +52,6 @@ struct snapshot_head {
     /* The encoder borrows `all`. The decoder sets `packed` instead, from which
      * former_name_unpack() reads them. */
     struct {
-        bool stored; /* Otherwise the snapshot leaves them out. */
         unsigned count;
         const struct former_name *all;
         struct unpack packed;
@@ -65,9 +64,6 @@ struct snapshot_head {
     struct unpack packed_role_moves;
     struct name_reservations name_reservations; /* Likewise. */
     struct unpack packed_name_reservations;
-    bool extended; /* At least one database has an extended record. */
-    bool paths;    /* At least one database has a path. */
-    bool chmods;   /* At least one database has a count of chmods. */
     uint32_t n_dbs;
 };
 
@@ -89,7 +85,6 @@ struct snapshot_db {
         struct token token;
     } ring[TOKEN_RING];
     unsigned n_ring;
-    /* Only an extended record has these two. */
     struct singleton singleton;
     struct file_access access;
     char path[CATALOG_PATH_BYTES]; /* See struct machine_db. */

@@ -5,11 +5,9 @@
 #include "node/copy/member_file.h"
 #include "node/copy/socket_path.h"
 #include "node/core/catalog_change.h"
-#include "node/core/features.h"
 #include "node/node.h"
 #include "replication/database.h"
 #include "vfs/file/restricted.h"
-#include "wire/features.h"
 
 #define RESEND_US 1000000u
 
@@ -119,21 +117,10 @@ void chmod_apply(struct node *n, struct database *db)
     }
 }
 
-/* Returns false if the cluster cannot take the entry. */
-static bool propose(struct node *n, struct database *db)
+static void propose(struct node *n, struct database *db)
 {
     struct entry_change e = catalog_change_of(CHANGE_CHMOD, db->m);
 
-    if (!features_enabled(n, FEATURE_CHMOD)) {
-        if (log_once(&db->files.chmod_log)) {
-            log_warn("permissions_not_replicated",
-                     "db=%s why=\"the other copies get the stricter mode only "
-                     "when all nodes have run this version. Until then, run "
-                     "chmod on each host\"",
-                     db->name);
-        }
-        return false;
-    }
     if (db_now(db) >= db->files.chmod_resend_us &&
         restricted_read(db->path, n->options->db_dir, &e.access) &&
         e.access.mode != 0) {
@@ -145,7 +132,6 @@ static bool propose(struct node *n, struct database *db)
         db->files.chmod_resend_us = db_now(db) + RESEND_US;
         (void)catalog_propose(n, db->group, &e);
     }
-    return true;
 }
 
 bool chmod_check(struct node *n, struct database *db)
@@ -164,7 +150,10 @@ bool chmod_check(struct node *n, struct database *db)
         return false;
     }
     if (!is_within(known->mode, mode)) {
-        return db->caught_up && propose(n, db);
+        if (db->caught_up) {
+            propose(n, db);
+        }
+        return db->caught_up;
     }
     if (mode != known->mode) {
         record(n, db, known->applied, mode);

@@ -17,7 +17,6 @@
 #include "node/core/features.h"
 #include "node/core/members.h"
 #include "replication/database.h"
-#include "wire/features.h"
 
 /* Returns the oldest holder that has left the cluster, or 0. */
 static uint64_t former_holder(const struct node *n, const struct database *db)
@@ -39,7 +38,7 @@ int holders_propose(const struct node *n, const struct database *db)
     struct buf out;
 
     if (db->m->n_holders == NODES_MAX) {
-        if (n->groups != NULL && features_enabled(n, FEATURE_REPLACE_HOLDER)) {
+        if (n->groups != NULL && features_have_base(n)) {
             e.former = former_holder(n, db);
         }
         if (e.former == 0) {

@@ -16,7 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/bytes.h"
 #include "base/err.h"
 #include "base/invariant.h"
 #include "base/out_of_memory.h"
@@ -43,30 +42,6 @@ struct catalog_request {
 };
 
 /* ---- proposing ----------------------------------------------------------- */
-
-/* ENTRY_ENROLL has no field for a base, so the last six bytes of the id carry
- * the proposer's applied index. */
-static uint64_t base_of_id(const struct uuid *id)
-{
-    return get_le64(id->b + 8) >> 16;
-}
-
-static bool may_release_name(struct piece entry)
-{
-    unsigned kind = entry_kind_of(entry.bytes, entry.len);
-
-    return kind == ENTRY_DROP || kind == ENTRY_MOVE || kind == ENTRY_MOVED;
-}
-
-bool catalog_may_append(struct node *n, unsigned group, struct piece entry)
-{
-    struct entry e;
-
-    return entry_kind_of(entry.bytes, entry.len) != ENTRY_ENROLL ||
-           entry_decode(entry.bytes, entry.len, &e) != 0 ||
-           !groups_may_have_after(n->groups, group, base_of_id(&e.enroll.db),
-                                  may_release_name);
-}
 
 struct entry_change catalog_change_of(enum change_action action,
                                       const struct machine_db *db)

@@ -24,12 +24,6 @@ struct entry_change catalog_change_of(enum change_action action,
  * change has none. Returns 0, ERR_BUSY or an error of propose_entry. */
 int catalog_propose(struct node *n, unsigned group, struct entry_change *e);
 
-/* Returns false if the leader must keep `entry` out of the log: it is an
- * ENTRY_ENROLL, and a name may have been released since it was proposed. Every
- * node would accept it, and so bring back a dropped or renamed database. Only
- * nodes of release 1.2.0 propose such an entry, before FEATURES_BASE. */
-bool catalog_may_append(struct node *n, unsigned group, struct piece entry);
-
 /* Proposes a command until it has a verdict, for at most 20 seconds. If `out`
  * is not NULL, the caller must close *out. */
 void catalog_request_begin(struct node *n, unsigned group,

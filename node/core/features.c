@@ -16,13 +16,6 @@ bool features_have_base(const struct node *n)
     return features_enabled(n, FEATURES_BASE);
 }
 
-bool features_of_member(const struct node *n, uint64_t id, uint64_t feature)
-{
-    return features_enabled(n, feature) ||
-           (n->groups != NULL &&
-            (groups_features(n->groups, id) & feature) == feature);
-}
-
 void features_announce(struct node *n, uint64_t peer)
 {
     struct buf out;
@@ -105,7 +98,7 @@ void features_tick(struct node *n)
         }
     }
     features_step(n);
-    /* A leader of release 1.2.0 waits for every member, so a follower proposes
+    /* A leader of release 1.3.0 waits for every member, so a follower proposes
      * too. That leader may also serve older nodes, which the entry would stop.
      * They are not connected to this node, and must not be needed. */
     if (may_propose(n) && groups_leader(n->groups, 0) != n->env.node_id &&

@@ -8,7 +8,7 @@
  * more.
  *
  * FEATURES_BASE is enabled without that wait, because a node refuses peers that
- * lack it (consensus/peer_version.h). */
+ * lack it (consensus/members.c). */
 #ifndef NODE_CORE_FEATURES_H
 #define NODE_CORE_FEATURES_H
 
@@ -23,14 +23,10 @@ struct node;
  * false until this node has read the log of shard 0. */
 bool features_enabled(const struct node *n, uint64_t feature);
 
-/* Returns true if FEATURES_BASE is enabled. Catalog changes and singletons wait
- * for that, because nodes of release 1.2.0 write older entries until then. */
+/* Returns true if FEATURES_BASE is enabled. A new or upgraded cluster does that
+ * as soon as it has a majority. Entries that need one of those features wait
+ * for it, because every node must apply them in the same way. */
 bool features_have_base(const struct node *n);
-
-/* Returns true if member `id` is known to support `feature`: the feature is
- * enabled, or the member is connected and has announced it. A bit above 11
- * arrives shortly after the connection is up. */
-bool features_of_member(const struct node *n, uint64_t id, uint64_t feature);
 
 /* On the leader of shard 0, proposes to enable the features that all members
  * announce. */

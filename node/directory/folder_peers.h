@@ -17,7 +17,7 @@ void folder_peers_ask(struct node *n, const char *name);
 bool folder_peers_heard(struct node *n, uint64_t peer, const char *message,
                         size_t len, char file[FOLDER_FILE_BYTES]);
 
-/* Returns false if `to` is this node, is not connected or is too old. */
+/* Returns false if `to` is this node, or is not connected. */
 bool folder_peers_send(struct node *n, uint64_t to,
                        const struct file_message *m);
 

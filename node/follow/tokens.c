@@ -18,7 +18,6 @@
 #include "node/sessions/read_index.h"
 #include "pane/follow_tokens.h"
 #include "replication/lease/lease.h"
-#include "wire/features.h"
 
 /* A proposal can be lost, or lose against another change. */
 #define PROPOSE_AGAIN_US 250000u
@@ -100,10 +99,8 @@ static int check_new(struct node *n, const struct pane_token_request *r,
 {
     const struct follower_tokens *live = live_tokens(n);
 
-    if (!features_enabled(n, FEATURE_FOLLOWERS)) {
-        snprintf(why, size,
-                 "not all members are known to support followers. Start all "
-                 "members, and upgrade those with an earlier version");
+    if (!features_have_base(n)) {
+        snprintf(why, size, "the cluster is still starting. Try again");
         return ERR_BUSY;
     }
     if (follower_tokens_find_label(live, r->label) != NULL) {

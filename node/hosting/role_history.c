@@ -7,8 +7,7 @@
  * shard 0 has another node's record.
  *
  * Each node then proposes its record until shard 0 has it, and again when the
- * pause is known. The first proposal counts. While a member runs an earlier
- * version, the records wait in the memory of the nodes that made them. */
+ * pause is known. The first proposal counts. */
 #include "node/hosting/role_history.h"
 
 #include <inttypes.h>
@@ -21,7 +20,6 @@
 #include "node/hosting/roles.h"
 #include "pane/pane.h"
 #include "replication/lease/lease.h"
-#include "wire/features.h"
 #include "wire/maintenance.h"
 
 /* An entry that names this node is recent, because this node proposed it. */
@@ -195,7 +193,7 @@ void role_history_tick(struct node *n, struct role *r)
     if (n->groups != NULL) {
         log_missed_moves(n, r);
     }
-    if (list->count == 0 || !features_enabled(n, FEATURE_FOLLOWERS)) {
+    if (list->count == 0 || !features_have_base(n)) {
         return;
     }
     for (unsigned i = 0; i < list->count; i++) {

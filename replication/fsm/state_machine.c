@@ -148,7 +148,7 @@ static void apply_members(struct machine *m, const struct entry_members *e)
 {
     bool changed = registry_apply(&m->registry, e, m->shards);
 
-    /* The snapshots of an earlier release would lose the number. */
+    /* Entries from before that feature must have the effect that they had. */
     if ((m->features & FEATURE_VACANCIES) == 0) {
         m->registry.vacancies = 0;
     }

@@ -151,7 +151,6 @@ struct machine {
     /* The oldest is first. No verdict depends on them, so nodes may differ. */
     struct former_name *former_names;
     unsigned n_former_names;
-    bool stores_former_names; /* All members can read them in a snapshot. */
     struct follower_tokens tokens;              /* Group 0 only. */
     struct role_moves role_moves;               /* Group 0 only. */
     struct name_reservations name_reservations; /* Group 0 only. */

@@ -129,7 +129,7 @@ static void enroll(struct machine *m, const struct entry_change *e)
                                   .access = e->access};
     struct machine_db *db = machine_find_uuid(m, &e->token);
 
-    /* Earlier releases ignore this entry. No verdict depends on `access`. */
+    /* No verdict depends on `access`. */
     if (db != NULL && db->page_size == 0 && db->access.mode == 0) {
         db->access = e->access;
     }
@@ -143,7 +143,6 @@ static void set_former_name(struct machine *m, const struct entry_change *e)
 
     memcpy(f.name, e->name, sizeof f.name);
     memcpy(f.new_name, e->new_name, sizeof f.new_name);
-    m->stores_former_names = true;
     machine_release_name(m, e->name);
     if (e->new_name[0] == '\0' || machine_find(m, e->name) != NULL) {
         machine_forget_former_name(m, e->name);
@@ -180,7 +179,6 @@ static void carry_out(struct machine *m, const struct entry_change *e)
         machine_shards(m, &grow);
     } else if (e->action == CHANGE_RENAME) {
         memcpy(move.name, e->new_name, sizeof move.name);
-        m->stores_former_names |= e->from == RENAME_STORES_NAME;
         machine_move_file(m, &move, &e->file);
     } else {
         db->made_anew = e->action != CHANGE_DROP;

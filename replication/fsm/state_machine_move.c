@@ -147,16 +147,6 @@ void machine_held(struct machine *m, const struct entry_move *e)
     tell(m);
 }
 
-static void remember(struct moves *v)
-{
-    if (v->n_left == MOVES_LEFT_MAX) {
-        memmove(&v->left[0], &v->left[1],
-                (MOVES_LEFT_MAX - 1) * sizeof v->left[0]);
-        v->n_left--;
-    }
-    v->left[v->n_left++] = (struct move_left){v->db, v->to, v->number};
-}
-
 void machine_moved(struct machine *m, const struct entry_move *e)
 {
     struct machine_db *db;
@@ -172,7 +162,6 @@ void machine_moved(struct machine *m, const struct entry_move *e)
     if (db == NULL) {
         m->ignored++; /* a snapshot that was not made by us */
     } else if (e->adopted) {
-        remember(&m->moves);
         machine_note_rename(m, db, m->moves.name, &m->moves.file);
         machine_release_name(m, db->name);
         m->events->left(m->events->data, db, m->moves.to);

@@ -55,15 +55,10 @@ int machine_snapshot(const struct machine *m, struct buf *out)
         if (!list_empty(&db->parts)) {
             return ERR_BUSY;
         }
-        h.extended =
-            h.extended || db->singleton.version != 0 || db->access.mode != 0;
-        h.paths = h.paths || db->path[0] != '\0';
-        h.chmods = h.chmods || db->chmods != 0;
         h.n_dbs++;
     }
     h.former_names.all = m->former_names;
     h.former_names.count = m->n_former_names;
-    h.former_names.stored = m->stores_former_names;
     snapshot_encode_head(&h, out);
     for (l = m->dbs.next; l != &m->dbs; l = l->next) {
         machine_describe(LIST_ENTRY(l, struct machine_db, link), &d);
@@ -154,7 +149,6 @@ static void restore_former_names(struct machine *m, struct snapshot_head *h)
         former_name_unpack(&h->former_names.packed, &f);
         machine_add_former_name(m, &f);
     }
-    m->stores_former_names = h->former_names.stored;
 }
 
 static void restore_tokens(struct machine *m, struct snapshot_head *h)

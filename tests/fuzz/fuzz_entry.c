@@ -4,6 +4,7 @@
 
 #include "base/limits.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/unit/wire/old_entries.h"
 #include "wire/entry.h"
 #include "wire/page.h"
 #include "wire/snapshot.h"

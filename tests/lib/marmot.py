@@ -31,7 +31,7 @@ MARMOT = pathlib.Path(os.environ.get("MARMOT_NODE", BUILD / "marmot")).resolve()
 PRELOAD = BUILD / "libmarmot-preload.so"
 EXTENSION = BUILD / "libmarmot"  # SQLite adds the suffix
 # scripts/build-release and scripts/get/python-modules provide these directories.
-RELEASE = pathlib.Path(os.environ.get("MARMOT_BEFORE", ROOT / "build/release-1.2.0")).resolve()
+RELEASE = pathlib.Path(os.environ.get("MARMOT_BEFORE", ROOT / "build/release-1.3.0")).resolve()
 MODULES = ROOT / "build" / "python"
 CHILD = ROOT / "tests" / "lib" / "child.py"
 PYTHON = "/usr/bin/python3" if os.path.exists("/usr/bin/python3") else sys.executable

@@ -4,10 +4,10 @@ release-check:
 explore:
 	python3 tests/release/explore.py $(or $(MINUTES),60) $(SUITES)
 
-# Rolling upgrades under load, from version 1.2.0 or from the later commit FROM.
-upgrade: export MARMOT_BEFORE = build/release-$(or $(FROM),1.2.0)
+# Rolling upgrades under load, from version 1.3.0 or from the later commit FROM.
+upgrade: export MARMOT_BEFORE = build/release-$(or $(FROM),1.3.0)
 upgrade: all
-	scripts/build-release $(or $(FROM),1.2.0)
+	scripts/build-release $(or $(FROM),1.3.0)
 	scripts/run-tests e2e test_upgrade
 	scripts/run-tests e2e --long long_upgrade.Rolling
 

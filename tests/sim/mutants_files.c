@@ -77,8 +77,7 @@ int sim_base_files_open(const char *path, struct base_files *f)
 
 void sim_machine_gone(struct machine *m, struct machine_db *db)
 {
-    if (is(MUTANT_ABSENT_IS_DROPPED) &&
-        moves_left(&m->moves, &db->uuid) == NULL) {
+    if (is(MUTANT_ABSENT_IS_DROPPED)) {
         machine_drop_db(m, db);
     } else {
         real_machine_gone(m, db);

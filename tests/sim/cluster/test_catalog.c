@@ -87,7 +87,8 @@ static void only_later_features_need_every_member_once(void **state)
 
     (void)state;
     assert_true(features_have_base(&s->nodes[A].node));
-    assert_false(features_enabled(&s->nodes[A].node, FEATURE_CHMOD));
+    assert_false(
+        features_enabled(&s->nodes[A].node, FEATURE_NAME_RESERVATIONS));
     node_start(&s->nodes[C]);
     pass(s, 10 * SECOND);
     for (unsigned k = A; k <= C; k++) {
@@ -96,7 +97,7 @@ static void only_later_features_need_every_member_once(void **state)
     node_start(&s->nodes[A]);
     node_start(&s->nodes[B]);
     pass(s, 10 * SECOND);
-    assert_true(features_enabled(&s->nodes[A].node, FEATURE_CHMOD));
+    assert_true(features_enabled(&s->nodes[A].node, FEATURE_NAME_RESERVATIONS));
     sim_free(s);
 }
 
@@ -112,98 +113,6 @@ static void a_drop_works_although_a_member_has_never_connected(void **state)
         0);
     node_turn_soon(&s->nodes[A]);
     finish(s, r, 0, 1);
-}
-
-/* Proposes an enrollment as release 1.2.0 does before it enables features. */
-static struct uuid enroll_as_released(struct node *n, uint8_t attempt,
-                                      uint64_t applied)
-{
-    struct entry_enroll e = {.db = {{attempt}}, .node = n->env.node_id};
-    struct buf out;
-
-    put_le64(e.db.b + 8, applied << 16);
-    snprintf(e.name, sizeof e.name, "%s", sim_places[0]);
-    buf_init(&out, PACKET_BYTES_MAX);
-    assert_int_equal(entry_encode_enroll(&e, &out), 0);
-    assert_int_equal(propose_entry(&n->env, 0, &out), 0);
-    return e.db;
-}
-
-static void release_name(struct node *n, struct uuid db, const char *new_name)
-{
-    struct entry_move move = {.db = db, .number = 1};
-    struct buf out;
-
-    buf_init(&out, PACKET_BYTES_MAX);
-    if (new_name == NULL) {
-        (void)entry_encode_drop(
-            &(struct entry_holds){.db = db, .node = n->env.node_id}, &out);
-    } else {
-        snprintf(move.name, sizeof move.name, "%s", new_name);
-        (void)entry_encode_move(&move, &out);
-    }
-    assert_int_equal(propose_entry(&n->env, 0, &out), 0);
-}
-
-/* A repeated enrollment reaches the leader at once, or when the name has been
- * released. `new_name` is NULL for a drop. */
-static void repeat_enrollment_after(const char *new_name, bool at_once)
-{
-    struct sim_plan plan = {.seed = 1, .voters = 3, .quiet = true};
-    struct sim *s = sim_new(&plan);
-    struct sim_node *leader;
-    struct machine *m;
-    struct uuid db;
-    uint64_t applied;
-
-    node_start(&s->nodes[A]);
-    node_start(&s->nodes[B]);
-    pass(s, 10 * SECOND);
-    leader = &s->nodes[s->nodes[A].leads[0] != 0 ? A : B];
-    m = &leader->node.group[0].machine;
-    applied = groups_applied(leader->node.groups, 0);
-    db = enroll_as_released(&leader->node, 1, applied);
-    node_turn_soon(leader);
-    pass(s, SECOND);
-    assert_non_null(machine_find_uuid(m, &db));
-    release_name(&leader->node, db, new_name);
-    node_turn_soon(leader);
-    for (unsigned i = 0; !at_once && machine_find(m, sim_places[0]) != NULL;
-         i++) {
-        assert_true(i < 1000);
-        pass(s, MS);
-    }
-    db = enroll_as_released(&leader->node, 2, applied);
-    node_turn_soon(leader);
-    pass(s, 100 * MS);
-    assert_false(m->catalog.active);
-    assert_null(machine_find_uuid(m, &db));
-
-    /* A node that has seen the command can use the name again. */
-    s->plan.mutant = MUTANT_NO_FORMER_NAMES; /* Allow a second database. */
-    db = enroll_as_released(&leader->node, 3,
-                            groups_applied(leader->node.groups, 0));
-    node_turn_soon(leader);
-    pass(s, 100 * MS);
-    assert_non_null(machine_find_uuid(m, &db));
-    sim_free(s);
-}
-
-static void a_late_enrollment_does_not_undo_a_drop(void **state)
-{
-    (void)state;
-    repeat_enrollment_after(NULL, true);
-    repeat_enrollment_after(NULL, false);
-}
-
-static void a_late_enrollment_does_not_undo_a_rename(void **state)
-{
-    char to[DB_NAME_MAX + 1];
-
-    (void)state;
-    snprintf(to, sizeof to, "%s-4", sim_places[0]);
-    repeat_enrollment_after(to, true);
-    repeat_enrollment_after(to, false);
 }
 
 static void a_lost_command_is_repeated(void **state)
@@ -309,8 +218,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_later_features_need_every_member_once),
         cmocka_unit_test(a_drop_works_although_a_member_has_never_connected),
-        cmocka_unit_test(a_late_enrollment_does_not_undo_a_drop),
-        cmocka_unit_test(a_late_enrollment_does_not_undo_a_rename),
         cmocka_unit_test(a_lost_command_is_repeated),
         cmocka_unit_test(a_rename_whose_verdict_is_displaced_reports_success),
         cmocka_unit_test(a_drop_that_a_rename_overtook_reports_its_rejection),

@@ -13,7 +13,7 @@
 #include "tests/sim/cluster/pass.h"
 #include "wire/features.h"
 
-#define LATER (UINT64_C(1) << 22 | UINT64_C(1) << 63)
+#define LATER (UINT64_C(1) << 32 | UINT64_C(1) << 63)
 
 enum { A, B, C };
 
@@ -30,6 +30,11 @@ static bool drop_extensions_of_c(struct sim *s, unsigned from, unsigned to,
     (void)s;
     (void)to;
     return from != C || p->kind != MESSAGE_EXTENSION;
+}
+
+static bool has_announced(const struct node *n, uint64_t id, uint64_t features)
+{
+    return (groups_features(n->groups, id) & features) == features;
 }
 
 static struct sim *start(uint64_t features)
@@ -55,8 +60,8 @@ static void a_later_feature_is_enabled_once_all_announce_it(void **state)
     const struct node *a = &s->nodes[A].node;
 
     (void)state;
-    assert_true(features_of_member(a, B + 1, LATER));
-    assert_false(features_of_member(a, C + 1, LATER));
+    assert_true(has_announced(a, B + 1, LATER));
+    assert_false(has_announced(a, C + 1, LATER));
     assert_false(features_enabled(a, LATER));
     s->net.gate = NULL;
     pass(s, 5 * SECOND);
@@ -103,9 +108,8 @@ static void an_announcement_ends_with_its_connection(void **state)
     supported = FEATURES_BASE;
     node_start(&s->nodes[B]);
     pass(s, 10 * SECOND);
-    assert_true(
-        features_of_member(&s->nodes[A].node, B + 1, FEATURE_EXTENSION));
-    assert_false(features_of_member(&s->nodes[A].node, B + 1, LATER));
+    assert_true(has_announced(&s->nodes[A].node, B + 1, FEATURE_EXTENSION));
+    assert_false(has_announced(&s->nodes[A].node, B + 1, LATER));
     sim_free(s);
 }
 
@@ -121,12 +125,12 @@ static void unknown_and_short_extensions_are_ignored(void **state)
     }
     /* The count wraps, so that EXTENSION_FEATURES comes last. */
     for (unsigned subtype = 2; subtype <= 0x10001; subtype++) {
-        assert_false(features_of_member(a, C + 1, LATER));
+        assert_false(has_announced(a, C + 1, LATER));
         bytes[0] = (uint8_t)subtype;
         bytes[1] = (uint8_t)(subtype >> 8);
         messages_receive(a, C + 1, MESSAGE_EXTENSION, 0, bytes, sizeof bytes);
     }
-    assert_true(features_of_member(a, C + 1, LATER));
+    assert_true(has_announced(a, C + 1, LATER));
     sim_free(s);
 }
 

@@ -14,22 +14,14 @@
 #include "tests/sim/check.h"
 #include "tests/sim/cluster/pass.h"
 #include "tests/sim/guest.h"
-#include "wire/features.h"
 #include "wire/placement.h"
 
 #define FORMER_ID 100u /* The ids of former members begin here. */
 
 enum { A, B, C, D };
 
-static uint64_t supported;
-
-uint64_t features_supported(void)
-{
-    return supported;
-}
-
 /* A imports a database into shard 0. D can join. */
-static struct sim *start(uint64_t missing_features)
+static struct sim *start(void)
 {
     struct sim_plan plan = {.seed = 1,
                             .voters = 3,
@@ -41,7 +33,6 @@ static struct sim *start(uint64_t missing_features)
     struct sim *s = sim_new(&plan);
 
     log_set_level(LOG_ERROR + 1);
-    supported = ~missing_features & ~(uint64_t)7;
     s->net.orderly = false; /* A gate loses packets. */
     file_bring_new(&s->nodes[A].files[0]);
     for (unsigned k = A; k <= C; k++) {
@@ -97,33 +88,11 @@ static void assert_d_replaced_a_former_holder(struct sim *s)
 
 static void a_new_voter_replaces_a_former_holder(void **state)
 {
-    struct sim *s = start(0);
+    struct sim *s = start();
 
     (void)state;
     fill_holders(s);
     join_d(s);
-    assert_d_replaced_a_former_holder(s);
-    sim_free(s);
-}
-
-static void a_full_list_of_holders_waits_for_the_upgrade(void **state)
-{
-    struct sim *s = start(FEATURE_REPLACE_HOLDER);
-    raft_index last;
-
-    (void)state;
-    fill_holders(s);
-    join_d(s);
-    last = core_last(sim_core(&s->nodes[A], 0));
-    pass(s, 10 * SECOND);
-    assert_int_equal(core_last(sim_core(&s->nodes[A], 0)), last);
-    assert_false(machine_holds(database_at(s, A), D + 1));
-    supported |= FEATURE_REPLACE_HOLDER;
-    for (unsigned k = A; k <= D; k++) {
-        node_kill(&s->nodes[k], false);
-        node_start(&s->nodes[k]);
-        pass(s, 10 * SECOND);
-    }
     assert_d_replaced_a_former_holder(s);
     sim_free(s);
 }
@@ -154,7 +123,7 @@ static void report_former_replicas(struct sim *s)
 
 static void members_that_left_long_ago_do_not_return(void **state)
 {
-    struct sim *s = start(0);
+    struct sim *s = start();
 
     (void)state;
     report_former_replicas(s);
@@ -173,7 +142,7 @@ static bool hide_raft_of_c(struct sim *s, unsigned from, unsigned to,
 
 static void a_node_with_a_full_list_connects_to_a_new_voter(void **state)
 {
-    struct sim *s = start(0);
+    struct sim *s = start();
     struct node *c = &s->nodes[C].node;
 
     (void)state;
@@ -243,7 +212,7 @@ static int rename_to(struct sim *s, const char *to)
 
 static void a_rename_displaces_only_names_of_dropped_databases(void **state)
 {
-    struct sim *s = start(0);
+    struct sim *s = start();
     struct former_name oldest;
 
     (void)state;
@@ -261,7 +230,7 @@ static void a_rename_displaces_only_names_of_dropped_databases(void **state)
 
 static void a_rename_is_refused_if_all_names_are_in_use(void **state)
 {
-    struct sim *s = start(0);
+    struct sim *s = start();
     struct former_name oldest;
 
     (void)state;
@@ -276,7 +245,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_new_voter_replaces_a_former_holder),
-        cmocka_unit_test(a_full_list_of_holders_waits_for_the_upgrade),
         cmocka_unit_test(members_that_left_long_ago_do_not_return),
         cmocka_unit_test(a_node_with_a_full_list_connects_to_a_new_voter),
         cmocka_unit_test(a_rename_displaces_only_names_of_dropped_databases),

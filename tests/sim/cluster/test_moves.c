@@ -258,8 +258,8 @@ static bool isolate_c(struct sim *s, unsigned from, unsigned to,
     return from != C && to != C;
 }
 
-/* While C is cut off, the database moves to shard 1, and shard 0 forgets that.
- * C then receives only the snapshot of shard 0. */
+/* While C is cut off, the database moves to shard 1, and shard 0 compacts its
+ * log. C then receives only the snapshot of shard 0. */
 static struct sim *miss_a_move(enum sim_mutant mutant)
 {
     struct sim *s = start(3);
@@ -278,7 +278,7 @@ static struct sim *miss_a_move(enum sim_mutant mutant)
     s->net.gate = isolate_c;
     pass(s, 5 * SECOND);
     rename_and_wait(s, "shops", "shops-3");
-    for (unsigned i = 0; i < 2 * MOVES_LEFT_MAX + 2 * KEEP; i++) {
+    for (unsigned i = 0; i < 2 * KEEP; i++) {
         rename_and_wait(s, home[i % 2], home[1 - i % 2]);
     }
     s->net.gate = hide_shard_1_from_c;

@@ -157,32 +157,6 @@ static void logs_stay_within_their_bounds(void **state)
     cluster_free(c);
 }
 
-static bool is_of_77_bytes(struct piece entry)
-{
-    return entry.len == 77;
-}
-
-static void a_compacted_entry_may_be_any_entry(void **state)
-{
-    struct cluster *c = shortening_cluster(1);
-    struct node *node = leader_of(c, 0);
-    uint64_t before = groups_last_index(node->g, 0), after;
-
-    (void)state;
-    write_through(c, node, 1, 77);
-    after = groups_last_index(node->g, 0);
-    write_through(c, node, 1, 8);
-    assert_true(groups_may_have_after(node->g, 0, before, is_of_77_bytes));
-    assert_false(groups_may_have_after(node->g, 0, after, is_of_77_bytes));
-
-    write_through(c, node, 200, 1000);
-    become_short(c);
-    assert_true(groups_may_have_after(node->g, 0, after, is_of_77_bytes));
-    assert_false(groups_may_have_after(
-        node->g, 0, groups_last_index(node->g, 0) - 1, is_of_77_bytes));
-    cluster_free(c);
-}
-
 /* Also on a node where one of them has to wait for its next entry. */
 static void many_groups_share_one_bound(void **state)
 {
@@ -533,7 +507,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(logs_stay_within_their_bounds),
-        cmocka_unit_test(a_compacted_entry_may_be_any_entry),
         cmocka_unit_test(many_groups_share_one_bound),
         cmocka_unit_test(a_bound_on_entries_holds_for_each_group),
         cmocka_unit_test(a_node_that_was_away_gets_the_snapshot),

@@ -12,6 +12,7 @@
 #include "node/node.h"
 #include "replication/fsm/silent_events.h"
 #include "tests/unit/replication/place.h"
+#include "tests/unit/wire/old_entries.h"
 #include "wire/snapshot.h"
 
 static const struct uuid uuid = {{7}};

@@ -30,6 +30,7 @@
 #include "replication/lease/lease.h"
 #include "tests/unit/replication/fake_entry.h"
 #include "tests/unit/replication/plan_of.h"
+#include "tests/unit/wire/old_entries.h"
 
 #define WORLD_PAGE 512u
 #define WORLD_VOTERS 3

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "replication/fsm/state_machine.h"
+#include "tests/unit/wire/old_entries.h"
 
 #define PAGE 512u
 

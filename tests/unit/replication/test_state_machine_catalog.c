@@ -125,19 +125,15 @@ static void a_command_is_decided_once_even_after_its_verdict_is_gone(
     assert_int_equal(w->machine.n_dbs, 1);
 }
 
-/* Returns the version of the snapshot. */
-static unsigned copy_by_snapshot(const struct world *from, struct world *to)
+static void copy_by_snapshot(const struct world *from, struct world *to)
 {
     struct buf out;
-    unsigned version;
 
     to->events.moving = on_moving;
     buf_init(&out, SNAPSHOT_BYTES_MAX);
     assert_int_equal(machine_snapshot(&from->machine, &out), 0);
     assert_int_equal(machine_restore(&to->machine, out.data, out.len), 0);
-    version = out.data[1];
     buf_close(&out);
-    return version;
 }
 
 static void a_chmod_counts_once_and_survives_a_snapshot(void **state)
@@ -148,7 +144,7 @@ static void a_chmod_counts_once_and_survives_a_snapshot(void **state)
 
     submit(w, change_of(CHANGE_ENROLL, 1));
     world_init(&older);
-    assert_int_equal(copy_by_snapshot(w, &older), SNAPSHOT_VERSION_CATALOG);
+    copy_by_snapshot(w, &older);
     first.access.mode = 0660;
     second.access = (struct file_access){0600, "app"};
     second.base = 1;
@@ -156,7 +152,7 @@ static void a_chmod_counts_once_and_survives_a_snapshot(void **state)
     submit(&older, second);
     submit(&older, first);
     world_init(&newer);
-    assert_int_equal(copy_by_snapshot(&older, &newer), SNAPSHOT_VERSION_CHMODS);
+    copy_by_snapshot(&older, &newer);
     db = machine_find(&newer.machine, "a");
     assert_int_equal(db->chmods, 2);
     assert_int_equal(db->access.mode, 0600);
@@ -176,14 +172,14 @@ static void a_rename_replaces_only_if_asked_and_records_the_path(void **state)
     submit(w, change_of(CHANGE_ENROLL, 1));
     submit(w, second);
     world_init(&older);
-    assert_int_equal(copy_by_snapshot(w, &older), SNAPSHOT_VERSION_EXTENDED);
+    copy_by_snapshot(w, &older);
     rename.file = (struct rename_file){"shop/b", false};
     assert_int_equal(submit(&older, rename), CHANGE_NAME_TAKEN);
     rename.token = uuid_of(4);
     rename.file.replaces = true;
     assert_int_equal(submit(&older, rename), CHANGE_ACCEPTED);
     world_init(&newer);
-    assert_int_equal(copy_by_snapshot(&older, &newer), SNAPSHOT_VERSION_DROPS);
+    copy_by_snapshot(&older, &newer);
     assert_int_equal(newer.machine.n_dbs, 1);
     assert_non_null(machine_find_path(&newer.machine, "shop/b"));
     assert_true(
@@ -201,7 +197,7 @@ static void a_drop_is_remembered_until_a_successor_follows(void **state)
     submit(w, next);
     submit(w, drop);
     world_init(&other);
-    assert_int_equal(copy_by_snapshot(w, &other), SNAPSHOT_VERSION_DROPS);
+    copy_by_snapshot(w, &other);
     assert_string_equal(machine_find_drop(&other.machine, &drop.db)->name, "a");
     next.token.b[UUID_STEM_BYTES]++;
     next.base = 1;
@@ -229,7 +225,7 @@ static void a_shard_forgets_its_oldest_drop(void **state)
     assert_string_equal(machine_find_drop(&w->machine, &second)->name, "");
 }
 
-static void a_snapshot_has_former_names_once_all_can_read_them(void **state)
+static void former_names_survive_a_snapshot(void **state)
 {
     struct world *w = *state, older, newer;
     struct entry_change back = change_of(CHANGE_RENAME, 3);
@@ -239,13 +235,12 @@ static void a_snapshot_has_former_names_once_all_can_read_them(void **state)
     submit(w, change_of(CHANGE_ENROLL, 1));
     submit(w, change_of(CHANGE_RENAME, 2));
     assert_non_null(machine_find_former_name(&w->machine, "a"));
-    assert_int_equal(copy_by_snapshot(w, &older), SNAPSHOT_VERSION_CATALOG);
+    copy_by_snapshot(w, &older);
+    assert_non_null(machine_find_former_name(&older.machine, "a"));
     back.name[0] = 'b';
     back.new_name[0] = 'a';
-    back.from = RENAME_STORES_NAME;
     submit(w, back);
-    assert_int_equal(copy_by_snapshot(w, &newer),
-                     SNAPSHOT_VERSION_FORMER_NAMES);
+    copy_by_snapshot(w, &newer);
     assert_int_equal(newer.machine.n_former_names, 1);
     assert_string_equal(machine_find_former_name(&newer.machine, "b")->new_name,
                         "a");
@@ -307,7 +302,7 @@ int main(void)
         TEST(a_chmod_counts_once_and_survives_a_snapshot),
         TEST(a_drop_is_remembered_until_a_successor_follows),
         TEST(a_shard_forgets_its_oldest_drop),
-        TEST(a_snapshot_has_former_names_once_all_can_read_them),
+        TEST(former_names_survive_a_snapshot),
         TEST(the_rename_of_a_file_leaves_no_former_name),
         TEST(a_claim_excludes_changes_that_have_not_seen_it),
         TEST(a_shard_forgets_its_oldest_former_name),

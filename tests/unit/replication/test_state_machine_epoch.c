@@ -115,7 +115,6 @@ static void a_snapshot_keeps_the_epoch(void **state)
     raise_epoch(w, 5);
     buf_init(&out, SNAPSHOT_BYTES_MAX);
     assert_int_equal(machine_snapshot(&w->machine, &out), 0);
-    assert_int_equal(out.data[1], SNAPSHOT_VERSION_EPOCH);
     world_init(&other);
     assert_int_equal(machine_restore(&other.machine, out.data, out.len), 0);
     assert_int_equal(other.machine.epoch, 5);

@@ -32,19 +32,14 @@ static void an_enabled_feature_stays_enabled(void **state)
     assert_int_equal(w->machine.features, FEATURE_CATALOG);
 }
 
-static void snapshots_keep_the_old_version_until_a_feature_is_enabled(
-    void **state)
+static void enabled_features_survive_a_snapshot(void **state)
 {
     struct world *w = *state, other;
     struct buf out;
 
     buf_init(&out, SNAPSHOT_BYTES_MAX);
-    assert_int_equal(machine_snapshot(&w->machine, &out), 0);
-    assert_int_equal(out.data[1], SNAPSHOT_VERSION);
     enable(w, FEATURE_CATALOG);
-    buf_reset(&out);
     assert_int_equal(machine_snapshot(&w->machine, &out), 0);
-    assert_int_equal(out.data[1], SNAPSHOT_VERSION_CATALOG);
     world_init(&other);
     assert_int_equal(machine_restore(&other.machine, out.data, out.len), 0);
     assert_int_equal(other.machine.features, FEATURE_CATALOG);
@@ -78,7 +73,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(an_enabled_feature_stays_enabled),
-        TEST(snapshots_keep_the_old_version_until_a_feature_is_enabled),
+        TEST(enabled_features_survive_a_snapshot),
         TEST(an_unknown_feature_stops_the_node),
     };
 

@@ -166,21 +166,17 @@ static void a_snapshot_is_the_same_on_every_node(void **state)
     machine_close(&to.machine);
 }
 
-/* Returns the version of the snapshot. */
-static unsigned copy_by_snapshot(const struct world *from, struct world *to)
+static void copy_by_snapshot(const struct world *from, struct world *to)
 {
     struct buf out;
-    unsigned version;
 
     buf_init(&out, 1 << 20);
     assert_int_equal(machine_snapshot(&from->machine, &out), 0);
     assert_int_equal(machine_restore(&to->machine, out.data, out.len), 0);
-    version = out.data[1];
     buf_close(&out);
-    return version;
 }
 
-static void vacancies_count_once_all_members_can_store_them(void **state)
+static void vacancies_count_once_their_feature_is_enabled(void **state)
 {
     struct world from, to;
     struct buf out;
@@ -188,15 +184,16 @@ static void vacancies_count_once_all_members_can_store_them(void **state)
     (void)state;
     fill(&from);
     init(&to);
-    assert_int_equal(copy_by_snapshot(&from, &to), SNAPSHOT_VERSION);
+    copy_by_snapshot(&from, &to);
+    assert_int_equal(to.machine.registry.vacancies, 0);
     buf_init(&out, 4096);
     entry_encode_features(FEATURE_VACANCIES, &out);
     apply(&from, &out);
     say(&from, MEMBERS_LEAVE, 0, 2, 1);
-    assert_int_equal(copy_by_snapshot(&from, &to), SNAPSHOT_VERSION_VACANCIES);
+    copy_by_snapshot(&from, &to);
     assert_int_equal(to.machine.registry.vacancies, 1);
     say(&from, MEMBERS_SET, 0, 5, 1);
-    assert_int_equal(copy_by_snapshot(&from, &to), SNAPSHOT_VERSION_CATALOG);
+    copy_by_snapshot(&from, &to);
     assert_int_equal(to.machine.registry.vacancies, 0);
     machine_close(&from.machine);
     machine_close(&to.machine);
@@ -208,7 +205,7 @@ int main(void)
         cmocka_unit_test(changes_are_told_and_repetitions_are_not),
         cmocka_unit_test(a_snapshot_brings_the_registry),
         cmocka_unit_test(a_snapshot_is_the_same_on_every_node),
-        cmocka_unit_test(vacancies_count_once_all_members_can_store_them),
+        cmocka_unit_test(vacancies_count_once_their_feature_is_enabled),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

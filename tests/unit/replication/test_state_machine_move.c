@@ -11,6 +11,7 @@
 
 #include "base/err.h"
 #include "tests/unit/replication/machine_world.h"
+#include "tests/unit/wire/old_entries.h"
 #include "wire/snapshot.h"
 
 struct group {

@@ -83,7 +83,7 @@ static void the_role_of_a_frozen_database_does_not_change(void **state)
     assert_false(accepts(*state, db, first));
 }
 
-static void a_snapshot_has_the_new_version_only_with_a_role(void **state)
+static void a_role_survives_a_snapshot(void **state)
 {
     struct world *w = *state, other;
     struct machine_db *db = enroll(w, "main", 1);
@@ -93,10 +93,8 @@ static void a_snapshot_has_the_new_version_only_with_a_role(void **state)
     buf_init(&old, SNAPSHOT_BYTES_MAX);
     buf_init(&out, SNAPSHOT_BYTES_MAX);
     assert_int_equal(machine_snapshot(&w->machine, &old), 0);
-    assert_int_equal(old.data[1], SNAPSHOT_VERSION);
     assert_true(accepts(w, db, first));
     assert_int_equal(machine_snapshot(&w->machine, &out), 0);
-    assert_int_equal(out.data[1], SNAPSHOT_VERSION_EXTENDED);
     world_init(&other);
     assert_int_equal(machine_restore(&other.machine, old.data, old.len), 0);
     db = machine_find(&other.machine, "main");
@@ -119,7 +117,7 @@ int main(void)
         TEST(a_new_holder_needs_the_next_generation),
         TEST(only_the_first_entry_may_skip_generations),
         TEST(the_role_of_a_frozen_database_does_not_change),
-        TEST(a_snapshot_has_the_new_version_only_with_a_role),
+        TEST(a_role_survives_a_snapshot),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

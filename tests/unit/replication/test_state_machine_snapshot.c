@@ -10,6 +10,7 @@
 
 #include "base/err.h"
 #include "tests/unit/replication/machine_world.h"
+#include "tests/unit/wire/old_entries.h"
 #include "wire/snapshot.h"
 
 static struct buf snapshot_of(struct world *w)

@@ -132,7 +132,7 @@ static void a_full_table_takes_a_token_only_after_a_revocation(void **state)
     assert_non_null(follower_tokens_find(&w->machine.tokens, 5000));
 }
 
-static void a_state_without_tokens_keeps_the_previous_version(void **state)
+static void version_10_is_read_and_written_as_version_11(void **state)
 {
     struct world *w = *state;
 
@@ -140,7 +140,7 @@ static void a_state_without_tokens_keeps_the_previous_version(void **state)
         machine_restore(&w->machine, before_tokens, sizeof before_tokens), 0);
     assert_non_null(machine_find(&w->machine, "a"));
     assert_int_equal(w->machine.tokens.version, 0);
-    assert_int_equal(reload(w), SNAPSHOT_VERSION_CHMODS);
+    assert_int_equal(reload(w), SNAPSHOT_VERSION_TOKENS);
 }
 
 static void a_state_without_reservations_keeps_version_11(void **state)
@@ -278,7 +278,7 @@ int main(void)
         TEST(a_full_table_reserves_a_path_only_after_a_release),
         TEST(a_label_and_an_id_name_one_token),
         TEST(a_full_table_takes_a_token_only_after_a_revocation),
-        TEST(a_state_without_tokens_keeps_the_previous_version),
+        TEST(version_10_is_read_and_written_as_version_11),
         TEST(a_state_without_reservations_keeps_version_11),
     };
 

@@ -7,6 +7,7 @@
 
 #include "base/limits.h"
 #include "tests/unit/wire/mangle.h"
+#include "tests/unit/wire/old_entries.h"
 #include "wire/entry.h"
 #include "wire/pack.h"
 

@@ -134,10 +134,6 @@ static struct moves *everything(void)
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
         m->decided[i] = (struct move_decided){i, i + 1, i % 2 == 0};
     }
-    m->n_left = MOVES_LEFT_MAX;
-    for (uint32_t i = 0; i < MOVES_LEFT_MAX; i++) {
-        m->left[i] = (struct move_left){{{(uint8_t)i}}, i, i + 1};
-    }
     m->rule_from = 4;
     m->rule_to = 8;
     m->growing_from = 4;
@@ -161,30 +157,6 @@ static void what_is_under_way_comes_back(void **state)
     assert_true(out.len < 65536); /* beside the databases of a snapshot */
     buf_close(&out);
     free(in);
-}
-
-static void a_snapshot_without_moves_is_as_ever(void **state)
-{
-    struct snapshot_head *h = calloc(1, sizeof *h);
-    struct moves *all = everything();
-    struct buf out;
-
-    (void)state;
-    buf_init(&out, PACKET_BYTES_MAX);
-    snapshot_encode_head(h, &out);
-    assert_int_equal(out.data[1], SNAPSHOT_VERSION);
-    assert_int_equal(snapshot_check(out.data, out.len), 0);
-    buf_close(&out);
-    h->moves = *all;
-    buf_init(&out, PACKET_BYTES_MAX);
-    snapshot_encode_head(h, &out);
-    assert_int_equal(out.data[1], SNAPSHOT_VERSION_MOVES);
-    assert_int_equal(snapshot_check(out.data, out.len), 0);
-    out.data[1] = SNAPSHOT_VERSION;
-    assert_int_equal(snapshot_check(out.data, out.len), ERR_CORRUPT);
-    buf_close(&out);
-    free(all);
-    free(h);
 }
 
 /* ---- what is refused ----------------------------------------------------- */
@@ -301,7 +273,6 @@ int main(void)
         cmocka_unit_test(what_is_adopted_comes_back_as_in_a_snapshot),
         cmocka_unit_test(more_shards_come_back),
         cmocka_unit_test(what_is_under_way_comes_back),
-        cmocka_unit_test(a_snapshot_without_moves_is_as_ever),
         cmocka_unit_test(nonsense_is_not_written),
         cmocka_unit_test(shards_out_of_their_bounds_are_refused),
         cmocka_unit_test(what_is_cut_off_is_refused),

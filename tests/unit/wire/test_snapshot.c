@@ -117,7 +117,7 @@ static void what_was_written_is_read(void **state)
 }
 
 /* Release 0.9.0 has written these bytes. */
-static void version_5_is_read_and_written_unchanged(void **state)
+static void version_5_is_read(void **state)
 {
     static const char bytes[] =
         "\x9a\x05\xc4\x10\x07\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
@@ -136,7 +136,6 @@ static void version_5_is_read_and_written_unchanged(void **state)
     struct snapshot_head h;
     struct snapshot_db db;
     struct unpack u;
-    struct buf out;
 
     (void)state;
     assert_int_equal(snapshot_check(bytes, sizeof bytes - 1), 0);
@@ -145,14 +144,9 @@ static void version_5_is_read_and_written_unchanged(void **state)
     assert_int_equal(h.registry.n_departed, 1);
     assert_int_equal(h.registry.vacancies, 0);
     assert_string_equal(db.path, "eu/shop.db");
-    encode(&out, h, &db);
-    assert_int_equal(out.len, sizeof bytes - 1);
-    assert_memory_equal(out.data, bytes, out.len);
-    buf_close(&out);
 }
 
-/* Commit 35adae37 wrote these bytes. */
-static void version_6_is_read_and_written_unchanged(void **state)
+static void version_6_is_read(void **state)
 {
     static const char bytes[] =
         "\x9b\x06\xc4\x00\x00\x90\x90\x95\x00\x90\x90\x90\x94\x00\x00\x00\xc4"
@@ -163,16 +157,107 @@ static void version_6_is_read_and_written_unchanged(void **state)
         "\x00\x00\x92\xa0\xc2\x02\x90";
     struct snapshot_head h;
     struct unpack u;
-    struct buf out;
 
     (void)state;
     assert_int_equal(snapshot_check(bytes, sizeof bytes - 1), 0);
     snapshot_begin(&u, bytes, sizeof bytes - 1, &h);
     assert_int_equal(h.registry.vacancies, 2);
-    encode(&out, h, NULL);
-    assert_int_equal(out.len, sizeof bytes - 1);
-    assert_memory_equal(out.data, bytes, out.len);
-    buf_close(&out);
+}
+
+/* The encoder of release 1.3.0 wrote these. Each adds one thing to the last. */
+static const char *const old_snapshots[] = {
+    /* Version 1 */
+    "9601c400009090919ba161c410090000000000000000000000000000000000000000"
+    "01c29090",
+    /* Version 2 */
+    "9702c4000090909507909093c4100500000000000000000000000000000003079400"
+    "0000c400919ba161c41009000000000000000000000000000000000000000001c290"
+    "90",
+    /* Version 3 */
+    "9903c4000090909507909093c4100500000000000000000000000000000003079400"
+    "0000c4001094c20090dc003d00000000000000000000000000000000000000000000"
+    "00000000000000000000000000000000000000000000000000000000000000000000"
+    "0000000000919ba161c41009000000000000000000000000000000000000000001c2"
+    "9090",
+    /* Version 4 */
+    "9904c4000090909507909093c4100500000000000000000000000000000003079400"
+    "0000c4001094c20090dc003d00000000000000000000000000000000000000000000"
+    "00000000000000000000000000000000000000000000000000000000000000000000"
+    "0000000000919da161c41009000000000000000000000000000000000000000001c2"
+    "9090970000000000000092cd0180a0",
+    /* Version 5 */
+    "9a05c4000090909507909093c4100500000000000000000000000000000003079400"
+    "0000c4001094c20090dc003d00000000000000000000000000000000000000000000"
+    "00000000000000000000000000000000000000000000000000000000000000000000"
+    "000000000092a0c2919ea161c4100900000000000000000000000000000000000000"
+    "0001c29090970000000000000092cd0180a0a170",
+    /* Version 6 */
+    "9b06c4000090909507909093c4100500000000000000000000000000000003079400"
+    "0000c4001094c20090dc003d00000000000000000000000000000000000000000000"
+    "00000000000000000000000000000000000000000000000000000000000000000000"
+    "000000000092a0c201919ea161c41009000000000000000000000000000000000000"
+    "000001c29090970000000000000092cd0180a0a170",
+    /* Version 7 */
+    "9c07c4000090909507909093c4100500000000000000000000000000000003079400"
+    "0000c4001094c20090dc003d00000000000000000000000000000000000000000000"
+    "00000000000000000000000000000000000000000000000000000000000000000000"
+    "000000000092a0c20192c41004000000000000000000000000000000a0919ea161c4"
+    "1009000000000000000000000000000000000000000001c290909700000000000000"
+    "92cd0180a0a170",
+    /* Version 8 */
+    "9d08c4000090909507909093c4100500000000000000000000000000000003079400"
+    "0000c4001094c20090dc003d00000000000000000000000000000000000000000000"
+    "00000000000000000000000000000000000000000000000000000000000000000000"
+    "000000000092a0c20192c41004000000000000000000000000000000a005919ea161"
+    "c41009000000000000000000000000000000000000000001c2909097000000000000"
+    "0092cd0180a0a170",
+    /* Version 9 */
+    "9e09c4000090909507909093c4100500000000000000000000000000000003079400"
+    "0000c4001094c20090dc003d00000000000000000000000000000000000000000000"
+    "00000000000000000000000000000000000000000000000000000000000000000000"
+    "000000000092a0c20192c41004000000000000000000000000000000a0059194a162"
+    "c41009000000000000000000000000000000a161c2919ea161c41009000000000000"
+    "000000000000000000000000000001c29090970000000000000092cd0180a0a170",
+    /* Version 10 */
+    "9e0ac4000090909507909093c4100500000000000000000000000000000003079400"
+    "0000c4001094c20090dc003d00000000000000000000000000000000000000000000"
+    "00000000000000000000000000000000000000000000000000000000000000000000"
+    "000000000092a0c20192c41004000000000000000000000000000000a0059194a162"
+    "c41009000000000000000000000000000000a161c2919fa161c41009000000000000"
+    "000000000000000000000000000001c29090970000000000000092cd0180a0a17002",
+};
+
+static void every_earlier_version_is_read(void **state)
+{
+    (void)state;
+    for (unsigned version = 1; version <= SNAPSHOT_VERSION_CHMODS; version++) {
+        const char *hex = old_snapshots[version - 1];
+        size_t len = strlen(hex) / 2;
+        uint8_t bytes[256];
+        struct snapshot_head h;
+        struct snapshot_db db;
+        struct unpack u;
+
+        for (size_t i = 0; i < len; i++) {
+            const char digits[] = {hex[2 * i], hex[2 * i + 1], '\0'};
+
+            bytes[i] = (uint8_t)strtoul(digits, NULL, 16);
+        }
+        assert_int_equal(bytes[1], version);
+        assert_int_equal(snapshot_check(bytes, len), 0);
+        snapshot_begin(&u, bytes, len, &h);
+        snapshot_next(&u, &db);
+        assert_string_equal(db.name, "a");
+        assert_int_equal(h.moves.number, version >= 2 ? 7 : 0);
+        assert_int_equal(h.features, version >= 3 ? 16 : 0);
+        assert_int_equal(db.access.mode, version >= 4 ? 0600 : 0);
+        assert_string_equal(db.path, version >= 5 ? "p" : "");
+        assert_int_equal(h.registry.vacancies, version >= 6);
+        assert_int_equal(h.catalog.n_drops, version >= 7);
+        assert_int_equal(h.epoch, version >= 8 ? 5 : 0);
+        assert_int_equal(h.former_names.count, version >= 9);
+        assert_int_equal(db.chmods, version >= 10 ? 2 : 0);
+    }
 }
 
 static void vacancies_are_limited(void **state)
@@ -240,8 +325,8 @@ static void a_newer_version_is_told_from_damage(void **state)
 
     (void)state;
     encode(&out, h, NULL);
-    assert_int_equal(out.data[1], SNAPSHOT_VERSION);
-    out.data[1] = SNAPSHOT_VERSION_RESERVATIONS + 1;
+    assert_int_equal(out.data[3], SNAPSHOT_VERSION_TOKENS);
+    out.data[3] = SNAPSHOT_VERSION_RESERVATIONS + 1;
     assert_int_equal(snapshot_check(out.data, out.len), ERR_VERSION);
     buf_close(&out);
 }
@@ -394,8 +479,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_was_written_is_read),
-        cmocka_unit_test(version_5_is_read_and_written_unchanged),
-        cmocka_unit_test(version_6_is_read_and_written_unchanged),
+        cmocka_unit_test(version_5_is_read),
+        cmocka_unit_test(version_6_is_read),
+        cmocka_unit_test(every_earlier_version_is_read),
         cmocka_unit_test(vacancies_are_limited),
         cmocka_unit_test(a_group_without_anything_has_a_snapshot),
         cmocka_unit_test(the_largest_one_fits_into_a_packet),
