@@ -20,9 +20,11 @@ dist:
 	$(MAKE) packages ARCH=arm64
 
 tarball: portable-static portable-musl
+	$(call announce,PACK,build/dist: the tarball for $(ARCH))
 	dist/package $(ARCH) $(SYSROOT) $(ZIG)
 
 image-root: tarball
+	$(call announce,PACK,$(PORTABLE)/image)
 	dist/image-root $(ARCH) $(SYSROOT)
 
 # Podman keeps a health check only with Docker's media types.
@@ -35,9 +37,11 @@ dist-tools:
 	@scripts/install-deps dist
 
 $(SYSROOT)/versions: | dist-tools
+	$(call announce,GET,$(SYSROOT))
 	dist/sysroot $(ARCH) $(SYSROOT)
 
 $(ZIG)/zig: | dist-tools
+	$(call announce,GET,$@)
 	python3 -m pip install --quiet --disable-pip-version-check \
 	    --root-user-action ignore --target $(dir $(ZIG)) ziglang==$(ZIG_VERSION)
 
@@ -84,22 +88,23 @@ ANY_HOST := -Wl,--wrap=X509_get_default_cert_file,--wrap=X509_get_default_cert_d
 # A static program cannot look up libc's clock.
 $(PORTABLE)/builtin.o: $(patsubst %.c,$(PORTABLE)/glibc/ext/%.o,$(filter-out \
     base/real_clock.c,$(BUILTIN))) $(PORTABLE)/glibc/version.o
+	$(call step,LD)
 	ld.lld-22 -r -o $@.whole $^
 	llvm-objcopy-22 $(ENTRY_POINTS) $@.whole $@
 
 $(PORTABLE)/bin/marmot: $(filter-out %/cli/library_load.o,$(NODE_OBJECTS)) \
     $(call obj,dist/builtin_library.c dist/any_host.c) $(PORTABLE)/builtin.o
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) $(STATIC) $(ANY_HOST) -o $@ $^ $(LIBS)
 
 $(PORTABLE)/bin/marmot-nats: $(NATS_OBJECTS) $(call obj,dist/any_host.c)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) $(STATIC) $(ANY_HOST) -o $@ $^ -lnats_static -lprotobuf-c -lsodium \
 	    $(shell $(PKG_CONFIG) --libs openssl)
 
 $(PORTABLE)/bin/marmot-run: $(call obj,dist/launcher.c cli/library.c dist/builtin_library.c) \
     $(PORTABLE)/builtin.o $(patsubst %,$(BUILD)/%.a,hosting $(USES_hosting))
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) $(STATIC) -o $@ $^ $(shell $(PKG_CONFIG) --libs sqlite3 libcrypto)
 
 .PHONY: check-musl dist dist-tools tarball image image-root portable-static portable-glibc portable-musl

@@ -19,7 +19,6 @@
 #include "pane/follow_tokens.h"
 #include "pane/health_age.h"
 #include "pane/metrics.h"
-#include "pane/page.h"
 #include "pane/route.h"
 #include "pane/server_internal.h"
 #include "pane/singleton.h"
@@ -28,6 +27,10 @@
 
 #define BODY_BYTES_MAX 65536u /* nothing we take needs one */
 #define BODY_DRAINED_MAX 1048576u
+
+static const unsigned char page_html[] = {
+#embed "page.html"
+};
 
 /* ---- requests ------------------------------------------------------------ */
 
@@ -49,7 +52,7 @@ static const char *header(struct MHD_Connection *c, const char *name)
 static enum MHD_Result page(struct MHD_Connection *c)
 {
     struct MHD_Response *r = MHD_create_response_from_buffer(
-        page_html_len, (void *)page_html, MHD_RESPMEM_PERSISTENT);
+        sizeof page_html, (void *)page_html, MHD_RESPMEM_PERSISTENT);
 
     if (r != NULL) {
         MHD_add_response_header(r, "Content-Type", "text/html; charset=utf-8");

@@ -20,9 +20,8 @@ UNLINKED := node/main.c $(SINKS_NATS) $(filter-out shim/syscall/syscall_db% host
 $(MODULES:%=$(BUILD)/%.a): $(BUILD)/%.a: \
     $$(call obj,$$(filter-out $(UNLINKED),$$(call sources,$$*)))
 $(BUILD)/builtin.a: $(BUILD)/builtin.o
-$(BUILD)/pane.a: $(BUILD)/obj/pane/page_html.o
 $(MODULES:%=$(BUILD)/%.a) $(BUILD)/bench.a $(BUILD)/builtin.a:
-	@mkdir -p $(@D)
+	$(call step,AR)
 	rm -f $@
 	ar rcs $@ $^
 
@@ -35,7 +34,7 @@ archives = $(foreach m,$(patsubst cli,cli builtin,$(call module,$(1)) \
 $(BUILD)/obj/tests/unit/%.o: private override CFLAGS += $(QUICK)
 
 $(BUILD)/system.h.gch: tests/system.h | $(MISSING)
-	@mkdir -p $(@D)
+	$(call step,CC)
 	cp $< $(@:.gch=)
 	$(CC) $(CFLAGS) -x c-header -o $@ $(@:.gch=)
 
@@ -54,7 +53,7 @@ $(UNIT) $(CLUSTER): $(TESTS)/obj/tests/filter.o
 $(UNIT) $(CLUSTER): override LDFLAGS += $(if $(GOLD),-fuse-ld=gold)
 
 $(BUILD)/tests/%: $(TESTS)/obj/tests/unit/%.o $$(call archives,$$*)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lcmocka
 
 # The simulation stands in, at the link, for libuv's calls, the store, the
@@ -74,7 +73,7 @@ SCALE := $(BUILD)/tests/cluster/test_many_databases
 
 $(filter-out $(SCALE) %/test_directory %/test_archiver,$(CLUSTER)) $(BUILD)/tests/sim/sim: \
     $$(call main_object,$$(@F)) $(CLUSTER_WORLD) $(call archives,node)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) $(CLUSTER_WRAP) -o $@ $^ $(LIBS) -lcmocka
 
 # tests/sim/scale/ runs nodes with many databases on the lower half of the simulator,
@@ -84,11 +83,11 @@ SCALE_SOURCES := $(wildcard tests/sim/scale/*.c) tests/sim/cluster/test_many_dat
     notifications pins platter process sqlite_vfs syscalls syscalls_names tell worker)
 
 $(TESTS)/obj/scale/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
-	@mkdir -p $(@D)
+	$(call step,CC)
 	$(CC) $(CFLAGS) $(QUICK) -DSIM_SHARDS=64 -DDESCRIPTORS_MAX=200000 -c -o $@ $<
 
 $(SCALE): $(SCALE_SOURCES:%.c=$(TESTS)/obj/scale/%.o) $(call archives,node)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) $(CLUSTER_WRAP) -o $@ $^ $(LIBS) -lcmocka
 
 sim-mutants: $(BUILD)/tests/cluster/test_mutants
@@ -119,7 +118,7 @@ COVERED := $(patsubst %.c,$(BUILD)/coverage/%.o,$(COVERED_SWITCHES) $(filter-out
     %/before_forgetting.c %/durable_reports.c %/saved_hashes.c,$(shell find $(COVERED_DIRS) -name '*.c')))
 
 $(BUILD)/coverage/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
-	@mkdir -p $(@D)
+	$(call step,CC)
 	$(CC) $(CFLAGS) $(QUICK) --coverage -c -o $@ $<
 
 $(BUILD)/coverage/sim: $(BUILD)/obj/tests/sim/sim.o
@@ -128,6 +127,7 @@ COVERING := $(addprefix $(BUILD)/coverage/test_,clones dropped enrollment failin
 $(COVERING): $$(call main_object,$$(@F))
 $(BUILD)/coverage/sim $(COVERING): $(COVERED) \
     $(filter-out $(call obj,$(COVERED_SWITCHES)),$(CLUSTER_WORLD)) $(call archives,node)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) --coverage $(CLUSTER_WRAP) -o $@ $(filter %.o,$^) \
 	    $(call archives,node) $(LIBS) -lcmocka
 
@@ -168,6 +168,7 @@ pauses: all failpoint-build $(BUILD)/libpauses.so
 	MARMOT_PAUSE_MS=$(PAUSE_MS) scripts/run-tests e2e $(TEST)
 
 $(BUILD)/libpauses.so: $(call obj,tests/e2e/project/pauses.c)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) -shared -o $@ $^ -ldl
 
 # The recipes of the manual with real applications on three booted hosts. RECIPES
@@ -262,6 +263,7 @@ model:
 # Runs the search for a compiled-in SQLite on every ELF file below DIRS.
 .PHONY: search-files
 search-files: $(call obj,tests/search/search_files.c $(wildcard vfs/search/*.c))
+	$(call announce,LD,$(BUILD)/$@)
 	$(CC) $(LDFLAGS) -o $(BUILD)/$@ $^
 	find $(or $(DIRS),/) -xdev -type f -size +1 -print0 | $(BUILD)/$@
 
@@ -273,10 +275,11 @@ FUZZED := $(patsubst %.c,$(BUILD)/fuzz/obj/%.o,pane/access.c pane/route.c \
     $(call sources,base wire changes/rows)))
 
 $(FUZZED): $(BUILD)/fuzz/obj/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
-	@mkdir -p $(@D)
+	$(call step,CC)
 	clang-22 $(FUZZ_FLAGS) -c -o $@ $<
 
 $(FUZZ): $(BUILD)/fuzz/%: tests/fuzz/%.c $(FUZZED)
+	$(call step,LD)
 	clang-22 $(filter-out -MMD -MP,$(FUZZ_FLAGS)) -o $@ $^ \
 	    $(RAFT_LIBS) $(shell pkg-config --libs libuv liblz4 libcrypto jansson libcurl)
 
@@ -305,16 +308,16 @@ $(BUILD)/bench.a: $(call obj,$(BENCH_PURE))
 
 $(BENCH): $(call obj,$(BENCH_MAIN)) $(BUILD)/base.a \
     | $(BUILD)/bench/libprobe.so $(BENCH_DQLITE)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) -o $@ $^ $(shell pkg-config --libs sqlite3 libcurl) \
 	    $(shell pkg-config --silence-errors --libs libpq)
 
 $(BUILD)/bench/libprobe.so: $(call obj,tests/bench/probe.c)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) -shared -o $@ $^ -ldl
 
 $(BUILD)/bench/dqlite_node: $(call obj,tests/bench/dqlite_node.c tests/bench/bytes_io.c)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) -o $@ $^ $(shell pkg-config --libs dqlite)
 
 # A short version in a few minutes; all of it in BENCH.

@@ -54,8 +54,6 @@ jobs:
         env:
           DEBIAN: ${{ matrix.debian }}
         run: |
-          # Debian 12's GCC does not support C23.
-          [ "$DEBIAN" != 12 ] || export CC=clang-22
           make deb
           mkdir -p build/dist
           for file in ../marmot_*.deb ../marmot-nats_*.deb; do

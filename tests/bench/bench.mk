@@ -1,15 +1,16 @@
 # Application workloads (`scripts/install-deps bench`). APPLICATIONS has the
 # arguments of tests/bench/applications/run.py.
 $(BUILD)/bench/relay: $(call obj,$(addprefix tests/bench/,applications/relay.c delay.c bytes_io.c)) $(BUILD)/base.a
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) -o $@ $^
 
 $(BUILD)/bench/go/client: tests/bench/applications/client.go tests/drivers/programs/go/go.mod
-	@mkdir -p $(@D)
+	$(call step,GO)
 	cp $^ $(@D)
 	CGO_ENABLED=0 "$$(scripts/get/go)" build -C $(@D) -mod=mod -buildvcs=false -o client
 
 $(BUILD)/bench/wheels:
+	$(call step,GET)
 	/usr/bin/python3 -m pip install --quiet --root-user-action ignore --target $@ apsw==3.55.0.0
 
 bench-applications: all $(addprefix $(BUILD)/bench/,relay go/client wheels)
@@ -17,11 +18,11 @@ bench-applications: all $(addprefix $(BUILD)/bench/,relay go/client wheels)
 	    tests/bench/applications/run.py $(APPLICATIONS)
 
 $(BUILD)/bench/client: $(call obj,tests/bench/applications/client.c)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) -o $@ $^ -lsqlite3
 
 $(BUILD)/bench/client_builtin $(BUILD)/bench/client_static: $(call obj,tests/bench/applications/client.c)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(if $(filter %_static,$@),-static) -o $@ $^ -l:libsqlite3.a -lm
 
 # WAYS has the arguments of tests/bench/applications/ways.py.
@@ -29,7 +30,7 @@ bench-ways: all $(addprefix $(BUILD)/bench/,client client_builtin client_static)
 	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 tests/bench/applications/ways.py $(WAYS)
 
 $(BUILD)/bench/other_files_dynamic $(BUILD)/bench/other_files_static: $(call obj,tests/bench/applications/other_files.c)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(if $(filter %_static,$@),-static) -o $@ $^
 
 # SUPERVISOR has the arguments of tests/bench/applications/supervisor.py.
@@ -38,6 +39,7 @@ bench-supervisor: all $(addprefix $(BUILD)/bench/,client go/client other_files_d
 	    tests/bench/applications/supervisor.py $(SUPERVISOR)
 
 $(BUILD)/bench/django:
+	$(call step,GET)
 	/usr/bin/python3 -m pip install --quiet --root-user-action ignore --target $@ django==5.1.4
 
 # BEGIN has the arguments of tests/bench/applications/begin.py.
@@ -52,7 +54,7 @@ bench-extension: all
 # The earlier build gets the usual optimization, unlike those of scripts/build-release.
 BEFORE ?= 5b649a85
 $(BUILD)/bench/before-$(BEFORE)/build/marmot:
-	mkdir -p $(@D)
+	$(call step,BUILD)
 	git archive $(BEFORE) | tar -x -C $(@D)/..
 	[ ! -e $(BUILD)/raft/libraft.a ] || cp -a $(BUILD)/raft $(@D)
 	MAKEFLAGS= make -s -j"$$(nproc)" -C $(@D)/.. BUILD=build \

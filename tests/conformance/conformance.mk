@@ -7,10 +7,11 @@ conformance: all $(CONFORMANCE)/threadtest3 $(CONFORMANCE)/always_wal.so \
 
 # The script builds threadtest3 last.
 $(CONFORMANCE)/threadtest3: tests/conformance/build-programs
+	$(call step,BUILD)
 	$< $(@D)
 
 $(CONFORMANCE)/%.so: tests/conformance/%.c
-	@mkdir -p $(@D)
+	$(call step,CC)
 	$(CC) $(CFLAGS) -shared -o $@ $<
 
 .PHONY: conformance

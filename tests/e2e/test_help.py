@@ -59,7 +59,7 @@ class Help(Case):
 
     def test_make_help_names_only_targets_in_groups(self):
         make = "make", "--no-print-directory", "-C", marmot.ROOT
-        groups = marmot.run([*make, "help"]).stdout.strip().split("\n\n")
+        *groups, _ = marmot.run([*make, "help"]).stdout.strip().split("\n\n")
         rules = marmot.run([*make, "-npq", "help"]).stdout
         targets = set(re.findall(r"(?m)^([\w.-]+):", rules))
         self.assertGreater(len(groups), 1)

@@ -9,7 +9,7 @@ soak-followers: all
 	/usr/bin/python3 tests/follow/soak.py $(or $(MINUTES),30)
 
 $(BUILD)/follow/crowd: $(call obj,tests/follow/crowd.c) $(call archives,node)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 bench-followers: all $(BUILD)/follow/crowd

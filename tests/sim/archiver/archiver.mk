@@ -3,7 +3,7 @@ ARCHIVER_SOURCES := $(wildcard tests/sim/archiver/*.c) tests/sim/cluster/test_ar
     $(filter-out tests/sim/cluster/%,$(SCALE_SOURCES))
 
 $(BUILD)/tests/cluster/test_archiver: $(ARCHIVER_SOURCES:%.c=$(TESTS)/obj/%.o) $(call archives,node)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) $(CLUSTER_WRAP) -o $@ $^ $(LIBS) -lcmocka
 
 .PHONY: sim-archiver

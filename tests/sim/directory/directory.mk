@@ -3,7 +3,7 @@ DIRECTORY_SOURCES := $(wildcard tests/sim/directory/*.c) tests/sim/cluster/test_
     $(filter-out tests/sim/cluster/%,$(SCALE_SOURCES))
 
 $(BUILD)/tests/cluster/test_directory: $(DIRECTORY_SOURCES:%.c=$(TESTS)/obj/%.o) $(call archives,node)
-	@mkdir -p $(@D)
+	$(call step,LD)
 	$(CC) $(LDFLAGS) $(CLUSTER_WRAP) -o $@ $^ $(LIBS) -lcmocka
 
 .PHONY: sim-directory
