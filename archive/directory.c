@@ -18,6 +18,7 @@
 #include "base/err.h"
 #include "base/new_file.h"
 #include "base/own_mark.h"
+#include "base/path.h"
 #include "base/probe.h"
 
 #define CHUNK_BYTES (256u << 10)
@@ -310,7 +311,7 @@ static int directory_list(struct storage *s, const char *directory,
 
 static int directory_remove(struct storage *s, const char *key)
 {
-    char path[PATH_BYTES], *slash;
+    char path[PATH_BYTES];
     int rv = storage_sleep(s, 0);
     int top = rv == 0 ? open_top(s, "delete") : rv;
 
@@ -321,8 +322,7 @@ static int directory_remove(struct storage *s, const char *key)
     if (unlinkat(top, path, 0) != 0 && errno != ENOENT) {
         rv = fail(s, "delete", key, -errno);
     }
-    while (rv == 0 && (slash = strrchr(path + strlen("./"), '/')) != NULL) {
-        *slash = '\0';
+    while (rv == 0 && path_ascend(path) && strcmp(path, ".") != 0) {
         if (unlinkat(top, path, AT_REMOVEDIR) != 0) {
             break;
         }

@@ -1,6 +1,5 @@
 #include "base/file_system.h"
 
-#include <libgen.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -8,6 +7,8 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
+
+#include "base/path.h"
 
 #define TYPE_BYTES 64
 
@@ -50,12 +51,12 @@ static bool find_type(dev_t device, char type[TYPE_BYTES])
 
 void file_system_blame(const char *path, char *why, size_t size)
 {
-    char copy[PATH_MAX], type[TYPE_BYTES];
+    char directory[PATH_MAX], type[TYPE_BYTES];
     size_t used = strlen(why);
     struct stat st;
 
-    snprintf(copy, sizeof copy, "%s", path);
-    if ((stat(path, &st) != 0 && stat(dirname(copy), &st) != 0) ||
+    if ((stat(path, &st) != 0 &&
+         stat(path_directory(path, directory), &st) != 0) ||
         !find_type(st.st_dev, type) || is_known_to_work(type)) {
         return;
     }

@@ -22,7 +22,7 @@ struct dir_listing listing_open(const char *path, int *error)
     return begin(opendir(path), error);
 }
 
-struct dir_listing listing_take(int fd, int *error)
+struct dir_listing listing_open_fd(int fd, int *error)
 {
     DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
 

@@ -23,7 +23,7 @@ struct dir_listing {
 
 /* The same for the descriptor `fd`, which it takes, and which may be -1. */
 #define for_each_entry_of(e, fd, error) \
-    for_each_listed (e, listing_take(fd, error))
+    for_each_listed (e, listing_open_fd(fd, error))
 
 #define for_each_listed(e, opened)                           \
     for (struct dir_listing e                                \
@@ -31,7 +31,7 @@ struct dir_listing {
          listing_next(&(e));)
 
 struct dir_listing listing_open(const char *path, int *error);
-struct dir_listing listing_take(int fd, int *error);
+struct dir_listing listing_open_fd(int fd, int *error);
 bool listing_next(struct dir_listing *l);
 void listing_close(struct dir_listing *l);
 

@@ -23,6 +23,8 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
+#include "base/match.h"
+#include "base/path.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 
@@ -67,22 +69,11 @@ bool local_files_is_mirrored(const char *path)
 
     snprintf(directory, sizeof directory, "%s", path);
     while (!local_files_has_mark(directory)) {
-        char *slash = strrchr(directory, '/');
-
-        if (slash == NULL || slash == directory) {
+        if (!path_ascend(directory)) {
             return false;
         }
-        *slash = '\0';
     }
     return true;
-}
-
-static bool matches_any(const char *text, const char *const *patterns)
-{
-    while (*patterns != NULL && fnmatch(*patterns, text, 0) != 0) {
-        patterns++;
-    }
-    return *patterns != NULL;
 }
 
 bool local_files_is_code(const char *path)
@@ -113,7 +104,7 @@ bool local_files_is_code(const char *path)
                                            "go.sum",
                                            NULL};
 
-    return matches_any(strrchr(path, '/') + 1, patterns) ||
+    return matches_any(path_name(path), patterns, 0) ||
            exists_with(path, strlen(path), "/pyvenv.cfg");
 }
 
@@ -140,7 +131,7 @@ static bool has_suffix(const char *suffixes, const char *name, size_t len)
 
 bool local_files_is_installed(const char *path)
 {
-    const char *name = strrchr(path, '/') + 1;
+    const char *name = path_name(path);
 
     return local_files_is_code(path) ||
            has_suffix("/cfg/conf/env/ini/toml/yaml/yml/", name, strlen(name)) ||
@@ -157,8 +148,7 @@ bool local_files_is_disposable(const char *path)
 {
     static const char *const tops[] = {"/dev", "/proc",    "/run",    "/sys",
                                        "/tmp", "/var/log", "/var/tmp"};
-    const char *slash = strrchr(path, '/');
-    const char *name = slash != NULL ? slash + 1 : path;
+    const char *name = path_name(path);
 
     return local_files_covers(tops, sizeof tops / sizeof *tops, path) ||
            has_suffix("/cache/lock/log/pid/tmp/", name, strlen(name)) ||
@@ -172,8 +162,8 @@ static bool is_ignored(const char *path)
         "*/__pycache__/*",     NULL};
 
     return sidecar_classify(path, NULL) != SIDECAR_KIND_NONE ||
-           matches_any(path, patterns) ||
-           saved_file_matches(strrchr(path, '/') + 1);
+           matches_any(path, patterns, 0) ||
+           saved_file_matches(path_name(path));
 }
 
 /* A replicated database has a socket beside it. */
@@ -196,11 +186,7 @@ bool local_files_covers(const char *const *tops, unsigned count,
                         const char *path)
 {
     for (unsigned i = 0; i < count; i++) {
-        size_t len = strlen(tops[i]);
-
-        len -= len > 0 && tops[i][len - 1] == '/';
-        if (strncmp(path, tops[i], len) == 0 &&
-            (path[len] == '\0' || path[len] == '/')) {
+        if (path_is_within(path, tops[i])) {
             return true;
         }
     }
@@ -238,9 +224,7 @@ static bool next_path(struct search *s, DIR *dir, size_t len)
 /* Returns NULL for a link, a Raft directory or a mirrored directory. */
 static DIR *open_directory(const char *path)
 {
-    struct stat st;
-
-    return lstat(path, &st) == 0 && S_ISDIR(st.st_mode) &&
+    return path_is_directory(path) &&
                    !exists_with(path, strlen(path), "/store.ring") &&
                    !local_files_is_mirrored(path)
                ? opendir(path)

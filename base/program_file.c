@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/elf_look.h"
+#include "base/path.h"
 
 static bool is_program(const char *path)
 {
@@ -78,12 +79,11 @@ bool program_file_hides_children(const char *path)
 {
     /* These static programs are run often, and start no application. */
     static const char *const harmless[] = {"ldconfig", "marmot"};
-    const char *slash = strrchr(path, '/');
     struct elf_look e;
     struct stat st;
 
     for (size_t i = 0; i < sizeof harmless / sizeof *harmless; i++) {
-        if (strcmp(slash != NULL ? slash + 1 : path, harmless[i]) == 0) {
+        if (strcmp(path_name(path), harmless[i]) == 0) {
             return false;
         }
     }

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/path.h"
+
 enum {
     PATH = 1,
     FILE_NAME = 2,
@@ -69,8 +71,7 @@ static bool is_missing(const char *path)
 /* In a directory with an unusual name, the file need not exist yet. */
 static const char *typo_in_path(const char *path)
 {
-    const char *slash = strrchr(path, '/'), *advice = advice_for(path, PATH);
-    const char *name = slash != NULL ? slash + 1 : path;
+    const char *name = path_name(path), *advice = advice_for(path, PATH);
     char directory[PATH_MAX];
 
     snprintf(directory, sizeof directory, "%.*s", (int)(name - path), path);

@@ -9,6 +9,7 @@
 
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/path.h"
 #include "base/probe.h"
 #include "base/state_file.h"
 #include "import/import_source.h"
@@ -72,8 +73,7 @@ int backup_directory_get_path(const char *directory, const char *name,
     if (fd < 0) {
         rv = probe_error(errno);
     } else {
-        snprintf(file, sizeof file, "/proc/self/fd/%d", fd);
-        rv = state_file_read(file, take_path, path);
+        rv = state_file_read(path_of_fd(fd).text, take_path, path);
         close(fd);
     }
     return rv == ERR_NOT_FOUND ? 0 : rv;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/path.h"
 #include "cli/doctor.h"
 
 #define SAID_BYTES 16384
@@ -14,13 +15,6 @@
 #else
 #define NODE_PLATFORM "linux-x64"
 #endif
-
-static const char *base_name(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-
-    return slash == NULL ? path : slash + 1;
-}
 
 /* ---- Python -------------------------------------------------------------- */
 
@@ -89,7 +83,7 @@ static void node_packages(struct doctor *d)
         "better-sqlite3/build/*/*.node",
         "better-sqlite3/prebuilds/" NODE_PLATFORM ".node",
         "sqlite3/build/*/*.node"};
-    int folder = (int)(base_name(d->script) - d->script);
+    int folder = (int)(path_name(d->script) - d->script);
     char pattern[PATH_MAX + 96];
 
     for (size_t i = 0; i < sizeof modules / sizeof modules[0]; i++) {
@@ -136,7 +130,7 @@ bool doctor_modules(struct doctor *d)
 {
     static const char *const shells[] = {"sh",  "bash", "dash",
                                          "zsh", "ksh",  "busybox"};
-    const char *name = base_name(d->program);
+    const char *name = path_name(d->program);
 
     if (fnmatch("python[0-9.]*", name, 0) == 0 || strcmp(name, "python") == 0) {
         python(d);

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/err.h"
+#include "base/path.h"
 #include "cli/archive/archive.h"
 #include "cli/backup_directory.h"
 #include "cli/restore.h"
@@ -26,8 +27,7 @@ static bool cut_suffix(char *name, const char *suffix)
 static int restore_as(const struct call *c, const char *file, const char *name,
                       bool importing)
 {
-    const char *slash = strrchr(file, '/');
-    char directory[PATH_MAX] = ".", path[FOLDER_FILE_BYTES];
+    char directory[PATH_MAX], path[FOLDER_FILE_BYTES];
     char encoded[DB_NAME_MAX + 1];
     struct restore_request request = {.name = name,
                                       .relative_path = path,
@@ -36,11 +36,7 @@ static int restore_as(const struct call *c, const char *file, const char *name,
                                       .importing = importing};
     int rv;
 
-    if (slash != NULL) {
-        snprintf(directory, sizeof directory, "%.*s", (int)(slash - file),
-                 file);
-    }
-    rv = backup_directory_get_path(directory, name, path);
+    rv = backup_directory_get_path(path_directory(file, directory), name, path);
     if (rv != 0 && strcmp(file, "-") != 0) {
         return cli_fail("cannot read %s/.%s.path: %s", directory, name,
                         err_str(rv));
@@ -120,7 +116,6 @@ static int choose_name(const struct call *c, char name[FOLDER_FILE_BYTES])
     json_t *status = http_get(c, "/status?limit=2", false);
     const json_t *databases = json_object_get(status, "databases");
     const json_t *node = json_object_get(status, "node");
-    const char *slash = strrchr(c->argv[0], '/');
     char room[32];
 
     if (status == NULL) {
@@ -131,8 +126,7 @@ static int choose_name(const struct call *c, char name[FOLDER_FILE_BYTES])
         snprintf(name, FOLDER_FILE_BYTES, "%s",
                  show_text(json_array_get(databases, 0), "name", room));
     } else {
-        snprintf(name, FOLDER_FILE_BYTES, "%s",
-                 slash == NULL ? c->argv[0] : slash + 1);
+        snprintf(name, FOLDER_FILE_BYTES, "%s", path_name(c->argv[0]));
         (void)cut_suffix(name, ".gz");
         if (strcmp(name, "-") == 0 || cut_suffix(name, ".sql")) {
             name[0] = '\0';

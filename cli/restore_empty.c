@@ -10,14 +10,13 @@
  * next import, so that no program starts with an empty database. */
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/path.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
 #include "import/check_file.h"
@@ -75,13 +74,13 @@ static int fcntl_under_lock(int fd, int command, ...)
 
 int restore_create_locked(const char *path)
 {
-    char name[PATH_MAX];
+    char directory[PATH_MAX];
 
-    snprintf(name, sizeof name, "%s", path);
-    locked = open(dirname(name), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
-    snprintf(name, sizeof name, "/proc/self/fd/%d", locked);
+    locked = open(path_directory(path, directory),
+                  O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
     if (lock_all(locked, F_WRLCK) &&
-        linkat(AT_FDCWD, name, AT_FDCWD, path, AT_SYMLINK_FOLLOW) == 0) {
+        linkat(AT_FDCWD, path_of_fd(locked).text, AT_FDCWD, path,
+               AT_SYMLINK_FOLLOW) == 0) {
         replace_fcntl((sqlite3_syscall_ptr)fcntl_under_lock);
         return fcntl(locked, F_DUPFD_CLOEXEC, 0);
     }

@@ -23,6 +23,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/path.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
 #include "cli/library.h"
@@ -106,12 +107,11 @@ static bool may_contain(const char *directory, const char *file,
 static bool check_unambiguous(struct restore *r, const char *directory)
 {
     const struct restore_request *q = &r->request;
-    size_t len = directory == NULL ? 0 : strlen(directory);
-    const char *current = r->path + len + 1;
+    const char *current =
+        directory != NULL ? path_below(r->path, directory) : NULL;
     char other[DB_NAME_MAX + 1];
 
-    if (q->backups == NULL || len == 0 ||
-        strncmp(r->path, directory, len) != 0 || r->path[len] != '/' ||
+    if (q->backups == NULL || current == NULL ||
         strcmp(current, q->relative_path) == 0 ||
         folder_names_classify(current) != FOLDER_FILE_DATABASE) {
         return true;
@@ -269,18 +269,17 @@ static void create_parents(const char *path, size_t from,
  * Otherwise nobody gets more access than the source gives. */
 static bool create_empty(struct restore *r)
 {
-    size_t top = (size_t)(strrchr(r->marker, '/') + 1 - r->marker);
     struct stat owner, node, source;
     char directory[PATH_MAX];
     mode_t mode;
     int fd;
 
-    snprintf(directory, sizeof directory, "%.*s", (int)top, r->marker);
-    if (stat(directory, &owner) != 0 || stat(r->marker, &node) != 0) {
+    if (stat(path_directory(r->marker, directory), &owner) != 0 ||
+        stat(r->marker, &node) != 0) {
         return restore_fail(r, "%s: %s", r->marker, strerror(errno));
     }
     owner.st_uid = node.st_uid;
-    create_parents(r->path, top, &owner);
+    create_parents(r->path, (size_t)path_prefix_length(r->marker), &owner);
     fd = restore_create_locked(r->path);
     if (fd < 0) {
         return errno == EEXIST || restore_fail(r, "cannot create %s: %s",

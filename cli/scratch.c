@@ -5,9 +5,9 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "import/copy_database.h"
 
@@ -61,8 +61,7 @@ static void catch_signals(void)
 
 int scratch_create(const char *beside, char path[PATH_MAX])
 {
-    const char *slash = strrchr(beside, '/');
-    int len = slash == NULL ? 0 : (int)(slash - beside) + 1, fd;
+    int len = path_prefix_length(beside), fd;
     size_t slot = 0;
 
     while (slot < FILES_MAX && files[slot] != NULL) {

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
-#include <libgen.h>
 #include <pwd.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -13,6 +12,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "hosting/mirror/path.h"
 #include "vfs/shared/marker.h"
@@ -300,7 +300,7 @@ static bool reach_marker(const char *marker)
 
 void acting_reach_reported(const char *path)
 {
-    char marker[PATH_MAX + 32], copy[PATH_MAX];
+    char marker[PATH_MAX + 32], directory[PATH_MAX];
 
     if (!active || path[0] == '\0') {
         return;
@@ -308,8 +308,8 @@ void acting_reach_reported(const char *path)
     acting_suspend();
     if (!reach_marker(
             sidecar_path(marker, sizeof marker, path, SIDECAR_SOCKET))) {
-        snprintf(copy, sizeof copy, "%s", path);
-        snprintf(marker, sizeof marker, "%s/" FOLDER_SOCKET, dirname(copy));
+        snprintf(marker, sizeof marker, "%s/" FOLDER_SOCKET,
+                 path_directory(path, directory));
         (void)reach_marker(marker);
     }
     acting_resume();

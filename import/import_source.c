@@ -25,6 +25,7 @@
 
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "base/unsupervised.h"
 #include "import/acting.h"
@@ -209,10 +210,9 @@ static bool was_compressed_without(int fd, const char *file, const char *log)
  * `log`. If both NAME and NAME.gz exist, NAME.gz may be an unrelated backup. */
 static bool omits_log(const struct stream *s, char log[PATH_MAX])
 {
-    char link[32], file[PATH_MAX], *suffix;
+    char file[PATH_MAX], *suffix;
 
-    snprintf(link, sizeof link, "/proc/self/fd/%d", s->fd);
-    if (realpath(link, file) == NULL) {
+    if (realpath(path_of_fd(s->fd).text, file) == NULL) {
         return false;
     }
     suffix = strrchr(file, '.');

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/new_file.h"
+#include "base/path.h"
 #include "base/unsupervised.h"
 #include "hosting/mirror/path.h"
 #include "import/acting.h"

@@ -18,6 +18,7 @@
 #include "archive/timestamp.h"
 #include "base/application_files.h"
 #include "base/err.h"
+#include "base/path.h"
 #include "cli/archive/internal.h"
 #include "cli/archive/pairing.h"
 #include "cli/check_unused.h"
@@ -64,13 +65,12 @@ static bool has_moved(const json_t *database, const char *directory,
                       const char *file)
 {
     char real[PATH_MAX], room[32];
-    const char *path = show_text(database, "path", room);
-    size_t len = directory != NULL && realpath(directory, real) != NULL
-                     ? strlen(real)
-                     : 0;
+    const char *current =
+        directory != NULL && realpath(directory, real) != NULL
+            ? path_below(show_text(database, "path", room), real)
+            : NULL;
 
-    return len > 0 && strncmp(path, real, len) == 0 && path[len] == '/' &&
-           strcmp(path + len + 1, file) != 0;
+    return current != NULL && strcmp(current, file) != 0;
 }
 
 static bool is_same_database(const struct index *x, const json_t *database,

@@ -25,6 +25,7 @@
 
 #include "base/err.h"
 #include "base/flags.h"
+#include "base/path.h"
 #include "cli/dev/child.h"
 #include "cli/dev/console.h"
 #include "cli/dev/dashboard.h"
@@ -57,8 +58,6 @@ struct dev {
 
 static int take_words(struct dev *d, int count, char **words)
 {
-    const char *slash;
-
     if (count > 1) {
         cli_fail("%s: marmot dev takes one database. Put -- before a program",
                  words[1]);
@@ -69,10 +68,7 @@ static int take_words(struct dev *d, int count, char **words)
         return 2;
     }
     d->source = count == 1 ? words[0] : NULL;
-    slash = d->source != NULL ? strrchr(d->source, '/') : NULL;
-    d->hosts.database = slash != NULL       ? slash + 1
-                        : d->source != NULL ? d->source
-                                            : "app.db";
+    d->hosts.database = d->source != NULL ? path_name(d->source) : "app.db";
     if (d->hosts.database[0] == '.' || strcmp(d->hosts.database, "-") == 0 ||
         folder_names_classify(d->hosts.database) != FOLDER_FILE_DATABASE) {
         cli_fail(

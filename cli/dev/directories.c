@@ -6,6 +6,7 @@
 #include <sys/sendfile.h>
 #include <unistd.h>
 
+#include "base/path.h"
 #include "cli/dev/child.h"
 #include "cli/internal.h"
 #include "hosting/mirror/filter.h"
@@ -90,12 +91,9 @@ static bool holds_database(const char *directory, const char *source)
 {
     char top[PATH_MAX], database[PATH_MAX];
 
-    if (source == NULL || realpath(directory, top) == NULL ||
-        realpath(source, database) == NULL) {
-        return false;
-    }
-    *strrchr(database, '/') = '\0';
-    return strcmp(top, database) == 0;
+    return source != NULL && realpath(directory, top) != NULL &&
+           realpath(source, database) != NULL && path_ascend(database) &&
+           strcmp(top, database) == 0;
 }
 
 /* Writes the flag's new value. Without a database, any host may start first, so

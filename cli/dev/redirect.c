@@ -12,6 +12,7 @@
 
 #include "base/flags.h"
 #include "base/new_file.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "cli/dev/child.h"
 #include "cli/internal.h"
@@ -53,7 +54,6 @@ static int enter_namespace(void)
  * Only a name in /proc keeps mount() from following the link. */
 static int mount_link(const char *link, const char *target, const char *path)
 {
-    char name[32];
     int fd, rv;
 
     if (symlink(target, link) != 0 && errno != EEXIST) {
@@ -63,8 +63,8 @@ static int mount_link(const char *link, const char *target, const char *path)
     if (fd < 0) {
         return -errno;
     }
-    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
-    rv = mount(name, path, NULL, MS_BIND, NULL) == 0 ? 0 : -errno;
+    rv =
+        mount(path_of_fd(fd).text, path, NULL, MS_BIND, NULL) == 0 ? 0 : -errno;
     close(fd);
     return rv;
 }

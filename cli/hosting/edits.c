@@ -16,6 +16,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/path.h"
 #include "cli/hosting/host/install.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/units/compose.h"
@@ -94,7 +95,7 @@ static void print_mounts(FILE *out, const struct plan *p,
     }
     for (unsigned i = 0; i < p->container_paths.count; i++) {
         if (unit_is(p->container_paths.items[i], ".mount")) {
-            strings_add(&mounts, basename(p->container_paths.items[i]));
+            strings_add(&mounts, path_name(p->container_paths.items[i]));
         }
     }
     fputs("[Unit]\n", out);
@@ -228,7 +229,7 @@ bool edits_change_units(const struct edits *e)
                            : strcmp(edit->text, edit->former) == 0;
 
         if (!is_same &&
-            !app_path_is_below(edit->path, node_service_node()->drop_ins)) {
+            !path_is_within(edit->path, node_service_node()->drop_ins)) {
             return true;
         }
     }
@@ -238,7 +239,7 @@ bool edits_change_units(const struct edits *e)
 /* Marmot has only two lines in the .env of a Compose project. */
 static bool is_shared(const char *path)
 {
-    return strcmp(basename(path), ".env") == 0;
+    return strcmp(path_name(path), ".env") == 0;
 }
 
 static bool remove_own_part(const char *path)
@@ -255,8 +256,7 @@ static bool remove_own_part(const char *path)
 
 bool edits_remove(const char *path)
 {
-    const char *directory =
-        kept_format("%.*s", (int)(strrchr(path, '/') - path), path);
+    const char *directory = kept_directory(path);
     bool done = remove_own_part(path);
 
     if (!system_is_dry_run() && strcmp(directory, UNIT_DIRECTORY) != 0) {

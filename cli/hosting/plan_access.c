@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/path.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/plan.h"
 #include "cli/hosting/units/processes.h"
@@ -85,7 +86,7 @@ static bool refuse_node(const struct plan *p, struct app_path path)
 {
     uid_t other = find_other_user(p, path);
 
-    if (app_path_is_below(path.path, VOLUMES_DIRECTORY)) {
+    if (path_is_within(path.path, VOLUMES_DIRECTORY)) {
         return refuse_volume(p, path);
     }
     if (other != 0) {

@@ -5,6 +5,7 @@
 #include "base/connected_paths.h"
 #include "base/local_files.h"
 #include "base/output.h"
+#include "base/path.h"
 #include "cli/commands.h"
 #include "cli/hosting/plan.h"
 #include "cli/hosting/units/data_directory.h"
@@ -50,7 +51,7 @@ static bool is_connected_in(const struct plan *p, const struct container *c,
     for (unsigned i = 0; i < p->paths.count; i++) {
         const char *top = seen_from(c, app_path_parse(p->paths.items[i]).path);
 
-        if (top != NULL && app_path_is_below(path, top)) {
+        if (top != NULL && path_is_within(path, top)) {
             return true;
         }
     }
@@ -65,7 +66,7 @@ static void add_host_paths(const struct plan *p, const struct container *c,
         const char *top = app_path_directory(app_path_parse(p->paths.items[i]));
         const char *seen = seen_from(c, top);
 
-        if (seen != NULL && app_path_is_below(path, seen)) {
+        if (seen != NULL && path_is_within(path, seen)) {
             strings_add(all, kept_format("%s%s", top, path + strlen(seen)));
         }
     }
@@ -228,7 +229,7 @@ static bool report_places(struct plan *p, const struct stored_places *found,
         has_note |=
             print_note(p, directory,
                        prefix != NULL ? kept_format("%s%s", prefix, file)
-                                      : strrchr(file, '/') + 1,
+                                      : path_name(file),
                        data_directory_flag(MIRROR_FLAG_FILES, directory));
         if (rest->n_locals < APPLICATION_PATHS_MAX) {
             rest->locals[rest->n_locals++] = directory;

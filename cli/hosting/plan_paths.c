@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 
 #include "base/local_files.h"
+#include "base/path.h"
 #include "base/text.h"
 #include "base/typos.h"
 #include "cli/hosting/host/node_service.h"
@@ -49,8 +50,8 @@ static bool check_spelling(const char *word, const char *path)
             "without a control character, a final space or \" #\"",
             word);
     }
-    return (!app_path_is_below(path, "/tmp") &&
-            !app_path_is_below(path, "/var/tmp")) ||
+    return (!path_is_within(path, "/tmp") &&
+            !path_is_within(path, "/var/tmp")) ||
            system_fail(
                "the node cannot see %s, because it has a private /tmp. Move "
                "the database to /srv or /var/lib",
@@ -100,12 +101,11 @@ static const char *name_in(const struct strings *paths, const char *path)
  * the same file name. The node names the files below its -db-dir itself. */
 static const char *derive_name(const char *path, const char *top)
 {
-    size_t skip = app_path_is_below(path, VOLUMES_DIRECTORY)
-                      ? strlen(VOLUMES_DIRECTORY)
-                      : 0;
+    size_t skip =
+        path_is_within(path, VOLUMES_DIRECTORY) ? strlen(VOLUMES_DIRECTORY) : 0;
     char *file = kept_format("%s", path + skip + (path[skip] != '\0'));
 
-    if (app_path_is_below(path, top)) {
+    if (path_is_within(path, top)) {
         return app_path_name_of(path + strlen(top) + 1);
     }
     for (char *at = file; (at = strchr(at, '/')) != NULL;) {
@@ -143,7 +143,7 @@ static const char *next_top(const struct plan *p, const struct app_path *paths,
     const char *top = app_path_top(p->settings);
 
     for (unsigned i = 0; i < count; i++) {
-        if (paths[i].name == NULL && !app_path_is_below(paths[i].path, top)) {
+        if (paths[i].name == NULL && !path_is_within(paths[i].path, top)) {
             top = paths[i].path;
         }
     }
@@ -188,8 +188,8 @@ static bool take_words(struct plan *p, const struct strings *words)
 static bool is_within(const char *text, const struct strings *paths)
 {
     for (unsigned i = 0; i < paths->count; i++) {
-        if (app_path_is_below(app_path_parse(text).path,
-                              app_path_parse(paths->items[i]).path)) {
+        if (path_is_within(app_path_parse(text).path,
+                           app_path_parse(paths->items[i]).path)) {
             return true;
         }
     }
@@ -248,7 +248,7 @@ static const char *name_at(const struct plan *p, const char *path,
 {
     const char *top = app_path_top(p->settings), *own;
 
-    own = app_path_is_below(path, top) ? path + strlen(top) + 1 : name;
+    own = path_is_within(path, top) ? path + strlen(top) + 1 : name;
     own = app_path_name_of(own);
     return own != NULL ? own : name;
 }

@@ -10,6 +10,7 @@
 
 #include "base/flags.h"
 #include "base/out_of_memory.h"
+#include "base/path.h"
 #include "hosting/contract/check_target.h"
 #include "hosting/contract/mirror_control.h"
 #include "hosting/contract/singleton_options.h"
@@ -250,7 +251,6 @@ static char *read_text(const char *path)
 bool application_read(struct application *a, const char *path,
                       struct failure *failure)
 {
-    const char *slash = strrchr(path, '/');
     char *text = read_text(path), *rest, *name;
     bool valid = true;
 
@@ -261,7 +261,7 @@ bool application_read(struct application *a, const char *path,
     *a = (struct application){.text =
                                   must_alloc(strlen(text) + strlen(path) + 2)};
     name = stpcpy(a->text, text) + 1;
-    (void)stpcpy(name, slash != NULL ? slash + 1 : path);
+    (void)stpcpy(name, path_name(path));
     a->name = name;
     free(text);
     rest = a->text;

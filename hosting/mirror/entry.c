@@ -8,6 +8,8 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/path.h"
+
 void file_entry_init(struct file_entry *e, const char *path,
                      const struct stat *st)
 {
@@ -85,31 +87,9 @@ bool file_path_is_top(const char *path)
     return strcmp(path, MIRROR_TOP) == 0;
 }
 
-size_t file_path_directory(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-
-    return slash != NULL ? (size_t)(slash + 1 - path) : 0;
-}
-
 bool file_paths_are_siblings(const char *a, const char *b)
 {
-    size_t len = file_path_directory(a);
+    int len = path_prefix_length(a);
 
-    return len == file_path_directory(b) && memcmp(a, b, len) == 0;
-}
-
-bool file_path_is_valid(const char *path)
-{
-    for (;; path++) {
-        size_t len = strcspn(path, "/");
-
-        if (len <= 2 && strspn(path, ".") == len) {
-            return false;
-        }
-        path += len;
-        if (*path == '\0') {
-            return true;
-        }
-    }
+    return len == path_prefix_length(b) && memcmp(a, b, (size_t)len) == 0;
 }

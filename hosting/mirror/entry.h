@@ -62,11 +62,6 @@ bool file_chunk_has_key(const uint8_t hash[MIRROR_HASH_BYTES],
 
 bool file_path_is_top(const char *path);
 
-/* Returns the length of the directory of `path`, with its last slash. */
-size_t file_path_directory(const char *path);
 bool file_paths_are_siblings(const char *a, const char *b);
-
-/* Returns true if `path` is relative, and has no empty name, "." or "..". */
-bool file_path_is_valid(const char *path);
 
 #endif

@@ -16,6 +16,7 @@
 
 #include "base/bytes.h"
 #include "base/new_file.h"
+#include "base/path.h"
 
 #define FORMAT_VERSION 1
 #define SMALL_FILE_BYTES 8192
@@ -221,7 +222,7 @@ static bool read_entry(struct files_db *db, sqlite3_stmt *row,
     e->size = sql_integer(row, 6);
     content = sqlite3_column_blob(row, 7);
     len = (size_t)sqlite3_column_bytes(row, 7);
-    if (!file_path_is_valid(e->path) || len > sizeof e->content ||
+    if (!path_is_plain(e->path) || len > sizeof e->content ||
         strlen(e->path) > MIRROR_PATH_MAX ||
         strlen(e->path) != (size_t)sqlite3_column_bytes(row, 0)) {
         return fail_entry(db, e->path);

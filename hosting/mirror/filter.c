@@ -23,6 +23,7 @@
 
 #include "base/local_files.h"
 #include "base/own_mark.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "hosting/mirror/files_db.h"
 #include "hosting/mirror/index.h"
@@ -49,19 +50,12 @@ static enum sidecar_kind split_sidecar(const char *path,
                : SIDECAR_KIND_NONE;
 }
 
-static const char *name_of(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-
-    return slash != NULL ? slash + 1 : path;
-}
-
 bool mirror_skips_path(const struct directory_rules *rules, const char *path)
 {
     return !file_path_is_top(path) &&
            (directory_rules_match(rules, path) ||
             (strstr(path, OWN_PREFIX "-") != NULL &&
-             (own_name_matches(name_of(path), OWN_NAME_TEMPORARY) ||
+             (own_name_matches(path_name(path), OWN_NAME_TEMPORARY) ||
               fnmatch(TREE_IMPORT, path, FNM_LEADING_DIR) == 0 ||
               fnmatch(FILES_DB_TOP, path, FNM_LEADING_DIR) == 0)));
 }
@@ -161,7 +155,7 @@ static bool is_raft_directory(const struct tree *t, const char *path)
 
 static bool is_own_directory(const struct tree *t, const char *path)
 {
-    return own_name_matches(name_of(path), OWN_NAME_DIRECTORY) ||
+    return own_name_matches(path_name(path), OWN_NAME_DIRECTORY) ||
            strcmp(path, "lost+found") == 0 || mirror_is_archive(t, path) ||
            is_raft_directory(t, path);
 }
@@ -292,7 +286,7 @@ static bool is_slot_or_image(const struct tree *t, const struct tree_file *f)
 
 static bool is_part_of_claim(const struct tree *t, const struct tree_file *f)
 {
-    const char *name = name_of(f->path);
+    const char *name = path_name(f->path);
     char path[PATH_MAX], target[PATH_MAX];
     struct stat claim;
 

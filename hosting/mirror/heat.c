@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "base/out_of_memory.h"
+#include "base/path.h"
 
 #define HOT_CLOSES 4u
 #define PAUSE_MS 60000
@@ -112,7 +113,6 @@ void heat_note_close(struct heat *t, const char *path, int64_t now_ms)
 void heat_forget(struct heat *t, const char *path, bool is_directory)
 {
     struct heat_file *f = find(t, path);
-    size_t len = strlen(path);
 
     if (f != NULL) {
         drop(t, f);
@@ -121,7 +121,7 @@ void heat_forget(struct heat *t, const char *path, bool is_directory)
          is_directory && l != &t->hot.files;) {
         f = file_of(l);
         l = l->next;
-        if (strncmp(f->path, path, len) == 0 && f->path[len] == '/') {
+        if (path_below(f->path, path) != NULL) {
             drop(t, f);
         }
     }

@@ -4,18 +4,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/path.h"
 #include "hosting/mirror/state.h"
 
 /* Writes the path from the directory of the singleton's database to DIR. */
 static void relative_path(const struct mirror *m, char out[PATH_MAX])
 {
-    const char *database = m->options->database, *last = strrchr(database, '/');
     char from[PATH_MAX + 1], to[PATH_MAX + 1];
     size_t common = 0, used = 0;
 
-    snprintf(out, PATH_MAX, "%.*s.",
-             last != NULL ? (int)(last - database + 1) : 0, database);
-    if (realpath(out, from) == NULL || realpath(m->root->path, to) == NULL) {
+    if (realpath(path_directory(m->options->database, out), from) == NULL ||
+        realpath(m->root->path, to) == NULL) {
         snprintf(out, PATH_MAX, "%s", m->root->path);
         return;
     }

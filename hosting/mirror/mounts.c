@@ -6,6 +6,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "base/path.h"
 #include "hosting/mirror/path.h"
 
 /* One line of mountinfo; see proc(5). The texts point into `line`. */

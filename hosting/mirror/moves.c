@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/path.h"
 #include "hosting/mirror/state.h"
 
 /* While files are queued, a survey ends after this many fruitless checks. */
@@ -210,7 +211,7 @@ static void park(struct mirror *m, const struct departure *d)
     if (files_db_get(&m->db, d->path, &e) && !S_ISDIR(e.mode)) {
         snprintf(row.path, sizeof row.path,
                  SPARE_PREFIX "%016" PRIx64 "-%.200s", (uint64_t)sql_random(),
-                 d->path + file_path_directory(d->path));
+                 path_name(d->path));
         memcpy(e.path, row.path, sizeof e.path);
         e.mode &= S_ISREG(e.mode) ? ~(int64_t)(S_IRWXG | S_IRWXO) : ~INT64_C(0);
         files_db_put(&m->db, &e);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/local_files.h"
+#include "base/path.h"
 #include "hosting/mirror/path.h"
 #include "hosting/mirror/state.h"
 #include "vfs/shared/uploads.h"

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/flags.h"
+#include "base/path.h"
 #include "hosting/mirror/entry.h"
 #include "wire/session.h"
 
@@ -88,12 +89,12 @@ static bool add_root(struct mirror_options *o, const char *value,
                            "data",
                            value);
     }
-    name = is_named ? value : strrchr(r->path, '/') + 1;
+    name = is_named ? value : path_name(r->path);
     len = is_named ? len : strlen(name);
     snprintf(r->name, sizeof r->name, "%.*s", (int)len, name);
     r->is_named = is_named;
     o->count++;
-    return (len < sizeof r->name && file_path_is_valid(r->name)) ||
+    return (len < sizeof r->name && path_is_plain(r->name)) ||
            failure_set(failure, "-files %s has no valid name. Write NAME=DIR",
                        value);
 }
@@ -101,14 +102,11 @@ static bool add_root(struct mirror_options *o, const char *value,
 static bool set_database(struct mirror_options *o, const char *path,
                          struct failure *failure)
 {
-    int len;
-
     if (!make_absolute(path, o->files_db)) {
         return failure_set(failure, "-files-db %s: give the path of a database",
                            path);
     }
-    len = (int)(strrchr(o->files_db, '/') - o->files_db);
-    snprintf(o->state_parent, PATH_MAX, "%.*s", len > 0 ? len : 1, o->files_db);
+    path_directory(o->files_db, o->state_parent);
     return true;
 }
 
@@ -155,12 +153,10 @@ static bool check_pair(const struct mirror_options *o,
     char resolved[2][PATH_MAX];
     const char *outer = realpath(a->path, resolved[0]) ? resolved[0] : a->path;
     const char *inner = realpath(b->path, resolved[1]) ? resolved[1] : b->path;
-    size_t len = strlen(outer);
+    const char *below = path_below(inner, outer);
 
-    if (strncmp(outer, inner, len) == 0 &&
-        (inner[len] == '\0' ||
-         (inner[len] == '/' &&
-          !directory_rules_exclude(&o->rules, inner + len + 1)))) {
+    if (strcmp(outer, inner) == 0 ||
+        (below != NULL && !directory_rules_exclude(&o->rules, below))) {
         return failure_set(failure,
                            "-files %s already includes %s. Remove one of them",
                            a->path, b->path);

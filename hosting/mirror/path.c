@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/path.h"
+
 #define LINKS_MAX 40
 #define FLAGS (O_PATH | O_NOFOLLOW | O_CLOEXEC)
 
@@ -148,8 +150,7 @@ int path_open(const char *path, bool creates, char resolved[PATH_MAX])
 
 int path_open_file(const char *path, int flags, mode_t mode)
 {
-    const char *slash = strrchr(path, '/');
-    const char *name = slash != NULL ? slash + 1 : path;
+    const char *name = path_name(path);
     char directory[PATH_MAX], resolved[PATH_MAX];
     int parent, fd, error;
 
@@ -179,12 +180,4 @@ bool path_fail(struct failure *failure, const char *path, int rv)
                        "cannot open or create %s: %s. Create it for the "
                        "program's user",
                        path, strerror(-rv));
-}
-
-bool path_is_within(const char *path, const char *top)
-{
-    size_t len = strcmp(top, "/") == 0 ? 0 : strlen(top);
-
-    return strncmp(path, top, len) == 0 &&
-           (path[len] == '\0' || path[len] == '/');
 }

@@ -25,7 +25,4 @@ int path_open_file(const char *path, int flags, mode_t mode);
 /* Records that path_open() has returned `rv`. Returns false. */
 bool path_fail(struct failure *failure, const char *path, int rv);
 
-/* Returns true if `path` is `top` or is below it. Both are resolved. */
-bool path_is_within(const char *path, const char *top);
-
 #endif

@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "base/local_files.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "hosting/mirror/path.h"
 
@@ -104,7 +105,7 @@ bool state_open(struct state_directory *s, const struct mirror_options *o,
         return path_fail(failure, o->state_parent, fd);
     }
     snprintf(name, sizeof name, LOCAL_FILES_STATE_PREFIX "%.230s",
-             strrchr(o->files_db, '/') + 1);
+             path_name(o->files_db));
     for (unsigned i = 0; i < o->count; i++) {
         leave_root(&fd, parent, name, &o->roots[i]);
     }
@@ -266,11 +267,10 @@ void saved_add_link(const struct state_directory *s, struct tree *t,
                     const char *directory, const char *name)
 {
     char target[PATH_MAX + MIRROR_PATH_BYTES + NAME_MAX], top[] = "";
-    const char *slash = strrchr(directory, '/');
     int fd = open_target(s, top);
 
     snprintf(target, sizeof target, "%s/%.*s%s", t->path,
-             slash != NULL ? (int)(slash + 1 - directory) : 0, directory, name);
+             path_prefix_length(directory), directory, name);
     /* Without the leading dot, a listing shows the link. */
     if (fd < 0 || symlinkat(target, fd, name + 1) != 0) {
         tree_fail(t, "save", directory, fd < 0 ? -fd : errno);
@@ -377,8 +377,8 @@ static bool list_important(int parent, const char *name,
         return has_space;
     }
     while (has_space && (e = readdir(directory)) != NULL) {
-        has_space = !file_path_is_valid(e->d_name) ||
-                    list_important(fd, e->d_name, names);
+        has_space =
+            !path_is_plain(e->d_name) || list_important(fd, e->d_name, names);
     }
     closedir(directory);
     return has_space;

@@ -29,6 +29,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/path.h"
 #include "base/process_facts.h"
 #include "base/sidecar.h"
 #include "hosting/mirror/filter.h"
@@ -133,7 +134,9 @@ static bool is_settled(const struct scan *s, const struct finding *f)
 
 static uint64_t directory_bit(const char *path)
 {
-    return UINT64_C(1) << hash_bytes(path, file_path_directory(path)) % 64;
+    size_t len = (size_t)path_prefix_length(path);
+
+    return UINT64_C(1) << hash_bytes(path, len) % 64;
 }
 
 static void resolve(struct scan *s, const struct finding *f)
@@ -466,9 +469,7 @@ static bool examine(struct scan *s, const char *path, struct hint *hint)
 
 static bool is_draft(const char *path)
 {
-    const char *slash = strrchr(path, '/');
-
-    return strcmp(slash != NULL ? slash + 1 : path, TREE_DRAFT) == 0;
+    return strcmp(path_name(path), TREE_DRAFT) == 0;
 }
 
 static void scan_path(void *arg, const char *path)

@@ -24,7 +24,9 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/file_io.h"
 #include "base/linux_calls.h"
+#include "base/path.h"
 #include "hosting/mirror/path.h"
 
 #define RESERVE_BYTES (256u << 20)
@@ -57,13 +59,6 @@ bool tree_fail(struct tree *t, const char *verb, const char *path, int error)
 }
 
 /* ---- the directory ------------------------------------------------------- */
-
-static void close_if_open(int fd)
-{
-    if (fd >= 0) {
-        close(fd);
-    }
-}
 
 bool tree_open(struct tree *t, const char *path,
                enum tree_if_missing if_missing, struct failure *failure)
@@ -338,7 +333,7 @@ void tree_list(struct tree *t, int fd, const char *path, tree_visit_cb *visit,
             }
             break;
         }
-        if (file_path_is_valid(e->d_name) &&
+        if (path_is_plain(e->d_name) &&
             snprintf(child, sizeof child, "%s%s%s", path,
                      path[0] != '\0' ? "/" : "",
                      e->d_name) < (int)sizeof child) {
@@ -441,12 +436,9 @@ bool tree_displace_parent(struct tree *t, const char *path,
     }
     snprintf(directory, MIRROR_PATH_BYTES, "%s", path);
     do {
-        char *slash = strrchr(directory, '/');
-
-        if (slash == NULL) {
+        if (!path_ascend(directory)) {
             return false;
         }
-        *slash = '\0';
     } while (!is_parent_changeable(t, directory));
     if (!tree_begin_change(t, directory, &c)) {
         return false;

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "base/out_of_memory.h"
+#include "base/path.h"
 #include "hosting/mirror/filter.h"
 
 /* A file that is rewritten all the time is examined after this long. */
@@ -177,7 +178,6 @@ static bool is_watched(const struct watcher *w, ino_t inode)
 /* Returns the watch descriptor, or -errno. */
 static int add_watch(struct watcher *w, int fd, ino_t inode)
 {
-    char name[32];
     int id;
 
     if (budget.held >= budget.allowed && !is_watched(w, inode)) {
@@ -186,8 +186,7 @@ static int add_watch(struct watcher *w, int fd, ino_t inode)
     if (w->fd < 0 && (w->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC)) < 0) {
         return -errno;
     }
-    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
-    id = inotify_add_watch(w->fd, name, EVENTS | IN_EXCL_UNLINK);
+    id = inotify_add_watch(w->fd, path_of_fd(fd).text, EVENTS | IN_EXCL_UNLINK);
     id = id < 0 ? -errno : id;
     if (id == -ENOSPC) {
         return_watches(w);

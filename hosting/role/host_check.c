@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/disk.h"
 #include "base/interception.h"
+#include "base/path.h"
 #include "base/program_file.h"
 #include "base/sidecar.h"
 #include "shim/run/unfiltered.h"
@@ -42,9 +43,8 @@ static int database_error(const char *path, int flags)
             return error;
         }
     }
-    snprintf(directory, sizeof directory, "%.*s",
-             (int)(strrchr(path, '/') - path + 1), path);
-    return statvfs(path, &fs) == 0 || statvfs(directory, &fs) == 0
+    return statvfs(path, &fs) == 0 ||
+                   statvfs(path_directory(path, directory), &fs) == 0
                ? -disk_error(&fs)
                : errno;
 }

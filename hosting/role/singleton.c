@@ -31,6 +31,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/local_files.h"
+#include "base/path.h"
 #include "hosting/role/application_monitor.h"
 #include "hosting/role/candidate.h"
 #include "hosting/role/host_check.h"
@@ -306,9 +307,7 @@ static void list_local_files(struct supervisor *s)
         s->details.local_files[0] = '\0';
     } else if (!s->stop.files_listed) {
         s->stop.files_listed = true;
-        snprintf(directory, sizeof directory, "%s", s->path);
-        *strrchr(directory, '/') = '\0';
-        local_files_list(directory[0] != '\0' ? directory : "/",
+        local_files_list(path_directory(s->path, directory),
                          &(struct local_files_search){.time_ms = LIST_FILES_MS},
                          s->details.local_files, sizeof s->details.local_files);
     }

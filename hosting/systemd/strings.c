@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/out_of_memory.h"
+#include "base/path.h"
 
 /* The chain keeps the memory reachable, so that leak checks find real leaks. */
 static struct block {
@@ -33,6 +34,11 @@ void *kept_alloc(size_t size)
 
     (void)kept(memory);
     return memory;
+}
+
+const char *kept_directory(const char *path)
+{
+    return kept_format("%s", path_directory(path, (char[PATH_MAX]){""}));
 }
 
 bool strings_has(const struct strings *l, const char *item)

@@ -21,6 +21,9 @@ void *kept_alloc(size_t size) __attribute__((returns_nonnull));
 
 #define kept_format(...) kept(system_format(__VA_ARGS__))
 
+/* Returns the directory of `path`, as path_directory() does. */
+const char *kept_directory(const char *path);
+
 /* A zeroed list is empty. Otherwise a NULL follows the last item. */
 struct strings {
     const char **items;

@@ -30,6 +30,7 @@
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
 #include "base/output.h"
+#include "base/path.h"
 #include "hosting/mirror/path.h"
 
 #define READ_BYTES_MAX (1u << 20)
@@ -175,7 +176,7 @@ static int open_parent(const char *path, bool creates)
 {
     char parent[PATH_MAX], resolved[PATH_MAX];
 
-    snprintf(parent, sizeof parent, "%.*s", (int)(basename(path) - path), path);
+    snprintf(parent, sizeof parent, "%.*s", path_prefix_length(path), path);
     return path_open(parent, creates, resolved);
 }
 
@@ -197,13 +198,13 @@ static int replace(const char *path, const char *text, mode_t mode,
     if (parent < 0) {
         return parent;
     }
-    snprintf(draft, sizeof draft, "%s.marmot.new", basename(path));
+    snprintf(draft, sizeof draft, "%s.marmot.new", path_name(path));
     (void)unlinkat(parent, draft, 0);
     fd = openat(parent, draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     rv = fd < 0 ? -errno : file_write_all(fd, text, strlen(text));
     if (rv == 0 && (fchown(fd, owner->uid, owner->gid) != 0 ||
                     fchmod(fd, mode) != 0 || fsync(fd) != 0 ||
-                    renameat(parent, draft, parent, basename(path)) != 0)) {
+                    renameat(parent, draft, parent, path_name(path)) != 0)) {
         rv = -errno;
     }
     if (fd >= 0) {
@@ -270,9 +271,9 @@ static int remove_name(const char *path)
     if (parent < 0) {
         return parent;
     }
-    if (unlinkat(parent, basename(path), 0) != 0 &&
+    if (unlinkat(parent, path_name(path), 0) != 0 &&
         (errno != EISDIR ||
-         unlinkat(parent, basename(path), AT_REMOVEDIR) != 0)) {
+         unlinkat(parent, path_name(path), AT_REMOVEDIR) != 0)) {
         rv = -errno;
     }
     close(parent);

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -10,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/out_of_memory.h"
+#include "base/path.h"
 #include "hosting/mirror/path.h"
 #include "hosting/systemd/strings.h"
 
@@ -35,18 +35,17 @@ struct resolution {
 static bool resolve_writable(void *arg)
 {
     const struct resolution *r = arg;
-    char *existing;
+    const char *existing = r->result;
 
     if (!resolve(r->path, r->result) ||
         strstr(kept_format("%s/", r->result), "/../") != NULL) {
         return false;
     }
-    existing = kept_format("%s", r->result);
     while (access(existing, W_OK) != 0) {
         if (errno != ENOENT) {
             return false;
         }
-        existing = dirname(existing);
+        existing = kept_directory(existing);
     }
     return true;
 }
@@ -127,7 +126,7 @@ bool user_path_may_replace(const char *path, const struct account *user)
 
     for (const char *name; (name = strsep(&rest, "/")) != NULL;) {
         const char *next = kept_format("%s/%s", directory, name);
-        char target[PATH_MAX] = "";
+        char target[PATH_MAX];
         struct stat st;
         bool exists = lstat(next, &st) == 0;
 
@@ -144,8 +143,7 @@ bool user_path_may_replace(const char *path, const struct account *user)
         }
         if (!S_ISLNK(st.st_mode)) {
             directory = next;
-        } else if (++links > LINKS_MAX ||
-                   readlink(next, target, sizeof target - 1) <= 0) {
+        } else if (++links > LINKS_MAX || !path_read_link(next, target)) {
             return true;
         } else {
             directory = target[0] == '/' ? "" : directory;

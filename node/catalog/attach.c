@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +14,7 @@
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
+#include "base/path.h"
 #include "node/catalog/allowed_file.h"
 #include "node/catalog/binding.h"
 #include "node/copy/member_file.h"
@@ -42,8 +42,7 @@ int attach_path(const char *path, char out[PATH_MAX])
     if (snprintf(out, PATH_MAX, "%s", real) >= PATH_MAX) {
         rv = -ENAMETOOLONG;
     } else {
-        memcpy(folder, out, sizeof folder);
-        rv = access(dirname(folder), F_OK) == 0 ? 0 : -errno;
+        rv = access(path_directory(out, folder), F_OK) == 0 ? 0 : -errno;
     }
     free(real);
     return rv;

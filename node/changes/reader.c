@@ -30,6 +30,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/path.h"
 #include "base/probe.h"
 #include "node/changes/event_log.h"
 #include "node/changes/reader_strict.h"
@@ -219,7 +220,7 @@ static int add_gap(struct lines_reader *r, const char *history, uint64_t txid,
 
     buf_init(&gap, CHUNK_BYTES);
     rv = rows_json_gap(
-        &(struct rows_source){.db = strrchr(r->dir, '/') + 1,
+        &(struct rows_source){.db = path_name(r->dir),
                               .history = history,
                               .txid = txid,
                               .rows = 1,

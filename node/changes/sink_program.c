@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/path.h"
 #include "changes/sinks/streams.h"
 #include "changes/sinks/url.h"
 
@@ -29,15 +30,12 @@ struct command {
 /* Looks for a sender's executable next to the node's own, and then in PATH. */
 static void find_beside(const char *name, char path[PATH_MAX])
 {
-    ssize_t n = readlink("/proc/self/exe", path, PATH_MAX - 32);
-    char *slash;
+    char self[PATH_MAX];
 
-    path[n < 0 ? 0 : n] = '\0';
-    slash = strrchr(path, '/');
-    if (slash != NULL) {
-        snprintf(slash + 1, 32, "%s", name);
-    }
-    if (slash == NULL || access(path, X_OK) != 0) {
+    if (!path_read_link("/proc/self/exe", self) ||
+        snprintf(path, PATH_MAX, "%.*s%s", path_prefix_length(self), self,
+                 name) >= PATH_MAX ||
+        access(path, X_OK) != 0) {
         snprintf(path, PATH_MAX, "%s", name);
     }
 }

@@ -11,6 +11,7 @@
 
 #include "base/allocate.h"
 #include "base/log.h"
+#include "base/path.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "node/core/catalog.h"
@@ -114,7 +115,7 @@ void hard_links_meet(struct node *n, const char *path)
     struct stat st;
 
     /* A copy that the node is saving has two names for a moment. */
-    if (strstr(strrchr(path, '/'), SAVED_REPLACED_INFIX) != NULL ||
+    if (strstr(path_name(path), SAVED_REPLACED_INFIX) != NULL ||
         lstat(path, &st) != 0 || !S_ISREG(st.st_mode) || st.st_nlink < 2) {
         return;
     }

@@ -6,6 +6,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/path.h"
 #include "base/probe.h"
 #include "base/state_file.h"
 #include "node/node.h"
@@ -102,16 +103,15 @@ struct search {
 static bool search_line(void *arg, const char *line)
 {
     struct search *s = arg;
-    const char *file = strrchr(line, '/');
 
-    s->found = s->found || (file != NULL && strcmp(file, s->file) == 0 &&
+    s->found = s->found || (strcmp(path_name(line), s->file) == 0 &&
                             kind_of(line) != REPLACED_ACCEPTED);
     return true;
 }
 
 bool replaced_must_keep(const char *raft_path, const char *saved)
 {
-    struct search s = {strrchr(saved, '/'), false};
+    struct search s = {path_name(saved), false};
     char path[LINE_BYTES];
     int rv;
 

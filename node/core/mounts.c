@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/application_files.h"
+#include "base/path.h"
 #include "base/probe.h"
 #include "hosting/mirror/path.h"
 #include "node/node.h"

@@ -13,6 +13,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "base/path.h"
 #include "hosting/mirror/path.h"
 #include "vfs/shared/path.h"
 

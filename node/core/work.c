@@ -1,10 +1,11 @@
 #include "node/core/work.h"
 
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "base/path.h"
 
 #define PIECE_BYTES (32 << 20)
 #define PAUSE_US 20000u
@@ -19,15 +20,13 @@ struct closing {
  * read-only; if the file cannot be written, the close frees it at once. */
 static void shorten_in_pieces(int fd)
 {
-    char path[32];
     struct stat st;
     int writable;
 
     if (fstat(fd, &st) != 0 || st.st_nlink != 0 || st.st_size <= PIECE_BYTES) {
         return;
     }
-    snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
-    writable = open(path, O_WRONLY | O_CLOEXEC);
+    writable = open(path_of_fd(fd).text, O_WRONLY | O_CLOEXEC);
     if (writable < 0) {
         return;
     }

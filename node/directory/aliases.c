@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "base/path.h"
 #include "node/catalog/db_group.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
@@ -37,7 +38,7 @@ static const char *flag_of(const struct database *db)
  * no flag names the file. */
 static const char *file_of(const struct node *n, const struct database *db)
 {
-    return db->flag != NULL ? strrchr(db->path, '/') + 1 : location_of(n, db);
+    return db->flag != NULL ? path_name(db->path) : location_of(n, db);
 }
 
 /* ---- exchanging ---------------------------------------------------------- */

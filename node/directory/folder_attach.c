@@ -23,6 +23,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/path.h"
 #include "node/catalog/allowed_file.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/db_group.h"
@@ -192,13 +193,6 @@ static bool save_unusable(struct folder *f, const char *path, const char *name)
     return true;
 }
 
-static bool is_directory(const char *path)
-{
-    struct stat st;
-
-    return lstat(path, &st) == 0 && S_ISDIR(st.st_mode);
-}
-
 /* A program's request and the scan at the start do not wait on suspicion. */
 static bool may_still_be_copied(const struct folder *f, const char *path,
                                 enum folder_source source)
@@ -249,14 +243,14 @@ static int attach(struct folder *f, const char *file, const char *name,
         return ERR_BUSY;
     }
     /* The node may have been down when a program removed the directory. */
-    if (source == BY_CLUSTER && is_directory(path) &&
+    if (source == BY_CLUSTER && path_is_directory(path) &&
         db_group_all_read(f->node)) {
         location_remove_directory(f->node, file);
     }
     content = folder_walk_content(path);
-    refusal = is_directory(path) ? "a directory is at the path of this "
-                                   "database. Move or remove the directory"
-                                 : content_refusal(content);
+    refusal = path_is_directory(path) ? "a directory is at the path of this "
+                                        "database. Move or remove the directory"
+                                      : content_refusal(content);
     if (refusal == NULL ||
         (source == BY_CLUSTER && save_unusable(f, path, name))) {
         refusal = state_refusal(f, file, name, source);

@@ -11,6 +11,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "base/path.h"
 #include "base/probe.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/db_group.h"
@@ -22,12 +23,7 @@
 
 const char *location_relative(const struct node *n, const char *path)
 {
-    const char *root = n->folder != NULL ? n->folder->root : "";
-    size_t len = strlen(root);
-
-    return len > 0 && strncmp(path, root, len) == 0 && path[len] == '/'
-               ? path + len + 1
-               : NULL;
+    return n->folder != NULL ? path_below(path, n->folder->root) : NULL;
 }
 
 const char *location_of(const struct node *n, const struct database *db)
@@ -126,9 +122,8 @@ int location_check_writable(const char *path)
 {
     char directory[PATH_MAX];
 
-    snprintf(directory, sizeof directory, "%.*s/",
-             (int)(strrchr(path, '/') - path), path);
-    return access(directory, W_OK | X_OK) == 0 ? 0 : -errno;
+    return access(path_directory(path, directory), W_OK | X_OK) == 0 ? 0
+                                                                     : -errno;
 }
 
 static bool find_subdirectory(const struct node *n, const char *directory,

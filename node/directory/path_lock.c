@@ -9,6 +9,7 @@
 #include <xxhash.h>
 
 #include "base/out_of_memory.h"
+#include "base/path.h"
 #include "vfs/shared/path.h"
 
 /* A directory allows only shared locks. Each node takes its lock before it
@@ -64,13 +65,10 @@ static bool lock(const char *directory, const char *name)
 bool path_lock_file(const struct options *o, const char *given)
 {
     char *path = o->socket_dir[0] != '\0' ? path_resolve(given) : NULL;
-    char *slash = path != NULL ? strrchr(path, '/') : NULL;
-    bool is_own = true;
+    char directory[PATH_MAX];
+    bool is_own = path == NULL || strchr(path, '/') == NULL ||
+                  lock(path_directory(path, directory), path_name(path));
 
-    if (slash != NULL) {
-        *slash = '\0';
-        is_own = lock(slash == path ? "/" : path, slash + 1);
-    }
     free(path);
     return is_own;
 }

@@ -4,6 +4,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/path.h"
 #include "base/probe.h"
 #include "node/catalog/detach.h"
 #include "node/core/catalog_change.h"
@@ -19,7 +20,7 @@
 /* `marmot rename` can give such a database a lasting name. */
 static bool has_temporary_name(const struct node *n, const struct database *db)
 {
-    const char *base = strrchr(db->path, '/') + 1;
+    const char *base = path_name(db->path);
     char name[DB_NAME_MAX + 1];
 
     return strncmp(base, FILE_INCOMING_PREFIX, strlen(FILE_INCOMING_PREFIX)) ==

@@ -23,6 +23,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "base/path.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "node/changes/changes.h"
@@ -187,7 +188,7 @@ static void expire_copies(struct sweep *e)
         (void)folder_walk_below(o, visit_in_directory, e);
     }
     for (size_t i = 0; i < e->n_paths; i++) {
-        int len = (int)(strrchr(e->paths[i], '/') + 1 - e->paths[i]);
+        int len = path_prefix_length(e->paths[i]);
 
         if (len != previous ||
             strncmp(e->paths[i], e->paths[i - 1], (size_t)len) != 0) {

@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
+#include "base/path.h"
 #include "node/directory/location.h"
 #include "node/files/file_request.h"
 #include "node/hosting/singleton.h"
@@ -47,9 +48,8 @@ static bool resolve_target(struct file_call *call, const struct session_file *m)
     char *real;
     bool fits;
 
-    snprintf(given, sizeof given, "%.*s/%.*s",
-             (int)(strrchr(call->path, '/') - call->path), call->path,
-             (int)m->len, m->text);
+    snprintf(given, sizeof given, "%.*s%.*s", path_prefix_length(call->path),
+             call->path, (int)m->len, m->text);
     real = path_resolve_directory(given);
     fits =
         real != NULL && snprintf(call->target, PATH_MAX, "%s", real) < PATH_MAX;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/path.h"
 #include "node/options/values.h"
 #include "vfs/shared/path.h"
 #include "wire/ids.h"
@@ -104,10 +105,7 @@ int options_take_unconnected_dir(struct parse *p, const char *text)
 
 bool options_is_unconnected(const struct options *o, const char *path)
 {
-    size_t len = strlen(o->unconnected_dir);
-
-    return len > 0 && strncmp(path, o->unconnected_dir, len) == 0 &&
-           path[len] == '/';
+    return path_below(path, o->unconnected_dir) != NULL;
 }
 
 /* Compares the text of two paths, apart from trailing slashes. */

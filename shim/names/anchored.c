@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/err.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
 #include "vfs/client/guest_log.h"
@@ -23,8 +23,7 @@
 
 bool anchored_has_claim_name(const char *path)
 {
-    const char *slash = strrchr(path, '/');
-    const char *name = slash != NULL ? slash + 1 : path;
+    const char *name = path_name(path);
 
     return strcmp(name, CLAIM_FILE) == 0 || strcmp(name, RULES_FILE) == 0;
 }
@@ -159,10 +158,10 @@ static int leads_to_managed(const char *name)
 /* A relative link starts at the directory that it is moved to. */
 static bool stays_managed(const char *from, const char *to)
 {
-    char text[PATH_MAX] = "", *name, *path;
+    char text[PATH_MAX], *name, *path;
     bool stays;
 
-    if (readlink(from, text, sizeof text - 1) < 0) {
+    if (!path_read_link(from, text)) {
         return managed_claim_find(to) > 0;
     }
     name = text[0] == '/' ? strdup(text) : local_sibling(to, text);

@@ -21,6 +21,7 @@
 
 #include "base/err.h"
 #include "base/linux_calls.h"
+#include "base/path.h"
 #include "base/saved_file.h"
 #include "shim/names/internal.h"
 #include "shim/syscall/unlocked.h"
@@ -166,10 +167,9 @@ static int make_like(const char *from, const char *to)
 
 int directory_rename(const char *from, const char *to, unsigned flags)
 {
-    size_t len = strlen(from);
     int rv = find_database(from, to);
 
-    if (rv <= 0 || (strncmp(from, to, len) == 0 && to[len] == '/')) {
+    if (rv <= 0 || path_below(to, from) != NULL) {
         return rv < 0 ? rv : NAMES_PASS;
     }
     rv = local_check_rename(from, to, flags);
@@ -193,24 +193,17 @@ int directory_rename(const char *from, const char *to, unsigned flags)
 
 /* ---- a directory from outside -------------------------------------------- */
 
-static bool is_directory(const char *path)
-{
-    struct stat st;
-
-    return lstat(path, &st) == 0 && S_ISDIR(st.st_mode);
-}
-
 /* Returns 1 if the node has to import a file at or below `path`, or else 0. */
 static int find_import(const char *path, const char *unused)
 {
-    const char *name = strrchr(path, '/') + 1;
+    const char *name = path_name(path);
 
     if (name[0] == '.' || saved_file_matches(name) ||
         managed_claim_find(path) == 0 || uploads_include(path)) {
         return 0;
     }
-    return is_directory(path) ? each_entry(path, unused, find_import) > 0
-                              : unlocked_is_sqlite(path);
+    return path_is_directory(path) ? each_entry(path, unused, find_import) > 0
+                                   : unlocked_is_sqlite(path);
 }
 
 static int share_entry(const char *path, const char *unused)
@@ -219,7 +212,7 @@ static int share_entry(const char *path, const char *unused)
         return 0;
     }
     guest_private_share(path);
-    return is_directory(path) ? each_entry(path, unused, share_entry) : 0;
+    return path_is_directory(path) ? each_entry(path, unused, share_entry) : 0;
 }
 
 /* A node that cannot be reached imports the file at its next scan. */
@@ -232,7 +225,7 @@ static int import_entry(const char *path, const char *unused)
     if (find_import(path, unused) == 0) {
         return 0;
     }
-    if (is_directory(path)) {
+    if (path_is_directory(path)) {
         return each_entry(path, unused, import_entry);
     }
     rv = guest_folder_tell(path, why, sizeof why);
@@ -248,12 +241,12 @@ static int import_entry(const char *path, const char *unused)
 /* Returns 1 if `path`, or a file below it, would be imported at `target`. */
 static int find_future_import(const char *path, const char *target)
 {
-    const char *name = strrchr(target, '/') + 1;
+    const char *name = path_name(target);
 
     if (name[0] == '.' || saved_file_matches(name) || uploads_include(target)) {
         return 0;
     }
-    return is_directory(path)
+    return path_is_directory(path)
                ? each_entry(path, target, find_future_import) > 0
                : managed_claim_find(target) > 0 && unlocked_is_sqlite(path);
 }
@@ -263,7 +256,7 @@ int directory_move_in(const char *from, const char *to, unsigned flags)
 {
     int rv;
 
-    if (!is_directory(from) || managed_claim_find(to) == 0 ||
+    if (!path_is_directory(from) || managed_claim_find(to) == 0 ||
         (flags & ~(unsigned)RENAME_NOREPLACE) != 0) {
         return NAMES_PASS;
     }

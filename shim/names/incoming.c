@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/path.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
@@ -122,7 +123,7 @@ static const char *find_obstacle(const char *from, const char *to,
                "corrupt. Run marmot restore with the original file";
     }
     /* A saved copy is never imported, so its log may arrive first. */
-    if (suffix[0] == '\0' && !saved_file_matches(strrchr(to, '/') + 1) &&
+    if (suffix[0] == '\0' && !saved_file_matches(path_name(to)) &&
         !local_has_node(source) && !local_has_node(to) &&
         (!is_managed(source) || access(to, F_OK) != 0) && has_log(to) &&
         unlocked_is_sqlite(from)) {

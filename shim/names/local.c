@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/linux_calls.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "shim/filter.h"
 #include "shim/names/internal.h"
@@ -82,12 +83,10 @@ char *local_resolve(int directory, const char *name)
 
 char *local_sibling(const char *path, const char *name)
 {
+    int len = path_prefix_length(path);
     char *sibling;
 
-    return asprintf(&sibling, "%.*s/%s", (int)(strrchr(path, '/') - path), path,
-                    name) < 0
-               ? NULL
-               : sibling;
+    return asprintf(&sibling, "%.*s%s", len, path, name) < 0 ? NULL : sibling;
 }
 
 bool local_may_have_socket(int directory, const char *name)
@@ -129,13 +128,11 @@ bool local_is_database(const char *path)
 
 bool local_is_claimed_subdirectory(const char *path)
 {
-    const char *last = strrchr(path, '/') + 1;
+    const char *last = path_name(path);
     char inside[PATH_MAX];
-    struct stat st;
     size_t len;
 
-    if (strspn(last, ".") == strlen(last) || lstat(path, &st) != 0 ||
-        !S_ISDIR(st.st_mode)) {
+    if (strspn(last, ".") == strlen(last) || !path_is_directory(path)) {
         return false;
     }
     len = managed_claim_find(sidecar_path(inside, sizeof inside, path, "/"));

@@ -24,6 +24,7 @@
 #include "base/err.h"
 #include "base/limits.h"
 #include "base/linux_calls.h"
+#include "base/path.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
@@ -323,7 +324,7 @@ static int import_at_fixed_path(const struct import *in, const char *to)
 
 static int move_in(const struct import *in, const char *to, unsigned flags)
 {
-    int rv = saved_file_matches(strrchr(to, '/') + 1) && !local_has_node(to)
+    int rv = saved_file_matches(path_name(to)) && !local_has_node(to)
                  ? FILE_OUTSIDE
                  : import_into_directory(in, to, flags);
 

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/linux_calls.h"
+#include "base/path.h"
 #include "shim/run/program.h"
 
 #define NAME_BYTES 64
@@ -195,7 +196,7 @@ bool caller_share_root(struct caller *c, const char *path)
 {
     struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
                            .resolve = RESOLVE_IN_ROOT};
-    char *directory = strndup(path, (size_t)(strrchr(path, '/') - path) + 1);
+    char *directory = strndup(path, (size_t)path_prefix_length(path));
     int fd = directory == NULL ? -1
                                : (int)syscall(SYS_openat2, c->root, directory,
                                               &how, sizeof how);

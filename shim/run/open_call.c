@@ -30,6 +30,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/path.h"
 #include "base/unsupervised.h"
 #include "shim/run/caller.h"
 #include "shim/run/handlers.h"
@@ -74,8 +75,8 @@ static bool is_marker(const char *name)
 
 static const char *directory_socket(const char *path, char name[PATH_MAX + 16])
 {
-    snprintf(name, PATH_MAX + 16, "%.*s/" FOLDER_SOCKET,
-             (int)(strrchr(path, '/') - path), path);
+    snprintf(name, PATH_MAX + 16, "%.*s" FOLDER_SOCKET,
+             path_prefix_length(path), path);
     return name;
 }
 

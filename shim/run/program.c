@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "base/linux_calls.h"
+#include "base/path.h"
 
 #define NAME_BYTES 64
 /* The size of the cache that maps threads to processes. */
@@ -223,13 +224,10 @@ bool program_read_text(pid_t tid, uint64_t at, char *to, size_t size)
 
 static bool read_link(pid_t tid, const char *name, char to[PATH_MAX])
 {
-    ssize_t len = readlink(name, to, PATH_MAX - 1);
-
-    if (len < 0 && become_owner(tid)) {
-        len = readlink(name, to, PATH_MAX - 1);
+    if (!path_read_link(name, to) && become_owner(tid)) {
+        (void)path_read_link(name, to);
         drop_owner();
     }
-    to[len < 0 ? 0 : len] = '\0';
     return to[0] == '/';
 }
 
@@ -249,10 +247,8 @@ static const char *directory_of(pid_t tid, int folder, char path[PATH_MAX])
         snprintf(name, sizeof name, "/proc/%d/fd/%d", tid, folder);
     }
     len = root[1] == '\0' ? 0 : strlen(root);
-    return read_link(tid, name, path) && strncmp(path, root, len) == 0 &&
-                   (path[len] == '/' || path[len] == '\0')
-               ? path + len
-               : NULL;
+    return read_link(tid, name, path) && path_is_within(path, root) ? path + len
+                                                                    : NULL;
 }
 
 bool program_name(pid_t tid, int folder, const char *name, char *to,

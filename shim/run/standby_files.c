@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/connected_paths.h"
+#include "base/path.h"
 #include "shim/run/program.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/shared/directory_rules.h"
@@ -29,14 +30,13 @@ static bool is_mirrored(const char *path, const char *setting)
     snprintf(rules.patterns, sizeof rules.patterns, "%s",
              patterns + (*patterns != '\0'));
     snprintf(top, sizeof top, "%s", path);
-    for (char *end; (end = strrchr(top, '/')) != NULL;) {
-        *end = '\0';
+    while (path_ascend(top)) {
         if (stat(top, &st) == 0 &&
             memmem(setting, (size_t)(patterns - setting), id,
                    (size_t)snprintf(id, sizeof id, STANDBY_DIRECTORY_FORMAT,
                                     (uintmax_t)st.st_dev,
                                     (uintmax_t)st.st_ino)) != NULL) {
-            return !directory_rules_exclude(&rules, path + (end - top) + 1);
+            return !directory_rules_exclude(&rules, path + strlen(top) + 1);
         }
     }
     return false;
@@ -52,7 +52,7 @@ static bool is_replicated(const char *path, int flags)
     (void)sidecar_classify(path, &len);
     snprintf(database, sizeof database, "%.*s", (int)len, path);
     return marker_is_beside(database) ||
-           own_name_matches(strrchr(path, '/') + 1, OWN_NAME_TEMPORARY) ||
+           own_name_matches(path_name(path), OWN_NAME_TEMPORARY) ||
            ((path[len] != '\0' ||
              (flags & (O_RDWR | O_TRUNC | O_EXCL | O_APPEND)) == O_RDWR) &&
             managed_claim_applies(database));

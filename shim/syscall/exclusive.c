@@ -19,6 +19,8 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/match.h"
+#include "base/path.h"
 #include "shim/null_name.h"
 #include "vfs/client/guest_folder.h"
 #include "vfs/client/guest_log.h"
@@ -43,20 +45,12 @@ int exclusive_stream_flags(const char *mode)
                : 0;
 }
 
-static bool matches_any(const char *name, const char *const *patterns)
-{
-    while (*patterns != NULL && fnmatch(*patterns, name, FNM_CASEFOLD) != 0) {
-        patterns++;
-    }
-    return *patterns != NULL;
-}
-
 bool exclusive_names_database(const char *name)
 {
     static const char *const patterns[] = {"*.db",      "*.db3",  "*.sqlite",
                                            "*.sqlite3", "*.s3db", NULL};
 
-    return matches_any(name, patterns);
+    return matches_any(name, patterns, FNM_CASEFOLD);
 }
 
 static bool is_local_file(const char *base, int flags, mode_t mode)
@@ -67,7 +61,7 @@ static bool is_local_file(const char *base, int flags, mode_t mode)
     bool is_like_mkstemp = (flags & O_ACCMODE) == O_RDWR && mode == 0600;
 
     return !exclusive_names_database(base) &&
-           (is_like_mkstemp || matches_any(base, patterns));
+           (is_like_mkstemp || matches_any(base, patterns, FNM_CASEFOLD));
 }
 
 /* cp -a and tar copy the claim too. Without extended attributes, only the
@@ -180,8 +174,7 @@ static char *resolve(int directory, const char *name)
 static int decide(int directory, const char *name, int flags, mode_t mode,
                   int *lock)
 {
-    const char *slash = strrchr(name, '/');
-    const char *base = slash != NULL ? slash + 1 : name;
+    const char *base = path_name(name);
     bool is_claim = strcmp(base, CLAIM_FILE) == 0;
     uint64_t inode;
     size_t len;

@@ -24,6 +24,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/path.h"
 #include "shim/no_sqlite.h"
 #include "shim/syscall/covered.h"
 #include "shim/syscall/syscall_db.h"
@@ -354,14 +355,7 @@ __attribute__((destructor)) static void report_at_exit(void)
 
 bool files_path(int fd, char path[PATH_MAX])
 {
-    char name[64];
-    ssize_t len;
-
-    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
-    /* NOLINTNEXTLINE(readability-suspicious-call-argument): as meant */
-    len = readlink(name, path, PATH_MAX - 1);
-    path[len < 0 ? 0 : len] = '\0';
-    return path[0] == '/';
+    return path_read_link(path_of_fd(fd).text, path) && path[0] == '/';
 }
 
 struct shim_file *files_locked(int fd)

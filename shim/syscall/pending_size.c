@@ -5,13 +5,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <stdio.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "base/timestamp.h"
 #include "shim/syscall/files.h"
@@ -148,7 +148,6 @@ __attribute__((noinline)) static bool read_marked(struct hosted *h, int file)
 static bool look_up(struct hosted *h, int directory, const char *name,
                     const struct stat *st)
 {
-    char self[32];
     bool found;
     int file;
 
@@ -160,8 +159,8 @@ static bool look_up(struct hosted *h, int directory, const char *name,
     if (file < 0) {
         return false;
     }
-    snprintf(self, sizeof self, "/proc/self/fd/%d", file);
-    found = (directory == AT_FDCWD || managed_lacks_own_mark(self) == 0) &&
+    found = (directory == AT_FDCWD ||
+             managed_lacks_own_mark(path_of_fd(file).text) == 0) &&
             read_marked(h, file);
     (void)syscall(SYS_close, file);
     if (found) {

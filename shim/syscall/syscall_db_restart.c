@@ -2,11 +2,11 @@
 
 #include <dlfcn.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/auxv.h>
 
 #include "base/clock.h"
 #include "base/drivers.h"
+#include "base/path.h"
 #include "shim/syscall/syscall_db_state.h"
 #include "vfs/client/guest_restart.h"
 #include "vfs/client/guest_settings.h"
@@ -33,7 +33,6 @@ void syscall_restart_note_caller(struct syscall_db *d, const void *caller)
 static const char *find_unknown_module(const struct syscall_restart *r)
 {
     Dl_info module, program;
-    const char *slash;
 
     if (dladdr(r->sqlite_code, &module) == 0 ||
         dladdr((const void *)getauxval(AT_PHDR), &program) == 0 ||
@@ -41,8 +40,7 @@ static const char *find_unknown_module(const struct syscall_restart *r)
         driver_handles_failed_rollback(module.dli_fname)) {
         return NULL;
     }
-    slash = strrchr(module.dli_fname, '/');
-    return slash != NULL ? slash + 1 : module.dli_fname;
+    return path_name(module.dli_fname);
 }
 
 /* Returns true if the calling thread belongs to a driver of base/drivers.h. */

@@ -90,6 +90,7 @@ CMOCKA_TESTS = {
     "a_mirror_leaves_a_quarter_of_the_watches": [no_user_namespaces],
     "a_mirror_returns_watches_if_none_are_left": [no_user_namespaces],
     "a_container_runs_only_while_its_unit_holds_the_lock": [no_user_namespaces],
+    "the_proc_of_another_namespace_is_refused": [no_user_namespaces],
     "somebody_else_is_told_apart": [not_root],
     "every_answer_was_given_in_some_run": [fewer_runs],
     "the_access_list_goes_along": [no_access_lists],

@@ -1,13 +1,13 @@
 /* Asks the node for a checkpoint, so that the database file alone is complete.
  */
 #include <poll.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/limits.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "vfs/client/guest_backfill.h"
 #include "vfs/client/guest_checkpoint.h"
@@ -167,16 +167,10 @@ bool guest_checkpoint_path(const char *path)
 
 static bool checkpoint_file(int fd)
 {
-    char self[32], target[PATH_MAX];
-    ssize_t len;
+    char target[PATH_MAX];
 
-    snprintf(self, sizeof self, "/proc/self/fd/%d", fd);
-    len = readlink(self, target, sizeof target - 1);
-    if (len <= 0) {
-        return true;
-    }
-    target[len] = '\0';
-    if (is_final(checkpoint_path(target))) {
+    if (!path_read_link(path_of_fd(fd).text, target) ||
+        is_final(checkpoint_path(target))) {
         return true;
     }
     guest_log(

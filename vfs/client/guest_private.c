@@ -3,11 +3,11 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
-#include <string.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/rights.h"
@@ -31,7 +31,6 @@ void guest_private_copy(int fd, const char *path)
 bool guest_private_assign(int fd, uid_t owner, gid_t group, mode_t mode)
 {
     struct stat st;
-    char name[32];
 
     if (fstat(fd, &st) != 0) {
         return false;
@@ -42,10 +41,9 @@ bool guest_private_assign(int fd, uid_t owner, gid_t group, mode_t mode)
     if (st.st_gid != group && !may_chown()) {
         return rights_share_group(fd, group, mode) == 0;
     }
-    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
     return (st.st_gid == group ||
             fchownat(fd, "", (uid_t)-1, group, AT_EMPTY_PATH) == 0) &&
-           chmod(name, mode) == 0;
+           chmod(path_of_fd(fd).text, mode) == 0;
 }
 
 static bool belongs_to(const char *path, uid_t user)
@@ -60,8 +58,7 @@ static bool belongs_to(const char *path, uid_t user)
 static bool find_node_directory(const char *path, struct stat *out)
 {
     size_t claimed = managed_claim_find(path);
-    int len =
-        (int)(claimed > 0 ? claimed : (size_t)(strrchr(path, '/') - path + 1));
+    int len = claimed > 0 ? (int)claimed : path_prefix_length(path);
     char name[NAME_BYTES];
 
     snprintf(name, sizeof name, "%.*s", len, path);
@@ -147,10 +144,8 @@ static void share(const char *path, const char *database)
     struct stat st, parent, node;
     int fd;
 
-    snprintf(directory, sizeof directory, "%.*s/",
-             (int)(strrchr(path, '/') - path), path);
     if (!find_node_directory(database, &node) || node.st_uid == 0 ||
-        stat(directory, &parent) != 0) {
+        stat(path_directory(path, directory), &parent) != 0) {
         return;
     }
     fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);

@@ -19,6 +19,7 @@
 #include "base/connected_paths.h"
 #include "base/linux_calls.h"
 #include "base/local_files.h"
+#include "base/path.h"
 #include "base/stored_record.h"
 #include "vfs/client/guest_report.h"
 #include "vfs/client/guest_settings.h"
@@ -70,7 +71,6 @@ static bool resolve(int directory, const char *name, const char *last,
     struct linux_statx st;
     bool is_file = linux_statx(directory, name, 0, LINUX_STATX_INO, &st) == 0 &&
                    S_ISREG(st.stx_mode);
-    char own[32];
     ssize_t len;
     int fd;
 
@@ -80,8 +80,7 @@ static bool resolve(int directory, const char *name, const char *last,
                            O_PATH | O_CLOEXEC)) < 0) {
         return false;
     }
-    snprintf(own, sizeof own, "/proc/self/fd/%d", fd);
-    len = readlink(own, out, STORED_SLOT_BYTES);
+    len = readlink(path_of_fd(fd).text, out, STORED_SLOT_BYTES);
     (void)syscall(SYS_close, fd);
     if (len <= 0 || (size_t)len + strlen(last) + 3 > STORED_SLOT_BYTES) {
         return false;
@@ -124,8 +123,7 @@ void guest_stored_note(int directory, const char *name)
         guest_settings_shows_local()) {
         return;
     }
-    last = strrchr(name, '/');
-    last = last != NULL ? last + 1 : name;
+    last = path_name(name);
     if (is_due(directory, name, last) && sigaltstack(NULL, &stack) == 0 &&
         (stack.ss_flags & SS_ONSTACK) == 0) {
         send_sample(directory, name, last);

@@ -29,6 +29,7 @@
 
 #include "base/allocate.h"
 #include "base/invariant.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "vfs/file/cut_file.h"
 #include "vfs/shared/rights.h"
@@ -450,13 +451,10 @@ bool db_handle_is_public(sqlite3_file *file)
 
 int db_handle_copy_rights(sqlite3_file *file, int fd)
 {
-    char name[32];
-
     if (file->pMethods != &methods) {
         return -EBADF;
     }
-    snprintf(name, sizeof name, "/proc/self/fd/%d", handle_of(file)->fd);
-    return rights_copy(fd, name, RIGHTS_SAME);
+    return rights_copy(fd, path_of_fd(handle_of(file)->fd).text, RIGHTS_SAME);
 }
 
 /* ---- locks that outlive a handle ----------------------------------------- */

@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/match.h"
+#include "base/path.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "vfs/shared/slot_word.h"
@@ -22,13 +24,6 @@
 
 static const char hex[] = "0123456789ABCDEF";
 
-static bool ends_with(const char *text, const char *suffix)
-{
-    size_t len = strlen(text), n = strlen(suffix);
-
-    return len > n && strcmp(text + len - n, suffix) == 0;
-}
-
 static bool is_valid(const char *file)
 {
     for (const char *at = file; *at != '\0'; at++) {
@@ -36,29 +31,19 @@ static bool is_valid(const char *file)
             return false;
         }
     }
-    for (const char *part = file;; part++) {
-        size_t len = strcspn(part, "/");
-        if (len <= 2 && strspn(part, ".") == len) {
-            return false;
-        }
-        part += len;
-        if (*part == '\0') {
-            return true;
-        }
-    }
+    return path_is_plain(file);
 }
 
 enum folder_file folder_names_classify(const char *file)
 {
-    const char *slash = strrchr(file, '/');
-    const char *base = slash == NULL ? file : slash + 1;
+    const char *base = path_name(file);
     enum sidecar_kind kind = sidecar_classify(base, NULL);
 
     if (!is_valid(file)) {
         return FOLDER_FILE_INVALID;
     }
     if (kind == SIDECAR_KIND_SOCKET || kind == SIDECAR_KIND_NODE ||
-        strncmp(base, OWN_PREFIX, strlen(OWN_PREFIX)) == 0) {
+        starts_with(base, OWN_PREFIX)) {
         return FOLDER_FILE_OWN;
     }
     if (kind == SIDECAR_KIND_SQLITE) {

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <limits.h>
 #include <pwd.h>
 #include <stdio.h>
@@ -10,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/flags.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "vfs/shared/rights.h"
 
@@ -25,7 +25,7 @@ static uint32_t restricted_mode(mode_t mode)
 static int limit_by_directories(const char *path, const char *root,
                                 mode_t *mode)
 {
-    char directory[PATH_MAX], *end;
+    char directory[PATH_MAX];
     struct stat top, st;
     mode_t closed = 0;
 
@@ -33,8 +33,7 @@ static int limit_by_directories(const char *path, const char *root,
         return 0;
     }
     snprintf(directory, sizeof directory, "%s", path);
-    while ((end = strrchr(directory, '/')) != NULL && end != directory) {
-        *end = '\0';
+    while (path_ascend(directory)) {
         if (stat(directory, &st) != 0) {
             return -errno;
         }
@@ -138,21 +137,17 @@ int restricted_give_new(int fd, const struct stat *directory,
 bool restricted_predict_mode(const char *path, const struct file_access *access,
                              uint32_t *out)
 {
-    char name[PATH_MAX];
+    char parent[PATH_MAX];
     struct stat directory;
-    const char *parent;
     bool known;
     int fd;
 
-    snprintf(name, sizeof name, "%s", path);
-    parent = dirname(name);
-    if (stat(parent, &directory) != 0 ||
+    if (stat(path_directory(path, parent), &directory) != 0 ||
         (fd = open(parent, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0644)) < 0) {
         return false;
     }
-    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
     known = restricted_give_new(fd, &directory, access) == 0 &&
-            restricted_read_mode(name, "", out);
+            restricted_read_mode(path_of_fd(fd).text, "", out);
     close(fd);
     return known;
 }

@@ -14,6 +14,7 @@
 
 #include "base/linux_calls.h"
 #include "base/local_files.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/directory_rules.h"
@@ -27,13 +28,6 @@
 #define MARK_BYTES (NAME_MAX + 32)
 #define PAGE_BYTES_MIN 512
 
-static const char *name_of(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-
-    return slash == NULL ? path : slash + 1;
-}
-
 void managed_mark(const char *path)
 {
     char mark[MARK_BYTES];
@@ -44,7 +38,7 @@ void managed_mark(const char *path)
         return;
     }
     len = snprintf(mark, sizeof mark, "%" PRIu64 " %s", (uint64_t)st.st_ino,
-                   name_of(path));
+                   path_name(path));
     if (len > 0 && (size_t)len < sizeof mark) {
         (void)setxattr(path, MARK, mark, (size_t)len, 0);
     }
@@ -83,7 +77,7 @@ bool managed_is_marked(const char *path)
     }
     mark[len] = '\0';
     return strtoull(mark, &end, 10) == st.st_ino ||
-           (*end == ' ' && strcmp(end + 1, name_of(path)) == 0);
+           (*end == ' ' && strcmp(end + 1, path_name(path)) == 0);
 }
 
 int managed_lacks_own_mark(const char *path)
@@ -201,7 +195,7 @@ static bool is_excluded(const char *path, size_t len)
 static size_t find_claim(const char *path, int *err)
 {
     char name[PATH_MAX + sizeof CLAIM_FILE];
-    size_t own = (size_t)(name_of(path) - path);
+    size_t own = (size_t)(path_name(path) - path);
     struct stat st;
 
     if (own >= PATH_MAX) {

@@ -16,7 +16,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <libgen.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -31,6 +30,7 @@
 
 #include "base/clock.h"
 #include "base/out_of_memory.h"
+#include "base/path.h"
 #include "base/service_manager.h"
 #include "cli/hosting/companion/companion.h"
 #include "cli/hosting/companion/inspector.h"
@@ -309,8 +309,7 @@ static int check_protected(const char *path)
 {
     char directory[PATH_MAX];
 
-    snprintf(directory, sizeof directory, "%s", path);
-    return is_protected(path) && is_protected(dirname(directory))
+    return is_protected(path) && is_protected(path_directory(path, directory))
                ? 0
                : cli_fail(
                      "another user could change %s. Give it and its directory "

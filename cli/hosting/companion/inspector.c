@@ -20,7 +20,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
-#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -206,7 +205,7 @@ static uint32_t digest_links(const struct service *s)
                       " \t\n\"'=");
     strings_add(&directories, s->unit->working_directory);
     for (unsigned k = 0; k < words.count; k++) {
-        strings_add(&directories, dirname(kept_format("%s", words.items[k])));
+        strings_add(&directories, kept_directory(words.items[k]));
     }
     for (unsigned k = 0; k < directories.count; k++) {
         const char *given = directories.items[k];

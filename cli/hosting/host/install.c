@@ -27,6 +27,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/path.h"
 #include "base/probe.h"
 #include "base/version.h"
 #include "cli/library.h"
@@ -54,7 +55,7 @@ bool install_find_release(struct release *out)
     char self[PATH_MAX] = "", unit[PATH_MAX + 32];
     size_t len;
 
-    (void)!readlink("/proc/self/exe", self, sizeof self - 1);
+    (void)path_read_link("/proc/self/exe", self);
     len = strlen(self);
     *out = (struct release){.is_package = install_has_package(),
                             .version = version_text};
@@ -204,7 +205,7 @@ static bool is_installed(const char *from, const struct stat *st,
     struct stat present;
 
     if (target[0] != '\0') {
-        return readlink(to, present_target, sizeof present_target - 1) > 0 &&
+        return path_read_link(to, present_target) &&
                strcmp(present_target, target) == 0;
     }
     return stat(to, &present) == 0 &&
@@ -221,7 +222,7 @@ static bool read_target(const char *from, int type, char *to,
     char *suffix = strrchr(to, '.'), *text;
 
     if (type == FTW_SL) {
-        return readlink(from, target, PATH_MAX - 1) > 0;
+        return path_read_link(from, target);
     }
     if (type != FTW_F || suffix == NULL || strcmp(suffix, LINK_SUFFIX) != 0) {
         return true;
@@ -322,7 +323,7 @@ static void link_program(void)
     if (!system_exists(PROGRAM_LINK) &&
         (system_is_dry_run() || symlink(PROGRAM, PROGRAM_LINK) == 0)) {
         system_report("Wrote", "write", PROGRAM_LINK);
-    } else if (readlink(PROGRAM_LINK, target, sizeof target - 1) < 0 ||
+    } else if (!path_read_link(PROGRAM_LINK, target) ||
                strcmp(target, PROGRAM) != 0) {
         puts("Warning: " PROGRAM_LINK
              " is not a link to this installation. Run " PROGRAM " instead.");
@@ -439,7 +440,7 @@ bool install_remove(void)
     if (!system_is_dry_run()) {
         remove_entries();
     }
-    (void)!readlink(PROGRAM_LINK, target, sizeof target - 1);
+    (void)path_read_link(PROGRAM_LINK, target);
     return (strcmp(target, PROGRAM) != 0 || system_remove(PROGRAM_LINK)) &&
            system_remove(PROGRAM) && system_remove(INSTALL_PREFIX "/bin") &&
            system_remove(INSTALL_PREFIX);

@@ -2,9 +2,11 @@
 
 #include <string.h>
 
+#include "base/path.h"
 #include "base/text.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/host/settings.h"
+#include "hosting/systemd/strings.h"
 #include "vfs/file/folder_names.h"
 
 struct app_path app_path_parse(const char *text)
@@ -24,18 +26,7 @@ const char *app_path_text(struct app_path p)
 
 const char *app_path_directory(struct app_path p)
 {
-    int len = (int)(strrchr(p.path, '/') - p.path);
-
-    return p.name == NULL ? p.path
-                          : kept_format("%.*s", len > 0 ? len : 1, p.path);
-}
-
-bool app_path_is_below(const char *path, const char *top)
-{
-    size_t len = strlen(top);
-
-    return strncmp(path, top, len) == 0 &&
-           (path[len] == '/' || path[len] == '\0');
+    return p.name == NULL ? p.path : kept_directory(p.path);
 }
 
 const char *app_path_name_of(const char *file)
@@ -63,7 +54,7 @@ struct app_path app_path_own(const char *name)
 
 bool app_path_is_own(struct app_path p)
 {
-    return app_path_is_below(p.path, app_path_own_directory());
+    return path_is_within(p.path, app_path_own_directory());
 }
 
 const char *app_path_top(const char *settings)
@@ -98,7 +89,7 @@ static bool has_line(struct app_path p, const char *settings)
 bool app_path_is_hosted(struct app_path p, const char *settings)
 {
     return has_line(p, settings) ||
-           app_path_is_below(p.path, app_path_top(settings));
+           path_is_within(p.path, app_path_top(settings));
 }
 
 struct app_path app_path_host(struct app_path p, const char *settings)

@@ -19,9 +19,6 @@ const char *app_path_text(struct app_path p);
 /* Returns the path itself, or the directory of the database. */
 const char *app_path_directory(struct app_path p);
 
-/* Returns true if `path` is `top` or is below it. */
-bool app_path_is_below(const char *path, const char *top);
-
 /* Returns the name that the node gives to `file` in its -db-dir, or NULL. */
 const char *app_path_name_of(const char *file);
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/path.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/host/settings.h"
 #include "cli/hosting/paths/renamed.h"
@@ -107,7 +108,7 @@ static bool check_fits(struct app_path p, const char *settings)
             "name on every host, as in NAME=%s",
             namesake, p.path);
     }
-    if (p.name == NULL && app_path_is_below(n->state, p.path)) {
+    if (p.name == NULL && path_is_within(n->state, p.path)) {
         return system_fail(
             "%s contains the node's own files. Name the application's "
             "directory",
@@ -170,7 +171,7 @@ bool hosting_init(struct hosting *h, const struct strings *paths,
 static bool is_claimed(const struct hosting *h, const char *parked)
 {
     for_each_path (p, h) {
-        if (app_path_is_below(parked, p->placement.parked)) {
+        if (path_is_within(parked, p->placement.parked)) {
             return true;
         }
     }
@@ -190,7 +191,7 @@ static const char *find_unclaimed(const struct hosting *h)
         const json_t *database = json_array_get(databases, i);
         const char *path = show_text(database, "path", room);
 
-        if (app_path_is_below(path, node_service_node()->databases) &&
+        if (path_is_within(path, node_service_node()->databases) &&
             !is_claimed(h, path) && !status_has_no_pages(database)) {
             name = kept_format("%s", show_text(database, "name", room));
         }

@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "base/local_files.h"
+#include "base/path.h"
 #include "cli/hosting/mirror/files.h"
 #include "cli/library.h"
 #include "hosting/mirror/files_db.h"
@@ -105,7 +106,7 @@ void mirrored_spare_uploads(struct mirrored *m, struct hosting *h)
             const char *root = m->resolved[i];
 
             if (strcmp(root, p->path.path) != 0 &&
-                app_path_is_below(root, p->path.path)) {
+                path_is_within(root, p->path.path)) {
                 strings_add(&trial.mirrored, root);
             }
         }

@@ -23,6 +23,7 @@
 
 #include "base/err.h"
 #include "base/new_file.h"
+#include "base/path.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "cli/hosting/host/install.h"
@@ -53,7 +54,7 @@ static const char *parked_file(struct app_path path, const char *settings)
     char *file = kept_alloc(FOLDER_FILE_BYTES);
 
     for (size_t i = 0; copy != NULL && i < sizeof tops / sizeof *tops; i++) {
-        if (app_path_is_below(copy, tops[i]) && strcmp(copy, path.path) != 0) {
+        if (path_is_within(copy, tops[i]) && strcmp(copy, path.path) != 0) {
             return copy + strlen(tops[i]) + 1;
         }
     }
@@ -131,7 +132,7 @@ static bool is_upload(const struct placement *p, const char *local,
                       const char *parked)
 {
     for (unsigned i = 0; i < p->mirrored.count; i++) {
-        if (app_path_is_below(local, p->mirrored.items[i])) {
+        if (path_is_within(local, p->mirrored.items[i])) {
             return !is_database(parked);
         }
     }
@@ -217,12 +218,9 @@ static bool may_write(const struct placement *p, const char *local,
 static bool may_write_all(void *arg)
 {
     const struct placement *p = arg;
-    char directory[PATH_MAX];
+    const char *directory =
+        p->is_directory ? p->local : kept_directory(p->local);
 
-    snprintf(directory, sizeof directory, "%s", p->local);
-    if (!p->is_directory) {
-        strrchr(directory, '/')[1] = '\0';
-    }
     return (access(directory, R_OK | W_OK | X_OK) == 0 || errno == ENOENT) &&
            (access(p->local, R_OK | W_OK) == 0 || errno == ENOENT) &&
            walk(&(struct walk){p, p->local, "", may_write});
@@ -295,9 +293,9 @@ bool placement_check_unused(struct placement *p)
     (void)glob("/proc/[0-9]*/fd/*", GLOB_NOSORT, NULL, &found);
     for (size_t i = 0; unused && i < found.gl_pathc; i++) {
         const char *pid = found.gl_pathv[i] + strlen("/proc/");
-        char path[PATH_MAX] = "";
+        char path[PATH_MAX];
 
-        if (readlink(found.gl_pathv[i], path, sizeof path - 1) > 0 &&
+        if (path_read_link(found.gl_pathv[i], path) &&
             is_local_database(p, path)) {
             unused = system_fail(
                 "process %.*s has %s open. Stop it, and try again. If it is "

@@ -8,6 +8,7 @@
 #include <glob.h>
 #include <string.h>
 
+#include "base/path.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/host/peers.h"
 #include "cli/hosting/host/settings.h"
@@ -49,7 +50,7 @@ static struct connected *append(struct connected **first)
 
 static void read_description(struct connected **first, const char *path)
 {
-    const char *name = strrchr(path, '/') + 1;
+    const char *name = path_name(path);
     struct failure failure = {0};
     struct application a;
     struct connected *c;

@@ -12,23 +12,18 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/local_files.h"
+#include "base/path.h"
 #include "cli/hosting/paths/app_path.h"
 #include "hosting/systemd/drop_in.h"
 
 #define MARKER_DEPTH 2u
 /* A smaller index.php only keeps a web server from listing the directory. */
 #define INDEX_BYTES_MIN 256
-
-static const char *parent_of(const char *path)
-{
-    return dirname(kept_format("%s", path));
-}
 
 static bool is_listed(const char *word, const char *const list[])
 {
@@ -141,7 +136,7 @@ static bool has_marker(int parent, const char *name, unsigned depth)
 bool data_directory_may_mirror(const char *path, const struct strings *programs)
 {
     for (unsigned i = 0; i < programs->count; i++) {
-        if (app_path_is_below(programs->items[i], path)) {
+        if (path_is_within(programs->items[i], path)) {
             return false;
         }
     }
@@ -190,25 +185,25 @@ static bool has_only_data(const char *path)
 
 static bool belongs_to_parent(const char *path, const struct strings *programs)
 {
-    const char *parent = parent_of(path);
+    const char *parent = kept_directory(path);
     struct stat own, above;
 
     return stat(path, &own) == 0 && stat(parent, &above) == 0 &&
            own.st_uid == above.st_uid && own.st_dev == above.st_dev &&
-           (is_generated(strrchr(path, '/') + 1) || has_only_data(parent)) &&
+           (is_generated(path_name(path)) || has_only_data(parent)) &&
            data_directory_may_mirror(parent, programs);
 }
 
 const char *data_directory_of(const char *file, const char *limit,
                               const struct strings *programs)
 {
-    const char *path = parent_of(file);
+    const char *path = kept_directory(file);
 
     if (!data_directory_may_mirror(path, programs)) {
         return NULL;
     }
     while (strcmp(path, limit) != 0 && belongs_to_parent(path, programs)) {
-        path = parent_of(path);
+        path = kept_directory(path);
     }
     return path;
 }

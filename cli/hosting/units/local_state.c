@@ -1,10 +1,10 @@
 #include "cli/hosting/units/local_state.h"
 
-#include <libgen.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "base/local_files.h"
+#include "base/path.h"
 #include "cli/hosting/paths/app_path.h"
 #include "cli/hosting/units/compose.h"
 #include "cli/hosting/units/processes.h"
@@ -163,11 +163,11 @@ static void search_volumes(struct survey *s, const json_t *mounts)
 
 static void add_open_file(struct survey *s, const char *path)
 {
-    const char *directory = dirname(kept_format("%s", path));
+    const char *directory = kept_directory(path);
 
     strings_add(&s->covered, directory[1] != '\0' ? directory : path);
     strings_append(&s->found.directories, WORDS(directory));
-    strings_append(&s->found.names, WORDS(strrchr(path, '/') + 1));
+    strings_append(&s->found.names, WORDS(path_name(path)));
 }
 
 /* `cgroup` is a text that the cgroups of the service's processes contain.

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/drivers.h"
+#include "base/path.h"
 #include "base/process_facts.h"
 #include "base/text.h"
 #include "vfs/shared/db_header.h"
@@ -106,9 +107,9 @@ const char *processes_find_scope(const struct unit *service)
         const char *cgroup = cgroup_of(pids.items[i]);
 
         if (unit_is(cgroup, ".scope") &&
-            strcmp(basename(cgroup), "init.scope") != 0 &&
+            strcmp(path_name(cgroup), "init.scope") != 0 &&
             strstr(cgroup, kept_format("/%s/", service->id)) == NULL) {
-            return basename(cgroup);
+            return path_name(cgroup);
         }
     }
     return NULL;
@@ -121,7 +122,7 @@ struct strings processes_in_cgroup(const char *text)
 
     (void)glob("/proc/[1-9]*", 0, NULL, &all);
     for (size_t i = 0; i < all.gl_pathc; i++) {
-        const char *pid = basename(all.gl_pathv[i]);
+        const char *pid = path_name(all.gl_pathv[i]);
 
         if (strstr(read_file(pid, "cgroup"), text) != NULL) {
             strings_add(&pids, kept_format("%s", pid));
@@ -145,11 +146,11 @@ const struct open_file *processes_open_files(const struct strings *pids)
                    &links);
         for (size_t i = 0; i < links.gl_pathc; i++) {
             const char *link = links.gl_pathv[i];
-            char path[PATH_MAX] = "";
+            char path[PATH_MAX];
             struct open_file *f;
             struct stat st;
 
-            if (readlink(link, path, sizeof path - 1) <= 0 || path[0] != '/' ||
+            if (!path_read_link(link, path) || path[0] != '/' ||
                 text_fault(path) != NULL || lstat(link, &st) != 0) {
                 continue;
             }
@@ -178,8 +179,7 @@ size_t processes_read_start(const char *path, void *out, size_t size)
     }
     if (fstat(pin, &st) == 0 && S_ISREG(st.st_mode) && st.st_nlink > 0 &&
         st.st_size >= DB_HEADER_BYTES) {
-        fd = open(kept_format("/proc/self/fd/%d", pin),
-                  O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+        fd = open(path_of_fd(pin).text, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     }
     if (fd >= 0) {
         len = read(fd, out, size);

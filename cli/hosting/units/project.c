@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/path.h"
 #include "cli/hosting/paths/app_path.h"
 #include "hosting/contract/unit_lock.h"
 #include "hosting/systemd/drop_in.h"
@@ -100,7 +101,7 @@ static const char *rest_below(const char *path, const char *top)
         return NULL;
     }
     outer += strcmp(outer, "/") == 0;
-    return app_path_is_below(inner, outer) ? inner + strlen(outer) : NULL;
+    return path_is_within(inner, outer) ? inner + strlen(outer) : NULL;
 }
 
 /* Returns true if a container could write files below the mount's source. */
@@ -256,7 +257,7 @@ bool project_check_volumes(const struct project *p, const struct application *a)
             if (source[0] != '\0' && holds_data(mount) &&
                 !is_connected(p, mount) &&
                 (container_of(p, service) == NULL ||
-                 app_path_is_below(source, p->compose->store)) &&
+                 path_is_within(source, p->compose->store)) &&
                 !application_is_local(a, source) &&
                 !application_is_local(a, target)) {
                 strings_add(&volumes, kept_format("%s of %s", target, service));
@@ -494,7 +495,7 @@ void project_add_units(const struct project *p, struct strings *paths,
             texts, WORDS(kept_format("[Unit]\nDescription=Cleanup after %s\n%s",
                                      c->unit, process_text(p, g, "clean")),
                          kept_format("[Unit]\nWants=%s\n",
-                                     basename(cleaner_path(g->name)))));
+                                     path_name(cleaner_path(g->name)))));
     }
 }
 

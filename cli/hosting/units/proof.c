@@ -27,6 +27,7 @@
 #include "base/clock.h"
 #include "base/environment.h"
 #include "base/interception.h"
+#include "base/path.h"
 #include "cli/confinement.h"
 #include "cli/hosting/host/install.h"
 #include "cli/hosting/host/node_service.h"
@@ -209,7 +210,6 @@ static bool find_copies(const char *path, uint64_t txid, struct copies *out)
 {
     json_t *status = node_service_status();
     const json_t *databases = json_object_get(status, "databases");
-    size_t len = strlen(path);
     bool found = false;
     char room[32];
 
@@ -217,9 +217,8 @@ static bool find_copies(const char *path, uint64_t txid, struct copies *out)
         const json_t *database = json_array_get(databases, i);
         const char *at = show_text(database, "path", room);
 
-        found = strncmp(at, path, len) == 0 &&
-                (at[len] == '\0' || at[len] == '/') &&
-                strstr(at, "/../") == NULL && !status_has_no_pages(database);
+        found = path_is_within(at, path) && strstr(at, "/../") == NULL &&
+                !status_has_no_pages(database);
         if (found) {
             count_copies(database, txid, out);
         }
@@ -371,8 +370,7 @@ static void remove_copies(void)
         if (text == NULL || strstr(text, TEST_MARK) == NULL) {
             continue;
         }
-        strings_add(&names,
-                    kept_format("%s", strrchr(found.gl_pathv[i], '/') + 1));
+        strings_add(&names, kept_format("%s", path_name(found.gl_pathv[i])));
         (void)unlink(found.gl_pathv[i]);
     }
     unit_reset_failed(&names);
@@ -393,7 +391,7 @@ static enum outcome run_copy(const struct service *s, const char *vfs,
     enum outcome outcome = FAILED;
     const char *said;
 
-    *copy = strrchr(file, '/') + 1;
+    *copy = path_name(file);
     if (system_write_quietly(file, copy_of(s, vfs, path))) {
         said = kept(system_ask(
             NULL, WORDS("sh", "-c",

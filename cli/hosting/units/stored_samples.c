@@ -7,7 +7,6 @@
 
 #include <fcntl.h>
 #include <fts.h>
-#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -17,6 +16,7 @@
 
 #include "base/clock.h"
 #include "base/local_files.h"
+#include "base/path.h"
 #include "base/stored_record.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/paths/app_path.h"
@@ -172,7 +172,7 @@ static void judge_sample(struct judge *j, const char *sample,
     top = kept_format("%s%s", target, top + strlen(source));
     /* Two values of -files must not be nested. */
     for (unsigned i = j->found.directories.count; i-- > 0;) {
-        if (app_path_is_below(j->found.directories.items[i], top)) {
+        if (path_is_within(j->found.directories.items[i], top)) {
             unsigned last = --j->found.directories.count;
 
             j->found.directories.items[i] = j->found.directories.items[last];
@@ -201,7 +201,7 @@ static void judge_volumes(struct judge *j, const struct strings *samples)
 
         for (unsigned i = 0; source != NULL && i < samples->count; i++) {
             if (strcmp(samples->items[i], target) != 0 &&
-                app_path_is_below(samples->items[i], target)) {
+                path_is_within(samples->items[i], target)) {
                 judge_sample(j, samples->items[i], source, target);
             }
         }
@@ -251,7 +251,7 @@ static void follow_link(struct judge *j, const char *link)
         local_files_is_exempt(target) || is_shared_storage(target)) {
         return;
     }
-    target = S_ISDIR(st.st_mode) ? target : dirname(kept_format("%s", target));
+    target = S_ISDIR(st.st_mode) ? target : kept_directory(target);
     if (data_directory_may_mirror(target, &j->programs)) {
         strings_append(&j->found.directories, WORDS(target));
         strings_append(&j->found.files, WORDS(kept_format("%s", link)));

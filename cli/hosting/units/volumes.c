@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/path.h"
 #include "cli/hosting/paths/app_path.h"
 #include "hosting/mirror/path.h"
 #include "hosting/systemd/drop_in.h"
@@ -48,8 +49,9 @@ static const json_t *find_mount(const struct container *c, const char *key,
         const json_t *mount = json_array_get(c->mounts, i);
         const char *top = container_text(mount, key);
 
-        if (strlen(top) > strlen(container_text(best, key)) &&
-            app_path_is_below(path, top)) {
+        if (strcmp(top, "/") != 0 &&
+            strlen(top) > strlen(container_text(best, key)) &&
+            path_is_within(path, top)) {
             best = mount;
         }
     }
@@ -98,7 +100,7 @@ static bool check_mount(const struct container *c, const json_t *mount,
 
         if (other != mount && is_writable(other) &&
             is_directory(container_text(other, "Source")) &&
-            app_path_is_below(target, inside)) {
+            path_is_within(target, inside)) {
             return system_fail(
                 "%s contains another volume at %s. Name paths that are each "
                 "within one volume",
@@ -145,8 +147,7 @@ static bool bind_volume(const char *source, const char *point,
     (void)mkdir(point, 0755);
     rv = fd = path_open(checked, false, resolved);
     if (fd >= 0) {
-        rv = mount(kept_format("/proc/self/fd/%d", fd), point, NULL, MS_BIND,
-                   NULL) == 0
+        rv = mount(path_of_fd(fd).text, point, NULL, MS_BIND, NULL) == 0
                  ? 0
                  : -errno;
         close(fd);
@@ -352,7 +353,7 @@ void volumes_note(struct volumes *v, const char *path)
 {
     struct place at;
 
-    if (!app_path_is_below(path, VOLUMES_DIRECTORY) &&
+    if (!path_is_within(path, VOLUMES_DIRECTORY) &&
         locate(v->containers, path, &at)) {
         strings_add(&v->sources, container_text(at.mount, "Source"));
     }
@@ -375,7 +376,7 @@ bool volumes_translate(struct volumes *v, const char *path, const char **out)
 {
     struct place at;
 
-    *out = app_path_is_below(path, VOLUMES_DIRECTORY) ? path : NULL;
+    *out = path_is_within(path, VOLUMES_DIRECTORY) ? path : NULL;
     return *out != NULL || !locate(v->containers, path, &at) ||
            (check_unambiguous(&at, path) && translate(v, &at, out));
 }
@@ -384,7 +385,7 @@ const char *volumes_path_inside(const struct container *c, const char *path)
 {
     const char *rest = path + strlen(VOLUMES_DIRECTORY), *point;
 
-    if (!app_path_is_below(path, VOLUMES_DIRECTORY)) {
+    if (!path_is_within(path, VOLUMES_DIRECTORY)) {
         return NULL;
     }
     for (int level = 0; level < 2 && rest[0] != '\0'; level++) {
@@ -414,8 +415,7 @@ void volumes_prune(void)
         if (!system_exists(unit_path(point))) {
             (void)umount2(point, MNT_DETACH | UMOUNT_NOFOLLOW);
             (void)rmdir(point);
-            *strrchr(point, '/') = '\0';
-            (void)rmdir(point);
+            (void)rmdir(kept_directory(point));
             (void)rmdir(VOLUMES_DIRECTORY);
         }
     }

@@ -7,12 +7,12 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/path.h"
 #include "base/probe.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/base_files.h"
@@ -27,27 +27,12 @@
  * the same disk never waits behind the whole database. */
 #define SYNC_BYTES (4u << 20)
 
-void image_folder_of(const char *path, char folder[PATH_MAX])
-{
-    const char *slash = strrchr(path, '/');
-    size_t len = slash == NULL ? 0 : (size_t)(slash - path);
-
-    if (slash == NULL || len >= PATH_MAX) {
-        memcpy(folder, ".", sizeof ".");
-    } else if (len == 0) {
-        memcpy(folder, "/", sizeof "/");
-    } else {
-        memcpy(folder, path, len);
-        folder[len] = '\0';
-    }
-}
-
 int image_room(const char *path, uint64_t bytes)
 {
     char folder[PATH_MAX];
     struct statvfs fs;
 
-    image_folder_of(path, folder);
+    path_directory(path, folder);
     if (statvfs(folder, &fs) != 0) {
         return errno == ENOSYS ? 0 : -errno;
     }
@@ -63,7 +48,7 @@ static int give_new_rights(int fd, const char *path,
     char folder[PATH_MAX];
     struct stat st;
 
-    image_folder_of(path, folder);
+    path_directory(path, folder);
     return stat(folder, &st) != 0 ? -errno
                                   : restricted_give_new(fd, &st, restricted);
 }
@@ -81,7 +66,7 @@ int image_sync_folder(const char *path)
     char folder[PATH_MAX];
     int fd, err;
 
-    image_folder_of(path, folder);
+    path_directory(path, folder);
     fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
         return -errno;
@@ -179,7 +164,7 @@ static void restrict_empty_file(const char *path,
     if (fd < 0) {
         return;
     }
-    image_folder_of(path, folder);
+    path_directory(path, folder);
     if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_size == 0 &&
         (st.st_mode & S_IROTH) != 0 && stat(folder, &directory) == 0) {
         (void)restricted_give(fd, &directory, restricted);

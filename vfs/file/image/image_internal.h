@@ -58,8 +58,6 @@ void image_keep_locked(int fd);
 /* A child process shares the locks until its exec, so closing is not enough. */
 void image_unlock(int fd);
 
-void image_folder_of(const char *path, char out[PATH_MAX]);
-
 /* Is there room for `bytes` more beside `path`? 0, ERR_FULL or -errno. */
 int image_room(const char *path, uint64_t bytes);
 

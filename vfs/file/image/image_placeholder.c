@@ -25,6 +25,7 @@
 #include "base/hash_table.h"
 #include "base/list.h"
 #include "base/out_of_memory.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "vfs/file/db_handle.h"
 #include "vfs/file/displace.h"
@@ -55,7 +56,7 @@ static int open_unnamed(const struct image_writer *w)
     char directory[PATH_MAX];
     int fd;
 
-    image_folder_of(w->path, directory);
+    path_directory(w->path, directory);
     fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     if (fd >= 0 && rights_copy(fd, w->temp, RIGHTS_SAME) != 0) {
         close(fd);
@@ -66,10 +67,8 @@ static int open_unnamed(const struct image_writer *w)
 
 static bool give_name(int fd, const char *path)
 {
-    char own[32];
-
-    snprintf(own, sizeof own, "/proc/self/fd/%d", fd);
-    return linkat(AT_FDCWD, own, AT_FDCWD, path, AT_SYMLINK_FOLLOW) == 0;
+    return linkat(AT_FDCWD, path_of_fd(fd).text, AT_FDCWD, path,
+                  AT_SYMLINK_FOLLOW) == 0;
 }
 
 /* A -wal that is there already may be a user's, and stays. */
@@ -242,7 +241,7 @@ void image_reserve(const char *path, const struct file_access *access)
     if (image_is_reserved(path)) {
         return;
     }
-    image_folder_of(path, directory);
+    path_directory(path, directory);
     fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC,
               access != NULL ? 0644 : 0640);
     if (fd < 0) {
