@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/inode.h"
 #include "base/process_facts.h"
 #include "cli/internal.h"
 
@@ -109,10 +110,10 @@ static void add_program(json_t *database, pid_t pid)
 /* A process with other mounts may have another file at the same path. */
 static bool is_same_file(int directory, const char *link, const char *path)
 {
-    struct stat opened, own;
+    struct stat opened;
 
-    return fstatat(directory, link, &opened, 0) == 0 && stat(path, &own) == 0 &&
-           opened.st_dev == own.st_dev && opened.st_ino == own.st_ino;
+    return fstatat(directory, link, &opened, 0) == 0 &&
+           inode_is_at(&opened, path);
 }
 
 static void examine(const char *pid, const json_t *by_path)

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/inode.h"
 #include "base/path.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
@@ -61,8 +62,7 @@ static int fcntl_under_lock(int fd, int command, ...)
     lock = va_arg(args, struct flock *);
     va_end(args);
     if (command == F_SETLK && fstat(fd, &st) == 0 &&
-        fstat(locked, &ours) == 0 && st.st_dev == ours.st_dev &&
-        st.st_ino == ours.st_ino) {
+        fstat(locked, &ours) == 0 && inode_equal(&st, &ours)) {
         if (st.st_size == 0 || lock->l_type == F_WRLCK) {
             return 0;
         }

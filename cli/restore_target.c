@@ -23,6 +23,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/inode.h"
 #include "base/path.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
@@ -132,10 +133,9 @@ static bool check_unambiguous(struct restore *r, const char *directory)
 
 static bool is_own_source(const struct restore *r)
 {
-    struct stat from, to;
+    struct stat from;
 
-    return stat(r->request.file, &from) == 0 && stat(r->path, &to) == 0 &&
-           from.st_dev == to.st_dev && from.st_ino == to.st_ino;
+    return stat(r->request.file, &from) == 0 && inode_is_at(&from, r->path);
 }
 
 /* A read-only replica would keep the new name as an empty database. */

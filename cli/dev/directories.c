@@ -6,6 +6,7 @@
 #include <sys/sendfile.h>
 #include <unistd.h>
 
+#include "base/inode.h"
 #include "base/path.h"
 #include "cli/dev/child.h"
 #include "cli/internal.h"
@@ -82,7 +83,7 @@ static void copy_path(void *arg, const char *path)
                tree_stat(&c->from, path, &f) &&
                !mirror_skips_file(&c->from, &f) &&
                !mirror_is_busy_database(&c->from, &f) &&
-               (f.st.st_ino != c->own.st_ino || f.st.st_dev != c->own.st_dev)) {
+               !inode_equal(&f.st, &c->own)) {
         copy_entry(c, &f);
     }
 }

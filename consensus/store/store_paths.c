@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/inode.h"
 #include "base/new_file.h"
 #include "base/timestamp.h"
 #include "base/untimed_stat.h"
@@ -39,7 +40,7 @@ static bool is_lost(const struct store_path *file)
     if (untimed_stat(file->path, 0, &st) != 0) {
         return errno == ENOENT || errno == ENOTDIR;
     }
-    return st.st_dev != file->device || st.st_ino != file->inode;
+    return !inode_is(&st, file->device, file->inode);
 }
 
 const char *store_paths_lost(const struct store_paths *p)
@@ -54,8 +55,7 @@ const char *store_paths_lost(const struct store_paths *p)
 
 static bool is_unchanged(const struct stat *a, const struct stat *b)
 {
-    return a->st_dev == b->st_dev && a->st_ino == b->st_ino &&
-           timestamp_equal(&a->st_ctim, &b->st_ctim);
+    return inode_equal(a, b) && timestamp_equal(&a->st_ctim, &b->st_ctim);
 }
 
 bool store_paths_confirm(struct store_paths *p)

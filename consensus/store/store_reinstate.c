@@ -21,6 +21,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "base/inode.h"
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
@@ -56,12 +57,6 @@ static int fail(const struct search *s, const char *path, int rv)
              "permissions and the disk, then start the node again",
              path, err_str(rv));
     return rv;
-}
-
-/* A salvage that was interrupted leaves hard links. */
-static bool same_file(const struct stat *a, const struct stat *b)
-{
-    return a->st_dev == b->st_dev && a->st_ino == b->st_ino;
 }
 
 /* Describes each saved store in `at` and calls `visit`, until that returns
@@ -115,8 +110,8 @@ static int open_saved(const struct search *s, struct saved *at)
  * rebuilt store has run. */
 static int try_original(struct search *s, struct saved *at)
 {
-    int rv = same_file(&at->file, &s->rebuilt_file) ? ERR_MISMATCH
-                                                    : open_saved(s, at);
+    int rv = inode_equal(&at->file, &s->rebuilt_file) ? ERR_MISMATCH
+                                                      : open_saved(s, at);
 
     if (rv == 0 && at->store.identity.repair_term != 0) {
         rv = ERR_MISMATCH;
@@ -142,8 +137,8 @@ static int remove_if_redundant(struct search *s, struct saved *at)
 {
     bool redundant =
         strcmp(at->path, s->original.path) != 0 &&
-        (same_file(&at->file, &s->original.file) ||
-         same_file(&at->file, &s->rebuilt_file) ||
+        (inode_equal(&at->file, &s->original.file) ||
+         inode_equal(&at->file, &s->rebuilt_file) ||
          (open_saved(s, at) == 0 && at->store.identity.repair_term != 0));
 
     store_db_close(&at->store);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/inode.h"
 #include "base/local_files.h"
 #include "base/path.h"
 #include "hosting/mirror/path.h"
@@ -14,10 +15,7 @@
 
 static bool is_open(const struct sql *s, const struct stat *opened)
 {
-    struct stat st;
-
-    return s->db != NULL && stat(s->path, &st) == 0 &&
-           st.st_ino == opened->st_ino && st.st_dev == opened->st_dev;
+    return s->db != NULL && inode_is_at(opened, s->path);
 }
 
 /* The next scan compares all files. */

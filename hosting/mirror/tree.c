@@ -25,6 +25,7 @@
 #include <xxhash.h>
 
 #include "base/file_io.h"
+#include "base/inode.h"
 #include "base/linux_calls.h"
 #include "base/path.h"
 #include "hosting/mirror/path.h"
@@ -88,10 +89,7 @@ void tree_close(struct tree *t)
 
 bool tree_is_at_path(const struct tree *t)
 {
-    struct stat st;
-
-    return t->fd >= 0 && stat(t->path, &st) == 0 &&
-           st.st_ino == t->top.st_ino && st.st_dev == t->top.st_dev;
+    return t->fd >= 0 && inode_is_at(&t->top, t->path);
 }
 
 bool tree_fail_shared(struct tree *t)

@@ -10,10 +10,12 @@
 
 #include "base/clock.h"
 #include "base/disk.h"
+#include "base/inode.h"
 #include "base/interception.h"
 #include "base/path.h"
 #include "base/program_file.h"
 #include "base/sidecar.h"
+#include "base/timestamp.h"
 #include "shim/run/unfiltered.h"
 
 #define SEARCH_US 1000000u
@@ -156,9 +158,7 @@ void host_check_close(struct host_check *h)
 
 static bool is_same_file(const struct stat *a, const struct stat *b)
 {
-    return a->st_dev == b->st_dev && a->st_ino == b->st_ino &&
-           a->st_ctim.tv_sec == b->st_ctim.tv_sec &&
-           a->st_ctim.tv_nsec == b->st_ctim.tv_nsec;
+    return inode_equal(a, b) && timestamp_equal(&a->st_ctim, &b->st_ctim);
 }
 
 bool host_check_program(struct host_program *h, const char *program)

@@ -27,6 +27,7 @@
 
 #include "base/command_error.h"
 #include "base/flags.h"
+#include "base/inode.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
 #include "base/output.h"
@@ -146,10 +147,9 @@ static char *read_all(int fd)
 
 bool system_is_same_file(const char *a, const char *b)
 {
-    struct stat x, y;
+    struct stat st;
 
-    return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev &&
-           x.st_ino == y.st_ino;
+    return stat(a, &st) == 0 && inode_is_at(&st, b);
 }
 
 char *system_read_descriptor(int fd)

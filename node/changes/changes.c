@@ -27,6 +27,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/inode.h"
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
@@ -64,12 +65,12 @@ static void unlock_directory(struct node *n)
 static int try_lock_directory(struct node *n)
 {
     const char *path = n->options->changes;
-    struct stat named, held;
+    struct stat held;
     int rv;
 
-    if (n->changes->lock != NULL && stat(path, &named) == 0 &&
+    if (n->changes->lock != NULL &&
         fstat(dirfd(n->changes->lock), &held) == 0 &&
-        named.st_dev == held.st_dev && named.st_ino == held.st_ino) {
+        inode_is_at(&held, path)) {
         return access(path, R_OK | W_OK | X_OK) == 0 ? 0 : -errno;
     }
     unlock_directory(n);

@@ -17,6 +17,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/inode.h"
 #include "base/log.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
@@ -40,7 +41,7 @@ enum paths_are changed_paths(const struct database *db)
     }
     /* A session has made the file, which is not open here yet. */
     if (db->files.inode == 0 ||
-        (st.st_dev == db->files.device && st.st_ino == db->files.inode)) {
+        inode_is(&st, db->files.device, db->files.inode)) {
         return PATHS_OURS;
     }
     return st.st_size == 0 ? PATHS_EMPTY : PATHS_OTHER;
@@ -166,8 +167,7 @@ bool changed_has_file(const struct session *s, bool lately)
     struct database *db = s->db;
     struct stat st;
 
-    if (stat(db->path, &st) != 0 || st.st_dev != s->dev ||
-        st.st_ino != s->inode) {
+    if (stat(db->path, &st) != 0 || !inode_is(&st, s->dev, s->inode)) {
         return false;
     }
     if ((!lately || db->apply == NULL ||
@@ -191,8 +191,7 @@ bool changed_is_moved(const struct session *s)
     struct stat st;
     int rv = probe_stat(s->db->path, &st);
 
-    return rv == 0 ? st.st_dev != s->dev || st.st_ino != s->inode
-                   : rv == ERR_NOT_FOUND;
+    return rv == 0 ? !inode_is(&st, s->dev, s->inode) : rv == ERR_NOT_FOUND;
 }
 
 void changed_refuse(struct session *s,

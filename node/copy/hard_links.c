@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/allocate.h"
+#include "base/inode.h"
 #include "base/log.h"
 #include "base/path.h"
 #include "base/saved_file.h"
@@ -37,7 +38,7 @@ static bool is_at(const char *path, dev_t device, ino_t inode)
 {
     struct stat st;
 
-    return lstat(path, &st) == 0 && st.st_dev == device && st.st_ino == inode;
+    return lstat(path, &st) == 0 && inode_is(&st, device, inode);
 }
 
 static bool is_held(const struct node *n, const char *path)

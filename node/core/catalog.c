@@ -2,6 +2,7 @@
  * or else the one in its member file. A database may lose either without being
  * reindexed, because every lookup compares the present value. */
 #include "node/core/catalog.h"
+#include "base/inode.h"
 #include "base/invariant.h"
 #include "replication/commit/slot_kept.h"
 
@@ -220,8 +221,7 @@ struct database *catalog_find_inode(const struct node *n, uint64_t device,
                      hash_bytes(&inode, sizeof inode)) {
         struct database *db = LIST_ENTRY(l, struct database, entry.by_inode);
         struct stat st;
-        if (lstat(db->path, &st) == 0 && st.st_dev == device &&
-            st.st_ino == inode) {
+        if (lstat(db->path, &st) == 0 && inode_is(&st, device, inode)) {
             return db;
         }
     }

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/err.h"
+#include "base/inode.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
 #include "node/copy/found_file.h"
@@ -113,14 +114,6 @@ struct walk {
     int error;
 };
 
-static bool is_same(const struct stat *st, const char *path)
-{
-    struct stat other;
-
-    return stat(path, &other) == 0 && other.st_dev == st->st_dev &&
-           other.st_ino == st->st_ino;
-}
-
 static bool is_skipped(const struct walk *w, DIR *dir)
 {
     struct stat st;
@@ -128,8 +121,9 @@ static bool is_skipped(const struct walk *w, DIR *dir)
     return (fstatat(dirfd(dir), CLAIM_FILE, &st, AT_SYMLINK_NOFOLLOW) == 0
                 ? managed_is_claim(&st)
                 : errno != ENOENT) ||
-           fstat(dirfd(dir), &st) != 0 || is_same(&st, w->options->raft_path) ||
-           is_same(&st, w->options->changes);
+           fstat(dirfd(dir), &st) != 0 ||
+           inode_is_at(&st, w->options->raft_path) ||
+           inode_is_at(&st, w->options->changes);
 }
 
 /* NOLINTNEXTLINE(misc-no-recursion): DEPTH_MAX bounds it */

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <xxhash.h>
 
+#include "base/inode.h"
 #include "base/out_of_memory.h"
 #include "base/path.h"
 #include "vfs/shared/path.h"
@@ -42,8 +43,7 @@ static int open_directory(const char *path)
         return -1;
     }
     for (const struct held *h = all; h != NULL; h = h->next) {
-        if (h->st.st_ino == found.st.st_ino &&
-            h->st.st_dev == found.st.st_dev) {
+        if (inode_equal(&h->st, &found.st)) {
             return h->fd;
         }
     }

@@ -15,6 +15,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/inode.h"
 #include "base/linux_calls.h"
 #include "base/path.h"
 #include "shim/run/program.h"
@@ -200,11 +201,10 @@ bool caller_share_root(struct caller *c, const char *path)
     int fd = directory == NULL ? -1
                                : (int)syscall(SYS_openat2, c->root, directory,
                                               &how, sizeof how);
-    struct stat theirs, ours;
+    struct stat theirs;
     /* The access check notices a directory that is mounted read-only. */
     bool same = fd >= 0 && fstat(fd, &theirs) == 0 &&
-                stat(directory, &ours) == 0 && theirs.st_dev == ours.st_dev &&
-                theirs.st_ino == ours.st_ino &&
+                inode_is_at(&theirs, directory) &&
                 faccessat(fd, ".", W_OK, 0) == access(directory, W_OK);
 
     if (fd >= 0) {

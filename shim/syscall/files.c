@@ -24,6 +24,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/inode.h"
 #include "base/path.h"
 #include "shim/no_sqlite.h"
 #include "shim/syscall/covered.h"
@@ -380,7 +381,7 @@ bool files_is_still(const struct shim_file *f, int fd)
 {
     struct stat st;
 
-    return fstat(fd, &st) == 0 && st.st_dev == f->dev && st.st_ino == f->inode;
+    return fstat(fd, &st) == 0 && inode_is(&st, f->dev, f->inode);
 }
 
 /* A child continues to use its parent's files, with its own session and the

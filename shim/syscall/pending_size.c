@@ -11,6 +11,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/inode.h"
 #include "base/path.h"
 #include "base/sidecar.h"
 #include "base/timestamp.h"
@@ -184,8 +185,8 @@ void pending_size_apply(int directory, const char *name, struct stat *st)
         return;
     }
     busy = true;
-    cached = h->device == st->st_dev && h->inode == st->st_ino &&
-             clock_us() < h->until_us && refresh(h, directory, name);
+    cached = inode_is(st, h->device, h->inode) && clock_us() < h->until_us &&
+             refresh(h, directory, name);
     if ((cached || look_up(h, directory, name, st)) && h->size != 0) {
         st->st_size = h->size;
         if (is_later(&h->modified, &st->st_mtim)) {

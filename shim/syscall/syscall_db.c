@@ -27,6 +27,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/inode.h"
 #include "shim/syscall/syscall_db_file.h"
 #include "shim/syscall/syscall_db_main.h"
 #include "shim/syscall/syscall_db_state.h"
@@ -124,15 +125,13 @@ bool syscall_db_is(const struct syscall_db *d, const char *path,
                    const struct stat *file)
 {
     return strcmp(d->db->path, path) == 0 &&
-           (file == NULL || (d->db->dev == (uint64_t)file->st_dev &&
-                             d->db->inode == (uint64_t)file->st_ino));
+           (file == NULL || inode_is(file, d->db->dev, d->db->inode));
 }
 
 bool syscall_db_was_renamed(const struct syscall_db *d, const char *path,
                             const struct stat *file)
 {
-    return d->db->dev == (uint64_t)file->st_dev &&
-           d->db->inode == (uint64_t)file->st_ino &&
+    return inode_is(file, d->db->dev, d->db->inode) &&
            strcmp(d->db->path, path) != 0 && guest_db_has_moved(d->db);
 }
 

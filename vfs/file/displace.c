@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/failpoint.h"
+#include "base/inode.h"
 #include "base/log.h"
 #include "base/saved_file.h"
 
@@ -17,8 +18,9 @@ static void delete_if_expected(const char *saved, struct file_identity expected,
     struct stat st;
 
     FAILPOINT("file.displaced");
-    if (stat(saved, &st) == 0 && st.st_dev == expected.device &&
-        st.st_ino == expected.inode && (!is_empty || st.st_size == 0)) {
+    if (stat(saved, &st) == 0 &&
+        inode_is(&st, expected.device, expected.inode) &&
+        (!is_empty || st.st_size == 0)) {
         (void)unlink(saved);
         return;
     }

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/inode.h"
 #include "vfs/file/locked_files.h"
 
 /* An empty file is mapped beyond its end, and that byte is never read. */
@@ -23,7 +24,7 @@ static int map(struct file_pin *pin, int fd, const struct stat *expected)
     if (fstat(fd, &st) != 0) {
         return -errno;
     }
-    if (st.st_dev != expected->st_dev || st.st_ino != expected->st_ino) {
+    if (!inode_equal(&st, expected)) {
         return ERR_FOREIGN;
     }
     mapping = mmap(NULL, mapped_bytes((size_t)st.st_size), PROT_READ,

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/inode.h"
 #include "base/untimed_stat.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/wal_owner.h"
@@ -85,8 +86,7 @@ static bool wal_was_overwritten(struct apply *a)
 
     if (untimed_stat(path, 0, &st) != 0 ||
         st.st_size <= (off_t)WAL_HEADER_BYTES ||
-        st.st_dev != a->identity[1].device ||
-        st.st_ino != a->identity[1].inode) {
+        !inode_is(&st, a->identity[1].device, a->identity[1].inode)) {
         return false;
     }
     fd = open(path, READ_FLAGS);

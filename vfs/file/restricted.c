@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/flags.h"
+#include "base/inode.h"
 #include "base/path.h"
 #include "base/sidecar.h"
 #include "vfs/shared/rights.h"
@@ -37,7 +38,7 @@ static int limit_by_directories(const char *path, const char *root,
         if (stat(directory, &st) != 0) {
             return -errno;
         }
-        if (st.st_dev == top.st_dev && st.st_ino == top.st_ino) {
+        if (inode_equal(&st, &top)) {
             *mode &= (closed & S_IXOTH) != 0 ? ~(mode_t)S_IRWXO : *mode;
             *mode &= (closed & S_IXGRP) != 0 ? ~(mode_t)S_IRWXG : *mode;
             break;

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "base/err.h"
+#include "base/inode.h"
 #include "base/probe.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/db_handle.h"
@@ -26,8 +27,8 @@ static int64_t modified_ns(const struct apply *a)
     if (rv != 0 && rv != ERR_NOT_FOUND && db_handle_stat(a->files.db, &st)) {
         rv = 0;
     }
-    if (rv != 0 || st.st_dev != a->identity[0].device ||
-        st.st_ino != a->identity[0].inode) {
+    if (rv != 0 ||
+        !inode_is(&st, a->identity[0].device, a->identity[0].inode)) {
         return 0;
     }
     return (int64_t)st.st_mtim.tv_sec * 1000000000 + st.st_mtim.tv_nsec;

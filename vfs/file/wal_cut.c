@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/inode.h"
 #include "base/untimed_stat.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/wal_file.h"
@@ -25,8 +26,7 @@ static bool is_shorter(const struct apply *a, off_t size)
     struct stat st;
 
     return untimed_stat(sqlite3_filename_wal(a->files.name), 0, &st) == 0 &&
-           st.st_dev == ours->device && st.st_ino == ours->inode &&
-           st.st_size < size;
+           inode_is(&st, ours->device, ours->inode) && st.st_size < size;
 }
 
 bool apply_wal_is_cut(const struct apply *a, off_t seen_size)

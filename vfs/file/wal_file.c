@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/inode.h"
 #include "base/paced_sync.h"
 #include "vfs/file/file_pin.h"
 #include "vfs/shared/rights.h"
@@ -70,14 +71,6 @@ static int open_real(struct wal_file *w)
     return 0;
 }
 
-static bool is_at_its_path(const struct wal_file *w)
-{
-    struct stat st;
-
-    return stat(w->name, &st) == 0 && st.st_dev == w->identity.st_dev &&
-           st.st_ino == w->identity.st_ino;
-}
-
 /* Returns the open file, or NULL if only the pin can be used. In both cases the
  * caller must call leave. */
 static sqlite3_file *enter(struct wal_file *w)
@@ -86,8 +79,8 @@ static sqlite3_file *enter(struct wal_file *w)
 
     pthread_mutex_lock(&w->mutex);
     w->users++;
-    if (w->real->pMethods == NULL && is_at_its_path(w) && open_real(w) == 0 &&
-        !is_at_its_path(w)) {
+    if (w->real->pMethods == NULL && inode_is_at(&w->identity, w->name) &&
+        open_real(w) == 0 && !inode_is_at(&w->identity, w->name)) {
         close_real(w);
     }
     real = w->real->pMethods != NULL ? w->real : NULL;

@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "base/hash_table.h"
+#include "base/inode.h"
 #include "base/list.h"
 #include "base/out_of_memory.h"
 #include "base/path.h"
@@ -133,8 +134,8 @@ bool placeholder_is_at_path(const struct image_writer *w)
     struct stat st;
 
     return w->placeholder.fd >= 0 && stat(w->path, &st) == 0 &&
-           st.st_dev == w->placeholder.identity.device &&
-           st.st_ino == w->placeholder.identity.inode;
+           inode_is(&st, w->placeholder.identity.device,
+                    w->placeholder.identity.inode);
 }
 
 /* The kernel grants a write lease only for a file that nobody else has open. It
