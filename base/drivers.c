@@ -2,9 +2,10 @@
 
 #include <dlfcn.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+
+#include "base/listing.h"
 
 #define RESTARTS "the program exits with status 75 before it writes again"
 #define PYTHON_3_12 0x030c0000ul
@@ -105,22 +106,10 @@ enum driver_drops driver_dropped_errors(void)
 
 bool driver_process_maps(pid_t pid, const char *text)
 {
-    char path[32] = "/proc/self/maps", *line = NULL;
-    bool found = false;
-    size_t size = 0;
-    FILE *maps;
+    char path[32] = "/proc/self/maps";
 
     if (pid != 0) {
         snprintf(path, sizeof path, "/proc/%d/maps", (int)pid);
     }
-    maps = fopen(path, "re");
-    if (maps == NULL) {
-        return false;
-    }
-    while (!found && getline(&line, &size, maps) > 0) {
-        found = strstr(line, text) != NULL;
-    }
-    free(line);
-    fclose(maps);
-    return found;
+    return file_has_line_with(path, text);
 }

@@ -3,11 +3,12 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
+#include "base/listing.h"
+#include "base/match.h"
 #include "base/path.h"
 
 #define TYPE_BYTES 64
@@ -16,37 +17,26 @@ static bool is_known_to_work(const char *type)
 {
     static const char *const types[] = {"bcachefs", "btrfs", "ext2",    "ext3",
                                         "ext4",     "f2fs",  "overlay", "ramfs",
-                                        "tmpfs",    "xfs",   "zfs"};
+                                        "tmpfs",    "xfs",   "zfs",     NULL};
 
-    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
-        if (strcmp(type, types[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return matches_any(type, types, 0);
 }
 
 /* A line of mountinfo is "ID PARENT MAJOR:MINOR ROOT PATH ... - TYPE ...". */
 static bool find_type(dev_t device, char type[TYPE_BYTES])
 {
-    FILE *mounts = fopen("/proc/self/mountinfo", "re");
-    char *line = NULL, wanted[32], listed[32];
-    size_t capacity = 0;
-    bool found = false;
+    char wanted[32], listed[32];
 
-    if (mounts == NULL) {
-        return false;
-    }
     snprintf(wanted, sizeof wanted, "%u:%u", major(device), minor(device));
-    while (!found && getline(&line, &capacity, mounts) > 0) {
-        const char *rest = strstr(line, " - ");
-        found = rest != NULL && sscanf(line, "%*s %*s %31s", listed) == 1 &&
-                strcmp(listed, wanted) == 0 &&
-                sscanf(rest, " - %63s", type) == 1;
+    for_each_line (l, "/proc/self/mountinfo") {
+        const char *rest = strstr(l.text, " - ");
+
+        if (rest != NULL && sscanf(l.text, "%*s %*s %31s", listed) == 1 &&
+            strcmp(listed, wanted) == 0 && sscanf(rest, " - %63s", type) == 1) {
+            return true;
+        }
     }
-    free(line);
-    fclose(mounts);
-    return found;
+    return false;
 }
 
 void file_system_blame(const char *path, char *why, size_t size)

@@ -78,3 +78,13 @@ void file_lines_close(struct file_lines *l)
         fclose(l->file);
     }
 }
+
+bool file_has_line_with(const char *path, const char *text)
+{
+    for_each_line (l, path) {
+        if (strstr(l.text, text) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}

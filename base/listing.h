@@ -53,4 +53,6 @@ struct file_lines {
 
 void file_lines_close(struct file_lines *l);
 
+bool file_has_line_with(const char *path, const char *text);
+
 #endif

@@ -19,15 +19,3 @@ int probe_stat(const char *path, struct stat *st)
 {
     return stat(path, st) == 0 ? 0 : probe_error(errno);
 }
-
-const struct dirent *probe_next_entry(DIR *dir, int *error)
-{
-    const struct dirent *entry;
-
-    errno = 0;
-    entry = readdir(dir);
-    if (entry == NULL && errno != 0) {
-        *error = -errno;
-    }
-    return entry;
-}

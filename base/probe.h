@@ -5,7 +5,6 @@
 #ifndef BASE_PROBE_H
 #define BASE_PROBE_H
 
-#include <dirent.h>
 #include <sys/stat.h>
 
 /* Translates the errno of a call that took a path. Returns ERR_NOT_FOUND if
@@ -15,9 +14,5 @@ int probe_error(int error);
 /* These return 0 if something is at `path`, ERR_NOT_FOUND, or -errno. */
 int probe_path(const char *path);
 int probe_stat(const char *path, struct stat *st);
-
-/* Returns the next entry of `dir`, or NULL. If the listing is incomplete, sets
- * *error to -errno; otherwise leaves it unchanged. */
-const struct dirent *probe_next_entry(DIR *dir, int *error);
 
 #endif

@@ -8,6 +8,7 @@
 #include "base/addresses.h"
 #include "base/environment.h"
 #include "base/err.h"
+#include "base/listing.h"
 #include "base/text.h"
 #include "cli/internal.h"
 
@@ -101,19 +102,14 @@ static void unquote(const char *value, char *out, size_t size)
 
 static void read_key(struct config *c)
 {
-    FILE *file = fopen(c->node.environment, "re");
-    char line[2 * sizeof c->key], *value;
+    for_each_line (l, c->node.environment) {
+        char *value;
+        const char *name = text_setting(l.text + strspn(l.text, " \t"), &value);
 
-    if (file == NULL) {
-        return;
-    }
-    while (fgets(line, sizeof line, file) != NULL) {
-        const char *name = text_setting(line + strspn(line, " \t"), &value);
         if (strcmp(name, "AUTH_KEY") == 0) {
             unquote(value, c->key, sizeof c->key);
         }
     }
-    fclose(file);
 }
 
 int config_read(struct config *c, const char *path)

@@ -1,7 +1,6 @@
 #include "cli/plain_programs.h"
 
 #include <ctype.h>
-#include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
@@ -11,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/inode.h"
+#include "base/listing.h"
 #include "base/process_facts.h"
 #include "cli/internal.h"
 
@@ -29,17 +29,11 @@ static bool is_local(const char *pane)
 
 static void add_all_processes(json_t *pids)
 {
-    DIR *processes = opendir("/proc");
-
-    if (processes == NULL) {
-        return;
-    }
-    for (const struct dirent *e; (e = readdir(processes)) != NULL;) {
-        if (isdigit((unsigned char)e->d_name[0])) {
-            json_object_set_new(pids, e->d_name, json_true());
+    for_each_entry (e, "/proc", NULL) {
+        if (isdigit((unsigned char)e.name[0])) {
+            json_object_set_new(pids, e.name, json_true());
         }
     }
-    closedir(processes);
 }
 
 /* Returns an object whose keys are the processes that may hold a lock as SQLite
@@ -47,21 +41,17 @@ static void add_all_processes(json_t *pids)
 static json_t *lock_holders(void)
 {
     json_t *holders = json_object();
-    FILE *locks = fopen("/proc/locks", "re");
-    char line[256], pid[16];
     unsigned count = 0;
+    char pid[16];
 
-    while (locks != NULL && fgets(line, sizeof line, locks) != NULL) {
+    for_each_line (l, "/proc/locks") {
         if (++count > LOCK_LINES_MAX) {
             add_all_processes(holders);
             break;
         }
-        if (sscanf(line, "%*s POSIX %*s %*s %15[0-9]", pid) == 1) {
+        if (sscanf(l.text, "%*s POSIX %*s %*s %15[0-9]", pid) == 1) {
             json_object_set_new(holders, pid, json_true());
         }
-    }
-    if (locks != NULL) {
-        fclose(locks);
     }
     return holders;
 }
@@ -69,20 +59,10 @@ static json_t *lock_holders(void)
 /* A program that only copies the file has no lock on it. */
 static bool has_lock(const char *pid, const char *descriptor)
 {
-    char line[PATH_MAX];
-    bool found = false;
-    FILE *info;
+    char path[PATH_MAX];
 
-    snprintf(line, sizeof line, "/proc/%s/fdinfo/%s", pid, descriptor);
-    info = fopen(line, "re");
-    if (info == NULL) {
-        return false;
-    }
-    while (!found && fgets(line, sizeof line, info) != NULL) {
-        found = strstr(line, " POSIX ") != NULL;
-    }
-    fclose(info);
-    return found;
+    snprintf(path, sizeof path, "/proc/%s/fdinfo/%s", pid, descriptor);
+    return file_has_line_with(path, " POSIX ");
 }
 
 /* The node may have listed the process already, without knowing its method. */
@@ -118,28 +98,20 @@ static bool is_same_file(int directory, const char *link, const char *path)
 
 static void examine(const char *pid, const json_t *by_path)
 {
-    char path[PATH_MAX];
-    DIR *descriptors;
+    char descriptors[64], path[PATH_MAX];
 
-    snprintf(path, sizeof path, "/proc/%s/fd", pid);
-    descriptors = opendir(path);
-    if (descriptors == NULL) {
-        return;
-    }
-    for (const struct dirent *e; (e = readdir(descriptors)) != NULL;) {
-        ssize_t len =
-            readlinkat(dirfd(descriptors), e->d_name, path, sizeof path - 1);
+    snprintf(descriptors, sizeof descriptors, "/proc/%s/fd", pid);
+    for_each_entry (e, descriptors, NULL) {
+        ssize_t len = readlinkat(e.fd, e.name, path, sizeof path - 1);
         json_t *database;
 
         path[len > 0 ? len : 0] = '\0';
         database = json_object_get(by_path, path);
-        if (database != NULL &&
-            is_same_file(dirfd(descriptors), e->d_name, path) &&
-            has_lock(pid, e->d_name)) {
+        if (database != NULL && is_same_file(e.fd, e.name, path) &&
+            has_lock(pid, e.name)) {
             add_program(database, (pid_t)strtol(pid, NULL, 10));
         }
     }
-    closedir(descriptors);
 }
 
 void plain_programs_add(const struct call *c, json_t *status)

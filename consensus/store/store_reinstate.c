@@ -22,7 +22,9 @@
 
 #include "base/err.h"
 #include "base/inode.h"
+#include "base/listing.h"
 #include "base/log.h"
+#include "base/match.h"
 #include "base/new_file.h"
 #include "base/out_of_memory.h"
 #include "base/probe.h"
@@ -64,29 +66,25 @@ static int fail(const struct search *s, const char *path, int rv)
 static int each_saved(struct search *s, struct saved *at,
                       int (*visit)(struct search *s, struct saved *at))
 {
-    DIR *dir = opendir(s->folder);
-    const struct dirent *e;
     int rv = 0, error = 0;
 
-    if (dir == NULL) {
-        return fail(s, s->folder, -errno);
-    }
-    while (rv == 0 && (e = probe_next_entry(dir, &error)) != NULL) {
-        if (strncmp(e->d_name, STORE_SAVED_PREFIX,
-                    strlen(STORE_SAVED_PREFIX)) != 0) {
+    for_each_entry (e, s->folder, &error) {
+        if (!starts_with(e.name, STORE_SAVED_PREFIX)) {
             continue;
         }
         snprintf(at->directory, sizeof at->directory, "%s/%s", s->folder,
-                 e->d_name);
+                 e.name);
         snprintf(at->path, sizeof at->path, "%s/%s/store.db", s->folder,
-                 e->d_name);
+                 e.name);
         rv = probe_stat(at->path, &at->file);
         rv = rv == 0               ? visit(s, at)
              : rv == ERR_NOT_FOUND ? 0
                                    : fail(s, at->path, rv);
+        if (rv != 0) {
+            return rv;
+        }
     }
-    closedir(dir);
-    return error != 0 ? fail(s, s->folder, error) : rv;
+    return error != 0 ? fail(s, s->folder, error) : 0;
 }
 
 /* Returns ERR_MISMATCH if the files belong to another store or start. */

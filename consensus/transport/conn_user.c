@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/listing.h"
 #include "base/peer_user.h"
 #include "consensus/transport/conn_internal.h"
 
@@ -32,17 +33,7 @@
 
 static bool maps_all_users(void)
 {
-    FILE *map = fopen("/proc/self/uid_map", "re");
-    char line[64];
-    bool all;
-
-    if (map == NULL) {
-        return false;
-    }
-    all = fgets(line, sizeof line, map) != NULL &&
-          strstr(line, " 4294967295") != NULL;
-    fclose(map);
-    return all;
+    return file_has_line_with("/proc/self/uid_map", " 4294967295");
 }
 
 /* Returns what peer_user() does, or -EOVERFLOW for an ambiguous id. */

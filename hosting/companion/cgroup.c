@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/listing.h"
 #include "base/process_facts.h"
 
 #define ROOT "/sys/fs/cgroup"
@@ -40,20 +41,13 @@ static void signal_process(pid_t pid, pid_t spared, uint64_t before_us)
 
 static void signal_listed(const char *path, pid_t spared, uint64_t before_us)
 {
-    FILE *file = fopen(path, "re");
-    char line[32];
-
-    if (file == NULL) {
-        return;
-    }
-    while (fgets(line, sizeof line, file) != NULL) {
-        pid_t pid = (pid_t)strtol(line, NULL, 10);
+    for_each_line (l, path) {
+        pid_t pid = (pid_t)strtol(l.text, NULL, 10);
 
         if (pid > 1) {
             signal_process(pid, spared, before_us);
         }
     }
-    fclose(file);
 }
 
 static void signal_tree(const char *cgroup, pid_t spared, uint64_t before_us)

@@ -21,6 +21,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/listing.h"
 #include "base/local_files.h"
 #include "base/own_mark.h"
 #include "base/path.h"
@@ -107,18 +108,14 @@ static bool is_indexed(const struct tree *t, const char *path)
 static bool has_timeline(const struct tree *t, const char *path)
 {
     char name[PATH_MAX];
-    DIR *index = opendir(full_path(t, path, "/@index", name));
-    const struct dirent *e;
-    bool found = false;
+    int error = 0;
 
-    if (index == NULL) {
-        return errno != ENOENT && errno != ENOTDIR;
+    for_each_entry (e, full_path(t, path, "/@index", name), &error) {
+        if (fnmatch(HEX_8 HEX_8, e.name, 0) == 0) {
+            return true;
+        }
     }
-    while (!found && (e = readdir(index)) != NULL) {
-        found = fnmatch(HEX_8 HEX_8, e->d_name, 0) == 0;
-    }
-    closedir(index);
-    return found;
+    return error != 0 && error != -ENOENT && error != -ENOTDIR;
 }
 
 /* Decides about a directory that has a file with a name of Marmot's. Nodes of

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/listing.h"
+
 #define NAME_BYTES 256
 #define NUMBER_MASK INT64_C(0xffffffff)
 #define NO_NUMBER INT64_C(-1)
@@ -15,13 +17,8 @@
  * `name`. The C library's functions would not work in a static program. */
 static bool look_up(bool is_group, char name[NAME_BYTES], int64_t *number)
 {
-    FILE *file = fopen(is_group ? "/etc/group" : "/etc/passwd", "re");
-    bool found = false;
-    char *line = NULL;
-    size_t size = 0;
-
-    while (!found && file != NULL && getline(&line, &size, file) > 0) {
-        char *rest = line, *end;
+    for_each_line (l, is_group ? "/etc/group" : "/etc/passwd") {
+        char *rest = l.text, *end;
         const char *own = strsep(&rest, ":");
         int64_t id;
 
@@ -29,18 +26,14 @@ static bool look_up(bool is_group, char name[NAME_BYTES], int64_t *number)
             continue;
         }
         id = strtoll(rest, &end, 10);
-        found = end != rest &&
-                (name[0] == '\0' ? id == *number : strcmp(own, name) == 0);
-        if (found) {
+        if (end != rest &&
+            (name[0] == '\0' ? id == *number : strcmp(own, name) == 0)) {
             snprintf(name, NAME_BYTES, "%s", own);
             *number = id;
+            return true;
         }
     }
-    free(line);
-    if (file != NULL) {
-        fclose(file);
-    }
-    return found;
+    return false;
 }
 
 static int64_t own_number(bool is_group)

@@ -22,6 +22,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/listing.h"
 #include "base/local_files.h"
 #include "base/path.h"
 #include "base/sidecar.h"
@@ -358,29 +359,22 @@ static bool is_harmless(int directory, const char *name)
 static bool list_important(int parent, const char *name,
                            char names[SAVED_NAMES_BYTES])
 {
-    int fd = openat(parent, name, DIRECTORY_FLAGS);
-    DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
-    size_t used = strlen(names);
-    const struct dirent *e;
-    bool has_space = true;
+    bool has_space;
+    size_t used;
+    int error = 0;
 
-    if (directory == NULL) {
-        if (fd >= 0) {
-            close(fd);
+    for_each_entry_of (e, openat(parent, name, DIRECTORY_FLAGS), &error) {
+        if (!list_important(e.fd, e.name, names)) {
+            return false;
         }
-        if (is_harmless(parent, name)) {
-            return true;
-        }
-        has_space = used < SAVED_NAMES_BYTES - NAME_BYTES - sizeof ", , ...";
-        snprintf(names + used, SAVED_NAMES_BYTES - used, "%s%.*s",
-                 used > 0 ? ", " : "", NAME_BYTES, has_space ? name : "...");
-        return has_space;
     }
-    while (has_space && (e = readdir(directory)) != NULL) {
-        has_space =
-            !path_is_plain(e->d_name) || list_important(fd, e->d_name, names);
+    if (error == 0 || is_harmless(parent, name)) {
+        return true;
     }
-    closedir(directory);
+    used = strlen(names);
+    has_space = used < SAVED_NAMES_BYTES - NAME_BYTES - sizeof ", , ...";
+    snprintf(names + used, SAVED_NAMES_BYTES - used, "%s%.*s",
+             used > 0 ? ", " : "", NAME_BYTES, has_space ? name : "...");
     return has_space;
 }
 

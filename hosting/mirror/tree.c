@@ -27,6 +27,7 @@
 #include "base/file_io.h"
 #include "base/inode.h"
 #include "base/linux_calls.h"
+#include "base/listing.h"
 #include "base/path.h"
 #include "hosting/mirror/path.h"
 
@@ -312,33 +313,21 @@ int tree_open_to_extend(const struct tree *t, const struct tree_file *f)
 void tree_list(struct tree *t, int fd, const char *path, tree_visit_cb *visit,
                void *arg)
 {
-    DIR *directory = fdopendir(fd);
     char child[MIRROR_PATH_BYTES];
+    int error = 0;
 
-    if (directory == NULL) {
-        tree_fail(t, "list", path, errno);
-        close(fd);
-        return;
-    }
-    while (!t->failure->set) {
-        const struct dirent *e;
-
-        errno = 0;
-        e = readdir(directory);
-        if (e == NULL) {
-            if (errno != 0) {
-                tree_fail(t, "list", path, errno);
-            }
-            break;
+    for_each_entry_of (e, fd, &error) {
+        if (t->failure->set) {
+            return;
         }
-        if (path_is_plain(e->d_name) &&
-            snprintf(child, sizeof child, "%s%s%s", path,
-                     path[0] != '\0' ? "/" : "",
-                     e->d_name) < (int)sizeof child) {
+        if (snprintf(child, sizeof child, "%s%s%s", path,
+                     path[0] != '\0' ? "/" : "", e.name) < (int)sizeof child) {
             visit(arg, child);
         }
     }
-    closedir(directory);
+    if (error != 0) {
+        tree_fail(t, "list", path, -error);
+    }
 }
 
 /* The kernel refuses a read lease while the file is open for writing. The lease

@@ -1,6 +1,5 @@
 #include "hosting/role/host_check.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
@@ -12,6 +11,7 @@
 #include "base/disk.h"
 #include "base/inode.h"
 #include "base/interception.h"
+#include "base/listing.h"
 #include "base/path.h"
 #include "base/program_file.h"
 #include "base/sidecar.h"
@@ -94,22 +94,15 @@ static bool has_open(pid_t pid, const char *path)
 {
     char name[64], target[PATH_MAX];
     size_t len = strlen(path);
-    const struct dirent *e;
-    bool found = false;
-    DIR *fds;
 
     snprintf(name, sizeof name, "/proc/%d/fd", pid);
-    fds = opendir(name);
-    if (fds == NULL) {
-        return false;
+    for_each_entry (e, name, NULL) {
+        if (readlinkat(e.fd, e.name, target, sizeof target) == (ssize_t)len &&
+            memcmp(target, path, len) == 0) {
+            return true;
+        }
     }
-    while (!found && (e = readdir(fds)) != NULL) {
-        found = readlinkat(dirfd(fds), e->d_name, target, sizeof target) ==
-                    (ssize_t)len &&
-                memcmp(target, path, len) == 0;
-    }
-    closedir(fds);
-    return found;
+    return false;
 }
 
 /* Follows the wrappers below the two processes of `marmot run` (run.h). */

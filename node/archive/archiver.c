@@ -60,9 +60,7 @@
  *   earliest and the latest possible time, and a restore refuses or warns. */
 #include "node/archive/archiver.h"
 
-#include <dirent.h>
 #include <errno.h>
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -74,7 +72,9 @@
 #include "archive/released/manifest.h"
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/listing.h"
 #include "base/log.h"
+#include "base/match.h"
 #include "base/out_of_memory.h"
 #include "node/archive/complete_volume.h"
 #include "node/archive/drain.h"
@@ -294,22 +294,17 @@ void archiver_free(struct node *n)
 /* Released versions have left the last three kinds of file. */
 void archiver_remove_state(const char *raft_path)
 {
-    static const char *const patterns[] = {
-        COMPLETE_VOLUME_FILE,      BOOKMARK_FILE,
-        "????????????????.used",   "[0-9]*.ending",
-        "????????????????.branch", "????????????????.name"};
-    DIR *dir = opendir(raft_path);
-    const struct dirent *entry;
+    static const char *const patterns[] = {COMPLETE_VOLUME_FILE,
+                                           BOOKMARK_FILE,
+                                           "????????????????.used",
+                                           "[0-9]*.ending",
+                                           "????????????????.branch",
+                                           "????????????????.name",
+                                           NULL};
 
-    if (dir == NULL) {
-        return;
-    }
-    while ((entry = readdir(dir)) != NULL) {
-        for (size_t i = 0; i < sizeof patterns / sizeof *patterns; i++) {
-            if (fnmatch(patterns[i], entry->d_name, 0) == 0) {
-                (void)unlinkat(dirfd(dir), entry->d_name, 0);
-            }
+    for_each_entry (e, raft_path, NULL) {
+        if (matches_any(e.name, patterns, 0)) {
+            (void)unlinkat(e.fd, e.name, 0);
         }
     }
-    closedir(dir);
 }

@@ -1,13 +1,12 @@
 #include "node/changes/backlog.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/listing.h"
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/probe.h"
@@ -75,20 +74,14 @@ int backlog_create(struct backlog *b, const char *changes)
 static int find_name(struct backlog *b, const char *changes)
 {
     char parent[PATH_MAX];
-    const struct dirent *e;
     int rv = parent_of(b, changes, parent);
-    DIR *dir = rv == 0 ? opendir(parent) : NULL;
 
-    if (dir == NULL) {
-        return rv != 0 ? rv : -errno;
+    if (rv != 0) {
+        return rv;
     }
-    while ((e = probe_next_entry(dir, &rv)) != NULL) {
-        if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0) {
-            snprintf(b->name, sizeof b->name, "%.*s", (int)DB_NAME_MAX,
-                     e->d_name);
-        }
+    for_each_entry (e, parent, &rv) {
+        snprintf(b->name, sizeof b->name, "%.*s", (int)DB_NAME_MAX, e.name);
     }
-    closedir(dir);
     return rv != 0 ? rv : join(b->dir, parent, b->name);
 }
 
@@ -96,27 +89,25 @@ int backlog_scan(struct node *n,
                  void (*found)(struct node *n, const struct backlog *b))
 {
     char top[PATH_MAX], uuid[64];
-    const struct dirent *e;
     int rv = join(top, n->options->changes, TOP);
-    DIR *dir = rv == 0 ? opendir(top) : NULL;
 
-    if (dir == NULL) {
-        return rv != 0 || errno == ENOENT ? rv : -errno;
+    if (rv != 0) {
+        return rv;
     }
-    while (rv == 0 && (e = probe_next_entry(dir, &rv)) != NULL) {
+    for_each_entry (e, top, &rv) {
         struct backlog b = {.shown.last = UINT64_MAX};
-        if (sscanf(e->d_name, "%" SCNu64 ".%63[^.].%16s", &b.number, uuid,
+        if (sscanf(e.name, "%" SCNu64 ".%63[^.].%16s", &b.number, uuid,
                    b.history) == 3 &&
-            uuid_parse(uuid, &b.db)) {
-            rv = find_name(&b, n->options->changes);
+            uuid_parse(uuid, &b.db) &&
+            (rv = find_name(&b, n->options->changes)) != 0) {
+            return rv;
         }
-        if (rv == 0 && b.name[0] != '\0') {
+        if (b.name[0] != '\0') {
             (void)read_range(&b, b.dir);
             found(n, &b);
         }
     }
-    closedir(dir);
-    return rv;
+    return rv == -ENOENT ? 0 : rv;
 }
 
 void backlog_refresh(struct backlog *b)

@@ -14,7 +14,6 @@
  * the newest file always stays. */
 #include "node/changes/event_log.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -26,6 +25,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/listing.h"
 #include "base/new_file.h"
 #include "base/probe.h"
 #include "base/untimed_stat.h"
@@ -100,18 +100,13 @@ struct found {
 
 static int scan_directory(const struct event_log *l, struct found *f)
 {
-    DIR *dir = opendir(l->dir);
-    const struct dirent *e;
     int rv = 0;
 
     *f = (struct found){.oldest = UINT64_MAX};
-    if (dir == NULL) {
-        return -errno;
-    }
-    while ((e = probe_next_entry(dir, &rv)) != NULL) {
-        uint64_t first = event_log_file(e->d_name);
+    for_each_entry (e, l->dir, &rv) {
+        uint64_t first = event_log_file(e.name);
         struct stat st;
-        if (first == 0 || fstatat(dirfd(dir), e->d_name, &st, 0) != 0) {
+        if (first == 0 || fstatat(e.fd, e.name, &st, 0) != 0) {
             rv = first == 0 || errno == ENOENT ? rv : -errno;
             continue;
         }
@@ -120,7 +115,6 @@ static int scan_directory(const struct event_log *l, struct found *f)
         f->bytes += (uint64_t)st.st_size;
         f->n++;
     }
-    closedir(dir);
     return rv;
 }
 
@@ -241,10 +235,8 @@ int event_log_save(const char *dir, const char *base, const char *history)
 bool changes_expire(int parent, const char *name, time_t before)
 {
     char marker[NAME_MAX + sizeof "/" ENDED_FILE];
-    const struct dirent *e;
     struct stat st;
-    DIR *dir;
-    int fd;
+    int fd, error = 0;
 
     snprintf(marker, sizeof marker, "%s/" ENDED_FILE, name);
     if (fstatat(parent, marker, &st, AT_SYMLINK_NOFOLLOW) != 0 ||
@@ -252,19 +244,13 @@ bool changes_expire(int parent, const char *name, time_t before)
         (fd = openat(parent, name, O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)) < 0) {
         return false;
     }
-    dir = fdopendir(fd);
-    if (dir == NULL) {
-        close(fd);
-        return false;
-    }
-    while ((e = readdir(dir)) != NULL) {
-        if (strcmp(e->d_name, ENDED_FILE) != 0) {
-            (void)unlinkat(fd, e->d_name, 0);
+    for_each_entry_of (e, fd, &error) {
+        if (strcmp(e.name, ENDED_FILE) != 0) {
+            (void)unlinkat(fd, e.name, 0);
         }
     }
-    (void)unlinkat(fd, ENDED_FILE, 0);
-    closedir(dir);
-    return unlinkat(parent, name, AT_REMOVEDIR) == 0;
+    return error == 0 && unlinkat(parent, marker, 0) == 0 &&
+           unlinkat(parent, name, AT_REMOVEDIR) == 0;
 }
 
 /* Updates `l` from the result of find_end() and the files that remain. */

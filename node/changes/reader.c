@@ -17,7 +17,6 @@
  *   (reader_strict.c). */
 #include "node/changes/reader.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -30,6 +29,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/listing.h"
 #include "base/path.h"
 #include "base/probe.h"
 #include "node/changes/event_log.h"
@@ -58,19 +58,14 @@ static int open_file(const struct lines_reader *r, uint64_t first)
 static int find_files(const struct lines_reader *r, uint64_t txid,
                       uint64_t *with, uint64_t *behind)
 {
-    DIR *dir = opendir(r->dir);
-    const struct dirent *e;
     int rv = 0;
 
     *with = *behind = 0;
-    if (dir == NULL) {
-        return errno == ENOENT ? 0 : -errno;
-    }
-    while ((e = probe_next_entry(dir, &rv)) != NULL) {
-        uint64_t first = event_log_file(e->d_name);
+    for_each_entry (e, r->dir, &rv) {
+        uint64_t first = event_log_file(e.name);
         struct stat st;
         if (first == 0 ||
-            (fstatat(dirfd(dir), e->d_name, &st, 0) == 0 && st.st_size == 0)) {
+            (fstatat(e.fd, e.name, &st, 0) == 0 && st.st_size == 0)) {
             continue;
         }
         if (first <= txid) {
@@ -79,8 +74,7 @@ static int find_files(const struct lines_reader *r, uint64_t txid,
             *behind = *behind == 0 || first < *behind ? first : *behind;
         }
     }
-    closedir(dir);
-    return rv;
+    return rv == -ENOENT ? 0 : rv;
 }
 
 /* Returns true if the first line at `bytes` belongs to a step, which covers all

@@ -1,11 +1,9 @@
 #include "node/copy/found_file.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -13,6 +11,8 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/listing.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "base/timestamp.h"
 #include "import/check_file.h"
@@ -133,28 +133,25 @@ static bool is_temporary_sidecar(const char *entry, const char *file)
 /* The file also counts while it is closed, because its rename is imminent. */
 static bool has_temporary_sidecar(const char *path)
 {
-    const char *file = strrchr(path, '/') + 1;
     char directory[PATH_MAX];
     unsigned left = ENTRIES_MAX;
-    bool has = false;
     struct stat st;
-    DIR *dir;
 
-    snprintf(directory, sizeof directory, "%.*s", (int)(file - path), path);
-    dir = stat(directory, &st) == 0 && st.st_size <= DIRECTORY_BYTES_MAX
-              ? opendir(directory)
-              : NULL;
-    if (dir == NULL) {
+    if (stat(path_directory(path, directory), &st) != 0 ||
+        st.st_size > DIRECTORY_BYTES_MAX) {
         return false;
     }
-    for (const struct dirent *e = readdir(dir); e != NULL && !has && left > 0;
-         e = readdir(dir), left--) {
-        has = is_temporary_sidecar(e->d_name, file) &&
-              (fstatat(dirfd(dir), e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0 ||
-               llabs(time(NULL) - st.st_ctime) <= ABANDONED_S);
+    for_each_entry (e, directory, NULL) {
+        if (is_temporary_sidecar(e.name, path_name(path)) &&
+            (fstatat(e.fd, e.name, &st, AT_SYMLINK_NOFOLLOW) != 0 ||
+             llabs(time(NULL) - st.st_ctime) <= ABANDONED_S)) {
+            return true;
+        }
+        if (--left == 0) {
+            break;
+        }
     }
-    closedir(dir);
-    return has;
+    return false;
 }
 
 static bool is_locked_by_sqlite(const char *path)

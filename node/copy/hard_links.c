@@ -1,6 +1,5 @@
 #include "node/copy/hard_links.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -11,6 +10,7 @@
 
 #include "base/allocate.h"
 #include "base/inode.h"
+#include "base/listing.h"
 #include "base/log.h"
 #include "base/path.h"
 #include "base/saved_file.h"
@@ -131,7 +131,6 @@ void hard_links_check(struct node *n, struct database *db)
     char folder[PATH_MAX], path[PATH_MAX + NAME_MAX];
     uint64_t began_us = db_now(db);
     struct stat st;
-    DIR *names;
 
     if (db->seen.names == db->files.names_met ||
         began_us < n->catalog->next_scan_us) {
@@ -141,18 +140,12 @@ void hard_links_check(struct node *n, struct database *db)
     if (db->seen.names < 2 || lstat(db->path, &st) != 0) {
         return;
     }
-    snprintf(folder, sizeof folder, "%.*s",
-             (int)(strrchr(db->path, '/') - db->path) + 1, db->path);
-    names = opendir(folder);
-    for (struct dirent *e = names == NULL ? NULL : readdir(names); e != NULL;
-         e = readdir(names)) {
-        if (e->d_ino == st.st_ino) {
-            snprintf(path, sizeof path, "%s%s", folder, e->d_name);
+    for_each_entry (e, path_directory(db->path, folder), NULL) {
+        if (e.inode == st.st_ino) {
+            snprintf(path, sizeof path, "%.*s%s", path_prefix_length(db->path),
+                     db->path, e.name);
             hard_links_meet(n, path);
         }
-    }
-    if (names != NULL) {
-        closedir(names);
     }
     /* Thousands of files may get a link at once, as with cp -al. */
     if (db_now(db) - began_us > SLOW_SCAN_US) {

@@ -1,11 +1,12 @@
 #include "node/copy/member_record.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/err.h"
+#include "base/listing.h"
+#include "base/match.h"
 #include "base/probe.h"
 #include "base/state_file.h"
 
@@ -107,22 +108,17 @@ int member_record_read(const char *directory, const char *name,
 int member_record_each(const char *directory,
                        int (*visit)(void *arg, const char *name), void *arg)
 {
-    DIR *dir = opendir(directory);
     char name[DB_NAME_MAX + 1];
-    const struct dirent *e;
-    int rv = 0;
+    int error = 0, rv;
 
-    if (dir == NULL) {
-        return probe_error(errno) == ERR_NOT_FOUND ? 0 : -errno;
-    }
-    while (rv == 0 && (e = probe_next_entry(dir, &rv)) != NULL) {
-        int len = (int)strlen(e->d_name) - (int)strlen(SUFFIX);
-        if (len > 0 && len <= (int)DB_NAME_MAX &&
-            strcmp(e->d_name + len, SUFFIX) == 0) {
-            snprintf(name, sizeof name, "%.*s", len, e->d_name);
-            rv = visit(arg, name);
+    for_each_entry (e, directory, &error) {
+        int len = (int)strlen(e.name) - (int)strlen(SUFFIX);
+        if (ends_with(e.name, SUFFIX) && len <= (int)DB_NAME_MAX) {
+            snprintf(name, sizeof name, "%.*s", len, e.name);
+            if ((rv = visit(arg, name)) != 0) {
+                return rv;
+            }
         }
     }
-    closedir(dir);
-    return rv;
+    return probe_error(-error) == ERR_NOT_FOUND ? 0 : error;
 }

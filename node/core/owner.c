@@ -1,6 +1,5 @@
 #include "node/core/owner.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
@@ -11,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/listing.h"
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/path.h"
@@ -38,27 +38,16 @@ static void give_file(int dir, const char *name, const struct stat *owner)
 void owner_give_files(const char *folder)
 {
     char path[PATH_MAX + 2];
-    const struct dirent *entry;
     struct stat owner;
-    DIR *dir;
     int fd;
 
     snprintf(path, sizeof path, "%s/", folder);
     fd = geteuid() == 0 ? path_open_file(path, O_RDONLY | O_CLOEXEC, 0) : -1;
-    if (fd < 0) {
-        return;
-    }
-    dir = fdopendir(fd);
-    if (dir == NULL) {
-        close(fd);
-        return;
-    }
-    if (fstat(dirfd(dir), &owner) == 0 && owner.st_uid != 0) {
-        while ((entry = readdir(dir)) != NULL) {
-            give_file(dirfd(dir), entry->d_name, &owner);
+    for_each_entry_of (e, fd, NULL) {
+        if (fstat(fd, &owner) == 0 && owner.st_uid != 0) {
+            give_file(fd, e.name, &owner);
         }
     }
-    closedir(dir);
 }
 
 /* A Raft directory that was derived from -db-dir is missing together with it,
@@ -182,19 +171,15 @@ static bool close_one(const struct options *o, const char *path, mode_t spared)
 void owner_close_directory(const struct options *o, const char *path)
 {
     char top[PATH_MAX], below[PATH_MAX + NAME_MAX + 2];
-    const struct dirent *entry;
-    DIR *dir;
 
     if (geteuid() == 0 || realpath(path, top) == NULL ||
-        folder_is_shared(top) || close_one(o, top, S_ISVTX | S_IWGRP) ||
-        (dir = opendir(top)) == NULL) {
+        folder_is_shared(top) || close_one(o, top, S_ISVTX | S_IWGRP)) {
         return;
     }
-    while ((entry = readdir(dir)) != NULL) {
-        if (entry->d_name[0] != '.') {
-            snprintf(below, sizeof below, "%s/%s", top, entry->d_name);
+    for_each_entry (e, top, NULL) {
+        if (e.name[0] != '.') {
+            snprintf(below, sizeof below, "%s/%s", top, e.name);
             (void)close_one(o, below, S_ISGID | S_IRWXO);
         }
     }
-    closedir(dir);
 }

@@ -1,6 +1,5 @@
 #include "node/directory/folder_walk.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -9,6 +8,7 @@
 
 #include "base/err.h"
 #include "base/inode.h"
+#include "base/listing.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
 #include "node/copy/found_file.h"
@@ -71,29 +71,15 @@ bool folder_walk_has_socket(const char *path)
     return lstat(name, &st) == 0 && marker_is_valid(name, &st);
 }
 
-static bool is_directory(DIR *dir, const struct dirent *e)
-{
-    struct stat st;
-
-    return e->d_type == DT_DIR ||
-           (e->d_type == DT_UNKNOWN &&
-            fstatat(dirfd(dir), e->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
-            S_ISDIR(st.st_mode));
-}
-
 int folder_walk_top(const struct options *o, folder_visit *visit, void *arg)
 {
-    DIR *dir = opendir(o->db_dir);
-    const struct dirent *e;
     int rv = 0;
 
-    if (dir == NULL) {
-        return -errno;
+    for_each_entry (e, o->db_dir, &rv) {
+        if (!listing_is_directory(&e) && !visit(arg, e.name)) {
+            break;
+        }
     }
-    while ((e = probe_next_entry(dir, &rv)) != NULL &&
-           (is_directory(dir, e) || visit(arg, e->d_name))) {
-    }
-    closedir(dir);
     return rv;
 }
 
@@ -114,15 +100,14 @@ struct walk {
     int error;
 };
 
-static bool is_skipped(const struct walk *w, DIR *dir)
+static bool is_skipped(const struct walk *w, int fd)
 {
     struct stat st;
 
-    return (fstatat(dirfd(dir), CLAIM_FILE, &st, AT_SYMLINK_NOFOLLOW) == 0
+    return (fstatat(fd, CLAIM_FILE, &st, AT_SYMLINK_NOFOLLOW) == 0
                 ? managed_is_claim(&st)
                 : errno != ENOENT) ||
-           fstat(dirfd(dir), &st) != 0 ||
-           inode_is_at(&st, w->options->raft_path) ||
+           fstat(fd, &st) != 0 || inode_is_at(&st, w->options->raft_path) ||
            inode_is_at(&st, w->options->changes);
 }
 
@@ -130,34 +115,29 @@ static bool is_skipped(const struct walk *w, DIR *dir)
 static void descend(struct walk *w, unsigned depth)
 {
     size_t len = strlen(w->path), space = sizeof w->path - len;
-    DIR *dir = opendir(w->path);
-    const struct dirent *e;
-    bool skipped;
+    int error = 0;
+    struct dir_listing dir = listing_open(w->path, &error);
+    bool skipped = error != 0 || (depth > 0 && is_skipped(w, dir.fd));
 
-    if (dir == NULL) {
-        if (probe_error(errno) != ERR_NOT_FOUND && errno != EACCES) {
-            w->error = -errno;
-        }
+    if (error == -EACCES || probe_error(-error) == ERR_NOT_FOUND) {
         return;
     }
-    skipped = depth > 0 && is_skipped(w, dir);
     if (depth > 0 && !skipped && space > 1) {
         memcpy(w->path + len, "/", 2);
         w->ended = !w->visit(w->arg, w->path + w->root_len);
     }
-    while (!skipped && !w->ended &&
-           (e = probe_next_entry(dir, &w->error)) != NULL) {
-        if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0 ||
-            (size_t)snprintf(w->path + len, space, "/%s", e->d_name) >= space) {
+    while (!skipped && !w->ended && listing_next(&dir)) {
+        if ((size_t)snprintf(w->path + len, space, "/%s", dir.name) >= space) {
             continue;
         }
-        if (!is_directory(dir, e)) {
+        if (!listing_is_directory(&dir)) {
             w->ended = depth > 0 && !w->visit(w->arg, w->path + w->root_len);
         } else if (depth < DEPTH_MAX) {
             descend(w, depth + 1);
         }
     }
-    closedir(dir);
+    listing_close(&dir);
+    w->error = error != 0 ? error : w->error;
 }
 
 int folder_walk_below(const struct options *o, folder_visit *visit, void *arg)

@@ -10,7 +10,6 @@
  * begins at once. */
 #include "node/files/expiry.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,6 +20,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/listing.h"
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "base/path.h"
@@ -160,21 +160,17 @@ static int compare_paths(const void *a, const void *b)
 static void expire_beside(struct sweep *e, const char *database, int dir_len)
 {
     char path[2 * PATH_MAX], origin[2 * PATH_MAX], *key = origin;
-    const struct dirent *entry;
-    DIR *dir;
 
-    snprintf(path, sizeof path, "%.*s", dir_len, database);
-    dir = opendir(path);
-    while (dir != NULL && may_continue(e) && (entry = readdir(dir)) != NULL) {
-        snprintf(path, sizeof path, "%.*s%s", dir_len, database, entry->d_name);
+    for_each_entry (entry, path_directory(database, path), NULL) {
+        if (!may_continue(e)) {
+            return;
+        }
+        snprintf(path, sizeof path, "%.*s%s", dir_len, database, entry.name);
         snprintf(origin, sizeof origin, "%.*s", (int)name_copy(path), path);
         if (bsearch((void *)&key, (void *)e->paths, e->n_paths, sizeof key,
                     compare_paths) != NULL) {
             expire_copy(e, path);
         }
-    }
-    if (dir != NULL) {
-        closedir(dir);
     }
 }
 
@@ -203,20 +199,17 @@ static void expire_copies(struct sweep *e)
 static void expire_events(struct sweep *e)
 {
     const char *changes = e->options->changes;
-    DIR *dir = changes[0] != '\0' ? opendir(changes) : NULL;
-    const struct dirent *entry;
 
-    if (dir == NULL) {
-        return;
-    }
-    while (may_continue(e) && (entry = readdir(dir)) != NULL) {
-        if (entry->d_name[0] != '.' &&
-            changes_expire(dirfd(dir), entry->d_name, e->before)) {
-            log_info("expired", "path=%s/%s", changes, entry->d_name);
+    for_each_entry (entry, changes, NULL) {
+        if (!may_continue(e)) {
+            return;
+        }
+        if (entry.name[0] != '.' &&
+            changes_expire(entry.fd, entry.name, e->before)) {
+            log_info("expired", "path=%s/%s", changes, entry.name);
             e->deleted = true;
         }
     }
-    closedir(dir);
 }
 
 static void run(uv_work_t *work)

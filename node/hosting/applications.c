@@ -5,10 +5,11 @@
  * all known applications are up, so that status can report a lasting outage. */
 #include "node/hosting/applications.h"
 
-#include <dirent.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/listing.h"
+#include "base/match.h"
 #include "base/out_of_memory.h"
 #include "hosting/companion/application.h"
 #include "node/hosting/roles.h"
@@ -17,10 +18,7 @@
 
 static bool is_description(const char *name)
 {
-    const char *suffix = strrchr(name, '.');
-
-    return application_name_valid(name) &&
-           (suffix == NULL || strcmp(suffix, ".new") != 0);
+    return application_name_valid(name) && !ends_with(name, ".new");
 }
 
 static bool reports(const struct node *n, const char *name)
@@ -35,34 +33,31 @@ static bool reports(const struct node *n, const char *name)
     return false;
 }
 
-/* Returns NULL if there are no descriptions. */
-static DIR *open_descriptions(const struct node *n, char path[PATH_MAX])
+/* Writes and returns "" if the node has no configuration file. */
+static const char *descriptions_of(const struct node *n, char path[PATH_MAX])
 {
-    application_directory(n->options->config, path);
-    return n->options->config[0] != '\0' ? opendir(path) : NULL;
+    path[0] = '\0';
+    if (n->options->config[0] != '\0') {
+        application_directory(n->options->config, path);
+    }
+    return path;
 }
 
 bool applications_have_local(const struct node *n, const char *path)
 {
     char top[PATH_MAX], file[PATH_MAX + NAME_MAX + 1];
-    DIR *directory = open_descriptions(n, top);
-    struct application *a;
+    struct application *a = must_alloc(sizeof *a);
     bool have = false;
 
-    if (directory == NULL) {
-        return false;
-    }
-    a = must_alloc(sizeof *a);
-    for (const struct dirent *e; !have && (e = readdir(directory)) != NULL;) {
-        snprintf(file, sizeof file, "%s/%s", top, e->d_name);
-        if (is_description(e->d_name) &&
+    for_each_entry (e, descriptions_of(n, top), NULL) {
+        snprintf(file, sizeof file, "%s/%s", top, e.name);
+        if (!have && is_description(e.name) &&
             application_read(a, file, &(struct failure){0})) {
             have = application_declares_local(a, path);
             application_close(a);
         }
     }
     free(a);
-    closedir(directory);
     return have;
 }
 
@@ -71,17 +66,12 @@ void applications_each_silent(const struct node *n,
                               void *arg)
 {
     char path[PATH_MAX];
-    DIR *directory = open_descriptions(n, path);
 
-    if (directory == NULL) {
-        return;
-    }
-    for (const struct dirent *e; (e = readdir(directory)) != NULL;) {
-        if (is_description(e->d_name) && !reports(n, e->d_name)) {
-            each(arg, e->d_name);
+    for_each_entry (e, descriptions_of(n, path), NULL) {
+        if (is_description(e.name) && !reports(n, e.name)) {
+            each(arg, e.name);
         }
     }
-    closedir(directory);
 }
 
 static void clear(void *flag, const char *name)

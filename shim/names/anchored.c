@@ -4,7 +4,6 @@
  * directory. A program that replaces the directory, as tools that rebuild a
  * database do, would next commit to a plain file, which the node then discards.
  * Such a directory therefore stays in place, like a mount point. */
-#include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +11,7 @@
 #include <sys/stat.h>
 
 #include "base/err.h"
+#include "base/listing.h"
 #include "base/path.h"
 #include "base/sidecar.h"
 #include "shim/names/internal.h"
@@ -53,14 +53,6 @@ static bool is_socket_of_database(const char *path)
     return is;
 }
 
-static bool is_directory(const char *path, unsigned char type)
-{
-    struct stat st;
-
-    return type == DT_DIR ||
-           (type == DT_UNKNOWN && lstat(path, &st) == 0 && S_ISDIR(st.st_mode));
-}
-
 /* Call it after a failed lookup. Returns 0 if the path is only missing or
  * inaccessible to this program, and otherwise -errno. */
 static int lookup_failure(void)
@@ -76,32 +68,24 @@ static int lookup_failure(void)
 /* NOLINTNEXTLINE(misc-no-recursion): PATH_MAX bounds the depth */
 static int search(const char *path)
 {
-    DIR *dir = opendir(path);
-    int rv = 0;
+    int error = 0, rv;
 
-    if (dir == NULL) {
-        return errno == EACCES ? managed_is_root(path) : lookup_failure();
-    }
-    while (rv == 0) {
-        const struct dirent *e;
+    for_each_entry (e, path, &error) {
         char *entry;
 
-        errno = 0;
-        e = readdir(dir);
-        if (e == NULL || asprintf(&entry, "%s/%s", path, e->d_name) < 0) {
-            rv = lookup_failure();
-            break;
+        if (asprintf(&entry, "%s/%s", path, e.name) < 0) {
+            return -ENOMEM;
         }
-        if (!is_directory(entry, e->d_type)) {
-            rv = anchored_is_claim(entry) || is_socket_of_database(entry);
-        } else if (strcmp(e->d_name, ".") != 0 &&
-                   strcmp(e->d_name, "..") != 0) {
-            rv = search(entry);
-        }
+        rv = listing_is_directory(&e)
+                 ? search(entry)
+                 : anchored_is_claim(entry) || is_socket_of_database(entry);
         free(entry);
+        if (rv != 0) {
+            return rv;
+        }
     }
-    closedir(dir);
-    return rv;
+    errno = -error;
+    return errno == EACCES ? managed_is_root(path) : lookup_failure();
 }
 
 static int refuse_unknown(const char *path, int err)
@@ -116,8 +100,7 @@ static int refuse_unknown(const char *path, int err)
 
 int anchored_check_rename(const char *path)
 {
-    int rv =
-        is_directory(path, DT_UNKNOWN) ? search(path) : anchored_is_claim(path);
+    int rv = path_is_directory(path) ? search(path) : anchored_is_claim(path);
 
     if (rv <= 0) {
         return rv == 0 ? 0 : refuse_unknown(path, rv);
@@ -168,7 +151,7 @@ static bool stays_managed(const char *from, const char *to)
     path = name != NULL ? path_resolve(name) : NULL;
     stays = path != NULL &&
             (leads_to_managed(path) > 0 ||
-             (!is_directory(path, DT_UNKNOWN) && managed_claim_find(path) > 0));
+             (!path_is_directory(path) && managed_claim_find(path) > 0));
     free(path);
     free(name);
     return stays;

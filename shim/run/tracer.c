@@ -1,6 +1,5 @@
 #include "shim/run/tracer.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <pthread.h>
 #include <signal.h>
@@ -12,6 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/listing.h"
 #include "shim/run/interrupted_call.h"
 #include "shim/run/notices.h"
 #include "shim/run/program.h"
@@ -73,19 +73,13 @@ static void set_real_ids(uid_t uid, gid_t gid)
 /* Returns true if any thread in `directory` was not traced before. */
 static bool seize_threads(const char *directory)
 {
-    DIR *threads = opendir(directory);
-    const struct dirent *e;
     bool any = false;
 
-    if (threads == NULL) {
-        return false;
-    }
-    while ((e = readdir(threads)) != NULL) {
-        pid_t tid = (pid_t)strtol(e->d_name, NULL, 10);
+    for_each_entry (e, directory, NULL) {
+        pid_t tid = (pid_t)strtol(e.name, NULL, 10);
 
         any |= tid > 0 && ptrace(PTRACE_SEIZE, tid, 0L, (long)OPTIONS) == 0;
     }
-    closedir(threads);
     return any;
 }
 

@@ -1,12 +1,13 @@
 #include "vfs/shared/leftovers.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/listing.h"
+#include "base/match.h"
 #include "base/own_mark.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
@@ -18,27 +19,13 @@ size_t leftovers_sidecar_length(const char *name)
 {
     static const char *const suffixes[] = {SIDECAR_WAL, SIDECAR_SHM,
                                            SIDECAR_SOCKET, SIDECAR_SLOT};
-    size_t len = strlen(name);
 
     for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
-        size_t n = strlen(suffixes[i]);
-
-        if (len > n && strcmp(name + len - n, suffixes[i]) == 0) {
-            return n;
+        if (ends_with(name, suffixes[i])) {
+            return strlen(suffixes[i]);
         }
     }
     return 0;
-}
-
-static const char *next_name(DIR *dir)
-{
-    const struct dirent *e;
-
-    do {
-        e = readdir(dir);
-    } while (e != NULL &&
-             (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0));
-    return e == NULL ? NULL : e->d_name;
 }
 
 /* Removes the suffix of a -wal, -shm or -journal. Returns false without one. */
@@ -94,7 +81,7 @@ static bool is_leftover(const char *directory, const char *name)
     return suffix > 0 && marker_is_beside(path);
 }
 
-static bool move_to_parent(DIR *dir, const char *directory, const char *name)
+static bool move_to_parent(int fd, const char *directory, const char *name)
 {
     char to[PATH_MAX + NAME_MAX + 16];
 
@@ -102,28 +89,31 @@ static bool move_to_parent(DIR *dir, const char *directory, const char *name)
     for (unsigned i = 2; access(to, F_OK) == 0; i++) {
         snprintf(to, sizeof to, "%s.%u.%s", directory, i, name);
     }
-    return renameat(dirfd(dir), name, AT_FDCWD, to) == 0;
+    return renameat(fd, name, AT_FDCWD, to) == 0;
 }
 
 bool leftovers_clear(const char *directory)
 {
-    DIR *dir = opendir(directory);
-    const char *name;
-    bool ok = true;
+    int error = 0;
 
-    if (dir == NULL) {
+    for_each_entry (e, directory, &error) {
+        if (!is_leftover(directory, e.name)) {
+            return false;
+        }
+    }
+    if (error != 0) {
         return false;
     }
-    while (ok && (name = next_name(dir)) != NULL) {
-        ok = is_leftover(directory, name);
+    for_each_entry (e, directory, &error) {
+        bool is_cleared =
+            saved_file_matches(e.name)
+                ? move_to_parent(e.fd, directory, e.name)
+                : leftovers_sidecar_length(e.name) > 0 &&
+                      (unlinkat(e.fd, e.name, 0) == 0 || errno == ENOENT);
+
+        if (!is_cleared) {
+            return false;
+        }
     }
-    rewinddir(dir);
-    while (ok && (name = next_name(dir)) != NULL) {
-        ok = saved_file_matches(name)
-                 ? move_to_parent(dir, directory, name)
-                 : leftovers_sidecar_length(name) > 0 &&
-                       (unlinkat(dirfd(dir), name, 0) == 0 || errno == ENOENT);
-    }
-    closedir(dir);
-    return ok;
+    return error == 0;
 }

@@ -28,6 +28,7 @@
 #include <xxhash.h>
 
 #include "base/drivers.h"
+#include "base/listing.h"
 #include "base/local_files.h"
 #include "base/process_facts.h"
 #include "base/program_file.h"
@@ -344,20 +345,16 @@ static void check_requirements(struct inspector *i)
 /* Returns false also if the process has gone, or has no memory any more. */
 static bool lacks_marmot(const char *pid)
 {
-    FILE *maps = fopen(kept_format("/proc/%s/maps", pid), "re");
-    bool is_read = false, has = false;
-    char line[PATH_MAX + 128];
+    bool is_read = false;
 
-    if (maps == NULL) {
-        return false;
-    }
-    while (!has && fgets(line, sizeof line, maps) != NULL) {
+    for_each_line (l, kept_format("/proc/%s/maps", pid)) {
+        if (process_facts_has_loaded(l.text, "/" LIBRARY_PRELOAD) ||
+            strstr(l.text, "/bin/marmot") != NULL) {
+            return false;
+        }
         is_read = true;
-        has = process_facts_has_loaded(line, "/" LIBRARY_PRELOAD) ||
-              strstr(line, "/bin/marmot") != NULL;
     }
-    fclose(maps);
-    return is_read && !has;
+    return is_read;
 }
 
 /* systemd puts the name in parentheses until it executes the program. */

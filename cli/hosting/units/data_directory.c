@@ -16,6 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/listing.h"
 #include "base/local_files.h"
 #include "base/path.h"
 #include "cli/hosting/paths/app_path.h"
@@ -31,11 +32,6 @@ static bool is_listed(const char *word, const char *const list[])
         list++;
     }
     return *list != NULL;
-}
-
-static bool is_dots(const char *name)
-{
-    return is_listed(name, WORDS(".", ".."));
 }
 
 static bool is_generated(const char *name)
@@ -61,17 +57,14 @@ static void add_program(struct strings *all, const char *path)
 
 static void add_names_of_code(struct strings *names, const char *path)
 {
-    DIR *directory = path[0] == '/' ? opendir(path) : NULL;
-
-    if (directory == NULL) {
+    if (path[0] != '/') {
         return;
     }
-    for (const struct dirent *e; (e = readdir(directory)) != NULL;) {
-        if (local_files_is_code(kept_format("/%s", e->d_name))) {
-            strings_add(names, kept_format("%s", e->d_name));
+    for_each_entry (e, path, NULL) {
+        if (local_files_is_code(kept_format("/%s", e.name))) {
+            strings_add(names, kept_format("%s", e.name));
         }
     }
-    closedir(directory);
 }
 
 struct strings data_directory_programs(const struct service *services,
@@ -117,20 +110,15 @@ static bool is_marker(int directory, const char *name)
 static bool has_marker(int parent, const char *name, unsigned depth)
 {
     int fd = openat(parent, name, O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
-    bool has = false;
 
-    if (directory == NULL) {
-        return false;
+    for_each_entry_of (e, fd, NULL) {
+        if (is_marker(fd, e.name) ||
+            (depth > 0 && e.type != DT_REG && !is_generated(e.name) &&
+             has_marker(fd, e.name, depth - 1))) {
+            return true;
+        }
     }
-    for (const struct dirent *e; !has && (e = readdir(directory)) != NULL;) {
-        has =
-            is_marker(fd, e->d_name) ||
-            (depth > 0 && e->d_type != DT_REG && !is_dots(e->d_name) &&
-             !is_generated(e->d_name) && has_marker(fd, e->d_name, depth - 1));
-    }
-    closedir(directory);
-    return has;
+    return false;
 }
 
 bool data_directory_may_mirror(const char *path, const struct strings *programs)
@@ -170,17 +158,14 @@ static bool is_data_entry(const char *parent, const char *name)
 
 static bool has_only_data(const char *path)
 {
-    DIR *directory = opendir(path);
-    bool only = true;
+    int error = 0;
 
-    if (directory == NULL) {
-        return false;
+    for_each_entry (e, path, &error) {
+        if (!is_data_entry(path, e.name)) {
+            return false;
+        }
     }
-    for (const struct dirent *e; only && (e = readdir(directory)) != NULL;) {
-        only = is_dots(e->d_name) || is_data_entry(path, e->d_name);
-    }
-    closedir(directory);
-    return only;
+    return error == 0;
 }
 
 static bool belongs_to_parent(const char *path, const struct strings *programs)

@@ -79,18 +79,6 @@ static void an_invalid_line_is_corruption(void **state)
     assert_int_equal(read_bytes("a\0\n", 3), ERR_CORRUPT);
 }
 
-static void a_failed_listing_is_not_an_empty_directory(void **state)
-{
-    DIR *dir = opendir(directory);
-    int error = 0;
-
-    (void)state;
-    close(dirfd(dir));
-    assert_null(probe_next_entry(dir, &error));
-    assert_int_equal(error, -EBADF);
-    closedir(dir);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -100,8 +88,6 @@ int main(void)
             empty_lines_and_the_last_line_feed_do_not_matter, setup, teardown),
         cmocka_unit_test_setup_teardown(an_invalid_line_is_corruption, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(
-            a_failed_listing_is_not_an_empty_directory, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
