@@ -15,6 +15,6 @@
 int file_write_out(int fd);
 
 /* Calls file_write_out and then fsync. Returns 0 or -errno. */
-int file_sync_paced(int fd);
+[[nodiscard]] int file_sync_paced(int fd);
 
 #endif

@@ -1,5 +1,7 @@
 #include "follow/message.h"
 
+#include <stdckdint.h>
+
 #include "base/bytes.h"
 #include "base/err.h"
 #include "wire/entry.h"
@@ -28,10 +30,10 @@ int follower_message_encode(const struct follower_message *m, struct buf *out)
 bool follower_body_next_entry(const struct follower_message *m, size_t *offset,
                               struct piece *entry)
 {
-    size_t left = m->len - *offset;
+    size_t left;
 
-    if (left < LENGTH_BYTES ||
-        get_le32(m->body + *offset) > left - LENGTH_BYTES) {
+    if (ckd_sub(&left, m->len, *offset + LENGTH_BYTES) ||
+        get_le32(m->body + *offset) > left) {
         return false;
     }
     *entry =

@@ -31,8 +31,7 @@ int archive_place_decode(const uint8_t *bytes, struct archive_place *out)
 
 int archived_encode(const struct archived *report, struct buf *out)
 {
-    uint8_t bytes[ARCHIVED_BYTES] = {[40] = (uint8_t)report->offer,
-                                     report->asks};
+    uint8_t bytes[ARCHIVED_BYTES] = {[40] = report->offer, report->asks};
 
     memcpy(bytes, report->db.b, 16);
     put_le64(bytes + 16, report->overdue);
@@ -54,7 +53,7 @@ int archived_decode(const uint8_t *bytes, struct archived *out)
     *out = (struct archived){.overdue = get_le64(bytes + 16),
                              .point = get_le64(bytes + 24),
                              .since_ms = (int64_t)get_le64(bytes + 32),
-                             .offer = (enum archive_offer)bytes[40],
+                             .offer = bytes[40],
                              .asks = bytes[41] != 0};
     out->state =
         (struct archived_state){.next_txid = get_le64(bytes + 42),

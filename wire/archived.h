@@ -19,7 +19,7 @@ struct archive_place {
     bool is_failing; /* The sender cannot read or write the index. */
 };
 
-enum archive_offer {
+enum archive_offer : uint8_t {
     OFFER_NONE, /* The node has no usable copy. */
     OFFER_WEAK, /* It has failed recently, or would need a full file. */
     OFFER_GOOD

@@ -1,5 +1,7 @@
 #include "wire/bulk.h"
 
+#include <stdckdint.h>
+
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/limits.h"
@@ -20,6 +22,7 @@ int fragment_decode(const void *bytes, size_t len, struct fragment *out)
 {
     const uint8_t *p = bytes;
     struct fragment f;
+    uint32_t end;
 
     if (len <= FRAGMENT_HEADER_BYTES) {
         return ERR_CORRUPT;
@@ -33,7 +36,7 @@ int fragment_decode(const void *bytes, size_t len, struct fragment *out)
     if (f.total > PACKET_BYTES_MAX) {
         return ERR_TOO_BIG;
     }
-    if (f.offset > f.total || f.len > f.total - f.offset) {
+    if (ckd_add(&end, f.offset, f.len) || end > f.total) {
         return ERR_CORRUPT;
     }
     *out = f;

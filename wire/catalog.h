@@ -25,7 +25,7 @@
 /* A shard remembers this many former names. */
 #define FORMER_NAMES_MAX GROUP_DATABASES_MAX
 
-enum change_action {
+enum change_action : uint8_t {
     CHANGE_ENROLL = 1,
     CHANGE_RECREATE, /* Drops a database that a program deleted on one host. */
     CHANGE_REPLACE,  /* Drops a database whose file was swapped on one host. */
@@ -37,7 +37,7 @@ enum change_action {
     CHANGE_CHMOD /* Restricts the permissions of all copies to `access`. */
 };
 
-enum change_verdict {
+enum change_verdict : uint8_t {
     CHANGE_ACCEPTED = 1,
     CHANGE_MOVING,     /* A rename waits for the database's new shard. */
     CHANGE_STALE,      /* The state that the change was based on is gone. */

@@ -14,7 +14,7 @@
 
 #define DURABLE_BYTES 44u
 
-enum durable_state {
+enum durable_state : uint32_t {
     DURABLE_UNKNOWN = 0, /* The sender has not examined its file yet. */
     DURABLE_SYNCED,      /* The file has `synced`, even after a power loss. */
     DURABLE_NO_FILE,     /* The sender hosts it, but has no usable file. */
@@ -26,7 +26,7 @@ struct durable {
     uint64_t synced;    /* A txid; valid with DURABLE_SYNCED. */
     uint64_t compacted; /* The sender's log has nothing up to this txid. */
     uint64_t wanted;    /* The sender waits to compact up to this txid. */
-    uint32_t state;     /* enum durable_state */
+    enum durable_state state;
 };
 
 /* Appends one record. Returns 0 or out->err. */

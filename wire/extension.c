@@ -6,7 +6,7 @@
 #define SUBTYPE_BYTES 2
 #define FEATURES_BYTES 8
 
-int extension_begin(uint16_t subtype, struct buf *out)
+int extension_begin(enum extension_subtype subtype, struct buf *out)
 {
     uint8_t bytes[SUBTYPE_BYTES];
 

@@ -11,7 +11,7 @@
 #include "base/buf.h"
 
 /* A number is never reused. */
-enum extension_subtype {
+enum extension_subtype : uint16_t {
     EXTENSION_FEATURES = 1,  /* It has all feature bits of the sender. */
     EXTENSION_FILES = 2,     /* wire/file_message.h */
     EXTENSION_SINGLETON = 4, /* wire/singleton_report.h */
@@ -20,13 +20,13 @@ enum extension_subtype {
 };
 
 struct extension {
-    uint16_t subtype;
+    enum extension_subtype subtype;
     const uint8_t *body; /* It is borrowed from the packet. */
     size_t len;
 };
 
 /* Appends the subtype; the caller appends the body. Returns out->err. */
-int extension_begin(uint16_t subtype, struct buf *out);
+int extension_begin(enum extension_subtype subtype, struct buf *out);
 
 /* Accepts any subtype. Returns 0 or ERR_CORRUPT. */
 int extension_decode(const void *bytes, size_t len, struct extension *out);

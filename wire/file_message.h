@@ -7,7 +7,7 @@
 #include "base/limits.h"
 #include "wire/ids.h"
 
-enum file_message_kind {
+enum file_message_kind : uint8_t {
     FILE_MESSAGE_QUERY = 1, /* The receiver confirms if its disk shows this. */
     FILE_MESSAGE_CONFIRM,   /* It repeats the query's fields. */
     FILE_MESSAGE_RMDIR,     /* A program has removed the directory `path`. */

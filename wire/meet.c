@@ -128,7 +128,7 @@ int meet_decode(const void *bytes, size_t len, struct meet *out)
     unpack_bin_exact(&u, m.store.b, sizeof m.store.b);
     unpack_bin_exact(&u, m.cluster.b, sizeof m.cluster.b);
     unpack_str(&u, m.address, sizeof m.address);
-    m.role = (uint32_t)unpack_uint(&u, MEET_REPLICA);
+    m.role = (enum meet_role)unpack_uint(&u, MEET_REPLICA);
     m.expect = (uint32_t)unpack_uint(&u, NODES_MAX);
     m.shards = (uint32_t)unpack_uint(&u, SHARDS_MAX);
     m.asks = unpack_bool(&u);

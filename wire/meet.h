@@ -19,7 +19,7 @@ struct store_set {
     struct uuid of[NODES_MAX];
 };
 
-enum meet_role {
+enum meet_role : uint32_t {
     MEET_ANY, /* whichever the cluster needs */
     MEET_VOTER,
     MEET_REPLICA
@@ -32,7 +32,7 @@ struct meet {
      * yet. */
     struct uuid cluster;
     char address[ADDRESS_MAX];
-    uint32_t role;           /* enum meet_role */
+    enum meet_role role;
     uint32_t expect, shards; /* The values of the sender's flags. */
     bool asks; /* The sender asks to join the receiver's cluster. */
     struct store_set seen;

@@ -13,7 +13,7 @@
 #include "wire/packet.h"
 
 /* Kind 49 is retired. A new message is a subtype of MESSAGE_EXTENSION. */
-enum message_kind {
+enum message_kind : uint8_t {
     MESSAGE_LEASE_ASK = 32,      /* Asks the leader for the lease. */
     MESSAGE_LEASE_GRANT = 33,    /* The leader grants the lease. */
     MESSAGE_LEASE_RECALL = 34,   /* The leader needs it for another node. */

@@ -2,6 +2,7 @@
  */
 #include "wire/report_list.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <xxhash.h>
@@ -135,10 +136,10 @@ int report_changes_decode(const void *bytes, size_t len,
     size = p[1];
     count = get_le32(p + 4);
     if (size < UUID_BYTES || size > REPORT_BYTES_MAX ||
-        count > GROUP_DATABASES_MAX || count * size > len - HEAD_BYTES) {
+        count > GROUP_DATABASES_MAX ||
+        ckd_sub(&rest, len, HEAD_BYTES + count * size)) {
         return ERR_CORRUPT;
     }
-    rest = len - HEAD_BYTES - count * size;
     if (rest % UUID_BYTES != 0 || rest / UUID_BYTES > GROUP_DATABASES_MAX) {
         return ERR_CORRUPT;
     }

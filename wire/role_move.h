@@ -12,7 +12,7 @@
 
 #define ROLE_MOVES_MAX 32u
 
-enum role_move_cause {
+enum role_move_cause : uint8_t {
     ROLE_MOVE_LOST,    /* The holder's lease has expired. */
     ROLE_MOVE_STOPPED, /* The program has exited, or its supervisor. */
     ROLE_MOVE_UNFIT,   /* The host could not run the program. */

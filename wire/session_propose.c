@@ -1,5 +1,7 @@
 #include "wire/session_propose.h"
 
+#include <stdckdint.h>
+
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/limits.h"
@@ -18,12 +20,13 @@ void session_propose_put(uint8_t *p, const struct session_propose *r)
 /* Checks the counts of a PROPOSE against each other and against its length. */
 static int check_propose(const struct session_propose *r, size_t tail)
 {
-    uint64_t images = (uint64_t)r->count * r->page_size;
+    uint32_t images;
 
     if (!page_size_valid(r->page_size)) {
         return ERR_CORRUPT;
     }
-    if (images > PART_BYTES_MAX || r->number >= TXN_PARTS_MAX) {
+    if (ckd_mul(&images, r->count, r->page_size) || images > PART_BYTES_MAX ||
+        r->number >= TXN_PARTS_MAX) {
         return ERR_TOO_BIG;
     }
     if (tail != images + 4u * (uint64_t)r->count) {

@@ -27,7 +27,7 @@ void singleton_unpack(struct unpack *u, struct singleton *role)
     role->instance = unpack_uint(u, UINT64_MAX);
     role->renewal = unpack_uint(u, UINT64_MAX);
     role->successor = unpack_uint(u, UINT64_MAX);
-    role->phase = (uint32_t)unpack_uint(u, SINGLETON_LEAVING);
+    role->phase = (enum singleton_phase)unpack_uint(u, SINGLETON_LEAVING);
     unpack_leave(u);
 }
 

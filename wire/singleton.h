@@ -22,7 +22,7 @@
 /* As a successor, this reserves the role for a pause. */
 #define SINGLETON_FOR_PAUSE UINT64_MAX
 
-enum singleton_phase {
+enum singleton_phase : uint32_t {
     SINGLETON_VACANT,
     SINGLETON_HELD,
     SINGLETON_REQUESTED, /* A switchover waits for a standby to accept it. */
@@ -36,7 +36,7 @@ struct singleton {
     uint64_t instance;   /* This random number is odd for a supervisor. */
     uint64_t renewal;    /* This has the time and the length of the lease. */
     uint64_t successor;  /* The target node of a switchover, or 0 for any. */
-    uint32_t phase;      /* enum singleton_phase */
+    enum singleton_phase phase;
 };
 
 /* Returns the holder's own clock when it asked to renew. */

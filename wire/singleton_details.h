@@ -10,7 +10,7 @@
 #include "base/forward_ports.h"
 
 /* A problem makes the verdict `degraded`, but does not move the role. */
-enum singleton_problem {
+enum singleton_problem : uint8_t {
     SINGLETON_PROBLEM_FORWARD,
     SINGLETON_PROBLEM_FILES_SKIPPED,
     SINGLETON_PROBLEM_FILES_FAILED,

@@ -15,7 +15,7 @@
 #define VISIBLE_RECORDS_MAX 4096u
 
 /* A receiver ignores a kind that it does not know. */
-enum visible_kind {
+enum visible_kind : uint32_t {
     VISIBLE_PROGRESS, /* The sender's file shows the txid `value`. */
     VISIBLE_JOIN,     /* The same, and writers are to wait for that file. */
     VISIBLE_LEAVE,    /* Writers are no longer to wait for it. */
@@ -30,7 +30,7 @@ enum visible_kind {
 struct visible {
     struct uuid db;
     uint64_t value;
-    uint32_t kind; /* enum visible_kind */
+    enum visible_kind kind;
 };
 
 /* Appends one record. Returns 0 or out->err. */

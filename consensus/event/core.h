@@ -110,7 +110,8 @@ bool core_leader_is_gone(const struct core *c);
 /* ---- as leader ----------------------------------------------------------- */
 
 /* Appends commands, which are taken on success. Can return ERR_NOT_LEADER. */
-int core_propose(struct core *c, struct payload *const *commands, unsigned n);
+[[nodiscard]] int core_propose(struct core *c, struct payload *const *commands,
+                               unsigned n);
 /* Assigns a role to a server. A new server becomes RAFT_SPARE, and role -1
  * removes the server. Only one change runs at a time; see core_is_changing().
  * Returns 0 or < 0. */

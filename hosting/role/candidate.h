@@ -66,8 +66,8 @@ void candidate_observe(struct candidate *c,
                        const struct session_singleton *seen, uint64_t now_us);
 
 /* Returns true, and fills *next, if a change of the role is to be proposed. */
-bool candidate_propose(struct candidate *c, uint64_t now_us,
-                       struct singleton *next);
+[[nodiscard]] bool candidate_propose(struct candidate *c, uint64_t now_us,
+                                     struct singleton *next);
 /* Returns what candidate_propose() would return. */
 bool candidate_has_proposal(const struct candidate *c, uint64_t now_us);
 

@@ -23,6 +23,7 @@ int bookmark_load(const char *raft_path, struct bookmark *out, char *why,
 /* A full disk must not stop the archive, and an outdated bookmark would
  * mislead. After a failure, the file is therefore deleted. Returns 0 or -errno.
  */
-int bookmark_save(const char *raft_path, const struct bookmark *b);
+[[nodiscard]] int bookmark_save(const char *raft_path,
+                                const struct bookmark *b);
 
 #endif

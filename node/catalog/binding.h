@@ -25,8 +25,8 @@ void binding_skip_entries(struct group_state *g);
 
 /* Records the id with which the node is about to enroll the file. Returns false
  * if that fails; the caller must then not propose. */
-bool binding_propose(struct node *n, struct database *db,
-                     const struct uuid *id);
+[[nodiscard]] bool binding_propose(struct node *n, struct database *db,
+                                   const struct uuid *id);
 /* Returns true while the file must not be enrolled, because it may belong to a
  * database that no shard has shown yet. Detaches the copy of a dropped one. */
 bool binding_waits(struct node *n, struct database *db);

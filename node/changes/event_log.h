@@ -28,7 +28,8 @@ size_t event_log_complete(const char *bytes, size_t len,
 
 /* Renames `dir` to BASE.HISTORY.N, and marks it as ended. Returns 0 or -errno.
  */
-int event_log_save(const char *dir, const char *base, const char *history);
+[[nodiscard]] int event_log_save(const char *dir, const char *base,
+                                 const char *history);
 
 struct event_log {
     char dir[PATH_MAX];
@@ -65,11 +66,11 @@ int event_log_cut(struct event_log *l, uint64_t txid);
 /* Begins a transaction. The caller appends its events to `l->out` and calls
  * event_log_flush() periodically. Returns 0 or -errno. */
 int event_log_begin(struct event_log *l, uint64_t txid);
-int event_log_flush(struct event_log *l);
+[[nodiscard]] int event_log_flush(struct event_log *l);
 
 /* Makes the events appended since the last call durable, up to `txid`. On
  * failure, discards them all. */
-int event_log_sync(struct event_log *l, uint64_t txid);
+[[nodiscard]] int event_log_sync(struct event_log *l, uint64_t txid);
 void event_log_abort(struct event_log *l);
 
 /* Appends and syncs a gap from the last event up to `txid`. `why` may be NULL.

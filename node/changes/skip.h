@@ -46,7 +46,7 @@ bool skip_assumes(const struct skip *s, const char *name);
 int skip_apply(struct skip *s, struct rows_schema *schema, bool *matched);
 
 /* Stores the names if they have changed. Returns 0 or -errno. */
-int skip_save(struct skip *s);
+[[nodiscard]] int skip_save(struct skip *s);
 
 /* Removes the stored names of a dropped database. */
 void skip_remove(const char *dir, const char *uuid);

@@ -7,6 +7,7 @@
 /* Proposes the entry that lists this node as a holder of `db`. The entry may be
  * lost. Returns what propose_entry() does, or ERR_FULL if the list is full and
  * no holder can be replaced yet. */
-int holders_propose(const struct node *n, const struct database *db);
+[[nodiscard]] int holders_propose(const struct node *n,
+                                  const struct database *db);
 
 #endif

@@ -22,7 +22,8 @@ struct entry_change catalog_change_of(enum change_action action,
 
 /* Proposes the change once. Fills in `node` and `base`, and a new token if the
  * change has none. Returns 0, ERR_BUSY or an error of propose_entry. */
-int catalog_propose(struct node *n, unsigned group, struct entry_change *e);
+[[nodiscard]] int catalog_propose(struct node *n, unsigned group,
+                                  struct entry_change *e);
 
 /* Proposes a command until it has a verdict, for at most 20 seconds. If `out`
  * is not NULL, the caller must close *out. */

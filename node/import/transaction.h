@@ -46,7 +46,7 @@ int transaction_end_with_runs(struct transaction *t,
                               uint32_t pages, uint64_t checksum);
 
 /* Returns false if the database is gone or has another proposal. */
-bool transaction_propose(struct transaction *t);
+[[nodiscard]] bool transaction_propose(struct transaction *t);
 
 /* Tells whether the transaction after `base` came from this node, with `start`
  * in its token. All attempts on one base have the same content. */

@@ -41,7 +41,7 @@ int files_write(struct shim_file *f, int fd, const void *bytes, size_t len,
                 off_t offset);
 /* SQLite makes no vectored writes. */
 int files_write_vector(struct shim_file *f, int fd);
-int files_sync(int fd);
+[[nodiscard]] int files_sync(int fd);
 int files_truncate(int fd);
 
 /* Checks again whether a node now hosts a previously unmanaged database. */

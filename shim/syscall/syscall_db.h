@@ -136,7 +136,7 @@ int syscall_db_write_other(struct syscall_db *d);
 /* The same for a write to the main file whose offset is known. */
 int syscall_db_write_main(struct syscall_db *d, int64_t offset);
 int syscall_db_truncate_main(struct syscall_db *d);
-int syscall_db_sync_main(struct syscall_db *d, int fd);
+[[nodiscard]] int syscall_db_sync_main(struct syscall_db *d, int fd);
 
 /* Returns true during the first transaction of an empty managed database. Its
  * writes go to syscall_db_write_first instead of syscall_db_write_other. */

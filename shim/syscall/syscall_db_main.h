@@ -14,7 +14,7 @@
 
 /* Return enum syscall_answer or -errno. */
 int syscall_db_main(struct guest_db *db, const struct flock *l);
-int syscall_db_main_sync(struct guest_db *db);
+[[nodiscard]] int syscall_db_main_sync(struct guest_db *db);
 int syscall_db_main_write_first(struct guest_db *db, const void *bytes,
                                 size_t len, int64_t offset);
 

@@ -21,6 +21,7 @@ bool guest_direct_reserve(struct guest_client *c);
 /* Proposes through the chain buffer and passes the turn. Returns 0; ERR_FULL if
  * the transaction must go through the socket; or ERR_CLOSED if the session has
  * lost its turn and nothing was proposed. */
-int guest_direct_propose(struct guest_client *c, const struct proposal *p);
+[[nodiscard]] int guest_direct_propose(struct guest_client *c,
+                                       const struct proposal *p);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdckdint.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/param.h>
@@ -17,8 +18,10 @@ constexpr uint64_t ADDRESS_MAX = UINT64_C(1) << 32;
 /* Returns the image's `len` bytes at an aligned address, or NULL. */
 static void *at(const struct elf_image *image, uint64_t address, size_t len)
 {
-    return address % 8 == 0 && address <= image->size &&
-                   len <= image->size - address
+    uint64_t end;
+
+    return address % 8 == 0 && !ckd_add(&end, address, len) &&
+                   end <= image->size
                ? (char *)image->memory + address
                : NULL;
 }
@@ -75,10 +78,12 @@ static size_t size_of(const struct module *m, size_t len)
     size_t size = 0;
 
     for (const Elf64_Phdr *s = m->segments; s < m->segments + m->count; s++) {
+        uint64_t end;
+
         if (s->p_type != PT_LOAD) {
             continue;
         }
-        if (s->p_offset > len || s->p_filesz > len - s->p_offset ||
+        if (ckd_add(&end, s->p_offset, s->p_filesz) || end > len ||
             s->p_vaddr > ADDRESS_MAX) {
             return 0;
         }
