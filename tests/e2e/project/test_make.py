@@ -53,7 +53,9 @@ class Make(unittest.TestCase):
         server = self.build / "obj/pane/server.o"
         self.make(server)
         self.make("--question", server)
-        self.make("--question", "--what-if=pane/page.html", server, status=1)
+        # GCC records the relative path, and Clang the absolute one.
+        changed = "-Wpane/page.html", f"-W{marmot.ROOT}/pane/page.html"
+        self.make("--question", *changed, server, status=1)
 
     def test_a_chosen_compiler_without_embed_is_refused(self):
         self.install_a_cc_without_embed()
