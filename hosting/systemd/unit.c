@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/path.h"
 #include "hosting/mirror/path.h"
 #include "hosting/systemd/drop_in.h"
 
