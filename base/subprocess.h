@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <sys/types.h>
 
-/* Returns the set of the given signals. */
+/* Returns the set of the given signals. SIGNAL_SET(0) is empty. */
 #define SIGNAL_SET(...) signal_set((const int[]){__VA_ARGS__, 0})
 sigset_t signal_set(const int *numbers);
 

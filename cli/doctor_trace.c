@@ -13,6 +13,7 @@
 #include "base/escape.h"
 #include "base/output.h"
 #include "base/signal_relay.h"
+#include "base/subprocess.h"
 #include "cli/doctor.h"
 #include "wire/trace.h"
 
@@ -167,20 +168,16 @@ static void judge(struct doctor *d, const char *path, const json_t *db,
 static int run_traced(const struct doctor *d, const char *trace)
 {
     char setting[sizeof TRACE_PREFIX + PATH_MAX];
-    sigset_t awaited, before;
+    const sigset_t awaited = SIGNAL_SET(SIGCHLD, SIGINT, SIGTERM);
+    sigset_t before;
     siginfo_t received;
     int status = -1;
     pid_t child;
 
-    sigemptyset(&awaited);
-    sigaddset(&awaited, SIGCHLD);
-    sigaddset(&awaited, SIGINT);
-    sigaddset(&awaited, SIGTERM);
     signal(SIGCHLD, SIG_DFL);
     sigprocmask(SIG_BLOCK, &awaited, &before);
-    child = fork();
+    child = subprocess_fork(0, &before);
     if (child == 0) {
-        sigprocmask(SIG_SETMASK, &before, NULL);
         snprintf(setting, sizeof setting, TRACE_PREFIX "%s", trace);
         setenv("MARMOT_LOG", setting, 1);
         dup2(d->call->json ? STDERR_FILENO : STDOUT_FILENO, STDOUT_FILENO);

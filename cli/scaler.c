@@ -12,6 +12,7 @@
 
 #include "base/buf.h"
 #include "base/clock.h"
+#include "base/subprocess.h"
 #include "cli/internal.h"
 #include "cli/node_name.h"
 #include "cli/scaler_plan.h"
@@ -159,11 +160,8 @@ static int prepare_stop(const struct call *c)
 int scaler_command(const struct call *c)
 {
     const struct timespec pause = {.tv_sec = RUNNING_POLL_S};
-    sigset_t signals;
+    const sigset_t signals = SIGNAL_SET(SIGTERM, SIGINT);
 
-    sigemptyset(&signals);
-    sigaddset(&signals, SIGTERM);
-    sigaddset(&signals, SIGINT);
     sigprocmask(SIG_BLOCK, &signals, NULL);
     while (sigtimedwait(&signals, NULL, &pause) < 0) {
         (void)reconcile(c, false);

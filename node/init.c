@@ -25,6 +25,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/signal_relay.h"
+#include "base/subprocess.h"
 #include "base/words.h"
 #include "node/core/notify.h"
 #include "node/leftovers.h"
@@ -109,17 +110,10 @@ static _Noreturn void execute(char **run)
 /* The child gets SIGTERM if this process is killed. */
 static pid_t fork_child(const struct init *init)
 {
-    pid_t parent = getpid(), child = fork();
+    pid_t child = subprocess_fork(SIGTERM, &init->inherited_mask);
 
     if (child < 0) {
         fail(EXIT_FAILURE, "cannot start a process", strerror(errno));
-    }
-    if (child == 0) {
-        prctl(PR_SET_PDEATHSIG, SIGTERM);
-        if (getppid() != parent) {
-            _exit(EXIT_FAILURE);
-        }
-        sigprocmask(SIG_SETMASK, &init->inherited_mask, NULL);
     }
     return child;
 }
@@ -191,9 +185,7 @@ static void reap(struct init *init)
     pid_t pid;
 
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
-        on_exit_of(init, pid,
-                   WIFEXITED(status) ? WEXITSTATUS(status)
-                                     : SIGNALLED + WTERMSIG(status));
+        on_exit_of(init, pid, subprocess_shell_status(status));
     }
 }
 

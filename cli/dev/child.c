@@ -5,10 +5,11 @@
 #include <netinet/in.h>
 #include <signal.h>
 #include <stdio.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "base/subprocess.h"
 
 static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
 static volatile sig_atomic_t interrupted;
@@ -41,11 +42,11 @@ bool child_interrupted(void)
 
 pid_t child_fork(int output)
 {
-    pid_t parent = getpid(), pid;
+    pid_t pid;
     int null;
 
     fflush(NULL);
-    pid = fork();
+    pid = subprocess_fork(SIGKILL, NULL);
     if (pid > 0) {
         (void)setpgid(pid, pid); /* The parent may signal the group at once. */
     }
@@ -53,9 +54,6 @@ pid_t child_fork(int output)
         return pid;
     }
     (void)setpgid(0, 0);
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent) {
-        _exit(1);
-    }
     handle_signals(SIG_DFL);
     signal(SIGPIPE, SIG_DFL);
     signal(SIGXFSZ, SIG_DFL);

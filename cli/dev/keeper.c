@@ -1,6 +1,5 @@
 #include "cli/dev/keeper.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -10,35 +9,28 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/listing.h"
+#include "base/subprocess.h"
 #include "cli/dev/child.h"
 #include "cli/internal.h"
 
 #define END_SIGNAL SIGHUP
 
-static int shell_status(int status)
-{
-    return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
-}
-
 /* Kills the children of this process, and returns their number. A child keeps
- * its pid until it is collected, so no signal can reach another process. */
+ * its pid until it is collected, so no signal can reach another process, even
+ * with the /proc of another namespace. */
 static unsigned kill_children(void)
 {
-    DIR *proc = opendir("/proc");
-    const struct dirent *e;
     unsigned count = 0;
 
-    while (proc != NULL && (e = readdir(proc)) != NULL) {
-        pid_t pid = (pid_t)strtol(e->d_name, NULL, 10);
+    for_each_entry (e, "/proc", NULL) {
+        pid_t pid = (pid_t)strtol(e.name, NULL, 10);
         siginfo_t info;
 
         count += pid > 0 &&
                  waitid(P_PID, (id_t)pid, &info,
                         WEXITED | WNOHANG | WNOWAIT | __WALL) == 0 &&
                  kill(pid, SIGKILL) == 0;
-    }
-    if (proc != NULL) {
-        closedir(proc);
     }
     return count;
 }
@@ -62,7 +54,7 @@ static _Noreturn void end_descendants(pid_t child)
             "cannot end a process that the program has started as another "
             "user. End that process yourself");
     }
-    _exit(shell_status(child_status));
+    _exit(subprocess_shell_status(child_status));
 }
 
 /* Collects exited orphans. Returns true if `child` has exited. It remains a
@@ -124,9 +116,8 @@ int keeper_end(pid_t *pid)
 
     if (*pid > 0) {
         kill(*pid, END_SIGNAL);
-        while (waitpid(*pid, &status, 0) < 0 && errno == EINTR) {
-        }
+        status = subprocess_wait(*pid);
     }
     *pid = 0;
-    return shell_status(status);
+    return subprocess_shell_status(status);
 }

@@ -4,12 +4,12 @@
 #include <stddef.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/out_of_memory.h"
+#include "base/subprocess.h"
 #include "hosting/companion/history.h"
 
 #define INTERVAL_US 30000000u
@@ -100,7 +100,7 @@ static void begin_child(struct inspection *i, const struct inspection_facts *f,
     const struct application *a = f->watch->application;
     bool is_drill =
         f->drill_token != 0 && f->drill_token != i->observed.drill.token;
-    sigset_t none;
+    const sigset_t none = SIGNAL_SET(0);
 
     i->began.us = now_us;
     i->began.drill_token = is_drill ? f->drill_token : 0;
@@ -112,11 +112,8 @@ static void begin_child(struct inspection *i, const struct inspection_facts *f,
     i->observed.has_images = a->n_container_files > 0;
     memset(i->draft, 0, offsetof(struct findings, memo));
     memcpy(i->draft->memo, i->findings.memo, sizeof i->draft->memo);
-    i->child = fork();
+    i->child = subprocess_fork(SIGKILL, &none);
     if (i->child == 0) {
-        prctl(PR_SET_PDEATHSIG, SIGKILL);
-        sigemptyset(&none);
-        sigprocmask(SIG_SETMASK, &none, NULL);
         i->inspector(
             &(struct inspection_order){
                 .application = a,

@@ -11,14 +11,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/invariant.h"
 #include "base/out_of_memory.h"
+#include "base/subprocess.h"
 #include "hosting/companion/unit_watch.h"
 #include "hosting/systemd/properties.h"
 
@@ -135,9 +134,8 @@ bool systemctl_is_idle(const struct systemctl *s)
 /* Returns true if the process has succeeded. */
 static bool reap(struct systemctl *s)
 {
-    int status = -1;
+    int status = subprocess_wait(s->pid);
 
-    (void)waitpid(s->pid, &status, 0);
     close(s->output);
     s->pid = 0;
     s->output = -1;
@@ -158,25 +156,22 @@ void systemctl_interrupt(struct systemctl *s)
 /* Returns 0 or an errno. */
 static int spawn(struct systemctl *s, char *const argv[])
 {
-    posix_spawn_file_actions_t actions;
-    int ends[2], error;
+    int streams[] = {SUBPROCESS_INHERIT, -1, SUBPROCESS_INHERIT}, ends[2];
     pid_t pid;
 
     if (pipe2(ends, O_CLOEXEC) != 0) {
         return errno;
     }
     (void)fcntl(ends[0], F_SETFL, O_NONBLOCK);
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
+    streams[STDOUT_FILENO] = ends[1];
     if (steps[s->step].quiet) {
-        posix_spawn_file_actions_adddup2(&actions, ends[1], STDERR_FILENO);
+        streams[STDERR_FILENO] = ends[1];
     }
-    error = posix_spawnp(&pid, argv[0], &actions, NULL, argv, environ);
-    posix_spawn_file_actions_destroy(&actions);
+    pid = subprocess_spawn(argv[0], argv, environ, streams, NULL);
     close(ends[1]);
-    if (error != 0) {
+    if (pid < 0) {
         close(ends[0]);
-        return error;
+        return -pid;
     }
     s->pid = pid;
     s->output = ends[0];

@@ -19,19 +19,18 @@
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/sidecar.h"
+#include "base/subprocess.h"
 #include "hosting/role/messages.h"
 
 #define RESTART_MS 1000
@@ -52,7 +51,8 @@ static pid_t spawn(const struct mirror_link *l)
     static const char *const kept[] = {
         "TZ=", "LD_LIBRARY_PATH=", "MARMOT_LIBRARY=", "MARMOT_LOG="};
     char *variables[sizeof kept / sizeof *kept + 1] = {NULL};
-    posix_spawn_file_actions_t actions;
+    const int streams[] = {l->process_fd, SUBPROCESS_INHERIT,
+                           SUBPROCESS_INHERIT};
     size_t count = 0;
     pid_t pid;
 
@@ -65,16 +65,8 @@ static pid_t spawn(const struct mirror_link *l)
         variables[count] = *at;
         count += *at != NULL;
     }
-    if (posix_spawn_file_actions_init(&actions) != 0) {
-        return 0;
-    }
-    if (posix_spawn_file_actions_adddup2(&actions, l->process_fd, 0) != 0 ||
-        posix_spawn(&pid, "/proc/self/exe", &actions, NULL, l->argv,
-                    variables) != 0) {
-        pid = 0;
-    }
-    posix_spawn_file_actions_destroy(&actions);
-    return pid;
+    pid = subprocess_spawn("/proc/self/exe", l->argv, variables, streams, NULL);
+    return pid > 0 ? pid : 0;
 }
 
 /* As a child of this thread, the mirror is not among the children that
@@ -86,9 +78,7 @@ static void *keep_running(void *arg)
 
     do {
         l->pid = spawn(l);
-        if (l->pid != 0) {
-            (void)waitpid(l->pid, NULL, 0);
-        }
+        (void)subprocess_wait(l->pid);
         l->pid = 0;
     } while (poll(&closed, 1, RESTART_MS) <= 0);
     return NULL;
@@ -189,8 +179,7 @@ void mirror_link_begin_run(struct mirror_link *l, const struct candidate *c)
 /* A shell reports the signal of its child as an exit status above 128. */
 void mirror_link_note_exit(struct mirror_link *l, int status)
 {
-    int number =
-        WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status) - 128;
+    int number = subprocess_shell_status(status) - 128;
 
     l->request.crashed = number == SIGKILL || number == SIGSEGV ||
                          number == SIGABRT || number == SIGBUS ||

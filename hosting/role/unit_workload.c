@@ -4,11 +4,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/subprocess.h"
 #include "hosting/role/instance.h"
 #include "hosting/role/workload.h"
 #include "vfs/client/guest_report.h"
@@ -39,14 +39,11 @@ static int units_start(struct workload *w,
                        const struct singleton_instance *instance)
 {
     struct unit_workload *u = units_of(w);
-    pid_t parent = getpid(), child = fork();
+    pid_t child = subprocess_fork(SIGKILL, NULL);
 
     if (child == 0) {
-        prctl(PR_SET_PDEATHSIG, SIGKILL);
-        if (getppid() == parent) {
-            instance_await_turn(u->setup.path, u->setup.messages,
-                                u->setup.mirror->gate);
-        }
+        instance_await_turn(u->setup.path, u->setup.messages,
+                            u->setup.mirror->gate);
         _exit(0);
     }
     if (child < 0) {

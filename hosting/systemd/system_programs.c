@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <unistd.h>
 
 #include "base/command_error.h"
+#include "base/subprocess.h"
 #include "hosting/systemd/child_output.h"
 #include "hosting/systemd/system.h"
 
@@ -18,7 +18,7 @@
  * the command. */
 static pid_t fork_as(const struct account *user, struct child_output *child)
 {
-    pid_t pid = child_output_fork(child);
+    pid_t parent = getpid(), pid = child_output_fork(child);
 
     if (pid != 0) {
         return pid;
@@ -26,7 +26,7 @@ static pid_t fork_as(const struct account *user, struct child_output *child)
     if (user != NULL && (!system_become(user) || chdir("/") != 0)) {
         _exit(1);
     }
-    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    subprocess_tie_to(parent, SIGKILL);
     return 0;
 }
 

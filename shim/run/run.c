@@ -31,6 +31,7 @@
 
 #include "base/fd_passing.h"
 #include "base/linux_calls.h"
+#include "base/subprocess.h"
 #include "shim/run/caller.h"
 #include "shim/run/program.h"
 #include "shim/run/s6_overlay.h"
@@ -151,14 +152,10 @@ static void enter_filter(const char *name, int socket,
 
 /* In the child: never returns. `socket` leads to the supervisor, or is -1 if
  * the program runs without the filter. */
-static _Noreturn void become(char *const argv[], int socket, pid_t parent,
+static _Noreturn void become(char *const argv[], int socket,
                              const struct regions *regions,
                              const struct inherited *inherited)
 {
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent) {
-        _exit(CANNOT_RUN);
-    }
     if (inherited->pid != NULL) {
         *inherited->pid = getpid();
     }
@@ -214,7 +211,7 @@ static _Noreturn void begin(char *const argv[], int news,
                             struct served *served)
 {
     int sockets[2], listener, status;
-    pid_t parent = getpid(), program;
+    pid_t program;
 
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     if (!caller_setup()) {
@@ -225,10 +222,10 @@ static _Noreturn void begin(char *const argv[], int news,
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) != 0) {
         _exit(complain(argv[0], strerror(errno)));
     }
-    program = fork();
+    program = subprocess_fork(SIGKILL, NULL);
     if (program == 0) {
         close(sockets[0]);
-        become(argv, sockets[1], parent, regions, inherited);
+        become(argv, sockets[1], regions, inherited);
     }
     close(sockets[1]);
     announce(news, program, inherited);
@@ -258,12 +255,12 @@ static _Noreturn void begin_unfiltered(char *const argv[], int news,
                                        struct served *served)
 {
     int messages = unfiltered_open();
-    pid_t parent = getpid(), program;
+    pid_t program;
 
     prctl(PR_SET_CHILD_SUBREAPER, 1);
-    program = messages < 0 ? -1 : fork();
+    program = messages < 0 ? -1 : subprocess_fork(SIGKILL, NULL);
     if (program == 0) {
-        become(argv, -1, parent, regions, inherited);
+        become(argv, -1, regions, inherited);
     }
     if (program < 0) {
         (void)complain(argv[0], strerror(messages < 0 ? -messages : errno));
@@ -281,14 +278,12 @@ static _Noreturn void begin_unfiltered(char *const argv[], int news,
 static void stop_like(int status)
 {
     int signal_number = WSTOPSIG(status);
-    sigset_t one;
+    const sigset_t one = SIGNAL_SET(signal_number);
 
     if (signal_number == SIGSTOP) {
         raise(SIGSTOP);
         return;
     }
-    sigemptyset(&one);
-    sigaddset(&one, signal_number);
     signal(signal_number, SIG_DFL);
     raise(signal_number);
     sigprocmask(SIG_UNBLOCK, &one, NULL);

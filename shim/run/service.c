@@ -26,7 +26,8 @@
 #include <unistd.h>
 
 #include "base/linux_calls.h"
-#include "shim/run/program.h"
+#include "base/process_tree.h"
+#include "base/subprocess.h"
 
 /* The limits of systemd and of the kernel for one notification. */
 #define NOTIFICATION_BYTES 4096
@@ -255,9 +256,7 @@ static void forward_from_other(const struct service *s,
         }
         _exit(0);
     }
-    if (middle > 0) {
-        waitpid(middle, NULL, 0);
-    }
+    (void)subprocess_wait(middle);
 }
 
 void service_forward(const struct service *s, pid_t child)
@@ -269,7 +268,7 @@ void service_forward(const struct service *s, pid_t child)
         if (n.sender == child && child > 0) {
             keep_main_pid(n.text, child);
             is_done = send_to_manager(s, n.text, n.fds, n.n_fds);
-        } else if (program_descends_from(n.sender, getpid())) {
+        } else if (process_descends_from(n.sender, getpid())) {
             forward_from_other(s, &n);
         }
         close_descriptors(&n);

@@ -19,12 +19,13 @@
 #include <unistd.h>
 
 #include "base/drivers.h"
+#include "base/process_tree.h"
+#include "base/subprocess.h"
 #include "shim/no_sqlite.h"
 #include "shim/run/calls.h"
 #include "shim/run/descendants.h"
 #include "shim/run/local_watch.h"
 #include "shim/run/notices.h"
-#include "shim/run/program.h"
 #include "shim/run/run.h"
 #include "shim/run/served.h"
 #include "shim/run/tracer.h"
@@ -109,7 +110,7 @@ static void *kill_after_owner(void *arg)
     struct pollfd exited = {.fd = (int)syscall(SYS_pidfd_open, owner, 0),
                             .events = POLLIN};
 
-    while (program_descends_from(getpid(), owner) &&
+    while (process_descends_from(getpid(), owner) &&
            poll(&exited, 1, exited.fd < 0 ? KILL_AGAIN_MS : -1) != 1) {
     }
     for (;;) {
@@ -132,11 +133,9 @@ static void watch(pid_t program, int news)
     static struct pollfd p[WAITED_MAX];
     bool unfiltered = unfiltered_is_required();
     struct signalfd_siginfo s;
-    sigset_t child;
+    const sigset_t child = SIGNAL_SET(SIGCHLD);
     int timeout_ms, n;
 
-    sigemptyset(&child);
-    sigaddset(&child, SIGCHLD);
     p[0] = (struct pollfd){.fd = listener, .events = unfiltered ? POLLIN : 0};
     p[1] =
         (struct pollfd){.fd = signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK),

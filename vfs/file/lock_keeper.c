@@ -12,11 +12,9 @@
 #include "vfs/file/lock_keeper.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,11 +24,11 @@
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <sys/wait.h>
 #include <unistd.h>
 #include <xxhash.h>
 
 #include "base/clock.h"
+#include "base/subprocess.h"
 #include "vfs/shared/path.h"
 
 enum { NODE, LISTENER, PARCEL, FIRST_FREE };
@@ -133,33 +131,13 @@ static bool is_trusted(int socket)
 static bool spawn_keeper(const char *raft_path, const int fds[FIRST_FREE])
 {
     char *argv[] = {(char *)LOCK_KEEPER_NAME, (char *)raft_path, NULL};
-    posix_spawn_file_actions_t actions;
-    posix_spawnattr_t attributes;
     sigset_t all;
     pid_t child;
-    int rv = 0;
 
     sigfillset(&all);
-    posix_spawnattr_init(&attributes);
-    posix_spawnattr_setsigmask(&attributes, &all);
-    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
-    posix_spawn_file_actions_init(&actions);
-    for (int to = 0; rv == 0 && to < FIRST_FREE; to++) {
-        rv = fds[to] >= 0
-                 ? posix_spawn_file_actions_adddup2(&actions, fds[to], to)
-                 : posix_spawn_file_actions_addopen(&actions, to, "/dev/null",
-                                                    O_RDWR, 0);
-    }
-    if (rv == 0) {
-        rv = posix_spawn(&child, "/proc/self/exe", &actions, &attributes, argv,
-                         environ);
-    }
-    posix_spawn_file_actions_destroy(&actions);
-    posix_spawnattr_destroy(&attributes);
-    if (rv == 0) {
-        (void)TEMP_FAILURE_RETRY(waitpid(child, NULL, 0));
-    }
-    return rv == 0;
+    child = subprocess_spawn("/proc/self/exe", argv, environ, fds, &all);
+    (void)subprocess_wait(child);
+    return child > 0;
 }
 
 int lock_keeper_start(const char *raft_path, int parcel)
@@ -345,10 +323,8 @@ static void await_next_node(const struct pollfd *listener, size_t count)
 {
     uint64_t end_ms = clock_ms() + LOCK_KEEPER_MS;
     struct pollfd p[] = {*listener, {.fd = -1, .events = POLLIN}};
-    sigset_t term;
+    const sigset_t term = SIGNAL_SET(SIGTERM);
 
-    sigemptyset(&term);
-    sigaddset(&term, SIGTERM);
     p[1].fd = is_socket(PARCEL) ? signalfd(-1, &term, 0) : -1;
     for (uint64_t now_ms = clock_ms(); now_ms < end_ms; now_ms = clock_ms()) {
         int next;

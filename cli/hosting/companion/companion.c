@@ -20,7 +20,6 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -32,6 +31,7 @@
 #include "base/out_of_memory.h"
 #include "base/path.h"
 #include "base/service_manager.h"
+#include "base/subprocess.h"
 #include "cli/hosting/companion/companion.h"
 #include "cli/hosting/companion/inspector.h"
 #include "hosting/companion/controller.h"
@@ -124,29 +124,24 @@ static int run_supervisor(const struct application *a, int controller,
     if (!identity_assume(a)) {
         return EXIT_FAILURE;
     }
-    /* A change of the user would clear this setting. */
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    return getppid() == parent ? supervisor_main(&options, NULL) : EXIT_FAILURE;
+    subprocess_tie_to(parent, SIGKILL);
+    return supervisor_main(&options, NULL);
 }
 
 static bool start_supervisor(struct companion *k)
 {
     pid_t parent = getpid();
-    sigset_t handled, before;
+    const sigset_t handled = SIGNAL_SET(SIGTERM, SIGINT, SIGCHLD);
+    sigset_t before;
     int ends[2];
 
-    sigemptyset(&handled);
-    sigaddset(&handled, SIGTERM);
-    sigaddset(&handled, SIGINT);
-    sigaddset(&handled, SIGCHLD);
     sigprocmask(SIG_BLOCK, &handled, &before);
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
         return false;
     }
-    k->supervisor = fork();
+    k->supervisor = subprocess_fork(0, &before);
     if (k->supervisor == 0) {
         close(ends[0]);
-        sigprocmask(SIG_SETMASK, &before, NULL);
         _exit(run_supervisor(&k->application, ends[1], parent));
     }
     close(ends[1]);

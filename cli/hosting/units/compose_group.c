@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/service_manager.h"
+#include "base/subprocess.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/hosting/units/connected.h"
 #include "hosting/companion/application.h"
@@ -466,15 +467,11 @@ static enum result look(struct runner *r)
 
 static pid_t fork_with_signals(void)
 {
-    pid_t child = fork();
-    sigset_t none;
+    const sigset_t none = SIGNAL_SET(0);
+    pid_t child = subprocess_fork(0, &none);
 
     if (child >= 0) {
         (void)setpgid(child, 0);
-    }
-    if (child == 0) {
-        sigemptyset(&none);
-        sigprocmask(SIG_SETMASK, &none, NULL);
     }
     return child;
 }
@@ -567,7 +564,7 @@ static bool run(struct runner *r)
     int lock = unit_lock_hold(runtime_file(&r->group, "/lock"),
                               getenv(SINGLETON_VARIABLE));
     enum result result;
-    sigset_t handled;
+    const sigset_t handled = SIGNAL_SET(SIGTERM, SIGCHLD);
 
     if (lock < 0) {
         return system_fail("cannot lock %s: %s",
@@ -577,9 +574,6 @@ static bool run(struct runner *r)
                                 "--no-block", "restart", cleaner))) {
         return false;
     }
-    sigemptyset(&handled);
-    sigaddset(&handled, SIGTERM);
-    sigaddset(&handled, SIGCHLD);
     sigprocmask(SIG_BLOCK, &handled, NULL);
     r->signals = signalfd(-1, &handled, SFD_CLOEXEC);
     result = take(r, start);

@@ -1,7 +1,6 @@
 #include "cli/hosting/units/processes.h"
 
 #include <fcntl.h>
-#include <glob.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,8 +8,10 @@
 #include <unistd.h>
 
 #include "base/drivers.h"
+#include "base/listing.h"
 #include "base/path.h"
 #include "base/process_facts.h"
+#include "base/process_tree.h"
 #include "base/text.h"
 #include "vfs/shared/db_header.h"
 
@@ -35,29 +36,16 @@ static const char *status_value(const char *pid, const char *key)
 
 static struct strings list_processes(const struct unit *service)
 {
-    const size_t skipped = strlen("/proc/");
+    pid_t main_pid = atoi(service->pid);
     struct strings pids = {0};
-    const char **parents;
-    glob_t all = {0};
 
-    if (atoi(service->pid) == 0) {
+    if (main_pid == 0) {
         return pids;
     }
-    (void)glob("/proc/[0-9]*", GLOB_NOSORT, NULL, &all);
-    parents = kept_alloc(all.gl_pathc * sizeof *parents);
-    for (size_t i = 0; i < all.gl_pathc; i++) {
-        parents[i] = status_value(all.gl_pathv[i] + skipped, "PPid");
-    }
     strings_add(&pids, service->pid);
-    for (unsigned k = 0; k < pids.count; k++) {
-        for (size_t i = 0; i < all.gl_pathc; i++) {
-            if (strcmp(parents[i], pids.items[k]) == 0) {
-                strings_add(&pids,
-                            kept_format("%s", all.gl_pathv[i] + skipped));
-            }
-        }
+    for_each_descendant (p, main_pid, NULL) {
+        strings_add(&pids, kept_format("%d", p.pid));
     }
-    globfree(&all);
     return pids;
 }
 
@@ -118,17 +106,14 @@ const char *processes_find_scope(const struct unit *service)
 struct strings processes_in_cgroup(const char *text)
 {
     struct strings pids = {0};
-    glob_t all = {0};
 
-    (void)glob("/proc/[1-9]*", 0, NULL, &all);
-    for (size_t i = 0; i < all.gl_pathc; i++) {
-        const char *pid = path_name(all.gl_pathv[i]);
+    for_each_descendant (p, 0, NULL) {
+        const char *pid = kept_format("%d", p.pid);
 
         if (strstr(read_file(pid, "cgroup"), text) != NULL) {
-            strings_add(&pids, kept_format("%s", pid));
+            strings_add(&pids, pid);
         }
     }
-    globfree(&all);
     return pids;
 }
 
@@ -140,12 +125,10 @@ const struct open_file *processes_open_files(const struct strings *pids)
     const struct open_file *first = NULL, **next = &first;
 
     for (unsigned k = 0; k < pids->count; k++) {
-        glob_t links = {0};
+        const char *descriptors = kept_format("/proc/%s/fd", pids->items[k]);
 
-        (void)glob(kept_format("/proc/%s/fd/*", pids->items[k]), 0, NULL,
-                   &links);
-        for (size_t i = 0; i < links.gl_pathc; i++) {
-            const char *link = links.gl_pathv[i];
+        for_each_entry (e, descriptors, NULL) {
+            const char *link = kept_format("%s/%s", descriptors, e.name);
             char path[PATH_MAX];
             struct open_file *f;
             struct stat st;
@@ -157,11 +140,10 @@ const struct open_file *processes_open_files(const struct strings *pids)
             *next = f = kept_alloc(sizeof *f);
             f->path = kept_format("%s", path);
             f->reachable = kept_format("/proc/%s/root%s", pids->items[k], path);
-            f->link = kept_format("%s", link);
+            f->link = link;
             f->is_writable = (st.st_mode & S_IWUSR) != 0;
             next = &f->next;
         }
-        globfree(&links);
     }
     return first;
 }
