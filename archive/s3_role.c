@@ -25,6 +25,7 @@
 #include "archive/timestamp.h"
 #include "base/buf.h"
 #include "base/err.h"
+#include "base/file_io.h"
 
 #define ANSWER_BYTES_MAX 65536u
 #define TOKEN_BYTES 20480 /* STS accepts 20,000 characters. */
@@ -90,15 +91,9 @@ static bool copy_line(const char *text, char *out, size_t size)
 static int read_token(const struct fetch *f, const char *variable,
                       const char *path, char token[TOKEN_BYTES])
 {
-    FILE *file = fopen(path, "re");
-    size_t len = file == NULL ? 0 : fread(token, 1, TOKEN_BYTES - 1, file);
-    int error = file == NULL || ferror(file) ? errno : 0;
+    ssize_t len = file_read_text(path, token, TOKEN_BYTES);
+    int error = len < 0 ? (int)-len : len == TOKEN_BYTES - 1 ? EFBIG : 0;
 
-    if (file != NULL) {
-        fclose(file);
-    }
-    token[len] = '\0';
-    error = len == TOKEN_BYTES - 1 ? EFBIG : error;
     if (error == 0 && copy_line(token, token, TOKEN_BYTES)) {
         return 0;
     }

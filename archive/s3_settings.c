@@ -19,6 +19,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/file_io.h"
 #include "base/text.h"
 
 #define FILE_BYTES_MAX 16384
@@ -179,26 +180,21 @@ static bool parse_json(char *bytes, const char *values[VARIABLES])
 static int read_file(const char *file, char bytes[FILE_BYTES_MAX + 1],
                      const char *values[VARIABLES], char *why, size_t size)
 {
-    FILE *f = fopen(file, "re");
-    size_t len = f == NULL ? 0 : fread(bytes, 1, FILE_BYTES_MAX, f);
-    int error = f == NULL || ferror(f) ? errno : 0;
+    ssize_t len = file_read_text(file, bytes, FILE_BYTES_MAX + 1);
     struct text text = {0};
     bool valid;
 
-    if (f != NULL) {
-        fclose(f);
-    }
-    if (error != 0 || len == FILE_BYTES_MAX) {
+    if (len < 0 || len == FILE_BYTES_MAX) {
         snprintf(why, size, "cannot read the keys file %s: %s", file,
-                 strerror(error != 0 ? error : EFBIG));
+                 strerror(len < 0 ? (int)-len : EFBIG));
         return -EINVAL;
     }
-    bytes[len] = '\0';
     if (bytes[0] == '{') {
         snprintf(why, size, "%s is not JSON with an AccessKeyId", file);
         return parse_json(bytes, values) ? 0 : -EINVAL;
     }
-    valid = text_open(&text, bytes, len) == 0 && parse_lines(&text, values);
+    valid =
+        text_open(&text, bytes, (size_t)len) == 0 && parse_lines(&text, values);
     if (!valid) {
         snprintf(
             why, size,

@@ -28,6 +28,7 @@
 #include "archive/timestamp.h"
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/file_io.h"
 
 #define ATTEMPTS 6u
 #define SLEEP_SLICE_US 20000u
@@ -223,9 +224,7 @@ static int store_text(struct storage *s, const char *key, const char *text,
     rv = rv == 0
              ? store(s, key, &source)
              : storage_fail(s, rv, "cannot prepare %s: %s", key, err_str(rv));
-    if (source.fd >= 0) {
-        close(source.fd);
-    }
+    close_if_open(source.fd);
     return rv;
 }
 

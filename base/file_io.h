@@ -22,7 +22,8 @@ ssize_t file_read_start(const char *path, int flags, void *out, size_t size);
  * -errno with an empty text. */
 ssize_t file_read_text(const char *path, char *text, size_t size);
 
-/* Copies the rest of the file `from` to `to`. Returns 0 or -errno. */
+/* Copies the rest of the file `from` to `to`. Returns 0, or -errno with errno
+ * still set. */
 int file_copy(int from, int to);
 
 #endif

@@ -13,6 +13,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
+
 #define OTHER_BUILD "use a build that calls SQLite through a shared glibc"
 #define NEEDS_KERNEL                                                     \
     "Such a program needs Linux 5.19 or newer, and does not work under " \
@@ -67,9 +69,7 @@ static bool refuses_memory_of(pid_t child)
 
     snprintf(path, sizeof path, "/proc/%d/mem", (int)child);
     fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return fd < 0 && errno == EACCES &&
            process_vm_readv(child, &both, 1, &both, 1, 0) < 0 && errno == EPERM;
 }
@@ -109,14 +109,11 @@ enum interception interception_probe(void)
 
 static bool yama_forbids_ptrace(void)
 {
-    int fd = open("/proc/sys/kernel/yama/ptrace_scope", O_RDONLY | O_CLOEXEC);
-    char scope = '0';
+    char scope[2];
 
-    if (fd >= 0) {
-        (void)!read(fd, &scope, 1);
-        close(fd);
-    }
-    return scope >= '2';
+    return file_read_text("/proc/sys/kernel/yama/ptrace_scope", scope,
+                          sizeof scope) > 0 &&
+           scope[0] >= '2';
 }
 
 /* Within a program, the library has made no probe. */

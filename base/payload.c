@@ -21,6 +21,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/new_file.h"
 #include "base/out_of_memory.h"
 
 /* Payloads of at least LARGE_BYTES are counted, and are spilled to disk while
@@ -83,17 +84,6 @@ static void *pages_within(const struct payload *p, size_t *len)
     return (uint8_t *)p->bytes + (first - (uintptr_t)p->bytes);
 }
 
-static bool write_all(int fd, const uint8_t *at, size_t len)
-{
-    ssize_t n = 1;
-
-    for (; len > 0 && n > 0; at += n, len -= (size_t)n) {
-        n = write(fd, at, len);
-        n = n < 0 ? 0 : n;
-    }
-    return len == 0;
-}
-
 /* Returns false if the temporary file cannot be created, written or mapped. */
 static bool move(const struct payload *p, const char *folder)
 {
@@ -105,7 +95,7 @@ static bool move(const struct payload *p, const char *folder)
         return false;
     }
     at = pages_within(p, &len);
-    if (write_all(fd, at, len)) {
+    if (file_write_all(fd, at, len) == 0) {
         copy = mmap(NULL, len, PROT_READ | PROT_WRITE, MAP_PRIVATE, fd, 0);
     }
     close(fd);

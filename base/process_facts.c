@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
+#include "base/file_io.h"
 
 #define CACHED 256u
 #define CACHE_MS 1000u
@@ -85,9 +86,7 @@ bool process_stat_get(pid_t pid, struct process_stat *out)
     int fd = open_statistics(pid);
     bool found = process_stat_read(fd, out);
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return found;
 }
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/new_file.h"
 #include "base/path.h"
 #include "base/probe.h"
@@ -100,14 +101,9 @@ int backup_directory_list(const char *directory, struct dirent ***out)
 static bool has_magic(const char *directory, const char *name)
 {
     char path[PATH_MAX], start[DB_HEADER_BYTES] = "";
-    int fd;
 
     snprintf(path, sizeof path, "%s/%s", directory, name);
-    fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    if (fd >= 0) {
-        (void)!pread(fd, start, sizeof start, 0);
-        close(fd);
-    }
+    (void)file_read_start(path, O_NONBLOCK, start, sizeof start);
     return db_header_has_magic(start) || memcmp(start, GZIP_MAGIC, 2) == 0;
 }
 

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file_io.h"
 #include "base/process_facts.h"
 #include "cli/doctor.h"
 
@@ -35,9 +36,7 @@ static int ask_kernel(const char *path, const char *request,
         answer[strcspn(answer, "\n")] = '\0';
     }
     rv = len < 0 ? -errno : 0;
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return rv;
 }
 

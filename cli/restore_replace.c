@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/new_file.h"
 #include "base/paced_sync.h"
 #include "base/probe.h"
@@ -92,9 +93,7 @@ static bool save_old(struct restore *r)
     int fd = scratch_create(r->path, scratch);
     const char *problem = fd < 0 ? err_str(fd) : write_saved(r, scratch, fd);
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     scratch_remove(scratch);
     return problem == NULL ||
            restore_fail(r,
@@ -363,14 +362,10 @@ struct settings {
 static struct settings read_settings(const char *path)
 {
     uint8_t header[DB_HEADER_BYTES];
-    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-    bool known = fd >= 0 && read(fd, header, sizeof header) == sizeof header &&
-                 !db_header_is_encrypted(header);
 
-    if (fd >= 0) {
-        close(fd);
-    }
-    if (!known) {
+    if (file_read_start(path, O_NOFOLLOW, header, sizeof header) !=
+            sizeof header ||
+        db_header_is_encrypted(header)) {
         return (struct settings){.known = false};
     }
     return (struct settings){

@@ -23,6 +23,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/inode.h"
 #include "base/path.h"
 #include "base/probe.h"
@@ -437,7 +438,5 @@ void restore_close_target(struct restore *r)
 {
     sqlite3_close(r->db);
     sqlite3_close(r->loader);
-    if (r->fd >= 0) {
-        close(r->fd);
-    }
+    close_if_open(r->fd);
 }

@@ -4,7 +4,6 @@
 #include "cli/scaler.h"
 
 #include <curl/curl.h>
-#include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
@@ -12,6 +11,7 @@
 
 #include "base/buf.h"
 #include "base/clock.h"
+#include "base/file_io.h"
 #include "base/subprocess.h"
 #include "cli/internal.h"
 #include "cli/node_name.h"
@@ -28,15 +28,12 @@
 /* The kubelet replaces the token before it expires. */
 static int read_token(const char *path, char token[TOKEN_BYTES_MAX])
 {
-    FILE *f = fopen(path, "re");
+    ssize_t len = file_read_text(path, token, TOKEN_BYTES_MAX);
 
-    if (f == NULL) {
-        return cli_fail("cannot read the token %s: %s", path, strerror(errno));
-    }
-    token[fread(token, 1, TOKEN_BYTES_MAX - 1, f)] = '\0';
     token[strcspn(token, "\r\n")] = '\0';
-    fclose(f);
-    return 0;
+    return len < 0 ? cli_fail("cannot read the token %s: %s", path,
+                              strerror((int)-len))
+                   : 0;
 }
 
 static size_t on_data(char *data, size_t size, size_t n, void *body)

@@ -12,6 +12,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/path.h"
 #include "base/sidecar.h"
 #include "hosting/mirror/path.h"
@@ -170,9 +171,7 @@ static bool examine(const char *path, struct stat *st)
     int fd = path_open_file(path, O_PATH | O_CLOEXEC, 0);
     bool found = fd >= 0 && fstat(fd, st) == 0;
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return found;
 }
 
@@ -180,9 +179,7 @@ static void way_begin(struct way *w, const char *path)
 {
     int fd = path_open(path, false, w->path);
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     w->len = 0;
 }
 

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/new_file.h"
 #include "base/path.h"
 #include "base/unsupervised.h"
@@ -155,9 +156,7 @@ int named_file_pin(struct pinned_file *p, const char *path)
 
 void named_file_unpin(struct pinned_file *p)
 {
-    if (p->directory >= 0) {
-        close(p->directory);
-    }
+    close_if_open(p->directory);
     p->directory = -1;
 }
 

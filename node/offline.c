@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/probe.h"
 #include "hosting/mirror/path.h"
 #include "import/acting.h"
@@ -24,9 +25,7 @@ static bool belongs_to_root(const char *path, const char *name)
     bool found = fd >= 0 && fstat(fd, &directory) == 0 &&
                  fstatat(fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0;
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return found && directory.st_uid == 0 && file.st_uid == 0;
 }
 

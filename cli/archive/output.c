@@ -18,6 +18,7 @@
 
 #include "archive/timestamp.h"
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/new_file.h"
 #include "cli/archive/internal.h"
 #include "cli/restore.h"
@@ -144,9 +145,7 @@ static int rebuild_into(struct source *s, int fd, const char *beside,
     int rv;
 
     if (o == NULL) {
-        if (fd >= 0) {
-            close(fd);
-        }
+        close_if_open(fd);
         return cli_fail("cannot create a file beside %s: %s", beside,
                         err_str(fd < 0 ? fd : -ENOMEM));
     }

@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/subprocess.h"
 
 static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
@@ -95,7 +96,7 @@ static struct sockaddr_in loopback(unsigned port)
 int child_reserve_port(unsigned *port)
 {
     struct sockaddr_in address = loopback(*port);
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1, rv;
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
     socklen_t len = sizeof address;
 
     if (fd < 0) {
@@ -104,9 +105,8 @@ int child_reserve_port(unsigned *port)
     if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
         bind(fd, (struct sockaddr *)&address, len) != 0 ||
         getsockname(fd, (struct sockaddr *)&address, &len) != 0) {
-        rv = -errno;
-        close(fd);
-        return rv;
+        close_if_open(fd);
+        return -errno;
     }
     *port = ntohs(address.sin_port);
     return fd;

@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/sendfile.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/inode.h"
 #include "base/path.h"
 #include "cli/dev/child.h"
@@ -38,16 +38,12 @@ static void copy_directory(struct copy *c, const char *path)
 static void copy_content(struct copy *c, const char *path, int to)
 {
     int from = tree_open_file(&c->from, path);
-    ssize_t len = 1;
 
     if (from < 0) {
         tree_fail(&c->from, "read", path, -from);
         return;
     }
-    while (len > 0) {
-        len = sendfile(to, from, NULL, MIRROR_FILE_MAX);
-    }
-    if (len < 0) {
+    if (file_copy(from, to) != 0) {
         tree_fail(&c->to, "write", path, errno);
     }
     close(from);

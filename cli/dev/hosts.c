@@ -24,6 +24,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/out_of_memory.h"
 #include "cli/dev/child.h"
 #include "cli/dev/keeper.h"
@@ -124,9 +125,7 @@ bool host_start_node(struct hosts *all, struct host *h)
     if (pid < 0) {
         cli_fail("cannot start the node of %c: %s", h->name, strerror(errno));
     }
-    if (log >= 0) {
-        close(log);
-    }
+    close_if_open(log);
     h->node = pid > 0 ? pid : 0;
     return pid > 0;
 }
@@ -214,9 +213,7 @@ static void close_output(struct host *h)
     if (h->line_len > 0) {
         show_line(h);
     }
-    if (h->output >= 0) {
-        close(h->output);
-    }
+    close_if_open(h->output);
     h->output = -1;
 }
 

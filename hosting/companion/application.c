@@ -5,9 +5,9 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 #include <xxhash.h>
 
+#include "base/file_io.h"
 #include "base/flags.h"
 #include "base/out_of_memory.h"
 #include "base/path.h"
@@ -449,9 +449,7 @@ bool application_write_state(int directory, const char *name, const char *text,
         fprintf(stderr, "marmot: cannot write the companion's file %s: %s\n",
                 name, strerror(errno));
     }
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return written;
 }
 

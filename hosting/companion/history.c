@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "base/file_io.h"
 #include "hosting/companion/application.h"
 
 #define FILE_BYTES 160
@@ -18,10 +18,7 @@ void history_load(struct application_history *h, int state)
     int fd = openat(state, COMPANION_HISTORY, O_RDONLY | O_CLOEXEC);
     char text[FILE_BYTES] = "", *at = text;
 
-    if (fd >= 0) {
-        (void)!read(fd, text, sizeof text - 1);
-        close(fd);
-    }
+    (void)file_read_and_close(fd, text, sizeof text - 1);
     h->has_failed = strtoull(at, &at, 10) != 0;
     h->worked_s = strtoull(at, &at, 10);
     h->worked_version = (uint32_t)strtoull(at, &at, 10);

@@ -7,6 +7,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
+
 /* The D-Bus handshake of the user "0", in hexadecimal. */
 #define GREETING "\0AUTH EXTERNAL 30\r\nBEGIN\r\n"
 #define ACCEPTED "OK "
@@ -32,9 +34,7 @@ void unit_events_connect(struct unit_events *e, int runtime)
 
 void unit_events_close(struct unit_events *e)
 {
-    if (e->fd >= 0) {
-        close(e->fd);
-    }
+    close_if_open(e->fd);
     *e = (struct unit_events){.fd = -1};
 }
 

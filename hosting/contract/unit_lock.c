@@ -9,6 +9,8 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
+
 /* A container that has not ended yet may still have the former file. */
 int unit_lock_hold(const char *path, const char *line)
 {
@@ -18,10 +20,8 @@ int unit_lock_hold(const char *path, const char *line)
     fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
     if (fd >= 0 && (dprintf(fd, "%s\n", line != NULL ? line : "") < 0 ||
                     flock(fd, LOCK_EX) != 0)) {
-        int rv = -errno;
-
-        close(fd);
-        return rv;
+        close_if_open(fd);
+        return -errno;
     }
     return fd < 0 ? -errno : fd;
 }

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file_io.h"
 #include "hosting/forward/relay.h"
 
 #define TICK_MS 50
@@ -60,9 +61,7 @@ static bool is_local(const struct loop *l)
 
 static void end_probe(struct loop *l, int result)
 {
-    if (l->probe >= 0) {
-        close(l->probe);
-    }
+    close_if_open(l->probe);
     l->probe = -1;
     l->status.error = result;
     l->suspect = false;
@@ -306,9 +305,7 @@ static void close_loop(const struct loop *l)
     const int fds[] = {l->epoll, l->listener, l->probe};
 
     for (size_t i = 0; i < sizeof fds / sizeof *fds; i++) {
-        if (fds[i] >= 0) {
-            close(fds[i]);
-        }
+        close_if_open(fds[i]);
     }
 }
 

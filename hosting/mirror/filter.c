@@ -21,6 +21,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/listing.h"
 #include "base/local_files.h"
 #include "base/own_mark.h"
@@ -203,13 +204,8 @@ static bool is_replicated(const struct tree *t, const struct tree_file *f)
 static bool read_start(const struct tree *t, const char *path, void *bytes,
                        size_t len)
 {
-    int fd = tree_open_file(t, path);
-    bool done = fd >= 0 && read(fd, bytes, len) == (ssize_t)len;
-
-    if (fd >= 0) {
-        close(fd);
-    }
-    return done;
+    return file_read_and_close(tree_open_file(t, path), bytes, len) ==
+           (ssize_t)len;
 }
 
 bool mirror_is_sqlite(const struct tree *t, const struct tree_file *f)

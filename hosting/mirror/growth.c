@@ -18,6 +18,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "hosting/mirror/filter.h"
 #include "hosting/mirror/state.h"
 
@@ -104,9 +105,7 @@ static bool matches_samples(struct mirror *m, struct growth *g,
         g->cursor += same;
         g->unchecked -= same && g->unchecked > 0;
     }
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return same;
 }
 
@@ -243,9 +242,7 @@ static int64_t store_file(struct mirror *m, struct hint *h)
     index_row_describe(&row, &f);
     fd = tree_open_to_read(&m->tree, &f);
     stored = fd >= 0 && extend_entry(m, &f, fd, &e);
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     row.signature = e.size == f.st.st_size ? f.signature : SIGNATURE_UNKNOWN;
     stored = stored && upload_finish(m, &row, &e);
     h->growth.pending = stored && e.size < f.st.st_size;

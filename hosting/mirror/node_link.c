@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/fd_passing.h"
+#include "base/file_io.h"
 #include "base/limits.h"
 #include "base/sidecar.h"
 #include "vfs/client/guest_socket.h"
@@ -19,9 +20,7 @@ void node_link_close(struct node_link *l)
     const int fds[] = {l->exempt_mark, l->mark, l->watch, l->fd};
 
     for (size_t i = 0; i < sizeof fds / sizeof *fds; i++) {
-        if (fds[i] >= 0) {
-            close(fds[i]);
-        }
+        close_if_open(fds[i]);
     }
     *l = (struct node_link)NODE_LINK_CLOSED;
 }

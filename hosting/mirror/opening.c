@@ -4,8 +4,8 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/inode.h"
 #include "base/local_files.h"
 #include "base/path.h"
@@ -75,9 +75,7 @@ bool opening_check_mounts(struct mirror *m)
 
 static void set_registration(struct mirror *m, int fd)
 {
-    if (m->registration >= 0) {
-        close(m->registration);
-    }
+    close_if_open(m->registration);
     m->registration = fd;
 }
 
@@ -217,9 +215,7 @@ bool opening_database(struct mirror *m)
     if (rv == -EPERM) {
         return path_fail(&m->failure, o->files_db, rv);
     }
-    if (rv >= 0) {
-        close(rv);
-    }
+    close_if_open(rv);
     if (!open_resolved(m, resolved)) {
         m->failure.set = false;
         return failure_set(

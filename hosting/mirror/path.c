@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/path.h"
 
 #define LINKS_MAX 40
@@ -33,9 +34,7 @@ static bool is_protected(const struct stat *st)
 
 static int go_to_root(struct walk *w)
 {
-    if (w->fd >= 0) {
-        close(w->fd);
-    }
+    close_if_open(w->fd);
     w->resolved[0] = '\0';
     w->fd = open("/", FLAGS);
     return w->fd >= 0 && fstat(w->fd, &w->st) == 0 ? 0 : -errno;
@@ -152,7 +151,7 @@ int path_open_file(const char *path, int flags, mode_t mode)
 {
     const char *name = path_name(path);
     char directory[PATH_MAX], resolved[PATH_MAX];
-    int parent, fd, error;
+    int parent, fd;
 
     snprintf(directory, sizeof directory, "%.*s", (int)(name - path), path);
     parent = path_open(directory, false, resolved);
@@ -161,9 +160,7 @@ int path_open_file(const char *path, int flags, mode_t mode)
         return -1;
     }
     fd = openat(parent, name[0] != '\0' ? name : ".", flags | O_NOFOLLOW, mode);
-    error = errno;
-    close(parent);
-    errno = error;
+    close_if_open(parent);
     return fd;
 }
 

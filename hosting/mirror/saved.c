@@ -18,12 +18,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/sendfile.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/listing.h"
 #include "base/local_files.h"
+#include "base/match.h"
 #include "base/path.h"
 #include "base/sidecar.h"
 #include "hosting/mirror/path.h"
@@ -91,9 +92,7 @@ static void leave_root(int *fd, char path[PATH_MAX], const char *name,
     } else if (parent >= 0) {
         close(parent);
     }
-    if (inside >= 0) {
-        close(inside);
-    }
+    close_if_open(inside);
 }
 
 bool state_open(struct state_directory *s, const struct mirror_options *o,
@@ -128,9 +127,7 @@ bool state_open(struct state_directory *s, const struct mirror_options *o,
 
 void state_close(struct state_directory *s)
 {
-    if (s->fd >= 0) {
-        close(s->fd);
-    }
+    close_if_open(s->fd);
     s->fd = -1;
 }
 
@@ -150,16 +147,9 @@ static int copy_link(int from, const char *name, int to)
 
 static int copy_content(int in, int out)
 {
-    ssize_t len = 1;
     struct stat st;
 
-    if (fstat(in, &st) != 0) {
-        return errno;
-    }
-    while (len > 0) {
-        len = sendfile(out, in, NULL, MIRROR_FILE_MAX);
-    }
-    if (len < 0) {
+    if (fstat(in, &st) != 0 || file_copy(in, out) != 0) {
         return errno;
     }
     (void)!fchown(out, st.st_uid, st.st_gid);
@@ -178,9 +168,7 @@ static int copy_to_draft(int from, const char *name, int to)
     }
     out = openat(to, TREE_DRAFT, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     error = out < 0 ? errno : copy_content(in, out);
-    if (out >= 0) {
-        close(out);
-    }
+    close_if_open(out);
     close(in);
     return error;
 }
@@ -276,9 +264,7 @@ void saved_add_link(const struct state_directory *s, struct tree *t,
     if (fd < 0 || symlinkat(target, fd, name + 1) != 0) {
         tree_fail(t, "save", directory, fd < 0 ? -fd : errno);
     }
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
 }
 
 void saved_add_as(struct state_directory *s, struct tree *t, const char *path,
@@ -312,14 +298,9 @@ static bool is_named_like_lock(const char *name)
 {
     static const char *const patterns[] = {
         "pid",        "lock",      "*[._-]pid", "*.pidfile",
-        "*[._-]lock", "*lockfile", "*.lck"};
+        "*[._-]lock", "*lockfile", "*.lck",     NULL};
 
-    for (size_t i = 0; i < sizeof patterns / sizeof *patterns; i++) {
-        if (fnmatch(patterns[i], name, FNM_CASEFOLD) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return matches_any(name, patterns, FNM_CASEFOLD);
 }
 
 static bool is_named_like_log(const char *name)
@@ -337,11 +318,8 @@ static bool is_harmless(int directory, const char *name)
     char text[HEAD_BYTES + 1] = "", *end;
     int fd =
         openat(directory, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    ssize_t len = fd >= 0 ? read(fd, text, HEAD_BYTES) : -1;
+    ssize_t len = file_read_and_close(fd, text, HEAD_BYTES);
 
-    if (fd >= 0) {
-        close(fd);
-    }
     if (len <= 0) {
         return len == 0;
     }

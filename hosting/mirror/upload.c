@@ -20,6 +20,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "hosting/mirror/filter.h"
 #include "hosting/mirror/state.h"
 
@@ -32,9 +33,7 @@
 
 static void close_upload(struct upload *u)
 {
-    if (u->fd >= 0) {
-        close(u->fd);
-    }
+    close_if_open(u->fd);
     u->fd = -1;
 }
 

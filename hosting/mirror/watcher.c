@@ -20,6 +20,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/out_of_memory.h"
 #include "base/path.h"
 #include "hosting/mirror/filter.h"
@@ -78,9 +79,7 @@ void watcher_close(struct watcher *w)
     hash_table_close(&w->hints_by_path);
     hash_table_close(&w->hints_by_identity);
     heat_close(&w->heat);
-    if (w->fd >= 0) {
-        close(w->fd);
-    }
+    close_if_open(w->fd);
     watcher_init(w, w->rules);
 }
 
@@ -131,17 +130,10 @@ static void remove_former_watch(struct watcher *w, const char *path)
 /* Returns ULONG_MAX if the file cannot be read. */
 static unsigned long read_limit(const char *path)
 {
-    FILE *file = fopen(path, "re");
-    unsigned long limit = ULONG_MAX;
     char text[32];
 
-    if (file != NULL) {
-        if (fgets(text, sizeof text, file) != NULL) {
-            limit = strtoul(text, NULL, 10);
-        }
-        fclose(file);
-    }
-    return limit;
+    return file_read_text(path, text, sizeof text) > 0 ? strtoul(text, NULL, 10)
+                                                       : ULONG_MAX;
 }
 
 void watcher_begin_scan(struct watcher *w)

@@ -20,6 +20,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "hosting/forward/tcp.h"
 
 #define TIMEOUT_S 5u
@@ -47,9 +48,7 @@ void check_init(struct check *c, const struct check_target *target,
 
 static void disconnect(struct check *c)
 {
-    if (c->fd >= 0) {
-        close(c->fd);
-    }
+    close_if_open(c->fd);
     c->fd = -1;
 }
 
@@ -93,18 +92,15 @@ static void abandon(struct check *c, const char *why, uint64_t now_us)
 static int connect_to_path(const char *path)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), rv;
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 
     memcpy(address.sun_path, path, strnlen(path, sizeof address.sun_path - 1));
     if (fd >= 0 &&
         connect(fd, (struct sockaddr *)&address, sizeof address) == 0) {
         return fd;
     }
-    rv = -errno;
-    if (fd >= 0) {
-        close(fd);
-    }
-    return rv;
+    close_if_open(fd);
+    return -errno;
 }
 
 /* Returns 0 or -errno. */

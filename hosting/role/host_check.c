@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/disk.h"
+#include "base/file_io.h"
 #include "base/inode.h"
 #include "base/interception.h"
 #include "base/listing.h"
@@ -54,16 +55,9 @@ static int database_error(const char *path, int flags)
 static void read_children(pid_t pid, char text[CHILDREN_BYTES])
 {
     char name[64];
-    ssize_t len = 0;
-    int fd;
 
     snprintf(name, sizeof name, "/proc/%d/task/%d/children", pid, pid);
-    fd = open(name, O_RDONLY | O_CLOEXEC);
-    if (fd >= 0) {
-        len = read(fd, text, CHILDREN_BYTES - 1);
-        close(fd);
-    }
-    text[len > 0 ? len : 0] = '\0';
+    (void)file_read_text(name, text, CHILDREN_BYTES);
 }
 
 /* Returns 0 unless the process has exactly one child. */

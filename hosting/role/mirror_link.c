@@ -29,6 +29,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/file_io.h"
 #include "base/sidecar.h"
 #include "base/subprocess.h"
 #include "hosting/role/messages.h"
@@ -91,9 +92,7 @@ static void release(const struct mirror_link *l)
     if (l->program != MAP_FAILED) {
         munmap((void *)l->program, sizeof *l->program);
     }
-    if (l->gate >= 0) {
-        close(l->gate);
-    }
+    close_if_open(l->gate);
 }
 
 int mirror_link_open(struct mirror_link *l, const char *database,

@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "base/command_error.h"
+#include "base/file_io.h"
 #include "base/flags.h"
 #include "base/inode.h"
 #include "base/new_file.h"
@@ -126,25 +127,6 @@ bool system_exists(const char *path)
     return lstat(path, &st) == 0;
 }
 
-static char *read_all(int fd)
-{
-    char *text = must_alloc(READ_BYTES_MAX + 1);
-    size_t len = 0;
-    ssize_t got;
-
-    while ((got = read(fd, text + len, READ_BYTES_MAX - len)) > 0) {
-        len += (size_t)got;
-    }
-    if (got < 0 || len == READ_BYTES_MAX) {
-        int error = got < 0 ? errno : EFBIG;
-
-        free(text);
-        errno = error;
-        return NULL;
-    }
-    return must_grow(text, len + 1);
-}
-
 bool system_is_same_file(const char *a, const char *b)
 {
     struct stat st;
@@ -154,14 +136,15 @@ bool system_is_same_file(const char *a, const char *b)
 
 char *system_read_descriptor(int fd)
 {
-    char *text = fd < 0 ? NULL : read_all(fd);
-    int error = errno;
+    char *text = must_alloc(READ_BYTES_MAX + 1);
+    ssize_t len = file_read_and_close(fd, text, READ_BYTES_MAX);
 
-    if (fd >= 0) {
-        close(fd);
+    if (len < 0 || len == READ_BYTES_MAX) {
+        free(text);
+        errno = len < 0 ? (int)-len : EFBIG;
+        return NULL;
     }
-    errno = error;
-    return text;
+    return must_grow(text, (size_t)len + 1);
 }
 
 char *system_read_text(const char *path)
@@ -207,9 +190,7 @@ static int replace(const char *path, const char *text, mode_t mode,
                     renameat(parent, draft, parent, path_name(path)) != 0)) {
         rv = -errno;
     }
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     (void)unlinkat(parent, draft, 0);
     close(parent);
     return rv != 0 ? rv : folder_sync_of(path);
@@ -303,9 +284,7 @@ static bool give(const char *path, const struct account *owner, mode_t mode)
         fchmod(fd, mode) != 0) {
         rv = -errno;
     }
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return rv == 0 || fail_at("set the permissions of", path, rv);
 }
 

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/out_of_memory.h"
 #include "base/path.h"
 #include "hosting/mirror/path.h"
@@ -20,9 +21,7 @@ static bool resolve(const char *path, char out[PATH_MAX])
 {
     int fd = path_open(path, false, out);
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return fd != -EPERM;
 }
 

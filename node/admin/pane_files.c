@@ -2,7 +2,6 @@
  * node keeps the previous certificate and logs an error once an hour. */
 #include "node/admin/pane_files.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,7 +9,9 @@
 #include <time.h>
 
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/log.h"
+#include "base/out_of_memory.h"
 #include "base/probe.h"
 #include "consensus/transport/certificate.h"
 #include "node/admin/node_health.h"
@@ -32,23 +33,18 @@ static void path_of(const struct node *n, int i, char out[PATH_MAX + 16])
 /* Returns the file's content, or NULL with a message in `why`. */
 static char *read_text(const char *path, char *why, size_t size)
 {
-    FILE *f = fopen(path, "re");
-    char *text = f == NULL ? NULL : calloc(1, FILE_BYTES_MAX + 1);
-    size_t len = text == NULL ? 0 : fread(text, 1, FILE_BYTES_MAX, f);
-    bool failed = text == NULL || ferror(f);
+    char *text = must_alloc(FILE_BYTES_MAX + 1);
+    ssize_t len = file_read_text(path, text, FILE_BYTES_MAX + 1);
 
-    if (failed || len == 0 || len == FILE_BYTES_MAX) {
-        snprintf(why, size, "cannot read %s: %s", path,
-                 failed     ? strerror(errno)
-                 : len == 0 ? "it is empty"
-                            : "it is too large");
-        free(text);
-        text = NULL;
+    if (len > 0 && len < FILE_BYTES_MAX) {
+        return text;
     }
-    if (f != NULL) {
-        fclose(f);
-    }
-    return text;
+    snprintf(why, size, "cannot read %s: %s", path,
+             len < 0    ? strerror((int)-len)
+             : len == 0 ? "it is empty"
+                        : "it is too large");
+    free(text);
+    return NULL;
 }
 
 void pane_files_free(char *certificate, char *key)

@@ -10,8 +10,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/resource.h>
-#include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/out_of_memory.h"
 #include "node/changes/changes.h"
 #include "node/core/catalog.h"
@@ -259,9 +259,7 @@ static bool has_spare_descriptors(const struct process_limits *l)
 {
     int fd = open("/", O_PATH | O_CLOEXEC);
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return fd >= 0 &&
            (uint64_t)fd + DESCRIPTORS_OWN / 2 + DESCRIPTORS_IDLE < l->files;
 }

@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/listing.h"
 #include "base/new_file.h"
 #include "base/probe.h"
@@ -169,9 +170,7 @@ static int open_newest(struct event_log *l, uint64_t first,
         }
     }
     if (rv != 0) {
-        if (fd >= 0) {
-            close(fd);
-        }
+        close_if_open(fd);
         return rv;
     }
     l->fd = fd;
@@ -435,25 +434,10 @@ int event_log_begin(struct event_log *l, uint64_t txid)
     return next_file(l, txid);
 }
 
-static int write_all(int fd, const uint8_t *bytes, size_t len)
-{
-    while (len > 0) {
-        ssize_t n = write(fd, bytes, len);
-        if (n < 0 && errno != EINTR) {
-            return -errno;
-        }
-        if (n > 0) {
-            bytes += n;
-            len -= (size_t)n;
-        }
-    }
-    return 0;
-}
-
 static int write_out(struct event_log *l)
 {
     int rv = l->out.err != 0 ? l->out.err
-                             : write_all(l->fd, l->out.data, l->out.len);
+                             : file_write_all(l->fd, l->out.data, l->out.len);
 
     if (rv == 0) {
         l->pending += l->out.len;

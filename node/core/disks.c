@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/disk.h"
+#include "base/file_io.h"
 #include "base/out_of_memory.h"
 #include "node/core/catalog.h"
 #include "node/core/work.h"
@@ -53,9 +54,7 @@ static int try_write(const char *directory)
     int fd = open(directory, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
     int error = fd >= 0 && write(fd, "", 1) == 1 ? 0 : errno;
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     if (error == ENOSPC || error == EDQUOT) {
         return -ENOSPC;
     }

@@ -25,6 +25,7 @@
 
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "base/file_io.h"
 #include "base/new_file.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
@@ -226,9 +227,7 @@ int move_journal_finish(struct node *n, struct move_journal *j, bool saved)
     if (rest != 0 && move_back(j, moved)) {
         rv = rest;
     }
-    if (lock >= 0) {
-        close(lock);
-    }
+    close_if_open(lock);
     if (rv != 0) {
         (void)unlink(journal_path(n, path));
         (void)folder_sync_of(path);

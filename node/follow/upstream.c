@@ -2,13 +2,13 @@
  * the source and the remedy, and schedules the next attempt. */
 #include "node/follow/upstream.h"
 
-#include <errno.h>
 #include <netdb.h>
 #include <stdlib.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 
 #include "base/err.h"
+#include "base/file_io.h"
 #include "follow/follower.h"
 #include "node/follow/packets.h"
 
@@ -27,28 +27,14 @@ static unsigned random_number(void)
 
 /* ---- the token ----------------------------------------------------------- */
 
-static int read_text(const char *path, char text[TOKEN_FILE_BYTES_MAX])
-{
-    FILE *f = fopen(path, "re");
-    int rv;
-
-    if (f == NULL) {
-        return -errno;
-    }
-    text[fread(text, 1, TOKEN_FILE_BYTES_MAX - 1, f)] = '\0';
-    rv = ferror(f) ? -errno : 0;
-    fclose(f);
-    return rv;
-}
-
 /* The token stays as it was on failure. */
 static int read_token(struct follower_upstream *u, char *why, size_t size)
 {
     char text[TOKEN_FILE_BYTES_MAX];
     const char *defect;
-    int rv = read_text(u->token_path, text);
+    int rv = (int)file_read_text(u->token_path, text, sizeof text);
 
-    if (rv != 0) {
+    if (rv < 0) {
         snprintf(why, size,
                  "cannot read the token in %s: %s. Save the output of marmot "
                  "follow-token there, and let this user read it",

@@ -23,6 +23,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "base/file_io.h"
 #include "base/log.h"
 #include "base/sidecar.h"
 #include "import/import_source.h"
@@ -91,9 +92,7 @@ static int open_content(struct staged_restore *r, const char *path,
 
 static void release(struct staged_restore *r)
 {
-    if (r->fd >= 0) {
-        close(r->fd);
-    }
+    close_if_open(r->fd);
     free(r->runs);
     r->fd = -1;
     r->runs = NULL;

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/path.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
@@ -36,16 +37,10 @@ size_t incoming_sidecar_length(const char *path)
 static bool may_have_pages(const char *path, const char *suffix)
 {
     char log[PATH_MAX], first = 0;
-    int fd = open(sidecar_path(log, sizeof log, path, suffix),
-                  O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    bool may;
+    ssize_t len = file_read_start(sidecar_path(log, sizeof log, path, suffix),
+                                  O_NONBLOCK, &first, 1);
 
-    if (fd < 0) {
-        return errno != ENOENT && errno != ENAMETOOLONG;
-    }
-    may = read(fd, &first, 1) < 0 || first != 0;
-    close(fd);
-    return may;
+    return len < 0 ? len != -ENOENT && len != -ENAMETOOLONG : first != 0;
 }
 
 static bool has_log(const char *database)

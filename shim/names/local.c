@@ -8,6 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/linux_calls.h"
 #include "base/path.h"
 #include "base/sidecar.h"
@@ -37,12 +38,7 @@ int local_rename(const char *from, const char *to, unsigned flags)
 
 static int copy_content(int in, int out)
 {
-    long len;
-
-    do {
-        len = syscall(SYS_sendfile, out, in, NULL, (size_t)INT_MAX);
-    } while (len > 0 || (len < 0 && errno == EINTR));
-    return len == 0 && fsync(out) == 0 ? 0 : -errno;
+    return file_copy(in, out) == 0 && fsync(out) == 0 ? 0 : -errno;
 }
 
 int local_copy(const char *from, const char *to, const char *database)

@@ -15,6 +15,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/inode.h"
 #include "base/linux_calls.h"
 #include "base/path.h"
@@ -139,9 +140,7 @@ static bool open_root(struct caller *c, pid_t tid, struct linux_statx *root)
 
 static void close_root(struct caller *c)
 {
-    if (c->root >= 0) {
-        close(c->root);
-    }
+    close_if_open(c->root);
     c->root = -1;
 }
 
@@ -207,9 +206,7 @@ bool caller_share_root(struct caller *c, const char *path)
                 inode_is_at(&theirs, directory) &&
                 faccessat(fd, ".", W_OK, 0) == access(directory, W_OK);
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     free(directory);
     if (same) {
         close_root(c);

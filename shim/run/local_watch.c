@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file_io.h"
 #include "base/sidecar.h"
 #include "shim/run/late_claim.h"
 #include "shim/run/served.h"
@@ -30,14 +31,12 @@ static unsigned count;
 static bool identify(struct guest_local *local, const char *path)
 {
     uint8_t header[DB_HEADER_BYTES] = {0};
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
-    ssize_t len;
+    ssize_t len =
+        file_read_start(path, O_NONBLOCK | O_NOCTTY, header, sizeof header);
 
-    if (fd < 0) {
+    if (len < 0) {
         return false;
     }
-    len = pread(fd, header, sizeof header, 0);
-    close(fd);
     guest_local_init(local, path, header);
     return len == 0 || db_header_has_magic(header);
 }
@@ -132,9 +131,7 @@ void local_watch_flush(void)
         }
         w->was_opened = false;
         if (!stays) {
-            if (w->lock >= 0) {
-                close(w->lock);
-            }
+            close_if_open(w->lock);
             free(w->path);
             caller_close(&w->caller);
             *w = watches[--count];

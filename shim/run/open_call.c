@@ -30,6 +30,8 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/file_io.h"
+#include "base/match.h"
 #include "base/path.h"
 #include "base/unsupervised.h"
 #include "shim/run/caller.h"
@@ -52,19 +54,13 @@
 #include "vfs/client/guest_sqlite.h"
 #include "vfs/client/guest_unopened.h"
 #include "vfs/client/guest_uri.h"
+#include "vfs/shared/db_header.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
 #include "vfs/shared/path.h"
 #include "vfs/shared/slot_word.h"
 
 static pthread_mutex_t opening = PTHREAD_MUTEX_INITIALIZER;
-
-static bool ends_in(const char *name, const char *end)
-{
-    size_t n = strlen(name), e = strlen(end);
-
-    return n > e && strcmp(name + n - e, end) == 0;
-}
 
 static bool is_marker(const char *name)
 {
@@ -99,11 +95,11 @@ static bool belongs(const char *name, char base[PATH_MAX], enum region *region,
     char marker[PATH_MAX + 16];
     char *path;
     size_t len = strlen(name);
-    bool journal = ends_in(name, "-journal");
+    bool journal = ends_with(name, "-journal");
 
-    *region = ends_in(name, "-wal")   ? REGION_WAL
-              : ends_in(name, "-shm") ? REGION_SHM
-                                      : REGION_MAIN;
+    *region = ends_with(name, "-wal")   ? REGION_WAL
+              : ends_with(name, "-shm") ? REGION_SHM
+                                        : REGION_MAIN;
     if ((journal || *region != REGION_MAIN) && managed_is_misnamed(name)) {
         *region = REGION_MAIN;
     } else if (journal) {
@@ -265,7 +261,7 @@ static bool is_journal_of_new_unmanaged(const char *name)
     struct stat st;
     bool is;
 
-    if (!ends_in(name, "-journal")) {
+    if (!ends_with(name, "-journal")) {
         return false;
     }
     snprintf(base, sizeof base, "%.*s", (int)(strrchr(name, '-') - name), name);
@@ -280,15 +276,10 @@ static bool is_journal_of_new_unmanaged(const char *name)
 
 static bool has_sqlite_header(const char *path)
 {
-    static const char magic[] = "SQLite format 3";
-    char head[sizeof magic] = "";
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    uint8_t header[DB_HEADER_BYTES] = {0};
 
-    if (fd >= 0) {
-        (void)!read(fd, head, sizeof head);
-        close(fd);
-    }
-    return memcmp(head, magic, sizeof magic) == 0;
+    (void)file_read_start(path, O_NONBLOCK, header, sizeof header);
+    return db_header_has_magic(header);
 }
 
 /* Returns the resolved path without the name's last "-" and the text after it,
@@ -356,7 +347,7 @@ static void note_unmanaged(const struct open_request *r)
     char *path;
 
     if ((guest_settings_trace() == NULL && !is_connected) ||
-        (!ends_in(r->name, "-wal") && !ends_in(r->name, "-journal"))) {
+        (!ends_with(r->name, "-wal") && !ends_with(r->name, "-journal"))) {
         return;
     }
     path = database_of(r->name);
@@ -434,7 +425,7 @@ static int classify(struct open_request *r)
     } else if (reads && r->region == REGION_MAIN && is_refused(r, found)) {
         what = -EACCES;
     } else if (reads && (r->flags & O_CREAT) != 0 &&
-               ends_in(r->name, "-journal") &&
+               ends_with(r->name, "-journal") &&
                late_claim_refuses_journal(r->name, r->base)) {
         guest_report_refusal(r->base, program_of(r->tid), LATE_CLAIM_REFUSAL);
         what = -EACCES;
@@ -456,9 +447,7 @@ static bool has_no_symlink(const char *path)
                            .resolve = RESOLVE_NO_SYMLINKS};
     int fd = (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return fd >= 0 || errno == ENOENT;
 }
 
@@ -483,8 +472,8 @@ static bool is_unrelated(const struct open_request *r)
     char name[PATH_MAX + 16];
     struct stat st;
 
-    return !ends_in(r->name, "-wal") && !ends_in(r->name, "-shm") &&
-           !ends_in(r->name, "-journal") && !settings_may_refuse(r) &&
+    return !ends_with(r->name, "-wal") && !ends_with(r->name, "-shm") &&
+           !ends_with(r->name, "-journal") && !settings_may_refuse(r) &&
            !guest_uri_is_unparsed(r->name) && caller_has_our_root(r->tid) &&
            lstat(directory_socket(r->name, name), &st) != 0 &&
            errno == ENOENT && has_no_symlink(r->name) &&

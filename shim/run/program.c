@@ -25,6 +25,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/linux_calls.h"
 #include "base/path.h"
 
@@ -86,9 +87,7 @@ bool program_is_hidden(pid_t tid)
 {
     int fd = program_open(tid, "mem", O_RDONLY);
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return fd < 0 && (errno == EACCES || errno == EPERM);
 }
 
@@ -146,12 +145,9 @@ uint64_t program_caught_signals(pid_t tid)
 bool program_is_static(pid_t tid)
 {
     Elf64_auxv_t vector[32] = {0};
-    int fd = program_open(tid, "auxv", O_RDONLY);
 
-    if (fd >= 0) {
-        (void)!read(fd, vector, sizeof vector);
-        close(fd);
-    }
+    (void)file_read_and_close(program_open(tid, "auxv", O_RDONLY), vector,
+                              sizeof vector);
     for (size_t i = 0; i < sizeof vector / sizeof *vector; i++) {
         if (vector[i].a_type == AT_BASE) {
             return vector[i].a_un.a_val == 0;
@@ -329,9 +325,7 @@ bool program_has_closed(pid_t pid, int fd, struct file_id file)
         return false;
     }
     executable = program_open(pid, "exe", O_PATH);
-    if (executable >= 0) {
-        close(executable);
-    }
+    close_if_open(executable);
     return executable >= 0 || (kill(pid, 0) != 0 && errno == ESRCH);
 }
 

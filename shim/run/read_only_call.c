@@ -4,8 +4,8 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "base/file_io.h"
 #include "shim/run/caller.h"
 #include "shim/run/program.h"
 #include "shim/run/reply.h"
@@ -65,9 +65,7 @@ int read_only_call_check(const struct seccomp_notif *call)
         what = decide(path, fd);
         caller_leave(&caller);
     }
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     caller_close(&caller);
     return what;
 }

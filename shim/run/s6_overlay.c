@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "shim/run/notices.h"
 #include "shim/run/program.h"
 
@@ -35,11 +36,8 @@ bool s6_overlay_prepare(void)
 /* Takes `fd`, which may be -1. Returns `text`, with the file's first line. */
 static const char *read_line(int fd, char text[NAME_CHARS + 1])
 {
-    ssize_t len = fd < 0 ? 0 : read(fd, text, NAME_CHARS);
+    ssize_t len = file_read_and_close(fd, text, NAME_CHARS);
 
-    if (fd >= 0) {
-        close(fd);
-    }
     text[len < 0 ? 0 : len] = '\0';
     text[strcspn(text, "\n")] = '\0';
     return text;

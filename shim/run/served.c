@@ -25,6 +25,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "shim/run/fd_table.h"
 #include "shim/run/program.h"
 
@@ -92,9 +93,7 @@ static void close_use(struct use *u)
         syscall_db_free(u->door); /* the node sees the session end */
     }
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
-        if (fds[i] >= 0) {
-            close(fds[i]);
-        }
+        close_if_open(fds[i]);
     }
     for (unsigned i = 0; i < u->olds; i++) {
         close(u->old[i]);
@@ -191,9 +190,7 @@ static struct use *find_for_sidecar(pid_t pid, const char *path,
     file = open(path, O_PATH | O_CLOEXEC);
     caller_leave(c);
     oldest = find_or_make(pid, path, file, c);
-    if (file >= 0) {
-        close(file);
-    }
+    close_if_open(file);
     return oldest;
 }
 

@@ -25,6 +25,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/linux_calls.h"
 #include "base/process_tree.h"
 #include "base/subprocess.h"
@@ -81,7 +82,7 @@ static bool bind_relay(struct service *s, int fd)
 static int open_relay(struct service *s)
 {
     const struct timeval send_timeout = {.tv_usec = 100000};
-    int on = 1, fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0), rv;
+    int on = 1, fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
     if (fd < 0) {
         return -errno;
@@ -90,9 +91,8 @@ static int open_relay(struct service *s)
         setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &send_timeout,
                    sizeof send_timeout) != 0 ||
         !bind_relay(s, fd)) {
-        rv = -errno;
-        close(fd);
-        return rv;
+        close_if_open(fd);
+        return -errno;
     }
     s->relay = fd;
     return 0;
@@ -119,9 +119,7 @@ int service_open(struct service *s)
 
 void service_close(const struct service *s)
 {
-    if (s->relay >= 0) {
-        close(s->relay);
-    }
+    close_if_open(s->relay);
     if (s->relay >= 0 && s->relay_name[0] == '/') {
         unlink(s->relay_name);
     }

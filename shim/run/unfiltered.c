@@ -8,6 +8,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/interception.h"
 #include "base/program_file.h"
 #include "shim/run/notices.h"
@@ -77,10 +78,8 @@ int unfiltered_open(void)
     }
     if (bind(fd, (struct sockaddr *)&address, len) != 0 ||
         setenv(UNFILTERED_VARIABLE, value, 1) != 0) {
-        int rv = -errno;
-
-        close(fd);
-        return rv;
+        close_if_open(fd);
+        return -errno;
     }
     return fd;
 }

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file_io.h"
 #include "base/sidecar.h"
 #include "shim/syscall/unlocked.h"
 #include "vfs/shared/managed.h"
@@ -52,9 +53,7 @@ static uint64_t hash_pages(const char *database)
             hash = mix(hash, words[i]);
         }
     }
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     free(words);
     return len == 0 ? hash : 0;
 }

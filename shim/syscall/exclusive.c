@@ -15,10 +15,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/xattr.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/match.h"
 #include "base/path.h"
 #include "shim/null_name.h"
@@ -218,10 +218,5 @@ bool exclusive_begin(int directory, const char *name, int flags, mode_t mode,
 
 void exclusive_end(int lock)
 {
-    if (lock >= 0) {
-        int error = errno;
-
-        close(lock);
-        errno = error;
-    }
+    close_if_open(lock);
 }

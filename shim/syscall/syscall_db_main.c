@@ -27,10 +27,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/file_io.h"
 #include "shim/syscall/syscall_db.h"
 #include "shim/syscall/syscall_db_file.h"
 #include "vfs/client/guest_create.h"
@@ -70,16 +70,10 @@ static bool read_journal(const struct guest_db *db, uint32_t *records)
     char name[PATH_MAX + 16];
     uint8_t head[sizeof journal_magic + 4] = {0};
     bool hot;
-    int fd;
 
     journal_name(db, name);
-    fd = open(name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    if (fd < 0) {
-        return false;
-    }
-    hot = read(fd, head, sizeof head) == (ssize_t)sizeof head &&
+    hot = file_read_start(name, O_NOFOLLOW, head, sizeof head) == sizeof head &&
           memcmp(head, journal_magic, sizeof journal_magic) == 0;
-    close(fd);
     *records = get_be32(head + sizeof journal_magic);
     return hot;
 }
@@ -160,9 +154,7 @@ static int commit_pages(struct guest_db *db)
     db->journal = journal.fd < 0 ? NULL : &journal.base;
     rc = guest_create_commit(db);
     db->journal = NULL;
-    if (journal.fd >= 0) {
-        close(journal.fd);
-    }
+    close_if_open(journal.fd);
     return rc;
 }
 

@@ -9,6 +9,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/sidecar.h"
 #include "vfs/client/guest_db.h"
 #include "vfs/shared/managed.h"
@@ -31,17 +32,11 @@ bool unlocked_is_sqlite(const char *path)
 {
     uint8_t header[DB_HEADER_BYTES];
     struct stat st;
-    int fd = lstat(path, &st) == 0 && unlocked_has_pages(&st)
-                 ? open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
-                 : -1;
-    bool is = fd >= 0 &&
-              read(fd, header, sizeof header) == (ssize_t)sizeof header &&
-              db_header_is_plain(header);
 
-    if (fd >= 0) {
-        close(fd);
-    }
-    return is;
+    return lstat(path, &st) == 0 && unlocked_has_pages(&st) &&
+           file_read_start(path, O_NOFOLLOW, header, sizeof header) ==
+               sizeof header &&
+           db_header_is_plain(header);
 }
 
 /* A node's stream socket answers EPROTOTYPE, and the node notices nothing. */

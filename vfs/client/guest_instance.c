@@ -7,8 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/sendfile.h>
 #include <unistd.h>
+
+#include "base/file_io.h"
 
 #define NUMBER_BYTES 16
 
@@ -59,14 +60,11 @@ void *guest_instance_duplicate(void)
 {
     int from = own_path == NULL ? -1 : open(own_path, O_RDONLY | O_CLOEXEC);
     int to = memfd_create("libmarmot.so", MFD_CLOEXEC);
+    bool is_copied = file_copy(from, to) == 0;
     void *library;
-    ssize_t sent;
 
-    do {
-        sent = sendfile(to, from, NULL, INT_MAX);
-    } while (sent > 0);
     close(from);
-    library = sent == 0 ? load_descriptor(to) : NULL;
+    library = is_copied ? load_descriptor(to) : NULL;
     if (library == NULL) {
         close(to);
     }

@@ -7,6 +7,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/path.h"
 #include "base/sidecar.h"
 #include "vfs/shared/managed.h"
@@ -133,9 +134,7 @@ void guest_private_inherit(const char *path, const struct stat *directory)
     if (fd >= 0 && fstat(fd, &st) == 0) {
         inherit_permissions(fd, &st, directory);
     }
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
 }
 
 static void share(const char *path, const char *database)

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file_io.h"
 #include "base/sidecar.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_settings.h"
@@ -103,14 +104,10 @@ struct guest_program guest_report_program(pid_t pid)
 {
     struct guest_program program = {pid != 0 ? pid : getpid(), "a program"};
     char file[32];
-    int fd;
 
     snprintf(file, sizeof file, "/proc/%d/comm", program.pid);
-    fd = open(file, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    if (fd >= 0) {
-        (void)!read(fd, program.name, sizeof program.name - 1);
-        close(fd);
-    }
+    (void)file_read_start(file, O_NOFOLLOW, program.name,
+                          sizeof program.name - 1);
     program.name[strcspn(program.name, "\n")] = '\0';
     return program;
 }

@@ -11,6 +11,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/sidecar.h"
 #include "vfs/shared/slot_word.h"
 
@@ -79,9 +80,7 @@ static unsigned names_at(uintptr_t at)
             found = take_char(&line, bytes[i], at);
         }
     }
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return found;
 }
 

@@ -29,6 +29,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/new_file.h"
 #include "base/probe.h"
 #include "vfs/file/apply_internal.h"
@@ -274,9 +275,7 @@ int hash_file_take(const char *path, struct apply *a, struct checksum *c)
     }
     checksum_init(&found);
     rv = rv != 0 ? rv : read_content(&s, a, &found);
-    if (s.fd >= 0) {
-        close(s.fd);
-    }
+    close_if_open(s.fd);
     if (rv != 0) {
         checksum_close(&found);
         return rv;

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/file_io.h"
 #include "base/inode.h"
 #include "base/untimed_stat.h"
 #include "vfs/file/apply_internal.h"
@@ -104,17 +105,11 @@ static bool has_hot_journal(const struct apply *a)
 {
     static const uint8_t magic[] = {0xd9, 0xd5, 0x05, 0xf9,
                                     0x20, 0xa1, 0x63, 0xd7};
-    int fd = open(sqlite3_filename_journal(a->files.name), READ_FLAGS);
     uint8_t start[sizeof magic];
-    bool hot;
 
-    if (fd < 0) {
-        return false;
-    }
-    hot = pread(fd, start, sizeof start, 0) == (ssize_t)sizeof start &&
-          memcmp(start, magic, sizeof magic) == 0;
-    close(fd);
-    return hot;
+    return file_read_start(sqlite3_filename_journal(a->files.name), READ_FLAGS,
+                           start, sizeof start) == sizeof start &&
+           memcmp(start, magic, sizeof magic) == 0;
 }
 
 bool late_log_find(struct apply *a)

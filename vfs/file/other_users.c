@@ -3,9 +3,9 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/sidecar.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/db_handle.h"
@@ -65,9 +65,7 @@ static uint32_t holder_of(const char *path, off_t start, off_t len)
     bool held = fd >= 0 && fcntl(fd, F_GETLK, &lock) == 0 &&
                 lock.l_type != F_UNLCK && lock.l_pid > 0;
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return held ? (uint32_t)lock.l_pid : 0;
 }
 

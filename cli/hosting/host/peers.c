@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "base/addresses.h"
+#include "base/file_io.h"
 #include "hosting/systemd/strings.h"
 
 #define CONNECT_MS 3000
@@ -81,9 +82,7 @@ static bool is_local(const struct addrinfo *a)
     bool local = fd >= 0 && connect(fd, a->ai_addr, a->ai_addrlen) == 0 &&
                  getsockname(fd, &source.any, &len) == 0;
 
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     if (a->ai_family == AF_INET) {
         return local && (source.v4.sin_addr.s_addr == v4->sin_addr.s_addr ||
                          ntohl(v4->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET);

@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/new_file.h"
 #include "base/path.h"
 #include "base/saved_file.h"
@@ -108,13 +109,9 @@ static bool is_database(const char *path)
 {
     int fd = path_open_file(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC, 0);
     uint8_t header[DB_HEADER_BYTES];
-    bool is = fd >= 0 && read(fd, header, sizeof header) == sizeof header &&
-              db_header_has_magic(header);
 
-    if (fd >= 0) {
-        close(fd);
-    }
-    return is;
+    return file_read_and_close(fd, header, sizeof header) == sizeof header &&
+           db_header_has_magic(header);
 }
 
 /* The walk ends when `visit` returns false. */

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/drivers.h"
+#include "base/file_io.h"
 #include "base/listing.h"
 #include "base/path.h"
 #include "base/process_facts.h"
@@ -152,22 +153,15 @@ const struct open_file *processes_open_files(const struct strings *pids)
  * before root opens it. */
 size_t processes_read_start(const char *path, void *out, size_t size)
 {
-    int pin = open(path, O_PATH | O_CLOEXEC), fd = -1;
+    int pin = open(path, O_PATH | O_CLOEXEC);
     ssize_t len = 0;
     struct stat st;
 
-    if (pin < 0) {
-        return 0;
+    if (pin >= 0 && fstat(pin, &st) == 0 && S_ISREG(st.st_mode) &&
+        st.st_nlink > 0 && st.st_size >= DB_HEADER_BYTES) {
+        len = file_read_start(path_of_fd(pin).text, O_NONBLOCK, out, size);
     }
-    if (fstat(pin, &st) == 0 && S_ISREG(st.st_mode) && st.st_nlink > 0 &&
-        st.st_size >= DB_HEADER_BYTES) {
-        fd = open(path_of_fd(pin).text, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    }
-    if (fd >= 0) {
-        len = read(fd, out, size);
-        close(fd);
-    }
-    close(pin);
+    close_if_open(pin);
     return len > 0 ? (size_t)len : 0;
 }
 

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/path.h"
 #include "cli/hosting/paths/app_path.h"
 #include "hosting/mirror/path.h"
@@ -169,9 +170,7 @@ bool volumes_close(const char *application, const struct account *node)
     }
     fd = open(parent, O_PATH | O_DIRECTORY | O_CLOEXEC);
     rv = fd < 0 ? -errno : rights_share_private(fd, node->uid, R_OK | X_OK);
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     if (rv == -ENOTSUP) {
         printf(
             "Warning: the group %u can enter the volumes in %s. To prevent "

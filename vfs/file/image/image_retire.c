@@ -14,10 +14,10 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/mman.h>
-#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
 #include "base/own_mark.h"
 #include "base/paced_sync.h"
 #include "vfs/file/db_handle.h"
@@ -61,12 +61,10 @@ static bool is_in_rollback_mode(int fd)
 static int copy_content(int from, int to, const struct stat *st)
 {
     const struct timespec times[] = {st->st_atim, st->st_mtim};
-    ssize_t sent;
 
-    do {
-        sent = sendfile(to, from, NULL, INT_MAX);
-    } while (sent > 0);
-    return sent < 0 || futimens(to, times) != 0 ? -errno : file_sync_paced(to);
+    return file_copy(from, to) != 0 || futimens(to, times) != 0
+               ? -errno
+               : file_sync_paced(to);
 }
 
 /* The copy gets its name only when it is complete. */
