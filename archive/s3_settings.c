@@ -20,6 +20,7 @@
 #include <strings.h>
 
 #include "base/file_io.h"
+#include "base/match.h"
 #include "base/text.h"
 
 #define FILE_BYTES_MAX 16384
@@ -110,7 +111,7 @@ static bool parse_line(char *line, const char *values[VARIABLES])
         return false;
     }
     *value++ = '\0';
-    line += strncmp(line, "export ", 7) == 0 ? 7 : 0;
+    line += starts_with(line, "export ") ? 7 : 0;
     line[strcspn(line, " \t")] = '\0';
     value += strspn(value, " \t");
     len = strlen(value);
@@ -135,9 +136,8 @@ static bool is_wanted_profile(const char *heading)
     const char *wanted = getenv("AWS_PROFILE");
 
     wanted = wanted != NULL && wanted[0] != '\0' ? wanted : "default";
-    heading += strncmp(heading, "[profile ", 9) == 0 ? 9 : 1;
-    return strncmp(heading, wanted, strlen(wanted)) == 0 &&
-           heading[strlen(wanted)] == ']';
+    heading += starts_with(heading, "[profile ") ? 9 : 1;
+    return starts_with(heading, wanted) && heading[strlen(wanted)] == ']';
 }
 
 /* A profile may have any settings for other programs. */
@@ -208,14 +208,9 @@ static int read_file(const char *file, char bytes[FILE_BYTES_MAX + 1],
 /* ---- checks: each returns NULL or a message -------------------------------
  */
 
-static bool is_https(const char *url)
-{
-    return strncmp(url, "https://", 8) == 0;
-}
-
 static bool is_http_url(const char *url)
 {
-    return (is_https(url) || strncmp(url, "http://", 7) == 0) &&
+    return (starts_with(url, "https://") || starts_with(url, "http://")) &&
            strpbrk(url, "@# ") == NULL;
 }
 
@@ -238,7 +233,7 @@ static bool is_confidential(const char *url)
     uint8_t v4[4];
 
     snprintf(host, sizeof host, "%.*s", (int)len, at);
-    return is_https(url) ||
+    return starts_with(url, "https://") ||
            (inet_pton(AF_INET, host, v4) == 1 && v4[0] == 127) ||
            strcmp(host, "localhost") == 0 || strcmp(host, "[::1]") == 0 ||
            strcmp(host, TASK_ADDRESS) == 0 || strcmp(host, POD_ADDRESS) == 0 ||
@@ -247,8 +242,7 @@ static bool is_confidential(const char *url)
 
 static const char *domain_of(const char *region)
 {
-    return strncmp(region, "cn-", 3) == 0 ? "amazonaws.com.cn"
-                                          : "amazonaws.com";
+    return starts_with(region, "cn-") ? "amazonaws.com.cn" : "amazonaws.com";
 }
 
 static const char *use_web_identity(struct input *in)
@@ -447,9 +441,7 @@ int s3_settings_load(const char *file, struct s3_settings *out, char *why,
 bool s3_settings_has_variable(const char *assignment)
 {
     for (size_t i = 0; i < VARIABLES; i++) {
-        size_t len = strlen(variables[i].name);
-        if (strncmp(assignment, variables[i].name, len) == 0 &&
-            assignment[len] == '=') {
+        if (assigns(assignment, variables[i].name)) {
             return true;
         }
     }

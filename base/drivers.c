@@ -6,6 +6,7 @@
 #include <sys/prctl.h>
 
 #include "base/listing.h"
+#include "base/match.h"
 
 #define RESTARTS "the program exits with status 75 before it writes again"
 #define PYTHON_3_12 0x030c0000ul
@@ -34,8 +35,7 @@ const struct driver drivers[DRIVERS] = {
 const struct driver *driver_of_thread(const char *name)
 {
     for (const struct driver *d = drivers; d < drivers + DRIVERS; d++) {
-        if (d->thread != NULL &&
-            strncmp(name, d->thread, strlen(d->thread)) == 0) {
+        if (d->thread != NULL && starts_with(name, d->thread)) {
             return d;
         }
     }

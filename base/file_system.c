@@ -19,7 +19,7 @@ static bool is_known_to_work(const char *type)
                                         "ext4",     "f2fs",  "overlay", "ramfs",
                                         "tmpfs",    "xfs",   "zfs",     NULL};
 
-    return matches_any(type, types, 0);
+    return is_one_of(type, types);
 }
 
 /* A line of mountinfo is "ID PARENT MAJOR:MINOR ROOT PATH ... - TYPE ...". */

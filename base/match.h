@@ -1,4 +1,5 @@
-/* Compares a text with a prefix, a suffix or patterns. Needs only libc. */
+/* Compares a text with a prefix, a suffix, words or patterns. Needs only libc.
+ */
 #ifndef BASE_MATCH_H
 #define BASE_MATCH_H
 
@@ -8,6 +9,31 @@
 static inline bool starts_with(const char *text, const char *prefix)
 {
     return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/* NULL ends the list of `words`. */
+static inline bool is_one_of(const char *text, const char *const *words)
+{
+    while (*words != NULL && strcmp(text, *words) != 0) {
+        words++;
+    }
+    return *words != NULL;
+}
+
+/* NULL ends the list of `prefixes`. */
+static inline bool starts_with_any(const char *text,
+                                   const char *const *prefixes)
+{
+    while (*prefixes != NULL && !starts_with(text, *prefixes)) {
+        prefixes++;
+    }
+    return *prefixes != NULL;
+}
+
+/* Returns true if `text` has the form NAME=VALUE with this `name`. */
+static inline bool assigns(const char *text, const char *name)
+{
+    return starts_with(text, name) && text[strlen(name)] == '=';
 }
 
 /* The suffix alone does not match, because it would leave an empty name. */

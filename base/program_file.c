@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/elf_look.h"
+#include "base/match.h"
 #include "base/path.h"
 
 static bool is_program(const char *path)
@@ -78,16 +79,12 @@ const char *program_file_needs_filter(const char *path, const char *preload)
 bool program_file_hides_children(const char *path)
 {
     /* These static programs are run often, and start no application. */
-    static const char *const harmless[] = {"ldconfig", "marmot"};
+    static const char *const harmless[] = {"ldconfig", "marmot", NULL};
     struct elf_look e;
     struct stat st;
 
-    for (size_t i = 0; i < sizeof harmless / sizeof *harmless; i++) {
-        if (strcmp(path_name(path), harmless[i]) == 0) {
-            return false;
-        }
-    }
-    if (elf_look_headers(path, &e) != 0 || !e.elf) {
+    if (is_one_of(path_name(path), harmless) ||
+        elf_look_headers(path, &e) != 0 || !e.elf) {
         return false;
     }
     return !e.native || e.interp[0] == '\0' || e.go ||

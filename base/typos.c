@@ -1,12 +1,12 @@
 #include "base/typos.h"
 
 #include <errno.h>
-#include <fnmatch.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/match.h"
 #include "base/path.h"
 
 enum {
@@ -51,11 +51,9 @@ static const struct rule {
 static const char *advice_for(const char *text, unsigned subject)
 {
     for (size_t i = 0; i < sizeof rules / sizeof *rules; i++) {
-        for (const char *const *p = rules[i].patterns; *p != NULL; p++) {
-            if ((rules[i].subjects & subject) != 0 &&
-                fnmatch(*p, text, 0) == 0) {
-                return rules[i].advice;
-            }
+        if ((rules[i].subjects & subject) != 0 &&
+            matches_any(text, rules[i].patterns, 0)) {
+            return rules[i].advice;
         }
     }
     return NULL;

@@ -6,6 +6,7 @@
 
 #include "base/escape.h"
 #include "base/local_files.h"
+#include "base/match.h"
 #include "cli/doctor.h"
 
 #define DIRECTORIES_SHOWN 20u
@@ -19,8 +20,7 @@ static size_t directory_len(const char *path)
 
 static bool is_below(const char *path, const char *top)
 {
-    return top != NULL && strncmp(path, top, strlen(top)) == 0 &&
-           path[strlen(top)] == '/';
+    return top != NULL && starts_with(path, top) && path[strlen(top)] == '/';
 }
 
 /* A subdirectory of /tmp can be the data directory of a trial. */

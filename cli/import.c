@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/err.h"
+#include "base/match.h"
 #include "base/path.h"
 #include "cli/archive/archive.h"
 #include "cli/backup_directory.h"
@@ -14,11 +15,10 @@
 
 static bool cut_suffix(char *name, const char *suffix)
 {
-    size_t len = strlen(name), n = strlen(suffix);
-    bool found = len > n && strcmp(name + len - n, suffix) == 0;
+    bool found = ends_with(name, suffix);
 
     if (found) {
-        name[len - n] = '\0';
+        name[strlen(name) - strlen(suffix)] = '\0';
     }
     return found;
 }

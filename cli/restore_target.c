@@ -25,6 +25,7 @@
 #include "base/err.h"
 #include "base/file_io.h"
 #include "base/inode.h"
+#include "base/match.h"
 #include "base/path.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
@@ -342,9 +343,8 @@ static bool check_node(struct restore *r)
     }
     snprintf(start, sizeof start, "node=%" PRIu64 " ", r->node);
     snprintf(name, sizeof name, " db=%s ", r->name);
-    ours =
-        strncmp(said, start, strlen(start)) == 0 && strstr(said, name) != NULL;
-    if (strncmp(said, "node=", strlen("node=")) != 0) {
+    ours = starts_with(said, start) && strstr(said, name) != NULL;
+    if (!starts_with(said, "node=")) {
         restore_fail(r,
                      "cannot reach the node through %s (%s). Check marmot "
                      "status, and repeat the command on the node's host",

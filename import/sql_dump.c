@@ -23,6 +23,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
+#include "base/match.h"
 #include "import/check_file.h"
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
@@ -72,14 +73,9 @@ static bool affects_content(const char *pragma)
         "foreign_keys",       "ignore_check_constraints",
         "legacy_alter_table", "page_size",
         "recursive_triggers", "user_version",
-        "writable_schema"};
+        "writable_schema",    NULL};
 
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        if (strcasecmp(pragma, names[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return matches_any(pragma, names, FNM_CASEFOLD);
 }
 
 static int authorize(void *arg, int action, const char *first,
@@ -134,7 +130,7 @@ static size_t unescape(const char *text, char *out)
         *out = '\\';
         return 2;
     }
-    if (strncmp(text + 1, "u00", 3) != 0 || text[4] < '0' || text[4] > '7' ||
+    if (!starts_with(text + 1, "u00") || text[4] < '0' || text[4] > '7' ||
         !isxdigit((unsigned char)text[5])) {
         return 0;
     }

@@ -24,6 +24,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/match.h"
 #include "base/signal_relay.h"
 #include "base/subprocess.h"
 #include "base/words.h"
@@ -61,11 +62,6 @@ static _Noreturn void fail(int status, const char *what, const char *why)
 
 /* ---- the application ----------------------------------------------------- */
 
-static bool is_preload(const char *word)
-{
-    return strncmp(word, "LD_PRELOAD=", strlen("LD_PRELOAD=")) == 0;
-}
-
 static void parse_command(struct init *init, const char *command)
 {
     char **words = init->words + RUN_WORDS;
@@ -84,7 +80,7 @@ static void parse_command(struct init *init, const char *command)
                  ? "the command has more than 256 words. Use a script"
                  : "a quote is not closed");
     }
-    if (count == 0 || (count == 1 && is_preload(words[0]))) {
+    if (count == 0 || (count == 1 && assigns(words[0], "LD_PRELOAD"))) {
         fail(USAGE, "-exec", "name the program to run");
     }
 }
@@ -94,7 +90,7 @@ static _Noreturn void execute(char **run)
 {
     char **words = run + RUN_WORDS;
 
-    if (is_preload(words[0])) {
+    if (assigns(words[0], "LD_PRELOAD")) {
         putenv(*words++);
         execvp(words[0], words);
     } else {
@@ -200,7 +196,8 @@ static void on_signal(struct init *init, const struct signalfd_siginfo *info)
             announce_stop(init);
         }
         /* A signal from the terminal has already reached the application. */
-        if (info->ssi_code <= 0 && is_preload(init->words[RUN_WORDS])) {
+        if (info->ssi_code <= 0 &&
+            assigns(init->words[RUN_WORDS], "LD_PRELOAD")) {
             kill(init->application, number);
         } else if (info->ssi_code <= 0) {
             signal_relay_send(init->application, number, (pid_t)info->ssi_pid);

@@ -14,7 +14,6 @@
  * deleted when no history remains below them. */
 #include "archive/released/adoption.h"
 
-#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -25,6 +24,7 @@
 #include "archive/released/lookup.h"
 #include "archive/released/manifest.h"
 #include "base/err.h"
+#include "base/match.h"
 
 #define NAMES_BYTES_MAX (16u << 20)
 
@@ -218,14 +218,13 @@ int released_adopt(struct storage *s, struct adoption *a, struct index *x)
 static int add_document(void *arg, const struct storage_entry *entry)
 {
     static const char *const patterns[] = {
-        "about*.json",    "superseded.json", "restored-by-*.json",
-        "@manifest.json", "@expired.json",   "@writer-*.json",
-        "@branch-*.json"};
+        "about*.json",        "superseded.json",
+        "restored-by-*.json", "@manifest.json",
+        "@expired.json",      "@writer-*.json",
+        "@branch-*.json",     NULL};
 
-    for (size_t i = 0; i < sizeof patterns / sizeof *patterns; i++) {
-        if (fnmatch(patterns[i], entry->name, 0) == 0) {
-            (void)buf_append(arg, entry->name, strlen(entry->name) + 1);
-        }
+    if (matches_any(entry->name, patterns, 0)) {
+        (void)buf_append(arg, entry->name, strlen(entry->name) + 1);
     }
     return 0;
 }

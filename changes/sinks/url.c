@@ -6,14 +6,11 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "base/match.h"
+
 #define TABLES "tables="
 #define STRICT "debezium+"
 #define HIDDEN "..."
-
-static bool begins(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
 
 const char *url_of_program(const char *argument)
 {
@@ -24,7 +21,7 @@ const char *url_of_program(const char *argument)
 
 bool url_is_strict(const char *url)
 {
-    return begins(url, STRICT);
+    return starts_with(url, STRICT);
 }
 
 const char *url_target(const char *url)
@@ -34,7 +31,7 @@ const char *url_target(const char *url)
 
 bool url_is_exec(const char *url)
 {
-    return begins(url_target(url), "exec:");
+    return starts_with(url_target(url), "exec:");
 }
 
 static void decode(char *text)
@@ -58,7 +55,7 @@ static const char *find_tables(const char *url)
 {
     const char *at = strchr(url, '?');
 
-    while (at != NULL && strncmp(at + 1, TABLES, strlen(TABLES)) != 0) {
+    while (at != NULL && !starts_with(at + 1, TABLES)) {
         at = strchr(at + 1, '&');
     }
     return at == NULL ? NULL : at + 1 + strlen(TABLES);
@@ -128,7 +125,7 @@ static const char *add_servers(struct text *t, const char *at)
 {
     for (;;) {
         size_t len = strcspn(at, ":,/?#");
-        if (begins(at + len, "://")) {
+        if (starts_with(at + len, "://")) {
             add(t, at, len + 3);
             at += len + 3;
         }
@@ -146,7 +143,7 @@ static const char *add_servers(struct text *t, const char *at)
 static void add_path(struct text *t, const char *url, const char *path)
 {
     size_t len = strcspn(path, "?#");
-    bool nats = begins(url, "nats://") || begins(url, "tls://");
+    bool nats = starts_with(url, "nats://") || starts_with(url, "tls://");
 
     if (len <= 1 || (nats && memchr(path, '@', len) == NULL)) {
         add(t, path, len);

@@ -184,8 +184,7 @@ int store_db_reinstate(const struct store_db *s, const char *folder, char *why,
     int rv;
 
     if (s->identity.repair_term == 0 ||
-        strncmp(s->identity.corruption, SUSPECT_FINDING,
-                strlen(SUSPECT_FINDING)) != 0) {
+        !starts_with(s->identity.corruption, SUSPECT_FINDING)) {
         return 0;
     }
     search = must_alloc(sizeof *search);

@@ -6,12 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/match.h"
 #include "hosting/mirror/state.h"
-
-static bool begins(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
 
 /* No reference points into the temporary files of a push in progress. */
 static bool has_hint_below(const struct watcher *w, const char *objects)
@@ -19,7 +15,7 @@ static bool has_hint_below(const struct watcher *w, const char *objects)
     for (struct list *l = w->hints.next; l != &w->hints; l = l->next) {
         const struct hint *h = LIST_ENTRY(l, struct hint, link);
 
-        if (!h->open && begins(h->path, objects) &&
+        if (!h->open && starts_with(h->path, objects) &&
             strstr(h->path + strlen(objects), "/tmp_") == NULL) {
             return true;
         }
@@ -45,7 +41,7 @@ bool git_reference_must_wait(struct mirror *m, const char *path)
 {
     for (const char *at = path; *at != '\0'; at++) {
         if ((at == path || at[-1] == '/') &&
-            (begins(at, "refs/") || begins(at, "logs/") ||
+            (starts_with(at, "refs/") || starts_with(at, "logs/") ||
              strcmp(at, "packed-refs") == 0) &&
             has_waiting_objects(m, path, (int)(at - path))) {
             return true;

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/listing.h"
+#include "base/match.h"
 
 #define NAME_BYTES 256
 #define NUMBER_MASK INT64_C(0xffffffff)
@@ -81,8 +82,7 @@ static int64_t encode(struct owners *o, struct files_db *db, bool is_group,
 void owners_encode(struct owners *o, struct files_db *db, const char *root,
                    struct file_entry *e)
 {
-    bool has_names =
-        strncmp(root, OWNERS_VOLUMES "/", strlen(OWNERS_VOLUMES "/")) != 0;
+    bool has_names = !starts_with(root, OWNERS_VOLUMES "/");
 
     e->uid = encode(o, db, false, has_names, e->uid);
     e->gid = encode(o, db, true, has_names, e->gid);

@@ -3,6 +3,8 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "base/match.h"
+
 #define BLANKS " \t\r"
 
 /* The result never gets longer than the source, so it is written in place. */
@@ -18,17 +20,10 @@ static char control_character(char letter)
     return at != NULL ? controls[at - letters] : letter;
 }
 
-static bool is_named(const char *variable, const char *name)
-{
-    size_t len = strlen(name);
-
-    return strncmp(variable, name, len) == 0 && variable[len] == '=';
-}
-
 const char *variables_get(const struct strings *all, const char *name)
 {
     for (unsigned i = 0; i < all->count; i++) {
-        if (is_named(all->items[i], name)) {
+        if (assigns(all->items[i], name)) {
             return all->items[i] + strlen(name) + 1;
         }
     }
@@ -38,7 +33,7 @@ const char *variables_get(const struct strings *all, const char *name)
 void variables_unset(struct strings *all, const char *word)
 {
     for (unsigned i = 0; i < all->count; i++) {
-        if (is_named(all->items[i], word) || strcmp(all->items[i], word) == 0) {
+        if (assigns(all->items[i], word) || strcmp(all->items[i], word) == 0) {
             *all = strings_without(all, &(struct strings){&all->items[i], 1});
             return;
         }

@@ -11,9 +11,9 @@
 #include "node/admin/node_conditions.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "base/log.h"
+#include "base/match.h"
 #include "consensus/view.h"
 #include "node/admin/member_conditions.h"
 #include "node/admin/node_health.h"
@@ -95,9 +95,8 @@ static void check_role(const struct node *n, struct conditions *found)
 
 static bool is_loopback(const char *address)
 {
-    return strncmp(address, "127.", 4) == 0 ||
-           strncmp(address, "localhost:", 10) == 0 ||
-           strncmp(address, "[::1]:", 6) == 0;
+    return starts_with(address, "127.") || starts_with(address, "localhost:") ||
+           starts_with(address, "[::1]:");
 }
 
 static void check_address(const struct node *n, struct conditions *found)

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/log.h"
+#include "base/match.h"
 
 #define KEPT 24u
 #define SAME_S 10
@@ -25,23 +26,17 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static bool is_notable(enum log_level level, const char *what)
 {
     static const char *const events[] = {
-        "attached",   "detached",        "disk_answers",    "disk_has_room",
-        "files_back", "founding",        "healthy",         "image_fetching",
-        "joining",    "image_installed", "leader",          "member",
-        "moved",      "member_gone",     "member_removing", "order_done",
-        "peer_down",  "peer_up",         "ready",           "rename",
-        "repaired",   "restored",        "secrets_read",    "shards",
-        "started",    "switchover"};
+        "attached",        "detached",       "disk_answers",
+        "disk_has_room",   "files_back",     "founding",
+        "healthy",         "image_fetching", "joining",
+        "image_installed", "leader",         "member",
+        "moved",           "member_gone",    "member_removing",
+        "order_done",      "peer_down",      "peer_up",
+        "ready",           "rename",         "repaired",
+        "restored",        "secrets_read",   "shards",
+        "started",         "switchover",     NULL};
 
-    if (level >= LOG_WARN) {
-        return true;
-    }
-    for (unsigned i = 0; i < sizeof events / sizeof events[0]; i++) {
-        if (level == LOG_INFO && strcmp(what, events[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return level >= LOG_WARN || (level == LOG_INFO && is_one_of(what, events));
 }
 
 /* Returns the index of the entry that the new line replaces. */

@@ -12,6 +12,7 @@
 
 #include "base/err.h"
 #include "base/listing.h"
+#include "base/match.h"
 #include "base/path.h"
 #include "base/sidecar.h"
 #include "base/timestamp.h"
@@ -116,18 +117,10 @@ static bool main_file_is_being_written(const char *path, const uint8_t *head)
 static bool is_temporary_sidecar(const char *entry, const char *file)
 {
     static const char *const infixes[] = {SIDECAR_WAL ".", SIDECAR_SHM ".",
-                                          SIDECAR_JOURNAL "."};
-    size_t len = strlen(file);
+                                          SIDECAR_JOURNAL ".", NULL};
 
-    if (entry[0] != '.' || strncmp(entry + 1, file, len) != 0) {
-        return false;
-    }
-    for (size_t i = 0; i < sizeof infixes / sizeof *infixes; i++) {
-        if (strncmp(entry + 1 + len, infixes[i], strlen(infixes[i])) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return entry[0] == '.' && starts_with(entry + 1, file) &&
+           starts_with_any(entry + 1 + strlen(file), infixes);
 }
 
 /* The file also counts while it is closed, because its rename is imminent. */

@@ -43,7 +43,7 @@ static bool parse_version(const char *text, struct db_noted *to)
 /* Advances *line past `key` if it begins with it. */
 static bool skip(const char **line, const char *key)
 {
-    bool found = strncmp(*line, key, strlen(key)) == 0;
+    bool found = starts_with(*line, key);
 
     *line += found ? strlen(key) : 0;
     return found;

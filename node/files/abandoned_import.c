@@ -4,6 +4,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/match.h"
 #include "base/path.h"
 #include "base/probe.h"
 #include "node/catalog/detach.h"
@@ -23,8 +24,7 @@ static bool has_temporary_name(const struct node *n, const struct database *db)
     const char *base = path_name(db->path);
     char name[DB_NAME_MAX + 1];
 
-    return strncmp(base, FILE_INCOMING_PREFIX, strlen(FILE_INCOMING_PREFIX)) ==
-               0 &&
+    return starts_with(base, FILE_INCOMING_PREFIX) &&
            strlen(base) == strlen(FILE_INCOMING_PREFIX) + UUID_TEXT_BYTES - 1 &&
            folder_names_encode(location_of(n, db), name) &&
            strcmp(name, db->m != NULL ? db->m->name : db->name) == 0;

@@ -25,6 +25,7 @@
 #include "base/failpoint.h"
 #include "base/file_io.h"
 #include "base/log.h"
+#include "base/match.h"
 #include "base/sidecar.h"
 #include "import/import_source.h"
 #include "node/core/job.h"
@@ -71,9 +72,7 @@ static int open_content(struct staged_restore *r, const char *path,
     size_t used;
     struct stat st;
 
-    if (name == NULL ||
-        strncmp(name + 1, RESTORE_FILE_PREFIX, strlen(RESTORE_FILE_PREFIX)) !=
-            0 ||
+    if (name == NULL || !starts_with(name + 1, RESTORE_FILE_PREFIX) ||
         lstat(path, &st) != 0 || !S_ISREG(st.st_mode) || st.st_nlink != 1) {
         problem = "it is not a copy that marmot restore has prepared";
     } else if ((r->fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)) < 0) {

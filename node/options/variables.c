@@ -8,6 +8,7 @@
 #include "base/environment.h"
 #include "base/flags.h"
 #include "base/log.h"
+#include "base/match.h"
 #include "node/options/values.h"
 
 bool options_in_environment(void)
@@ -15,13 +16,6 @@ bool options_in_environment(void)
     return environment_flag("node-id") != NULL ||
            environment_flag("peers") != NULL ||
            environment_flag("config") != NULL;
-}
-
-static bool has_name(const char *entry, const char *name)
-{
-    size_t len = strlen(name);
-
-    return strncmp(entry, name, len) == 0 && entry[len] == '=';
 }
 
 static bool is_known(const char *entry)
@@ -37,7 +31,7 @@ static bool is_known(const char *entry)
 
     for (const struct node_flag *f = node_flags; f->text.name != NULL; f++) {
         environment_name(f->text.name, name);
-        if (has_name(entry, name)) {
+        if (assigns(entry, name)) {
             return true;
         }
     }

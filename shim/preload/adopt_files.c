@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "base/match.h"
 #include "shim/lookup.h"
 #include "shim/preload/imports.h"
 #include "shim/syscall/exclusive.h"
@@ -38,9 +39,9 @@ static int adopted_open(const char *name, int flags, mode_t mode)
 
 static void *replacement(const char *name)
 {
-    static const char *const own[] = {"unlink",   "unlinkat", "rmdir",
-                                      "remove",   "rename",   "renameat",
-                                      "renameat2"};
+    static const char *const own[] = {"unlink",    "unlinkat", "rmdir",
+                                      "remove",    "rename",   "renameat",
+                                      "renameat2", NULL};
 
     if (strcmp(name, "open") == 0 || strcmp(name, "open64") == 0) {
         return (void *)adopted_open;
@@ -48,12 +49,9 @@ static void *replacement(const char *name)
     if (strcmp(name, "openat") == 0 || strcmp(name, "openat64") == 0) {
         return (void *)adopted_openat;
     }
-    for (size_t i = 0; i < sizeof own / sizeof *own; i++) {
-        if (strcmp(name, own[i]) == 0) {
-            return lookup_in(lookup_module((const void *)own), name);
-        }
-    }
-    return NULL;
+    return is_one_of(name, own)
+               ? lookup_in(lookup_module((const void *)own), name)
+               : NULL;
 }
 
 bool marmot_preload_adopt_files(void)

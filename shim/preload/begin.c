@@ -4,8 +4,8 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "base/match.h"
 #include "shim/lookup.h"
 #include "shim/preload/begin_text.h"
 #include "vfs/client/guest_db.h"
@@ -29,8 +29,7 @@ __attribute__((constructor)) static void read_at_load(void)
 
 void *begin_replacement(const char *name)
 {
-    bool compiles =
-        strncmp(name, "sqlite3_prepare", strlen("sqlite3_prepare")) == 0;
+    bool compiles = starts_with(name, "sqlite3_prepare");
 
     return compiles && begin_read_setting()
                ? lookup_in(lookup_module(&immediate), name)

@@ -27,6 +27,7 @@
 #include "base/clock.h"
 #include "base/hash_table.h"
 #include "base/list.h"
+#include "base/match.h"
 #include "base/out_of_memory.h"
 #include "base/service_manager.h"
 #include "vfs/file/base_files.h"
@@ -309,8 +310,7 @@ static void read_store(void)
             second = ++fd;
             next = strsep(&rest, ":");
         }
-        if (strncmp(name, PREFIX, strlen(PREFIX)) == 0 &&
-            strlen(name) < NAME_BYTES) {
+        if (starts_with(name, PREFIX) && strlen(name) < NAME_BYTES) {
             inherit_from_store(name, first, second);
         }
     }

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "base/addresses.h"
+#include "base/match.h"
 #include "base/out_of_memory.h"
 #include "base/text.h"
 #include "cli/host_node.h"
@@ -54,8 +55,7 @@ static bool next_line(struct line *l)
 
 static bool matches(const struct line *l, const char *name, const char *prefix)
 {
-    return strcmp(l->name, name) == 0 &&
-           strncmp(l->value, prefix, strlen(prefix)) == 0;
+    return strcmp(l->name, name) == 0 && starts_with(l->value, prefix);
 }
 
 /* Takes `text`, and returns it with a line appended. */
@@ -164,15 +164,7 @@ bool settings_are_of_witness(const char *text)
 
 static bool is_for_databases(const char *name)
 {
-    static const char *const prefixes[] = {"db-", "archive", "changes",
-                                           "publish"};
-
-    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++) {
-        if (strncmp(name, prefixes[i], strlen(prefixes[i])) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return starts_with_any(name, WORDS("db-", "archive", "changes", "publish"));
 }
 
 char *settings_for_witness(const char *shared)

@@ -18,6 +18,7 @@
 
 #include "base/listing.h"
 #include "base/local_files.h"
+#include "base/match.h"
 #include "base/path.h"
 #include "cli/hosting/paths/app_path.h"
 #include "hosting/systemd/drop_in.h"
@@ -25,14 +26,6 @@
 #define MARKER_DEPTH 2u
 /* A smaller index.php only keeps a web server from listing the directory. */
 #define INDEX_BYTES_MIN 256
-
-static bool is_listed(const char *word, const char *const list[])
-{
-    while (*list != NULL && strcmp(*list, word) != 0) {
-        list++;
-    }
-    return *list != NULL;
-}
 
 static bool is_generated(const char *name)
 {
@@ -98,7 +91,7 @@ static bool is_marker(int directory, const char *name)
 {
     struct stat st;
 
-    return is_listed(name, WORDS("__init__.py", "__pycache__", "pyvenv.cfg",
+    return is_one_of(name, WORDS("__init__.py", "__pycache__", "pyvenv.cfg",
                                  "node_modules", "Gemfile", "config.ru",
                                  "composer.json", "go.mod")) ||
            (strcmp(name, "index.php") == 0 &&
@@ -128,7 +121,7 @@ bool data_directory_may_mirror(const char *path, const struct strings *programs)
             return false;
         }
     }
-    return !is_listed(path,
+    return !is_one_of(path,
                       WORDS("/", "/etc", "/home", "/media", "/mnt", "/opt",
                             "/root", "/srv", "/usr", "/usr/local", "/usr/share",
                             "/var", "/var/lib", "/var/local", "/var/opt",
@@ -148,7 +141,7 @@ static bool is_data_entry(const char *parent, const char *name)
     return lstat(path, &st) == 0 &&
            (S_ISDIR(st.st_mode)
                 ? !local_files_is_installed(path) &&
-                      !is_listed(
+                      !is_one_of(
                           name, WORDS(".cache", ".npm", "__pycache__", "backup",
                                       "backups", "cache", "caches", "log",
                                       "logs", "sessions", "temp", "tmp")) &&

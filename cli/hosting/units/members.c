@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/match.h"
 #include "cli/hosting/units/container.h"
 #include "hosting/companion/application.h"
 #include "hosting/systemd/drop_in.h"
@@ -13,8 +14,7 @@
 static bool is_marmot(const char *unit)
 {
     return strcmp(unit, "marmot.service") == 0 ||
-           strncmp(unit, "marmot@", strlen("marmot@")) == 0 ||
-           strncmp(unit, COMPANION_PREFIX, strlen(COMPANION_PREFIX)) == 0;
+           starts_with(unit, "marmot@") || starts_with(unit, COMPANION_PREFIX);
 }
 
 bool members_check(const char *unit)
@@ -45,8 +45,7 @@ bool members_check(const char *unit)
             unit);
     }
     text = kept(system_read_text(kept_format(UNIT_DROP_IN_FORMAT, unit)));
-    return text == NULL ||
-           strncmp(text, DROP_IN_MARK, strlen(DROP_IN_MARK)) == 0 ||
+    return text == NULL || starts_with(text, DROP_IN_MARK) ||
            system_fail("marmot connect did not write " UNIT_DROP_IN_FORMAT
                        ". Move it away",
                        unit);

@@ -27,6 +27,7 @@
 #include "base/clock.h"
 #include "base/environment.h"
 #include "base/interception.h"
+#include "base/match.h"
 #include "base/path.h"
 #include "cli/confinement.h"
 #include "cli/hosting/host/install.h"
@@ -114,7 +115,7 @@ static bool take_label(const char *label)
 
 int proof_commit(const char *vfs, const char *path)
 {
-    bool reads = strncmp(vfs, PROOF_READ, strlen(PROOF_READ)) == 0;
+    bool reads = starts_with(vfs, PROOF_READ);
     bool needs_filter = strcmp(vfs, NEEDS_FILTER) == 0;
     const char *label = getenv(LABEL_VARIABLE);
     sqlite3 *loader = NULL, *db = NULL;
@@ -294,14 +295,9 @@ static bool describes_process(const char *line)
         "Standard",        "Sockets",
         "FailureAction",   "StartLimit",
         "OpenFile",        "TTY",
-        "LogNamespace"};
+        "LogNamespace",    NULL};
 
-    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++) {
-        if (strncmp(line, prefixes[i], strlen(prefixes[i])) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return starts_with_any(line, prefixes);
 }
 
 /* The copy has another name, so it needs the specifiers of the original. */

@@ -111,6 +111,12 @@ static void texts_match_prefixes_suffixes_and_patterns(void **state)
     (void)state;
     assert_true(starts_with("s3://a", "s3:"));
     assert_false(starts_with("s3", "s3:"));
+    assert_true(starts_with_any("lockfile", patterns));
+    assert_false(starts_with_any("a.pid", patterns));
+    assert_true(is_one_of("lock", patterns));
+    assert_false(is_one_of("a.pid", patterns));
+    assert_true(assigns("A=1", "A"));
+    assert_false(assigns("AB=1", "A"));
     assert_true(ends_with("a-wal", "-wal"));
     assert_false(ends_with("-wal", "-wal"));
     assert_true(matches_any("a.pid", patterns, 0));
