@@ -26,6 +26,7 @@
 #include "import/named_file.h"
 #include "pane/health_words.h"
 #include "wire/entry.h"
+#include "wire/ids.h"
 #include "wire/page.h"
 
 #define CATCH_UP_MS 10000u
@@ -472,7 +473,7 @@ static unsigned back_up_each(const struct call *c, const json_t *status,
             continue;
         }
         snprintf(file, sizeof file, "%s/%s", directory, name);
-        failed += !database_name_valid(name) ||
+        failed += !db_name_valid(name) ||
                   back_up(c, name, file, node_is_behind) != 0 ||
                   note_path(status, d, directory) != 0;
     }
@@ -531,7 +532,7 @@ int backup_command(const struct call *c)
     if (c->all && c->argc == 1 && strcmp(c->argv[0], "-") != 0) {
         return back_up_all(c, c->argv[0]);
     }
-    if (c->all || c->argc != 2 || !database_name_valid(c->argv[0])) {
+    if (c->all || c->argc != 2 || !db_name_valid(c->argv[0])) {
         cli_fail(
             "usage: marmot backup DB FILE, or marmot backup -all DIR (marmot "
             "list shows the names)");

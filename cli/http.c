@@ -10,6 +10,7 @@
 #include "cli/exchange.h"
 #include "cli/internal.h"
 #include "import/acting.h"
+#include "wire/ids.h"
 
 /* For so long a question is repeated, where the node says Retry-After. */
 #define AGAIN_MS 10000u
@@ -192,8 +193,8 @@ json_t *http_status_of(const struct call *c, const char *name)
     char path[DB_NAME_MAX + 32];
 
     snprintf(path, sizeof path, "/status?%s%s",
-             database_name_valid(name) ? "name=" : "limit=0",
-             database_name_valid(name) ? name : "");
+             db_name_valid(name) ? "name=" : "limit=0",
+             db_name_valid(name) ? name : "");
     return http_get(c, path, false);
 }
 

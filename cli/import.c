@@ -12,6 +12,7 @@
 #include "cli/archive/archive.h"
 #include "cli/backup_directory.h"
 #include "cli/restore.h"
+#include "wire/ids.h"
 
 static bool cut_suffix(char *name, const char *suffix)
 {
@@ -41,7 +42,7 @@ static int restore_as(const struct call *c, const char *file, const char *name,
         return cli_fail("cannot read %s/.%s.path: %s", directory, name,
                         err_str(rv));
     }
-    if (!database_name_valid(name) && folder_names_encode(path, encoded)) {
+    if (!db_name_valid(name) && folder_names_encode(path, encoded)) {
         request.name = encoded;
     }
     return restore_run(c, &request);

@@ -87,7 +87,6 @@ int show_json(const json_t *document);
 const char *show_text(const json_t *object, const char *key, char room[32]);
 uint64_t show_number(const json_t *object, const char *key);
 
-bool database_name_valid(const char *name);
 /* Returns the database `name` in a status document, or NULL. */
 const json_t *status_database(const json_t *document, const char *name);
 

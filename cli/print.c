@@ -39,15 +39,6 @@ int show_json(const json_t *document)
     return 0;
 }
 
-bool database_name_valid(const char *name)
-{
-    static const char allowed[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-";
-
-    return name[0] != '\0' && strlen(name) <= DB_NAME_MAX &&
-           strspn(name, allowed) == strlen(name);
-}
-
 const json_t *status_database(const json_t *document, const char *name)
 {
     json_t *d;

@@ -110,17 +110,13 @@ static int print_renamed(const struct call *c, const char *name, const char *to)
     return 0;
 }
 
-static bool is_name(const char *text)
-{
-    return db_name_valid(text) && strlen(text) <= DB_NAME_MAX;
-}
-
 int rename_command(const struct call *c)
 {
     char path[2 * DB_NAME_MAX + 32], uuid[64];
     json_t *answer;
 
-    if (c->argc != 2 || !is_name(c->argv[0]) || !is_name(c->argv[1])) {
+    if (c->argc != 2 || !db_name_valid(c->argv[0]) ||
+        !db_name_valid(c->argv[1])) {
         cli_fail(
             "usage: marmot rename OLD NEW (names of 1 to %d characters "
             "A-Z a-z 0-9 . _ -)",

@@ -12,6 +12,7 @@
 #include "cli/status_health.h"
 #include "cli/status_hosts.h"
 #include "cli/table.h"
+#include "wire/ids.h"
 
 #define DATABASES_SHOWN 20u
 #define PIDS_SHOWN 4u
@@ -341,7 +342,7 @@ static void print_programs(const json_t *databases, bool detailed)
 
 static bool has_usage_error(const struct call *c, const char *command)
 {
-    if (c->argc > 1 || (c->argc == 1 && !database_name_valid(c->argv[0]))) {
+    if (c->argc > 1 || (c->argc == 1 && !db_name_part_valid(c->argv[0]))) {
         cli_fail(
             "usage: marmot %s [TEXT], where TEXT is part of a database name",
             command);

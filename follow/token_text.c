@@ -116,7 +116,6 @@ static bool read_parts(char *word, struct follower_token *token,
         !read_hex(part[CHECK], check, sizeof check) ||
         get_le32(check) != expected || !read_hex(part[ID], id, sizeof id) ||
         !read_hex(part[KEY], found.key, sizeof found.key) ||
-        strlen(part[DATABASE]) > DB_NAME_MAX ||
         !db_name_valid(part[DATABASE]) ||
         !follower_sources_parse(part[SOURCES], sources)) {
         return false;

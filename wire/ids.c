@@ -6,6 +6,7 @@
 #include <xxhash.h>
 
 #include "base/bytes.h"
+#include "base/limits.h"
 
 void uuid_text(const struct uuid *u, char out[UUID_TEXT_BYTES])
 {
@@ -85,14 +86,17 @@ struct position position_next(const struct position *base,
     };
 }
 
-bool db_name_valid(const char *name)
+bool db_name_part_valid(const char *text)
 {
     static const char allowed[] =
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-";
+    size_t len = strspn(text, allowed);
 
-    /* These two would lead out of a folder of databases. */
-    if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
-        return false;
-    }
-    return name[0] != '\0' && name[strspn(name, allowed)] == '\0';
+    return len > 0 && len <= DB_NAME_MAX && text[len] == '\0';
+}
+
+bool db_name_valid(const char *name)
+{
+    return db_name_part_valid(name) && strcmp(name, ".") != 0 &&
+           strcmp(name, "..") != 0;
 }

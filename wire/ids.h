@@ -70,7 +70,10 @@ struct position position_next(const struct position *base,
                               const struct token *token, uint32_t db_pages,
                               uint64_t checksum);
 
-/* May a database be called so? [A-Za-z0-9._-]+, and no step out of a folder. */
+/* A database's name has 1 to DB_NAME_MAX of the characters A-Z a-z 0-9 . _ -
+ * It is not "." or "..", which would lead out of a directory. A part of a name,
+ * such as a search text, may be either. */
 bool db_name_valid(const char *name);
+bool db_name_part_valid(const char *text);
 
 #endif

@@ -7,6 +7,7 @@
 #include "cli/internal.h"
 #include "cli/table.h"
 #include "follow/token_text.h"
+#include "wire/ids.h"
 
 /* Percent-encoding can triple the addresses. */
 #define PATH_BYTES (3 * FOLLOWER_TOKEN_TEXT_BYTES)
@@ -114,7 +115,7 @@ int follower_token_command(const struct call *c)
         return show(c, http_get(c, "/follow-tokens", false), print_tokens);
     }
     if (!follower_label_valid(label) ||
-        (revoked == NULL && !database_name_valid(c->argv[1]))) {
+        (revoked == NULL && !db_name_valid(c->argv[1]))) {
         cli_fail(
             "a label has 1 to %d, and a database's name 1 to %d, of the "
             "characters A-Z a-z 0-9 . _ -",

@@ -29,6 +29,7 @@
 #include "hosting/systemd/unit.h"
 #include "hosting/systemd/user_path.h"
 #include "vfs/file/folder_names.h"
+#include "wire/ids.h"
 
 #define DIRECTORY_ROLE "app.role"
 
@@ -130,7 +131,7 @@ static bool give_name(struct plan *p, struct app_path *file, const char *top)
     } else {
         strings_add(&p->named, file->path);
     }
-    return (file->name != NULL && database_name_valid(file->name) &&
+    return (file->name != NULL && db_name_valid(file->name) &&
             !folder_names_is_hashed(file->name)) ||
            system_fail("%s has no valid name for a database. Write NAME=PATH",
                        file->path);

@@ -19,7 +19,7 @@ int commands_attach(struct node *n, const char *name, const char *path,
     char real[PATH_MAX];
     int rv;
 
-    if (!db_name_valid(name) || strlen(name) > DB_NAME_MAX) {
+    if (!db_name_valid(name)) {
         snprintf(why, size,
                  "a name has 1 to %d of the characters A-Z a-z 0-9 . _ -",
                  DB_NAME_MAX);

@@ -156,7 +156,7 @@ static int create(struct node *n, struct pane_token_request *r, char *why,
         return 0;
     }
     if (!follower_label_valid(r->label) || r->database == NULL ||
-        strlen(r->database) > DB_NAME_MAX || !db_name_valid(r->database)) {
+        !db_name_valid(r->database)) {
         snprintf(why, size,
                  "a token needs the name of a database, and a label of 1 to %d "
                  "of the characters A-Z a-z 0-9 . _ -",

@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "base/limits.h"
 #include "wire/ids.h"
 
 static const struct position base = {41, 0x1122334455667788};
@@ -83,9 +84,27 @@ static void the_chain_never_changes(void **state)
     assert_int_equal(next.hash, 0x1d38a4171c8de27a);
 }
 
+static void a_database_name_is_short_and_stays_in_its_directory(void **state)
+{
+    char name[DB_NAME_MAX + 2] = "";
+
+    (void)state;
+    memset(name, 'a', DB_NAME_MAX);
+    assert_true(db_name_valid(name));
+    name[DB_NAME_MAX] = 'a';
+    assert_false(db_name_valid(name));
+    assert_true(db_name_valid("..."));
+    assert_false(db_name_valid(""));
+    assert_false(db_name_valid("a/b"));
+    assert_false(db_name_valid("."));
+    assert_false(db_name_valid(".."));
+    assert_true(db_name_part_valid(".."));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_database_name_is_short_and_stays_in_its_directory),
         cmocka_unit_test(a_uuid_is_written_in_five_groups),
         cmocka_unit_test(random_uuids_differ),
         cmocka_unit_test(a_transaction_counts_one_up),
