@@ -6,16 +6,10 @@
 
 #include "base/buf.h"
 #include "base/err.h"
+#include "base/json_fields.h"
 
 #define FORMAT 1
 #define DOCUMENT_BYTES_MAX 65536u
-
-const char *document_text(const json_t *document, const char *key)
-{
-    const char *text = json_string_value(json_object_get(document, key));
-
-    return text != NULL ? text : "";
-}
 
 bool document_unescape(const char *text, char *out, size_t size)
 {
@@ -50,7 +44,7 @@ static int parse(const struct buf *text, json_t **out)
     if (document == NULL) {
         return errno == ENOMEM ? -ENOMEM : ERR_CORRUPT;
     }
-    format = json_integer_value(json_object_get(document, "format"));
+    format = field_integer(document, "format");
     if (format != FORMAT) {
         json_decref(document);
         return format > FORMAT ? ERR_VERSION : ERR_CORRUPT;

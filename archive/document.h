@@ -15,9 +15,6 @@ int document_read(struct storage *s, const char *key, json_t **out);
  * NULL after a failed allocation. */
 int document_write(struct storage *s, const char *key, json_t *document);
 
-/* Returns a string member, or "". */
-const char *document_text(const json_t *document, const char *key);
-
 /* Decodes a percent-encoded text. Returns false if it had to be cut. */
 bool document_unescape(const char *text, char *out, size_t size);
 

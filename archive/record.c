@@ -18,6 +18,7 @@
 
 #include "archive/document.h"
 #include "base/err.h"
+#include "base/json_fields.h"
 
 #define LABEL_FORMAT "{\"format\":1,\"checksum\":\"%016" PRIx64 "\"}\n"
 #define LABEL_START "{\"format\":"
@@ -287,17 +288,17 @@ static json_t *get_line(const struct buf *text, size_t *at,
 static bool get_row(const struct buf *text, size_t *at, struct index_row *row)
 {
     json_t *object = get_line(text, at, row_fields, row);
-    json_int_t mode = json_integer_value(json_object_get(object, "mode"));
+    json_int_t mode = field_integer(object, "mode");
     const struct archive_progress *p = &row->progress;
     bool has_state = false;
 
     for (unsigned i = 0; i <= ROW_SUPERSEDED; i++) {
-        if (strcmp(document_text(object, "state"), states[i]) == 0) {
+        if (strcmp(field_text(object, "state"), states[i]) == 0) {
             row->state = (enum row_state)i;
             has_state = true;
         }
     }
-    row->stands_in = json_is_true(json_object_get(object, "stands_in"));
+    row->stands_in = field_is_true(object, "stands_in");
     row->access.mode = (uint32_t)(mode & 0777);
     json_decref(object);
     return has_state && db_name_valid(row->name) &&

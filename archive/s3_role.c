@@ -26,6 +26,7 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "base/file_io.h"
+#include "base/json_fields.h"
 
 #define ANSWER_BYTES_MAX 65536u
 #define TOKEN_BYTES 20480 /* STS accepts 20,000 characters. */
@@ -199,8 +200,7 @@ static bool get_field(const struct fetch *f, const json_t *json,
                       const char *name, char *out, size_t size)
 {
     if (json != NULL) {
-        return copy_line(json_string_value(json_object_get(json, name)), out,
-                         size);
+        return copy_line(field_string(json, name), out, size);
     }
     return s3_xml_text((const char *)f->answer.data, name, out, size) &&
            copy_line(out, out, size);

@@ -20,6 +20,7 @@
 #include <strings.h>
 
 #include "base/file_io.h"
+#include "base/json_fields.h"
 #include "base/match.h"
 #include "base/text.h"
 
@@ -166,8 +167,8 @@ static bool parse_json(char *bytes, const char *values[VARIABLES])
     const json_t *nested = json_object_get(top, "Credentials");
 
     for (size_t i = 0; i < JSON_VARIABLES; i++) {
-        const char *value = json_string_value(
-            json_object_get(nested != NULL ? nested : top, variables[i].alias));
+        const char *value =
+            field_string(nested != NULL ? nested : top, variables[i].alias);
         if (value != NULL) {
             values[i] = memcpy(bytes, value, strlen(value) + 1);
             bytes += strlen(value) + 1;

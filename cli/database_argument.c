@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/json_fields.h"
 #include "cli/commands.h"
 #include "vfs/file/folder_names.h"
 
@@ -53,7 +54,7 @@ static const char *name_at(const json_t *status, const char *path)
     json_array_foreach(json_object_get(status, "databases"), i, database)
     {
         if (strcmp(show_text(database, "path", room), resolved) == 0) {
-            return json_string_value(json_object_get(database, "name"));
+            return field_string(database, "name");
         }
     }
     return NULL;

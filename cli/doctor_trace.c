@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/escape.h"
+#include "base/json_fields.h"
 #include "base/output.h"
 #include "base/signal_relay.h"
 #include "base/subprocess.h"
@@ -25,11 +26,6 @@ static const struct {
     [TRACE_VFS] = {"vfs", "Marmot's VFS"},
     [TRACE_VFS_GROUP] = {"vfs", "Marmot's VFS"},
 };
-
-static const char *text_of(const json_t *db, const char *key)
-{
-    return json_string_value(json_object_get(db, key));
-}
 
 static json_t *database_at(struct doctor *d, const char *path)
 {
@@ -62,7 +58,7 @@ static void add_event(struct doctor *d, json_t *db, enum trace_event event,
     json_t *commits = json_object_get(db, "commits");
 
     if (method != TRACE_NO_METHOD &&
-        (event == TRACE_COMMITTED || text_of(db, "method") == NULL)) {
+        (event == TRACE_COMMITTED || field_string(db, "method") == NULL)) {
         set_method(db, method,
                    event == TRACE_FAILED ? NO_VFS_NONE : (uint8_t)why[0]);
     }
@@ -113,7 +109,7 @@ static bool read_trace(struct doctor *d, FILE *trace, json_t *written)
 
 static const char *method_text(const json_t *db)
 {
-    const char *key = text_of(db, "method");
+    const char *key = field_string(db, "method");
 
     for (int i = TRACE_LIBC; key != NULL && i < TRACE_METHODS; i++) {
         if (strcmp(methods[i].key, key) == 0) {
@@ -127,27 +123,25 @@ static const char *method_text(const json_t *db)
 static void judge(struct doctor *d, const char *path, const json_t *db,
                   bool any_commit)
 {
-    json_int_t commits = json_integer_value(json_object_get(db, "commits"));
-    const char *failure = text_of(db, "last_failure");
+    json_int_t commits = field_integer(db, "commits");
+    const char *failure = field_string(db, "last_failure");
 
     if (commits > 0) {
-        doctor_say(d, FINDING_WORKS, path, NULL,
-                   "%lld %s replicated through %s%s", commits,
-                   commits == 1 ? "commit was" : "commits were",
-                   method_text(db),
-                   json_is_true(json_object_get(db, "group_commit"))
-                       ? ", with group commit"
-                       : "");
+        doctor_say(
+            d, FINDING_WORKS, path, NULL, "%lld %s replicated through %s%s",
+            commits, commits == 1 ? "commit was" : "commits were",
+            method_text(db),
+            field_is_true(db, "group_commit") ? ", with group commit" : "");
     }
-    if (text_of(db, "no_vfs_reason") != NULL &&
-        json_is_true(json_object_get(db, "managed"))) {
+    if (field_string(db, "no_vfs_reason") != NULL &&
+        field_is_true(db, "managed")) {
         doctor_say(d, FINDING_NOTE, path, DOCTOR_NO_VFS_ADVICE,
                    "the program lacks Marmot's VFS, because %s",
-                   text_of(db, "no_vfs_reason"));
+                   field_string(db, "no_vfs_reason"));
     }
-    if (text_of(db, "refused") != NULL) {
+    if (field_string(db, "refused") != NULL) {
         doctor_say(d, FINDING_NOT, path, NULL, "refused: %s",
-                   text_of(db, "refused"));
+                   field_string(db, "refused"));
     } else if (json_is_false(json_object_get(db, "managed"))) {
         doctor_say(d, any_commit ? FINDING_NOTE : FINDING_NOT, path,
                    "to replicate it, move it into -db-dir or run marmot attach",

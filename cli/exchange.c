@@ -9,6 +9,7 @@
 #include "base/auth_key.h"
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/json_fields.h"
 #include "base/peer_user.h"
 #include "cli/config.h"
 #include "cli/internal.h"
@@ -210,7 +211,7 @@ int exchange_find_user(struct exchange *x, uid_t *out)
 static void complain(const struct exchange *x)
 {
     json_t *document = exchange_parse_body(x);
-    const char *why = json_string_value(json_object_get(document, "error"));
+    const char *why = field_string(document, "error");
     const char *hint =
         x->status == 401 ? " (set it in the environment of this command)" : "";
 

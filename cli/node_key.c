@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/json_fields.h"
 #include "cli/internal.h"
 #include "pane/key_file.h"
 
@@ -62,9 +63,8 @@ static int take_file_key(const char *path, const char *digest,
 int node_key_find(const struct call *c, long status, const json_t *answer,
                   struct node_key *out, char *why, size_t size)
 {
-    const char *path = json_string_value(json_object_get(answer, "key_file"));
-    const char *digest =
-        json_string_value(json_object_get(answer, "key_sha256"));
+    const char *path = field_string(answer, "key_file");
+    const char *digest = field_string(answer, "key_sha256");
 
     if (status == 401) {
         return take_service_key(c, out);

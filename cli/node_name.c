@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/flags.h"
+#include "base/json_fields.h"
 
 #define LIST_BYTES 1024
 
@@ -27,9 +28,7 @@ static void add(struct matches *m, const json_t *peer)
     size_t len = strlen(m->list);
 
     m->last.id = show_number(peer, "id");
-    address_label(m->last.id,
-                  json_string_value(json_object_get(peer, "address")),
-                  m->last.label);
+    address_label(m->last.id, field_string(peer, "address"), m->last.label);
     snprintf(m->list + len, sizeof m->list - len, "%s%s",
              m->count++ > 0 ? ", " : "", m->last.label);
 }
@@ -43,7 +42,7 @@ static void match(const json_t *peers, const char *text, struct matches *m)
 
     json_array_foreach(peers, i, peer)
     {
-        const char *at = json_string_value(json_object_get(peer, "address"));
+        const char *at = field_string(peer, "address");
         if (text == NULL || (flags_number(text, 1, INT64_MAX, &id)
                                  ? show_number(peer, "id") == id
                                  : at != NULL && address_matches(at, text))) {
@@ -80,7 +79,7 @@ static bool has_numeric_address(const json_t *peers)
 
     json_array_foreach(peers, i, peer)
     {
-        const char *at = json_string_value(json_object_get(peer, "address"));
+        const char *at = field_string(peer, "address");
         if (at != NULL &&
             (at[0] == '[' || at[strspn(at, "0123456789.:")] == '\0')) {
             return true;

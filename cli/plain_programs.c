@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/inode.h"
+#include "base/json_fields.h"
 #include "base/listing.h"
 #include "base/process_facts.h"
 #include "cli/internal.h"
@@ -122,8 +123,7 @@ void plain_programs_add(const struct call *c, json_t *status)
 
     json_array_foreach(json_object_get(status, "databases"), i, value)
     {
-        json_object_set(
-            by_path, json_string_value(json_object_get(value, "path")), value);
+        json_object_set(by_path, field_string(value, "path"), value);
     }
     if (is_local(c->pane) && json_object_size(by_path) > 0) {
         holders = lock_holders();

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_fields.h"
 #include "base/limits.h"
 #include "cli/internal.h"
 
@@ -46,7 +47,7 @@ const json_t *status_database(const json_t *document, const char *name)
 
     json_array_foreach(json_object_get(document, "databases"), i, d)
     {
-        const char *is = json_string_value(json_object_get(d, "name"));
+        const char *is = field_string(d, "name");
         if (is != NULL && strcmp(is, name) == 0) {
             return d;
         }

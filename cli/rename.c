@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/json_fields.h"
 #include "base/limits.h"
 #include "cli/internal.h"
 #include "wire/ids.h"
@@ -22,22 +23,15 @@ enum stage {
     STAGE_FAILED /* the node cannot be asked */
 };
 
-static const char *text_of(const json_t *object, const char *key)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-
-    return text == NULL ? "" : text;
-}
-
 static enum stage stage_of(const json_t *database, const char *to)
 {
     const json_t *copy = json_object_get(database, "copy");
 
-    if (strcmp(text_of(database, "name"), to) == 0) {
+    if (strcmp(field_text(database, "name"), to) == 0) {
         return STAGE_DONE;
     }
-    return strcmp(text_of(copy, "state"), "moving") == 0 ? STAGE_MOVING
-                                                         : STAGE_OTHER;
+    return strcmp(field_text(copy, "state"), "moving") == 0 ? STAGE_MOVING
+                                                            : STAGE_OTHER;
 }
 
 static enum stage look(const struct call *c, const char *uuid, const char *to)
@@ -49,7 +43,7 @@ static enum stage look(const struct call *c, const char *uuid, const char *to)
 
     json_array_foreach(json_object_get(document, "databases"), i, database)
     {
-        if (strcmp(text_of(database, "uuid"), uuid) == 0) {
+        if (strcmp(field_text(database, "uuid"), uuid) == 0) {
             found = stage_of(database, to);
         }
     }
@@ -70,8 +64,8 @@ static int find_uuid(const struct call *c, const char *name, char out[64])
     }
     json_array_foreach(json_object_get(document, "databases"), i, database)
     {
-        if (strcmp(text_of(database, "name"), name) == 0) {
-            snprintf(out, 64, "%s", text_of(database, "uuid"));
+        if (strcmp(field_text(database, "name"), name) == 0) {
+            snprintf(out, 64, "%s", field_text(database, "uuid"));
         }
     }
     json_decref(document);

@@ -25,6 +25,7 @@
 #include "base/err.h"
 #include "base/file_io.h"
 #include "base/inode.h"
+#include "base/json_fields.h"
 #include "base/match.h"
 #include "base/path.h"
 #include "base/probe.h"
@@ -148,7 +149,7 @@ static bool check_may_create(struct restore *r, const json_t *status)
 
     for (size_t i = 0; i < json_array_size(peers); i++) {
         const json_t *peer = json_array_get(peers, i);
-        if (json_is_true(json_object_get(peer, "self")) &&
+        if (field_is_true(peer, "self") &&
             json_is_false(json_object_get(peer, "write_through")) &&
             strcmp(show_text(peer, "role", room), "replica") == 0) {
             return restore_fail(r,
@@ -188,7 +189,7 @@ bool restore_find_target(struct restore *r)
     json_t *status = http_status_of(r->call, r->request.name);
     const json_t *node = json_object_get(status, "node");
     const json_t *database = status_database(status, r->request.name);
-    const char *directory = json_string_value(json_object_get(node, "db_dir"));
+    const char *directory = field_string(node, "db_dir");
     bool found;
 
     if (status == NULL) {

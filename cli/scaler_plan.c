@@ -8,33 +8,23 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_fields.h"
+
 #define DIGITS "0123456789"
-
-static bool is_true(const json_t *object, const char *key)
-{
-    return json_is_true(json_object_get(object, key));
-}
-
-static const char *text_of(const json_t *object, const char *key)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-
-    return text != NULL ? text : "";
-}
 
 static bool is_voter(const json_t *peer_or_shard)
 {
-    return strcmp(text_of(peer_or_shard, "role"), "voter") == 0;
+    return strcmp(field_text(peer_or_shard, "role"), "voter") == 0;
 }
 
 static bool is_self(const json_t *peer)
 {
-    return is_true(peer, "self");
+    return field_is_true(peer, "self");
 }
 
 static bool is_absent(const json_t *peer)
 {
-    return !is_self(peer) && !is_true(peer, "connected");
+    return !is_self(peer) && !field_is_true(peer, "connected");
 }
 
 /* Returns the first match in the array `key`, or NULL. */
@@ -56,8 +46,8 @@ static const json_t *find(const json_t *status, const char *key,
 static bool is_surplus(const json_t *peer, const json_t *self,
                        uint64_t replicas)
 {
-    const char *own = text_of(self, "address");
-    const char *other = text_of(peer, "address");
+    const char *own = field_text(self, "address");
+    const char *other = field_text(peer, "address");
     size_t label = strcspn(own, ".:"), set, digits;
     const char *dash = memrchr(own, '-', label);
 
@@ -72,7 +62,7 @@ static bool is_surplus(const json_t *peer, const json_t *self,
 
 static struct scaler_step step(enum scaler_action action, const json_t *peer)
 {
-    json_int_t id = json_integer_value(json_object_get(peer, "id"));
+    json_int_t id = field_integer(peer, "id");
 
     return (struct scaler_step){.action = action, .node = (uint64_t)id};
 }
@@ -118,7 +108,7 @@ struct scaler_step scaler_plan(const json_t *status, uint64_t replicas,
     const json_t *peers = json_object_get(status, "peers");
     const json_t *self = find(status, "peers", is_self), *surplus = NULL;
 
-    if (replicas == 0 || self == NULL || is_true(self, "leaving")) {
+    if (replicas == 0 || self == NULL || field_is_true(self, "leaving")) {
         return step(SCALER_NOTHING, NULL);
     }
     if (stopping) {
@@ -130,7 +120,7 @@ struct scaler_step scaler_plan(const json_t *status, uint64_t replicas,
     for (size_t i = 0; i < json_array_size(peers); i++) {
         const json_t *peer = json_array_get(peers, i);
 
-        if (!is_absent(peer) || is_true(peer, "leaving") ||
+        if (!is_absent(peer) || field_is_true(peer, "leaving") ||
             !is_surplus(peer, self, replicas)) {
             continue;
         }

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_fields.h"
 #include "cli/internal.h"
 #include "hosting/mirror/owners.h"
 #include "pane/health_words.h"
@@ -33,8 +34,8 @@ static bool explains_worst(const json_t *health)
  * the line follows the verdict meanwhile. */
 void status_print_health(const json_t *health, const json_t *verdict, bool all)
 {
-    const char *refusal = json_string_value(json_object_get(health, "refusal"));
-    const char *why = json_string_value(json_object_get(health, "why"));
+    const char *refusal = field_string(health, "refusal");
+    const char *why = field_string(health, "why");
     char room[32], other[32];
     const char *status =
         refusal != NULL ? refusal : show_text(health, "status", room);

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/json_fields.h"
 #include "cli/internal.h"
 #include "cli/table.h"
 #include "pane/host_rows.h"
@@ -13,7 +14,7 @@
 static void print_role(const json_t *document, const char *database,
                        const json_t *role, bool all)
 {
-    const char *problem = json_string_value(json_object_get(role, "problem"));
+    const char *problem = field_string(role, "problem");
     const char *name = host_rows_role_name(document, database);
     uint64_t standbys = show_number(role, "standbys");
     uint64_t node = show_number(role, "node");

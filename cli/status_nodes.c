@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_fields.h"
 #include "base/out_of_memory.h"
 #include "cli/commands.h"
 #include "cli/internal.h"
@@ -26,9 +27,9 @@ bool status_nodes_apply(const struct call *c)
 
 static const char *verdict_of(const json_t *status)
 {
-    const char *state = json_string_value(json_object_get(
+    const char *state = field_string(
         json_object_get(json_object_get(status, "overview"), "verdict"),
-        "state"));
+        "state");
 
     return status == NULL  ? "not answering"
            : state == NULL ? "starting"

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json_fields.h"
 #include "cli/commands.h"
 #include "cli/internal.h"
 
@@ -19,7 +20,7 @@ static bool is_starting(const struct call *c)
 
     quiet.quiet = true;
     info = http_get(&quiet, "/info", false);
-    starting = json_is_true(json_object_get(info, "starting"));
+    starting = field_is_true(info, "starting");
     json_decref(info);
     return starting;
 }

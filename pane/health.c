@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/json_fields.h"
 #include "pane/answer.h"
 #include "pane/application.h"
 #include "pane/conditions.h"
@@ -122,8 +123,7 @@ static void replace_messages(json_t *health)
     json_array_clear(notices);
     json_array_foreach(json_object_get(health, "conditions"), i, one)
     {
-        const char *severity =
-            json_string_value(json_object_get(one, "severity"));
+        const char *severity = field_string(one, "severity");
         json_t *cause = json_object_get(one, "cause");
 
         json_object_set(one, "text", cause);

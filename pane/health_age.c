@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/json_fields.h"
 #include "pane/answer.h"
 #include "pane/health.h"
 #include "pane/health_words.h"
@@ -67,7 +68,7 @@ static bool is_age(const char *text)
 /* marmot connect needs to know whether an unconnected host has caught up. */
 static bool replicates(unsigned status, const json_t *health)
 {
-    const char *word = json_string_value(json_object_get(health, "status"));
+    const char *word = field_string(health, "status");
 
     return status == MHD_HTTP_OK || health_spares_replication(word);
 }

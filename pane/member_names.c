@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_fields.h"
+
 static const char *address_of(const json_t *peers, uint64_t id)
 {
     json_t *peer;
@@ -11,8 +13,8 @@ static const char *address_of(const json_t *peers, uint64_t id)
 
     json_array_foreach(peers, i, peer)
     {
-        if ((uint64_t)json_integer_value(json_object_get(peer, "id")) == id) {
-            return json_string_value(json_object_get(peer, "address"));
+        if ((uint64_t)field_integer(peer, "id") == id) {
+            return field_string(peer, "address");
         }
     }
     return NULL;
@@ -46,8 +48,7 @@ static bool has_own_host(const json_t *peers, uint64_t id, bool with_domain,
     host_of(address_of(peers, id), with_domain, out);
     json_array_foreach(peers, i, peer)
     {
-        host_of(json_string_value(json_object_get(peer, "address")),
-                with_domain, other);
+        host_of(field_string(peer, "address"), with_domain, other);
         count += strcmp(other, out) == 0;
     }
     return out[0] != '\0' && count == 1;

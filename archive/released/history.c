@@ -22,6 +22,7 @@
 #include "archive/document.h"
 #include "archive/timestamp.h"
 #include "base/err.h"
+#include "base/json_fields.h"
 
 #define NAMES_BYTES_MAX (256u << 20)
 
@@ -76,61 +77,60 @@ json_t *history_origin_encode(const struct history_origin *origin)
 void history_origin_decode(const json_t *object, struct history_origin *out)
 {
     *out = (struct history_origin){
-        .txid = (uint64_t)json_integer_value(json_object_get(object, "txid")),
-        .checksum = strtoull(document_text(object, "checksum"), NULL, 16)};
+        .txid = (uint64_t)field_integer(object, "txid"),
+        .checksum = strtoull(field_text(object, "checksum"), NULL, 16)};
     for (unsigned i = 0; i <= ORIGIN_DIVERGED; i++) {
-        if (strcmp(document_text(object, "kind"), origin_names[i]) == 0) {
+        if (strcmp(field_text(object, "kind"), origin_names[i]) == 0) {
             out->kind = (enum origin_kind)i;
         }
     }
-    if (history_id_valid(document_text(object, "parent"))) {
-        memcpy(out->parent, document_text(object, "parent"), HISTORY_ID_BYTES);
+    if (history_id_valid(field_text(object, "parent"))) {
+        memcpy(out->parent, field_text(object, "parent"), HISTORY_ID_BYTES);
     }
 }
 
 static int history_decode(const json_t *about, struct history *out)
 {
     const json_t *steps = json_object_get(about, "clock_steps");
-    const char *ended = document_text(about, "ended");
+    const char *ended = field_text(about, "ended");
     struct history h = {.began_ms = 0};
     struct uuid cluster;
 
-    if (!db_name_valid(document_text(about, "database")) ||
-        !history_id_valid(document_text(about, "history")) ||
-        !uuid_parse(document_text(about, "cluster"), &cluster) ||
-        !timestamp_parse(document_text(about, "began"), 0, &h.began_ms, NULL) ||
+    if (!db_name_valid(field_text(about, "database")) ||
+        !history_id_valid(field_text(about, "history")) ||
+        !uuid_parse(field_text(about, "cluster"), &cluster) ||
+        !timestamp_parse(field_text(about, "began"), 0, &h.began_ms, NULL) ||
         (*ended != '\0' && !timestamp_parse(ended, 0, &h.ended_ms, NULL))) {
         return ERR_CORRUPT;
     }
-    snprintf(h.name, sizeof h.name, "%s", document_text(about, "database"));
-    snprintf(h.id, sizeof h.id, "%s", document_text(about, "history"));
-    snprintf(h.why, sizeof h.why, "%s", document_text(about, "why"));
-    if (db_name_valid(document_text(about, "renamed_to"))) {
+    snprintf(h.name, sizeof h.name, "%s", field_text(about, "database"));
+    snprintf(h.id, sizeof h.id, "%s", field_text(about, "history"));
+    snprintf(h.why, sizeof h.why, "%s", field_text(about, "why"));
+    if (db_name_valid(field_text(about, "renamed_to"))) {
         snprintf(h.new_name, sizeof h.new_name, "%s",
-                 document_text(about, "renamed_to"));
+                 field_text(about, "renamed_to"));
     }
-    if (*document_text(about, "mode") != '\0') {
+    if (*field_text(about, "mode") != '\0') {
         h.access.mode =
-            (strtoul(document_text(about, "mode"), NULL, 8) & 0060) | 0600;
+            (strtoul(field_text(about, "mode"), NULL, 8) & 0060) | 0600;
         snprintf(h.access.owner, sizeof h.access.owner, "%s",
-                 document_text(about, "owner"));
+                 field_text(about, "owner"));
     }
-    if (db_name_valid(document_text(about, "renamed_from"))) {
+    if (db_name_valid(field_text(about, "renamed_from"))) {
         snprintf(h.old_name, sizeof h.old_name, "%s",
-                 document_text(about, "renamed_from"));
+                 field_text(about, "renamed_from"));
     }
     for (size_t i = 0; i < json_array_size(steps); i++) {
         clock_steps_add(&h.steps,
                         (uint64_t)json_integer_value(json_array_get(steps, i)));
     }
-    h.last_point = (uint64_t)json_integer_value(json_object_get(about, "last"));
+    h.last_point = (uint64_t)field_integer(about, "last");
     h.never_uploaded =
         json_object_get(about, "last") != NULL && h.last_point == 0;
-    h.reopened = json_is_true(json_object_get(about, "reopened"));
+    h.reopened = field_is_true(about, "reopened");
     history_origin_decode(json_object_get(about, "origin"), &h.origin);
     uuid_text(&cluster, h.cluster);
-    (void)document_unescape(document_text(about, "file"), h.file,
-                            sizeof h.file);
+    (void)document_unescape(field_text(about, "file"), h.file, sizeof h.file);
     *out = h;
     return 0;
 }

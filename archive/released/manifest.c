@@ -5,6 +5,7 @@
 
 #include "archive/document.h"
 #include "base/err.h"
+#include "base/json_fields.h"
 
 #define KEY "@manifest.json"
 
@@ -38,8 +39,8 @@ int manifest_read(struct storage *s, struct manifest *out)
     out->count = 0;
     for (size_t i = 0; i < json_array_size(list); i++) {
         const json_t *entry = json_array_get(list, i);
-        add(out, document_text(entry, "cluster"),
-            json_is_true(json_object_get(entry, "concurrent")));
+        add(out, field_text(entry, "cluster"),
+            field_is_true(entry, "concurrent"));
     }
     json_decref(document);
     if (rv == ERR_CORRUPT) {

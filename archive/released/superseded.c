@@ -11,6 +11,7 @@
 #include "archive/document.h"
 #include "archive/released/lineage.h"
 #include "base/err.h"
+#include "base/json_fields.h"
 
 #define SUPERSEDED_FILE "superseded.json"
 #define IDS_BYTES_MAX (16u << 20)
@@ -72,7 +73,7 @@ static int load_remaining(struct storage *s, const char *directory,
         rv = lineage_read_newest(s, directory, out->list);
     }
     if (rv == 0 &&
-        (!is_undisputed(histories_find(out, document_text(list, "head"))) ||
+        (!is_undisputed(histories_find(out, field_text(list, "head"))) ||
          lineage_choose(s, out, NULL, "", &head) != 0 || head == NULL)) {
         rv = ERR_NOT_FOUND;
     }

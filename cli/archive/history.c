@@ -18,6 +18,7 @@
 #include <string.h>
 
 #include "archive/timestamp.h"
+#include "base/json_fields.h"
 #include "cli/archive/internal.h"
 #include "cli/table.h"
 
@@ -289,8 +290,7 @@ static void add_point(struct table *t, const json_t *point)
 static void add_row(struct table *t, const json_t *history, const json_t *range)
 {
     char text[128], room[32];
-    const char *timeline =
-        json_string_value(json_object_get(history, "timeline"));
+    const char *timeline = field_string(history, "timeline");
     const char *state = show_text(history, "state", room);
     /* Several timelines can list the same history. */
     bool competes = timeline != NULL && (strcmp(state, "ambiguous") == 0 ||
@@ -303,9 +303,7 @@ static void add_row(struct table *t, const json_t *history, const json_t *range)
     table_add(t, progress_bytes(show_number(history, "bytes"), room));
     snprintf(text, sizeof text, "%s%s%s%s", show_text(history, "state", room),
              competes ? ", timeline " : "", competes ? timeline : "",
-             json_is_true(json_object_get(history, "gaps"))
-                 ? ", files are missing"
-                 : "");
+             field_is_true(history, "gaps") ? ", files are missing" : "");
     table_add(t, text);
 }
 

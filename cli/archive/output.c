@@ -19,6 +19,7 @@
 #include "archive/timestamp.h"
 #include "base/err.h"
 #include "base/file_io.h"
+#include "base/json_fields.h"
 #include "base/new_file.h"
 #include "cli/archive/internal.h"
 #include "cli/restore.h"
@@ -221,10 +222,7 @@ int archive_write_file(const struct call *c, struct source *s, const char *file)
 
 const char *archive_history_in(const json_t *holder)
 {
-    const char *id = json_string_value(
-        json_object_get(json_object_get(holder, "archive"), "history"));
-
-    return id != NULL ? id : "";
+    return field_text(json_object_get(holder, "archive"), "history");
 }
 
 /* Archives the present state, and sets the live history. Returns the txid, or

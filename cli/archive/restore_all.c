@@ -18,6 +18,7 @@
 #include "archive/timestamp.h"
 #include "base/application_files.h"
 #include "base/err.h"
+#include "base/json_fields.h"
 #include "base/path.h"
 #include "cli/archive/internal.h"
 #include "cli/archive/pairing.h"
@@ -120,8 +121,8 @@ static int replace_or_create(const struct restore_all *r, struct source *s,
     const json_t *status = r->status;
     const json_t *databases = json_object_get(status, "databases");
     const json_t *database = status_database(status, s->name);
-    const char *directory = json_string_value(
-        json_object_get(json_object_get(status, "node"), "db_dir"));
+    const char *directory =
+        field_string(json_object_get(status, "node"), "db_dir");
     char beside[PATH_MAX], room[32];
 
     for (size_t i = 0;
@@ -132,7 +133,7 @@ static int replace_or_create(const struct restore_all *r, struct source *s,
         if (is_same_database(&r->index, other, s->from.history.id) &&
             !has_moved(other, directory, file)) {
             database = other;
-            s->name = json_string_value(json_object_get(database, "name"));
+            s->name = field_string(database, "name");
         }
     }
     if (database != NULL && s->from.history.file[0] != '\0' &&

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/json_fields.h"
 #include "cli/archive/internal.h"
 #include "cli/config.h"
 #include "import/named_file.h"
@@ -145,8 +146,8 @@ json_t *archive_now(const struct call *c, const char *name, bool full)
     }
     snprintf(path, sizeof path, "/archive/%s%s", name, full ? "?full=1" : "");
     while ((answer = http_post(c, path)) != NULL && !full &&
-           !json_is_true(json_object_get(answer, "done"))) {
-        const char *why = json_string_value(json_object_get(answer, "why"));
+           !field_is_true(answer, "done")) {
+        const char *why = field_string(answer, "why");
         uint64_t txid = show_number(answer, "txid");
         if (why != NULL || clock_ms() > end_ms) {
             if (!c->quiet) {

@@ -15,6 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/json_fields.h"
 #include "base/limits.h"
 #include "cli/dev/child.h"
 #include "cli/dev/hosts.h"
@@ -67,7 +68,7 @@ static bool report_rest(struct hosts *all)
 
 static bool has_three_copies(const struct call *call, const json_t *database)
 {
-    const char *name = json_string_value(json_object_get(database, "name"));
+    const char *name = field_string(database, "name");
     char path[DB_NAME_MAX + 16];
     json_t *answer;
     bool identical;
@@ -77,8 +78,8 @@ static bool has_three_copies(const struct call *call, const json_t *database)
     }
     snprintf(path, sizeof path, "/verify/%s", name);
     answer = http_post(call, path);
-    identical = json_is_true(json_object_get(answer, "ok")) &&
-                show_number(answer, "copies") == HOSTS;
+    identical =
+        field_is_true(answer, "ok") && show_number(answer, "copies") == HOSTS;
     json_decref(answer);
     if (!identical) {
         cli_fail("cannot confirm three identical copies of %s. See \"status\"",

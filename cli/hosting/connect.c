@@ -17,6 +17,7 @@
 
 #include "base/clock.h"
 #include "base/forward_ports.h"
+#include "base/json_fields.h"
 #include "cli/hosting/edits.h"
 #include "cli/hosting/host/install.h"
 #include "cli/hosting/host/node_service.h"
@@ -143,9 +144,9 @@ static bool has_only_local_commit(const char *name)
 
     json_array_foreach(json_object_get(status, "applications"), i, one)
     {
-        has |= strcmp(container_text(one, "name"), name) == 0 &&
+        has |= strcmp(field_text(one, "name"), name) == 0 &&
                json_object_get(one, "local_commit") != NULL &&
-               !json_is_true(json_object_get(one, "uses_database"));
+               !field_is_true(one, "uses_database");
     }
     json_decref(status);
     return has;

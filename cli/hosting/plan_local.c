@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/connected_paths.h"
+#include "base/json_fields.h"
 #include "base/local_files.h"
 #include "base/output.h"
 #include "base/path.h"
@@ -146,8 +147,8 @@ static const char *on_host(const struct plan *p, const char *path)
         for (size_t k = 0; k < json_array_size(mounts); k++) {
             const json_t *mount = json_array_get(mounts, k);
 
-            if (strcmp(container_text(mount, "Destination"), path) == 0) {
-                return container_text(mount, "Source");
+            if (strcmp(field_text(mount, "Destination"), path) == 0) {
+                return field_text(mount, "Source");
             }
         }
     }

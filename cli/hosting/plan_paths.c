@@ -16,6 +16,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/json_fields.h"
 #include "base/local_files.h"
 #include "base/path.h"
 #include "base/text.h"
@@ -328,7 +329,7 @@ static struct roles cluster_roles(void)
 
         for (unsigned k = 0; k < names.count; k++) {
             strings_add(&roles.all, names.items[k]);
-            if (json_is_true(json_object_get(role, "running")) &&
+            if (field_is_true(role, "running") &&
                 strcmp(show_text(role, "here", room), "active") != 0) {
                 strings_add(&roles.elsewhere, names.items[k]);
             }

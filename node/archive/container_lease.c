@@ -29,6 +29,7 @@
 #include "archive/root.h"
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/json_fields.h"
 #include "base/log.h"
 #include "base/new_file.h"
 #include "base/probe.h"
@@ -106,14 +107,12 @@ static int read_record(struct storage *s, struct lease_record *out)
     int rv = document_read(s, KEY, &document);
 
     snprintf(out->token, sizeof out->token, "%s",
-             document_text(document, "token"));
-    out->duration_ms =
-        (uint64_t)json_integer_value(json_object_get(document, "duration_ms"));
+             field_text(document, "token"));
+    out->duration_ms = (uint64_t)field_integer(document, "duration_ms");
     snprintf(out->volume, sizeof out->volume, "%s",
-             document_text(document, "volume"));
-    out->generation =
-        (uint64_t)json_integer_value(json_object_get(document, "generation"));
-    out->is_clean = json_is_true(json_object_get(document, "clean"));
+             field_text(document, "volume"));
+    out->generation = (uint64_t)field_integer(document, "generation");
+    out->is_clean = field_is_true(document, "clean");
     json_decref(document);
     if (rv == ERR_CORRUPT) {
         *out = (struct lease_record){

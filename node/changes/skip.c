@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/json_fields.h"
 #include "base/log.h"
 #include "base/new_file.h"
 #include "changes/rows/line.h"
@@ -278,9 +279,8 @@ static bool resembles(const struct rows_table *t, const json_t *old)
     for (unsigned i = 0; i < t->n_columns; i++) {
         same += json_object_get(columns, t->columns[i].name) != NULL;
     }
-    return same > 0 &&
-           (same == json_object_size(columns) ||
-            json_integer_value(json_object_get(old, "entry")) == t->entry);
+    return same > 0 && (same == json_object_size(columns) ||
+                        field_integer(old, "entry") == t->entry);
 }
 
 static int rename_column(struct skip *s, const char *table, const char *column,
@@ -303,9 +303,7 @@ static int inherit(struct skip *s, const char *name, const json_t *old,
 {
     json_t *columns = json_object_get(old, "columns"), *skipped;
     const char *column;
-    int rv = json_is_true(json_object_get(old, "skipped"))
-                 ? add_rename(s, name, t->name)
-                 : 0;
+    int rv = field_is_true(old, "skipped") ? add_rename(s, name, t->name) : 0;
 
     json_object_foreach(columns, column, skipped)
     {
@@ -376,7 +374,7 @@ static bool may_be_copy(const struct rows_table *t, const char *name,
     for (unsigned i = 0; i < t->n_columns; i++) {
         same += find_column(original, t->columns[i].name, &unused) != NULL;
     }
-    if (json_is_true(json_object_get(original, "skipped"))) {
+    if (field_is_true(original, "skipped")) {
         return named && same > 0 && (2 * same > all || same == t->n_columns);
     }
     return named || 2 * same > all;
@@ -385,9 +383,8 @@ static bool may_be_copy(const struct rows_table *t, const char *name,
 static int skip_in_copy(struct skip *s, const char *name,
                         const json_t *original, const struct rows_table *t)
 {
-    int rv = json_is_true(json_object_get(original, "skipped"))
-                 ? add_rename(s, name, t->name)
-                 : 0;
+    int rv =
+        field_is_true(original, "skipped") ? add_rename(s, name, t->name) : 0;
 
     for (unsigned i = 0; rv == 0 && i < t->n_columns; i++) {
         bool skipped = false;

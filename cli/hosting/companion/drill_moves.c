@@ -22,6 +22,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/json_fields.h"
 #include "cli/hosting/companion/drill.h"
 
 #define POLL_MS 100
@@ -287,7 +288,7 @@ static bool await_application(const struct drill *d, struct move *m,
     }
     if (h->pause_ms < 0 && m->has_left &&
         has_state(d, h, APPLICATION_RUNNING) &&
-        json_is_true(json_object_get(role_of(d), "running"))) {
+        field_is_true(role_of(d), "running")) {
         h->pause_ms = (int64_t)(now_ms - m->served_ms);
     }
     if (has_state(d, h, APPLICATION_FAILED) ||

@@ -28,6 +28,7 @@
 #include <xxhash.h>
 
 #include "base/drivers.h"
+#include "base/json_fields.h"
 #include "base/listing.h"
 #include "base/local_files.h"
 #include "base/process_facts.h"
@@ -317,8 +318,7 @@ static void check_requirements(struct inspector *i)
         add_requirements(i, k, &names);
     }
     if (names.count == 0 ||
-        (stamp != 0 &&
-         stamp == json_integer_value(json_object_get(i->memo, "required")))) {
+        (stamp != 0 && stamp == field_integer(i->memo, "required"))) {
         return;
     }
     all = unit_read_all(&names);
@@ -502,8 +502,7 @@ static void log_errors(const struct inspector *i, int journal)
     json_int_t digest = XXH32(problem, strlen(problem), 0);
 
     if (i->out->drill.failed ||
-        (problem[0] != '\0' &&
-         digest != json_integer_value(json_object_get(i->memo, "logged")))) {
+        (problem[0] != '\0' && digest != field_integer(i->memo, "logged"))) {
         dprintf(journal, "%s", inspector_errors());
     }
     json_object_set_new(i->memo, "logged", json_integer(digest));

@@ -24,6 +24,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/json_fields.h"
 #include "cli/hosting/companion/inspector.h"
 #include "cli/hosting/units/compose.h"
 #include "cli/hosting/units/quadlet.h"
@@ -38,17 +39,17 @@
 
 static unsigned unit_of(const json_t *entry)
 {
-    return (unsigned)json_integer_value(json_object_get(entry, "unit"));
+    return (unsigned)field_integer(entry, "unit");
 }
 
 /* The name of an image can have values from private files, so only the journal
  * gets it. */
 static void blame_image(struct inspector *i, const json_t *entry)
 {
-    const char *service = container_text(entry, "service");
+    const char *service = field_text(entry, "service");
 
     i->is_incomplete = true;
-    system_fail("the image %s is missing", container_text(entry, "image"));
+    system_fail("the image %s is missing", field_text(entry, "image"));
     system_fail(
         "the image of %s is missing, as after docker system prune. Pull or "
         "load it on that host",
@@ -87,7 +88,7 @@ static bool has_release(const json_t *container)
     const json_t *mounts = json_object_get(container, "Mounts");
 
     for (size_t k = 0; k < json_array_size(mounts); k++) {
-        if (strcmp(container_text(json_array_get(mounts, k), "Destination"),
+        if (strcmp(field_text(json_array_get(mounts, k), "Destination"),
                    INSTALL_PREFIX) == 0) {
             return true;
         }
@@ -103,7 +104,7 @@ static bool belongs_to(const json_t *container, const json_t *entry)
                       json_object_get(entry, "project")) &&
            json_equal(json_object_get(labels, LABEL "service"),
                       json_object_get(entry, "service")) &&
-           strcmp(container_text(labels, LABEL "oneoff"), "False") == 0;
+           strcmp(field_text(labels, LABEL "oneoff"), "False") == 0;
 }
 
 /* docker compose --file starts a container without Marmot, also on a standby.
@@ -111,24 +112,23 @@ static bool belongs_to(const json_t *container, const json_t *entry)
 static void check_container(struct inspector *i, const json_t *entry,
                             const json_t *container)
 {
-    const char *id = container_text(container, "Id");
-    const char *state = container_text(container, "State");
+    const char *id = field_text(container, "Id");
+    const char *state = field_text(container, "State");
     bool runs =
         strcmp(state, "running") == 0 || strcmp(state, "restarting") == 0;
     unsigned index = unit_of(entry);
 
     if (runs && has_release(container)) {
-        inspector_add_part(i, index, container_text(entry, "service"), id);
+        inspector_add_part(i, index, field_text(entry, "service"), id);
     }
-    if (!json_is_true(json_object_get(entry, "named"))) {
+    if (!field_is_true(entry, "named")) {
         if (strcmp(i->units[index].active, "active") == 0) {
             inspector_check_staying(i, id);
         }
     } else if (!runs) {
         return;
     } else if (has_release(container)) {
-        if (strstr(container_text(container, "Status"), "(unhealthy)") !=
-            NULL) {
+        if (strstr(field_text(container, "Status"), "(unhealthy)") != NULL) {
             i->out->faults[index] = UNIT_FAULT_UNHEALTHY;
         }
     } else if (i->order->is_idle && i->application->units[index].singleton) {
@@ -144,11 +144,11 @@ static void check_docker(struct inspector *i, const json_t *entry,
 {
     char *image;
     long status = inspector_ask_docker(
-        "GET", kept_format("/images/%s/json", container_text(entry, "image")),
+        "GET", kept_format("/images/%s/json", field_text(entry, "image")),
         &image);
 
     if (status == 200) {
-        add_version(i, container_text(kept_json(image), "Id"));
+        add_version(i, field_text(kept_json(image), "Id"));
     } else if (status == 404) {
         blame_image(i, entry);
     } else {
@@ -164,13 +164,12 @@ static void check_docker(struct inspector *i, const json_t *entry,
 static json_t *describe_service(const struct compose *p, const char *service,
                                 unsigned index, bool is_named)
 {
-    const char *image = container_text(
+    const char *image = field_text(
         json_object_get(json_object_get(p->config, "services"), service),
         "image");
 
     if (image[0] == '\0') {
-        image =
-            kept_format("%s-%s", container_text(p->config, "name"), service);
+        image = kept_format("%s-%s", field_text(p->config, "name"), service);
     }
     return json_pack("{s:i, s:s, s:s, s:s, s:b}", "unit", (int)index, "image",
                      image, "project", p->directory, "service", service,
@@ -244,14 +243,14 @@ static json_t *describe_quadlet(const struct container *c, unsigned index)
 /* Returns false if Podman cannot tell. Sets `id` to "" for a missing image. */
 static bool find_image(json_t *entry)
 {
-    const char *name = container_text(entry, "image"), *said;
+    const char *name = field_text(entry, "image"), *said;
     const json_t *image = json_array_get(
         kept_json(system_ask(
             NULL, podman(entry, WORDS("image", "inspect", name)).items)),
         0);
     struct strings argv = {0};
 
-    json_object_set_new(entry, "id", json_string(container_text(image, "Id")));
+    json_object_set_new(entry, "id", json_string(field_text(image, "Id")));
     if (json_object_get(image, "Healthcheck") != NULL) {
         json_object_set_new(entry, "checked", json_true());
     }
@@ -310,16 +309,15 @@ static void check_podman(struct inspector *i, json_t *entry)
     json_int_t stamp = inspector_stamp(PODMAN_IMAGES);
     const char *unhealthy;
 
-    if (stamp == 0 ||
-        stamp != json_integer_value(json_object_get(entry, "stamp"))) {
+    if (stamp == 0 || stamp != field_integer(entry, "stamp")) {
         if (!find_image(entry)) {
             inspector_doubt(i);
             return;
         }
         json_object_set_new(entry, "stamp", json_integer(stamp));
     }
-    add_version(i, container_text(entry, "id"));
-    if (container_text(entry, "id")[0] == '\0') {
+    add_version(i, field_text(entry, "id"));
+    if (field_text(entry, "id")[0] == '\0') {
         blame_image(i, entry);
     }
     if (strcmp(u->active, "active") != 0) {
@@ -327,8 +325,7 @@ static void check_podman(struct inspector *i, json_t *entry)
     }
     if (lacks_release(u)) {
         i->out->faults[index] = UNIT_FAULT_LACKS_MARMOT;
-    } else if (json_is_true(json_object_get(entry, "checked")) &&
-               may_be_unhealthy(u)) {
+    } else if (field_is_true(entry, "checked") && may_be_unhealthy(u)) {
         unhealthy = kept(system_ask(
             NULL,
             podman(entry,
@@ -398,8 +395,7 @@ static const json_t *known_containers(struct inspector *i, const char *project)
         stamp +=
             inspector_stamp(kept_format("%s/{.,.env,*.env,*.y*ml}", project));
     }
-    if (stamp != json_integer_value(json_object_get(i->memo, "stamp")) ||
-        i->order->is_drill) {
+    if (stamp != field_integer(i->memo, "stamp") || i->order->is_drill) {
         json_t *all = describe_all(i);
 
         json_object_set_new(i->memo, "containers",
@@ -434,7 +430,7 @@ void inspector_check_containers(struct inspector *i)
             system_fail(
                 "the project has the new service %s, which lacks Marmot and "
                 "can start on a standby. Repeat marmot connect on that host",
-                container_text(entry, "added"));
+                field_text(entry, "added"));
             inspector_warn(i);
         }
     }

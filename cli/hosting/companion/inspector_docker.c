@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/buf.h"
+#include "base/json_fields.h"
 #include "base/local_files.h"
 #include "cli/hosting/companion/inspector.h"
 #include "cli/hosting/units/compose.h"
@@ -94,12 +95,12 @@ static void list_mounts(const struct compose *p, const char *service,
 
     json_array_foreach(compose_setting(p, service, "volumes"), k, v)
     {
-        const char *source = container_text(v, "source");
+        const char *source = field_text(v, "source");
         const char *dot = strrchr(basename(source), '.');
-        bool is_created = json_is_true(
-            json_object_get(json_object_get(v, "bind"), "create_host_path"));
+        bool is_created =
+            field_is_true(json_object_get(v, "bind"), "create_host_path");
 
-        if (strcmp(container_text(v, "type"), "bind") == 0 &&
+        if (strcmp(field_text(v, "type"), "bind") == 0 &&
             (!is_created || (dot != NULL && dot != basename(source) &&
                              strcmp(dot, ".d") != 0))) {
             add_need(needs, kept_format("a file that %s mounts", service),
@@ -120,16 +121,15 @@ json_t *inspector_list_needs(const struct compose *p)
         json_object_foreach(
             json_object_get(p->config, kept_format("%ss", kinds[k])), key, one)
         {
-            if (json_is_true(json_object_get(one, "external"))) {
-                add_need(needs,
-                         kept_format("the external %s %s", kinds[k], key),
-                         kept_format("/%ss/%s", kinds[k],
-                                     container_text(one, "name")),
-                         true, false);
+            if (field_is_true(one, "external")) {
+                add_need(
+                    needs, kept_format("the external %s %s", kinds[k], key),
+                    kept_format("/%ss/%s", kinds[k], field_text(one, "name")),
+                    true, false);
             } else {
                 add_need(needs,
                          kept_format("the file of the %s %s", kinds[k], key),
-                         container_text(one, "file"), false, false);
+                         field_text(one, "file"), false, false);
             }
         }
     }
@@ -142,10 +142,10 @@ json_t *inspector_list_needs(const struct compose *p)
 void inspector_check_need(struct inspector *i, const json_t *need,
                           unsigned unit)
 {
-    const char *at = container_text(need, "at");
+    const char *at = field_text(need, "at");
     bool is_missing;
 
-    if (json_is_true(json_object_get(need, "docker"))) {
+    if (field_is_true(need, "docker")) {
         long status = inspector_ask_docker("GET", at, NULL);
 
         is_missing = status == 404;
@@ -163,8 +163,8 @@ void inspector_check_need(struct inspector *i, const json_t *need,
     system_fail(
         "%s is missing. Create it on that host, where docker compose config "
         "shows its name",
-        container_text(need, "need"));
-    if (json_is_true(json_object_get(need, "optional"))) {
+        field_text(need, "need"));
+    if (field_is_true(need, "optional")) {
         inspector_warn(i);
     } else {
         inspector_blame(i, unit);
@@ -200,9 +200,8 @@ static bool has_failed_between(const char *id, int from_s, int to_s)
  * status 0 and is not meant to restart is a finished job. */
 static const char *find_fault(struct inspector *i, const json_t *c)
 {
-    const char *id = container_text(c, "Id"),
-               *status = compose_state(c, "Status");
-    const char *policy = container_text(
+    const char *id = field_text(c, "Id"), *status = compose_state(c, "Status");
+    const char *policy = field_text(
         json_object_get(json_object_get(c, "HostConfig"), "RestartPolicy"),
         "Name");
 
@@ -220,7 +219,7 @@ static const char *find_fault(struct inspector *i, const json_t *c)
     if (strcmp(status, "restarting") == 0 && compose_exit_code(c) != 0) {
         return "keeps crashing";
     }
-    return json_integer_value(json_object_get(c, "RestartCount")) > 0 &&
+    return field_integer(c, "RestartCount") > 0 &&
                    has_failed_between(id, RECENT_S, 0) &&
                    (compose_age_s(c, "StartedAt") < JUST_S ||
                     has_failed_between(id, EARLIER_S, RECENT_S))

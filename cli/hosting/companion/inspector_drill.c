@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/escape.h"
+#include "base/json_fields.h"
 #include "base/output.h"
 #include "cli/hosting/companion/inspector.h"
 #include "cli/hosting/paths/app_path.h"
@@ -66,7 +67,7 @@ static const char *ask_container(const struct inspector *i,
     strings_append(&argv,
                    WORDS("logs", "--tail", LOG_LINES,
                          kept_format("--since=%" PRIu64, i->order->since_s),
-                         container_text(container, "Id")));
+                         field_text(container, "Id")));
     lines = kept(system_ask(NULL, argv.items));
     return lines != NULL ? lines : "";
 }
@@ -104,9 +105,8 @@ static const char *last_lines(const struct inspector *i,
     }
     suspect = *s->container;
     if (crashed != NULL &&
-        json_integer_value(json_object_get(crashed, "run")) ==
-            (json_int_t)i->order->since_s) {
-        suspect.service = container_text(crashed, "service");
+        field_integer(crashed, "run") == (json_int_t)i->order->since_s) {
+        suspect.service = field_text(crashed, "service");
     }
     if (s->container->project == NULL) {
         lines = ask_journal(i, s, "_COMM=conmon");

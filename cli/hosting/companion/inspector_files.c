@@ -11,6 +11,7 @@
 #include <xxhash.h>
 
 #include "base/escape.h"
+#include "base/json_fields.h"
 #include "cli/hosting/companion/inspector.h"
 #include "cli/hosting/units/data_directory.h"
 #include "cli/hosting/units/stored_samples.h"
@@ -111,8 +112,7 @@ static bool check_samples(struct inspector *i, bool of_role)
     }
     if (known.count == 0 &&
         (samples.count == 0 ||
-         (stamp == json_integer_value(json_object_get(memo, stamped)) &&
-          !i->order->is_drill))) {
+         (stamp == field_integer(memo, stamped) && !i->order->is_drill))) {
         return false;
     }
     services = inspector_read_services(i, &count);

@@ -18,6 +18,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/json_fields.h"
 #include "base/linux_calls.h"
 #include "cli/hosting/companion/inspector.h"
 #include "cli/hosting/host/node_service.h"
@@ -101,8 +102,8 @@ static bool ask_node(const struct inspector *i, uint64_t age_ms,
                 kept_format("%d", (int)show_number(program, "pid")));
         }
         if (use->replicated.count < COMPARED_MAX &&
-            !json_is_true(json_object_get(one, "internal"))) {
-            strings_add(&use->replicated, container_text(one, "path"));
+            !field_is_true(one, "internal")) {
+            strings_add(&use->replicated, field_text(one, "path"));
         }
     }
     json_array_foreach(json_object_get(status, "applications"), k, one)
@@ -110,8 +111,8 @@ static bool ask_node(const struct inspector *i, uint64_t age_ms,
         const json_t *commit = json_object_get(one, "local_commit");
 
         if (json_is_object(commit) && show_number(commit, "age_ms") < age_ms &&
-            strcmp(container_text(one, "name"), i->application->name) == 0) {
-            strings_add(&use->locals, container_text(commit, "path"));
+            strcmp(field_text(one, "name"), i->application->name) == 0) {
+            strings_add(&use->locals, field_text(commit, "path"));
         }
     }
     return status != NULL;
@@ -160,9 +161,8 @@ static void ask_about_database(struct inspector *i, const json_t *known)
     }
     age_ms = clock_ms() - start_ms;
     if (known != NULL && show_number(known, "start") == start_ms) {
-        use.is_replicated = json_is_true(json_object_get(known, "replicated"));
-        strings_add(&use.locals,
-                    kept_format("%s", container_text(known, "local")));
+        use.is_replicated = field_is_true(known, "replicated");
+        strings_add(&use.locals, kept_format("%s", field_text(known, "local")));
     }
     for (const struct running_part *p = i->parts;
          p != NULL && !use.is_replicated; p = p->next) {
@@ -197,7 +197,7 @@ static void check_database(struct inspector *i)
                i->order->drill != show_number(known, "drill")) {
         json_object_del(i->memo, "database");
     }
-    local = container_text(json_object_get(i->memo, "database"), "local");
+    local = field_text(json_object_get(i->memo, "database"), "local");
     if (local[0] != '\0') {
         system_fail(
             "it uses the local database %.160s in place of the replicated one. "

@@ -22,6 +22,7 @@
 
 #include "base/addresses.h"
 #include "base/clock.h"
+#include "base/json_fields.h"
 #include "base/status.h"
 #include "cli/config.h"
 #include "cli/hosting/host/peers.h"
@@ -251,7 +252,7 @@ static const json_t *own_entry(const json_t *status)
 
     json_array_foreach(json_object_get(status, "peers"), i, peer)
     {
-        if (json_is_true(json_object_get(peer, "self"))) {
+        if (field_is_true(peer, "self")) {
             return peer;
         }
     }
@@ -260,7 +261,7 @@ static const json_t *own_entry(const json_t *status)
 
 static bool is_witness(const json_t *status)
 {
-    return json_is_true(json_object_get(own_entry(status), "witness"));
+    return field_is_true(own_entry(status), "witness");
 }
 
 static bool is_read_only(const json_t *status)
@@ -295,8 +296,7 @@ static bool is_current(const json_t *status)
     }
     health = ask("/health?age=0", true);
     current = json_is_null(json_object_get(health, "why")) ||
-              health_spares_replication(
-                  json_string_value(json_object_get(health, "status")));
+              health_spares_replication(field_string(health, "status"));
     json_decref(health);
     return current;
 }
@@ -330,8 +330,7 @@ static void explain_missing(const json_t *status)
 
 static const char *reason_of(const json_t *status)
 {
-    const char *why = json_string_value(
-        json_object_get(json_object_get(status, "health"), "why"));
+    const char *why = field_string(json_object_get(status, "health"), "why");
 
     return status == NULL                  ? "it does not answer yet"
            : why != NULL && why[0] != '\0' ? why
@@ -463,8 +462,7 @@ static bool are_peers_near(const json_t *status)
     {
         const json_t *seconds = json_object_get(peer, "round_trip_seconds");
 
-        if (peer != own_entry(status) &&
-            json_is_true(json_object_get(peer, "connected")) &&
+        if (peer != own_entry(status) && field_is_true(peer, "connected") &&
             (!json_is_number(seconds) ||
              json_number_value(seconds) * 1e6 >= NEAR_ROUND_TRIP_US)) {
             return false;

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/json_fields.h"
 #include "cli/hosting/host/node_service.h"
 #include "cli/internal.h"
 
@@ -21,7 +22,7 @@ static json_t *from_status(const char *key)
 struct strings renamed_names(const char *name)
 {
     json_t *formers = from_status("former_names"), *value;
-    const char *current = json_string_value(json_object_get(formers, name));
+    const char *current = field_string(formers, name);
     struct strings names = {0};
     const char *former;
 
@@ -47,7 +48,7 @@ const char *renamed_path(const char *name)
         const json_t *database = json_array_get(databases, i);
 
         if (strcmp(show_text(database, "name", room), current) == 0) {
-            return json_string_value(json_object_get(database, "path"));
+            return field_string(database, "path");
         }
     }
     return NULL;

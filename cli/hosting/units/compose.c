@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/json_fields.h"
 #include "hosting/contract/unit_lock.h"
 #include "hosting/systemd/drop_in.h"
 
@@ -191,7 +192,7 @@ static bool check_engine(struct compose *p)
 {
     const json_t *info = kept_json(ask(p, "info --format={{.|json}}"));
     const json_t *options = json_object_get(info, "SecurityOptions");
-    bool fits = container_text(info, "ServerVersion")[0] != '\0' &&
+    bool fits = field_text(info, "ServerVersion")[0] != '\0' &&
                 getenv("DOCKER_HOST") == NULL;
 
     for (size_t i = 0; fits && i < json_array_size(options); i++) {
@@ -199,7 +200,7 @@ static bool check_engine(struct compose *p)
 
         fits = option == NULL || strcmp(option, "name=rootless") != 0;
     }
-    p->store = container_text(info, "DockerRootDir");
+    p->store = field_text(info, "DockerRootDir");
     return fits ||
            system_fail(
                "-compose needs a Docker daemon that runs as root on this host. "
@@ -243,10 +244,10 @@ bool compose_read_config(struct compose *p)
         !ask_config(p, file_flags(p, false), &p->config)) {
         return false;
     }
-    if (container_text(p->config, "name")[0] == '\0') {
+    if (field_text(p->config, "name")[0] == '\0') {
         return refuse_project(p, "its Compose files and env files");
     }
-    p->name = container_text(p->config, "name");
+    p->name = field_text(p->config, "name");
     p->services = (struct strings){0};
     services = json_object_get(p->config, "services");
     for (void *at = json_object_iter(services); at != NULL;
@@ -304,26 +305,24 @@ json_t *compose_containers(const struct compose *p)
 
 const char *compose_label(const json_t *container, const char *name)
 {
-    return container_text(
+    return field_text(
         json_object_get(json_object_get(container, "Config"), "Labels"),
         kept_format(COMPOSE_LABEL "%s", name));
 }
 
 const char *compose_state(const json_t *container, const char *key)
 {
-    return container_text(json_object_get(container, "State"), key);
+    return field_text(json_object_get(container, "State"), key);
 }
 
 int compose_exit_code(const json_t *container)
 {
-    return (int)json_integer_value(
-        json_object_get(json_object_get(container, "State"), "ExitCode"));
+    return (int)field_integer(json_object_get(container, "State"), "ExitCode");
 }
 
 bool compose_has_ended(const json_t *container)
 {
-    return !json_is_true(
-        json_object_get(json_object_get(container, "State"), "Running"));
+    return !field_is_true(json_object_get(container, "State"), "Running");
 }
 
 /* A shell reports SIGINT and SIGTERM as 130 and 143. */
@@ -339,7 +338,7 @@ bool compose_has_failed(const json_t *container)
 time_t compose_age_s(const json_t *container, const char *key)
 {
     const char *text = strcmp(key, "Created") == 0
-                           ? container_text(container, key)
+                           ? field_text(container, key)
                            : compose_state(container, key);
     struct tm then = {0};
 
@@ -363,7 +362,7 @@ bool compose_is_job(const struct compose *p, const char *service)
         const json_t *need = json_object_get(
             compose_setting(p, p->services.items[i], "depends_on"), service);
 
-        if (strcmp(container_text(need, "condition"),
+        if (strcmp(field_text(need, "condition"),
                    "service_completed_successfully") == 0) {
             return true;
         }

@@ -13,6 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/json_fields.h"
 #include "base/service_manager.h"
 #include "base/subprocess.h"
 #include "cli/hosting/host/node_service.h"
@@ -127,8 +128,8 @@ static bool lacks_image;
 /* Returns the LD_PRELOAD that the service has without Marmot, or NULL. */
 static const char *own_preload(const struct compose *p, const char *service)
 {
-    const char *own = json_string_value(json_object_get(
-        compose_setting(p, service, "environment"), "LD_PRELOAD"));
+    const char *own =
+        field_string(compose_setting(p, service, "environment"), "LD_PRELOAD");
     const char *image = json_string_value(compose_setting(p, service, "image"));
     const json_t *config;
     struct strings argv;
@@ -259,7 +260,7 @@ static bool find_running(const struct runner *r, struct strings *ids)
 
         if (!compose_has_ended(c) &&
             compose_group_has(&r->group, compose_label(c, "service"))) {
-            strings_add(ids, container_text(c, "Id"));
+            strings_add(ids, field_text(c, "Id"));
         }
     }
     return all != NULL;
@@ -285,7 +286,7 @@ static bool stop(struct runner *r)
 static void print_log(const struct runner *r, const json_t *container)
 {
     const char *error =
-        container_text(json_object_get(container, "State"), "Error");
+        field_text(json_object_get(container, "State"), "Error");
     struct strings argv = {0};
     char *text;
 
@@ -297,7 +298,7 @@ static void print_log(const struct runner *r, const json_t *container)
     strings_append(&argv, WORDS("sh", "-c", "\"$@\" 2>&1", "-"));
     strings_append(&argv, r->project.engine.items);
     strings_append(&argv,
-                   WORDS("logs", "--tail=12", container_text(container, "Id")));
+                   WORDS("logs", "--tail=12", field_text(container, "Id")));
     text = kept(system_ask(NULL, argv.items));
     printf(LOG_PREFIX "%s has exited with status %d. Its last lines:\n",
            compose_label(container, "service"), compose_exit_code(container));
@@ -339,7 +340,7 @@ static bool may_be_updating(const struct runner *r, const json_t *all)
         if (compose_age_s(c, "Created") < CREATED_S ||
             (!compose_has_ended(c) &&
              (compose_is_job(&r->project, compose_label(c, "service")) ||
-              strcmp(container_text(health, "Status"), "starting") == 0))) {
+              strcmp(field_text(health, "Status"), "starting") == 0))) {
             return true;
         }
     }
@@ -407,7 +408,7 @@ static enum result restart(const struct runner *r, const json_t *all,
     }
     printf("%s has exited with status %d, and starts again.\n", service,
            compose_exit_code(c));
-    return run_docker(r, kept_format("start %s", container_text(c, "Id")))
+    return run_docker(r, kept_format("start %s", field_text(c, "Id")))
                ? UNSETTLED
                : FAILED;
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/json_fields.h"
 #include "cli/hosting/paths/hosting.h"
 #include "cli/hosting/units/container.h"
 #include "hosting/systemd/file_trace.h"
@@ -60,8 +61,8 @@ static bool check_source(const struct compose_trust *t, const char *path)
 
 static bool check_build(const struct compose_trust *t, json_t *build)
 {
-    const char *context = container_text(build, "context"), *name;
-    const char *file = container_text(build, "dockerfile");
+    const char *context = field_text(build, "context"), *name;
+    const char *file = field_text(build, "dockerfile");
     json_t *other;
 
     json_object_foreach(json_object_get(build, "additional_contexts"), name,
@@ -86,7 +87,7 @@ static bool check_section(const struct compose_trust *t, const json_t *config,
 
     json_object_foreach(json_object_get(config, section), name, entry)
     {
-        if (!check_source(t, container_text(entry, "file")) ||
+        if (!check_source(t, field_text(entry, "file")) ||
             !check_build(t, json_object_get(entry, "build"))) {
             return false;
         }

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/connected_paths.h"
+#include "base/json_fields.h"
 #include "base/program_file.h"
 #include "cli/confinement.h"
 #include "cli/hosting/host/node_service.h"
@@ -23,13 +24,6 @@
 #define WAYS                                                                \
     "Marmot can add itself only to a service of Docker Compose, which you " \
     "name with -compose DIRECTORY, and to a .container file of Quadlet"
-
-const char *container_text(const json_t *object, const char *key)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-
-    return text != NULL ? text : "";
-}
 
 json_t *container_ask(const struct container *c, const char *const words[])
 {
@@ -113,7 +107,7 @@ static const char *same_level(const struct container *c)
 {
     const char *label =
         confinement_has_selinux()
-            ? container_text(local_state_container(c), "ProcessLabel")
+            ? field_text(local_state_container(c), "ProcessLabel")
             : "";
     const char *level = strstr(label, ":s0:");
 
@@ -276,7 +270,7 @@ static json_t *run_and_inspect(const struct container *c)
 static bool check_init(const char *name, const json_t *found)
 {
     const char *pids =
-        container_text(json_object_get(found, "HostConfig"), "PidMode");
+        field_text(json_object_get(found, "HostConfig"), "PidMode");
 
     return pids[0] == '\0' || strcmp(pids, "private") == 0 ||
            system_fail(

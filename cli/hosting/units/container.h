@@ -77,7 +77,4 @@ bool container_exec(const struct container *c, uid_t uid, char *const argv[]);
 /* Returns the engine's JSON answer to `words`, or NULL. */
 json_t *container_ask(const struct container *c, const char *const words[]);
 
-/* Returns the text of `key`, or "". */
-const char *container_text(const json_t *object, const char *key);
-
 #endif

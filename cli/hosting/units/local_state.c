@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/json_fields.h"
 #include "base/local_files.h"
 #include "base/path.h"
 #include "cli/hosting/paths/app_path.h"
@@ -151,10 +152,10 @@ static void search_volumes(struct survey *s, const json_t *mounts)
     for (size_t i = 0; i < json_array_size(mounts); i++) {
         const json_t *mount = json_array_get(mounts, i);
 
-        if (json_is_true(json_object_get(mount, "RW")) &&
-            container_text(mount, "Source")[0] == '/') {
-            search(s, container_text(mount, "Source"),
-                   container_text(mount, "Destination"));
+        if (field_is_true(mount, "RW") &&
+            field_text(mount, "Source")[0] == '/') {
+            search(s, field_text(mount, "Source"),
+                   field_text(mount, "Destination"));
         }
     }
 }
@@ -245,7 +246,7 @@ static void search_service(struct survey *s, const struct service *service)
     /* Docker runs a container outside its unit. */
     search_processes(s,
                      existing != NULL && container.project != NULL
-                         ? container_text(existing, "Id")
+                         ? field_text(existing, "Id")
                          : kept_format("/%s", service->name),
                      &connected);
     s->service = NULL;

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/json_fields.h"
 #include "base/path.h"
 #include "cli/hosting/paths/app_path.h"
 #include "hosting/contract/unit_lock.h"
@@ -50,19 +51,18 @@ static void add_own_mounts(json_t *mounts, const struct compose *p,
 
     for (size_t i = 0; i < json_array_size(own); i++) {
         const json_t *v = json_array_get(own, i);
-        const char *type = container_text(v, "type");
-        const char *source = container_text(v, "source");
+        const char *type = field_text(v, "type");
+        const char *source = field_text(v, "source");
         const json_t *named =
             json_object_get(json_object_get(p->config, "volumes"), source);
 
         if (strcmp(type, "volume") == 0 && named != NULL) {
             source = kept_format("%s/volumes/%s/_data", p->store,
-                                 container_text(named, "name"));
+                                 field_text(named, "name"));
         }
         if (strcmp(type, "volume") == 0 || strcmp(type, "bind") == 0) {
-            add_mount(
-                mounts, source, container_text(v, "target"),
-                may_write && !json_is_true(json_object_get(v, "read_only")));
+            add_mount(mounts, source, field_text(v, "target"),
+                      may_write && !field_is_true(v, "read_only"));
         }
     }
 }
@@ -109,15 +109,14 @@ static bool holds_data(const json_t *mount)
 {
     struct stat st;
 
-    return json_is_true(json_object_get(mount, "RW")) &&
-           (stat(container_text(mount, "Source"), &st) != 0 ||
-            S_ISDIR(st.st_mode));
+    return field_is_true(mount, "RW") &&
+           (stat(field_text(mount, "Source"), &st) != 0 || S_ISDIR(st.st_mode));
 }
 
 static bool is_connected(const struct project *p, const json_t *mount)
 {
     for (unsigned i = 0; i < p->sources.count; i++) {
-        if (rest_below(container_text(mount, "Source"), p->sources.items[i])) {
+        if (rest_below(field_text(mount, "Source"), p->sources.items[i])) {
             return true;
         }
     }
@@ -136,14 +135,12 @@ static json_t *connected_mounts(const struct project *p, const char *service)
 
         for (unsigned k = 0; holds_data(mount) && k < p->sources.count; k++) {
             const char *source = p->sources.items[k];
-            const char *rest =
-                rest_below(source, container_text(mount, "Source"));
+            const char *rest = rest_below(source, field_text(mount, "Source"));
 
             if (rest != NULL) {
                 add_mount(
                     found, source,
-                    kept_format("%s%s", container_text(mount, "Destination"),
-                                rest),
+                    kept_format("%s%s", field_text(mount, "Destination"), rest),
                     true);
             }
         }
@@ -227,8 +224,8 @@ void project_print(const struct project *p)
             if (holds_data(mount) && !is_connected(p, mount)) {
                 strings_add(
                     &local,
-                    kept_format("%s of %s",
-                                container_text(mount, "Destination"), service));
+                    kept_format("%s of %s", field_text(mount, "Destination"),
+                                service));
             }
         }
     }
@@ -251,8 +248,8 @@ bool project_check_volumes(const struct project *p, const struct application *a)
 
         for (size_t k = 0; k < json_array_size(mounts); k++) {
             const json_t *mount = json_array_get(mounts, k);
-            const char *source = container_text(mount, "Source");
-            const char *target = container_text(mount, "Destination");
+            const char *source = field_text(mount, "Source");
+            const char *target = field_text(mount, "Destination");
 
             if (source[0] != '\0' && holds_data(mount) &&
                 !is_connected(p, mount) &&

@@ -27,6 +27,7 @@
 #include "base/clock.h"
 #include "base/environment.h"
 #include "base/interception.h"
+#include "base/json_fields.h"
 #include "base/match.h"
 #include "base/path.h"
 #include "cli/confinement.h"
@@ -176,8 +177,7 @@ struct copies {
 
 static uint64_t txid_of(const json_t *object)
 {
-    const char *position =
-        json_string_value(json_object_get(object, "position"));
+    const char *position = field_string(object, "position");
 
     return position != NULL ? strtoull(position, NULL, 10) : 0;
 }
@@ -195,7 +195,7 @@ static void count_copies(const json_t *database, uint64_t txid,
     for (size_t i = 0; i < json_array_size(copies); i++) {
         const json_t *copy = json_array_get(copies, i);
         const char *state = show_text(copy, "state", room);
-        bool connected = json_is_true(json_object_get(copy, "connected"));
+        bool connected = field_is_true(copy, "connected");
         /* A copy is "held" until its host has reported to a restarted node. */
         bool ready = connected && (strcmp(state, "ready") == 0 ||
                                    strcmp(state, "held") == 0);

@@ -24,6 +24,7 @@
 #include "base/drivers.h"
 #include "base/elf_look.h"
 #include "base/interception.h"
+#include "base/json_fields.h"
 #include "base/program_file.h"
 #include "cli/hosting/host/install.h"
 #include "cli/hosting/host/node_service.h"
@@ -89,9 +90,9 @@ static enum loading ask_doctor(const struct service *s, const char *program)
     json_t *report = text != NULL ? json_loads(text, 0, NULL) : NULL;
     enum loading loading = MAY_LOAD_LIBRARY;
 
-    if (json_is_true(json_object_get(report, "needs_run"))) {
+    if (field_is_true(report, "needs_run")) {
         loading = NEEDS_RUN;
-    } else if (json_is_true(json_object_get(report, "supported"))) {
+    } else if (field_is_true(report, "supported")) {
         loading = LOADS_LIBRARY;
     }
     json_decref(report);

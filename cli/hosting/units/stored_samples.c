@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json_fields.h"
 #include "base/local_files.h"
 #include "base/path.h"
 #include "base/stored_record.h"
@@ -195,9 +196,8 @@ static void judge_volumes(struct judge *j, const struct strings *samples)
     note_connected(j, &c);
     for (size_t k = 0; k < json_array_size(c.mounts); k++) {
         const json_t *mount = json_array_get(c.mounts, k);
-        const char *target = container_text(mount, "Destination");
-        const char *source =
-            kept(realpath(container_text(mount, "Source"), NULL));
+        const char *target = field_text(mount, "Destination");
+        const char *source = kept(realpath(field_text(mount, "Source"), NULL));
 
         for (unsigned i = 0; source != NULL && i < samples->count; i++) {
             if (strcmp(samples->items[i], target) != 0 &&

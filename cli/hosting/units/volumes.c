@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/file_io.h"
+#include "base/json_fields.h"
 #include "base/path.h"
 #include "cli/hosting/paths/app_path.h"
 #include "hosting/mirror/path.h"
@@ -23,7 +24,7 @@
 
 static bool is_writable(const json_t *mount)
 {
-    return json_is_true(json_object_get(mount, "RW"));
+    return field_is_true(mount, "RW");
 }
 
 static bool is_directory(const char *path)
@@ -48,10 +49,10 @@ static const json_t *find_mount(const struct container *c, const char *key,
 
     for (size_t i = 0; i < json_array_size(c->mounts); i++) {
         const json_t *mount = json_array_get(c->mounts, i);
-        const char *top = container_text(mount, key);
+        const char *top = field_text(mount, key);
 
         if (strcmp(top, "/") != 0 &&
-            strlen(top) > strlen(container_text(best, key)) &&
+            strlen(top) > strlen(field_text(best, key)) &&
             path_is_within(path, top)) {
             best = mount;
         }
@@ -62,17 +63,17 @@ static const json_t *find_mount(const struct container *c, const char *key,
 /* An engine mounts a volume with a device only while a container uses it. */
 static const char *fault_of(const struct container *c, const json_t *mount)
 {
-    const char *name = container_text(mount, "Name");
-    const char *source = container_text(mount, "Source");
+    const char *name = field_text(mount, "Name");
+    const char *source = field_text(mount, "Source");
     const json_t *volume;
 
-    if (strcmp(container_text(mount, "Type"), "volume") == 0) {
+    if (strcmp(field_text(mount, "Type"), "volume") == 0) {
         if (strspn(name, "0123456789abcdef") == ANONYMOUS_DIGITS) {
             return "is an anonymous volume, which belongs to one container";
         }
         volume = json_array_get(
             container_ask(c, WORDS("volume", "inspect", name)), 0);
-        if (strcmp(container_text(volume, "Driver"), "local") != 0 ||
+        if (strcmp(field_text(volume, "Driver"), "local") != 0 ||
             json_object_get(json_object_get(volume, "Options"), "device")) {
             return "is a volume with a driver or a device of its own";
         }
@@ -93,14 +94,14 @@ static bool check_mount(const struct container *c, const json_t *mount,
         return system_fail(
             "the mount at %s %s. Put the directory of %s on a writable named "
             "volume or bind mount",
-            container_text(mount, "Destination"), fault, inside);
+            field_text(mount, "Destination"), fault, inside);
     }
     for (size_t i = 0; i < json_array_size(c->mounts); i++) {
         const json_t *other = json_array_get(c->mounts, i);
-        const char *target = container_text(other, "Destination");
+        const char *target = field_text(other, "Destination");
 
         if (other != mount && is_writable(other) &&
-            is_directory(container_text(other, "Source")) &&
+            is_directory(field_text(other, "Source")) &&
             path_is_within(target, inside)) {
             return system_fail(
                 "%s contains another volume at %s. Name paths that are each "
@@ -241,7 +242,7 @@ bool volumes_adopt_empty(const struct volumes *v)
 
 static const char *name_of(const json_t *mount)
 {
-    char *name = kept_format("%s", container_text(mount, "Destination") + 1);
+    char *name = kept_format("%s", field_text(mount, "Destination") + 1);
 
     for (char *at = name; (at = strpbrk(at, "/%\\ ")) != NULL;) {
         *at = '-';
@@ -255,10 +256,10 @@ static bool is_name_taken(const struct volumes *v, const struct container *c,
     for (const struct container *e = v->containers; e != c; e = e->next) {
         for (size_t i = 0; i < json_array_size(e->mounts); i++) {
             const json_t *other = json_array_get(e->mounts, i);
-            const char *source = container_text(other, "Source");
+            const char *source = field_text(other, "Source");
 
             if (strcmp(name_of(other), name_of(mount)) == 0 &&
-                strcmp(source, container_text(mount, "Source")) != 0 &&
+                strcmp(source, field_text(mount, "Source")) != 0 &&
                 strings_has(&v->sources, source)) {
                 return true;
             }
@@ -295,7 +296,7 @@ static bool locate(const struct container *first, const char *path,
     for (size_t i = 0; i < sizeof views / sizeof *views; i++) {
         for (const struct container *c = first; c != NULL; c = c->next) {
             const json_t *mount = find_mount(c, views[i].key, views[i].path);
-            size_t len = strlen(container_text(mount, views[i].key));
+            size_t len = strlen(field_text(mount, views[i].key));
 
             if (mount != NULL) {
                 *out = (struct place){c, mount, views[i].path + len};
@@ -308,7 +309,7 @@ static bool locate(const struct container *first, const char *path,
 
 static const char *host_path(const struct place *at)
 {
-    return kept_format("%s%s", container_text(at->mount, "Source"), at->rest);
+    return kept_format("%s%s", field_text(at->mount, "Source"), at->rest);
 }
 
 /* A host without the file could not tell which volume is meant. */
@@ -334,7 +335,7 @@ static bool translate(struct volumes *v, const struct place *at,
 {
     const struct container *c = at->container;
     char *inside =
-        kept_format("%s%s", container_text(at->mount, "Destination"), at->rest);
+        kept_format("%s%s", field_text(at->mount, "Destination"), at->rest);
     const char *point = kept_format(
         VOLUMES_DIRECTORY "/%s/%s%s", v->application,
         is_name_taken(v, c, at->mount) ? kept_format("%s.", service_of(c)) : "",
@@ -345,7 +346,7 @@ static bool translate(struct volumes *v, const struct place *at,
         inside[strlen(inside) - 1] = '\0';
     }
     return check_mount(c, at->mount, inside) &&
-           attach(v, container_text(at->mount, "Source"), point);
+           attach(v, field_text(at->mount, "Source"), point);
 }
 
 void volumes_note(struct volumes *v, const char *path)
@@ -354,7 +355,7 @@ void volumes_note(struct volumes *v, const char *path)
 
     if (!path_is_within(path, VOLUMES_DIRECTORY) &&
         locate(v->containers, path, &at)) {
-        strings_add(&v->sources, container_text(at.mount, "Source"));
+        strings_add(&v->sources, field_text(at.mount, "Source"));
     }
 }
 
@@ -395,9 +396,8 @@ const char *volumes_path_inside(const struct container *c, const char *path)
         const json_t *mount = json_array_get(c->mounts, i);
 
         if (is_writable(mount) &&
-            system_is_same_file(container_text(mount, "Source"), point)) {
-            return kept_format("%s%s", container_text(mount, "Destination"),
-                               rest);
+            system_is_same_file(field_text(mount, "Source"), point)) {
+            return kept_format("%s%s", field_text(mount, "Destination"), rest);
         }
     }
     return NULL;
