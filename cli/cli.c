@@ -43,8 +43,7 @@ static int take_flag(struct call *c, const struct command_flag *row, int argc,
     const char *advice;
     char *value;
 
-    if (!command_uses(c->command, row) &&
-        !(row->tolerated && (c->command->traits & COMMAND_TOLERANT) != 0)) {
+    if (!command_uses(c->command, row)) {
         cli_fail("-%s is not a flag of this command; see marmot help %s",
                  row->text.name, c->command->name);
         return 2;
@@ -145,13 +144,6 @@ int cli_parse(struct call *c, int argc, char **argv)
                  command->arguments, command->name);
         return 2;
     }
-    for (unsigned i = 0; i < c->flag_count; i++) {
-        if (!command_uses(command, c->flags[i].row)) {
-            cli_fail(
-                "warning: -%s is not a flag of marmot %s, and has no effect",
-                c->flags[i].row->text.name, command->name);
-        }
-    }
     c->json = call_has(c, "json");
     c->all = call_has(c, "all");
     return read_timeout(c);
@@ -228,6 +220,12 @@ int cli_main(int argc, char **argv, const struct cli_node *node)
     return status;
 }
 
+/* These flags may precede the command. */
+#define LEADING_FLAGS                                                          \
+    "pane config name ca json timeout yes after follow tables all run "        \
+    "singleton files files-exclude files-db forward online at txid history o " \
+    "archive archive-keys help"
+
 /* Returns the number of words that a flag before a command takes up, or 0 if
  * `word` is no such flag. */
 static int flag_words(const char *word)
@@ -237,8 +235,7 @@ static int flag_words(const char *word)
 
     for (const struct command_flag *f = command_flags; f->text.name != NULL;
          f++) {
-        if (name != word &&
-            (f->tolerated || strcmp(f->text.name, "name") == 0) &&
+        if (name != word && command_is_among(LEADING_FLAGS, f->text.name) &&
             strlen(f->text.name) == len &&
             strncmp(f->text.name, name, len) == 0) {
             return f->text.value[0] != '\0' && name[len] == '\0' ? 2 : 1;

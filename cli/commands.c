@@ -17,7 +17,6 @@
 #include "cli/scaler.h"
 
 #define ANY INT_MAX /* The command checks its arguments itself. */
-#define CLIENT (COMMAND_ASKS_NODE | COMMAND_TOLERANT)
 #define SETUP(step) .run = setup_run, .setup = (step)
 
 static int recover_command(const struct call *c)
@@ -78,13 +77,11 @@ const struct command commands[] = {
      "program writes and that is not replicated.",
      .example = "shop -- python3 manage.py migrate", SETUP(setup_exec),
      .least = 1, .most = 1, .traits = COMMAND_STARTS_PROGRAM},
-    {"upgrade", "[DIR]", "install this tarball, and restart the nodes",
+    {"upgrade", "", "install this tarball, and restart the nodes",
      "Run it as root from the new tarball, on one host at a time. It first "
-     "lists the changed defaults, and moves an active singleton to a standby. "
-     "It needs -yes if a restart would cost the majority. To go back, run it "
-     "with -yes from the former tarball; for version 1.2, give that tarball's "
-     "directory as DIR instead.",
-     .example = "", SETUP(setup_upgrade), .most = 1},
+     "moves an active singleton to a standby. It needs -yes if a restart would "
+     "cost the majority. To go back, run it with -yes from the former tarball.",
+     .example = "", SETUP(setup_upgrade)},
     {"uninstall", "", "remove Marmot from this host, and keep its databases",
      "The connected services stay stopped, and all databases become ordinary "
      "SQLite files. On a host with several nodes, it removes the node of "
@@ -100,9 +97,10 @@ const struct command commands[] = {
      "several nodes, it shows each of them, and with -json the key nodes maps "
      "their names to their documents.",
      .example = "", .run = show_status, .most = ANY,
-     .traits = CLIENT | COMMAND_REPORTS, .databases = DATABASE_FIRST},
+     .traits = COMMAND_ASKS_NODE | COMMAND_REPORTS,
+     .databases = DATABASE_FIRST},
     {"info", "", "show this node's id, role and addresses", "", .example = "",
-     .run = show_info, .traits = CLIENT | COMMAND_REPORTS},
+     .run = show_info, .traits = COMMAND_ASKS_NODE | COMMAND_REPORTS},
     {"dashboard", "", "print a link that opens the dashboard with the key",
      "Run it on the node's host, as root or the node's user. Keep the link "
      "private, because its key permits backups and every change. If the node "
@@ -111,17 +109,18 @@ const struct command commands[] = {
      .traits = COMMAND_ASKS_NODE | COMMAND_REPORTS},
     {"list", "[TEXT]", "list the databases on this node",
      "TEXT selects the databases whose names contain it.", .example = "tenant",
-     .run = show_list, .most = ANY, .traits = CLIENT | COMMAND_REPORTS,
+     .run = show_list, .most = ANY,
+     .traits = COMMAND_ASKS_NODE | COMMAND_REPORTS,
      .databases = DATABASE_FIRST},
     {"move", "SHARD NODE", "make a node the leader of a shard",
      "NODE is a node id or a host name. It leads until it stops or is cut "
      "off, or until the next shuffle.",
      .example = "3 db2", .run = lead_move, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS},
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS},
     {"shuffle", "",
      "spread the leaders of the shards evenly over the connected voters",
      "This also cancels earlier moves.", .example = "", .run = lead_shuffle,
-     .traits = CLIENT | COMMAND_WAITS},
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS},
     {"remove", "NODE...", "remove nodes from the cluster",
      "NODE is a node id or a host name, and the node may be down. Run the "
      "command on another node. "
@@ -134,20 +133,20 @@ const struct command commands[] = {
      "To join again, the node needs an empty -raft-path, and -join unless it "
      "uses -peers.",
      .example = "db3", .run = members_remove, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS},
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS},
     {"promote", "NODE", "make a replica a voter",
      "NODE is a node id or a host name. The node must be running. The command "
      "waits until it has caught up and votes in every shard. Its programs can "
      "then write without reconnecting. If it was read-only because of -role "
      "replica, restart those that have a compiled-in SQLite or use vfs=marmot.",
      .example = "db4", .run = members_promote, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS},
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS},
     {"demote", "NODE", "make a voter a replica",
      "NODE is a node id or a host name. The node keeps its databases and stops "
      "voting. The last voter cannot be demoted, and the remaining voters must "
      "have a reachable majority.",
      .example = "db3", .run = members_demote, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS},
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS},
     {"scaler", "URL TOKEN CA", "follow the replica count of a StatefulSet",
      "The Helm chart runs it beside each node. URL is the StatefulSet's scale "
      "in the Kubernetes API, and TOKEN and CA are the files of the service "
@@ -156,34 +155,34 @@ const struct command commands[] = {
      "waits up to -timeout while the majority depends on its node.",
      .example = "https://kubernetes.default.svc/SCALE token ca.crt",
      .run = scaler_command, .least = 3, .most = 3,
-     .traits = CLIENT | COMMAND_INTERNAL},
+     .traits = COMMAND_ASKS_NODE | COMMAND_INTERNAL},
     {"attach", "NAME=PATH", "replicate one more database on this node",
      "Attach the same name on the other nodes as well.",
      .example = "blog=/srv/blog/blog.db", .run = databases_attach, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS},
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS},
     {"detach", "NAME", "stop replicating a database on this node",
      "Its file remains as a plain SQLite database. The command waits up to 10 "
      "s if the cluster has not decided the file's import. A database of "
      "-db-dir cannot be detached.",
      .example = "blog", .run = databases_detach, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS, .databases = DATABASE_FIRST},
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS, .databases = DATABASE_FIRST},
     {"drop", "NAME", "remove a database from all nodes",
      "Each node renames its file to PATH.dropped-TIME. The command asks for "
      "confirmation unless you pass -yes, and refuses while a singleton runs.",
      .example = "blog", .run = databases_drop, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS, .databases = DATABASE_FIRST},
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS, .databases = DATABASE_FIRST},
     {"rename", "OLD NEW", "rename a database on all nodes",
      "Programs can keep using it, and wait for about half a second. The files "
      "keep their paths. A flag with the old name still works, with a warning.",
      .example = "shop store", .run = rename_command, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS, .databases = DATABASE_FIRST},
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS, .databases = DATABASE_FIRST},
     {"shards", "[N]",
      "show the number of shards, or add shards until there are N",
      "The maximum is 1024. Databases move one by one while programs use them. "
      "The command waits for the end, and the cluster continues if you "
      "interrupt it.",
      .example = "32", .run = shards_command, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS},
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS},
     {"import", "FILE [NAME] | -all DIR",
      "copy an existing database into the cluster",
      "Run it on the host of any node. NAME defaults to the name of FILE. With "
@@ -192,13 +191,13 @@ const struct command commands[] = {
      "FILE is not changed. It may be anything that marmot restore accepts. "
      "With -all, the command imports a directory from marmot backup -all.",
      .example = "/var/backups/blog.db blog", .run = import_command, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS},
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS},
     {"backup", "DB FILE | -all DIR",
      "write a consistent copy of a live database",
      "The copy is verified. FILE must not exist; - is the standard output. "
      "With -all, every database of the node is written to DIR/NAME.",
      .example = "/srv/shop/shop.db /var/backups/shop.db", .run = backup_command,
-     .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .most = ANY, .traits = COMMAND_ASKS_NODE | COMMAND_WAITS,
      .databases = DATABASE_FIRST_OF_TWO},
     {"restore", "DB FILE|URL", "replace a database's content, on all nodes",
      "Run it on the host of any node. Readers see the old content or the new, "
@@ -212,7 +211,8 @@ const struct command commands[] = {
      "marmot restore -o FILE URL/DB writes a file and needs no node. marmot "
      "restore -all URL restores every database of an archive.",
      .example = "/srv/shop/shop.db s3://backups/prod -at '10 minutes ago'",
-     .run = restore_command, .most = ANY, .traits = CLIENT | COMMAND_WAITS,
+     .run = restore_command, .most = ANY,
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS,
      .databases = DATABASE_FIRST_OF_TWO},
     {"create-archive", "URL", "prepare an empty archive for a first deployment",
      "URL is a directory or s3://BUCKET/PREFIX. A node with -exec or "
@@ -227,11 +227,12 @@ const struct command commands[] = {
      "the archive has one state for each -archive-every interval. It needs no "
      "node.",
      .example = "s3://backups/prod", .run = history_command, .most = ANY,
-     .traits = CLIENT | COMMAND_REPORTS, .databases = DATABASE_IN_ARCHIVE},
+     .traits = COMMAND_ASKS_NODE | COMMAND_REPORTS,
+     .databases = DATABASE_IN_ARCHIVE},
     {"changes", "DB", "print the change events of a database",
      "The node must run with -changes.", .example = "shop -follow",
      .run = follow_command, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS | COMMAND_REPORTS,
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_REPORTS,
      .databases = DATABASE_FIRST},
     {"post", "URL", "send lines from the standard input to a web server",
      "Each request has at most 1000 lines, and is repeated until the server "
@@ -239,14 +240,14 @@ const struct command commands[] = {
      "transaction. If MARMOT_HOOK_KEY is set, the header X-Marmot-Signature "
      "has the HMAC-SHA256 of the body.",
      .example = "http://localhost:8000/hook", .run = post_command, .least = 1,
-     .most = 1, .traits = COMMAND_TOLERANT},
+     .most = 1},
     {"verify", "[DB]...",
      "check every node's copy against the checksums in the log",
      "The command lists corrupt pages, which the nodes then repair. The exit "
      "status is 0 if all copies are intact. With -archive, it checks that the "
      "archive restores to the live checksum.",
      .example = "/srv/shop/shop.db", .run = verify_command, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS, .databases = DATABASE_ALL},
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS, .databases = DATABASE_ALL},
     {"doctor", "COMMAND [ARGUMENT]...",
      "check whether a program's writes will be replicated",
      "Finds the file that COMMAND finally executes, and checks how its SQLite "
@@ -259,7 +260,7 @@ const struct command commands[] = {
      "The exit status is 0 if writes will be replicated, and 1 if they will "
      "not or if that is unknown. Put flags before COMMAND.",
      .example = "python3 app.py", .run = doctor_command, .least = 1,
-     .most = ANY, .traits = CLIENT | COMMAND_IN_ORDER},
+     .most = ANY, .traits = COMMAND_ASKS_NODE | COMMAND_IN_ORDER},
     {"run", "-- PROGRAM [ARGUMENT]...",
      "run a program so that its writes are replicated",
      "The command sets LD_PRELOAD. For programs that cannot load the library, "
@@ -270,7 +271,7 @@ const struct command commands[] = {
      "every host: one host starts the program, and the others wait as "
      "standbys.",
      .example = "-- sqlite3 /srv/shop/shop.db", .run = run_command, .least = 1,
-     .most = ANY, .traits = CLIENT | COMMAND_IN_ORDER},
+     .most = ANY, .traits = COMMAND_ASKS_NODE | COMMAND_IN_ORDER},
     {"files", "import DIR | list FILE | get FILE NAME/PATH",
      "import, list or extract mirrored files",
      "With import, this host supplies the first content of marmot run -files "
@@ -278,7 +279,7 @@ const struct command commands[] = {
      "With get, one file goes to the standard output, or to the new file that "
      "-o names. The command needs no node.",
      .example = "list /var/backups/shop.db.files", .run = files_command,
-     .most = ANY, .traits = COMMAND_TOLERANT | COMMAND_REPORTS},
+     .most = ANY, .traits = COMMAND_REPORTS},
     {"companion", "FILE", "hold an application's role, and watch its units",
      "systemd runs this command in a unit that marmot connect creates. FILE is "
      "the description of the application.",
@@ -308,7 +309,7 @@ const struct command commands[] = {
      "the standby on the host NODE, or any standby, has run the program for 5 "
      "s. If no standby accepts the role, the program keeps running.",
      .example = "shop db2", .run = switchover_command, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
      .databases = DATABASE_FIRST},
     {"drill", "APPLICATION", "test that every host can run an application",
      "For a singleton, the command moves the role to each standby in turn, and "
@@ -325,7 +326,7 @@ const struct command commands[] = {
      "Stop marmot run -singleton on all hosts first. The database is not "
      "changed.",
      .example = "shop", .run = retire_command, .most = ANY,
-     .traits = CLIENT | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
+     .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
      .databases = DATABASE_FIRST},
     {"follow", "TOKEN-FILE FILE", "keep a read-only copy of one database",
      "The follower is not a member, and needs neither root nor a "
@@ -371,9 +372,9 @@ const struct command commands[] = {
      "The argument node lists the flags of a node. With -json, the output is "
      "for programs.",
      .example = "connect", .run = help_command, .most = ANY,
-     .traits = COMMAND_TOLERANT | COMMAND_REPORTS},
+     .traits = COMMAND_REPORTS},
     {"version", "", "print the version of this program", "", .example = "",
-     .run = version_command, .traits = COMMAND_TOLERANT | COMMAND_REPORTS},
+     .run = version_command, .traits = COMMAND_REPORTS},
     {.name = NULL},
 };
 

@@ -17,7 +17,6 @@ enum command_trait {
     COMMAND_ASKS_NODE = 1 << 0, /* It uses a node's control pane. */
     COMMAND_WAITS = 1 << 1,    /* It first waits for a node that is starting. */
     COMMAND_REPORTS = 1 << 2,  /* It has failed if its output is lost. */
-    COMMAND_TOLERANT = 1 << 3, /* See `tolerated` below. */
     COMMAND_IN_ORDER = 1 << 4, /* The first argument ends the flags. */
     COMMAND_STARTS_PROGRAM = 1 << 5, /* The words after -- are call.program. */
     COMMAND_TAKES_APPLICATION = 1 << 6, /* The first argument may name one. */
@@ -64,10 +63,6 @@ struct command_flag {
     bool repeatable;
     bool list;          /* The value is a list with commas. */
     const char *mirror; /* It goes to call.files under this MIRROR_FLAG_*. */
-    /* Released versions accepted the flag with every COMMAND_TOLERANT command.
-     * If such a command does not use it, it warns instead of failing. A new
-     * flag does not set this. */
-    bool tolerated;
 };
 
 #define COMMAND_FLAGS_MAX 63

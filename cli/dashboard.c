@@ -29,8 +29,8 @@ static void print_link(const struct exchange *x)
     printf("%s%s\n", has_key ? "#key=" : "", x->key.text);
 }
 
-/* The request never has AUTH_KEY, because a browser asks for that key. A node
- * with it answers 401, and a node of version 1.2 without it answers 404. */
+/* The request never has AUTH_KEY, because a browser asks for that key. The
+ * node then answers 401. */
 int dashboard_command(const struct call *c)
 {
     struct call anonymous = *c;
@@ -43,8 +43,7 @@ int dashboard_command(const struct call *c)
         curl_easy_setopt(x.curl, CURLOPT_TIMEOUT, (long)c->timeout_s);
         exchange_run(&x);
     }
-    found = x.result == CURLE_OK &&
-            (x.status == 200 || x.status == 401 || x.status == 404);
+    found = x.result == CURLE_OK && (x.status == 200 || x.status == 401);
     if (found) {
         print_link(&x);
     } else {

@@ -4,8 +4,7 @@
  * state and a message. The next lines show how many nodes are connected and how
  * many more may fail, optionally the databases, the commit rate and the disk
  * space, and the members' versions if they differ. Recent events are printed as
- * a separate table. A line is omitted if the node is too old to report its
- * data. */
+ * a separate table. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

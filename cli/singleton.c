@@ -116,11 +116,9 @@ int singleton_path(const struct call *c, char *out, size_t size)
     path = json_string_value(json_object_get(health, "path"));
     snprintf(out, size, "%s", path != NULL ? path : "");
     json_decref(health);
-    return out[0] != '\0' ? 0
-                          : cli_fail(
-                                "the node at %s is too old for "
-                                "-singleton. Upgrade it",
-                                c->pane);
+    return out[0] != '\0'
+               ? 0
+               : cli_fail("the node at %s has reported no path", c->pane);
 }
 
 bool singleton_runs_on(const struct call *c, uint64_t node)
@@ -181,12 +179,7 @@ static int get_role(const struct call *c, struct role *out)
     const char *files =
         json_string_value(json_object_get(health, "local_files"));
     const char *state = show_text(role, "state", room);
-    int rv =
-        health == NULL ? 1
-        : role == NULL
-            ? cli_fail("the node at %s is too old for switchover. Upgrade it",
-                       c->pane)
-            : 0;
+    int rv = health == NULL ? 1 : 0;
 
     *out = (struct role){
         .node = show_number(role, "node"),

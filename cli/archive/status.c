@@ -74,31 +74,9 @@ static int compare(struct storage *s, const struct index_row *row,
     return rv;
 }
 
-/* A node that has not been upgraded writes a history outside the index. */
-static int find_released(struct storage *s, const char *name, uint64_t history,
-                         struct index_row *out)
-{
-    struct adoption adoption = {.name = name, .choice = ""};
-    struct index x = {0};
-    int rv = released_adopt(s, &adoption, &x);
-    const struct index_row *row = index_find_history(&x, history);
-
-    if (rv == 0 && row == NULL) {
-        rv = storage_fail(
-            s, ERR_NOT_FOUND,
-            "a recovery would not use this cluster's history %016" PRIx64,
-            history);
-    } else if (rv == 0) {
-        *out = *row;
-    }
-    index_close(&x);
-    return rv;
-}
-
 /* Finds the row of the history `id`, and checks that a recovery would use it.
  */
-static int find_row(struct storage *s, const char *name, const char *id,
-                    struct index_row *out)
+static int find_row(struct storage *s, const char *id, struct index_row *out)
 {
     uint64_t history = strtoull(id, NULL, 16);
     struct timeline_io io = {.storage = s};
@@ -124,7 +102,10 @@ static int find_row(struct storage *s, const char *name, const char *id,
     if (row != NULL && row->timeline != 0 && row_is_recoverable(row)) {
         *out = *row;
     } else if (rv == 0) {
-        rv = find_released(s, name, history, out);
+        rv = storage_fail(
+            s, ERR_NOT_FOUND,
+            "a recovery would not use this cluster's history %016" PRIx64,
+            history);
     }
     timelines_close(&all);
     timeline_io_close(&io);
@@ -202,7 +183,7 @@ static int verify_pages(const struct call *c, const char *name)
         json_decref(answer);
         return 1;
     }
-    rv = find_row(s, name, show_text(archived, "history", room), &row);
+    rv = find_row(s, show_text(archived, "history", room), &row);
     rv = rv == 0 ? compare(s, &row, archived) : rv;
     if (rv == 0 &&
         progress_txid(&row.progress) > show_number(archived, "txid")) {

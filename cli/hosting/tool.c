@@ -111,7 +111,7 @@ static bool split(const struct application *a, int fd)
            system_fail("cannot start the command: %s", strerror(errno));
 }
 
-/* Without the socket, the companion is stopped or has an earlier version. */
+/* Without the socket, the companion is stopped. */
 bool tool_begin(const struct application *a, const char **instance)
 {
     int fd = tool_socket_open(

@@ -1,7 +1,6 @@
 /* marmot upgrade installs a release, which may be older than the installed one.
- * It first checks each node, and lists the defaults that change for it. It then
- * moves the active singletons to other hosts, installs the files, and for each
- * node:
+ * It first checks each node. It then moves the active singletons to other
+ * hosts, installs the files, and for each node:
  *
  *   1. It corrects the permissions of the node's files.
  *   2. It restarts the node if that runs another program.
@@ -178,14 +177,8 @@ static bool upgrade_node(const struct release *release)
     if (!done || !node_service_has_systemd()) {
         return done;
     }
-    /* Version 1.2 cannot take those locks over, and would wait for them. */
-    if (is_outdated && release->is_1_2) {
-        is_outdated = false;
-        done = node_service_stop();
-    }
     done = release->is_package ||
-           (done &&
-            (is_outdated ? begin_restart(n->unit) : node_service_start()) &&
+           ((is_outdated ? begin_restart(n->unit) : node_service_start()) &&
             node_service_wait_current());
     for (const struct connected *c = connected_list(); done && c != NULL;
          c = c->next) {
@@ -265,8 +258,7 @@ bool setup_upgrade(const struct call *c)
     unsigned count;
     bool done;
 
-    if (!install_find_release(&release) ||
-        (c->argc == 1 && !install_find_1_2(c->argv[0], &release))) {
+    if (!install_find_release(&release)) {
         return false;
     }
     if (!system_exists(INSTALL_PREFIX "/bin") && !release.is_package) {

@@ -5,13 +5,10 @@
 
 #include "base/text.h"
 #include "base/version.h"
-#include "cli/hosting/changed_defaults.h"
 #include "cli/hosting/host/install.h"
 #include "cli/hosting/host/node_service.h"
-#include "cli/hosting/units/compose.h"
 #include "cli/hosting/units/connected.h"
 #include "cli/internal.h"
-#include "hosting/systemd/unit.h"
 #include "wire/features.h"
 
 /* Builds of one release are equal. An unknown version is NULL, and is neither
@@ -95,31 +92,6 @@ static void warn_if_last(const json_t *status, const struct release *release)
     }
 }
 
-/* ---- going forward ------------------------------------------------------- */
-
-/* A project that fails the new checks of its files would not start again. */
-static bool check_projects(void)
-{
-    for (const struct connected *c = connected_list(); c != NULL; c = c->next) {
-        struct compose *project = NULL;
-
-        for (unsigned i = 0; project == NULL && i < c->units.count; i++) {
-            const char *name = c->units.items[i];
-            const struct unit *u;
-
-            if (compose_is_unit(name) &&
-                ((u = unit_read(name)) == NULL ||
-                 !compose_open(u->working_directory, &project))) {
-                return system_fail(
-                    "the new version could not start %s. Fix the cause above, "
-                    "or pass -yes",
-                    c->description.name);
-            }
-        }
-    }
-    return true;
-}
-
 /* ---- going back ---------------------------------------------------------- */
 
 /* A node does not start with a flag that it does not know. */
@@ -151,8 +123,7 @@ static bool check_flags(const struct release *release)
  * and another upgrade repairs that. */
 static bool check_features(const json_t *status, const struct release *release)
 {
-    enum going_back verdict = overview_going_back(
-        status, release->is_1_2 ? FEATURES_BASE : features_supported());
+    enum going_back verdict = overview_going_back(status, features_supported());
 
     if (verdict == GOING_BACK_UNKNOWN) {
         printf(
@@ -208,11 +179,7 @@ bool upgrade_check_node(const struct call *c, const struct release *release,
                  is_older(release->version, running))) {
         fits = check_going_back(c, status, release);
     } else if (fits && is_older(former, release->version)) {
-        fits = !is_older(former, CHANGED_DEFAULTS_RELEASE) ||
-               (changed_defaults_review() && (is_forced || check_projects()));
-        if (fits) {
-            warn_if_last(status, release);
-        }
+        warn_if_last(status, release);
     }
     json_decref(status);
     return fits;

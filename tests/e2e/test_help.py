@@ -92,11 +92,11 @@ class Help(Case):
         indirect |= {"files", "files-exclude", "files-db", "files-wait"}
         self.assertEqual(asked | indirect, rows)
 
-    def test_an_ignored_flag_gets_a_warning_and_a_foreign_flag_an_error(self):
+    def test_a_flag_of_another_command_is_refused(self):
         pane = "-pane", f"localhost:{self.rows_cluster(1)[1].pane}"
-        said = printed("verify", "-at", "1 hour ago", *pane)
-        self.assertRegex(said, r"(?s)warning: -at is not a flag of marmot verify.*main")
-        self.assertNotIn("warning", printed("verify", "-json", *pane))
+        done = marmot.run([marmot.MARMOT, "verify", "-at", "1 hour ago", *pane])
+        self.assertEqual(done.returncode, 2)
+        self.assertIn("-at is not a flag of this command", done.stdout)
         done = marmot.run([marmot.MARMOT, "drop", "-yes", "-dry-run", "main", *pane])
         self.assertEqual(done.returncode, 2)
         self.assertIn("see marmot help drop", done.stdout)

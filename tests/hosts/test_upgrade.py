@@ -14,7 +14,7 @@ from hosts import eventually
 from hosts_case import say
 from shop_route import NAMES, SHOP, ShopRoute
 
-GO_BACK = "marmot upgrade /root/marmot-*/"
+GO_BACK = "/root/marmot-*/bin/marmot upgrade"
 LAST_HOST = "no host can go back"
 
 
@@ -24,13 +24,13 @@ class FromRelease:
     @classmethod
     def prepare(cls):
         super().prepare()
-        route.released_tarball(route.VERSION_1_2)
+        route.released_tarball(route.VERSION_1_3)
 
     def boot_released(self):
         three = [self.boot(number) for number in (1, 2, 3)]
         for host in three:
             host.type("mkdir new && mv marmot-*.tar.gz new")
-            shutil.copy(route.released_tarball(route.VERSION_1_2), host.path("/root"))
+            shutil.copy(route.released_tarball(route.VERSION_1_3), host.path("/root"))
         return three
 
     def go_forward(self, host):
@@ -64,8 +64,6 @@ class AllHosts(FromRelease, ShopRoute):
         self.go_forward(db1)
         db1.type("systemctl restart shop")
         self.assertWritesOn(db1, "new-new")
-        # An edited unit keeps the descriptor store, which the release cannot empty.
-        db1.type("echo '# edited' >>/etc/systemd/system/marmot.service")
         self.assertIn("systemctl try-restart shop.service", db1.type(f"{GO_BACK} -yes"))
         self.assertWritesOn(db1, "new-old")
         db1.type("systemctl try-restart shop.service")
@@ -135,9 +133,6 @@ class Singleton(FromRelease):
         self.assertIn(".files", three[0].type("marmot verify -archive"))
         return three[0].type("date '+%F %T.%N'").strip(), names
 
-    def check_refusals(self, host):
-        """A subclass tries an upgrade that would leave its application unable to start."""
-
     def test_nothing_is_lost(self):
         three = self.set_up_released()
         client = self.run_client(self.upload)
@@ -160,10 +155,9 @@ class Singleton(FromRelease):
         before = self.archive(three, client)
         first = self.active(three, self.unit)
         release = self.version(first)
-        self.check_refusals(first)
         said = self.go_forward(first)
-        self.assertRegex(said, r"(?s)single-copy warn.*auth-key.*marmot connect.*Moving.*Copied")
-        self.assertNotRegex(said, f"db-exclude|read-your-writes|{LAST_HOST}")
+        self.assertRegex(said, r"(?s)Moving.*Copied")
+        self.assertNotIn(LAST_HOST, said)
         assertReplaced(first, "the first upgrade")
         self.assertGoingBack(first, "possible")
 
@@ -228,9 +222,3 @@ class Compose(Singleton, project_route.Projects):
         services = {"shop": project_route.server(), "cache": project_route.sidecar()}
         self.deploy(three, json.dumps({"services": services}))
         self.assertTrue(self.upload("old", (three[0].address, 8000)))
-
-    def check_refusals(self, host):
-        upgrade = "cd /root/new && tar xf marmot-*.tar.gz && marmot-*/bin/marmot upgrade"
-        host.type("chown shop /srv/shop/compose.yaml")
-        self.assertRegex(host.type(f"! ({upgrade})"), "(?s)compose.yaml.*could not start shop")
-        host.type("chown root /srv/shop/compose.yaml")

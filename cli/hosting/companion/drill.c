@@ -72,8 +72,7 @@ static void judge(struct drill *d, struct drill_host *h)
                        strcmp(state, "unknown") == 0
                            ? "no companion reports from it. Start the host and "
                              "its companion, or run marmot connect there"
-                           : "its companion has not answered. Upgrade that "
-                             "host, and restart its companion");
+                           : "its companion has not answered. Restart it");
     } else if (drill_flag(d, h, "commit_failed")) {
         drill_conclude(h, DRILL_FAILED, "the test commit has failed");
         take_log(d, h);

@@ -51,7 +51,7 @@ static const json_t *find_application(const json_t *status, const char *name)
                : find_in(status, "applications_elsewhere", "name", name);
 }
 
-/* A singleton's own name comes first, because released commands use it. */
+/* If a singleton and an application have this name, the singleton is meant. */
 char *application_find_role(const struct call *c, const char *name)
 {
     json_t *status = http_get(c, "/status?limit=0", false);

@@ -87,30 +87,6 @@ const char *install_version_of(const char *program)
     return version != NULL ? strsep(&version, " \n") : NULL;
 }
 
-bool install_find_1_2(const char *top, struct release *r)
-{
-    if (r->is_package) {
-        return system_fail(
-            "this host has the Debian package of Marmot. Install another "
-            "version with apt");
-    }
-    r->is_1_2 = true;
-    r->version = realpath(top, r->top) != NULL
-                     ? install_version_of(kept_format("%s/bin/marmot", r->top))
-                     : NULL;
-    if (r->version == NULL) {
-        return system_fail(
-            "%s is not an unpacked tarball. Unpack the tarball, and give the "
-            "directory that has bin/marmot",
-            top);
-    }
-    return strncmp(r->version, "1.2.", strlen("1.2.")) == 0 ||
-           system_fail("%s has version %s. %s", top, r->version,
-                       version_is_too_old(r->version)
-                           ? "No host can go back beyond " VERSION_OLDEST_PEER
-                           : "Run its own bin/marmot upgrade instead");
-}
-
 const char *install_program(void)
 {
     return install_has_package() ? PACKAGE_PROGRAM : PROGRAM;

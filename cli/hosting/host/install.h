@@ -10,7 +10,6 @@
 
 struct release {
     bool is_package;
-    bool is_1_2;        /* Otherwise this program belongs to the release. */
     char top[PATH_MAX]; /* The tarball was unpacked here. */
     const char *version;
 };
@@ -19,10 +18,6 @@ bool install_has_package(void);
 
 /* Finds the release that this program belongs to, or prints why it has none. */
 bool install_find_release(struct release *out);
-
-/* Replaces this program's release *r with the tarball in the directory `top`.
- * That must be of version 1.2, whose own command cannot go back to it. */
-bool install_find_1_2(const char *top, struct release *r);
 
 /* Returns the version that `program` prints, or NULL. */
 const char *install_version_of(const char *program);

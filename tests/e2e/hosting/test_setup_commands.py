@@ -113,40 +113,24 @@ class WithoutSystemd(MachineCase):
         self.type("ls /opt/marmot/docs/old/B.md && release/bin/marmot upgrade")
         self.assertEqual(self.type("! diff -r release /opt/marmot"), "Only in /opt/marmot: notes\n")
 
-    def test_an_upgrade_lists_its_changes_and_goes_back_only_if_the_node_can_start(self):
+    def test_a_host_goes_back_only_if_the_node_can_start(self):
         config, installed = "/etc/marmot/marmot.conf", "/opt/marmot/bin/marmot"
-        self.type(f"cp -a release old && cp build/{marmot.release('1.2.0').name}/marmot old/bin")
-        self.type("old/bin/marmot init -user shop localhost")
-        said = self.type("release/bin/marmot upgrade -dry-run")
-        self.assertRegex(said, "(?s)single-copy warn.*auth-key.*Would copy")
-        self.assertNotRegex(said, "db-exclude|read-your-writes|archive|replica|connect\\b")
-        self.type(f"sed -i '/^db-subdirs/d; s/explicit/inferred/' {config}")
-        self.type(f"echo single-copy warn >>{config} && echo AUTH_KEY=a:b >/etc/default/marmot")
-        said = self.type("! release/bin/marmot upgrade -yes")
-        self.assertRegex(said, "(?s)inferred.* is refused.*db-exclude.*would not start")
-        self.assertNotRegex(said, "single-copy|auth-key")
-        self.type(f"cmp old/bin/marmot {installed} && sed -i /inferred/d {config}")
-        self.type(f"release/bin/marmot upgrade && echo bind-follow :8612 >>{config}")
-
-        for arguments, why in (
-            ("-yes old", 'no setting "bind-follow"'),
-            ("-yes old/bin/marmot", "not an unpacked tarball"),
-            ("-yes release", "Run its own"),
-        ):
-            self.assertIn(why, self.type(f"! marmot upgrade {arguments}"))
-        self.type(f"sed -i /bind-follow/d {config}")
-        self.assertIn("pass -yes", self.type("! marmot upgrade old"))
+        self.type(f"{INIT} localhost")
+        self.type(f"rm {installed} && printf '#!/bin/sh\\necho marmot 99.0.0\\n' >{installed}")
+        self.type(f"chmod +x {installed} && echo later-setting 1 >>{config}")
+        self.assertIn('no setting "later-setting"', self.type("! release/bin/marmot upgrade -yes"))
+        self.type(f"sed -i /later-setting/d {config}")
+        self.assertIn("pass -yes", self.type("! release/bin/marmot upgrade"))
+        self.assertIn("cannot tell", self.type("release/bin/marmot upgrade -yes"))
         self.type(f"cmp release/bin/marmot {installed}")
-        self.assertIn("cannot tell", self.type("marmot upgrade -yes old"))
-        self.type(f"cmp old/bin/marmot {installed}")
 
     def test_a_host_cannot_go_back_once_its_cluster_has_enabled_new_features(self):
-        self.type(f"cp -a release old && cp build/{marmot.release('1.2.0').name}/marmot old/bin")
+        self.type(f"cp -a release old && cp build/{marmot.release('1.3.0').name}/marmot old/bin")
         node = self.reader.start(re.search(r"setpriv .*", self.type(f"{INIT} localhost"))[0])
         node.wait_for(r"\bready node=")
         passed = "going back: not possible"
         self.assertTrue(marmot.eventually(lambda: passed in self.type("marmot status -all; :")))
-        self.assertIn("cannot go back", self.type("! marmot upgrade -yes old"))
+        self.assertIn("cannot go back", self.type("! old/bin/marmot upgrade -yes"))
         self.type("cmp release/bin/marmot /opt/marmot/bin/marmot")
 
     @marmot.expensive
@@ -155,15 +139,15 @@ class WithoutSystemd(MachineCase):
         self.type("echo >>release/bin/marmot")
         nodes = [
             self.reader.start(
-                f"/mnt/build/{marmot.release('1.1.0').name}/marmot -node-id {n} "
+                f"/mnt/build/{marmot.release('1.2.0').name}/marmot -node-id {n} "
                 f"-bind 127.0.0.1:816{n} -bind-pane localhost:{6009 + n} -db-path /srv/{n}.db "
                 f"-bootstrap {3 - n}@127.0.0.1:816{3 - n}"
             )
             for n in (1, 2)
         ]
-        self.assertTrue(marmot.eventually(lambda: self.type("marmot status -all; :").count("1.1.0+") > 2))
+        self.assertTrue(marmot.eventually(lambda: self.type("marmot status -all; :").count("1.2.0+") > 2))
         said = self.type("! release/bin/marmot upgrade -yes")
-        self.assertRegex(said, "8162 runs version 1.1.0.* stop all nodes.* to 1.2.0 first")
+        self.assertRegex(said, "8162 runs version 1.2.0.* stop all nodes.* to 1.3.0 first")
         self.type("! cmp -s release/bin/marmot /opt/marmot/bin/marmot")
         for node in nodes:
             node.terminate()

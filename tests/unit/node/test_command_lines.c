@@ -116,8 +116,7 @@ static void describe_command(FILE *out, int argc, char **argv)
     assert_non_null(c.command);
     fputs(cli_parse(&c, argc, argv) == 0 ? c.command->name : "refused", out);
     for (const struct call_flag *f = c.flags; f < c.flags + c.flag_count; f++) {
-        fprintf(out, " -%s=<%s>%s", f->row->text.name, f->value,
-                command_uses(c.command, f->row) ? "" : " (ignored)");
+        fprintf(out, " -%s=<%s>", f->row->text.name, f->value);
     }
     for (int i = 0; i < c.argc; i++) {
         fprintf(out, " <%s>", c.argv[i]);
@@ -200,8 +199,7 @@ static void every_example_parses(void **state)
         snprintf(line, sizeof line, "%s %.*s", c->name,
                  (int)strcspn(c->example, ">"), c->example);
         describe(line, meaning);
-        if (strncmp(meaning, c->name, len) != 0 ||
-            strstr(meaning, "(ignored)") != NULL) {
+        if (strncmp(meaning, c->name, len) != 0) {
             fail_msg("marmot %s\nmeans %s", line, meaning);
         }
     }
@@ -219,11 +217,11 @@ static void a_name_has_the_meaning_that_its_command_gives_it(void **state)
     assert_means("changes db -tables a, b", "changes -tables=<a,b> <db>");
 }
 
-static void only_released_flags_are_ignored(void **state)
+static void a_flag_of_another_command_is_refused(void **state)
 {
     (void)state;
-    assert_means("list -singleton db", "list -singleton=<db> (ignored)");
-    assert_means("version -yes", "version -yes=<> (ignored)");
+    assert_means("list -singleton db", "refused");
+    assert_means("version -yes", "refused");
     assert_means("drop -dry-run db", "refused");
     assert_means("uninstall -pane other", "refused");
     assert_means("recover -json", "refused");
@@ -279,7 +277,7 @@ int main(void)
         cmocka_unit_test(the_lines_of_released_manuals_keep_their_meaning),
         cmocka_unit_test(every_example_parses),
         cmocka_unit_test(a_name_has_the_meaning_that_its_command_gives_it),
-        cmocka_unit_test(only_released_flags_are_ignored),
+        cmocka_unit_test(a_flag_of_another_command_is_refused),
         cmocka_unit_test(former_unsafe_defaults_are_refused_with_a_remedy),
         cmocka_unit_test(every_row_names_commands_that_exist),
         cmocka_unit_test(a_token_omits_the_settings_of_one_host),
