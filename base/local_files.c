@@ -29,7 +29,7 @@
 #include "base/sidecar.h"
 
 #define MARK_ATTRIBUTE "user.marmot.mirrored"
-#define MARK_DIRECTORY MIRROR_STATE /* Version 1.0.0 always has it. */
+#define MARK_DIRECTORY MIRROR_STATE
 #define DEPTH_MAX 16u
 #define MORE ", ..."
 

@@ -37,8 +37,8 @@ static unsigned half_turn_ms(const struct group *g)
 }
 
 /* By default the turns begin after 5, 150, 250 ms and so on. The first delay
- * lets the other voters see their connections close. The later ones equal those
- * of released nodes, so that the turns of a mixed cluster stay apart. */
+ * lets the other voters see their connections close. All nodes must use the
+ * same later ones, so that their turns stay apart. */
 static void stand_after(struct group *g, unsigned turns)
 {
     unsigned half = half_turn_ms(g);

@@ -21,6 +21,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/version.h"
 #include "wire/entry.h"
 
 void follower_init(struct follower *f, const struct follower_env *env)
@@ -277,8 +278,9 @@ int follower_receive(struct follower *f, const struct follower_message *m)
 
 /* ---- requests ------------------------------------------------------------ */
 
-static void ask(struct follower *f, const struct follower_message *m)
+static void ask(struct follower *f, struct follower_message *m)
 {
+    m->release = version_release();
     f->link = FOLLOWER_ASKING;
     f->asked = m->type;
     f->asked_us = now_of(f);

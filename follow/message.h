@@ -76,7 +76,12 @@ struct follower_message {
     enum follower_refusal refusal;
     struct follower_state state;
     uint64_t after;
-    uint32_t first, count;
+    uint32_t first;
+    union {
+        uint32_t count;
+        /* In a request: the follower's version_release(), or 0 for 1.3.0. */
+        uint32_t release;
+    };
     /* COMMITS: `state` has all that the cluster had committed this long after
      * the request arrived. It can be negative, or FOLLOWER_UNCONFIRMED. */
     int64_t confirmed_us;

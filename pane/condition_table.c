@@ -293,11 +293,6 @@ static const struct condition_info table[CONDITIONS] = {
                                "and delete the directory",
                                .severity = SEVERITY_WARNING,
                                .own_advice = true},
-    [CONDITION_FILES_NOT_AWAITED] =
-        {"files-not-awaited",
-         "commits on a host do not wait for mirrored files",
-         "Upgrade that host, and restart its companion or marmot run",
-         .severity = SEVERITY_WARNING},
     [CONDITION_NOT_REPLICATED] =
         {"not-replicated",
          "a file in -db-dir may be a database, but is not replicated",
@@ -377,7 +372,7 @@ static const struct condition_info table[CONDITIONS] = {
     [CONDITION_WRITER_UNOBSERVED] =
         {"writer-unobserved",
          "the node cannot apply -idle-seconds to a long transaction",
-         "Upgrade the program's library, and mount /proc in its container",
+         "Mount /proc in the program's container",
          .severity = SEVERITY_WARNING},
     [CONDITION_WRITE_REFUSED] =
         {"write-refused",

@@ -209,7 +209,7 @@ static json_t *state_cell(const struct instance *at, const char *state)
     return cell(state, strcmp(state, "failed") == 0 ? "bad" : "warn");
 }
 
-/* Only companions since version 1.2 keep a history. */
+/* Returns true if a companion on any host has reported its history. */
 static bool has_history(const json_t *application)
 {
     const json_t *other;

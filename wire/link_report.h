@@ -21,8 +21,7 @@ struct link_report {
     /* The sender hears this many members of each kind, counting itself. */
     uint16_t voters, replicas;
     uint16_t flags; /* Unknown LINK_* bits are ignored. */
-    /* The receiver may repeat itself this many times less often. Version 1.2
-     * sends 0. */
+    /* The receiver may repeat itself this many times less often. */
     uint16_t stretch;
 };
 

@@ -61,7 +61,6 @@ static const struct shape {
     [SESSION_CHECKPOINT_LOCK] = {true, 0, 0},
     [SESSION_BACKFILL] = {true, 0, 0},
     [SESSION_TRUNCATED] = {true, 0, 0},
-    [SESSION_SINGLETON] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_GENERATION] = {true, SESSION_SINGLETON_BYTES, 0},
     [SESSION_SUPERVISOR] = {true, SESSION_SUPERVISOR_BYTES, TEXT_MAX},
     [SESSION_SUPERVISOR_STATE] = {true, SESSION_SUPERVISOR_BYTES, TEXT_MAX},
@@ -217,7 +216,6 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
     case SESSION_RELEASE:
         put_le32(p, m->release);
         break;
-    case SESSION_SINGLETON:
     case SESSION_GENERATION:
         session_singleton_put(p, &m->singleton);
         break;
@@ -479,7 +477,6 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
     case SESSION_RELEASE:
         m->release = get_le32(p);
         return 0;
-    case SESSION_SINGLETON:
     case SESSION_GENERATION:
         return session_singleton_get(p, &m->singleton);
     case SESSION_SUPERVISOR:

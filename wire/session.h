@@ -56,7 +56,6 @@
  * `marmot run -singleton` (wire/singleton.h). None needs a HELLO:
  *
  *   SUPERVISOR               ->   SUPERVISOR_STATE | REFUSED
- *   SINGLETON                ->   REFUSED (from a supervisor that is too old)
  *   GENERATION                    (no answer) this session is of that instance
  *
  * The mirror of -files (node/hosting/files_barrier.h), without a HELLO:
@@ -84,16 +83,13 @@
  *
  *   REPORT                        (no answer) a text for the node's log
  *
- * After WELCOME, where the slot file says so:
+ * After WELCOME; EXTEND only where the slot file says so:
  *
  *   METHOD                        (no answer) the integration method
  *   RELEASE                       (no answer) the release of the library
  *   EXTEND                        (no answer) the session waits for the answer
  *                                          to its PROPOSE for SESSION_EXTEND_US
  *                                          more, even beyond the deadline
- *
- * On the socket, the node sends CONFLICT as FAILED or REFUSED
- * (session_failure.h).
  */
 #ifndef WIRE_SESSION_H
 #define WIRE_SESSION_H
@@ -134,8 +130,7 @@ enum session_kind {
     SESSION_CHECKPOINT_LOCK,
     SESSION_BACKFILL,
     SESSION_TRUNCATED,
-    SESSION_SINGLETON = 24,
-    SESSION_GENERATION,
+    SESSION_GENERATION = 25,
     SESSION_SUPERVISOR,
     SESSION_MIRROR,
     SESSION_FILE = 30,

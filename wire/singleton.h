@@ -14,8 +14,7 @@
 /* A lease ends this long after its renewal. All hosts must use these values. */
 #define SINGLETON_LEASE_US 8000000u
 #define SINGLETON_SHORT_LEASE_US 4500000u
-/* This bit of `renewal` marks a short lease. Releases up to 0.9.0 never set it,
- * and always wait for a long lease. */
+/* This bit of `renewal` marks a short lease. */
 #define SINGLETON_SHORT (UINT64_C(1) << 63)
 /* Other hosts wait this much longer, because clocks run at different rates. */
 #define SINGLETON_DRIFT_US 100000u

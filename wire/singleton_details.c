@@ -3,13 +3,14 @@
  * details are encoded in this order, and each text ends with a zero byte:
  *
  * 1. A head of 12 bytes. It begins with a zero byte, which ends the message's
- *    own text for a release that does not know the details.
+ *    own text.
  * 2. The texts: the address of -forward, the failure, the local files, and one
  *    for each kind of problem.
  * 3. The application's name, and 10 bytes with its state, flags and digests.
- * 4. Optionally the holder's name, and after it the companion's observations.
+ * 4. The holder's name, and optionally the companion's observations.
+ * 5. The sender's release. Its 4 bytes are too few to be observations.
  *
- * An earlier release sends fewer parts, so the decoder accepts input that ends
+ * Release 1.3.0 can send fewer parts, so the decoder accepts input that ends
  * between two of them, and leaves the remaining fields zero. It ignores any
  * bytes after the last part that it knows. */
 #include "wire/singleton_details.h"
@@ -17,6 +18,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/version.h"
 
 enum {
     HEAD_BYTES = 12,
@@ -24,7 +26,7 @@ enum {
     OBSERVED_BYTES = 37 + 4 * APPLICATION_VERSIONS,
     STARTING = 1,
     SHORT_LEASE = 2,
-    KNOWS_EVENTS = 4,
+    SINCE_1_2 = 4, /* Release 1.3.0 needs this flag. */
     DIRECTORY = 8
 };
 enum {
@@ -46,6 +48,14 @@ enum {
 static void put_text(struct buf *out, const char *text)
 {
     (void)buf_append(out, text, strlen(text) + 1);
+}
+
+static void put_u32(struct buf *out, uint32_t value)
+{
+    uint8_t bytes[4];
+
+    put_le32(bytes, value);
+    (void)buf_append(out, bytes, sizeof bytes);
 }
 
 static void put_application(struct buf *out, const struct application_report *a)
@@ -71,7 +81,6 @@ static void put_observations(struct buf *out,
                   o->drill.failed * DRILL_FAILED +
                   o->history.has_failed * HAS_FAILED +
                   o->uses_database * USES_DATABASE)};
-    uint8_t check[4];
 
     put_le64(fields + 1, o->drill_token);
     put_le64(fields + 9, o->drill.token);
@@ -83,17 +92,15 @@ static void put_observations(struct buf *out,
     }
     (void)buf_append(out, fields, sizeof fields);
     put_text(out, o->drill.log);
-    put_le32(check, o->check);
-    (void)buf_append(out, check, o->check != 0 ? sizeof check : 0);
+    put_u32(out, o->check);
 }
 
 int singleton_details_encode(const struct singleton_details *d, struct buf *out)
 {
     uint8_t head[HEAD_BYTES] = {0};
 
-    head[1] =
-        (uint8_t)(d->starting * STARTING + d->short_lease * SHORT_LEASE +
-                  d->knows_events * KNOWS_EVENTS + d->directories * DIRECTORY);
+    head[1] = (uint8_t)(d->starting * STARTING + d->short_lease * SHORT_LEASE +
+                        SINCE_1_2 + d->directories * DIRECTORY);
     put_le16(head + 2, d->forward.port);
     put_le64(head + 4, d->failed);
     (void)buf_append(out, head, sizeof head);
@@ -104,12 +111,11 @@ int singleton_details_encode(const struct singleton_details *d, struct buf *out)
         put_text(out, d->problems[i]);
     }
     put_application(out, &d->application);
-    if (d->holder[0] != '\0' || d->observed.present) {
-        put_text(out, d->holder);
-    }
+    put_text(out, d->holder);
     if (d->observed.present) {
         put_observations(out, &d->observed);
     }
+    put_u32(out, version_release());
     return out->err;
 }
 
@@ -153,11 +159,12 @@ static bool take_application(const uint8_t **at, const uint8_t *end,
     return true;
 }
 
-static void take_observations(const uint8_t *at, const uint8_t *end,
-                              struct application_observations *o)
+/* Returns where the next part begins. */
+static const uint8_t *take_observations(const uint8_t *at, const uint8_t *end,
+                                        struct application_observations *o)
 {
     if (end - at < OBSERVED_BYTES) {
-        return;
+        return at;
     }
     o->present = true;
     o->has_images = (at[0] & HAS_IMAGES) != 0;
@@ -177,7 +184,9 @@ static void take_observations(const uint8_t *at, const uint8_t *end,
     if (take_text(&at, end, o->drill.log, sizeof o->drill.log) &&
         end - at >= 4) {
         o->check = get_le32(at);
+        return at + 4;
     }
+    return end;
 }
 
 bool singleton_details_decode(const void *text, size_t len,
@@ -194,7 +203,7 @@ bool singleton_details_decode(const void *text, size_t len,
     }
     d.starting = (at[1] & STARTING) != 0;
     d.short_lease = (at[1] & SHORT_LEASE) != 0;
-    d.knows_events = (at[1] & KNOWS_EVENTS) != 0;
+    d.release = (at[1] & SINCE_1_2) != 0 ? 0 : 1; /* 1 is too old. */
     d.directories = at[1] / DIRECTORY;
     d.forward.port = get_le16(at + 2);
     d.failed = get_le64(at + 4);
@@ -207,7 +216,8 @@ bool singleton_details_decode(const void *text, size_t len,
     }
     valid = valid && take_application(&at, end, &d.application);
     if (valid && take_text(&at, end, d.holder, sizeof d.holder)) {
-        take_observations(at, end, &d.observed);
+        at = take_observations(at, end, &d.observed);
+        d.release = end - at >= 4 ? get_le32(at) : d.release;
     }
     if (valid) {
         *out = d;

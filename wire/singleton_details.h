@@ -1,7 +1,6 @@
 /* What a singleton's supervisor reports about its host, and what its node
  * answers. The details follow the text of SUPERVISOR, SUPERVISOR_STATE and
- * EXTENSION_SINGLETON, where earlier releases ignore them. FORMATS.md has
- * the layout. Pure. */
+ * EXTENSION_SINGLETON. FORMATS.md has the layout. Pure. */
 #ifndef WIRE_SINGLETON_DETAILS_H
 #define WIRE_SINGLETON_DETAILS_H
 
@@ -70,7 +69,7 @@ struct drill_result {
 
 /* What a companion has observed on its host. */
 struct application_observations {
-    bool present;    /* Companions before version 1.2 send none. */
+    bool present;    /* It is false without a companion. */
     bool has_images; /* The application runs in containers. */
     bool
         confirmed; /* It has worked here for several seconds, and still does. */
@@ -91,8 +90,6 @@ struct singleton_details {
     bool starting; /* The program has not accepted a connection yet. */
     /* In the answer: the holder should renew with a short lease. */
     bool short_lease;
-    /* The sender knows SESSION_ROLE_CHANGED, and the tickets of a mirror. */
-    bool knows_events;
     /* The supervisor has this many -files, at most 31. In the answer, it needs
      * this many to take the role. */
     uint8_t directories;
@@ -106,6 +103,9 @@ struct singleton_details {
     /* In the answer, this names the holder for people: "node 2 (db2)". */
     char holder[SINGLETON_HOLDER_BYTES];
     struct application_observations observed;
+    /* The encoder writes its own version_release(). The decoder gives 0 if it
+     * cannot tell, as for release 1.3.0. */
+    uint32_t release;
 };
 
 /* Appends the details, which begin with a zero byte. Returns out->err. */

@@ -84,7 +84,7 @@ static bool has_voted(const struct core *c, const struct raft_request_vote *v)
 }
 
 /* R10: C-Raft ignores TimeoutNow until its log is stored, and the leader does
- * not resend it. Earlier releases send it too early. */
+ * not resend it. */
 static bool must_wait(struct core *c, const struct raft_message *m)
 {
     if (c->stored >= core_last(c) || c->installing) {

@@ -259,9 +259,9 @@ int secure_receive(struct secure *s, const void *bytes, size_t len,
     return rv < 0 ? rv : 0;
 }
 
-/* The update leaves with the next write. It asks the peer to renew its key too,
- * because earlier releases never do so by themselves. A node sends at least a
- * ping every 100 ms, so this check comes soon enough for received records. */
+/* The update leaves with the next write. It asks the peer to renew its key too.
+ * A node sends at least a ping every 100 ms, so this check comes soon enough
+ * for received records. */
 static bool renew_keys_if_due(struct secure *s)
 {
     if (s->records < s->records_max) {

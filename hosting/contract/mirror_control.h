@@ -31,7 +31,7 @@ enum mirror_phase {
 struct mirror_request {
     enum mirror_phase phase;
     bool crashed; /* The program of `run` had no chance to finish its files. */
-    bool has_tickets; /* Always set; a mirror of 1.2 reads it. */
+    bool has_tickets; /* It is always set. */
     bool hands_over;  /* The program has exited for a switchover. */
     uint64_t run;     /* The supervisor counts its starts of the program. */
     int32_t program;  /* This is the pid of its main process, or 0. */

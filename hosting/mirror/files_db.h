@@ -10,8 +10,7 @@
 #include "hosting/mirror/entry.h"
 #include "hosting/mirror/sql.h"
 
-/* The entry of the directory itself. Version 1.0.0 ignores this path, but would
- * refuse MIRROR_TOP. */
+/* The entry of the directory itself. */
 #define FILES_DB_TOP ".marmot-top"
 
 /* Commits and deletions are remembered for this many versions. */

@@ -52,7 +52,7 @@ static const char additions[] =
     "ALTER TABLE position ADD mount_count;"
     "UPDATE position SET is_from_1_0 = version <> 0";
 
-/* Earlier versions ignore these. */
+/* An index that lacks these gets them when it is opened. */
 static const char optional[] =
     "CREATE TABLE IF NOT EXISTS linked(path TEXT PRIMARY KEY) WITHOUT ROWID;"
     "CREATE INDEX IF NOT EXISTS held ON files(path) WHERE state = 6;"

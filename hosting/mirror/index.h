@@ -9,7 +9,6 @@
 #include "hosting/mirror/sql.h"
 #include "hosting/mirror/tree.h"
 
-/* Nodes of version 1.0.0 ignore only files with this prefix. */
 #define INDEX_FILE ".marmot-index"
 
 /* No file has this signature, so the next scan compares the content. */

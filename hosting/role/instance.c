@@ -19,10 +19,9 @@
 
 /* A granted write lock shows every acknowledged commit, and excludes every
  * transaction that it does not show (replication/lease/handover.h). A node that
- * grants a later lock has read the new generation from the log. This protects
- * the role's own database even while an earlier release keeps the cluster from
- * using node/hosting/singleton_fence.h. A database without content has no file
- * to lock, and the program must be the one that creates it. */
+ * grants a later lock has read the new generation from the log. A database
+ * without content has no file to lock, and the program must be the one that
+ * creates it. */
 void instance_await_turn(const char *path, int messages, int gate)
 {
     struct pollfd opened = {.fd = gate, .events = POLLIN};

@@ -42,9 +42,10 @@ void role_link_close(struct role_link *l)
 static int broken(struct role_link *l)
 {
     disconnect(l);
-    snprintf(l->why, sizeof l->why,
-             "the node closed the connection. It is restarting, has closed the "
-             "database, or is too old for this version of marmot run");
+    snprintf(
+        l->why, sizeof l->why,
+        "the node closed the connection. It is restarting, or has closed the "
+        "database");
     return ERR_CLOSED;
 }
 

@@ -64,8 +64,7 @@ static void describe_fault(const struct routing *r, bool active,
     } else if (r->remote.port == 0 || remote_is_self(r)) {
         snprintf(out, size,
                  "the active host has no port to forward to. Use -forward on "
-                 "every host, with an address that the others can reach, and "
-                 "upgrade all nodes");
+                 "every host, with an address that the others can reach");
     } else {
         snprintf(out, size,
                  "cannot forward to port %u of %s: %s. Check the network, and "

@@ -608,7 +608,6 @@ static int prepare(struct supervisor *s, sigset_t *program_signals)
         return -errno;
     }
     *instance |= 1;
-    s->details.knows_events = true;
     s->candidate.has_files = s->options->mirror_argv != NULL;
     s->tools.listener = name != NULL ? s->options->companion.tools : -1;
     sigfillset(&all);

@@ -106,7 +106,7 @@ static void on_failed(struct survey *s, struct conn *conn, int code,
     struct asker *a = s->data;
 
     snprintf(a->unclear, sizeof a->unclear, "%s did not identify itself: %s",
-             conn->remote, code == UV_EOF ? "an older version?" : why);
+             conn->remote, code == UV_EOF ? "it closed the connection" : why);
 }
 
 const struct survey_events meet_events = {.ask = on_ask,

@@ -60,7 +60,7 @@ void member_file_print(FILE *f, const struct node *n, const struct database *db,
                        const struct copy_record *r, const char *path)
 {
     char cluster[UUID_TEXT_BYTES], uuid[UUID_TEXT_BYTES];
-    /* Version 0.9.0 would take an unknown id of its own cluster for dropped. */
+    /* The record of a proposed database names no real cluster. */
     struct uuid of = db->m == NULL ? db->files.proposed : cluster_of(n);
 
     uuid_text(&of, cluster);
@@ -341,7 +341,7 @@ int member_file_load(const struct node *n, struct database *db,
     }
     r.copy.noted.valid &= r.copy.member;
     copy_recorded(db, &r.copy);
-    /* Release 6c5132bc leaves this file if it crashes during an enrollment. */
+    /* Release 0.9.0 leaves this file if it crashes during an enrollment. */
     snprintf(obsolete, sizeof obsolete, "%s/%s.enrolling", directory, db->name);
     unlink(obsolete);
     return rv;

@@ -641,7 +641,7 @@ int folder_watch(struct node *n, char *why, size_t size)
         snprintf(why, size, "%s", f->fault);
         return rv;
     }
-    if (f->news.fd == -EADDRINUSE) { /* Earlier releases take no lock. */
+    if (f->news.fd == -EADDRINUSE) { /* Another node listens there. */
         snprintf(why, size, PATH_LOCK_REFUSAL, n->options->db_dir);
         return -EADDRINUSE;
     }

@@ -12,7 +12,6 @@
  *    majority that hosts the database, so no node may go ahead alone.
  * 3. It extends its claim, and the next walk imports the files.
  *
- * Version 1.2.0 does not answer, so nothing changes in a half-upgraded cluster.
  * A survey that is stuck starts again if a walk finds other files, as when the
  * operator has removed one. A conflict that arises after the survey is
  * an ordinary first contact, in which the node refuses its file. */

@@ -66,7 +66,7 @@ static uint32_t check_directory(const char *path, const struct session_file *m)
     int rv;
 
     if (m->len < at + sizeof inode) {
-        return FILE_DONE; /* An earlier library sends no inode number. */
+        return EINVAL;
     }
     rv = path_directory_inode(path, &inode);
     if (rv != 0) {

@@ -214,8 +214,6 @@ static void check_host(const struct node *n, const struct role *r, uint64_t id,
     }
 }
 
-/* Companions say whether they have a check since version 1.2, and which one
- * since 1.3. */
 static bool differs_in_check(const struct singleton_report *host,
                              const struct singleton_report *own)
 {

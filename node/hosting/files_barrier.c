@@ -114,12 +114,11 @@ void files_barrier_note_supervisor(struct role *r,
                                    const struct singleton_details *details)
 {
     struct files_barrier *b = &r->files;
-    bool takes_tickets = details->knows_events && details->directories > 0;
 
     if (b->generation != r->supervisor.generation) {
         b->lanes[LANE_SMALL].behind_us = b->lanes[LANE_LARGE].behind_us = 0;
     }
-    b->generation = takes_tickets ? r->supervisor.generation : 0;
+    b->generation = details->directories > 0 ? r->supervisor.generation : 0;
 }
 
 /* ---- transactions -------------------------------------------------------- */

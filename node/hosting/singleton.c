@@ -14,6 +14,7 @@
  *    present version. The supervisor repeats it until it sees the result.
  * 6. It answers with the role, and with advice on leases and forwarding. */
 #include "node/hosting/singleton.h"
+#include "base/version.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -285,7 +286,6 @@ static void append_details(struct node *n, struct role *r,
         .forward = role_forward_target(n, r),
         .directories = required_directories(n, r),
         .short_lease = advises_short_lease(n, r),
-        .knows_events = true,
         .application = advise_recovery(n, r),
         .observed.drill_token = application_any_drill(n, r)};
     char label[NODE_LABEL_BYTES];
@@ -313,11 +313,20 @@ void singleton_request(struct session *s, const struct session_message *m)
     char why[SINGLETON_WHY_BYTES] = "";
     struct role *r = role_find(n, db->name);
     struct singleton_details details;
-    bool has_details = singleton_details_decode(m->singleton.why,
-                                                m->singleton.why_len, &details);
     struct buf text;
 
-    s->watches_role = details.knows_events;
+    (void)singleton_details_decode(m->singleton.why, m->singleton.why_len,
+                                   &details);
+    /* Every supported supervisor sends details, which begin with a zero. */
+    if (memchr(m->singleton.why, 0, m->singleton.why_len) == NULL ||
+        release_is_too_old(details.release)) {
+        session_refuse(s, REASON_VERSION,
+                       "the node needs version " VERSION_OLDEST_PEER
+                       " or later of marmot run and of the companion. Restart "
+                       "this process with the node's version");
+        return;
+    }
+    s->watches_role = true;
     if (r != NULL && n->groups != NULL &&
         groups_disk_full(n->groups, NULL, 0)) {
         r->supervisor.log_full_until_us = lease_clock_us(db->env) + LOG_FULL_US;
@@ -340,9 +349,7 @@ void singleton_request(struct session *s, const struct session_message *m)
     }
     propose(db, r, &m->singleton);
     buf_init(&text, TEXT_MAX);
-    if (has_details) {
-        append_details(n, r, &answer.singleton, &text);
-    }
+    append_details(n, r, &answer.singleton, &text);
     db->env->session_send(n, s, &answer);
     buf_close(&text);
 }

@@ -180,7 +180,7 @@ static int request_inspection(struct node *n, struct role *r, uint64_t token,
 
     if (here == NULL || !here->details.observed.present) {
         snprintf(why, size,
-                 "no companion of this version reports %s to this node. A "
+                 "no companion reports %s to this node. A "
                  "drill needs marmot connect; test marmot run -singleton with "
                  "marmot switchover",
                  r->name);

@@ -275,12 +275,6 @@ static void add_host_problems(const struct node *n, const struct role *r,
                        "another host. Give every host the same -files",
                        r->name, label);
     }
-    if (host->details.directories > 0 && !host->details.knows_events) {
-        conditions_add(found, CONDITION_FILES_NOT_AWAITED,
-                       "commits of singleton %s do not wait for mirrored files "
-                       "on %s, which runs an earlier version",
-                       r->name, label);
-    }
     if (host->details.observed.present &&
         host->details.local_files[0] != '\0' &&
         host->details.problems[SINGLETON_PROBLEM_FILES_SKIPPED][0] == '\0') {

@@ -2,8 +2,8 @@
  * events. Each node applies it to the offers that it has heard, so two nodes
  * may do the work for a moment.
  *
- * Released nodes fix how an offer ends: that of an archiver with its
- * connection, and that of a publisher after three seconds of silence. */
+ * The offer of an archiver ends with its connection, and that of a publisher
+ * after three seconds of silence. */
 #ifndef NODE_PEERS_CANDIDATE_H
 #define NODE_PEERS_CANDIDATE_H
 

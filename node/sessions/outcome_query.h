@@ -1,7 +1,7 @@
 /* Asks peers about a transaction that this node has skipped with a snapshot,
  * and answers their questions (replication/commit/outcomes.h).
  *
- * A peer that does not know the transaction stays silent, as released nodes do.
+ * A peer that does not know the transaction stays silent.
  * The caller repeats the question until the deadline of its commit. */
 #ifndef NODE_SESSIONS_OUTCOME_QUERY_H
 #define NODE_SESSIONS_OUTCOME_QUERY_H

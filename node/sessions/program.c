@@ -37,7 +37,7 @@ void program_before_read(struct session *s)
     uv_os_fd_t socket;
     char byte;
 
-    if (c->peer.pid != 0 || c->request != 0 || c->statistics >= 0 ||
+    if (c->peer.pid != 0 || c->has_spoken || c->statistics >= 0 ||
         conn_may(c) != MAY_WRITE ||
         uv_fileno((uv_handle_t *)&c->pipe, &socket) != 0) {
         return;

@@ -6,6 +6,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/version.h"
 #include "node/copy/changed.h"
 #include "node/copy/truncation.h"
 #include "node/copy/writeback.h"
@@ -85,6 +86,8 @@ static void on_hello(struct session *s, const struct session_hello *h)
     server_share(db);
     slot_set_clocks(db->slot);
     s->welcomed = true;
+    conn_of(s)->owes_release =
+        !slot_session_lives(db->slot_fd, (uint32_t)s->id);
     m.welcome.node = db->env->node_id;
     m.welcome.page_size = db->copy.page_size;
     m.welcome.session = (uint32_t)s->id;
@@ -101,6 +104,30 @@ static const char *write_refusal(const struct session *s)
     return env->write_refusal != NULL ? env->write_refusal() : NULL;
 }
 
+/* Returns true if the library is known to be too old. Release 1.3.0 sends
+ * RELEASE only if it could lock its byte of the slot file, so silence counts
+ * only if that byte was free at the WELCOME, and is locked now. */
+static bool has_old_library(struct session *s)
+{
+    return release_is_too_old(conn_of(s)->release) ||
+           (conn_of(s)->owes_release &&
+            slot_session_lives(s->db->slot_fd, (uint32_t)s->id));
+}
+
+static void refuse_library(struct session *s)
+{
+    static const char why[] =
+        "the program has Marmot's library of version " VERSION_TOO_OLD
+        ", and the node needs " VERSION_OLDEST_PEER
+        " or later. Upgrade the library, and restart the program";
+
+    if (conn_complains(conn_of(s), OLD_LIBRARY)) {
+        log_warn("library_too_old", "db=%s pid=%u why=\"%s\"", s->db->name,
+                 s->pid, why);
+    }
+    session_refuse(s, REASON_VERSION, why);
+}
+
 /* A file that was replaced after the hello must not be written either. */
 static void on_lock(struct session *s, void (*lock)(struct session *s))
 {
@@ -109,7 +136,9 @@ static void on_lock(struct session *s, void (*lock)(struct session *s))
     if (conn_of(s)->server->wal_wake_due) {
         slot_file_wake_wal(conn_of(s)->server);
     }
-    if (!changed_has_file(s, true)) {
+    if (has_old_library(s)) {
+        refuse_library(s);
+    } else if (!changed_has_file(s, true)) {
         changed_refuse(s, session_refuse);
     } else if (conn_may(conn_of(s)) != MAY_WRITE) {
         refuse_user(s, "write");
@@ -154,7 +183,6 @@ static void on_propose(struct session *s, const struct session_propose *p)
 /* The session may have taken its turn without asking. */
 void server_propose(struct session *s, const struct session_propose *m)
 {
-    conn_of(s)->request = SESSION_PROPOSE;
     if (conn_may(conn_of(s)) != MAY_WRITE) {
         proposal_refuse(s, REASON_READONLY,
                         "this user may no longer write the database. Check the "
@@ -166,7 +194,7 @@ void server_propose(struct session *s, const struct session_propose *m)
 
 static void on_queue(struct session *s, bool passes_turns)
 {
-    bool may_write = changed_has_file(s, true) &&
+    bool may_write = !has_old_library(s) && changed_has_file(s, true) &&
                      conn_may(conn_of(s)) == MAY_WRITE &&
                      !session_is_deposed(s) && write_refusal(s) == NULL;
 
@@ -276,10 +304,6 @@ static void on_singleton(struct session *s, const struct session_message *m)
         s->singleton.db = m->singleton.db;
         s->singleton.generation = m->singleton.generation;
         s->is_helper = m->singleton.ready;
-    } else if (m->kind == SESSION_SINGLETON) {
-        session_refuse(s, REASON_VERSION,
-                       "this marmot run is too old for the node. Restart it "
-                       "with the node's version");
     } else if (!c->supervises && conn_may(c) != MAY_WRITE) {
         refuse_user(s, "write");
     } else if (m->kind == SESSION_MIRROR) {
@@ -326,6 +350,7 @@ static int session_request(struct session *s, const struct session_message *m)
         return 0;
     case SESSION_RELEASE:
         conn_of(s)->release = m->release;
+        conn_of(s)->owes_release = false;
         return 0;
     case SESSION_LOCK:
         on_lock(s, slot_lock);
@@ -381,8 +406,8 @@ static int session_request(struct session *s, const struct session_message *m)
 
 int request(struct session *s, const struct session_message *m)
 {
-    if (m->kind == SESSION_SUPERVISOR || m->kind == SESSION_SINGLETON ||
-        m->kind == SESSION_GENERATION || m->kind == SESSION_MIRROR) {
+    if (m->kind == SESSION_SUPERVISOR || m->kind == SESSION_GENERATION ||
+        m->kind == SESSION_MIRROR) {
         on_singleton(s, m);
         return 0;
     }

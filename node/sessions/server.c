@@ -25,7 +25,6 @@
 #include "node/sessions/server_internal.h"
 #include "replication/commit/slot.h"
 #include "replication/commit/slot_kept.h"
-#include "wire/session_failure.h"
 
 #define READ_BYTES 65536u
 /* A session asks one thing at a time. */
@@ -134,7 +133,6 @@ void conn_write(struct conn *c, uint8_t *bytes, size_t len)
 void server_send(void *data, struct session *s, const struct session_message *m)
 {
     struct conn *c = conn_of(s);
-    struct session_message reworded = session_failure_reword(c->request, m);
     struct buf out;
 
     (void)data;
@@ -146,7 +144,7 @@ void server_send(void *data, struct session *s, const struct session_message *m)
         singleton_file_moved(s);
     }
     buf_init(&out, SESSION_BYTES_MAX);
-    if (session_encode(&reworded, &out) == 0) {
+    if (session_encode(m, &out) == 0) {
         size_t sent = m->kind == SESSION_TURN ? chain_memory_send(c, &out) : 0;
 
         if (sent < out.len) {
@@ -245,7 +243,7 @@ static int parse(struct conn *c, const uint8_t *bytes, size_t len, size_t *used)
         rv = session_decode(bytes + *used, len - *used, &m, &n);
         if (rv == 0) {
             *used += n;
-            c->request = m.kind == SESSION_PASSED ? c->request : m.kind;
+            c->has_spoken = true;
             rv = request(&c->session, &m);
         }
     }

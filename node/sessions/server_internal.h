@@ -44,13 +44,14 @@ struct conn {
     int mirror_watch; /* mirror_watch.c opens this; it may be -1. */
     uint32_t method;  /* This is the enum session_method that it has sent. */
     uint32_t no_vfs;  /* This is an enum no_vfs_reason, or a later one. */
-    uint32_t release; /* That of its library, or 0 up to release 1.2. */
+    uint32_t release; /* That of its library, or 0 if it is unknown. */
     struct visitor *visitor;
     struct buf in; /* of a message that is not all here yet */
     size_t skip;   /* bytes to come of one that nobody is going to hear */
     bool closing;
     bool has_called;        /* It has sent SESSION_FILE. */
-    uint8_t request;        /* The kind of the last message received. */
+    bool has_spoken;        /* It has sent a whole message. */
+    bool owes_release;      /* See has_old_library(). */
     bool awaits_checkpoint; /* It waits for this writeback_request(): */
     uint32_t checkpoint;
     bool supervises;       /* It was admitted as a supervisor or a mirror. */

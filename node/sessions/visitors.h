@@ -12,7 +12,14 @@
 
 #include "base/list.h"
 
-enum complaint { FILE_MOVED, GARBLED, NO_ROOM, NO_RIGHT, COMPLAINTS };
+enum complaint {
+    FILE_MOVED,
+    GARBLED,
+    NO_ROOM,
+    NO_RIGHT,
+    OLD_LIBRARY,
+    COMPLAINTS
+};
 
 /* When each happened last, to a database or by a user. */
 struct complaints {

@@ -74,7 +74,8 @@ struct session {
     /* It belongs to the instance, but reopens its files by itself. */
     bool is_helper;
     bool takes_tickets; /* It has sent SESSION_MIRROR. */
-    bool watches_role; /* It is a supervisor that knows SESSION_ROLE_CHANGED. */
+    bool
+        watches_role; /* It is a supervisor that awaits SESSION_ROLE_CHANGED. */
     struct {
         bool wanted;
         struct token token;

@@ -132,8 +132,7 @@ static bool grant(struct session *s)
     return true;
 }
 
-/* It may take the slot without a word; or ask, as libraries of release b3ea596
- * do. */
+/* The session may take the offered slot without asking, or send LOCK. */
 static void offer(struct session *s)
 {
     session_turn(s, TURN_OFFERED);

@@ -2,7 +2,7 @@
  *
  * With auto_vacuum, a transaction can allocate a page and free it again without
  * writing it. Every copy needs the same content for such a page, or the
- * checksums would differ. Released nodes also reject a transaction that has
+ * checksums would differ. Nodes also reject a transaction that has
  * fewer pages than it adds, so the proposing node supplies them. */
 #ifndef REPLICATION_COMMIT_UNWRITTEN_H
 #define REPLICATION_COMMIT_UNWRITTEN_H

@@ -229,7 +229,7 @@ void lease_end_earlier(struct database *db, uint64_t term)
     db->lease.until_us = now(db);
     slot_set_lease(db->slot, db->lease.until_us);
     slot_allow(db->slot, 0);
-    /* Older libraries know only the end that came with the invitation. */
+    /* An offered turn would otherwise last until its own deadline. */
     (void)chain_withdraw(db);
     db->env->wake(db->env->data, db);
 }

@@ -322,7 +322,7 @@ static void held_by(struct lease *lease, uint64_t node, uint64_t epoch,
 /* Returns true if the holder has lost its lease without the table's knowledge,
  * by a restart or a release that never arrived. On a slow link, requests also
  * cross the grant that answers them. Those must not start another epoch, or
- * every release would be out of date. Earlier releases send no number. */
+ * every release would be out of date. */
 static bool has_forgotten(const struct lease *lease,
                           const struct lease_message *l)
 {

@@ -164,11 +164,10 @@ int ask_without_node(const char *path)
     if (access(path, F_OK) != 0) {
         return -errno; /* Another program was first. */
     }
-    guest_log(
-        SQLITE_BUSY,
-        "cannot rename, replace or delete %s: its node is stopped, or "
-        "runs an earlier version. Start the node, and try again. If no node "
-        "uses this directory any more, run the command without Marmot",
-        path);
+    guest_log(SQLITE_BUSY,
+              "cannot rename, replace or delete %s: its node is stopped. "
+              "Start the node, and try again. If no node "
+              "uses this directory any more, run the command without Marmot",
+              path);
     return -EBUSY;
 }

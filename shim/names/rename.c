@@ -60,8 +60,7 @@ static int refuse(int error, const char *from, const char *to, const char *why)
 int refuse_without_node(const char *from, const char *to)
 {
     return refuse(EBUSY, from, to,
-                  "the node does not answer, or runs an earlier version. Start "
-                  "the node, and try again");
+                  "the node does not answer. Start the node, and try again");
 }
 
 static bool has_content(const char *path)

@@ -278,12 +278,6 @@ static void a_drop_that_follows_from_absence_is_noticed(void **state)
 }
 #endif
 
-static void a_rollback_that_returns_busy_is_noticed(void **state)
-{
-    (void)state;
-    assert_noticed(MUTANT_SAY_BUSY);
-}
-
 static void a_result_that_is_not_held_back_is_noticed(void **state)
 {
     (void)state;
@@ -345,7 +339,6 @@ int main(void)
 #ifdef SHORT_HISTORIES
         cmocka_unit_test(a_drop_that_follows_from_absence_is_noticed),
 #endif
-        cmocka_unit_test(a_rollback_that_returns_busy_is_noticed),
         cmocka_unit_test(a_result_that_is_not_held_back_is_noticed),
         cmocka_unit_test(a_place_that_is_not_noted_costs_copies_only),
     };

@@ -155,7 +155,7 @@ class KeyFile(Case):
         self.assertEqual(done.stdout, f"http://127.0.0.1:{node.pane}/\n")
 
     @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
-    def test_commands_work_with_a_node_that_has_no_key(self):
+    def test_commands_work_with_a_node_of_the_previous_release(self):
         node = self.cluster(1, start=False)[1]
         node.program = marmot.RELEASE / "marmot"
         marmot.make_database(node.path(), ROWS)
@@ -163,7 +163,7 @@ class KeyFile(Case):
         for words in ["shuffle"], ["backup", "main", node.folder / "copy"]:
             done = command(*words, node=node)
             self.assertEqual(done.returncode, 0, done.stdout)
-        self.assertEqual(pane.link(node), f"http://127.0.0.1:{node.pane}/")
+        self.assertIn(f"http://127.0.0.1:{node.pane}/#key=", pane.link(node))
 
     def test_the_link_of_marmot_dev_outlasts_a_host(self):
         screen, terminal = pty.openpty()

@@ -55,7 +55,7 @@ class Users(Case):
             """Sends SESSION_FILE without the library's own check."""
             with acting_as(*identity), socket.socket(socket.AF_UNIX) as line:
                 line.connect(f"{node.path()}-marmot")
-                line.sendall(struct.pack("<IBBHI", 4, 1, 30, 0, 3))
+                line.sendall(struct.pack("<IBBHIBQ", 13, 1, 30, 0, 3, 0, node.folder.stat().st_ino))
                 kind, result = 0, 1000
                 while result == 1000:
                     _, _, kind, _, result = struct.unpack("<IBBHI", line.recv(12))

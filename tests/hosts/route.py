@@ -25,6 +25,7 @@ TOKEN = re.compile(r"^marmot-token-\S+$", re.MULTILINE)
 PAUSE_SECONDS_MAX = 30
 RELEASED = "fea86da5"
 VERSION_1_2 = "1127a750"
+VERSION_1_3 = "769583fb"
 
 
 def make_base():
@@ -75,19 +76,20 @@ def released_tarball(commit=RELEASED):
     return path
 
 
-def upgrade_to_120(members):
-    """An older cluster needs this step before a rolling upgrade."""
-    for host in members:
-        host.path("/root/1.2.0").mkdir()
-        shutil.copy(released_tarball(VERSION_1_2), host.path("/root/1.2.0"))
-        host.type("(cd /root/1.2.0 && tar xf marmot-*.tar.gz && marmot-*/bin/marmot upgrade)")
+def upgrade_to_130(members):
+    """An older cluster needs these steps before a rolling upgrade."""
+    for version, commit in ("1.2.0", VERSION_1_2), ("1.3.0", VERSION_1_3):
+        for host in members:
+            host.path(f"/root/{version}").mkdir()
+            shutil.copy(released_tarball(commit), host.path(f"/root/{version}"))
+            host.type(f"(cd /root/{version} && tar xf marmot-*.tar.gz && marmot-*/bin/marmot upgrade)")
 
-    def knows_all_versions(host):
-        peers = json.loads(host.type("marmot status -json; :")).get("peers", [])
-        return peers and all(str(peer.get("version")).startswith("1.2.") for peer in peers)
+        def knows_all_versions(host, version=version):
+            peers = json.loads(host.type("marmot status -json; :")).get("peers", [])
+            return peers and all(str(peer.get("version")).startswith(version) for peer in peers)
 
-    # A node of 1.2.0 shows the former version of a member for a moment.
-    assert eventually(lambda: all(map(knows_all_versions, members)), hosts.DEADLINE, 0.5)
+        # A node shows the former version of a member for a moment.
+        assert eventually(lambda: all(map(knows_all_versions, members)), hosts.DEADLINE, 0.5)
 
 
 def tarball():

@@ -38,7 +38,7 @@ from pocketbase import build_pocketbase
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 INSIDE = "MARMOT_HOSTS_INSIDE"
 ONLY = "MARMOT_HOSTS_ONLY"  # A process of -jobs runs the test with this id.
-RELEASED = "1127a750"  # 1.2.0
+RELEASED = "769583fb"  # 1.3.0
 # The package is built on this system, so the hosts need the same version.
 DEBIAN = platform.freedesktop_os_release()["VERSION_ID"]
 

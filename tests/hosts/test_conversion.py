@@ -19,6 +19,7 @@ class Conversion(OneHost):
     def prepare(cls):
         route.released_tarball()
         route.released_tarball(route.VERSION_1_2)
+        route.released_tarball(route.VERSION_1_3)
 
     def set_up_released(self, names):
         three = [self.boot(number) for number in (1, 2, 3)]
@@ -54,7 +55,9 @@ class Conversion(OneHost):
 
     def convert(self, names, singleton):
         three = self.set_up_released(names)
-        route.upgrade_to_120(three)
+        route.upgrade_to_130(three)
+        for host in three:
+            host.type(f"systemctl restart {' '.join(names)}")  # The new node refuses 1.0.0.
         for host in three:
             host.type("new/marmot-*/bin/marmot upgrade")
         for host in three:

@@ -135,6 +135,7 @@ class Upgraded(shape_site.Connected):
     def prepare(self):
         super().prepare()
         self.host.type("cd /root/next && tar xf marmot-*.tar.gz && marmot-*/bin/marmot upgrade")
+        self.host.type("systemctl try-restart 'marmot-companion-*'")  # The node refuses 1.1.0.
 
 
 class FormerSetup(Comparison):

@@ -132,13 +132,13 @@ class Tarball(NamedNodes, route.Route):
 class Released(NamedNodes, route.Route):
     @classmethod
     def prepare(cls):
-        route.released_tarball(route.VERSION_1_2)
+        route.released_tarball(route.VERSION_1_3)
 
-    def test_a_host_of_1_2_0_exchanges_tokens_with_a_new_one(self):
+    def test_a_host_of_1_3_0_exchanges_tokens_with_a_new_one(self):
         old, new, other = (self.boot(number) for number in (1, 2, 3))
         for host in old, other:
             host.type("rm marmot-*.tar.gz")
-            shutil.copy(route.released_tarball(route.VERSION_1_2), host.path("/root"))
+            shutil.copy(route.released_tarball(route.VERSION_1_3), host.path("/root"))
         self.init(old)
         self.join(new)
         self.token = new.type("marmot token")

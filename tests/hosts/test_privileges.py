@@ -137,7 +137,7 @@ class UpgradeOfOpenHosts(PrivateApplication):
     @classmethod
     def prepare(cls):
         route.released_tarball(VERSION_1_1)
-        route.released_tarball(route.VERSION_1_2)
+        route.released_tarball(route.VERSION_1_3)
 
     def old_programs(self, host):
         return host.type("grep -ls '/opt/marmot/.*deleted' /proc/[0-9]*/maps; :").split()
@@ -158,7 +158,7 @@ class UpgradeOfOpenHosts(PrivateApplication):
             self.assertVerdict(host, "^healthy")
 
     def test_a_rolling_upgrade_ends_every_old_program(self):
-        three = self.set_up(3, route.released_tarball(route.VERSION_1_2))
+        three = self.set_up(3, route.released_tarball(route.VERSION_1_3))
         (upgrade,) = manual.steps("UPGRADE.md#upgrade-the-hosts")
         restart = "systemctl restart marmot-companion-shop"
         (active,) = [host for host in three if states(host, "shop") == ["active"]]

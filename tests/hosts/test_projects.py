@@ -406,6 +406,7 @@ class ProjectOf110(Projects):
         super().prepare()
         route.released_tarball(cls.release)
         route.released_tarball(route.VERSION_1_2)
+        route.released_tarball(route.VERSION_1_3)
 
     def install_application(self, host):
         super().install_application(host)
@@ -419,7 +420,7 @@ class ProjectOf110(Projects):
         connect = CONNECT.replace("shop /", "shop proxy /")
         for host in both:
             host.type(connect)
-        route.upgrade_to_120(both)
+        route.upgrade_to_130(both)
         for host in both:
             host.type("cd /root/next && tar xf marmot-*.tar.gz && marmot-*/bin/marmot upgrade")
         for _ in range(2):

@@ -97,19 +97,19 @@ class ReadReplica(Members):
 class ReleasedHosts(Members):
     @classmethod
     def prepare(cls):
-        route.released_tarball(route.VERSION_1_2)
+        route.released_tarball(route.VERSION_1_3)
 
-    def test_the_token_of_1_2_0_joins_and_an_upgrade_keeps_the_ids(self):
+    def test_the_token_of_1_3_0_joins_and_an_upgrade_keeps_the_ids(self):
         """Only db1 runs the release, which prints the token."""
         three = db1, db2, db3 = [self.boot(number) for number in (1, 2, 3)]
         db1.path("/root/old").mkdir()
-        shutil.copy(route.released_tarball(route.VERSION_1_2), db1.path("/root/old"))
+        shutil.copy(route.released_tarball(route.VERSION_1_3), db1.path("/root/old"))
         self.token = route.TOKEN.search(db1.type(f"(cd old && {MARMOT} init -user shop db1 db2 db3)"))[0]
         self.join_with(db2, "")
         self.assertIn("The cluster has 3 voters", self.join_with(db3, ""))
         self.assertHealthy(*three)
         members = {self.status(host)["node"]["id"]: f"{host.name} voter" for host in three}
-        self.assertCountEqual(members, [1, 2, 3])
+        self.assertEqual(len(members), 3)
         db1.type(f"{MARMOT} upgrade")
         for host in three:
             self.assertMembers(host, members)

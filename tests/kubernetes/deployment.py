@@ -18,6 +18,7 @@ STATE = pathlib.Path(os.environ["STATE"])
 SITE = ROOT / "tests/kubernetes/site"
 RELEASED_CHART = "$PREPARED/released_chart/container/chart"
 CHART_120 = "$PREPARED/release_120/container/chart"
+CHART_130 = "$PREPARED/release_130/container/chart"
 PATIENCE_S = 300
 (DJANGO,) = manual.blocks("yaml")["KUBERNETES.md#deploy-on-kubernetes"]
 (NTFY,) = manual.blocks("yaml")["KUBERNETES.md#run-a-singleton"]

@@ -6,7 +6,7 @@ TEST_CLUSTER := DIST_CACHE=$(DIST_CACHE) tests/kubernetes/cluster
 kubernetes-inputs: tarball
 	scripts/install-deps kubernetes
 	tests/dist/prepare $(DIST_CACHE)/test $(ZIG)/zig kubernetes docker django pocketbase ntfy \
-	    release_120 released_chart
+	    release_120 release_130 released_chart
 	dist/image-root $(ARCH) $(SYSROOT)
 
 kubernetes: kubernetes-inputs

@@ -1,7 +1,15 @@
 """An application that runs in every pod."""
 
 import clients
-from deployment import CHART_120, DJANGO, RELEASED_CHART, Deployment, alone, without
+from deployment import (
+    CHART_120,
+    CHART_130,
+    DJANGO,
+    RELEASED_CHART,
+    Deployment,
+    alone,
+    without,
+)
 
 PRIVATE = """import os, sqlite3
 db = sqlite3.connect("/data/private.db", timeout=30, isolation_level=None)
@@ -130,7 +138,11 @@ class Django(Deployment):
         self.sync(RELEASED_CHART, "--set marmot.image=registry.test/marmot:1.0.0")
         self.settle()
         self.client = clients.Django(self.service())
-        for chart, image in (CHART_120, "marmot:1.2.0"), ("container/chart", "marmot"):
+        for chart, image in (
+            (CHART_120, "marmot:1.2.0"),
+            (CHART_130, "marmot:1.3.0"),
+            ("container/chart", "marmot"),
+        ):
             with self.planned(f"rendered upgrade to {image}"):
                 said = self.sync(chart, f"--set marmot.image=registry.test/{image}", check=False)
                 self.assertIn("immutable", said)

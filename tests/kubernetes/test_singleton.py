@@ -4,7 +4,7 @@ import datetime
 import re
 
 import clients
-from deployment import CHART_120, RELEASED_CHART, Deployment, alone
+from deployment import CHART_120, CHART_130, RELEASED_CHART, Deployment, alone
 
 VALUES = """image: registry.example.com/pocketbase
 command: [pocketbase, serve, --dir=/pb_data, --http=0.0.0.0:8090]
@@ -154,7 +154,11 @@ class Singleton(Deployment):
         self.sh(f"helm install shop {RELEASED_CHART} -f shop.yaml --wait --set marmot.image=registry.test/marmot:1.0.0")
         self.set_up_pocketbase()
         upload = self.client.upload("from 1.0.0")
-        for chart, image in (CHART_120, "marmot:1.2.0"), ("container/chart", "marmot"):
+        for chart, image in (
+            (CHART_120, "marmot:1.2.0"),
+            (CHART_130, "marmot:1.3.0"),
+            ("container/chart", "marmot"),
+        ):
             with self.planned(f"upgrade to {image}"):
                 self.sh(f"helm upgrade shop {chart} --reuse-values --set marmot.image=registry.test/{image}")
                 self.sh("kubectl rollout status statefulset shop")

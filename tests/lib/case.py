@@ -136,6 +136,13 @@ class Case(unittest.TestCase):
         self.assertEqual(caught.exception.name, name, str(caught.exception))
         return caught.exception
 
+    def use_release(self, nodes, directory=None):
+        """The nodes and all later sessions get this release, or else this build."""
+        self.addCleanup(setattr, marmot, "PRELOAD", marmot.PRELOAD)
+        marmot.PRELOAD = (directory or marmot.BUILD) / marmot.PRELOAD.name
+        for node in nodes:
+            node.program = directory / "marmot" if directory else marmot.MARMOT
+
     def assertExits(self, node, pattern, status=1):
         """The node gives up with this status and says why."""
         self.assertEqual(node.wait_exit(), status, node.log())

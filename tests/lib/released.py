@@ -5,6 +5,8 @@ import unittest
 import marmot
 from case import ROWS, Case
 
+NEW_LIBRARY = {"LD_PRELOAD": marmot.PRELOAD}
+
 
 @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
 class ReleasedCluster(Case):
@@ -13,21 +15,19 @@ class ReleasedCluster(Case):
     slow = True
     version, voters = None, 3
     absent = 0  # This many replicas are members, but are not started.
+    refused_tags = frozenset()  # The nodes refuse the library of these writers.
     schema, databases, flags = ROWS, ("main",), ()
     insert = "INSERT INTO rows VALUES(?, ?)"
 
     def setUp(self):
         before = marmot.release(self.version) if self.version else marmot.RELEASE
-        self.addCleanup(setattr, marmot, "PRELOAD", marmot.PRELOAD)
-        marmot.PRELOAD = before / "libmarmot-preload.so"
         self.before, self.writers = before / "marmot", []
         self.released = self.cluster(
             self.voters, self.databases, self.absent, flags=self.flags, start=False
         )
         for name in self.databases:
             marmot.make_database(self.released[1].path(name), self.schema)
-        for node in self.released.nodes:
-            node.program = self.before
+        self.use_release(self.released.nodes, before)
         for node in self.released.nodes[self.voters :]:
             self.released.forget(node)
         self.released.start()
@@ -53,7 +53,7 @@ class ReleasedCluster(Case):
             return [
                 marmot.read_plain(node.path(name), query, tag)[0][0]
                 for node, name, tag, _ in self.writers
-                if node.running()
+                if node.running() and tag not in self.refused_tags
             ]
 
         before = counts()

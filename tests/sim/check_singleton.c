@@ -1,8 +1,7 @@
 /* Once an instance of a singleton has started, no database accepts a commit of
  * its predecessors, and its host has all that they have committed.
  *
- * The predecessor of an instance is the holder that its supervisor replaced.
- * exemptions.c has the limits in a cluster with a node of release 1.0.0. */
+ * The predecessor of an instance is the holder that its supervisor replaced. */
 #include <inttypes.h>
 #include <xxhash.h>
 

@@ -8,7 +8,6 @@
 #include "tests/sim/check.h"
 #include "vfs/client/guest_code.h"
 #include "vfs/shared/turn_word.h"
-#include "wire/session_failure.h"
 
 static void lay_over(struct guest *g)
 {
@@ -83,22 +82,16 @@ bool guest_chain_hold(struct guest *g)
     return true;
 }
 
-/* SQLite rolls back after each of these answers. Released libraries report
- * CONFLICT and REASON_BUSY as SQLITE_BUSY_SNAPSHOT. */
+/* SQLite rolls back after each of these answers. */
 void guest_check_code(struct guest *g, const struct session_message *m)
 {
     struct sim *s = g->node->sim;
-    struct session_message sent = *m;
 
     if (m->kind != SESSION_CONFLICT && m->kind != SESSION_FAILED) {
         return;
     }
-    if (s->plan.mutant != MUTANT_SAY_BUSY) {
-        sent = session_failure_reword(
-            g->holding ? SESSION_CONFIRM : SESSION_PROPOSE, m);
-    }
-    if (sent.kind == SESSION_CONFLICT || sent.refused.reason == REASON_BUSY ||
-        (guest_code_commit(ERR_CONFLICT) & 0xff) == SQLITE_BUSY) {
+    if ((guest_code_commit(ERR_CONFLICT) & 0xff) == SQLITE_BUSY ||
+        (guest_code_commit(ERR_BUSY) & 0xff) == SQLITE_BUSY) {
         violation(s, "node %u db %u: a rolled-back commit returns SQLITE_BUSY",
                   g->node->number + 1, g->db);
     }

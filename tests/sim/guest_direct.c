@@ -14,14 +14,14 @@ static struct slot_page *slot_of(const struct guest *g)
     return &g->node->slots[g->db];
 }
 
-/* Some sessions behave like a released library. */
+/* Some sessions cannot pass turns. */
 bool guest_direct_is_possible(const struct guest *g)
 {
     const struct sim_plan *plan = &g->node->sim->plan;
     unsigned in = plan->bursts ? 12 * (1 + plan->extra_writers) : 4;
 
     return (plan->steady || g->session % in != 0) &&
-           slot_passes_turns(slot_of(g), g->token.start);
+           slot_confirms(slot_of(g), g->token.start);
 }
 
 void guest_direct_map(struct guest *g, struct chain_buffer *b)

@@ -86,7 +86,6 @@ enum sim_mutant {
     MUTANT_CORRUPT_STANDS, /* A node with a corrupt log stands for election. */
     MUTANT_CORRUPT_OLD_TERM, /* A corrupt log keeps the term that is left. */
     MUTANT_EARLY_REPAIR,     /* Hearing a leader counts as the repair. */
-    MUTANT_SAY_BUSY,         /* Released libraries get CONFLICT. */
     MUTANT_EARLY_RESULT,     /* A chained session does not hold a result. */
     MUTANT_UNSYNCED_REPORT,  /* a file is reported before it is synced */
     MUTANT_ONE_FILE,     /* a host compacts once its own file has the entries */

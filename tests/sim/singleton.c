@@ -129,8 +129,7 @@ static uint64_t ask(struct supervisor *v, struct database *db, uint64_t now)
     }
     buf_init(&text, TEXT_MAX);
     (void)singleton_details_encode(
-        &(struct singleton_details){.directories = v->node->sim->plan.mirror,
-                                    .knows_events = true},
+        &(struct singleton_details){.directories = v->node->sim->plan.mirror},
         &text);
     request->why = (const char *)text.data;
     request->why_len = text.len;

@@ -5,8 +5,7 @@
  * with node/hosting/singleton.c. The second session of each database belongs
  * to the program, and writes only while an instance runs on its host. While
  * faults happen, the supervisors' clocks run at different rates, supervisors
- * pause, and programs survive their SIGKILL. One node may announce its features
- * late, or act as release 1.0.0 until it is upgraded. */
+ * pause, and programs survive their SIGKILL. */
 #ifndef TESTS_SIM_SINGLETON_H
 #define TESTS_SIM_SINGLETON_H
 

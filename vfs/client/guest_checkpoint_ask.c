@@ -33,7 +33,7 @@ bool guest_checkpoint_is_supported(struct guest_client *c,
                                    const struct session_hello *hello)
 {
     return guest_client_ready(c, hello) == 0 && c->slot != NULL &&
-           slot_checkpoints(c->slot, c->token.start);
+           slot_confirms(c->slot, c->token.start);
 }
 
 static enum answer ask(struct guest_client *c,

@@ -145,21 +145,17 @@ static void describe_library(struct guest_client *c)
     struct session_message m = {.kind = SESSION_METHOD,
                                 .method = c->hello.method};
 
-    if (c->slot != NULL && slot_takes_method(c->slot, c->token.start)) {
-        if (m.method == METHOD_LIBC) {
-            const struct session_message why = {
-                .kind = SESSION_METHOD,
-                .method = NO_VFS_METHOD + guest_report_why_no_vfs()};
+    if (m.method == METHOD_LIBC) {
+        const struct session_message why = {
+            .kind = SESSION_METHOD,
+            .method = NO_VFS_METHOD + guest_report_why_no_vfs()};
 
-            (void)guest_talk_add(c, &why);
-        }
-        (void)guest_talk_add(c, &m); /* An error stays in c->out. */
+        (void)guest_talk_add(c, &why);
     }
-    if (c->slot != NULL && slot_takes_release(c->slot, c->token.start)) {
-        m = (struct session_message){.kind = SESSION_RELEASE,
-                                     .release = version_release()};
-        (void)guest_talk_add(c, &m);
-    }
+    (void)guest_talk_add(c, &m); /* An error stays in c->out. */
+    m = (struct session_message){.kind = SESSION_RELEASE,
+                                 .release = version_release()};
+    (void)guest_talk_add(c, &m);
 }
 
 static int establish(struct guest_client *c, const struct session_hello *hello)
@@ -175,15 +171,24 @@ static int establish(struct guest_client *c, const struct session_hello *hello)
     }
     rc = guest_talk_connect(c, c->greeting ? STILL_WAIT_MS : NODE_WAIT_MS,
                             &welcome);
-    if (rc == 0) {
-        attach_slot(c, welcome.session);
-        c->token = (struct token){.node = welcome.node,
-                                  .start = welcome.start,
-                                  .session = welcome.session};
-        describe_library(c);
-        rc = measure_clocks(c);
+    if (rc != 0) {
+        return rc;
     }
-    return rc;
+    attach_slot(c, welcome.session);
+    c->token = (struct token){.node = welcome.node,
+                              .start = welcome.start,
+                              .session = welcome.session};
+    if (c->slot != NULL && slot_has_old_node(c->slot, welcome.start)) {
+        guest_client_drop(c);
+        return guest_talk_fail(
+            c, ERR_VERSION,
+            "the node runs version " VERSION_TOO_OLD
+            ", and this library needs " VERSION_OLDEST_PEER
+            " or later. Upgrade the node, or restart the program with the "
+            "node's library");
+    }
+    describe_library(c);
+    return measure_clocks(c);
 }
 
 int guest_client_drain(struct guest_client *c)

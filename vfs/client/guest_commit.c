@@ -142,8 +142,16 @@ static int resume(struct guest_client *c,
     return rc;
 }
 
-/* The node has refused a commit. REASON_IO stands for every reason for which
- * the transaction can be run again (wire/session_failure.h). */
+static int conflict(struct guest_client *c)
+{
+    return guest_talk_fail(
+        c, ERR_CONFLICT,
+        "the write lock was lost in a failure, or after "
+        "-idle-seconds without activity. Repeat the transaction");
+}
+
+/* The node has refused a commit. After REASON_IO, the transaction can be run
+ * again. */
 static int refused(struct guest_client *c, const struct session_refused *r)
 {
     int err = guest_talk_refused(c, r);
@@ -185,8 +193,7 @@ static int await(struct guest_client *c, const struct session_message *question,
         FAILPOINT("guest.committed");
         return 0;
     case SESSION_CONFLICT:
-        return guest_talk_fail(c, ERR_CONFLICT,
-                               "another transaction came first");
+        return conflict(c);
     case SESSION_FAILED:
         return refused(c, &m.refused);
     case SESSION_UNKNOWN:
@@ -254,8 +261,7 @@ int guest_client_confirm(struct guest_client *c)
     case SESSION_GRANT:
         return 0;
     case SESSION_CONFLICT:
-        return guest_talk_fail(c, ERR_CONFLICT,
-                               "another transaction came first");
+        return conflict(c);
     case SESSION_REFUSED:
         return refused(c, &m.refused);
     default:

@@ -32,7 +32,7 @@ void guest_direct_map(struct guest_client *c, int fd)
 
 bool guest_direct_is_possible(const struct guest_client *c)
 {
-    return !c->direct.failed && slot_passes_turns(c->slot, c->token.start);
+    return !c->direct.failed && slot_confirms(c->slot, c->token.start);
 }
 
 static bool has_buffer(const struct guest_client *c)

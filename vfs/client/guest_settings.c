@@ -20,10 +20,7 @@
 /* The first two are also the results of flags_switch(). */
 enum { BEGIN_OFF, BEGIN_RESERVE, BEGIN_IMMEDIATE };
 
-/* The extension of release 1.2.0 checks all these numbers. */
-static struct guest_settings at_load = {.waits_magic = 0x3153544941574d4dull,
-                                        .results_magic = 0x31544c5345524d4dull,
-                                        .begin_magic = 0x314e494745424d4dull};
+static struct guest_settings at_load;
 
 /* Only the preloaded library acts on MARMOT_FIND_SQLITE. */
 static char find_sqlite[8];

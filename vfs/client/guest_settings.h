@@ -15,18 +15,18 @@
 struct guest_settings {
     bool require;       /* MARMOT_REQUIRE=1 */
     char log[PATH_MAX]; /* MARMOT_LOG, or "" */
-    uint64_t waits_magic;
+    uint64_t unused_1;
     char read[48];      /* MARMOT_READ, or "" */
     char lock_wait[16]; /* MARMOT_LOCK_WAIT, or "" */
-    uint64_t results_magic;
+    uint64_t unused_2;
     char results[16]; /* MARMOT_RESULTS, or "" */
-    uint64_t begin_magic;
+    uint64_t unused_3;
     char begin[16];          /* MARMOT_BEGIN, or "" */
     uint64_t paths_magic;    /* It is set once all fields are loaded. */
     const char *paths;       /* MARMOT_PATHS, or NULL; it is never freed. */
     bool unused;             /* It keeps the next field in its place. */
     bool shows_local;        /* MARMOT_SHOW_LOCAL */
-    bool require_is_invalid; /* Older libraries have zeroed padding here. */
+    bool require_is_invalid; /* Release 1.3.0 has zeroed padding here. */
 };
 
 /* Returns a static text that names a variable with an invalid value, or NULL.

@@ -77,7 +77,7 @@ static uint32_t turn_holder(const struct guest_client *c)
 {
     uint32_t session = (uint32_t)(slot_ticket(c->slot) >> 32);
 
-    return session == 0 && slot_passes_turns(c->slot, c->token.start)
+    return session == 0 && slot_confirms(c->slot, c->token.start)
                ? turn_look(c->slot).session
                : session;
 }
@@ -94,7 +94,7 @@ bool guest_client_another_holds(const struct guest_client *c)
 {
     return c->slot != NULL &&
            (slot_state_of_others(c->slot, c->session) == SLOT_OWNED ||
-            (slot_passes_turns(c->slot, c->token.start) &&
+            (slot_confirms(c->slot, c->token.start) &&
              turn_look(c->slot).taken));
 }
 
@@ -380,7 +380,7 @@ int guest_client_lock_locally(struct guest_client *c)
     struct session_message m;
     struct position position;
     int rc = c->fd < 0 || c->greeting || c->slot == NULL ||
-                     !slot_checkpoints(c->slot, c->token.start)
+                     !slot_confirms(c->slot, c->token.start)
                  ? ERR_NOT_FOUND
                  : send_kind(c, SESSION_CHECKPOINT_LOCK);
 

@@ -1,6 +1,5 @@
 /* Escaped names end in "-marmot". No database file can have that suffix, so an
- * escaped name never collides with a plain one. Released nodes also ignore such
- * names, instead of creating a file that has the escaped name. */
+ * escaped name never collides with a plain one. */
 #include "vfs/file/folder_names.h"
 
 #include <limits.h>
@@ -57,7 +56,7 @@ enum folder_file folder_names_classify(const char *file)
                : FOLDER_FILE_DATABASE;
 }
 
-/* Exactly the names that released nodes replicate. */
+/* These names are not escaped. Stored catalogs depend on this set. */
 static bool is_plain(const char *file)
 {
     return file[0] != '.' && db_name_valid(file) &&

@@ -567,7 +567,7 @@ bool slot_get_clocks(const struct slot_page *page, uint64_t start,
 
 uint64_t slot_fresh_us(const struct slot_page *page, uint64_t start)
 {
-    return __atomic_load_n(&page->fresh_start, __ATOMIC_SEQ_CST) == start
+    return slot_confirms(page, start)
                ? __atomic_load_n(&page->fresh_us, __ATOMIC_SEQ_CST)
                : 0;
 }
@@ -608,19 +608,9 @@ bool slot_take_too_large(struct slot_page *page)
 
 /* ---- checkpoints --------------------------------------------------------- */
 
-bool slot_checkpoints(const struct slot_page *page, uint64_t start)
-{
-    return __atomic_load_n(&page->checkpoint_start, __ATOMIC_SEQ_CST) == start;
-}
-
 bool slot_takes_backfill(const struct slot_page *page, uint64_t start)
 {
     return __atomic_load_n(&page->backfill_start, __ATOMIC_SEQ_CST) == start;
-}
-
-bool slot_takes_method(const struct slot_page *page, uint64_t start)
-{
-    return __atomic_load_n(&page->method_start, __ATOMIC_SEQ_CST) == start;
 }
 
 bool slot_takes_extend(const struct slot_page *page, uint64_t start)
@@ -628,9 +618,11 @@ bool slot_takes_extend(const struct slot_page *page, uint64_t start)
     return __atomic_load_n(&page->extend_start, __ATOMIC_SEQ_CST) == start;
 }
 
-bool slot_takes_release(const struct slot_page *page, uint64_t start)
+bool slot_has_old_node(const struct slot_page *page, uint64_t start)
 {
-    return __atomic_load_n(&page->release_start, __ATOMIC_SEQ_CST) == start;
+    return slot_confirms(page, start) &&
+           __atomic_load_n(&page->release_start, __ATOMIC_SEQ_CST) != start &&
+           slot_confirms(page, start); /* The node may have restarted. */
 }
 
 bool slot_is_paused(const struct slot_page *page, uint64_t offset_us)
@@ -649,11 +641,6 @@ bool slot_chains(const struct slot_page *page, uint64_t start)
 {
     return start != 0 &&
            __atomic_load_n(&page->chain_start, __ATOMIC_SEQ_CST) == start;
-}
-
-bool slot_passes_turns(const struct slot_page *page, uint64_t start)
-{
-    return __atomic_load_n(&page->turn_start, __ATOMIC_SEQ_CST) == start;
 }
 
 void slot_allow_chains(struct slot_page *page, uint64_t start)

@@ -53,11 +53,13 @@ struct slot_clocks {
     uint64_t us, boot_us;
 };
 
+/* The node sets the `*_start` fields without a comment to `start`, because the
+ * library of release 1.3.0 checks them. */
 struct slot_page {
     uint64_t word;
     uint64_t keep_until_us;  /* of clock_us(): no longer without asking */
     uint64_t rest_until_us;  /* the same: begin no transaction before */
-    uint64_t start;          /* of a node that takes SESSION_CONFIRM */
+    uint64_t start;          /* of the node that uses this page */
     uint64_t new_until_us;   /* the same: the cluster is getting the database */
     struct position offered; /* what the file shows to whom it is OFFERED */
     uint8_t pad[8];
@@ -82,16 +84,13 @@ struct slot_page {
     /* A session has refused a transaction above TXN_BYTES_MAX. */
     uint64_t too_large;
     uint64_t unused;
-    /* Equals `start` if the running node maintains `fresh_us`. */
     uint64_t fresh_start;
     /* The cluster, and no other writer, delays the write lock until then. */
     uint64_t delayed_until_us;
-    /* Equals `start` if the running node takes SESSION_CHECKPOINT. */
     uint64_t checkpoint_start;
     /* A writer that has committed begins nothing new until then. */
     uint64_t paused_until_us;
     uint64_t retired_2;
-    /* Equals `start` if the running node takes SESSION_QUEUE_DIRECT. */
     uint64_t turn_start;
     uint64_t turn; /* turn_word.h owns it. */
     /* Equals `start` if the running node maintains `clocks`. */
@@ -101,7 +100,6 @@ struct slot_page {
     uint64_t sleeper;
     /* The node last heard then that a program on another node is writing. */
     uint64_t remote_write_us;
-    /* Equals `start` if the running node takes SESSION_METHOD. */
     uint64_t method_start;
     /* Equals `start` if the running node takes SESSION_RESERVE. */
     uint64_t reserve_start;
@@ -201,13 +199,11 @@ void slot_record(struct slot_page *page, uint64_t txid,
  * false when it is kept, or was not ours. */
 bool slot_leave(struct slot_page *page, uint32_t s, bool keep);
 
-/* Does this start of the node take SESSION_CONFIRM? */
+/* Returns true if the page belongs to this start of the node. */
 bool slot_confirms(const struct slot_page *page, uint64_t start);
-/* Returns true if this start of the node takes SESSION_METHOD. */
-bool slot_takes_method(const struct slot_page *page, uint64_t start);
-/* Returns true if this start of the node takes SESSION_RELEASE. */
-bool slot_takes_release(const struct slot_page *page, uint64_t start);
-/* The same for SESSION_EXTEND. */
+/* Returns true if this start of the node is known to be older than 1.3.0. */
+bool slot_has_old_node(const struct slot_page *page, uint64_t start);
+/* Returns true if this start of the node takes SESSION_EXTEND. */
 bool slot_takes_extend(const struct slot_page *page, uint64_t start);
 
 /* ---- node ---------------------------------------------------------------- */
@@ -285,7 +281,7 @@ bool slot_get_clocks(const struct slot_page *page, uint64_t start,
 
 /* ---- reads with a bounded age -------------------------------------------- */
 
-/* Returns `fresh_us`, or 0 if this start of the node does not maintain it. */
+/* Returns `fresh_us`, or 0 if the page belongs to another start. */
 uint64_t slot_fresh_us(const struct slot_page *page, uint64_t start);
 void slot_set_fresh(struct slot_page *page, uint64_t boot_us);
 /* A reader asks the node to keep the file younger than `age_us`; 0 is ignored.
@@ -301,9 +297,8 @@ bool slot_take_too_large(struct slot_page *page);
 
 /* ---- checkpoints --------------------------------------------------------- */
 
-/* Returns true if this start of the node takes SESSION_CHECKPOINT. */
-bool slot_checkpoints(const struct slot_page *page, uint64_t start);
-/* The same for SESSION_BACKFILL and SESSION_TRUNCATED. */
+/* Returns true if this start of the node takes SESSION_BACKFILL and
+ * SESSION_TRUNCATED. */
 bool slot_takes_backfill(const struct slot_page *page, uint64_t start);
 bool slot_is_paused(const struct slot_page *page, uint64_t offset_us);
 void slot_set_paused(struct slot_page *page, uint64_t until_us);
@@ -312,7 +307,6 @@ void slot_set_paused(struct slot_page *page, uint64_t until_us);
 
 /* Does this start of the node take SESSION_QUEUE and SESSION_OUTCOME? */
 bool slot_chains(const struct slot_page *page, uint64_t start);
-bool slot_passes_turns(const struct slot_page *page, uint64_t start);
 void slot_allow_chains(struct slot_page *page, uint64_t start);
 uint64_t slot_ticket(const struct slot_page *page);
 void slot_set_ticket(struct slot_page *page, uint64_t ticket);

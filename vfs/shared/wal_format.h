@@ -23,7 +23,7 @@
 
 /* In a word of the wal-index that SQLite does not use (WAL_INDEX_GUARD_AT): the
  * node reads the header with READ0 in hand before it writes frames back, so a
- * session may start the WAL over beside it. Older nodes do not say so. */
+ * session may start the WAL over beside it. */
 #define WAL_INDEX_GUARD_AT 132
 #define WAL_INDEX_GUARD 0x6d726d74u
 

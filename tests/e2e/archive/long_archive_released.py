@@ -11,12 +11,11 @@ class Release090(RenameCase):
     version = "0.9.0"
 
     def setUp(self):
-        self.program = marmot.release(self.version) / "marmot"
+        self.release = marmot.release(self.version)
         super().setUp()
 
     def start_site(self, cluster):
-        for node in cluster.nodes:
-            node.program = self.program
+        self.use_release(cluster.nodes, self.release)
         return super().start_site(cluster)
 
     def write_with_the_release(self):
@@ -29,7 +28,7 @@ class Release090(RenameCase):
         self.drop("c.db")
         self.append("a.db")
         self.nodes.stop()
-        self.program = marmot.MARMOT
+        self.release = None
         self.assert_exact()
 
     def assert_continues(self):

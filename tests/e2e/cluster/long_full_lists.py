@@ -34,26 +34,23 @@ class FullLists(MemberCase):
             self.hosts.forget(node)
             shutil.rmtree(node.raft)
 
-    def test_holders_that_filled_the_list_in_the_previous_release_are_replaced(self):
+    def test_holders_that_filled_the_list_in_version_1_2_0_are_replaced(self):
         self.start(3, marmot.release("1.2.0") / "marmot")
         for first in range(4, NODES_MAX + 1, 8):
             self.add_and_remove_replicas(range(first, first + 8))
         self.hosts[3].kill()
         self.remove(self.hosts[3], self.hosts[1])
         self.hosts.forget(self.hosts[3])
+        self.hosts.stop()
+        for node in self.hosts.nodes:
+            node.program = marmot.MARMOT
+        self.hosts.start()
         new = self.join(self.hosts, 100)
         new.wait_log(r"\bready db=main\b")
-        for node in self.hosts[1], self.hosts[2]:
-            self.writes(self.hosts.session(node.id), "INSERT INTO rows VALUES('mixed', 1)")
-            self.assertEqual(pane.status(new)["groups"][0]["role"], "standby")
-            self.hosts.close_sessions()
-            node.stop()
-            node.program = marmot.MARMOT
-            node.start().wait_ready()
         self.assertVotes(new, 1)
         self.hosts[2].kill()
         self.writes(self.hosts.session(1), "INSERT INTO rows VALUES('upgraded', 1)")
-        self.assertSees(new, [(3,)], "SELECT count(*) FROM rows")
+        self.assertSees(new, [(1,)], "SELECT count(*) FROM rows")
 
     def ask(self, *words):
         done = pane.command(*words, node=self.hosts[1])

@@ -160,19 +160,23 @@ class Tokens(MistakeCase):
 
 
 class Upgrade(ReleasedCluster, MistakeCase):
-    def test_tokens_wait_until_every_member_is_upgraded(self):
+    def test_a_follower_keeps_its_copy_while_the_members_are_upgraded(self):
         cluster = self.released
+
+        def restart(program):
+            for node in cluster.nodes:
+                self.assertEqual(node.stop(), 0)
+                node.program = program
+                node.start().wait_ready()
+
         for node in cluster.nodes:
-            node.follow = node.address()  # A placeholder, until the node is a source.
-        for node in cluster.nodes:
-            if node.id == 3:
-                with self.assertRaisesRegex(AssertionError, "upgrade those"):
-                    create_token(cluster, "early")
-            self.assertEqual(node.stop(), 0)
-            node.program = marmot.MARMOT
             serve_followers(node)
-            node.start().wait_ready()
-        self.assertCopies(self.following(cluster), cluster[1])
+        restart(self.before)
+        follower = self.following(cluster)
+        self.assertCopies(follower, cluster[1])
+        restart(marmot.MARMOT)
+        self.writes(cluster.session(1), "INSERT INTO rows VALUES('upgraded', 1)")
+        self.assertCopies(follower, cluster[1])
 
 
 class Files(MistakeCase):

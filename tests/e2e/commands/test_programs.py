@@ -125,7 +125,7 @@ class Programs(Case):
         self.assertBecomes(lambda: len(programs(self.node)), 1)
         self.assertNotIn("none", methods(self.node).values())
 
-    def test_a_library_reports_its_version_unless_it_is_1_2_0(self):
+    def test_a_library_reports_its_version(self):
         library = {"LD_PRELOAD": marmot.RELEASE / marmot.PRELOAD.name}
         old, new = self.hosts.session(1, env=library), self.hosts.session(1)
         for session in old, new:
@@ -133,7 +133,7 @@ class Programs(Case):
         version = pane.status(self.node)["node"]["version"].partition("+")[0]
         self.assertEqual(
             {p["pid"]: (p["method"], p["version"]) for p in programs(self.node)},
-            {old.process.pid: ("vfs", None), new.process.pid: ("vfs", version)},
+            {old.process.pid: ("vfs", "1.3.0"), new.process.pid: ("vfs", version)},
         )
 
     def test_the_list_is_limited(self):

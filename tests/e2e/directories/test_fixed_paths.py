@@ -71,7 +71,7 @@ class FixedPaths(Case):
 
     @marmot.expensive
     def test_a_node_of_the_previous_release_keeps_its_paths(self):
-        self.start("-shards", "2", third=marmot.release("1.2.0") / "marmot")
+        self.start("-shards", "2", third=marmot.release("1.3.0") / "marmot")
         self.replace_and_recreate()
         # A node goes back to that release while its paths are empty.
         self.delete()

@@ -12,11 +12,10 @@ import pane
 
 
 class FormerNames(Case):
-    def start(self, program=marmot.MARMOT):
+    def start(self, release=None):
         self.hosts = self.cluster(2, start=False, flags=["-shards", "2", "-max-log-entries", "16"])
         marmot.make_database(self.hosts[1].path(), ROWS)
-        for node in self.hosts.nodes:
-            node.program = program
+        self.use_release(self.hosts.nodes, release)
         self.hosts.start()
         self.assertBecomes(lambda: all(pane.leaders(self.hosts[1]).values()), True)
 
@@ -146,11 +145,10 @@ class FormerNames(Case):
 
     @marmot.expensive
     def test_a_rename_of_version_1_1_0_is_recorded_after_the_upgrade(self):
-        self.start(marmot.release("1.1.0") / "marmot")
+        self.start(marmot.release("1.1.0"))
         self.rename("main", "alpha")
         self.compact()
-        for node in self.hosts.nodes:
-            node.program = marmot.MARMOT
+        self.use_release(self.hosts.nodes)
         self.restart("main", "main")
         self.rename("alpha", "beta")
         self.restart("main", "main")

@@ -324,10 +324,9 @@ class SeparateContainers(Case):
             self.open_transaction(cluster, *launcher).sql("DELETE FROM rows")
             cluster[1].wait_log(r"gave_way .*pid \d+ of another container")
 
-    @unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
-    def test_a_writer_with_a_released_library_causes_a_warning(self):
-        cluster, library = self.start(), marmot.release("0.5.0") / "libmarmot-preload.so"
-        self.open_transaction(cluster, "env", f"LD_PRELOAD={library}")
+    def test_a_writer_without_proc_causes_a_warning(self):
+        cluster, hide = self.start(), ("sh", "-c", 'mount -t tmpfs none /proc && exec "$@"', "sh")
+        self.open_transaction(cluster, *hide, "env", f"LD_PRELOAD={marmot.PRELOAD}")
 
         def warnings():
             return str(pane.status(cluster[1])["health"]["warnings"])

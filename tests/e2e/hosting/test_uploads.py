@@ -9,7 +9,7 @@ import time
 
 import marmot
 from methods import METHODS, session_with
-from mirrored_files import UPLOADER, FilesCase, start_node
+from mirrored_files import UPLOADER, FilesCase
 
 import pane
 
@@ -59,31 +59,6 @@ class UploadsCase(FilesCase):
 class Failures(UploadsCase):
     def test_a_lost_host_leaves_no_row_without_its_file(self):
         app = self.uploading(self.hosts())
-        self.lose_active_host(app)
-
-    @marmot.expensive
-    def test_supervisors_of_version_1_1_0_are_reported_until_they_restart(self):
-        cluster = self.cluster(3, databases=(), start=False)
-        for node in cluster.nodes:
-            node.program = marmot.release("1.1.0") / "marmot"
-        for node in [start_node(node) for node in cluster.nodes]:
-            node.wait_ready()
-        app = self.uploading(cluster)
-        cluster.stop()
-        for node in cluster.nodes:
-            node.program = marmot.MARMOT
-            start_node(node)
-        self.assertLosesNothing(app)
-        for node in cluster.nodes:
-            self.assertVerdict(node, "healthy", "files-not-awaited")
-            process = app.supervisors[node].process
-            process.terminate()
-            process.wait(marmot.DEADLINE)
-            if app.active is node:
-                app.wait_for_start()
-            app.start(node).wait_for_standbys()
-            self.assertLosesNothing(app)
-        self.assertBecomes(lambda: "files-not-awaited" in str(pane.ask(node, "/health").json()), False)
         self.lose_active_host(app)
 
 

@@ -20,8 +20,8 @@ class MistakenForCorrupt(Case):
         self.assertTrue(DEBIAN_13.exists(), "run scripts/build-sqlite")
         cluster = self.cluster(size, start=False)
         marmot.make_database(cluster[1].path(), ROWS)
+        self.use_release(cluster.nodes, marmot.release("0.5.0"))
         for node in cluster.nodes:
-            node.program = marmot.release("0.5.0") / "marmot"
             node.env = {"LD_LIBRARY_PATH": DEBIAN_13}
         session = cluster.start().session(1)
         for _ in range(30):
@@ -32,7 +32,7 @@ class MistakenForCorrupt(Case):
             for _ in range(10):
                 self.assertExits(node.start(), "integrity check")
             self.assertEqual(len(list(node.raft.glob("corrupt-*"))), 20)
-            node.program = marmot.MARMOT
+        self.use_release(cluster.nodes)
         self.writes(cluster.start().session(size), INSERT)
         for node in cluster.nodes:
             self.assertSees(node, [(31,)], COUNT)

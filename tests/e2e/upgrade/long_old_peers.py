@@ -1,18 +1,18 @@
-"""One node of a cluster older than 1.2.0 is upgraded by mistake."""
+"""One node of a cluster older than 1.3.0 is upgraded by mistake."""
 
 import marmot
-from released import ReleasedCluster
+from released import NEW_LIBRARY, ReleasedCluster
 
 import pane
 
-REMEDY = "stop all nodes and upgrade them together, or upgrade one at a time to 1.2.0 first"
+REMEDY = "stop all nodes and upgrade them together, or upgrade one at a time to 1.3.0 first"
 
 
 class Mistake(ReleasedCluster):
     """The other nodes have a writer each."""
 
-    version = "1.1.0"
-    reported = version
+    version, reported = "1.2.0", "1.2 or earlier"
+    flags = ("-max-log-entries", 64)
 
     def upgrade_one(self, leads):
         leader = pane.placed_leaders(self.released[1])[0]
@@ -50,7 +50,7 @@ class Mistake(ReleasedCluster):
                 self.assertHolds(node, tag, outcome, name)
 
 
-class Version110(Mistake):
+class Version120(Mistake):
     def goes_back(self, leads):
         node = self.upgrade_one(leads)
         self.assertRefusesOthers(node)
@@ -72,46 +72,41 @@ class Version110(Mistake):
         self.assertBecomes(lambda: advice in pane.command("status", node=second).stdout, True)
         self.assertNotIn("is not connected", pane.command("status", node=second).stdout)
         self.replace(last, marmot.MARMOT).wait_ready()
-        self.start_writers(last, "new")
+        self.start_writers(last, "new", NEW_LIBRARY)
         self.assertKeepsAllRows()
 
-    def test_the_upgrade_continues_through_1_2_0(self):
+    def test_the_upgrade_continues_through_1_3_0(self):
         node = self.upgrade_one(leads=True)
         self.assertRefusesOthers(node)
-        for program in marmot.release("1.2.0") / "marmot", marmot.MARMOT:
-            for each in node, *self.others:
-                self.replace(each, program).wait_ready()
-                self.wait_for_commits()
+        for each in node, *self.others:
+            self.replace(each, marmot.release("1.3.0") / "marmot").wait_ready()
+            self.wait_for_commits()
+        self.start_writers(node, "new", NEW_LIBRARY)
+        self.refused_tags = {f"old{other.id}" for other in self.others}
+        for each in node, *self.others:
+            self.replace(each, marmot.MARMOT).wait_ready()
+            self.wait_for_commits()
         self.assertKeepsAllRows()
-
-
-class Version111(Mistake):
-    """It has the features of 1.2.0, so only its version tells it apart."""
-
-    version = reported = "1.1.1"
-
-    def test_it_is_refused(self):
-        self.assertRefusesOthers(self.upgrade_one(leads=False))
 
 
 class Version050(Mistake):
-    version, reported = "0.5.0", "0.5.0 or earlier"
+    version = "0.5.0"
 
     def test_its_hello_is_refused(self):
         self.assertRefusesOthers(self.upgrade_one(leads=False))
 
 
-class BehindVersion120(ReleasedCluster):
-    """Of five voters, one has 1.2.0 and leads, and three have 1.1.0."""
+class BehindVersion130(ReleasedCluster):
+    """Of five voters, one has 1.3.0 and leads, and three have 1.2.0."""
 
-    version, voters, flags = "1.1.0", 5, ("-shards", 1)
+    version, voters, flags = "1.2.0", 5, ("-shards", 1)
 
     def test_the_upgraded_node_enables_nothing_through_that_leader(self):
         nodes = self.released.nodes
         leader = self.released[pane.placed_leaders(nodes[0])[0]]
         upgraded, *old = (node for node in nodes if node is not leader)
         self.start_writers(old[0], "old")
-        for node, program in (leader, marmot.release("1.2.0") / "marmot"), (upgraded, marmot.MARMOT):
+        for node, program in (leader, marmot.release("1.3.0") / "marmot"), (upgraded, marmot.MARMOT):
             self.assertEqual(node.stop(), 0)
             node.program = program
             node.start().wait_ready()

@@ -1,11 +1,15 @@
 """Whole upgrades under load. `make upgrade` and `make upgrade-stopped` select the release."""
 
+import re
+
 import marmot
-from released import ReleasedCluster
+from released import NEW_LIBRARY, ReleasedCluster
 
 import pane
 
-NEW_LIBRARY = {"LD_PRELOAD": marmot.PRELOAD}
+# These are the features 20 to 24.
+FEATURES_OF_1_3 = 0b11111 << 20
+TOO_OLD = {"0.1", "0.2", "0.3", "0.4", "0.5", "0.9", "1.0", "1.1", "1.2"}
 
 
 class UnderLoad(ReleasedCluster):
@@ -35,6 +39,7 @@ class UnderLoad(ReleasedCluster):
     def assertDurable(self):
         """The rows survive a crash of all nodes, and reach a node that joins."""
         cluster, outcomes = self.released, self.finish_writers()
+        self.use_release(cluster.nodes)
         for node in cluster.nodes:
             node.kill()
         cluster.start()
@@ -65,7 +70,7 @@ class Rolling(UnderLoad):
 
 
 class RollingWithoutOneMember(UnderLoad):
-    """Version 1.2.0 enables no feature until that member has connected."""
+    """Version 1.3.0 does not enable its own features until that member has connected."""
 
     absent = 1
 
@@ -73,8 +78,13 @@ class RollingWithoutOneMember(UnderLoad):
         cluster = self.released
         leader = cluster[pane.placed_leaders(cluster[1])[0]]
         first, second = (node for node in cluster.nodes if node is not leader)
-        self.assertFalse(pane.status(leader)["node"]["staged_restore"])
+
+        def enabled():
+            return pane.status(leader)["node"]["features"] & FEATURES_OF_1_3
+
+        self.assertEqual(enabled(), 0)
         self.upgrade_node(first, self.stop_cleanly)
+        self.assertBecomes(enabled, FEATURES_OF_1_3)
         marmot.make_database(first.path("third"), "CREATE TABLE t AS SELECT 1")
         for node in first, leader:
             done = pane.command("attach", f"third={node.path('third')}", node=node)
@@ -90,13 +100,17 @@ class RollingWithoutOneMember(UnderLoad):
 
 
 class Stopped(UnderLoad):
-    """The writers keep the release's library, and run until the nodes are back."""
+    """The writers keep the release's library, which the new nodes refuse if it is too old."""
 
     def upgrade(self, stop):
         stop(self.released)
         for node in self.released.nodes:
             node.program = marmot.MARMOT
         self.released.start()
+        if re.search(r"\d+\.\d+", marmot.run([self.before, "version"]).stdout)[0] in TOO_OLD:
+            self.refused_tags = {tag for _, _, tag, _ in self.writers}
+            for node in self.released.nodes:
+                node.wait_log("library_too_old")
         self.start_writers(self.released[1], "new", NEW_LIBRARY)
         self.wait_for_commits()
         self.assertDurable()

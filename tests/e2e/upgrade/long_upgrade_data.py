@@ -34,7 +34,8 @@ class DataDirectories(Case):
         cluster = self.cluster(3, flags=["-shards", 2], start=False)
         first = cluster[1]
         for node in cluster.nodes:
-            tenants.use_folder(node).program = marmot.RELEASE / "marmot"
+            tenants.use_folder(node)
+        self.use_release(cluster.nodes, marmot.RELEASE)
         tenants.make_files(first, 3)
         for file in "main", "extra":
             marmot.make_database(first.path(file), "CREATE TABLE t(a)")
@@ -52,8 +53,8 @@ class DataDirectories(Case):
         self.assertLists(first, FILES)
         for node in cluster[1], cluster[2]:
             stop(node)
+        self.use_release(cluster.nodes)
         for node in cluster.nodes:
-            node.program = marmot.MARMOT
             node.start()
         for node in cluster.nodes:
             node.wait_log("ready node=")

@@ -21,8 +21,7 @@ class Upgrade(FilesCase):
     def test_the_state_is_converted_and_nothing_is_lost(self):
         cluster = self.cluster(3, databases=(), start=False, flags=["-db-subdirs"])
         first, second, third = cluster.nodes
-        for node in cluster.nodes:
-            node.program = marmot.release("1.0.0") / "marmot"
+        self.use_release(cluster.nodes, marmot.release("1.0.0"))
         for node in [start_node(node) for node in cluster.nodes]:
             node.wait_ready()
         app = self.running(cluster)
@@ -44,8 +43,8 @@ class Upgrade(FilesCase):
         (app.directory() / "d/key").write_text("edited after the stop")
         expected = tree(app.directory())
         cluster.stop()
+        self.use_release(cluster.nodes)
         for node in cluster.nodes:
-            node.program = marmot.MARMOT
             start_node(node)
         app.start(first.wait_ready())
         self.assertEqual(app.wait_for_start(), expected)

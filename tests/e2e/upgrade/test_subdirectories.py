@@ -98,22 +98,21 @@ class Upgrade(PathsCase):
         self.assertCannotWrite(node.dbs / "acme/new.db", "locked")
 
     @marmot.expensive
-    def test_the_release_is_upgraded_one_node_at_a_time(self):
+    def test_a_stopped_cluster_of_1_2_0_is_upgraded(self):
         cluster = self.directories()
+        self.use_release(cluster.nodes, marmot.release("1.2.0"))
         for node in cluster.nodes:
-            node.program = marmot.release("1.2.0") / "marmot"
             self.make_local(node, CACHE)
         self.make_local(cluster[1], TENANT)
         self.start(cluster.nodes)
         self.write(cluster[1].dbs / "app.db")
+        self.write(cluster[1].dbs / "app.db", "UPDATE rows SET n = 4")
+        cluster.stop()
+        self.use_release(cluster.nodes)
+        self.start(cluster.nodes)
         tenant = marmot.Session(cluster[1].dbs / TENANT, busy_ms=20000)
         self.addCleanup(tenant.close)
-        for node in cluster.nodes:
-            self.restart(node)
-            self.assertWarns(node, "no subdirectory")
-            self.assertSeparate(cluster.nodes)
-            tenant.sql("UPDATE rows SET n = n + 1")
-            self.write(node.dbs / "app.db", "UPDATE rows SET n = n + 1")
+        tenant.sql("UPDATE rows SET n = 4")
         self.assertConflict(cluster.nodes)
         for node in cluster.nodes:
             self.restart(node, "-db-exclude", "cache")

@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/version.h"
 #include "wire/singleton_report.h"
 
 static const uint8_t message[] = {4, 0, 9, 0, 0, 0,   0,   0,  0,
@@ -34,7 +35,7 @@ static void a_report_has_the_documented_layout(void **state)
 static void details_follow_the_text_and_may_lack_later_fields(void **state)
 {
     static const char text[] =
-        "why\0\3\x90\x1f\7\0\0\0\0\0\0\0::1\0exited\0\0port";
+        "why\0\7\x90\x1f\7\0\0\0\0\0\0\0::1\0exited\0\0port";
     struct singleton_details d;
     struct buf out;
 
@@ -57,7 +58,7 @@ static void details_follow_the_text_and_may_lack_later_fields(void **state)
 static void the_application_follows_the_problems(void **state)
 {
     char text[] =
-        "\0\0\0\0\0\0\0\0\0\0\0\0"
+        "\0\4\0\0\0\0\0\0\0\0\0\0"
         "\0\0\0"
         "\0\0\0\0\0"
         "slow\0shop\0\5\5\7\0\0\0\6\0\0\0";
@@ -73,8 +74,8 @@ static void the_application_follows_the_problems(void **state)
     assert_true(d.application.takes_requests && d.application.works);
     buf_init(&out, TEXT_MAX);
     assert_int_equal(singleton_details_encode(&d, &out), 0);
-    assert_int_equal(out.len, sizeof text - 1);
-    assert_memory_equal(out.data, text, out.len);
+    assert_int_equal(out.len, sizeof text + 4);
+    assert_memory_equal(out.data, text, sizeof text);
     buf_close(&out);
     text[sizeof text - 13] = '"';
     assert_false(singleton_details_decode(text, sizeof text - 1, &d));
@@ -103,13 +104,14 @@ static void the_observations_follow_the_holder(void **state)
     (void)state;
     buf_init(&out, TEXT_MAX);
     assert_int_equal(singleton_details_encode(&d, &out), 0);
+    out.len -= 8; /* Without a check, release 1.3.0 sends this much. */
     assert_memory_equal(out.data + out.len - sizeof tail, tail, sizeof tail);
     assert_true(singleton_details_decode(out.data, out.len, &d));
     assert_true(d.observed.present && d.observed.confirmed);
     assert_true(d.observed.drill.failed && d.observed.drill.token == 2);
     assert_int_equal(d.observed.history.versions[1], 7);
     assert_string_equal(d.observed.drill.log, "log");
-    /* Version 1.1.1 sends this much. */
+    /* Without a companion, it sends this much. */
     assert_true(singleton_details_decode(out.data, out.len - sizeof tail, &d));
     assert_false(d.observed.present);
     buf_close(&out);
@@ -125,13 +127,31 @@ static void the_digest_of_the_check_follows_the_log(void **state)
     (void)state;
     buf_init(&out, TEXT_MAX);
     assert_int_equal(singleton_details_encode(&d, &out), 0);
-    assert_memory_equal(out.data + out.len - 5, "\0\1\2\3\4", 5);
+    assert_memory_equal(out.data + out.len - 9, "\0\1\2\3\4", 5);
     assert_true(singleton_details_decode(out.data, out.len, &d));
     assert_true(d.observed.uses_database && d.observed.check == 0x04030201);
-    /* Version 1.2.0 sends this much. */
-    assert_true(singleton_details_decode(out.data, out.len - 4, &d));
-    assert_true(d.observed.present && d.observed.check == 0);
     buf_close(&out);
+}
+
+static void the_release_comes_last_and_may_be_unknown(void **state)
+{
+    (void)state;
+    for (int has_companion = 0; has_companion <= 1; has_companion++) {
+        struct singleton_details d = {.observed.present = has_companion};
+        struct buf out;
+
+        buf_init(&out, TEXT_MAX);
+        assert_int_equal(singleton_details_encode(&d, &out), 0);
+        assert_true(singleton_details_decode(out.data, out.len, &d));
+        assert_int_equal(d.release, version_release());
+        assert_int_equal(d.observed.present, has_companion);
+        assert_true(singleton_details_decode(out.data, out.len - 4, &d));
+        assert_int_equal(d.release, 0);
+        out.data[1] = 0; /* Supervisors before 1.2.0 lack the flag 4. */
+        assert_true(singleton_details_decode(out.data, out.len - 4, &d));
+        assert_true(release_is_too_old(d.release));
+        buf_close(&out);
+    }
 }
 
 static void fill(char *text, size_t size)
@@ -206,6 +226,7 @@ int main(void)
         cmocka_unit_test(the_application_follows_the_problems),
         cmocka_unit_test(the_observations_follow_the_holder),
         cmocka_unit_test(the_digest_of_the_check_follows_the_log),
+        cmocka_unit_test(the_release_comes_last_and_may_be_unknown),
         cmocka_unit_test(the_longest_request_of_a_supervisor_fits),
         cmocka_unit_test(an_oversized_detail_is_refused),
     };
