@@ -13,7 +13,6 @@
  * files between two steps, and then compares the runs' candidates. */
 #include "archive/chain.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

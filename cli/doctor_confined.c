@@ -1,7 +1,6 @@
 /* What marmot doctor says about a program that AppArmor or SELinux confines.
  * Its files do not show what the policy allows, so only -run can approve it. */
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/xattr.h>
 #include <unistd.h>

@@ -1,7 +1,6 @@
 #include "cli/plain_programs.h"
 
 #include <ctype.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>

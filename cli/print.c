@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/json_fields.h"
-#include "base/limits.h"
 #include "cli/internal.h"
 
 uint64_t show_number(const json_t *object, const char *key)

@@ -14,9 +14,7 @@
 #include "import/check_file.h"
 
 #include <curl/curl.h>
-#include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/err.h"

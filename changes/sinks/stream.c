@@ -14,7 +14,6 @@
  * stream. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "changes/sinks/feed.h"

@@ -1,7 +1,6 @@
 #include "changes/sinks/url.h"
 
 #include <ctype.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <xxhash.h>

@@ -14,8 +14,6 @@
  *    Otherwise try the database that had the name before, unless the target is
  *    a txid. */
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
 
 #include "archive/released/adoption.h"
 #include "archive/timestamp.h"

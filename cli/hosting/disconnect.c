@@ -1,7 +1,6 @@
 #include "cli/hosting/disconnect.h"
 
 #include <stdio.h>
-#include <unistd.h>
 
 #include "cli/hosting/edits.h"
 #include "cli/hosting/host/node_service.h"

@@ -14,7 +14,6 @@
  *    the cluster supplies the rows and the mirrored files. */
 #include "cli/hosting/plan.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -12,7 +12,6 @@
  * file holds the role itself, and a directory has the database app.role. Among
  * several paths, this host's former choice comes first, and then that of other
  * hosts. An application that runs on all hosts has NAME.role. */
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 

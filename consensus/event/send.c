@@ -3,7 +3,6 @@
  * A vote must be on disk before it is sent, and a term must be on disk before
  * any message of that term is sent. C-Raft itself delays the answer to an
  * append until the entries are reported as stored. */
-#include <string.h>
 
 #include "base/out_of_memory.h"
 #include "consensus/event/server.h"

@@ -1,5 +1,4 @@
 /* Read-only queries of a server's state. */
-#include <string.h>
 
 #include "base/clock.h"
 #include "consensus/event/server.h"

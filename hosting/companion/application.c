@@ -14,7 +14,6 @@
 #include "hosting/contract/check_target.h"
 #include "hosting/contract/mirror_control.h"
 #include "hosting/contract/singleton_options.h"
-#include "hosting/mirror/path.h"
 #include "hosting/systemd/unit.h"
 
 #define UNIT_CHARACTERS \

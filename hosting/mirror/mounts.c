@@ -7,7 +7,6 @@
 #include <xxhash.h>
 
 #include "base/path.h"
-#include "hosting/mirror/path.h"
 
 /* One line of mountinfo; see proc(5). The texts point into `line`. */
 struct mount_line {

@@ -1,7 +1,6 @@
 #include "hosting/mirror/sql.h"
 
 #include <stdarg.h>
-#include <string.h>
 
 #define BUSY_MS 1000
 

@@ -2,7 +2,6 @@
  * on request (hosting/contract/companion_control.h). */
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/wait.h>

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "base/path.h"
-#include "hosting/mirror/path.h"
 #include "hosting/systemd/drop_in.h"
 
 bool unit_is(const char *unit, const char *suffix)

@@ -7,10 +7,8 @@
  * writes their events in further rounds, from the same snapshot. New
  * transactions wait for each round again, so that the job ends even if the
  * writers never pause. */
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/err.h"
 #include "base/failpoint.h"

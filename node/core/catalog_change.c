@@ -10,7 +10,6 @@
  * other changes that it may have forgotten the verdict. */
 #include "node/core/catalog_change.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -15,11 +15,9 @@
  * The reason for a refusal is recorded in f->skipped. */
 #include "node/directory/folder_attach.h"
 
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/err.h"
 #include "base/log.h"

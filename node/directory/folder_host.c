@@ -3,7 +3,6 @@
  * A name stays in folder.unhosted while its path is taken, the node is at a
  * limit, or the name is hashed and no peer has sent the file name. */
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/err.h"

@@ -10,7 +10,6 @@
  * under load each answer carries more commits. */
 #include "node/follow/server.h"
 
-#include <errno.h>
 #include <stdatomic.h>
 #include <sys/param.h>
 #include <unistd.h>

@@ -1,5 +1,4 @@
 /* -changes and its related flags. */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,5 @@
 #include "node/options/hide.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "changes/sinks/url.h"

@@ -6,7 +6,6 @@
  * share the open file descriptions, so the supervisor's locks last until the
  * program exits, even if the supervisor exits first. */
 #include <fcntl.h>
-#include <limits.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdbool.h>

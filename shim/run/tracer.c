@@ -1,6 +1,5 @@
 #include "shim/run/tracer.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <limits.h>
-#include <stdio.h>
 
 #include "base/err.h"
 #include "base/file_io.h"

@@ -1,6 +1,5 @@
 #include "cli/hosting/paths/hosting.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/path.h"

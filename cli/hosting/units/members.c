@@ -1,6 +1,5 @@
 #include "cli/hosting/units/members.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/match.h"

@@ -1,6 +1,5 @@
 #include "cli/hosting/units/reservation.h"
 
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
