@@ -8,6 +8,7 @@
 #include "base/sidecar.h"
 #include "node/import/pending.h"
 #include "node/unapplied.h"
+#include "replication/fsm/state_machine.h"
 
 struct check {
     const char *raft_path;

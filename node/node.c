@@ -201,8 +201,7 @@ static void free_all(struct node *n)
         image_fetch_cancel(db);
         changes_close(db);
         staging_close(db);
-        database_close(db);
-        free(db);
+        n->free_database(db);
     }
     while ((l = list_pop(&n->letters)) != NULL) {
         free(l); /* the link is its first member */

@@ -58,6 +58,9 @@ struct node {
     struct catalog_request *catalog_requests; /* core/catalog_change.c */
     struct list file_requests;                /* files/file_request.c */
     uint64_t expiry_us;                       /* files/expiry.c */
+    /* These are in parts.c, which can see all parts of a database. */
+    struct database *(*new_database)(struct node *n, const char *name);
+    void (*free_database)(struct database *db);
     /* Sessions pass SESSION_FILE up to files/file_session.c. */
     void (*file_call)(struct session *s, int socket,
                       const struct session_file *m);

@@ -1,4 +1,4 @@
-/* Allocates the state of the subsystems to which struct node points. */
+/* Allocates the state to which struct node and struct database point. */
 #ifndef NODE_PARTS_H
 #define NODE_PARTS_H
 

@@ -38,15 +38,13 @@ void database_init(struct database *db, const struct db_env *env,
     list_init(&db->waiters);
     list_init(&db->chain.proposals);
     list_init(&db->wake_link);
-    db_reads_init(&db->reads);
+    list_init(&db->reads.active);
     db->slot = &db->own_slot;
     db->slot_fd = -1;
 }
 
 void database_close(struct database *db)
 {
-    free(db->saved.before_swap);
-    db->saved.before_swap = NULL;
     copy_close(db);
     health_fault(db, NULL);
     while (proposal_next(db, NULL) != NULL) {
@@ -54,10 +52,10 @@ void database_close(struct database *db)
     }
     overlay_clear(&db->chain.pages);
     direct_close(db);
-    db_reads_close(&db->reads);
+    visibility_close(&db->reads.visibility);
+    list_remove(&db->reads.active);
     list_remove(&db->wake_link);
     free(db->import);
-    free(db->saved.whole_copy);
     slot_page_close(db->slot_fd, db->slot);
     checksum_close(&db->checksum);
     free(db->limbo);

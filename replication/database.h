@@ -7,7 +7,8 @@
  * (copy/gate.h) owns `apply` and `checksum` until it ends.
  *
  * One directory owns each member, and others change it through that directory's
- * functions. scripts/check-state has the table of owners. */
+ * functions. A part that only its owner uses is defined in the owner's
+ * db_state.h. scripts/check-state has the owners of the other members. */
 #ifndef REPLICATION_DATABASE_H
 #define REPLICATION_DATABASE_H
 
@@ -19,22 +20,16 @@
 #include "base/histogram.h"
 #include "base/list.h"
 #include "base/log_once.h"
-#include "replication/catalog_entry.h"
 #include "replication/commit/chain.h"
 #include "replication/commit/session.h"
-#include "replication/commit/staged_restore.h"
+#include "replication/commit/visibility.h"
 #include "replication/copy/copy.h"
 #include "replication/copy/health.h"
 #include "replication/db_env.h"
-#include "replication/db_reads.h"
-#include "replication/fsm/state_machine.h"
 #include "replication/lease/handover.h"
 #include "replication/lease/lease_state.h"
-#include "vfs/file/apply.h"
 #include "vfs/file/checksum.h"
-#include "vfs/file/file_identity.h"
 #include "vfs/shared/slot_word.h"
-#include "wire/node_message.h"
 #include "wire/session.h"
 
 /* In tokens no guest counts so far: from here on the numbers are the node's. */
@@ -63,46 +58,6 @@ struct pending {
     struct piece entries[]; /* parts, then the ENTRY_TXN */
 };
 
-struct image_fetch;
-struct pending_import;
-struct capture;
-
-/* What the member file records about permissions (node/copy/chmod.h). */
-struct db_chmod {
-    struct uuid of;   /* The fields are valid only for this database. */
-    uint64_t applied; /* The file has had this many of the cluster's chmods. */
-    uint32_t mode;    /* The last known mode, as in struct file_access. */
-};
-
-/* What the node last saw in the file system (node/copy/control/file_watch.c).
- */
-struct db_files {
-    uint64_t absent_us; /* No file has been at the path since then; or 0. */
-    struct log_once failure_log;
-    uint64_t device, inode; /* of the last session, while none is open */
-    uint64_t names_met;     /* hard_links.c has handled this many links. */
-    uint64_t socket, slot;  /* st_ino */
-    bool no_socket;         /* The watcher has reported a fault to health. */
-    int folder;             /* as inotify numbers it */
-    struct file_identity directory; /* That number stands for this one. */
-    /* Sessions have connected beside this -wal and -shm before the node opened
-     * them. changed.c owns these fields. */
-    struct db_sidecars {
-        uint64_t inodes[2]; /* An inode is 0 if no session has met that file. */
-        bool moved;         /* One of the files has been replaced since. */
-    } sidecars;
-    struct db_chmod chmod;
-    uint64_t chmod_resend_us; /* No chmod is proposed before this time. */
-    struct log_once chmod_log;
-    /* These lines of the member file decide what a drop does, which must not
-     * depend on a read. member_file.c owns them. */
-    struct uuid cluster;
-    uint64_t replaces;
-    struct uuid proposed; /* The node has proposed to enroll it with this id. */
-    bool has_moved;       /* The member file still has another path. */
-    int write_error;      /* The last write of the member file returned this. */
-};
-
 /* The file at the path, as the node last left or saw it (node/core/job.c). */
 struct db_seen {
     int64_t size, changed_ns;
@@ -117,7 +72,7 @@ enum db_origin { ORIGIN_FLAG, ORIGIN_DIRECTORY, ORIGIN_COMMAND };
 enum binding {
     BINDING_NONE,      /* The database is being attached. */
     BINDING_NEW,       /* The file has only a name. */
-    BINDING_PROPOSED,  /* No shard has accepted `files.proposed` so far. */
+    BINDING_PROPOSED,  /* No shard has accepted `proposed` so far. */
     BINDING_UNDECIDED, /* A shard may have accepted it unseen. */
     BINDING_SOUGHT,    /* No shard has shown the database `follows` yet. */
     BINDING_BOUND      /* The file belongs to `m`. */
@@ -138,28 +93,6 @@ struct db_catalog {
     struct log_once name_clash_log;
 };
 
-/* Its place in the lists of node/catalog/descriptors.h. */
-struct db_descriptors {
-    struct list open, mapped;
-    uint32_t used_tick;
-};
-
-/* A rename that the file has yet to follow (node/directory/relocate.c). */
-struct db_relocation {
-    uint64_t since_us; /* The file has had the wrong path since then. */
-    uint64_t retry_us; /* A move has failed, and is repeated then. */
-};
-
-/* The owned paths of copies that precede a drop (node/copy/). */
-struct db_saved {
-    char *before_swap; /* It has the content that a swapped file replaces. */
-    char
-        *whole_copy; /* It merges the file and its WAL; "" if none is needed. */
-    struct file_identity copied; /* `whole_copy` was made from this file. */
-    uint32_t frames;    /* The WAL had this many frames when the copy began. */
-    uint64_t last_txid; /* The last commit before the drop; 0 if unknown. */
-};
-
 /* The catalog entries that the copy proposes (node/copy/control/). */
 struct db_enrollment {
     uint64_t entry_sent_us; /* This node last proposed ENROLL or HOLDS then. */
@@ -168,17 +101,6 @@ struct db_enrollment {
     uint64_t unknown_us;    /* A replica has waited since then for ENROLL. */
     /* The empty file is private, and the cluster does not know that yet. */
     bool permissions_pending;
-};
-
-/* What monitoring has already reported (node/admin/). */
-struct db_admin {
-    uint64_t uncounted_txid; /* Earlier commits are counted; 0 at first. */
-    bool logged_unhealthy;
-    /* Programs were seen waiting for the lease from `since_us` to `seen_us`.
-     * Neither the txid nor the last released lease changed meanwhile. */
-    struct lease_wait {
-        uint64_t since_us, seen_us, txid, released;
-    } lease_wait;
 };
 
 /* Log compaction waits for the file (node/copy/before_forgetting.c). */
@@ -193,14 +115,6 @@ struct db_forgetting {
     uint64_t retry_us;   /* A sync has failed; the next one waits until then. */
 };
 
-/* The stream of commits into an unused file (node/copy/apply_batching.c). */
-struct db_standby {
-    uint64_t txid, came_us; /* the newest that came */
-    uint64_t oldest_us;     /* when the first one came that is pending */
-    uint64_t stream_txid;   /* the first one after the last long pause */
-    uint64_t not_before_us; /* somebody has read */
-};
-
 /* The progress of a fetch (node/transfer/image_fetch.c). */
 struct db_image {
     uint32_t pages; /* of the database; 0: no image is on its way */
@@ -208,30 +122,6 @@ struct db_image {
     uint32_t received;
     unsigned percent;
     uint64_t bytes_per_s; /* of pages received */
-};
-
-/* The periodic check of all pages (node/copy/scrub.c). */
-struct db_scrub {
-    uint32_t next; /* page; 0: between rounds */
-    uint64_t due_us;
-    unsigned found;  /* The round has found this many corrupt pages. */
-    bool reading;    /* A step is under way. */
-    bool booked;     /* The node's pace has a place for a step at `due_us`. */
-    bool unread;     /* The hashes are from the last stop, and not verified. */
-    bool mismatched; /* A page has differed from its hash since the last scan
-                        or the last round that found nothing. */
-};
-
-/* Pauses for a large WAL (node/copy/wal_limit.c). */
-struct db_wal_limit {
-    uint64_t until_us;            /* This node's pause ends then; 0: none. */
-    uint64_t peer, peer_until_us; /* That node has asked for a pause. */
-    uint32_t exempt_frames;       /* These do not count towards the limit. */
-    uint32_t next_frames; /* After a vain pause, the next needs this size. */
-    uint32_t backfilled;  /* So many frames were copied */
-    uint64_t progress_us; /* at this time. */
-    uint32_t reader;      /* This process prevents the reset; 0: none. */
-    uint64_t named_us;    /* It was identified then. */
 };
 
 /* Checkpoints (node/copy/writeback.c). */
@@ -253,7 +143,6 @@ struct db_wal {
     uint64_t urgent_us;         /* The last copy outside a round began then. */
     enum { QUEUED_NOT, QUEUED_SMALL, QUEUED_LARGE, QUEUED_CALLED } queue;
     struct list queue_link;
-    struct db_wal_limit limit;
     uint64_t not_before_us;
 };
 
@@ -288,6 +177,15 @@ struct db_resumed {
     uint64_t hash; /* This is the hash of the position after `txn`. */
 };
 
+/* What decides how current local reads are. */
+struct db_reads {
+    struct visibility visibility;
+    struct list active; /* node/cluster/in_step.c keeps it in a list. */
+    /* node/cluster/lock_delay.c: writers have waited since the first time, and
+     * the local writer is announced to the voters at the second; or 0. */
+    uint64_t lock_wait_us, announce_us;
+};
+
 /* Counters for status and metrics. No decision depends on them. */
 struct db_stats {
     uint64_t commits, chained_commits, conflicts, applied_count;
@@ -304,15 +202,15 @@ struct database {
     unsigned group;
     struct machine_db *m;     /* NULL: the group does not know the name */
     struct machine_db *limbo; /* `m` between two groups, ours (db_group.c) */
-    bool caught_up;      /* the group's log has been read as far as it goes */
-    struct uuid follows; /* as a member file said at the start; or none */
+    bool caught_up;       /* the group's log has been read as far as it goes */
+    struct uuid follows;  /* as a member file said at the start; or none */
+    struct uuid proposed; /* The node has proposed to enroll it with this id. */
+    int member_error;     /* The last write of the member file returned this. */
     enum db_origin origin;
     const char *flag; /* the name that a flag gives it; NULL: none */
     bool since_start; /* kept since then: what happened before counts */
     struct db_catalog catalog;
     struct db_enrollment enrollment;
-    struct db_relocation relocation;
-    struct db_descriptors descriptors;
     /* No program has waited for this temporary database since then; or 0. */
     uint64_t abandoned_us;
 
@@ -323,12 +221,8 @@ struct database {
     };
     struct apply *apply;      /* NULL: no file yet */
     struct checksum checksum; /* of the local state */
-    struct db_files files;
     struct db_seen seen;
-    struct db_saved saved;
     struct db_forgetting forgetting;
-    struct db_standby standby;
-    struct db_scrub scrub;
     struct db_wal wal;
     struct db_truncation truncation;
     uint64_t slow_until_us;        /* appending goes to the pool */
@@ -363,10 +257,21 @@ struct database {
 
     bool wake_queued;
     struct list wake_link;
-    struct catalog_entry entry;
     void *server; /* node/sessions/server.c */
     struct db_stats stats;
-    struct db_admin admin;
+
+    /* node/parts.c allocates these together with the database. */
+    struct catalog_entry *entry; /* node/core/catalog_entry.h */
+    struct db_files *files;
+    struct db_saved *saved;
+    struct db_standby *standby;
+    struct db_scrub *scrub;
+    struct db_wal_limit *wal_limit;
+    struct db_readers *readers;
+    struct db_freshness *freshness;
+    struct db_descriptors *descriptors;
+    struct db_relocation *relocation;
+    struct db_admin *admin;
 };
 
 static inline uint64_t db_now(const struct database *db)
@@ -400,23 +305,6 @@ static inline bool copy_is_leaving(const struct database *db)
 static inline bool database_is_of_directory(const struct database *db)
 {
     return db->origin == ORIGIN_DIRECTORY;
-}
-
-/* Returns true if `id` comes from this node's proposal to enroll the file. */
-static inline bool database_has_proposed(const struct database *db,
-                                         const struct uuid *id)
-{
-    return !uuid_is_none(&db->files.proposed) &&
-           memcmp(db->files.proposed.b, id->b, UUID_STEM_BYTES) == 0;
-}
-
-/* Returns true if `files.proposed` is only the stem of a deleted database. */
-static inline bool database_awaits_successor(const struct database *db)
-{
-    struct uuid tail = db->files.proposed;
-
-    memset(tail.b, 0, UUID_STEM_BYTES);
-    return !uuid_is_none(&db->files.proposed) && uuid_is_none(&tail);
 }
 
 /* Returns true while a rename onto the path has only dropped the old database.

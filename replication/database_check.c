@@ -2,6 +2,7 @@
  * whatever its sessions and the other nodes have sent. */
 #include "base/invariant.h"
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 
 static void check_catalog(const struct database *db)
 {

@@ -1,6 +1,7 @@
 /* The state of a database, and the conditions that block all writes to it. */
 #include <stdio.h>
 
+#include "replication/commit/staged_restore.h"
 #include "replication/copy/file_position.h"
 #include "replication/database.h"
 #include "replication/lease/lease.h"

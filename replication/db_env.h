@@ -9,11 +9,11 @@
 
 #include "base/payload.h"
 #include "wire/epoch.h"
-#include "wire/node_message.h"
 #include "wire/session.h"
 
 struct chain_buffer;
 struct database;
+struct lease_message;
 struct outcome;
 struct proposal;
 struct session;

@@ -1,7 +1,9 @@
 #include "node/admin/blocked_writers.h"
 
+#include "node/admin/db_state.h"
 #include "pane/conditions.h"
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 
 /* By default, an idle transaction loses the write lock before this time. */
 #define BLOCKED_US 25000000u
@@ -19,7 +21,7 @@ static bool blocks_others(const struct database *db,
 
 static bool waits_for_other_node(struct database *db)
 {
-    struct lease_wait *wait = &db->admin.lease_wait;
+    struct lease_wait *wait = &db->admin->lease_wait;
     uint64_t now = db_now(db), txid = db->m != NULL ? db->m->position.txid : 0;
 
     if (db->lease.held || wait->released != db->lease.released ||

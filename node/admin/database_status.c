@@ -9,6 +9,7 @@
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"
 #include "replication/commit/slot_kept.h"
+#include "replication/commit/staged_restore.h"
 #include "replication/lease/lease.h"
 
 static const char *slot_of(const struct database *db)

@@ -11,6 +11,7 @@
 #include "consensus/refusal.h"
 #include "consensus/view.h"
 #include "node/admin/blocked_writers.h"
+#include "node/admin/db_state.h"
 #include "node/admin/member_conditions.h"
 #include "node/admin/node_health.h"
 #include "node/archive/archiver.h"
@@ -96,11 +97,11 @@ static void say(const struct node *n, struct database *db,
         return;
     }
     *far_said = *far_said || far;
-    if (d->ill && !db->admin.logged_unhealthy && is_its_own(n, db)) {
-        db->admin.logged_unhealthy = true;
+    if (d->ill && !db->admin->logged_unhealthy && is_its_own(n, db)) {
+        db->admin->logged_unhealthy = true;
         log_warn("not_healthy", "db=%s why=\"%s\"", db->name, d->why);
-    } else if (d->trouble == TROUBLE_NONE && db->admin.logged_unhealthy) {
-        db->admin.logged_unhealthy = false;
+    } else if (d->trouble == TROUBLE_NONE && db->admin->logged_unhealthy) {
+        db->admin->logged_unhealthy = false;
         log_info("healthy", "db=%s", db->name);
     }
 }
@@ -162,7 +163,7 @@ static void report_trouble(const struct node *n, const struct database *db,
 static bool diagnose(const struct node *n, struct database *db,
                      struct diagnosis *d)
 {
-    if (!db->health.settled && db->entry.pace.state == PACE_WAITING) {
+    if (!db->health.settled && db->entry->pace.state == PACE_WAITING) {
         /* The time in the queue does not count against a new copy. */
         health_restart_clock(db);
     }

@@ -97,11 +97,10 @@ static void record_changes(struct node *n, struct summary *s)
     struct list *next;
 
     for (struct list *l = t->changed.next; l != &t->changed; l = next) {
-        struct database *db =
-            LIST_ENTRY(l, struct database, entry.totals.changed);
+        struct database *db = CATALOG_DB(l, totals.changed);
 
         status_describe(n, db, take_share, &r);
-        totals_record(t, &db->entry.totals, &r.share);
+        totals_record(t, &db->entry->totals, &r.share);
         next = l->next;
         if (!r.lags) {
             list_remove(l);
@@ -162,7 +161,7 @@ static void list_in_order(struct lister *l, enum grade c)
         if (l->left == 0) {
             return;
         }
-        if (db->entry.totals.share.grade == c && matches(db, l->match)) {
+        if (db->entry->totals.share.grade == c && matches(db, l->match)) {
             l->left--;
             status_describe(l->node, db, l->each, l->arg);
         }
@@ -175,9 +174,8 @@ static void list_problems(struct lister *l, enum grade c)
 
     for (struct list *at = all->next; at != all && l->left > 0; at = at->next) {
         l->left--;
-        status_describe(l->node,
-                        LIST_ENTRY(at, struct database, entry.totals.in_grade),
-                        l->each, l->arg);
+        status_describe(l->node, CATALOG_DB(at, totals.in_grade), l->each,
+                        l->arg);
     }
 }
 

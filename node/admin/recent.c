@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "node/admin/db_state.h"
 #include "node/admin/node_health.h"
 #include "node/core/catalog.h"
 #include "node/core/disks.h"
@@ -39,12 +40,12 @@ static void count_commits(struct node *n)
 
     for_each_active (db, n) {
         uint64_t next = db->m == NULL ? 0 : db->m->position.txid + 1;
-        uint64_t counted = db->admin.uncounted_txid;
+        uint64_t counted = db->admin->uncounted_txid;
         struct histogram *times = &db->stats.commit_times;
         sums->commits += counted != 0 && next > counted ? next - counted : 0;
         sums->local += total(times);
         sums->local_us += times->sum_us;
-        db->admin.uncounted_txid = next;
+        db->admin->uncounted_txid = next;
         histogram_merge(&n->watch->recent.commit_times, times);
         *times = (struct histogram){.sum_us = 0};
     }

@@ -40,6 +40,7 @@
 #include "node/sessions/freshness.h"
 #include "node/sessions/program_list.h"
 #include "node/transfer/backup.h"
+#include "replication/commit/staged_restore.h"
 
 /* ---- the node and its peers ---------------------------------------------- */
 

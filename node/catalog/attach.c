@@ -13,7 +13,6 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/new_file.h"
-#include "base/out_of_memory.h"
 #include "base/path.h"
 #include "node/catalog/allowed_file.h"
 #include "node/catalog/binding.h"
@@ -151,9 +150,7 @@ int attach_former(struct node *n, struct former *f, struct database **out)
                  "node, or restart this one with -role voter");
         return ERR_READONLY;
     }
-    db = must_alloc(sizeof *db);
-    database_init(db, &n->env, f->name,
-                  placement_group(f->name, n->options->shards));
+    db = n->new_database(n, f->name);
     rv = look_at_file(n, db, f->path, f->why, sizeof f->why);
     if (rv == 0) {
         /* In -db-dir, the member files have supplied the names. */
@@ -167,8 +164,7 @@ int attach_former(struct node *n, struct former *f, struct database **out)
             memcpy(f->name, db->name, sizeof f->name);
         }
         server_stop(db);
-        database_close(db);
-        free(db);
+        n->free_database(db);
         return rv;
     }
     db->flag = f->flag;

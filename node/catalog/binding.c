@@ -34,7 +34,7 @@ void binding_check(const struct database *db)
 {
     enum binding state = db->catalog.binding;
     bool follows = !uuid_is_none(&db->follows);
-    bool proposed = !uuid_is_none(&db->files.proposed);
+    bool proposed = !uuid_is_none(&db->proposed);
 
     ASSERT((state == BINDING_BOUND) == (db->m != NULL));
     if (db->m != NULL) {
@@ -91,7 +91,7 @@ static struct machine_db *candidate(struct machine *shard,
         return machine_find(shard, db->name);
     }
     if (is_in(db, TO(UNDECIDED))) {
-        return machine_find_stem(shard, &db->files.proposed);
+        return machine_find_stem(shard, &db->proposed);
     }
     return machine_find_uuid(shard,
                              db->m != NULL ? &db->m->uuid : &db->follows);
@@ -113,9 +113,9 @@ void binding_begin(struct node *n, struct database *db)
 {
     db_group_place_by_name(n, db);
     become(n, db,
-           !uuid_is_none(&db->follows)          ? BINDING_SOUGHT
-           : !uuid_is_none(&db->files.proposed) ? BINDING_UNDECIDED
-                                                : BINDING_NEW);
+           !uuid_is_none(&db->follows)    ? BINDING_SOUGHT
+           : !uuid_is_none(&db->proposed) ? BINDING_UNDECIDED
+                                          : BINDING_NEW);
     search(n, db);
 }
 

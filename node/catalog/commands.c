@@ -73,7 +73,7 @@ int commands_detach(struct node *n, const char *name, char *why, size_t size)
         return ERR_NOT_FOUND;
     }
     /* The cluster could accept the import later, and never get its content. */
-    if (db->m == NULL && !uuid_is_none(&db->files.proposed) &&
+    if (db->m == NULL && !uuid_is_none(&db->proposed) &&
         !database_awaits_successor(db) && db->copy.blocked == BLOCKED_NONE &&
         !copy_is_leaving(db)) {
         snprintf(why, size,

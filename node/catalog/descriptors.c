@@ -13,6 +13,7 @@
 
 #include "base/file_io.h"
 #include "base/out_of_memory.h"
+#include "node/catalog/db_state.h"
 #include "node/changes/changes.h"
 #include "node/core/catalog.h"
 #include "node/sessions/server.h"
@@ -80,8 +81,8 @@ static bool is_in_use(const struct database *db)
 
 static void leave_open(struct node *n, struct database *db)
 {
-    if (!list_empty(&db->descriptors.open)) {
-        list_remove(&db->descriptors.open);
+    if (!list_empty(&db->descriptors->open)) {
+        list_remove(&db->descriptors->open);
         n->descriptors->n_open--;
     }
 }
@@ -89,7 +90,7 @@ static void leave_open(struct node *n, struct database *db)
 void descriptors_forget(struct node *n, struct database *db)
 {
     leave_open(n, db);
-    list_remove(&db->descriptors.mapped);
+    list_remove(&db->descriptors->mapped);
 }
 
 static uint64_t most_open(const struct process_limits *l)
@@ -99,8 +100,8 @@ static uint64_t most_open(const struct process_limits *l)
 
 static struct database *oldest(const struct node *n)
 {
-    return LIST_ENTRY(n->descriptors->open.next, struct database,
-                      descriptors.open);
+    return LIST_ENTRY(n->descriptors->open.next, struct db_descriptors, open)
+        ->db;
 }
 
 static void rest(struct node *n, struct database *db)
@@ -124,9 +125,9 @@ void descriptors_step(struct node *n, struct database *db)
     if (is_in_use(db)) {
         return;
     }
-    db->descriptors.used_tick = d->ticks;
-    list_push(&d->open, &db->descriptors.open);
-    list_push(&d->mapped, &db->descriptors.mapped);
+    db->descriptors->used_tick = d->ticks;
+    list_push(&d->open, &db->descriptors->open);
+    list_push(&d->mapped, &db->descriptors->mapped);
     if (++d->n_open > most_open(&n->limits)) {
         rest(n, oldest(n));
     }
@@ -144,9 +145,8 @@ static void release_indexes(struct descriptors *d, uint32_t unused_ticks)
     struct list *l;
 
     while ((l = list_first(&d->mapped)) != NULL) {
-        struct database *db =
-            LIST_ENTRY(l, struct database, descriptors.mapped);
-        if (d->ticks - db->descriptors.used_tick < unused_ticks) {
+        struct database *db = LIST_ENTRY(l, struct db_descriptors, mapped)->db;
+        if (d->ticks - db->descriptors->used_tick < unused_ticks) {
             return;
         }
         list_remove(l);
@@ -156,7 +156,7 @@ static void release_indexes(struct descriptors *d, uint32_t unused_ticks)
 
 void descriptors_checked(struct database *db)
 {
-    if (list_empty(&db->descriptors.mapped)) {
+    if (list_empty(&db->descriptors->mapped)) {
         release_index(db);
     }
 }
@@ -184,7 +184,7 @@ void descriptors_tick(struct node *n)
         lock_store_release_inherited();
     }
     while (d->n_open > 0 &&
-           d->ticks - oldest(n)->descriptors.used_tick >= REST_TICKS) {
+           d->ticks - oldest(n)->descriptors->used_tick >= REST_TICKS) {
         rest(n, oldest(n));
     }
     release_indexes(d, d->n_open > most_open(&n->limits) / 2

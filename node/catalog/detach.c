@@ -144,6 +144,5 @@ void detach_finish(struct node *n, struct database *db, bool stays,
     hard_links_forget(n); /* A link can be attached from now on. */
     forgetting_gone(n, db);
     changes_close(db);
-    database_close(db);
-    free(db);
+    n->free_database(db);
 }

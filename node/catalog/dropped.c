@@ -24,7 +24,6 @@
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/copy/member_file.h"
-#include "node/copy/replaced.h"
 #include "node/copy/save_dropped.h"
 #include "node/core/catalog.h"
 #include "node/import/pending.h"
@@ -112,8 +111,8 @@ void dropped_now(struct node *n, struct database *db, bool is_logged)
         db->m->import_follows || db->m->replaced ? db_now(db) + IMPORT_US : 0;
     db->catalog.replaced = db->m->replaced;
     save_dropped_note_end(db, is_logged ? db->m->position.txid : 0);
-    if (db->m->replaced && db->saved.before_swap != NULL) {
-        replaced_record(n, db->name, db->saved.before_swap, REPLACED_ACCEPTED);
+    if (db->m->replaced) {
+        save_dropped_note_swap(n, db);
     }
     /* A file that was being compared with it stays, and so does its place in a
      * folder that is kept. */
@@ -184,7 +183,7 @@ const char *dropped_missed_name(struct node *n, const struct database *db)
     const struct catalog_drop *drop =
         db->catalog.binding == BINDING_UNDECIDED && db->import == NULL &&
                 database_awaits_successor(db) && db_group_absence_is_certain(n)
-            ? catalog_find_drop(n, &db->files.proposed)
+            ? catalog_find_drop(n, &db->proposed)
             : NULL;
 
     return drop != NULL && catalog_find(n, drop->name) == NULL ? drop->name

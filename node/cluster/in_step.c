@@ -21,6 +21,7 @@
 
 #include "base/out_of_memory.h"
 #include "base/status.h"
+#include "node/copy/apply_batching.h"
 #include "node/copy/readers.h"
 #include "node/copy/wal_limit.h"
 #include "node/core/catalog.h"
@@ -29,6 +30,7 @@
 #include "node/hosting/applications.h"
 #include "node/node.h"
 #include "pane/conditions.h"
+#include "wire/visible.h"
 
 /* A single long round trip does not show that a host is distant. */
 #define FAR_TICKS 3u
@@ -202,7 +204,7 @@ static enum read_your_writes mode_of(const struct node *n)
 
 static bool is_being_written(const struct database *db)
 {
-    return db_now(db) - db->standby.came_us < EAGER_US;
+    return db_now(db) - apply_batching_last_us(db) < EAGER_US;
 }
 
 /* A standby's mirror always has its database open. That must not cost the

@@ -36,6 +36,7 @@
 #include "node/copy/socket_path.h"
 #include "node/core/job.h"
 #include "node/core/unattached.h"
+#include "replication/fsm/state_machine.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/retired_index.h"
 #include "vfs/file/rewrite.h"

@@ -8,5 +8,7 @@
 /* Returns how much longer the pending transactions may wait for more, or 0 if
  * they must be appended now. */
 uint64_t apply_batching_wait_us(const struct node *n, struct database *db);
+/* Returns when the newest transaction arrived, or 0. */
+uint64_t apply_batching_last_us(const struct database *db);
 
 #endif

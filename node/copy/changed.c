@@ -21,6 +21,7 @@
 #include "base/log.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "node/copy/db_state.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/slot_kept.h"
 #include "vfs/file/base_files.h"
@@ -40,8 +41,8 @@ enum paths_are changed_paths(const struct database *db)
         return rv == ERR_NOT_FOUND ? PATHS_GONE : PATHS_UNKNOWN;
     }
     /* A session has made the file, which is not open here yet. */
-    if (db->files.inode == 0 ||
-        inode_is(&st, db->files.device, db->files.inode)) {
+    if (db->files->inode == 0 ||
+        inode_is(&st, db->files->device, db->files->inode)) {
         return PATHS_OURS;
     }
     return st.st_size == 0 ? PATHS_EMPTY : PATHS_OTHER;
@@ -49,20 +50,20 @@ enum paths_are changed_paths(const struct database *db)
 
 void changed_forget_file(struct database *db)
 {
-    db->files.inode = 0;
+    db->files->inode = 0;
 }
 
 void changed_note_slot_file(struct database *db, int fd)
 {
     struct stat st;
 
-    db->files.slot = fstat(fd, &st) == 0 ? st.st_ino : 0;
+    db->files->slot = fstat(fd, &st) == 0 ? st.st_ino : 0;
 }
 
 void changed_forget_path(struct database *db)
 {
-    db->files.inode = db->files.socket = 0;
-    db->files.sidecars = (struct db_sidecars){0};
+    db->files->inode = db->files->socket = 0;
+    db->files->sidecars = (struct db_sidecars){0};
 }
 
 /* Returns true if the node has accounted for each commit of its own in the WAL,
@@ -89,7 +90,7 @@ void changed_report(struct database *db, enum path_change change)
     log_warn("files_changed", "db=%s path=%s why=\"%s\"", db->name, db->path,
              copy_blocked_text(&db->copy));
     db->enrollment.drop_sent_us = 0;
-    log_once_reset(&db->files.failure_log);
+    log_once_reset(&db->files->failure_log);
     if (db->apply != NULL &&
         (change == PATH_EMPTIED || change == PATH_REPLACED)) {
         if (wal_is_settled(db)) {
@@ -136,7 +137,7 @@ bool changed_look(struct database *db)
 static void note_sidecars(struct database *db)
 {
     static const char *const suffixes[] = {SIDECAR_WAL, SIDECAR_SHM};
-    struct db_sidecars *seen = &db->files.sidecars;
+    struct db_sidecars *seen = &db->files->sidecars;
     char path[PATH_MAX + 8];
     struct stat st;
 
@@ -157,8 +158,8 @@ bool changed_sidecars_moved(struct database *db)
     if (!list_empty(&db->sessions)) {
         note_sidecars(db);
     }
-    moved = db->files.sidecars.moved;
-    db->files.sidecars = (struct db_sidecars){0};
+    moved = db->files->sidecars.moved;
+    db->files->sidecars = (struct db_sidecars){0};
     return moved;
 }
 
@@ -179,8 +180,8 @@ bool changed_has_file(const struct session *s, bool lately)
     /* The file that the session creates is the database, unless it takes the
      * place of a file that was deleted. */
     if (db->apply == NULL && db->copy.state != DB_RESTORING) {
-        db->files.device = s->dev;
-        db->files.inode = s->inode;
+        db->files->device = s->dev;
+        db->files->inode = s->inode;
         note_sidecars(db);
     }
     return true;

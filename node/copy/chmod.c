@@ -2,11 +2,13 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "node/copy/db_state.h"
 #include "node/copy/member_file.h"
 #include "node/copy/socket_path.h"
 #include "node/core/catalog_change.h"
 #include "node/node.h"
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 #include "vfs/file/restricted.h"
 
 #define RESEND_US 1000000u
@@ -27,16 +29,16 @@ static bool is_within(uint32_t inner, uint32_t outer)
 static bool is_settled(const struct database *db)
 {
     return db->copy.state == DB_READY && db->copy.record.member &&
-           !db->files.has_moved;
+           !db->files->has_moved;
 }
 
 /* If the write fails, a restart repeats the last step, which grants nothing. */
 static void record(struct node *n, struct database *db, uint64_t applied,
                    uint32_t mode)
 {
-    db->files.chmod = (struct db_chmod){db->m->uuid, applied, mode};
-    db->files.chmod_resend_us = 0;
-    log_once_reset(&db->files.chmod_log);
+    db->files->chmod = (struct db_chmod){db->m->uuid, applied, mode};
+    db->files->chmod_resend_us = 0;
+    log_once_reset(&db->files->chmod_log);
     (void)member_file_write(n, db);
 }
 
@@ -47,7 +49,7 @@ static void assume_mode(struct node *n, struct database *db, uint32_t mode)
     const struct file_access access = machine_access(db->m);
     uint32_t usual;
 
-    db->files.chmod = (struct db_chmod){db->m->uuid, 0, access.mode};
+    db->files->chmod = (struct db_chmod){db->m->uuid, 0, access.mode};
     if (!is_within(access.mode, mode) &&
         restricted_predict_mode(db->path, &access, &usual) &&
         is_within(usual, mode)) {
@@ -63,7 +65,7 @@ static bool read_mode(struct node *n, struct database *db, uint32_t *mode)
         !restricted_read_mode(db->path, n->options->db_dir, mode)) {
         return false;
     }
-    if (is_settled(db) && !uuid_equal(&db->files.chmod.of, &db->m->uuid)) {
+    if (is_settled(db) && !uuid_equal(&db->files->chmod.of, &db->m->uuid)) {
         assume_mode(n, db, *mode);
     }
     return true;
@@ -71,7 +73,7 @@ static bool read_mode(struct node *n, struct database *db, uint32_t *mode)
 
 static bool has_unapplied(const struct database *db)
 {
-    const struct db_chmod *known = &db->files.chmod;
+    const struct db_chmod *known = &db->files->chmod;
 
     return db->m->chmods >
            (uuid_equal(&known->of, &db->m->uuid) ? known->applied : 0);
@@ -88,7 +90,7 @@ static void apply(struct node *n, struct database *db, uint32_t mode)
         int rv = restricted_change(db->path, &access);
 
         if (rv != 0) {
-            if (log_once(&db->files.chmod_log)) {
+            if (log_once(&db->files->chmod_log)) {
                 log_warn(
                     "permissions_not_replicated",
                     "db=%s why=\"another host has restricted the database, "
@@ -104,7 +106,7 @@ static void apply(struct node *n, struct database *db, uint32_t mode)
     }
     if (is_settled(db)) {
         record(n, db, db->m->chmods,
-               intersect(db->files.chmod.mode, db->m->access.mode));
+               intersect(db->files->chmod.mode, db->m->access.mode));
     }
 }
 
@@ -121,7 +123,7 @@ static void propose(struct node *n, struct database *db)
 {
     struct entry_change e = catalog_change_of(CHANGE_CHMOD, db->m);
 
-    if (db_now(db) >= db->files.chmod_resend_us &&
+    if (db_now(db) >= db->files->chmod_resend_us &&
         restricted_read(db->path, n->options->db_dir, &e.access) &&
         e.access.mode != 0) {
         /* A copy that the node has created does not show the original's owner.
@@ -129,14 +131,14 @@ static void propose(struct node *n, struct database *db)
         if (e.access.owner[0] == '\0') {
             memcpy(e.access.owner, db->m->access.owner, sizeof e.access.owner);
         }
-        db->files.chmod_resend_us = db_now(db) + RESEND_US;
+        db->files->chmod_resend_us = db_now(db) + RESEND_US;
         (void)catalog_propose(n, db->group, &e);
     }
 }
 
 bool chmod_check(struct node *n, struct database *db)
 {
-    const struct db_chmod *known = &db->files.chmod;
+    const struct db_chmod *known = &db->files->chmod;
     uint32_t mode;
 
     if (!read_mode(n, db, &mode)) {

@@ -15,6 +15,7 @@
 #include "base/path.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
+#include "node/copy/db_state.h"
 #include "node/core/catalog.h"
 #include "vfs/shared/rights.h"
 
@@ -132,11 +133,11 @@ void hard_links_check(struct node *n, struct database *db)
     uint64_t began_us = db_now(db);
     struct stat st;
 
-    if (db->seen.names == db->files.names_met ||
+    if (db->seen.names == db->files->names_met ||
         began_us < n->catalog->next_scan_us) {
         return;
     }
-    db->files.names_met = db->seen.names;
+    db->files->names_met = db->seen.names;
     if (db->seen.names < 2 || lstat(db->path, &st) != 0) {
         return;
     }

@@ -17,6 +17,7 @@
 #include "node/core/features.h"
 #include "node/core/members.h"
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 
 /* Returns the oldest holder that has left the cluster, or 0. */
 static uint64_t former_holder(const struct node *n, const struct database *db)

@@ -18,6 +18,7 @@
 #include "base/new_file.h"
 #include "base/probe.h"
 #include "node/copy/crash_hashes.h"
+#include "node/copy/db_state.h"
 #include "node/copy/member_record.h"
 #include "node/core/catalog.h"
 #include "node/import/pending.h"
@@ -61,10 +62,10 @@ void member_file_print(FILE *f, const struct node *n, const struct database *db,
 {
     char cluster[UUID_TEXT_BYTES], uuid[UUID_TEXT_BYTES];
     /* The record of a proposed database names no real cluster. */
-    struct uuid of = db->m == NULL ? db->files.proposed : cluster_of(n);
+    struct uuid of = db->m == NULL ? db->proposed : cluster_of(n);
 
     uuid_text(&of, cluster);
-    uuid_text(db->m != NULL ? &db->m->uuid : &db->files.proposed, uuid);
+    uuid_text(db->m != NULL ? &db->m->uuid : &db->proposed, uuid);
     fprintf(f, "cluster %s\n%s %s\npath %s\n%s", cluster,
             r->member ? "database" : "expects", uuid, path,
             db->m != NULL ? "" : "proposed\n");
@@ -76,9 +77,9 @@ void member_file_print(FILE *f, const struct node *n, const struct database *db,
     if (replaced_checksum(db, r) != 0) {
         fprintf(f, "replaces %016" PRIx64 "\n", db->checksum.sum);
     }
-    if (db->m != NULL && uuid_equal(&db->files.chmod.of, &db->m->uuid)) {
-        fprintf(f, "chmod %" PRIu64 " %" PRIo32 "\n", db->files.chmod.applied,
-                db->files.chmod.mode);
+    if (db->m != NULL && uuid_equal(&db->files->chmod.of, &db->m->uuid)) {
+        fprintf(f, "chmod %" PRIu64 " %" PRIo32 "\n", db->files->chmod.applied,
+                db->files->chmod.mode);
     }
 }
 
@@ -98,7 +99,7 @@ static bool save_member(struct node *n, struct database *db,
         FAILPOINT("file.member");
         rv = new_file_end(f, path);
     }
-    db->files.write_error = rv;
+    db->member_error = rv;
     if (rv != 0) {
         log_warn("member_file",
                  "db=%s path=%s why=\"cannot write the file: %s. Check the "
@@ -107,9 +108,9 @@ static bool save_member(struct node *n, struct database *db,
         return false;
     }
     copy_recorded(db, r);
-    db->files.has_moved = false;
-    db->files.cluster = cluster_of(n);
-    db->files.replaces = replaced_checksum(db, r);
+    db->files->has_moved = false;
+    db->files->cluster = cluster_of(n);
+    db->files->replaces = replaced_checksum(db, r);
     return true;
 }
 
@@ -143,11 +144,11 @@ bool member_file_expect(struct node *n, struct database *db,
 bool member_file_propose(struct node *n, struct database *db,
                          const struct uuid *id)
 {
-    const struct uuid before = db->files.proposed;
+    const struct uuid before = db->proposed;
 
-    db->files.proposed = *id;
+    db->proposed = *id;
     if (!save_member(n, db, &(struct copy_record){0})) {
-        db->files.proposed = before;
+        db->proposed = before;
         return false;
     }
     return true;
@@ -187,9 +188,9 @@ void member_file_dropped(struct node *n, struct database *db)
 
 void member_file_withdraw(const struct node *n, struct database *db)
 {
-    if (!uuid_is_none(&db->files.proposed)) {
+    if (!uuid_is_none(&db->proposed)) {
         remove_file(n->options, db->name);
-        db->files.proposed = (struct uuid){{0}};
+        db->proposed = (struct uuid){{0}};
     }
 }
 
@@ -267,7 +268,7 @@ void member_file_claim_path(struct node *n, struct database *db)
 bool member_file_is_of_cluster(struct node *n, const struct database *db)
 {
     struct uuid known = groups_cluster(n->groups);
-    const struct uuid *of = &db->files.cluster;
+    const struct uuid *of = &db->files->cluster;
 
     return uuid_is_none(of) || uuid_equal(of, &known) ||
            groups_was_cluster(n->groups, of);
@@ -275,7 +276,7 @@ bool member_file_is_of_cluster(struct node *n, const struct database *db)
 
 bool member_file_was_not_replaced(const struct database *db)
 {
-    return db->files.replaces != 0 && db->files.replaces == db->checksum.sum;
+    return db->files->replaces != 0 && db->files->replaces == db->checksum.sum;
 }
 
 /* If a member file of another name has the path, `db` takes that name. */
@@ -328,16 +329,16 @@ int member_file_load(const struct node *n, struct database *db,
         rv = name_may_be_old ? load_by_path(n, db, &r, why, size) : 0;
     }
     if (r.proposed) {
-        db->files.proposed = r.database;
+        db->proposed = r.database;
     } else {
         db->follows = r.database;
-        db->files.cluster = r.cluster;
+        db->files->cluster = r.cluster;
     }
-    db->files.has_moved = r.path[0] != '\0' && strcmp(r.path, db->path) != 0;
-    db->files.replaces = r.replaces;
+    db->files->has_moved = r.path[0] != '\0' && strcmp(r.path, db->path) != 0;
+    db->files->replaces = r.replaces;
     if (r.has_chmod) {
-        db->files.chmod = r.chmod;
-        db->files.chmod.of = r.database;
+        db->files->chmod = r.chmod;
+        db->files->chmod.of = r.database;
     }
     r.copy.noted.valid &= r.copy.member;
     copy_recorded(db, &r.copy);

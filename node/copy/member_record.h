@@ -11,6 +11,13 @@
 /* See node/directory/move_journal.h. */
 #define MEMBER_MOVING_FILE "moving"
 
+/* What the member file records about permissions (node/copy/chmod.h). */
+struct db_chmod {
+    struct uuid of;   /* The fields are valid only for this database. */
+    uint64_t applied; /* The file has had this many of the cluster's chmods. */
+    uint32_t mode;    /* The last known mode, as in struct file_access. */
+};
+
 /* A field is zero if the file does not have its line. */
 struct member_record {
     struct uuid cluster, database;

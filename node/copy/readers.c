@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "base/sidecar.h"
+#include "node/copy/db_state.h"
 #include "node/core/catalog.h"
 #include "node/node.h"
 #include "replication/commit/programs.h"
@@ -37,7 +38,7 @@ struct readers *readers_new(void)
 
 static void note_reader(struct database *db)
 {
-    struct db_readers *r = &db->reads.readers;
+    struct db_readers *r = db->readers;
 
     r->check_us = db_now(db) + BLIND_US;
     r->until_us = r->check_us + UNREAD_US;
@@ -60,12 +61,11 @@ static void on_event(struct node *n, const struct inotify_event *event)
     struct list *bucket = bucket_of(n->readers, event->wd);
 
     for (struct list *l = bucket->next; l != bucket; l = l->next) {
-        struct database *db =
-            LIST_ENTRY(l, struct database, reads.readers.link);
+        struct database *db = LIST_ENTRY(l, struct db_readers, link)->db;
 
-        if (db->reads.readers.watch == event->wd) {
+        if (db->readers->watch == event->wd) {
             list_remove(l);
-            db->reads.readers.check_us = 0;
+            db->readers->check_us = 0;
             if ((event->mask & IN_OPEN) != 0 && is_settled(db)) {
                 note_reader(db);
             }
@@ -82,10 +82,9 @@ static void on_overflow(struct node *n)
         struct list *l;
 
         while ((l = list_pop(&n->readers->buckets[i])) != NULL) {
-            struct database *db =
-                LIST_ENTRY(l, struct database, reads.readers.link);
+            struct database *db = LIST_ENTRY(l, struct db_readers, link)->db;
 
-            db->reads.readers.check_us = 0;
+            db->readers->check_us = 0;
             node_wake(n, db);
         }
     }
@@ -129,7 +128,7 @@ static void log_unwatched(int err)
 /* Returns true if the next open is going to be reported. */
 static bool arm(struct node *n, struct database *db)
 {
-    struct db_readers *r = &db->reads.readers;
+    struct db_readers *r = db->readers;
     char path[PATH_MAX + 8];
 
     if (n->readers->buckets == NULL) {
@@ -154,14 +153,14 @@ static bool arm(struct node *n, struct database *db)
 
 bool readers_lack_watch(const struct database *db)
 {
-    int watch = db->reads.readers.watch;
+    int watch = db->readers->watch;
 
     return watch < 0 && watch != -ENOENT && watch != -EACCES;
 }
 
 bool readers_check(struct node *n, struct database *db)
 {
-    struct db_readers *r = &db->reads.readers;
+    struct db_readers *r = db->readers;
     uint64_t now = db_now(db);
 
     if (!is_settled(db)) {
@@ -226,7 +225,7 @@ void readers_stop(struct node *n)
         return;
     }
     for_each_database (db, n) {
-        list_remove(&db->reads.readers.link);
+        list_remove(&db->readers->link);
     }
     uv_close((uv_handle_t *)&all->poll, NULL);
     close(all->fd);

@@ -3,6 +3,7 @@
 #include "base/probe.h"
 #include "node/copy/changed.h"
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/managed.h"
 

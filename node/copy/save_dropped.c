@@ -19,6 +19,7 @@
 #include "base/probe.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
+#include "node/copy/db_state.h"
 #include "node/copy/replaced.h"
 #include "node/core/job.h"
 #include "replication/database.h"
@@ -59,10 +60,10 @@ static void run_copy(struct job *job)
 
 static void discard_outdated_copy(struct database *db)
 {
-    if (db->saved.whole_copy != NULL && db->saved.whole_copy[0] != '\0') {
-        (void)unlink(db->saved.whole_copy);
+    if (db->saved->whole_copy != NULL && db->saved->whole_copy[0] != '\0') {
+        (void)unlink(db->saved->whole_copy);
     }
-    free(db->saved.whole_copy);
+    free(db->saved->whole_copy);
 }
 
 static void copy_done(struct job *job)
@@ -78,9 +79,9 @@ static void copy_done(struct job *job)
         c->copy[0] = '\0';
     }
     discard_outdated_copy(db);
-    db->saved.copied = c->source;
-    db->saved.whole_copy = strdup(c->copy);
-    if (db->saved.whole_copy == NULL) {
+    db->saved->copied = c->source;
+    db->saved->whole_copy = strdup(c->copy);
+    if (db->saved->whole_copy == NULL) {
         node_fatal(job->node, "out of memory");
     }
     node_wake(job->node, db);
@@ -98,7 +99,7 @@ bool save_dropped_needs_copy(const struct database *db)
     }
     apply_frames(db->apply, &frames, &backfilled);
     return (backfilled < frames || has_foreign_link(db->path)) &&
-           (db->saved.whole_copy == NULL || frames != db->saved.frames);
+           (db->saved->whole_copy == NULL || frames != db->saved->frames);
 }
 
 void save_dropped_copy(struct node *n, struct database *db)
@@ -106,7 +107,7 @@ void save_dropped_copy(struct node *n, struct database *db)
     struct copy_job *c = must_alloc(sizeof *c);
     uint32_t backfilled;
 
-    apply_frames(db->apply, &db->saved.frames, &backfilled);
+    apply_frames(db->apply, &db->saved->frames, &backfilled);
     job_start(n, db, &c->job, run_copy, copy_done);
 }
 
@@ -130,13 +131,20 @@ static void clear_sidecars(const struct database *db, const char *aside)
 
 void save_dropped_note_end(struct database *db, uint64_t txid)
 {
-    db->saved.last_txid = txid;
+    db->saved->last_txid = txid;
+}
+
+void save_dropped_note_swap(struct node *n, const struct database *db)
+{
+    if (db->saved->before_swap != NULL) {
+        replaced_record(n, db->name, db->saved->before_swap, REPLACED_ACCEPTED);
+    }
 }
 
 static bool has_last_commit(const struct database *db)
 {
-    return db->saved.last_txid != 0 && db->copy.located &&
-           db->copy.at.position.txid == db->saved.last_txid;
+    return db->saved->last_txid != 0 && db->copy.located &&
+           db->copy.at.position.txid == db->saved->last_txid;
 }
 
 static void report_saved(const char *name, const char *aside, bool current)
@@ -153,7 +161,7 @@ static void report_saved(const char *name, const char *aside, bool current)
 void save_dropped(const struct node *n, const struct database *db, bool stays,
                   char aside[PATH_MAX])
 {
-    const char *copy = db->saved.whole_copy;
+    const char *copy = db->saved->whole_copy;
     bool copied = copy != NULL && copy[0] != '\0';
 
     if (saved_file_make(copied ? copy : db->path, db->path, SAVED_DROPPED,
@@ -165,7 +173,7 @@ void save_dropped(const struct node *n, const struct database *db, bool stays,
     if (!copied) {
         clear_sidecars(db, aside);
     } else if (!stays) {
-        (void)displace_remove(db->path, db->saved.copied);
+        (void)displace_remove(db->path, db->saved->copied);
         clear_sidecars(db, NULL);
     }
     if (db->catalog.replaced && db->copy.successor != NULL) {

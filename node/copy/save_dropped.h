@@ -6,6 +6,8 @@
 
 /* Records the last commit before the drop, or 0 if it is unknown. */
 void save_dropped_note_end(struct database *db, uint64_t txid);
+/* Reports the copy that was saved before a program swapped the file, if any. */
+void save_dropped_note_swap(struct node *n, const struct database *db);
 /* Returns true if a part of the database is only in its -wal or the file has a
  * hard link, and no copy has been attempted. */
 bool save_dropped_needs_copy(const struct database *db);

@@ -6,6 +6,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "node/copy/applier.h"
+#include "node/copy/db_state.h"
 #include "node/copy/member_record.h"
 #include "vfs/file/hash_file.h"
 
@@ -21,7 +22,7 @@ bool saved_hashes_are_worthwhile(const struct database *db)
     const struct copy *c = &db->copy;
 
     return db->apply != NULL && !c->stale && c->n_corrupt == 0 &&
-           !db->scrub.mismatched && !copy_is_leaving(db) &&
+           !db->scrub->mismatched && !copy_is_leaving(db) &&
            (c->state == DB_READY || c->state == DB_PLACING) &&
            (uint64_t)db->checksum.pages * c->page_size >= DATABASE_BYTES_MIN &&
            applier_owns_path(db);

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "node/copy/consistent_read.h"
+#include "node/copy/db_state.h"
 #include "replication/database.h"
 
 #define HOUR_US 3600000000u
@@ -35,25 +36,25 @@ static struct scrub_read *scrub_of(struct consistent_read *r)
 
 static void next_in(struct database *db, uint64_t us)
 {
-    db->scrub.due_us = db_now(db) + us;
-    if (db->scrub.next != 0) { /* scrub_is_due covers the long wait. */
+    db->scrub->due_us = db_now(db) + us;
+    if (db->scrub->next != 0) { /* scrub_is_due covers the long wait. */
         db_wake_after(db, us);
     }
 }
 
 void scrub_opened(struct database *db, bool unread)
 {
-    db->scrub.unread = unread;
-    db->scrub.mismatched = false;
+    db->scrub->unread = unread;
+    db->scrub->mismatched = false;
     if (unread) {
-        db->scrub.next = 1;
+        db->scrub->next = 1;
         next_in(db, AFTER_START_US);
     }
 }
 
 void scrub_restart(struct database *db)
 {
-    db->scrub.next = 1;
+    db->scrub->next = 1;
     next_in(db, 0);
 }
 
@@ -61,7 +62,7 @@ void scrub_put_off(struct database *db)
 {
     /* The delays differ, so that two nodes do not keep waiting for each other.
      */
-    db->scrub.next = 1;
+    db->scrub->next = 1;
     next_in(db, FAILPOINT_ERROR("scrub.put_off", STEP_US, PUT_OFF_US) +
                     db->env->node_id % 16 * 1000000u);
 }
@@ -69,8 +70,8 @@ void scrub_put_off(struct database *db)
 void scrub_report(struct node *n, struct database *db)
 {
     FAILPOINT("scrub.found");
-    db->scrub.found += db->copy.n_corrupt;
-    db->scrub.mismatched = true;
+    db->scrub->found += db->copy.n_corrupt;
+    db->scrub->mismatched = true;
     for (unsigned i = 0; i < db->copy.n_corrupt; i++) {
         log_warn("damaged", "db=%s path=%s page=%u: the page is corrupt; %s",
                  db->name, db->path, db->copy.corrupt[i],
@@ -104,9 +105,10 @@ static void step_done(struct consistent_read *r, int rv)
         log_warn("scrub_failed", "db=%s path=%s why=\"%s\"", db->name, db->path,
                  err_str(rv));
         next_in(db, PUT_OFF_US);
-    } else if (db->copy.state == DB_READY && db->scrub.next == r->check_first) {
+    } else if (db->copy.state == DB_READY &&
+               db->scrub->next == r->check_first) {
         /* Otherwise the step is repeated, or a new round has begun. */
-        db->scrub.next += s->found.covered;
+        db->scrub->next += s->found.covered;
         next_in(db, 0);
         copy_pages_corrupt(db, s->numbers, s->found.count);
     }
@@ -120,7 +122,7 @@ static void on_opened(struct consistent_read *r)
 
 static void on_closed(struct consistent_read *r, int rv)
 {
-    r->db->scrub.reading = false;
+    r->db->scrub->reading = false;
     if (rv != 0) {
         next_in(r->db, STEP_US);
     }
@@ -133,14 +135,14 @@ static void book_step(struct node *n, struct database *db)
     uint64_t now = db_now(db), bytes;
     uint64_t start_us = n->scrub_booked_us > now ? n->scrub_booked_us : now;
 
-    if (db->scrub.next == 0) {
-        db->scrub.next = 1;
+    if (db->scrub->next == 0) {
+        db->scrub->next = 1;
     }
-    bytes =
-        (uint64_t)(db->copy.at.pages - db->scrub.next + 1) * db->copy.page_size;
+    bytes = (uint64_t)(db->copy.at.pages - db->scrub->next + 1) *
+            db->copy.page_size;
     bytes = bytes < STEP_BYTES ? bytes : STEP_BYTES;
     n->scrub_booked_us = start_us + bytes * STEP_US / STEP_BYTES;
-    db->scrub.booked = true;
+    db->scrub->booked = true;
     next_in(db, start_us - now);
 }
 
@@ -148,11 +150,11 @@ static void start_step(struct node *n, struct database *db)
 {
     struct scrub_read *s = must_alloc(sizeof *s);
 
-    db->scrub.booked = false;
-    db->scrub.reading = true;
+    db->scrub->booked = false;
+    db->scrub->reading = true;
     s->read.opened = on_opened;
     s->read.closed = on_closed;
-    s->read.check_first = db->scrub.next;
+    s->read.check_first = db->scrub->next;
     s->read.check_count = STEP_BYTES / db->copy.page_size;
     s->read.finite = true;
     consistent_read_begin(n, db, &s->read);
@@ -160,43 +162,43 @@ static void start_step(struct node *n, struct database *db)
 
 static void end_round(struct node *n, struct database *db)
 {
-    db->scrub.next = 0;
-    db->scrub.booked = db->scrub.unread = false;
-    db->scrub.mismatched = db->scrub.found > 0;
+    db->scrub->next = 0;
+    db->scrub->booked = db->scrub->unread = false;
+    db->scrub->mismatched = db->scrub->found > 0;
     next_in(db, n->options->scrub_hours * HOUR_US);
     log_info("scrubbed", "db=%s pages=%u damaged=%u", db->name,
-             db->copy.at.pages, db->scrub.found);
-    db->scrub.found = 0;
+             db->copy.at.pages, db->scrub->found);
+    db->scrub->found = 0;
     if (n->options->scrub_hours == 0) {
-        db->scrub.due_us = 0;
+        db->scrub->due_us = 0;
     }
 }
 
 bool scrub_is_due(const struct database *db)
 {
-    return db->scrub.next == 0 && db->scrub.due_us != 0 &&
-           db_now(db) >= db->scrub.due_us;
+    return db->scrub->next == 0 && db->scrub->due_us != 0 &&
+           db_now(db) >= db->scrub->due_us;
 }
 
 void scrub_step(struct node *n, struct database *db)
 {
     uint64_t now = db_now(db);
 
-    if ((n->options->scrub_hours == 0 && !db->scrub.unread) || n->stopping ||
-        db->apply == NULL || db->scrub.reading) {
+    if ((n->options->scrub_hours == 0 && !db->scrub->unread) || n->stopping ||
+        db->apply == NULL || db->scrub->reading) {
         return;
     }
-    if (db->scrub.due_us == 0) { /* The start has read every page. */
-        db->scrub.due_us = now + n->options->scrub_hours * HOUR_US;
+    if (db->scrub->due_us == 0) { /* The start has read every page. */
+        db->scrub->due_us = now + n->options->scrub_hours * HOUR_US;
     }
-    if (db->scrub.next == 0 && FAILPOINT_ERROR("scrub.due", true, false)) {
-        db->scrub.due_us = now;
+    if (db->scrub->next == 0 && FAILPOINT_ERROR("scrub.due", true, false)) {
+        db->scrub->due_us = now;
     }
-    if (now < db->scrub.due_us) {
-        next_in(db, db->scrub.due_us - now);
-    } else if (db->scrub.next > db->copy.at.pages) {
+    if (now < db->scrub->due_us) {
+        next_in(db, db->scrub->due_us - now);
+    } else if (db->scrub->next > db->copy.at.pages) {
         end_round(n, db);
-    } else if (!db->scrub.booked) {
+    } else if (!db->scrub->booked) {
         book_step(n, db);
     } else {
         start_step(n, db);

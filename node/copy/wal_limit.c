@@ -3,9 +3,11 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "node/copy/db_state.h"
 #include "node/core/catalog.h"
 #include "pane/conditions.h"
 #include "vfs/file/other_users.h"
+#include "wire/visible.h"
 
 #define LIMIT_FRAMES 8192u
 #define PAUSE_US 2000000u
@@ -18,7 +20,7 @@
 
 static void share_pause(struct database *db)
 {
-    const struct db_wal_limit *l = &db->wal.limit;
+    const struct db_wal_limit *l = db->wal_limit;
 
     slot_set_paused(db->slot, l->until_us > l->peer_until_us
                                   ? l->until_us
@@ -28,7 +30,7 @@ static void share_pause(struct database *db)
 /* A duration of 0 ends the pause. */
 static void set_pause(struct database *db, uint64_t us)
 {
-    struct db_wal_limit *l = &db->wal.limit;
+    struct db_wal_limit *l = db->wal_limit;
     struct visible record = {
         .db = db->reads.visibility.db, .value = us, .kind = VISIBLE_PAUSE};
 
@@ -42,7 +44,7 @@ static void set_pause(struct database *db, uint64_t us)
 
 void wal_limit_pause_for(struct database *db, uint64_t node, uint64_t us)
 {
-    struct db_wal_limit *l = &db->wal.limit;
+    struct db_wal_limit *l = db->wal_limit;
 
     if (us != 0 || node == l->peer) {
         l->peer = node;
@@ -54,7 +56,7 @@ void wal_limit_pause_for(struct database *db, uint64_t node, uint64_t us)
 
 bool wal_limit_holds_appends(const struct database *db)
 {
-    return db->wal.limit.until_us != 0 &&
+    return db->wal_limit->until_us != 0 &&
            db->reads.visibility.state != STEP_IN && list_empty(&db->waiters);
 }
 
@@ -62,7 +64,7 @@ static void describe(const struct database *db, char *out, size_t size)
 {
     char program[64];
 
-    health_program(db->wal.limit.reader, program, sizeof program);
+    health_program(db->wal_limit->reader, program, sizeof program);
     snprintf(out, size,
              "the WAL of database %s cannot be reset and keeps growing, "
              "because %s has a read transaction open. Let that program end "
@@ -72,7 +74,7 @@ static void describe(const struct database *db, char *out, size_t size)
 
 static void name_reader(struct database *db, uint64_t now)
 {
-    struct db_wal_limit *l = &db->wal.limit;
+    struct db_wal_limit *l = db->wal_limit;
     uint32_t before = l->reader;
     char why[DB_NAME_MAX + 256];
 
@@ -92,7 +94,7 @@ static void name_reader(struct database *db, uint64_t now)
 static bool is_resolved(struct database *db, uint32_t frames,
                         uint32_t backfilled)
 {
-    return frames - db->wal.limit.exempt_frames <
+    return frames - db->wal_limit->exempt_frames <
                db_wal_scaled(&db->wal, LIMIT_FRAMES) ||
            (backfilled == frames && !apply_wal_is_read(db->apply));
 }
@@ -110,7 +112,7 @@ static bool is_held_by_node(const struct database *db, uint64_t now)
 
 bool wal_limit_step(struct database *db, uint32_t frames, uint32_t backfilled)
 {
-    struct db_wal_limit *l = &db->wal.limit;
+    struct db_wal_limit *l = db->wal_limit;
     uint64_t now = db_now(db);
 
     if (backfilled != l->backfilled ||
@@ -151,7 +153,7 @@ void wal_limit_conditions(const struct node *n, struct conditions *found)
     char text[DB_NAME_MAX + 256];
 
     for_each_active (db, n) {
-        if (db->wal.limit.reader != 0) {
+        if (db->wal_limit->reader != 0) {
             describe(db, text, sizeof text);
             conditions_add(found, CONDITION_WAL_GROWING, "%s", text);
         }

@@ -24,13 +24,13 @@ void activity_tick(struct node *n)
     struct list *active = &n->catalog->active, *next;
 
     for (struct list *l = active->next; l != active; l = next) {
-        struct database *db = LIST_ENTRY(l, struct database, entry.active);
+        struct database *db = CATALOG_DB(l, active);
         next = l->next;
-        if (!db->entry.woken && !has_work(db) && is_healthy(db)) {
+        if (!db->entry->woken && !has_work(db) && is_healthy(db)) {
             list_remove(l);
             catalog_note_change(n, db);
         }
-        db->entry.woken = false;
+        db->entry->woken = false;
     }
     for (unsigned i = 0; i < ACTIVITY_SWEEP && i < catalog_count(n); i++) {
         catalog_activate(n, catalog_next(n, CURSOR_ACTIVITY));

@@ -51,10 +51,10 @@ void catalog_close(struct node *n)
 
 static void leave_shard(struct catalog_index *c, struct database *db)
 {
-    if (!list_empty(&db->entry.in_shard)) {
-        list_remove(&db->entry.in_shard);
-        list_remove(&db->entry.leased);
-        c->shard_counts[db->entry.shard]--;
+    if (!list_empty(&db->entry->in_shard)) {
+        list_remove(&db->entry->in_shard);
+        list_remove(&db->entry->leased);
+        c->shard_counts[db->entry->shard]--;
     }
 }
 
@@ -62,18 +62,18 @@ void catalog_reindex(struct node *n, struct database *db)
 {
     struct catalog_index *c = n->catalog;
     const struct uuid *uuid = db->m != NULL                ? &db->m->uuid
-                              : uuid_is_none(&db->follows) ? &db->files.proposed
+                              : uuid_is_none(&db->follows) ? &db->proposed
                                                            : &db->follows;
 
-    hash_table_put(&c->by_name, &db->entry.by_name, hash_text(db->name));
+    hash_table_put(&c->by_name, &db->entry->by_name, hash_text(db->name));
     if (uuid_is_none(uuid)) {
-        hash_table_remove(&c->by_uuid, &db->entry.by_uuid);
+        hash_table_remove(&c->by_uuid, &db->entry->by_uuid);
     } else {
-        hash_table_put(&c->by_uuid, &db->entry.by_uuid, hash_uuid(uuid));
+        hash_table_put(&c->by_uuid, &db->entry->by_uuid, hash_uuid(uuid));
     }
     leave_shard(c, db);
-    db->entry.shard = db->group;
-    list_push(&c->shards[db->group], &db->entry.in_shard);
+    db->entry->shard = db->group;
+    list_push(&c->shards[db->group], &db->entry->in_shard);
     c->shard_counts[db->group]++;
     catalog_note_change(n, db);
     catalog_note_lease(n, db);
@@ -82,28 +82,26 @@ void catalog_reindex(struct node *n, struct database *db)
 void catalog_note_lease(struct node *n, struct database *db)
 {
     if (!db->lease.held && (!db->lease.returned || slot_is_free(db))) {
-        list_remove(&db->entry.leased);
-    } else if (list_empty(&db->entry.leased)) {
-        list_push(&n->catalog->leased[db->entry.shard], &db->entry.leased);
+        list_remove(&db->entry->leased);
+    } else if (list_empty(&db->entry->leased)) {
+        list_push(&n->catalog->leased[db->entry->shard], &db->entry->leased);
     }
 }
 
 void catalog_add(struct node *n, struct database *db)
 {
-    ASSERT(!db->entry.listed);
+    ASSERT(!db->entry->listed);
     ASSERT(catalog_find(n, db->name) == NULL);
-    list_init(&db->entry.in_shard);
-    list_init(&db->entry.leased);
-    list_init(&db->entry.active);
-    list_init(&db->descriptors.open);
-    list_init(&db->descriptors.mapped);
+    list_init(&db->entry->in_shard);
+    list_init(&db->entry->leased);
+    list_init(&db->entry->active);
     list_init(&db->wal.queue_link);
-    list_push(&n->catalog->unchecked, &db->entry.unchecked);
+    list_push(&n->catalog->unchecked, &db->entry->unchecked);
     list_push(&n->databases, &db->link);
-    totals_enter(&n->catalog->totals, &db->entry.totals);
-    db->entry.listed = true;
+    totals_enter(&n->catalog->totals, &db->entry->totals);
+    db->entry->listed = true;
     n->catalog->count++;
-    hash_table_put(&n->catalog->by_path, &db->entry.by_path,
+    hash_table_put(&n->catalog->by_path, &db->entry->by_path,
                    hash_text(db->path));
     catalog_reindex(n, db);
     catalog_activate(n, db);
@@ -114,8 +112,8 @@ void catalog_set_path(struct node *n, struct database *db, const char *path)
     size_t bytes = strlen(path) + 1;
 
     db->path = memcpy(must_grow(db->path, bytes), path, bytes);
-    if (db->entry.listed) {
-        hash_table_put(&n->catalog->by_path, &db->entry.by_path,
+    if (db->entry->listed) {
+        hash_table_put(&n->catalog->by_path, &db->entry->by_path,
                        hash_text(path));
         catalog_note_change(n, db);
     }
@@ -125,7 +123,7 @@ void catalog_remove(struct node *n, struct database *db)
 {
     struct catalog_index *c = n->catalog;
 
-    ASSERT(db->entry.listed && c->count > 0);
+    ASSERT(db->entry->listed && c->count > 0);
     for (unsigned i = 0; i < CURSORS; i++) {
         if (c->cursors[i] == &db->link) {
             c->cursors[i] = db->link.next;
@@ -133,16 +131,16 @@ void catalog_remove(struct node *n, struct database *db)
     }
     list_remove(&db->link);
     leave_shard(c, db);
-    list_remove(&db->entry.active);
-    list_remove(&db->entry.unchecked);
+    list_remove(&db->entry->active);
+    list_remove(&db->entry->unchecked);
     list_remove(&db->wal.queue_link);
-    totals_leave(&c->totals, &db->entry.totals);
-    hash_table_remove(&c->by_inode, &db->entry.by_inode);
-    hash_table_remove(&c->by_name, &db->entry.by_name);
-    hash_table_remove(&c->by_path, &db->entry.by_path);
-    hash_table_remove(&c->by_uuid, &db->entry.by_uuid);
-    deadlines_cancel(&n->wake_times, &db->entry.timer);
-    db->entry.listed = false;
+    totals_leave(&c->totals, &db->entry->totals);
+    hash_table_remove(&c->by_inode, &db->entry->by_inode);
+    hash_table_remove(&c->by_name, &db->entry->by_name);
+    hash_table_remove(&c->by_path, &db->entry->by_path);
+    hash_table_remove(&c->by_uuid, &db->entry->by_uuid);
+    deadlines_cancel(&n->wake_times, &db->entry->timer);
+    db->entry->listed = false;
     c->count--;
 }
 
@@ -151,7 +149,7 @@ void catalog_remove(struct node *n, struct database *db)
 struct database *catalog_find(const struct node *n, const char *name)
 {
     for_each_hashed (l, &n->catalog->by_name, hash_text(name)) {
-        struct database *db = LIST_ENTRY(l, struct database, entry.by_name);
+        struct database *db = CATALOG_DB(l, by_name);
         if (strcmp(db->name, name) == 0) {
             return db;
         }
@@ -162,7 +160,7 @@ struct database *catalog_find(const struct node *n, const char *name)
 struct database *catalog_find_path(const struct node *n, const char *path)
 {
     for_each_hashed (l, &n->catalog->by_path, hash_text(path)) {
-        struct database *db = LIST_ENTRY(l, struct database, entry.by_path);
+        struct database *db = CATALOG_DB(l, by_path);
         if (strcmp(db->path, path) == 0) {
             return db;
         }
@@ -174,7 +172,7 @@ struct database *catalog_find_uuid(const struct node *n,
                                    const struct uuid *uuid)
 {
     for_each_hashed (l, &n->catalog->by_uuid, hash_uuid(uuid)) {
-        struct database *db = LIST_ENTRY(l, struct database, entry.by_uuid);
+        struct database *db = CATALOG_DB(l, by_uuid);
         if (db->m != NULL && uuid_equal(&db->m->uuid, uuid)) {
             return db;
         }
@@ -186,7 +184,7 @@ struct database *catalog_find_follower(const struct node *n,
                                        const struct uuid *uuid)
 {
     for_each_hashed (l, &n->catalog->by_uuid, hash_uuid(uuid)) {
-        struct database *db = LIST_ENTRY(l, struct database, entry.by_uuid);
+        struct database *db = CATALOG_DB(l, by_uuid);
         if (db->m == NULL && (uuid_equal(&db->follows, uuid) ||
                               database_has_proposed(db, uuid))) {
             return db;
@@ -198,7 +196,7 @@ struct database *catalog_find_follower(const struct node *n,
 bool catalog_is_awaited(const struct node *n, const struct uuid *uuid)
 {
     for_each_hashed (l, &n->catalog->by_uuid, hash_uuid(uuid)) {
-        struct database *db = LIST_ENTRY(l, struct database, entry.by_uuid);
+        struct database *db = CATALOG_DB(l, by_uuid);
         if (!database_is_of_directory(db) &&
             (db->m == NULL ||
              memcmp(db->m->uuid.b, uuid->b, UUID_STEM_BYTES) == 0)) {
@@ -210,7 +208,7 @@ bool catalog_is_awaited(const struct node *n, const struct uuid *uuid)
 
 void catalog_set_inode(struct node *n, struct database *db, uint64_t inode)
 {
-    hash_table_put(&n->catalog->by_inode, &db->entry.by_inode,
+    hash_table_put(&n->catalog->by_inode, &db->entry->by_inode,
                    hash_bytes(&inode, sizeof inode));
 }
 
@@ -219,7 +217,7 @@ struct database *catalog_find_inode(const struct node *n, uint64_t device,
 {
     for_each_hashed (l, &n->catalog->by_inode,
                      hash_bytes(&inode, sizeof inode)) {
-        struct database *db = LIST_ENTRY(l, struct database, entry.by_inode);
+        struct database *db = CATALOG_DB(l, by_inode);
         struct stat st;
         if (lstat(db->path, &st) == 0 && inode_is(&st, device, inode)) {
             return db;

@@ -85,6 +85,23 @@ bool catalog_has_release(const struct node *n, const char *name);
 const struct catalog_drop *catalog_find_drop(const struct node *n,
                                              const struct uuid *id);
 
+/* Returns true if `id` comes from this node's proposal to enroll the file. */
+static inline bool database_has_proposed(const struct database *db,
+                                         const struct uuid *id)
+{
+    return !uuid_is_none(&db->proposed) &&
+           memcmp(db->proposed.b, id->b, UUID_STEM_BYTES) == 0;
+}
+
+/* Returns true if db->proposed is only the stem of a deleted database. */
+static inline bool database_awaits_successor(const struct database *db)
+{
+    struct uuid tail = db->proposed;
+
+    memset(tail.b, 0, UUID_STEM_BYTES);
+    return !uuid_is_none(&db->proposed) && uuid_is_none(&tail);
+}
+
 /* Cursors go round all databases. catalog_peek returns the database that
  * catalog_next will return and pass. Both return NULL if there is none. */
 struct database *catalog_peek(struct node *n, enum catalog_cursor cursor);
@@ -93,15 +110,15 @@ struct database *catalog_next(struct node *n, enum catalog_cursor cursor);
 /* Puts `db` on the list of active databases without waking it. */
 static inline void catalog_activate(struct node *n, struct database *db)
 {
-    if (list_empty(&db->entry.active)) {
-        list_push(&n->catalog->active, &db->entry.active);
+    if (list_empty(&db->entry->active)) {
+        list_push(&n->catalog->active, &db->entry->active);
     }
 }
 
 /* Call this when the status of a database that may be idle has changed. */
 static inline void catalog_note_change(struct node *n, struct database *db)
 {
-    totals_note_change(&n->catalog->totals, &db->entry.totals);
+    totals_note_change(&n->catalog->totals, &db->entry->totals);
 }
 
 static inline struct database *database_after(const struct node *n,
@@ -115,12 +132,10 @@ static inline struct database *database_after(const struct node *n,
 /* The loops declare `db`, which must stay in the list during its iteration.
  * NOLINTBEGIN(bugprone-macro-parentheses) */
 #define CATALOG_AFTER(head, link, member) \
-    ((link)->next == (head)               \
-         ? NULL                           \
-         : LIST_ENTRY((link)->next, struct database, entry.member))
+    ((link)->next == (head) ? NULL : CATALOG_DB((link)->next, member))
 #define CATALOG_LOOP(db, head, member)                                        \
     for (struct database *db = CATALOG_AFTER(head, head, member); db != NULL; \
-         db = CATALOG_AFTER(head, &db->entry.member, member))
+         db = CATALOG_AFTER(head, &db->entry->member, member))
 
 /* This one is for the start, the stop and listings. */
 #define for_each_database(db, n)                                               \

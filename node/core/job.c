@@ -27,7 +27,7 @@ bool job_file_changed(struct database *db)
                  "through that link do not reach the database\"",
                  db->name, db->path);
     }
-    if (db->entry.listed) {
+    if (db->entry->listed) {
         catalog_set_inode(db->env->data, db, st.st_ino);
         if (st.st_nlink > 1) {
             catalog_activate(db->env->data, db); /* for the warning */

@@ -36,16 +36,16 @@ static bool has_space(const struct node *n, const struct pace_queue *q)
 
 static void run(struct pace_queue *q, struct database *db)
 {
-    list_remove(&db->entry.pace.link);
-    list_push(&q->running, &db->entry.pace.link);
-    db->entry.pace.state = PACE_RUNNING;
-    db->entry.pace.since_us = db_now(db);
+    list_remove(&db->entry->pace.link);
+    list_push(&q->running, &db->entry->pace.link);
+    db->entry->pace.state = PACE_RUNNING;
+    db->entry->pace.since_us = db_now(db);
     q->n_running++;
 }
 
 void pace_leave(struct node *n, struct database *db)
 {
-    struct pace_ticket *t = &db->entry.pace;
+    struct pace_ticket *t = &db->entry->pace;
     struct pace_queue *q = &n->pace->queues[t->kind];
 
     if (t->state == PACE_NONE) {
@@ -55,8 +55,7 @@ void pace_leave(struct node *n, struct database *db)
     q->n_running -= t->state == PACE_RUNNING;
     t->state = PACE_NONE;
     while (has_space(n, q) && !list_empty(&q->waiting)) {
-        struct database *next =
-            LIST_ENTRY(q->waiting.next, struct database, entry.pace.link);
+        struct database *next = CATALOG_DB(q->waiting.next, pace.link);
         run(q, next);
         node_wake(n, next);
     }
@@ -64,7 +63,7 @@ void pace_leave(struct node *n, struct database *db)
 
 bool pace_admit(struct node *n, struct database *db, enum pace_kind kind)
 {
-    struct pace_ticket *t = &db->entry.pace;
+    struct pace_ticket *t = &db->entry->pace;
     struct pace_queue *q = &n->pace->queues[kind];
 
     if (t->kind != kind || !list_empty(&db->sessions)) {
@@ -90,7 +89,7 @@ bool pace_admit(struct node *n, struct database *db, enum pace_kind kind)
  * of the other nodes too. */
 static bool is_at_work(const struct database *db)
 {
-    switch (db->entry.pace.kind) {
+    switch (db->entry->pace.kind) {
     case PACE_OPEN:
         return copy_is_busy(db);
     case PACE_ENROLL:
@@ -103,7 +102,7 @@ static bool is_at_work(const struct database *db)
 
 void pace_step(struct node *n, struct database *db)
 {
-    struct pace_ticket *t = &db->entry.pace;
+    struct pace_ticket *t = &db->entry->pace;
 
     if (t->state == PACE_WAITING ? !t->refused
                                  : t->state != PACE_NONE && !is_at_work(db)) {
@@ -114,8 +113,8 @@ void pace_step(struct node *n, struct database *db)
 
 static bool is_stalled(const struct database *db)
 {
-    return db_now(db) - db->entry.pace.since_us >= STALLED_US &&
-           !(db->entry.pace.kind == PACE_FETCH && db->image.pages > 0);
+    return db_now(db) - db->entry->pace.since_us >= STALLED_US &&
+           !(db->entry->pace.kind == PACE_FETCH && db->image.pages > 0);
 }
 
 void pace_tick(struct node *n)
@@ -123,12 +122,11 @@ void pace_tick(struct node *n)
     for (unsigned kind = 0; kind < PACE_KINDS; kind++) {
         struct list *running = &n->pace->queues[kind].running, *next;
         for (struct list *l = running->next; l != running; l = next) {
-            struct database *db =
-                LIST_ENTRY(l, struct database, entry.pace.link);
+            struct database *db = CATALOG_DB(l, pace.link);
             next = l->next;
             if (is_stalled(db)) {
                 pace_leave(n, db);
-                db->entry.pace.state = PACE_UNCOUNTED;
+                db->entry->pace.state = PACE_UNCOUNTED;
             }
         }
     }

@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "replication/catalog_entry.h"
+#include "node/core/catalog_entry.h"
 
 struct database;
 struct node;

@@ -5,6 +5,7 @@
 #define NODE_CORE_SEND_H
 
 #include "node/node.h"
+#include "wire/node_message.h"
 
 /* To ourselves; in node->letters until messages.c delivers it. */
 struct letter {

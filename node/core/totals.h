@@ -7,8 +7,8 @@
 #ifndef NODE_CORE_TOTALS_H
 #define NODE_CORE_TOTALS_H
 
+#include "node/core/catalog_entry.h"
 #include "pane/summary.h"
-#include "replication/catalog_entry.h"
 
 /* Part of struct catalog_index. */
 struct totals {

@@ -22,8 +22,8 @@ static void enqueue(struct node *n, struct database *db, struct list *queue)
         list_remove(&db->wake_link);
         db->wake_queued = false;
     }
-    if (!db->wake_queued && db->entry.listed) {
-        db->wake_queued = db->entry.woken = true;
+    if (!db->wake_queued && db->entry->listed) {
+        db->wake_queued = db->entry->woken = true;
         list_push(queue, &db->wake_link);
         catalog_activate(n, db);
     }
@@ -73,7 +73,7 @@ static void on_timer(uv_timer_t *h)
     while ((first = deadlines_first(&n->wake_times)) != NULL &&
            first->at_us <= now) {
         deadlines_cancel(&n->wake_times, first);
-        node_wake(n, LIST_ENTRY(first, struct database, entry.timer));
+        node_wake(n, CATALOG_DB(first, timer));
     }
     next = first == NULL ? 0 : first->at_us;
     if (n->stopping) {
@@ -87,10 +87,10 @@ static void on_timer(uv_timer_t *h)
 
 void node_wake_after(struct node *n, struct database *db, uint64_t us)
 {
-    struct deadline *timer = &db->entry.timer;
+    struct deadline *timer = &db->entry->timer;
     uint64_t now = clock_us();
 
-    if (db->entry.listed && (timer->place == 0 || now + us < timer->at_us)) {
+    if (db->entry->listed && (timer->place == 0 || now + us < timer->at_us)) {
         deadlines_set(&n->wake_times, timer, now + us);
         start_timer(n, timer->at_us, now);
     }

@@ -19,6 +19,7 @@
 #include "base/fd_passing.h"
 #include "base/file_system.h"
 #include "base/log.h"
+#include "base/sidecar.h"
 #include "node/copy/socket_path.h"
 #include "vfs/shared/slot_word.h"
 

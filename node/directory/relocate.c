@@ -10,6 +10,7 @@
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "node/core/catalog.h"
+#include "node/directory/db_state.h"
 #include "node/directory/folder.h"
 #include "node/directory/folder_attach.h"
 #include "node/directory/location.h"
@@ -29,10 +30,10 @@ static void report_failure(struct database *db, const char *to,
              "the file was renamed in the cluster, but this node cannot rename "
              "%.400s to %.400s: %s. It tries again every second",
              db->path, to, reason);
-    if (db->relocation.retry_us == 0) {
+    if (db->relocation->retry_us == 0) {
         log_error("not_renamed", "db=%s why=\"%s\"", db->name, why);
     }
-    db->relocation.retry_us = db_now(db) + RETRY_US;
+    db->relocation->retry_us = db_now(db) + RETRY_US;
     health_fault(db, why);
 }
 
@@ -40,7 +41,7 @@ static void report_failure(struct database *db, const char *to,
 static bool claim(const struct node *n, struct database *db)
 {
     return !n->stopping && db->copy.state == DB_READY &&
-           db_now(db) >= db->relocation.retry_us &&
+           db_now(db) >= db->relocation->retry_us &&
            copy_claim(db, ACCESS_REPLACE) && changed_look(db) &&
            db->copy.state == DB_READY && !db->copy.stale;
 }
@@ -109,7 +110,7 @@ static void wait_for_occupant(struct node *n, struct database *db,
         }
     } else if (!database_is_of_directory(occupant) ||
                (occupant->m != NULL && !occupant->m->frozen &&
-                db_now(db) - db->relocation.since_us > HEALTH_PATIENCE_US)) {
+                db_now(db) - db->relocation->since_us > HEALTH_PATIENCE_US)) {
         report_failure(db, occupant->path,
                        "another database has that path. Drop one of them, or "
                        "detach the one that was attached by name");
@@ -120,7 +121,7 @@ static void wait_for_occupant(struct node *n, struct database *db,
 
 void relocate_step(struct node *n, struct database *db)
 {
-    struct db_relocation *c = &db->relocation;
+    struct db_relocation *c = db->relocation;
     struct database *occupant;
     char to[PATH_MAX];
 

@@ -12,6 +12,7 @@
 #include "node/core/members.h"
 #include "node/directory/location.h"
 #include "node/files/file_request.h"
+#include "replication/fsm/state_machine.h"
 #include "vfs/file/folder_names.h"
 
 /* A program pauses only for a few system calls between its requests. */

@@ -69,7 +69,7 @@ bool file_is_stuck(const struct database *db)
     bool cannot_open =
         db->copy.state == DB_OPENING && db->copy.blocked != BLOCKED_NONE;
     bool cannot_propose =
-        db->catalog.binding == BINDING_NEW && db->files.write_error != 0;
+        db->catalog.binding == BINDING_NEW && db->member_error != 0;
 
     return db->m == NULL && uuid_is_none(&db->follows) && db->import == NULL &&
            (cannot_open || cannot_propose) && database_is_of_directory(db);
@@ -93,7 +93,7 @@ static bool check_source(struct node *n, struct database *db,
     if (file_is_stuck(db) && db->copy.blocked == BLOCKED_DISK_FULL) {
         return stop(v, ENOSPC, copy_blocked_text(&db->copy));
     }
-    if (file_is_stuck(db) && db->files.write_error == -ENOSPC) {
+    if (file_is_stuck(db) && db->member_error == -ENOSPC) {
         return stop(v, ENOSPC,
                     "the disk of -raft-path is full. Free some space");
     }

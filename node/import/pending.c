@@ -26,6 +26,7 @@
 #include "node/core/catalog_change.h"
 #include "node/core/job.h"
 #include "node/import/transaction.h"
+#include "replication/fsm/state_machine.h"
 #include "replication/lease/lease.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/managed.h"

@@ -33,6 +33,7 @@
 #include "node/import/transaction.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/slot_kept.h"
+#include "replication/commit/staged_restore.h"
 #include "replication/lease/lease.h"
 #include "vfs/shared/db_header.h"
 

@@ -7,6 +7,7 @@
 #include "base/failpoint.h"
 #include "node/import/staging.h"
 #include "node/import/transaction.h"
+#include "replication/commit/staged_restore.h"
 #include "replication/database.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/wal_format.h"

@@ -9,6 +9,7 @@
 #include "base/allocate.h"
 #include "base/fd_passing.h"
 #include "node/sessions/server_internal.h"
+#include "vfs/shared/chain_buffer.h"
 
 struct chain_buffer *server_new_chain_buffer(struct database *db)
 {

@@ -4,6 +4,7 @@
 
 #include "base/err.h"
 #include "node/core/catalog.h"
+#include "node/sessions/db_state.h"
 #include "node/sessions/read_index.h"
 #include "replication/lease/lease.h"
 
@@ -39,7 +40,7 @@ void freshness_find_txid(struct database *db, struct session *s)
 
 static void reach_next(struct database *db)
 {
-    struct db_freshness *f = &db->reads.freshness;
+    struct db_freshness *f = db->freshness;
 
     if (f->next_us != 0 && db->copy.at.position.txid >= f->next_txid) {
         f->fresh_us = f->next_us;
@@ -50,7 +51,7 @@ static void reach_next(struct database *db)
 
 static void advance(struct database *db, uint64_t confirmed_us)
 {
-    struct db_freshness *f = &db->reads.freshness;
+    struct db_freshness *f = db->freshness;
 
     if (!is_located(db) || db->copy.state != DB_READY) {
         f->next_us = 0;
@@ -67,7 +68,7 @@ static void advance(struct database *db, uint64_t confirmed_us)
 /* Asks for a new proof at half the age that programs want. */
 static void serve_demand(struct group_state *g, struct database *db)
 {
-    struct db_freshness *f = &db->reads.freshness;
+    struct db_freshness *f = db->freshness;
     uint64_t age_us = slot_take_wanted_age(db->slot), now, half;
 
     if (age_us == 0 && f->age_us == 0) {
@@ -96,7 +97,7 @@ static bool is_behind(const struct database *db)
 
 void freshness_step(struct node *n, struct database *db)
 {
-    struct db_freshness *f = &db->reads.freshness;
+    struct db_freshness *f = db->freshness;
     struct group_state *g = &n->group[db->group];
 
     advance(db, g->read->confirmed_us);
@@ -118,9 +119,8 @@ static struct database *find_older(struct group_state *g, uint64_t moment_us,
     const struct list *behind = &g->read->behind;
 
     for (struct list *l = behind->next; l != behind; l = l->next) {
-        struct database *db =
-            LIST_ENTRY(l, struct database, reads.freshness.behind);
-        const struct db_freshness *f = &db->reads.freshness;
+        struct database *db = LIST_ENTRY(l, struct db_freshness, behind)->db;
+        const struct db_freshness *f = db->freshness;
 
         advance(db, g->node->group[db->group].read->confirmed_us);
         if (f->fresh_us < moment_us && f->behind_us < moment_us &&
@@ -176,7 +176,7 @@ int freshness_of_database(struct node *n, const char *name, uint64_t moment_us)
     if (read_index_confirm(&n->group[db->group], moment_us, NULL)) {
         advance(db, n->group[db->group].read->confirmed_us);
     }
-    return db->reads.freshness.fresh_us >= moment_us ? 0 : ERR_BUSY;
+    return db->freshness->fresh_us >= moment_us ? 0 : ERR_BUSY;
 }
 
 bool freshness_of_node(struct node *n, uint64_t moment_us, char *why,

@@ -4,6 +4,7 @@
 #include "node/core/group_state.h"
 #include "node/core/send.h"
 #include "node/node.h"
+#include "node/sessions/db_state.h"
 #include "replication/lease/lease.h"
 
 /* A question is repeated after this time, in case a packet was lost. */
@@ -30,7 +31,7 @@ static void wake_waiting(struct group_state *g)
     struct list *l;
 
     while ((l = list_pop(&g->read->waiting)) != NULL) {
-        db_wake(LIST_ENTRY(l, struct database, reads.freshness.waiting));
+        db_wake(LIST_ENTRY(l, struct db_freshness, waiting)->db);
     }
 }
 
@@ -52,8 +53,8 @@ bool read_index_confirm(struct group_state *g, uint64_t moment_us,
                            g->group, &l);
     }
     if (db != NULL) {
-        list_remove(&db->reads.freshness.waiting);
-        list_push(&r->waiting, &db->reads.freshness.waiting);
+        list_remove(&db->freshness->waiting);
+        list_push(&r->waiting, &db->freshness->waiting);
         db_wake_after(db, r->next_ask_us - l.stamp);
     }
     return false;

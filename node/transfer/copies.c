@@ -302,8 +302,8 @@ static void tell_shard(struct node *n, struct group_state *g, bool new_peer)
 static bool waits_for_first_open(const struct database *db)
 {
     return !db->health.settled && !db->copy.scanned &&
-           db->entry.pace.kind == PACE_OPEN &&
-           db->entry.pace.state == PACE_WAITING;
+           db->entry->pace.kind == PACE_OPEN &&
+           db->entry->pace.state == PACE_WAITING;
 }
 
 void copies_tell(struct node *n)

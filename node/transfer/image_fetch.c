@@ -39,6 +39,7 @@
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"
 #include "node/transfer/transfers.h"
+#include "replication/fsm/state_machine.h"
 #include "wire/page.h"
 
 #define SILENT_US 3000000u

@@ -10,6 +10,7 @@
 #include "node/transfer/copies.h"
 #include "node/transfer/image_fetch.h"
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 
 static bool is_somewhere(struct node *n, struct database *db)
 {

@@ -25,6 +25,7 @@
 #include "node/transfer/image_fetch.h"
 #include "node/transfer/images.h"
 #include "replication/copy/health.h"
+#include "replication/fsm/state_machine.h"
 #include "vfs/file/other_users.h"
 #include "vfs/shared/managed.h"
 

@@ -21,6 +21,7 @@
 #include "node/transfer/images.h"
 #include "node/transfer/transfers.h"
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 #include "vfs/file/image/image_source.h"
 
 #define READERS_MAX 8u    /* per database: each holds a read mark */

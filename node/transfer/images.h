@@ -3,6 +3,7 @@
 #define NODE_IMAGES_IMAGES_H
 
 #include "node/node.h"
+#include "wire/node_message.h"
 
 void image_send_ask(struct node *n, struct database *db, uint64_t peer,
                     const struct image_message *m);

@@ -1,5 +1,7 @@
 /* Tracks the state of the database after the transactions of a chain. */
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
+#include "vfs/shared/turn_word.h"
 
 bool chain_is_idle(const struct database *db)
 {

@@ -30,8 +30,6 @@
 
 #include "base/list.h"
 #include "replication/commit/overlay.h"
-#include "vfs/shared/chain_buffer.h"
-#include "vfs/shared/turn_word.h"
 
 struct database;
 struct proposal;

@@ -17,6 +17,8 @@
 #include "base/invariant.h"
 #include "replication/database.h"
 #include "replication/lease/lease.h"
+#include "vfs/shared/chain_buffer.h"
+#include "vfs/shared/turn_word.h"
 
 static uint64_t ticket_of(const struct session *s)
 {

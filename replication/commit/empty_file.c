@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 
 static bool may_be_made_anew(const struct database *db)
 {

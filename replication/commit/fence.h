@@ -5,6 +5,7 @@
 #define REPLICATION_FENCE_H
 
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 
 /* Propose one. The token must be new. Returns what db_env.propose does. */
 int fence_propose(const struct db_env *env, unsigned group,

@@ -1,5 +1,6 @@
 #include "replication/commit/lock_conditions.h"
 
+#include "replication/commit/staged_restore.h"
 #include "replication/copy/file_position.h"
 #include "replication/lease/handover.h"
 #include "replication/lease/lease.h"

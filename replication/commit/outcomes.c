@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "replication/fsm/state_machine.h"
+
 struct block {
     struct list link;
     struct uuid db;

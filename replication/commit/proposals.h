@@ -5,6 +5,7 @@
 #define REPLICATION_PROPOSALS_H
 
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 
 /* ---- proposal_parts.c ---- */
 void proposal_part(struct session *s, const struct session_propose *m);

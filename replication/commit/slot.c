@@ -22,6 +22,7 @@
 #include "replication/commit/slot_kept.h"
 #include "replication/copy/file_position.h"
 #include "replication/lease/lease.h"
+#include "wire/node_message.h"
 
 #define NEW_US 1000000u
 

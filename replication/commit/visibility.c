@@ -7,7 +7,9 @@
 #include "base/backoff.h"
 #include "base/log.h"
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 #include "replication/lease/lease_table.h"
+#include "wire/visible.h"
 
 /* A copy keeps up if no transaction waits for its file for longer than this. */
 #define PROMPT_US 100000u

@@ -18,10 +18,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "wire/visible.h"
+#include "wire/ids.h"
 
 struct database;
 struct db_env;
+struct visible;
 
 /* As the receiver of a record, this means every other member. */
 #define VISIBLE_TO_ALL 0

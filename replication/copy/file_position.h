@@ -5,6 +5,7 @@
 #define REPLICATION_FILE_POSITION_H
 
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 
 void file_position_enrolled(struct database *db, struct machine_db *m);
 void file_position_accepted(struct database *db,

@@ -17,6 +17,7 @@
 
 #include "base/out_of_memory.h"
 #include "replication/database.h"
+#include "replication/fsm/state_machine.h"
 #include "vfs/file/other_users.h"
 
 /* A job hangs if it takes this much longer than writing the whole file at the

@@ -1,6 +1,7 @@
 #include "replication/lease/handover.h"
 
 #include "replication/commit/fence.h"
+#include "wire/node_message.h"
 
 /* A node that is silent for this long loses its connection, and its lock. */
 #define AWAIT_US 3000000u

@@ -31,6 +31,7 @@
 #include "replication/commit/idle_writer.h"
 #include "replication/commit/proposals.h"
 #include "replication/commit/slot_kept.h"
+#include "replication/commit/staged_restore.h"
 #include "replication/copy/health.h"
 #include "replication/lease/lease_table.h"
 

@@ -5,6 +5,7 @@
 #include "node/core/catalog.h"
 #include "tests/sim/check.h"
 #include "tests/sim/wrap.h"
+#include "wire/visible.h"
 
 WRAP(void, in_step_send, (void *data, uint64_t to, const struct visible *r));
 WRAP(bool, visibility_reached,

@@ -156,8 +156,7 @@ void process_free(struct sim_node *n)
         catalog_remove(&n->node, db);
         image_end_reservation(db->path);
         staging_close(db);
-        database_close(db);
-        free(db);
+        n->node.free_database(db);
     }
     attached_list_forget(&n->node);
     events_close(&n->node);

@@ -43,7 +43,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/sidecar.h"
 #include "wire/session.h"
 
 #define SLOT_SUFFIX "-slot" /* behind the socket's name */

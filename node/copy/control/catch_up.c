@@ -12,6 +12,7 @@
 #include "node/catalog/former_name.h"
 #include "node/copy/changed.h"
 #include "node/copy/control/file_watch.h"
+#include "node/copy/db_state.h"
 #include "node/copy/holders.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog_change.h"
@@ -127,7 +128,7 @@ static bool choose_id(const struct database *db, struct uuid *id)
         return false;
     }
     if (db->catalog.binding == BINDING_PROPOSED) {
-        memcpy(id->b, db->files.proposed.b, UUID_STEM_BYTES);
+        memcpy(id->b, db->proposed.b, UUID_STEM_BYTES);
     }
     import_choose_id(db, id);
     return true;
@@ -239,7 +240,7 @@ void catch_up_follow(struct node *n, struct database *db)
     }
     if (db->origin == ORIGIN_COMMAND && !db->since_start) {
         member_file_claim_path(n, db);
-    } else if (db->files.has_moved) {
+    } else if (db->files->has_moved) {
         (void)member_file_write(n, db); /* marmot recover needs the path. */
     }
     file_watch_add(n, db);

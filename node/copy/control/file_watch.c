@@ -27,6 +27,7 @@
 #include "node/catalog/detach.h"
 #include "node/copy/changed.h"
 #include "node/copy/chmod.h"
+#include "node/copy/db_state.h"
 #include "node/copy/found_file.h"
 #include "node/copy/hard_links.h"
 #include "node/copy/readers.h"
@@ -81,8 +82,8 @@ struct directory {
 
 static void check_soon(struct node *n, struct database *db)
 {
-    if (list_empty(&db->entry.unchecked)) {
-        list_push(&n->catalog->unchecked, &db->entry.unchecked);
+    if (list_empty(&db->entry->unchecked)) {
+        list_push(&n->catalog->unchecked, &db->entry->unchecked);
     }
 }
 
@@ -100,22 +101,22 @@ static void look_at_refused(struct database *db)
 static void look_for_content(struct database *db)
 {
     if (!copy_awaits_content(db)) {
-        db->files.absent_us = 0;
+        db->files->absent_us = 0;
         return;
     }
     if (probe_path(db->path) != ERR_NOT_FOUND) {
-        db->files.absent_us = 0;
+        db->files->absent_us = 0;
         if (!job_file_changed(db) && found_file_is_complete(db->path) &&
             copy_claim(db, ACCESS_EXCLUSIVE)) {
             changed_report(db, PATH_FILLED);
         }
-    } else if (db->files.absent_us == 0) {
-        db->files.absent_us = db_now(db);
+    } else if (db->files->absent_us == 0) {
+        db->files->absent_us = db_now(db);
     } else if (database_is_of_directory(db) && list_empty(&db->sessions) &&
                db->caught_up &&
                strstr(db->path, "/" FILE_INCOMING_PREFIX) == NULL &&
                !database_awaits_archive(db, NULL, 0) &&
-               db_now(db) - db->files.absent_us >= FORGET_US) {
+               db_now(db) - db->files->absent_us >= FORGET_US) {
         detach_if_unknown(db);
     }
 }
@@ -136,31 +137,31 @@ bool file_watch_has_directory(const struct database *db)
 {
     struct file_identity now = directory_of(db);
 
-    return now.inode != 0 && now.inode == db->files.directory.inode &&
-           now.device == db->files.directory.device;
+    return now.inode != 0 && now.inode == db->files->directory.inode &&
+           now.device == db->files->directory.device;
 }
 
-/* Sets db->files.folder to the watch descriptor, or to -errno. All databases of
- * a directory get the same descriptor. */
+/* Sets db->files->folder to the watch descriptor, or to -errno. All databases
+ * of a directory get the same descriptor. */
 static void watch_directory(struct file_watch *w, struct database *db)
 {
     size_t len = (size_t)(strrchr(db->path, '/') - db->path) + 1;
     struct directory *d;
 
     if (w == NULL || w->fd < 0) {
-        db->files.folder = w == NULL ? -ENOENT : w->fd;
+        db->files->folder = w == NULL ? -ENOENT : w->fd;
         return;
     }
     d = must_alloc(sizeof *d + len + 1);
     memcpy(d->path, db->path, len);
-    db->files.folder = inotify_add_watch(
+    db->files->folder = inotify_add_watch(
         w->fd, d->path, NAME_EVENTS | IN_ATTRIB | IN_CLOSE_WRITE);
-    if (db->files.folder < 0) {
-        db->files.folder = -errno;
+    if (db->files->folder < 0) {
+        db->files->folder = -errno;
         free(d);
         return;
     }
-    for_each_hashed (l, &w->by_number, (uint32_t)db->files.folder) {
+    for_each_hashed (l, &w->by_number, (uint32_t)db->files->folder) {
         if (strcmp(LIST_ENTRY(l, struct directory, by_number)->path, d->path) ==
             0) {
             free(d);
@@ -168,19 +169,19 @@ static void watch_directory(struct file_watch *w, struct database *db)
         }
     }
     list_push(&w->directories, &d->link);
-    hash_table_put(&w->by_number, &d->by_number, (uint32_t)db->files.folder);
+    hash_table_put(&w->by_number, &d->by_number, (uint32_t)db->files->folder);
 }
 
 void file_watch_add(struct node *n, struct database *db)
 {
-    db->files.directory = directory_of(db);
+    db->files->directory = directory_of(db);
     watch_directory(n->file_watch, db);
 }
 
 /* Other conditions report a directory that is missing or inaccessible. */
 static bool lacks_watch(const struct database *db)
 {
-    int watch = db->files.folder;
+    int watch = db->files->folder;
 
     return (watch < 0 && watch != -ENOENT && watch != -EACCES) ||
            readers_lack_watch(db);
@@ -190,9 +191,9 @@ static void repair_watches(struct node *n, struct database *db)
 {
     struct file_watch *w = n->file_watch;
 
-    if (db->files.folder == 0) {
+    if (db->files->folder == 0) {
         file_watch_add(n, db);
-    } else if (db->files.folder < 0 && w->fd >= 0 &&
+    } else if (db->files->folder < 0 && w->fd >= 0 &&
                file_watch_has_directory(db)) {
         watch_directory(w, db);
     }
@@ -256,14 +257,14 @@ static bool can_examine(const struct database *db, const char *suffix)
 
 static void set_fault(struct database *db, const char *why)
 {
-    if (why != NULL && !db->files.no_socket) {
+    if (why != NULL && !db->files->no_socket) {
         log_error("no_socket", "db=%s why=\"%s\"", db->name, why);
         db_wake(db);
     }
-    if (why != NULL || db->files.no_socket) {
+    if (why != NULL || db->files->no_socket) {
         health_fault(db, why);
     }
-    db->files.no_socket = why != NULL;
+    db->files->no_socket = why != NULL;
 }
 
 /* A subdirectory of -db-dir may have been removed. */
@@ -286,11 +287,11 @@ static void look_at_socket(struct node *n, struct database *db)
     uint64_t socket = inode_of(db, ""), slot = inode_of(db, SLOT_SUFFIX);
     char why[TEXT_MAX];
 
-    if (db->files.socket == 0 && db->server != NULL) {
-        db->files.socket = socket;
+    if (db->files->socket == 0 && db->server != NULL) {
+        db->files->socket = socket;
     }
-    if (socket != 0 && socket == db->files.socket && slot != 0 &&
-        slot == db->files.slot) {
+    if (socket != 0 && socket == db->files->socket && slot != 0 &&
+        slot == db->files->slot) {
         set_fault(db, NULL);
         return;
     }
@@ -312,7 +313,7 @@ static void look_at_socket(struct node *n, struct database *db)
     }
     server_stop(db);
     server_close_slot_file(db);
-    db->files.socket = 0;
+    db->files->socket = 0;
     if (server_start(n, db, why, sizeof why) != 0) {
         server_stop(db);
         repair_directory(n, db);
@@ -352,11 +353,11 @@ static void look_for_mount(struct node *n, struct database *db)
 
 static void look_at(struct node *n, struct database *db)
 {
-    list_remove(&db->entry.unchecked);
+    list_remove(&db->entry->unchecked);
     repair_watches(n, db);
     hard_links_check(n, db);
     if (copy_is_busy(db) || db->copy.state == DB_REFUSED ||
-        (db->apply == NULL && db->entry.pace.state != PACE_WAITING)) {
+        (db->apply == NULL && db->entry->pace.state != PACE_WAITING)) {
         check_soon(n, db);
     }
     if (scrub_is_due(db)) {
@@ -548,7 +549,7 @@ static void on_timer(uv_timer_t *timer)
         list_push(&due, l);
     }
     while ((l = list_first(&due)) != NULL) {
-        look_at(n, LIST_ENTRY(l, struct database, entry.unchecked));
+        look_at(n, CATALOG_DB(l, unchecked));
     }
     hard_links_forget(n);
 }

@@ -20,6 +20,7 @@
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
 #include "node/copy/control/file_watch.h"
+#include "node/copy/db_state.h"
 #include "node/copy/found_file.h"
 #include "node/copy/replaced.h"
 #include "node/core/catalog_change.h"
@@ -51,7 +52,7 @@ struct restore_job {
 
 static void try_later(struct database *db, int rv)
 {
-    if (log_once(&db->files.failure_log)) {
+    if (log_once(&db->files->failure_log)) {
         log_error("restore_failed",
                   "db=%s path=%s why=\"%s\": the node retries", db->name,
                   db->path, err_str(rv));
@@ -90,8 +91,8 @@ static void restore_done(struct job *job)
     } else if (job->rv != 0) {
         try_later(db, job->rv);
     } else {
-        free(db->saved.before_swap);
-        db->saved.before_swap = NULL;
+        free(db->saved->before_swap);
+        db->saved->before_swap = NULL;
         log_info("restored", "db=%s path=%s txid=%" PRIu64, db->name, db->path,
                  db->copy.at.position.txid);
         server_drop_sessions(db); /* they have the files of before */
@@ -234,8 +235,8 @@ static void keep_done(struct job *job)
         try_later(db, job->rv);
     } else {
         copy_content_saved(db);
-        free(db->saved.before_swap);
-        db->saved.before_swap = strdup(r->aside);
+        free(db->saved->before_swap);
+        db->saved->before_swap = strdup(r->aside);
         log_warn("kept_aside",
                  "db=%s path=%s why=\"this is the content from before the "
                  "database was recreated\"",

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "node/copy/consistent_read.h"
+#include "node/copy/db_state.h"
 #include "replication/database.h"
 #include "tests/sim/cluster/calm.h"
 
@@ -50,7 +51,7 @@ static void overlapping_readers_do_not_keep_the_wal_growing(void **state)
         }
         pass(s, 20 * MS);
         apply_frames(db->apply, &frames, &backfilled);
-        if (frames != longest || db->wal.limit.until_us != 0) {
+        if (frames != longest || db->wal_limit->until_us != 0) {
             program_close(&readers[older]);
             begin_reading(s, &readers[older]);
             older = 1 - older;
@@ -83,7 +84,7 @@ static uint32_t write_unpaused(struct sim *s)
         guest_ask(writer);
     }
     pass(s, MS);
-    assert_int_equal(db->wal.limit.until_us, 0);
+    assert_int_equal(db->wal_limit->until_us, 0);
     assert_true(db->wal.frames < 30000);
     return db->wal.frames;
 }

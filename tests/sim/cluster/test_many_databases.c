@@ -152,7 +152,7 @@ static unsigned count_timers(const struct node *n)
     unsigned timers = 0;
 
     for_each_active (db, n) {
-        timers += db->entry.timer.place != 0;
+        timers += db->entry->timer.place != 0;
     }
     return timers;
 }

@@ -158,7 +158,7 @@ static void a_flag_with_the_old_name_follows_the_move(void **state)
     db = node_db(&s->nodes[C], 0);
     assert_true(node_is_ready(&s->nodes[C], 0));
     assert_string_equal(db->name, "shops-3");
-    assert_int_equal(db->entry.shard, 1);
+    assert_int_equal(db->entry->shard, 1);
     sim_free(s);
 }
 

@@ -33,7 +33,7 @@ static bool is_moving(const struct sim_node *n)
 static bool is_enrolling(const struct sim_node *n)
 {
     for_each_database (db, &n->node) {
-        if (!uuid_is_none(&db->files.proposed) && !db->copy.record.member) {
+        if (!uuid_is_none(&db->proposed) && !db->copy.record.member) {
             return true;
         }
     }

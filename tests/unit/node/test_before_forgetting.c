@@ -24,6 +24,7 @@ struct settling {
     bool note_fails;
     struct place *p;
     struct node node;
+    struct catalog_entry entry;
     struct options options;
     struct group_state group;
     uint64_t now_us;
@@ -217,6 +218,8 @@ static int setup(void **state)
     list_init(&it->group.known_positions);
     list_init(&it->group.machine.dbs);
     catalog_init(&it->node);
+    it->entry.db = &it->p->db;
+    it->p->db.entry = &it->entry;
     catalog_add(&it->node, &it->p->db);
     it->p->db.m = &it->p->m;
     it->p->m.position.txid = 50;

@@ -17,6 +17,7 @@
 
 static struct node node;
 static struct database *all;
+static struct catalog_entry entries[MANY];
 
 static int setup(void **state)
 {
@@ -28,6 +29,8 @@ static int setup(void **state)
         char name[16];
         snprintf(name, sizeof name, "t%u", i);
         database_init(&all[i], &node.env, name, i % SHARDS);
+        entries[i] = (struct catalog_entry){.db = &all[i]};
+        all[i].entry = &entries[i];
         free(all[i].path);
         all[i].path = all[i].name;
         all[i].health.settled = true;
@@ -71,16 +74,16 @@ static void a_tick_keeps_only_the_busy_databases_and_a_few_others(void **state)
     (void)state;
     all[40000].lease.held = true;
     all[40001].health.since_us = 1;
-    all[40002].entry.woken = true;
+    all[40002].entry->woken = true;
     activity_tick(&node);
     for_each_active (db, &node) {
         active++;
     }
     assert_int_equal(active, ACTIVITY_SWEEP + 3);
     activity_tick(&node);
-    assert_false(list_empty(&all[40000].entry.active));
-    assert_false(list_empty(&all[40001].entry.active));
-    assert_true(list_empty(&all[40002].entry.active));
+    assert_false(list_empty(&all[40000].entry->active));
+    assert_false(list_empty(&all[40001].entry->active));
+    assert_true(list_empty(&all[40002].entry->active));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

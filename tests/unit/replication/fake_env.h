@@ -31,6 +31,7 @@
 #include "tests/unit/replication/fake_entry.h"
 #include "tests/unit/replication/plan_of.h"
 #include "tests/unit/wire/old_entries.h"
+#include "wire/node_message.h"
 
 #define WORLD_PAGE 512u
 #define WORLD_VOTERS 3

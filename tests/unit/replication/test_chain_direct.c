@@ -10,6 +10,8 @@
 
 #include "tests/seeds.h"
 #include "tests/unit/replication/fake_guest.h"
+#include "vfs/shared/chain_buffer.h"
+#include "vfs/shared/turn_word.h"
 
 #define PAGES 100
 

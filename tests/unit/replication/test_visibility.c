@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "tests/unit/replication/fake_guest.h"
+#include "wire/visible.h"
 
 #define MS 1000u
 #define NODE_THIRD 3

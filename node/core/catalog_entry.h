@@ -1,7 +1,7 @@
-/* The links by which the node finds a database without a search. This is part
- * of struct database, and node/core/ writes it. */
-#ifndef REPLICATION_CATALOG_ENTRY_H
-#define REPLICATION_CATALOG_ENTRY_H
+/* The links by which the node finds a database without a search. Only
+ * node/core/ writes them. */
+#ifndef NODE_CORE_CATALOG_ENTRY_H
+#define NODE_CORE_CATALOG_ENTRY_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -36,6 +36,7 @@ struct totals_entry {
 };
 
 struct catalog_entry {
+    struct database *db;
     bool listed; /* Only a database in the catalog can be woken. */
     struct hash_link by_name, by_path, by_uuid, by_inode;
     struct pace_ticket pace;
@@ -48,5 +49,9 @@ struct catalog_entry {
     struct deadline timer; /* node_wake_after sets it. */
     struct totals_entry totals;
 };
+
+/* Returns the database whose entry has `link` as its `member`. */
+#define CATALOG_DB(link, member) \
+    (LIST_ENTRY(link, struct catalog_entry, member)->db)
 
 #endif
