@@ -23,6 +23,7 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
+#include "base/listing.h"
 #include "base/match.h"
 #include "base/path.h"
 #include "base/saved_file.h"
@@ -202,17 +203,14 @@ struct search {
 
 /* Appends the next name in `dir` to the first `len` bytes of s->path, and skips
  * installed files. */
-static bool next_path(struct search *s, DIR *dir, size_t len)
+static bool next_path(struct search *s, struct dir_listing *dir, size_t len)
 {
-    const struct dirent *e;
-
-    while (!s->incomplete && (e = readdir(dir)) != NULL) {
+    while (!s->incomplete && listing_next(dir)) {
         s->incomplete = clock_ms() >= s->until_ms;
-        if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
-            (size_t)snprintf(s->path + len, sizeof s->path - len, "/%s",
-                             e->d_name) < sizeof s->path - len &&
+        if ((size_t)snprintf(s->path + len, sizeof s->path - len, "/%s",
+                             dir->name) < sizeof s->path - len &&
             !local_files_is_installed(s->path) &&
-            (e->d_type == DT_DIR || !local_files_is_disposable(e->d_name)) &&
+            (dir->type == DT_DIR || !local_files_is_disposable(dir->name)) &&
             (s->options->skips == NULL ||
              !s->options->skips(s->options->arg, s->path))) {
             return true;
@@ -221,31 +219,30 @@ static bool next_path(struct search *s, DIR *dir, size_t len)
     return false;
 }
 
-/* Returns NULL for a link, a Raft directory or a mirrored directory. */
-static DIR *open_directory(const char *path)
+/* Returns false for a link, a Raft directory or a mirrored directory. */
+static bool is_searched(const char *path)
 {
     return path_is_directory(path) &&
-                   !exists_with(path, strlen(path), "/store.ring") &&
-                   !local_files_is_mirrored(path)
-               ? opendir(path)
-               : NULL;
+           !exists_with(path, strlen(path), "/store.ring") &&
+           !local_files_is_mirrored(path);
 }
 
 /* If the result is true, s->path is the first such file at or below it. */
 /* NOLINTNEXTLINE(misc-no-recursion) */
 static bool find_one(struct search *s, unsigned depth)
 {
-    DIR *dir = depth < DEPTH_MAX ? open_directory(s->path) : NULL;
     size_t len = strlen(s->path);
+    struct dir_listing dir;
     bool found = false;
 
-    if (dir == NULL) {
+    if (depth >= DEPTH_MAX || !is_searched(s->path)) {
         return local_files_includes(s->path);
     }
-    while (!found && next_path(s, dir, len)) {
+    dir = listing_open(s->path, NULL);
+    while (!found && next_path(s, &dir, len)) {
         found = find_one(s, depth + 1);
     }
-    closedir(dir);
+    listing_close(&dir);
     return found;
 }
 
@@ -255,15 +252,16 @@ void local_files_list(const char *directory,
 {
     struct search s = {.options = search,
                        .until_ms = clock_ms() + search->time_ms};
-    DIR *dir = open_directory(directory);
+    struct dir_listing dir;
     size_t top = strlen(directory), used = 0;
 
     out[0] = '\0';
-    if (dir == NULL) {
+    if (!is_searched(directory)) {
         return;
     }
+    dir = listing_open(directory, NULL);
     snprintf(s.path, sizeof s.path, "%s", directory);
-    while (next_path(&s, dir, top)) {
+    while (next_path(&s, &dir, top)) {
         size_t len = strlen(s.path) - top; /* It includes a trailing slash. */
 
         if (!find_one(&s, 0)) {
@@ -277,7 +275,7 @@ void local_files_list(const char *directory,
                                      s.path + top + 1);
         }
     }
-    closedir(dir);
+    listing_close(&dir);
     snprintf(out + used, size - used, "%s",
              !s.incomplete ? ""
              : used > 0    ? MORE

@@ -90,13 +90,6 @@ bool process_stat_get(pid_t pid, struct process_stat *out)
     return found;
 }
 
-pid_t process_stat_parent(pid_t pid)
-{
-    struct process_stat p;
-
-    return process_stat_get(pid, &p) ? p.parent : 0;
-}
-
 bool process_facts_read(int statistics, struct process_facts *out)
 {
     struct process_stat p;

@@ -27,9 +27,6 @@ bool process_stat_get(pid_t pid, struct process_stat *out);
 /* The same for a descriptor of /proc/PID/stat, which may be -1. */
 bool process_stat_read(int statistics, struct process_stat *out);
 
-/* Returns the parent of `pid`, or 0 if it has none, is gone or is hidden. */
-pid_t process_stat_parent(pid_t pid);
-
 struct process_facts {
     char name[16];
     uid_t user;

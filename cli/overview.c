@@ -11,6 +11,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/json_fields.h"
 #include "base/version.h"
 #include "cli/internal.h"
 #include "cli/node_name.h"
@@ -23,24 +24,24 @@
 /* The verdict decides when a wait has become an outage. */
 static bool is_serving(const json_t *overview)
 {
-    const char *state = json_string_value(
-        json_object_get(json_object_get(overview, "verdict"), "state"));
+    const char *state =
+        field_string(json_object_get(overview, "verdict"), "state");
 
     return state != NULL && strcmp(state, "unhealthy") != 0;
 }
 
 static void print_safety(const json_t *overview, const json_t *peers)
 {
-    json_int_t n = json_integer_value(json_object_get(overview, "may_lose"));
+    json_int_t n = field_integer(overview, "may_lose");
     size_t i, here = 0;
     json_t *p;
 
     json_array_foreach(peers, i, p)
     {
-        here += json_is_true(json_object_get(p, "connected"));
+        here += field_is_true(p, "connected");
     }
     printf("nodes: %zu of %zu connected; ", here, json_array_size(peers));
-    if (json_is_true(json_object_get(overview, "majority"))) {
+    if (field_is_true(overview, "majority")) {
         printf("failures tolerated: %" JSON_INTEGER_FORMAT "\n", n);
     } else if (is_serving(overview)) {
         puts(
@@ -150,7 +151,7 @@ static void print_disks(const json_t *disks)
         printf("%s%s free of %s at %s", i == 0 ? "disk: " : ", ",
                progress_bytes(show_number(d, "free_bytes"), some),
                progress_bytes(show_number(d, "size_bytes"), all),
-               json_string_value(json_object_get(d, "path")));
+               field_string(d, "path"));
     }
     if (json_array_size(disks) > 0) {
         putchar('\n');
@@ -159,9 +160,7 @@ static void print_disks(const json_t *disks)
 
 static const char *version_of(const json_t *peer)
 {
-    const char *text = json_string_value(json_object_get(peer, "version"));
-
-    return text == NULL ? "" : text;
+    return field_text(peer, "version");
 }
 
 /* A member that has not reported a version is not compared. */
@@ -219,7 +218,7 @@ enum going_back overview_going_back(const json_t *document, uint64_t supported)
     }
     return json_object_get(node, "features") != NULL &&
                    json_is_false(json_object_get(node, "starting")) &&
-                   json_is_true(json_object_get(overview, "majority"))
+                   field_is_true(overview, "majority")
                ? GOING_BACK_POSSIBLE
                : GOING_BACK_UNKNOWN;
 }

@@ -20,6 +20,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/json_fields.h"
 #include "base/limits.h"
 #include "base/local_files.h"
 #include "cli/hosting/companion/companion.h"
@@ -50,7 +51,7 @@ bool singleton_post_until_done(const struct call *c, const char *path,
 
     for (;;) {
         json_t *answer = http_post(c, path);
-        bool done = json_is_true(json_object_get(answer, "done"));
+        bool done = field_is_true(answer, "done");
 
         json_decref(answer);
         if (done || interrupt_is_pending() || clock_ms() >= until_ms) {
@@ -58,11 +59,6 @@ bool singleton_post_until_done(const struct call *c, const char *path,
         }
         (void)poll(NULL, 0, POLL_MS);
     }
-}
-
-static bool is_name(const char *text)
-{
-    return db_name_valid(text) && strlen(text) <= DB_NAME_MAX;
 }
 
 static json_t *get_health(const struct call *c, const char *name)
@@ -96,7 +92,7 @@ int singleton_path(const struct call *c, char *out, size_t size)
         snprintf(out, size, "%s", db);
         return 0;
     }
-    if (!is_name(db)) {
+    if (!db_name_valid(db)) {
         cli_fail(
             "-singleton %s: give the name of a database, or a path with "
             "a slash",
@@ -113,7 +109,7 @@ int singleton_path(const struct call *c, char *out, size_t size)
         call.quiet = true;
         (void)poll(NULL, 0, 2 * POLL_MS);
     }
-    path = json_string_value(json_object_get(health, "path"));
+    path = field_string(health, "path");
     snprintf(out, size, "%s", path != NULL ? path : "");
     json_decref(health);
     return out[0] != '\0'
@@ -176,8 +172,7 @@ static int get_role(const struct call *c, struct role *out)
     json_t *health = get_health(c, c->argv[0]);
     const json_t *role = json_object_get(health, "singleton");
     char room[32];
-    const char *files =
-        json_string_value(json_object_get(health, "local_files"));
+    const char *files = field_string(health, "local_files");
     const char *state = show_text(role, "state", room);
     int rv = health == NULL ? 1 : 0;
 
@@ -187,7 +182,7 @@ static int get_role(const struct call *c, struct role *out)
         .requested = strcmp(state, "requested") == 0,
         .moving = strcmp(state, "leaving") == 0 || strcmp(state, "vacant") == 0,
         .maintenance = strcmp(state, "stopped") == 0,
-        .starting = json_is_true(json_object_get(role, "starting")),
+        .starting = field_is_true(role, "starting"),
         .stopped = json_is_false(json_object_get(role, "running"))};
     snprintf(out->local_files, sizeof out->local_files, "%s",
              files != NULL ? files : "");
@@ -420,7 +415,7 @@ static int run_on_role(const struct call *c,
 
 int switchover_command(const struct call *c)
 {
-    if (c->argc < 1 || c->argc > 2 || !is_name(c->argv[0])) {
+    if (c->argc < 1 || c->argc > 2 || !db_name_valid(c->argv[0])) {
         cli_fail("usage: marmot switchover DB [NODE]");
         return 2;
     }
@@ -429,7 +424,7 @@ int switchover_command(const struct call *c)
 
 int retire_command(const struct call *c)
 {
-    if (c->argc != 1 || !is_name(c->argv[0])) {
+    if (c->argc != 1 || !db_name_valid(c->argv[0])) {
         cli_fail("usage: marmot retire DB");
         return 2;
     }

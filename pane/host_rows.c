@@ -16,25 +16,14 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_fields.h"
 #include "pane/member_names.h"
 
 #define SPAN_BYTES 32
 
-static const char *text_of(const json_t *object, const char *key)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-
-    return text != NULL ? text : "";
-}
-
 static bool has(const json_t *object, const char *key, const char *value)
 {
-    return strcmp(text_of(object, key), value) == 0;
-}
-
-static bool is_set(const json_t *object, const char *key)
-{
-    return json_is_true(json_object_get(object, key));
+    return strcmp(field_text(object, key), value) == 0;
 }
 
 /* Returns the element whose `key` is `value`. Without a key, it compares the
@@ -80,7 +69,7 @@ static const char *span(double seconds, char out[SPAN_BYTES])
 /* Returns true if the connection leaves this host without encryption. */
 static bool is_plain(const json_t *peer)
 {
-    const char *at = text_of(peer, "address");
+    const char *at = field_text(peer, "address");
 
     return has(peer, "secured", "no") && strncmp(at, "127.", 4) != 0 &&
            strncmp(at, "localhost:", 10) != 0 &&
@@ -92,11 +81,11 @@ static json_t *link_cell(const json_t *peer)
     const json_t *silent = json_object_get(peer, "silent_seconds");
     char time[SPAN_BYTES];
 
-    if (is_set(peer, "self")) {
+    if (field_is_true(peer, "self")) {
         return cell("this node", "good");
     }
-    if (is_set(peer, "connected")) {
-        return is_set(peer, "leaving") ? cell("leaving", "warn")
+    if (field_is_true(peer, "connected")) {
+        return field_is_true(peer, "leaving") ? cell("leaving", "warn")
                : is_plain(peer) ? cell("connected, not encrypted", "warn")
                                 : cell("connected", "good");
     }
@@ -115,7 +104,7 @@ static bool has_copies(const json_t *status, const json_t *peer)
     const json_t *count =
         json_object_get(json_object_get(status, "node"), "cluster_databases");
 
-    return !is_set(peer, "witness") &&
+    return !field_is_true(peer, "witness") &&
            (count == NULL || json_integer_value(count) > 0);
 }
 
@@ -133,12 +122,13 @@ static json_t *lag_cell(const json_t *status, const json_t *peer)
     if (seconds >= 1) {
         return cell(span(seconds, time), "warn");
     }
-    if (is_set(peer, "connected") &&
+    if (field_is_true(peer, "connected") &&
         !json_is_null(json_object_get(peer, "lag_seconds"))) {
         return cell("none", "soft");
     }
     if (commits == 0) {
-        return cell(is_set(peer, "connected") ? "unknown" : "none", "soft");
+        return cell(field_is_true(peer, "connected") ? "unknown" : "none",
+                    "soft");
     }
     return json_pack("[o, s]",
                      json_sprintf("%" JSON_INTEGER_FORMAT " commit%s", commits,
@@ -168,19 +158,20 @@ static const char *state_in_role(const struct instance *at)
     const json_t *id = json_object_get(at->peer, "id");
 
     if (find(json_object_get(at->role, "candidates"), NULL, id) == NULL &&
-        !(is_holder(at) && is_set(at->role, "running")) &&
-        !(is_set(at->peer, "self") && has(at->role, "here", "standby"))) {
+        !(is_holder(at) && field_is_true(at->role, "running")) &&
+        !(field_is_true(at->peer, "self") &&
+          has(at->role, "here", "standby"))) {
         return "unknown";
     }
     if (has(at->role, "state", "stopped") || has(at->role, "state", "paused")) {
-        return text_of(at->role, "state");
+        return field_text(at->role, "state");
     }
     if (!is_holder(at)) {
         return "standby";
     }
-    return is_set(at->role, "starting")  ? "starting"
-           : is_set(at->role, "running") ? "running"
-                                         : "waiting";
+    return field_is_true(at->role, "starting")  ? "starting"
+           : field_is_true(at->role, "running") ? "running"
+                                                : "waiting";
 }
 
 static const char *state_of(const struct instance *at)
@@ -188,7 +179,7 @@ static const char *state_of(const struct instance *at)
     const char *state =
         at->report == NULL || has(at->report, "state", "unknown")
             ? state_in_role(at)
-            : text_of(at->report, "state");
+            : field_text(at->report, "state");
     bool is_unfit = find(json_object_get(at->role, "unfit"), "node",
                          json_object_get(at->peer, "id")) != NULL;
 
@@ -200,7 +191,7 @@ static const char *state_of(const struct instance *at)
 
 static json_t *state_cell(const struct instance *at, const char *state)
 {
-    if (is_set(at->report, "outdated")) {
+    if (field_is_true(at->report, "outdated")) {
         return json_pack("[s+, s]", state, ", outdated", "warn");
     }
     if (strcmp(state, "running") == 0 || strcmp(state, "standby") == 0) {
@@ -259,22 +250,22 @@ static void add_instance(json_t *list, const char *name,
     const char *state = state_of(at);
     bool takes_over = strcmp(state, "standby") == 0 &&
                       has(at->role, "state", "active") &&
-                      is_set(at->peer, "connected");
+                      field_is_true(at->peer, "connected");
 
-    if (strcmp(state, "unknown") == 0 &&
-        (is_set(at->peer, "witness") || has(at->peer, "role", "replica"))) {
+    if (strcmp(state, "unknown") == 0 && (field_is_true(at->peer, "witness") ||
+                                          has(at->peer, "role", "replica"))) {
         return;
     }
     if (strcmp(state, "unknown") == 0 &&
         json_object_get(at->role, "candidates") != NULL &&
-        is_set(at->peer, "connected")) {
+        field_is_true(at->peer, "connected")) {
         state = "not reporting";
     }
     json_array_append_new(
         list, json_pack("{s:s, s:o, s:o, s:s?}", "name", name, "state",
                         state_cell(at, state), "last_worked",
                         last_worked(at, name, state, now), "takes_over",
-                        takes_over ? text_of(at->role, "name") : NULL));
+                        takes_over ? field_text(at->role, "name") : NULL));
 }
 
 static const char *const lists[] = {"applications", "applications_elsewhere"};
@@ -299,7 +290,7 @@ const char *host_rows_role_name(const json_t *status, const char *database)
 {
     const json_t *application = application_of(status, database);
 
-    return application != NULL ? text_of(application, "name") : database;
+    return application != NULL ? field_text(application, "name") : database;
 }
 
 static json_t *applications_on(const json_t *status, const json_t *peer,
@@ -314,20 +305,20 @@ static json_t *applications_on(const json_t *status, const json_t *peer,
         {
             struct instance at = {
                 .peer = peer,
-                .report = k == 0 && is_set(peer, "self")
+                .report = k == 0 && field_is_true(peer, "self")
                               ? one
                               : find(json_object_get(one, "others"), "node",
                                      json_object_get(peer, "id")),
                 .role = find(roles, "name", json_object_get(one, "database")),
                 .has_history = has_history(one)};
 
-            add_instance(list, text_of(one, "name"), &at, now);
+            add_instance(list, field_text(one, "name"), &at, now);
         }
     }
     json_array_foreach(roles, i, one)
     {
-        if (application_of(status, text_of(one, "name")) == NULL) {
-            add_instance(list, text_of(one, "name"),
+        if (application_of(status, field_text(one, "name")) == NULL) {
+            add_instance(list, field_text(one, "name"),
                          &(struct instance){.peer = peer, .role = one}, now);
         }
     }
@@ -343,21 +334,21 @@ json_t *host_rows(const json_t *status, time_t now)
 
     json_array_foreach(peers, i, peer)
     {
-        json_int_t id = json_integer_value(json_object_get(peer, "id"));
+        json_int_t id = field_integer(peer, "id");
 
         node_cell(peers, (uint64_t)id, name);
         json_array_append_new(
             rows,
-            json_pack(
-                "{s:I, s:s, s:s, s:s, s:o, s:o, s:o}", "node", id, "name", name,
-                "host",
-                name[strspn(name, "0123456789")] != '\0'
-                    ? name
-                    : text_of(peer, "address"),
-                "role",
-                is_set(peer, "witness") ? "witness" : text_of(peer, "role"),
-                "link", link_cell(peer), "lag", lag_cell(status, peer),
-                "applications", applications_on(status, peer, now)));
+            json_pack("{s:I, s:s, s:s, s:s, s:o, s:o, s:o}", "node", id, "name",
+                      name, "host",
+                      name[strspn(name, "0123456789")] != '\0'
+                          ? name
+                          : field_text(peer, "address"),
+                      "role",
+                      field_is_true(peer, "witness") ? "witness"
+                                                     : field_text(peer, "role"),
+                      "link", link_cell(peer), "lag", lag_cell(status, peer),
+                      "applications", applications_on(status, peer, now)));
     }
     return rows;
 }

@@ -5,12 +5,13 @@
 
 #include "archive/released/adoption.h"
 #include "base/err.h"
+#include "base/json_fields.h"
 #include "cli/archive/internal.h"
 
 void archive_print(const json_t *document)
 {
     const json_t *archive = json_object_get(document, "archive");
-    const char *why = json_string_value(json_object_get(archive, "why"));
+    const char *why = field_string(archive, "why");
     uint64_t waiting = show_number(archive, "waiting");
     uint64_t restoring = show_number(archive, "restoring");
     char room[32];
@@ -19,7 +20,7 @@ void archive_print(const json_t *document)
         return;
     }
     printf("archive: %s: ", show_text(archive, "url", room));
-    if (json_is_true(json_object_get(archive, "backlog_unknown"))) {
+    if (field_is_true(archive, "backlog_unknown")) {
         printf("backlog unknown");
     } else {
         printf("%.0f s behind, %" PRIu64 " database%s waiting",

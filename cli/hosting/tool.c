@@ -11,6 +11,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/file_io.h"
+#include "base/subprocess.h"
 #include "hosting/contract/tool_control.h"
 #include "hosting/systemd/strings.h"
 #include "hosting/systemd/system.h"
@@ -77,7 +79,7 @@ static int finish(const struct application *a, int fd, int status)
 {
     struct tool_answer answer;
 
-    status = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+    status = subprocess_shell_status(status);
     shutdown(fd, SHUT_WR);
     if (receive(fd, -1, &answer) && answer.state == TOOL_STORED) {
         return status;
@@ -91,14 +93,11 @@ static int finish(const struct application *a, int fd, int status)
 
 static bool split(const struct application *a, int fd)
 {
-    static const int numbers[] = {SIGCHLD, SIGTERM, SIGHUP, SIGINT, SIGQUIT};
-    sigset_t handled, before;
+    const sigset_t handled =
+        SIGNAL_SET(SIGCHLD, SIGTERM, SIGHUP, SIGINT, SIGQUIT);
+    sigset_t before;
     pid_t child;
 
-    sigemptyset(&handled);
-    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
-        sigaddset(&handled, numbers[i]);
-    }
     signal(SIGCHLD, SIG_DFL);
     sigprocmask(SIG_BLOCK, &handled, &before);
     fflush(NULL);
@@ -127,8 +126,6 @@ bool tool_begin(const struct application *a, const char **instance)
             kept_format("%" PRIu64 ":%s", answer.instance.generation, db);
         done = split(a, fd);
     }
-    if (fd >= 0) {
-        close(fd);
-    }
+    close_if_open(fd);
     return done;
 }

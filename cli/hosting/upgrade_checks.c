@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_fields.h"
 #include "base/text.h"
 #include "base/version.h"
 #include "cli/hosting/host/install.h"
@@ -22,7 +23,7 @@ static bool is_older(const char *a, const char *b)
 
 static const char *version_in(const json_t *node)
 {
-    return json_string_value(json_object_get(node, "version"));
+    return field_string(node, "version");
 }
 
 /* ---- the other members --------------------------------------------------- */
@@ -32,7 +33,7 @@ static bool check_others(const json_t *status)
 {
     const json_t *overview = json_object_get(status, "overview");
     const json_t *peers = json_object_get(status, "peers");
-    bool is_needed = json_is_true(json_object_get(overview, "majority")) &&
+    bool is_needed = field_is_true(overview, "majority") &&
                      show_number(overview, "may_lose") == 0;
     bool fits = true;
     char room[32];
@@ -64,8 +65,8 @@ static bool check_member_versions(const json_t *status)
         const char *version = version_in(peer);
 
         fits = version == NULL || !version_is_too_old(version) ||
-               json_is_true(json_object_get(peer, "self")) ||
-               !json_is_true(json_object_get(peer, "connected")) ||
+               field_is_true(peer, "self") ||
+               !field_is_true(peer, "connected") ||
                system_fail(
                    "%s runs version %s, and this version "
                    "needs " VERSION_OLDEST_PEER " or later. " VERSION_REMEDY,
@@ -82,7 +83,7 @@ static void warn_if_last(const json_t *status, const struct release *release)
     for (size_t i = 0; i < json_array_size(peers); i++) {
         const json_t *peer = json_array_get(peers, i);
 
-        is_last = is_last && (json_is_true(json_object_get(peer, "self")) ||
+        is_last = is_last && (field_is_true(peer, "self") ||
                               !is_older(version_in(peer), release->version));
     }
     if (is_last) {

@@ -17,10 +17,11 @@
 #include "hosting/mirror/index.h"
 
 #include <assert.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+#include "base/file_io.h"
 
 /* The kernel writes a file back well within this time. */
 #define WRITEBACK_S 120
@@ -92,13 +93,9 @@ static const char *unresolving_vfs(void)
  * the lowest bit, which every file's has. */
 static void notice_reboot(struct sql *s)
 {
-    int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
-    char boot[64] = "";
+    char boot[64];
 
-    if (fd >= 0) {
-        (void)!read(fd, boot, sizeof boot - 1);
-        close(fd);
-    }
+    (void)file_read_text("/proc/sys/kernel/random/boot_id", boot, sizeof boot);
     if (sql_run(s, "SELECT 1 FROM position WHERE boot = ?1 AND ?1 <> ''", "t",
                 boot) == NULL) {
         sql_run(

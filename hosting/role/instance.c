@@ -1,6 +1,5 @@
 #include "hosting/role/instance.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -11,6 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/process_tree.h"
+#include "base/subprocess.h"
 #include "hosting/role/messages.h"
 #include "shim/run/run.h"
 #include "vfs/client/guest_singleton.h"
@@ -50,10 +51,6 @@ static int run_child(const struct instance_options *o, pid_t parent,
 {
     char db[UUID_TEXT_BYTES], value[UUID_TEXT_BYTES + 24];
 
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent) {
-        return EXIT_FAILURE;
-    }
     service_adopt(o->service);
     (void)setrlimit(RLIMIT_NOFILE, &o->files);
     sigprocmask(SIG_SETMASK, o->signals, NULL);
@@ -80,7 +77,7 @@ int instance_start(struct instance *i, const struct instance_options *options)
         return -errno;
     }
     link = signal_link_new();
-    child = link != NULL ? fork() : -1;
+    child = link != NULL ? subprocess_fork(SIGKILL, NULL) : -1;
     if (child == 0) {
         _exit(run_child(options, parent, ends[1], link));
     }
@@ -131,13 +128,17 @@ bool instance_has_started(struct instance *i)
  * collected, so the listing cannot miss all of them. */
 static bool has_only_bystanders(const struct bystanders *b)
 {
-    DIR *proc = b->count > 0 ? opendir("/proc") : NULL;
-    bool only = proc != NULL;
+    int error = 0;
 
-    while (descendants_next(proc, b) != 0) {
-        only = false;
+    if (b->count == 0) {
+        return false;
     }
-    return only;
+    for_each_descendant (p, getpid(), &error) {
+        if (!bystanders_include(b, p.pid)) {
+            return false;
+        }
+    }
+    return error == 0;
 }
 
 bool instance_reap(struct instance *i, struct bystanders *b)
@@ -160,11 +161,10 @@ bool instance_reap(struct instance *i, struct bystanders *b)
 
 void instance_end_leftovers(struct instance *i, const struct bystanders *b)
 {
-    DIR *proc = opendir("/proc");
-
-    for (pid_t pid; (pid = descendants_next(proc, b)) != 0;) {
-        if (!i->link->terminated[signals_sentinel_for(pid)]) {
-            kill(pid, SIGTERM);
+    for_each_descendant (p, getpid(), NULL) {
+        if (!bystanders_include(b, p.pid) &&
+            !i->link->terminated[signals_sentinel_for(p.pid)]) {
+            kill(p.pid, SIGTERM);
         }
     }
     signal_link_free(i->link);

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/limits.h"
 #include "vfs/client/guest_client.h"
 #include "vfs/client/guest_socket.h"
@@ -25,9 +26,7 @@ void role_link_init(struct role_link *l, const char *path)
 
 static void disconnect(struct role_link *l)
 {
-    if (l->fd >= 0) {
-        close(l->fd);
-    }
+    close_if_open(l->fd);
     l->fd = -1;
     l->asked = l->has_news = false;
     buf_reset(&l->in);

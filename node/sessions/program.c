@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/fd_passing.h"
 #include "base/process_facts.h"
+#include "base/process_tree.h"
 #include "node/core/catalog.h"
 #include "node/sessions/server_internal.h"
 #include "pane/conditions.h"
@@ -25,7 +26,7 @@ uint32_t program_behind(pid_t peer, uint32_t said)
         if (pid == peer) {
             return said;
         }
-        pid = process_stat_parent(pid);
+        pid = process_parent(pid);
     }
     return (uint32_t)peer;
 }

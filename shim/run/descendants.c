@@ -1,40 +1,15 @@
 #include "shim/run/descendants.h"
 
 #include <signal.h>
-#include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "shim/run/program.h"
+#include "base/process_tree.h"
 
-static bool is_bystander(const struct bystanders *b, pid_t pid)
+bool bystanders_include(const struct bystanders *b, pid_t pid)
 {
-    for (unsigned i = 0; i < b->count; i++) {
-        if (b->inherited[i] != 0 &&
-            (pid == b->inherited[i] ||
-             program_descends_from(pid, b->inherited[i]))) {
-            return true;
-        }
-    }
-    return b->mirror != NULL && pid == *b->mirror;
-}
-
-pid_t descendants_next(DIR *proc, const struct bystanders *b)
-{
-    const struct dirent *e;
-
-    if (proc == NULL) {
-        return 0;
-    }
-    while ((e = readdir(proc)) != NULL) {
-        pid_t pid = (pid_t)strtol(e->d_name, NULL, 10);
-
-        if (program_descends_from(pid, getpid()) && !is_bystander(b, pid)) {
-            return pid;
-        }
-    }
-    closedir(proc);
-    return 0;
+    return (b->mirror != NULL && pid == *b->mirror) ||
+           process_is_within(pid, b->inherited, b->count);
 }
 
 /* A `pid` of 0 stands for any child. */
@@ -48,20 +23,22 @@ static bool has_child(pid_t pid)
 
 void bystanders_find(struct bystanders *b)
 {
-    DIR *proc = has_child(0) ? opendir("/proc") : NULL;
-
-    for (pid_t pid; (pid = descendants_next(proc, b)) != 0;) {
-        if (b->count < BYSTANDERS_MAX && has_child(pid)) {
-            b->inherited[b->count++] = pid;
+    if (!has_child(0)) {
+        return;
+    }
+    for_each_descendant (p, getpid(), NULL) {
+        if (b->count < BYSTANDERS_MAX && !bystanders_include(b, p.pid) &&
+            has_child(p.pid)) {
+            b->inherited[b->count++] = p.pid;
         }
     }
 }
 
 void descendants_signal(int signal_number, const struct bystanders *b)
 {
-    DIR *proc = opendir("/proc");
-
-    for (pid_t pid; (pid = descendants_next(proc, b)) != 0;) {
-        kill(pid, signal_number);
+    for_each_descendant (p, getpid(), NULL) {
+        if (!bystanders_include(b, p.pid)) {
+            kill(p.pid, signal_number);
+        }
     }
 }

@@ -1,8 +1,7 @@
-/* Lists and signals the descendants of the calling process. */
+/* Signals the descendants of the calling process. */
 #ifndef SHIM_RUN_DESCENDANTS_H
 #define SHIM_RUN_DESCENDANTS_H
 
-#include <dirent.h>
 #include <sys/types.h>
 
 #define BYSTANDERS_MAX 64
@@ -18,9 +17,7 @@ struct bystanders {
 /* Records the present children of the calling process. */
 void bystanders_find(struct bystanders *b);
 
-/* Returns the next descendant that is no bystander. At the end, it closes
- * `proc` and returns 0. */
-pid_t descendants_next(DIR *proc, const struct bystanders *b);
+bool bystanders_include(const struct bystanders *b, pid_t pid);
 
 /* Signals every descendant of the calling process, except the bystanders. */
 void descendants_signal(int signal_number, const struct bystanders *b);

@@ -32,7 +32,6 @@
 #define NAME_BYTES 64
 /* The size of the cache that maps threads to processes. */
 #define KNOWN 64
-#define ANCESTORS_MAX 256
 
 /* Without CAP_SYS_PTRACE, which containers lack, even root can inspect a
  * process only with that process's user and group. Call this after an access
@@ -172,17 +171,6 @@ pid_t program_of(pid_t tid)
     known[i].tid = tid;
     known[i].pid = pid > 0 ? (pid_t)pid : 0;
     return known[i].pid;
-}
-
-bool program_descends_from(pid_t pid, pid_t ancestor)
-{
-    for (int i = 0; i < ANCESTORS_MAX && pid > 1; i++) {
-        pid = (pid_t)status_of(pid, "PPid:", 10);
-        if (pid == ancestor) {
-            return true;
-        }
-    }
-    return false;
 }
 
 bool program_read(pid_t tid, uint64_t at, void *to, size_t len)

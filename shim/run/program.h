@@ -13,9 +13,6 @@
 /* Returns the process of thread `tid`, or 0 if the thread has exited. */
 pid_t program_of(pid_t tid);
 
-/* Returns true if `pid` is a child, or a later descendant, of `ancestor`. */
-bool program_descends_from(pid_t pid, pid_t ancestor);
-
 /* Returns true only if the thread certainly has no tracer. */
 bool program_is_untraced(pid_t tid);
 /* Returns a mask in which bit N - 1 is set if signal N has a handler. */

@@ -60,7 +60,6 @@ enum folder_file folder_names_classify(const char *file)
 static bool is_plain(const char *file)
 {
     return file[0] != '.' && db_name_valid(file) &&
-           strlen(file) <= DB_NAME_MAX &&
            strstr(file, SAVED_DROPPED_INFIX) == NULL &&
            !ends_with(file, SLOT_SUFFIX);
 }

@@ -15,12 +15,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/random.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/out_of_memory.h"
+#include "base/subprocess.h"
 #include "cli/hosting/companion/companion.h"
 #include "cli/question.h"
 #include "cli/table.h"
@@ -296,17 +295,16 @@ static int move_in_child(struct drill *d)
     static const int signals[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
     const struct sigaction handler = {.sa_handler = on_signal,
                                       .sa_flags = SA_RESTART};
-    int status = 1;
+    int status;
 
     for (size_t i = 0; i < sizeof signals / sizeof *signals; i++) {
         sigaction(signals[i], &handler, NULL);
     }
     signal(SIGPIPE, SIG_IGN);
     fflush(NULL);
-    child = fork();
+    child = subprocess_fork(SIGTERM, NULL);
     if (child == 0) {
         (void)setsid();
-        prctl(PR_SET_PDEATHSIG, SIGTERM);
         make_moves(d);
         status = report(d);
         fflush(NULL);
@@ -315,7 +313,7 @@ static int move_in_child(struct drill *d)
     if (child < 0) {
         return cli_fail("cannot start a process: %s", strerror(errno));
     }
-    return waitpid(child, &status, 0) != child || status != 0;
+    return subprocess_wait(child) != 0;
 }
 
 static int run(struct drill *d)

@@ -6,6 +6,7 @@
 
 #include "base/application_files.h"
 #include "base/clock.h"
+#include "base/json_fields.h"
 #include "base/limits.h"
 #include "base/out_of_memory.h"
 #include "cli/hosting/companion/companion.h"
@@ -20,13 +21,6 @@
 /* A program that cannot start usually fails within this time. */
 #define SETTLE_MS 3000u
 
-static const char *text_of(const json_t *object, const char *key)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-
-    return text != NULL ? text : "";
-}
-
 static const json_t *find_in(const json_t *status, const char *list,
                              const char *key, const char *value)
 {
@@ -35,7 +29,7 @@ static const json_t *find_in(const json_t *status, const char *list,
 
     json_array_foreach(json_object_get(status, list), i, one)
     {
-        if (strcmp(text_of(one, key), value) == 0) {
+        if (strcmp(field_text(one, key), value) == 0) {
             return one;
         }
     }
@@ -58,7 +52,7 @@ char *application_find_role(const struct call *c, const char *name)
     const json_t *application = find_application(status, name);
     const char *role = application != NULL && find_in(status, "singletons",
                                                       "name", name) == NULL
-                           ? text_of(application, "database")
+                           ? field_text(application, "database")
                            : name;
     char *copy = NULL;
 
@@ -76,7 +70,7 @@ char *application_find_role(const struct call *c, const char *name)
 
 int application_take_argument(const struct call *c, char **role)
 {
-    if (!db_name_valid(c->argv[0]) || strlen(c->argv[0]) > DB_NAME_MAX) {
+    if (!db_name_valid(c->argv[0])) {
         cli_fail("%s is not the name of an application. See marmot status",
                  c->argv[0]);
         return 2;
@@ -89,7 +83,8 @@ int application_take_argument(const struct call *c, char **role)
 
 static bool is_state(const json_t *host, enum application_state state)
 {
-    return strcmp(text_of(host, "state"), application_state_name(state)) == 0;
+    return strcmp(field_text(host, "state"), application_state_name(state)) ==
+           0;
 }
 
 /* A host that does not report is left to the caller. */
@@ -119,9 +114,9 @@ static bool is_complete(const json_t *status, const char *role, bool stop)
         return complete;
     }
     return complete &&
-           (stop ? strcmp(text_of(singleton, "state"), "stopped") == 0 ||
-                       strcmp(text_of(singleton, "state"), "paused") == 0
-                 : json_is_true(json_object_get(singleton, "running")));
+           (stop ? strcmp(field_text(singleton, "state"), "stopped") == 0 ||
+                       strcmp(field_text(singleton, "state"), "paused") == 0
+                 : field_is_true(singleton, "running"));
 }
 
 /* Returns the last document of /status, and sets *complete. */
@@ -156,7 +151,7 @@ static void warn_of_silent_hosts(const json_t *application, const char *name)
             fprintf(stderr,
                     "warning: no companion of %s reports from %s. If that host "
                     "has one, it follows when it reaches the cluster\n",
-                    name, text_of(host, "label"));
+                    name, field_text(host, "label"));
         }
     }
 }

@@ -22,11 +22,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/auxv.h>
-#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/path.h"
 #include "base/probe.h"
 #include "base/version.h"
@@ -131,23 +131,15 @@ static mode_t installed_mode(const struct stat *st)
 
 static int copy_file(const char *from, const char *draft, const struct stat *st)
 {
-    int in = open(from, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), out, rv = 0;
-    ssize_t sent;
+    int in = open(from, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), out, rv;
 
     if (in < 0) {
         return -errno;
     }
     out = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
                installed_mode(st));
-    do {
-        sent = out < 0 ? -1 : sendfile(out, in, NULL, INT_MAX);
-    } while (sent > 0);
-    if (sent < 0 || fsync(out) != 0) {
-        rv = -errno;
-    }
-    if (out >= 0) {
-        close(out);
-    }
+    rv = out >= 0 && file_copy(in, out) == 0 && fsync(out) == 0 ? 0 : -errno;
+    close_if_open(out);
     close(in);
     return rv;
 }

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "base/process_facts.h"
+#include "base/process_tree.h"
 
 static bool parse(const char *text, struct process_stat *out)
 {
@@ -68,10 +69,10 @@ static void a_zombie_has_a_parent_but_no_facts(void **state)
     assert_int_equal(waitid(P_PID, (id_t)child, &info, WEXITED | WNOWAIT), 0);
     assert_true(process_stat_get(child, &p));
     assert_int_equal(p.state, 'Z');
-    assert_int_equal(process_stat_parent(child), getpid());
+    assert_int_equal(process_parent(child), getpid());
     assert_false(process_facts_get(child, &facts));
     assert_int_equal(waitpid(child, NULL, 0), child);
-    assert_int_equal(process_stat_parent(child), 0);
+    assert_int_equal(process_parent(child), 0);
     assert_true(process_facts_get(getpid(), &facts));
     assert_int_equal(facts.parent, getppid());
     assert_int_equal(facts.user, geteuid());
