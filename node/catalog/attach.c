@@ -41,7 +41,7 @@ int attach_path(const char *path, char out[PATH_MAX])
     if (snprintf(out, PATH_MAX, "%s", real) >= PATH_MAX) {
         rv = -ENAMETOOLONG;
     } else {
-        rv = access(path_directory(out, folder), F_OK) == 0 ? 0 : -errno;
+        rv = access(path_directory(real, folder), F_OK) == 0 ? 0 : -errno;
     }
     free(real);
     return rv;
