@@ -9,7 +9,6 @@ import pane
 
 # These are the features 20 to 24.
 FEATURES_OF_1_3 = 0b11111 << 20
-TOO_OLD = {"0.1", "0.2", "0.3", "0.4", "0.5", "0.9", "1.0", "1.1", "1.2"}
 
 
 class UnderLoad(ReleasedCluster):
@@ -107,7 +106,8 @@ class Stopped(UnderLoad):
         for node in self.released.nodes:
             node.program = marmot.MARMOT
         self.released.start()
-        if re.search(r"\d+\.\d+", marmot.run([self.before, "version"]).stdout)[0] in TOO_OLD:
+        version = re.search(r"(\d+)\.(\d+)", marmot.run([self.before, "version"]).stdout)
+        if not version or (int(version[1]), int(version[2])) < (1, 3):  # 0.1.0 prints none.
             self.refused_tags = {tag for _, _, tag, _ in self.writers}
             for node in self.released.nodes:
                 node.wait_log("library_too_old")
