@@ -143,7 +143,7 @@ struct instance {
     const json_t *peer;
     const json_t *report; /* It is the host's entry in the application. */
     const json_t *role;   /* It is an element of `singletons`. */
-    bool has_history;     /* Some host reports when it last worked. */
+    bool has_companion;   /* Otherwise it is a singleton of marmot run. */
 };
 
 static bool is_holder(const struct instance *at)
@@ -200,28 +200,13 @@ static json_t *state_cell(const struct instance *at, const char *state)
     return cell(state, strcmp(state, "failed") == 0 ? "bad" : "warn");
 }
 
-/* Returns true if a companion on any host has reported its history. */
-static bool has_history(const json_t *application)
-{
-    const json_t *other;
-    size_t i;
-
-    json_array_foreach(json_object_get(application, "others"), i, other)
-    {
-        if (json_object_get(other, "last_worked") != NULL) {
-            return true;
-        }
-    }
-    return json_object_get(application, "last_worked") != NULL;
-}
-
 static json_t *last_worked(const struct instance *at, const char *name,
                            const char *state, time_t now)
 {
     const json_t *worked = json_object_get(at->report, "last_worked");
     char time[SPAN_BYTES];
 
-    if (!at->has_history) {
+    if (!at->has_companion) {
         return json_string("");
     }
     if (strcmp(state, "running") == 0) {
@@ -310,7 +295,7 @@ static json_t *applications_on(const json_t *status, const json_t *peer,
                               : find(json_object_get(one, "others"), "node",
                                      json_object_get(peer, "id")),
                 .role = find(roles, "name", json_object_get(one, "database")),
-                .has_history = has_history(one)};
+                .has_companion = true};
 
             add_instance(list, field_text(one, "name"), &at, now);
         }

@@ -96,7 +96,7 @@ struct db_env {
      * can't be read now. NULL: never. */
     bool (*page_before)(void *data, struct database *db, uint32_t number,
                         uint8_t *image);
-    /* Returns true if FEATURE_PAGE_PATCH is enabled. NULL means false. */
+    /* Returns true if entries may have patches. NULL means false. */
     bool (*reads_patches)(void *data);
     /* That page is not what was written. True: it is going to be repaired. */
     bool (*page_damaged)(void *data, struct database *db, uint32_t number);

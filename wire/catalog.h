@@ -68,7 +68,7 @@ struct entry_change {
     uint32_t from, to;         /* Shard counts; for RENAME `to` is a shard. */
     uint32_t page_size, pages; /* ENROLL, like the next field. */
     uint64_t checksum;
-    struct file_access access; /* CHMOD; ENROLL needs FEATURE_APPLICATIONS. */
+    struct file_access access; /* CHMOD and ENROLL have it. */
     struct rename_file file;   /* RENAME; ENROLL may have the path. */
     /* The node proposes the change with this stamp (wire/epoch.h), or 0. */
     uint64_t stamp;

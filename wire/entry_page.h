@@ -4,9 +4,9 @@
  * image XOR the one that the page had at the transaction's base. Who unpacks a
  * change has that image, since the base is where its copy stands.
  *
- * With FEATURE_PAGE_PATCH, a small change is a patch (page_patch.h).
+ * A small change is a patch (page_patch.h).
  *
- * With FEATURE_PAGE_COPY, a page may also be a copy of another page at the
+ * A page may also be a copy of another page at the
  * base. An entry stores a run of such pages as one element. */
 #ifndef WIRE_ENTRY_PAGE_H
 #define WIRE_ENTRY_PAGE_H
@@ -38,7 +38,7 @@ struct entry_before {
      * page goes out whole. */
     bool (*get)(void *data, uint32_t number, uint8_t *image);
     void *data;
-    bool patches; /* Every node has FEATURE_PAGE_PATCH. */
+    bool patches; /* The encoder may write patches. */
 };
 
 /* Pages as borrowed by the encoder or pointed to by the decoder. */

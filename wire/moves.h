@@ -18,7 +18,7 @@ struct move_decided {
     bool adopted;
 };
 
-/* What a rename means for the database's file. It needs FEATURE_FILES. */
+/* What a rename means for the database's file. */
 struct rename_file {
     char path[CATALOG_PATH_BYTES]; /* If it is empty, nothing is recorded. */
     bool replaces; /* A database with the new name and this path is dropped. */

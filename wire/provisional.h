@@ -1,4 +1,4 @@
-/* The stamp (wire/epoch.h) of a proposal that precedes FEATURE_EPOCHS.
+/* The stamp (wire/epoch.h) of a proposal that precedes epochs.
  *
  * A shard accepts this stamp until its epoch is first raised, and rejects it
  * from then on. Only releases up to 1.2.0 write it. It is not a field: the

@@ -154,12 +154,12 @@ static bool is_current(struct node *n, uint64_t since_us)
     return current && db_group_absence_is_certain(n);
 }
 
-/* FEATURE_FILES shows that the member's whole announcement has arrived. */
+/* FEATURES_BASE shows that the member's whole announcement has arrived. */
 static bool has_earlier_member(const struct node *n)
 {
     for (unsigned i = 0; n->groups != NULL && i < n->n_members; i++) {
         if ((groups_features(n->groups, n->members[i].id) &
-             (FEATURE_FILES | FEATURE_NAME_RESERVATIONS)) == FEATURE_FILES) {
+             (FEATURES_BASE | FEATURE_NAME_RESERVATIONS)) == FEATURES_BASE) {
             return true;
         }
     }

@@ -188,7 +188,7 @@ static bool name_target(struct node *n, const struct database *db,
                     "user write access");
     }
     memcpy(e->file.path, file, strlen(file) + 1);
-    /* A rename before FEATURE_FILES has recorded no path. */
+    /* A rename in an old log can have recorded no path. */
     if (owner == NULL && old != NULL && old->m != NULL &&
         old->m->path[0] == '\0') {
         owner = old->m;

@@ -9,7 +9,7 @@
 #include <fcntl.h>
 #include <stdint.h>
 
-/* The relative path follows. An earlier node answers with an empty text. */
+/* The relative path follows. Release 1.3.0 answers with an empty text. */
 #define RESERVE_PREFIX "//"
 
 /* This is the first byte of the answer. A reason may follow. */

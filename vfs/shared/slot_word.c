@@ -554,8 +554,7 @@ void slot_set_clocks(struct slot_page *page)
 bool slot_get_clocks(const struct slot_page *page, uint64_t start,
                      struct slot_clocks *out)
 {
-    if (start == 0 ||
-        __atomic_load_n(&page->clocks_start, __ATOMIC_SEQ_CST) != start) {
+    if (!slot_confirms(page, start)) {
         return false;
     }
     out->us = __atomic_load_n(&page->clocks.us, __ATOMIC_SEQ_CST);

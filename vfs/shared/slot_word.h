@@ -71,7 +71,7 @@ struct slot_page {
     /* Equals `start` if the running node maintains `lease_until_us`. */
     uint64_t lease_start;
     /* The end of the node's lease on clock_boot_us(). The other times stay on
-     * clock_us(), because released libraries read them. */
+     * clock_us(), where release 1.3.0 expects them. */
     uint64_t lease_until_us;
     /* Equals `start` if the running node makes chains. */
     uint64_t chain_start;
@@ -92,7 +92,6 @@ struct slot_page {
     uint64_t retired_2;
     uint64_t turn_start;
     uint64_t turn; /* turn_word.h owns it. */
-    /* Equals `start` if the running node maintains `clocks`. */
     uint64_t clocks_start;
     struct slot_clocks clocks; /* The node reads them for HELLO and POSITION. */
     /* `marmot run` keeps this session's turn for a program that is asleep. */
@@ -274,7 +273,7 @@ bool slot_is_reserved_remotely(const struct slot_page *page,
 struct slot_clocks slot_clocks_now(void);
 /* The node publishes the present time. */
 void slot_set_clocks(struct slot_page *page);
-/* Returns false if this start of the node does not publish it. */
+/* Returns false if the page belongs to another start. */
 bool slot_get_clocks(const struct slot_page *page, uint64_t start,
                      struct slot_clocks *out);
 

@@ -87,7 +87,8 @@ class FixedPaths(Case):
         new = plain_file(self.hosts[1].folder / "new", 3)
         with socket.socket(socket.AF_UNIX) as line:
             line.connect(self.hosts[1].path() + "-marmot")
-            line.sendall(struct.pack("<IBBHI", 7, 1, 30, 0, 3) + b"new")  # FILE_DROP
+            inode = self.hosts[1].folder.stat().st_ino
+            line.sendall(struct.pack("<IBBHI4sQ", 16, 1, 30, 0, 3, b"new", inode))  # FILE_DROP
             for node in self.hosts.nodes:
                 node.wait_log("detached db=main")
         for sql in "SELECT * FROM t", "CREATE TABLE t(a)":

@@ -50,7 +50,7 @@ static struct sim *start(uint64_t features)
         node_start(&s->nodes[k]);
     }
     pass(s, 10 * SECOND);
-    assert_true(features_enabled(&s->nodes[A].node, FEATURE_CATALOG));
+    assert_true(features_enabled(&s->nodes[A].node, FEATURES_BASE));
     return s;
 }
 
@@ -71,7 +71,7 @@ static void a_later_feature_is_enabled_once_all_announce_it(void **state)
     node_start(&s->nodes[A]);
     node_start(&s->nodes[B]);
     pass(s, 10 * SECOND);
-    assert_true(features_enabled(a, LATER | FEATURE_EXTENSION));
+    assert_true(features_enabled(a, LATER | FEATURES_BASE));
     sim_free(s);
 }
 
@@ -108,7 +108,7 @@ static void an_announcement_ends_with_its_connection(void **state)
     supported = FEATURES_BASE;
     node_start(&s->nodes[B]);
     pass(s, 10 * SECOND);
-    assert_true(has_announced(&s->nodes[A].node, B + 1, FEATURE_EXTENSION));
+    assert_true(has_announced(&s->nodes[A].node, B + 1, FEATURES_BASE));
     assert_false(has_announced(&s->nodes[A].node, B + 1, LATER));
     sim_free(s);
 }

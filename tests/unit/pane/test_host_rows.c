@@ -1,4 +1,4 @@
-/* The rows of hosts, from status documents of this and of earlier versions. */
+/* The rows of hosts, from status documents. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -102,7 +102,7 @@ static void an_unfit_standby_cannot_take_over(void **state)
                 "db2|voter|connected|none|a|not fit||\n");
 }
 
-static void what_an_older_node_does_not_report_is_unknown(void **state)
+static void what_a_host_does_not_report_is_unknown(void **state)
 {
     (void)state;
     assert_rows("{" PEERS
@@ -110,8 +110,8 @@ static void what_an_older_node_does_not_report_is_unknown(void **state)
                 "'running': true, 'standbys': 1}], 'applications': [{'name': "
                 "'shop', 'database': 'b', 'state': 'standby', 'others': "
                 "[{'node': 2, 'state': 'running'}]}]}",
-                "db1|voter|this node|none|shop|standby|||a|running||\n"
-                "db2|voter|connected|none|shop|running|||a|unknown||\n");
+                "db1|voter|this node|none|shop|standby|unknown||a|running||\n"
+                "db2|voter|connected|none|shop|running|now||a|unknown||\n");
 }
 
 static void a_witness_sees_the_application_of_the_others(void **state)
@@ -126,7 +126,7 @@ static void a_witness_sees_the_application_of_the_others(void **state)
         "'a', 'others': [{'node': 2, 'state': 'running'}, {'node': 3, 'state': "
         "'unknown'}]}]}",
         "a|witness|this node|-\n"
-        "b:1|voter|connected, not encrypted|7 s|shop|running||\n"
+        "b:1|voter|connected, not encrypted|7 s|shop|running|now|\n"
         "b:2|replica|down for 5 min|1 commit\n");
 }
 
@@ -136,7 +136,7 @@ int main(void)
         cmocka_unit_test(a_host_shows_each_application_and_when_it_last_worked),
         cmocka_unit_test(commits_of_an_unknown_age_count_as_a_lag),
         cmocka_unit_test(an_unfit_standby_cannot_take_over),
-        cmocka_unit_test(what_an_older_node_does_not_report_is_unknown),
+        cmocka_unit_test(what_a_host_does_not_report_is_unknown),
         cmocka_unit_test(a_witness_sees_the_application_of_the_others),
     };
 

@@ -27,9 +27,9 @@ static void an_enabled_feature_stays_enabled(void **state)
 {
     struct world *w = *state;
 
-    enable(w, FEATURE_CATALOG);
+    enable(w, FEATURE_VACANCIES);
     enable(w, 0);
-    assert_int_equal(w->machine.features, FEATURE_CATALOG);
+    assert_int_equal(w->machine.features, FEATURE_VACANCIES);
 }
 
 static void enabled_features_survive_a_snapshot(void **state)
@@ -38,11 +38,11 @@ static void enabled_features_survive_a_snapshot(void **state)
     struct buf out;
 
     buf_init(&out, SNAPSHOT_BYTES_MAX);
-    enable(w, FEATURE_CATALOG);
+    enable(w, FEATURE_VACANCIES);
     assert_int_equal(machine_snapshot(&w->machine, &out), 0);
     world_init(&other);
     assert_int_equal(machine_restore(&other.machine, out.data, out.len), 0);
-    assert_int_equal(other.machine.features, FEATURE_CATALOG);
+    assert_int_equal(other.machine.features, FEATURE_VACANCIES);
     machine_close(&other.machine);
     buf_close(&out);
 }
@@ -57,7 +57,7 @@ static void an_unknown_feature_stops_the_node(void **state)
     pack_array(&out, 3);
     pack_uint(&out, ENTRY_FEATURES);
     pack_uint(&out, ENTRY_VERSION);
-    pack_uint(&out, FEATURE_CATALOG | UNKNOWN_FEATURE);
+    pack_uint(&out, FEATURE_VACANCIES | UNKNOWN_FEATURE);
     assert_int_equal(machine_apply(&w->machine, piece_of(out.data, out.len)),
                      ERR_VERSION);
     buf_reset(&out);
