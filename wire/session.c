@@ -83,6 +83,7 @@ static const struct shape {
     [SESSION_UNKNOWN] = {true, 0, 0},
     [SESSION_FAILED] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
     [SESSION_TEXT] = {true, TEXT_HEAD_BYTES, TEXT_MAX},
+    /* The payload is skipped, and never encoded. */
     [SESSION_CHAIN] = {true, CHAIN_BYTES,
                        4 * CHAIN_PAGES_MAX + CHAIN_BYTES_MAX},
     [SESSION_TURN] = {true, TICKET_BYTES, 0},
@@ -151,16 +152,6 @@ static void put_link(uint8_t *p, const struct session_link *l)
     put_le64(p + 56, l->sure_txid);
 }
 
-static void put_chain(uint8_t *p, const struct session_chain *c)
-{
-    put_link(p, &c->link);
-    put_le64(p + 64, c->ticket);
-    put_le64(p + 72, c->until_us);
-    put_le32(p + 80, c->page_size);
-    put_le32(p + 84, c->db_pages);
-    put_le32(p + 88, c->count);
-}
-
 static void put_unlock(uint8_t *p, const struct session_unlock *u)
 {
     put_le32(p, u->kind);
@@ -199,9 +190,6 @@ static void put_fixed(uint8_t *p, const struct session_message *m)
         break;
     case SESSION_OUTCOME:
         put_link(p, &m->link);
-        break;
-    case SESSION_CHAIN:
-        put_chain(p, &m->chain);
         break;
     case SESSION_TURN:
     case SESSION_TICKET:
@@ -256,9 +244,6 @@ static size_t tail_of(const struct session_message *m, const char **tail)
     if (m->kind == SESSION_PROPOSE) {
         return (size_t)m->propose.count * (4u + (size_t)m->propose.page_size);
     }
-    if (m->kind == SESSION_CHAIN) {
-        return (size_t)m->chain.count * (4u + (size_t)m->chain.page_size);
-    }
     if (m->kind == SESSION_SUPERVISOR || m->kind == SESSION_SUPERVISOR_STATE) {
         *tail = m->singleton.why;
         return m->singleton.why_len;
@@ -305,10 +290,6 @@ int session_encode(const struct session_message *m, struct buf *out)
     buf_append(out, head, SESSION_HEADER_BYTES + shape->fixed);
     if (text != NULL) {
         buf_append(out, text, tail);
-    } else if (m->kind == SESSION_CHAIN) {
-        size_t numbers = 4u * (size_t)m->chain.count;
-        buf_append(out, m->chain.numbers, numbers);
-        buf_append(out, m->chain.images, tail - numbers);
     }
     return out->err;
 }
@@ -423,23 +404,6 @@ static int get_link(const uint8_t *p, struct session_link *l)
                : ERR_CORRUPT;
 }
 
-static int get_chain(const uint8_t *p, size_t tail, struct session_chain *c)
-{
-    c->ticket = get_le64(p + 64);
-    c->until_us = get_le64(p + 72);
-    c->page_size = get_le32(p + 80);
-    c->db_pages = get_le32(p + 84);
-    c->count = get_le32(p + 88);
-    if (!page_size_valid(c->page_size) || !page_number_valid(c->db_pages) ||
-        c->count * (uint64_t)c->page_size > CHAIN_BYTES_MAX ||
-        tail != c->count * (4u + (uint64_t)c->page_size)) {
-        return ERR_CORRUPT;
-    }
-    c->numbers = p + CHAIN_BYTES;
-    c->images = c->numbers + 4u * (size_t)c->count;
-    return get_link(p, &c->link);
-}
-
 static int get_mirror(const uint8_t *p, struct session_mirror *m)
 {
     *m = (struct session_mirror){{get_le64(p), get_le64(p + 8)},
@@ -463,8 +427,6 @@ static int get_payload(const uint8_t *p, size_t tail, struct session_message *m)
         return get_resume(p, &m->resume);
     case SESSION_OUTCOME:
         return get_link(p, &m->link);
-    case SESSION_CHAIN:
-        return get_chain(p, tail, &m->chain);
     case SESSION_TURN:
     case SESSION_TICKET:
         m->ticket = get_le64(p);

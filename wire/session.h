@@ -120,10 +120,10 @@ enum session_kind {
     SESSION_WAIT,
     SESSION_RESUME,  /* what became of a transaction whose answer was lost? */
     SESSION_CONFIRM, /* I have the lock and wrote: can it still be committed? */
-    SESSION_QUEUE,   /* another one writes; I can build on its transaction */
+    SESSION_QUEUE,   /* The session waits behind another writer. */
     SESSION_OUTCOME, /* what became of a transaction of a chain? */
     SESSION_LOCK_OR_CHAIN,
-    SESSION_QUEUE_DIRECT = 15,
+    SESSION_QUEUE_DIRECT = 15, /* As QUEUE, but it also accepts a TURN. */
     SESSION_PASSED,
     SESSION_RESERVE,
     SESSION_CHECKPOINT = 20,
@@ -148,7 +148,7 @@ enum session_kind {
     SESSION_UNKNOWN,
     SESSION_FAILED,
     SESSION_TEXT,
-    SESSION_CHAIN,
+    SESSION_CHAIN, /* Only a 1.3.0 node sends it, and the session declines. */
     SESSION_TURN = 76,
     SESSION_SUPERVISOR_STATE = 85,
     SESSION_TICKET,
@@ -258,19 +258,6 @@ struct session_link {
     uint64_t sure_txid; /* of one before it that was committed for sure */
 };
 
-/* CHAIN: the database as it will be after `link`. That is the local file, at
- * any time while `ticket` is in the slot file, with these pages laid over it.
- * `numbers` and `images` are borrowed. */
-struct session_chain {
-    struct session_link link;
-    uint64_t ticket;
-    uint64_t until_us; /* of clock_us(): the turn must be taken before */
-    uint32_t page_size, db_pages;
-    uint32_t count;
-    const uint8_t *numbers; /* count little-endian u32, in any order */
-    const uint8_t *images;  /* count * page_size bytes */
-};
-
 struct session_text {
     bool ok; /* WAIT: reached before the timeout */
     const char *text;
@@ -371,10 +358,9 @@ struct session_message {
         struct session_wait wait;
         struct session_resume resume;
         struct session_link link; /* OUTCOME */
-        struct session_chain chain;
-        uint64_t ticket;  /* TURN and TICKET */
-        uint32_t method;  /* A later version may send other values. */
-        uint32_t release; /* See version_release(). */
+        uint64_t ticket;          /* TURN and TICKET */
+        uint32_t method;          /* A later version may send other values. */
+        uint32_t release;         /* See version_release(). */
         struct session_text text;
         struct session_file file;
         struct session_singleton singleton;

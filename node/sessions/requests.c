@@ -192,13 +192,13 @@ void server_propose(struct session *s, const struct session_propose *m)
     }
 }
 
-static void on_queue(struct session *s, bool passes_turns)
+static void on_queue(struct session *s, bool lacks_buffer)
 {
     bool may_write = !has_old_library(s) && changed_has_file(s, true) &&
                      conn_may(conn_of(s)) == MAY_WRITE &&
                      !session_is_deposed(s) && write_refusal(s) == NULL;
 
-    s->passes_turns = passes_turns && may_write;
+    s->lacks_buffer = lacks_buffer;
     slot_queue(s, may_write);
 }
 
@@ -363,7 +363,7 @@ static int session_request(struct session *s, const struct session_message *m)
         return 0;
     case SESSION_QUEUE:
     case SESSION_QUEUE_DIRECT:
-        on_queue(s, m->kind == SESSION_QUEUE_DIRECT);
+        on_queue(s, m->kind == SESSION_QUEUE);
         return 0;
     case SESSION_PASSED: /* The server has received the records. */
         return 0;

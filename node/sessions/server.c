@@ -103,8 +103,7 @@ static void write_later(struct conn *c, const uint8_t *bytes, size_t len)
     uv_buf_t b;
 
     /* Nobody asks for so much without reading the answers. */
-    if (waiting <=
-        ANSWERS_BYTES_MAX + (c->session.chains ? CHAIN_BYTES_MAX : 0)) {
+    if (waiting <= ANSWERS_BYTES_MAX) {
         w = malloc(sizeof *w + len);
     }
     if (w == NULL) {

@@ -102,47 +102,15 @@ uint64_t chain_checksum(const struct database *db, const struct proposal *p,
     return sum;
 }
 
-struct session_chain chain_describe(struct database *db, uint64_t until_us)
-{
-    struct chain *c = &db->chain;
-
-    c->sure_txid = db->copy.at.position.txid;
-    overlay_forget(&c->pages, c->sure_txid);
-    return (struct session_chain){
-        .link = {c->db, c->token, c->position.txid, c->sure_txid},
-        .until_us = until_us,
-        .page_size = c->pages.page_size,
-        .db_pages = c->db_pages,
-        .count = c->pages.count,
-        .numbers = c->pages.numbers,
-        .images = c->pages.images};
-}
-
 static bool is_offered(const struct chain *c)
 {
     return c->writer != NULL && c->writer->turn == TURN_INVITED;
 }
 
-static bool offer_stands(const struct database *db)
-{
-    const struct chain *c = &db->chain;
-
-    return c->direct.running ? turn_is_reserved(db->slot, c->ticket)
-                             : slot_ticket(db->slot) == c->ticket;
-}
-
-/* Returns false if the session has taken the turn. */
-static bool take_offer_back(struct database *db)
-{
-    struct chain *c = &db->chain;
-
-    return c->direct.running ? turn_cancel(db->slot, c->ticket)
-                             : slot_take_ticket(db->slot, c->ticket);
-}
-
 void chain_look(struct database *db)
 {
-    if (is_offered(&db->chain) && !offer_stands(db)) {
+    if (is_offered(&db->chain) &&
+        !turn_is_reserved(db->slot, db->chain.ticket)) {
         /* The turn began at about the time of the offer. */
         uint64_t since_us = db->chain.writer->since_us;
         session_turn(db->chain.writer, TURN_OWNED);
@@ -153,7 +121,8 @@ void chain_look(struct database *db)
 bool chain_withdraw(struct database *db)
 {
     struct session *s = db->chain.writer;
-    bool withdrawn = is_offered(&db->chain) && take_offer_back(db);
+    bool withdrawn =
+        is_offered(&db->chain) && turn_cancel(db->slot, db->chain.ticket);
 
     if (db->chain.direct.running) {
         (void)turn_withdraw(db->slot);

@@ -2,8 +2,8 @@
  * this node build theirs upon it, and all share one round trip and one sync.
  *
  *   has the slot   write, propose ..................... publish
- *   chained            CHAIN: write, propose .................. answered
- *   chained                          CHAIN: write, propose .... answered
+ *   chained            TURN: write, propose ................... answered
+ *   chained                          TURN: write, propose ..... answered
  *   the node                                     send [1 2 3]  append 2 and 3
  *
  * A chained session does not hold the write lock, and touches no file. It reads
@@ -19,6 +19,8 @@
  * that it has read.
  *
  * The node offers each turn, or lets the writers pass it on (chain_direct.c).
+ * Either way, a writer reads the pages from the chain buffer. A session that
+ * lacks the buffer waits for the write lock instead.
  *
  * A chain is at most CHAIN_LENGTH_MAX transactions ahead of the file.
  *
@@ -54,7 +56,6 @@ struct chain {
     /* The session that has or is offered the turn, or NULL. */
     struct session *writer;
     uint64_t ticket; /* The ticket of that offer. */
-    uint32_t offers;
     unsigned length;
     bool open; /* Another transaction may extend the chain. */
     /* the last transaction, and the database after it: */
@@ -90,9 +91,6 @@ bool chain_is_written(const struct database *db);
 /* The checksum of the database after `p`, which has all its pages. */
 uint64_t chain_checksum(const struct database *db, const struct proposal *p,
                         uint32_t db_pages);
-/* Forgets the pages that the file has, and describes the next turn. The result
- * borrows the pages, and has no ticket. */
-struct session_chain chain_describe(struct database *db, uint64_t until_us);
 /* Learn whether the turn that was offered has been taken. */
 void chain_look(struct database *db);
 /* Takes an offer back, and puts its session first in the queue. It also closes
@@ -113,9 +111,10 @@ void chain_leave(struct session *s, bool gone);
 /* Proposes the new records, and learns which session has the turn. Each step
  * and each read from a session begins with this call. */
 void chain_receive(struct database *db);
-/* Offers the turn to chain.writer through the turn word. Returns false if the
- * session must be sent the pages instead. */
-bool direct_invite(struct database *db, struct session *s);
+/* Creates the chain buffer if there is none. Returns false if that fails. */
+bool direct_prepare(struct database *db);
+/* Offers the turn to chain.writer through the turn word. */
+void direct_invite(struct database *db, struct session *s);
 /* Opens or closes the turn word. `may_go_on` is true if another transaction may
  * begin, and `on_its_way` if one is waiting for its commit. */
 void direct_step(struct database *db, bool may_go_on, bool on_its_way);

@@ -64,7 +64,7 @@ static struct session *adopt(struct database *db, uint32_t number)
             session_turn(s, TURN_OWNED);
             s->base = db->chain.position;
             db->chain.writer = s;
-            slot_set_ticket(db->slot, TICKET_GONE);
+            slot_set_chain(db->slot, true);
             return s;
         }
     }
@@ -175,10 +175,20 @@ void chain_receive(struct database *db)
  * transaction, it is seeded, and no turn may be running. */
 static void publish(struct database *db)
 {
-    struct chain_direct *d = &db->chain.direct;
-    struct session_chain chain = chain_describe(db, lease_share(db));
+    struct chain *c = &db->chain;
+    struct chain_direct *d = &c->direct;
 
+    c->sure_txid = db->copy.at.position.txid;
+    overlay_forget(&c->pages, c->sure_txid);
     if (!d->current) {
+        const struct session_chain chain = {
+            .link = {c->db, c->token, c->position.txid, c->sure_txid},
+            .page_size = c->pages.page_size,
+            .db_pages = c->db_pages,
+            .count = c->pages.count,
+            .numbers = c->pages.numbers,
+            .images = c->pages.images};
+
         chain_buffer_seed(d->buffer, d->records, &chain);
         d->records = (d->records + 1) & TURN_RECORDS_MASK;
         d->page_size = chain.page_size;
@@ -187,28 +197,30 @@ static void publish(struct database *db)
     if (!d->running) {
         chain_buffer_expect_notice(d->buffer);
     }
-    chain_buffer_advance(d->buffer, chain.link.sure_txid, chain.until_us);
+    chain_buffer_advance(d->buffer, c->sure_txid, lease_share(db));
 }
 
-bool direct_invite(struct database *db, struct session *s)
+bool direct_prepare(struct database *db)
+{
+    struct chain_direct *d = &db->chain.direct;
+
+    if (d->buffer == NULL) {
+        d->buffer = db->env->new_chain_buffer(db);
+    }
+    return d->buffer != NULL;
+}
+
+void direct_invite(struct database *db, struct session *s)
 {
     struct chain_direct *d = &db->chain.direct;
     struct session_message m = {.kind = SESSION_TURN};
 
     ASSERT(!d->running);
-    if (s->passes_turns && d->buffer == NULL) {
-        d->buffer = db->env->new_chain_buffer(db);
-    }
-    if (!s->passes_turns || d->buffer == NULL) {
-        chain_stop_passing(db);
-        return false;
-    }
     publish(db);
     d->running = true;
     m.ticket = db->chain.ticket = ticket_of(s);
     turn_invite(db->slot, m.ticket);
     db->env->session_send(db->env->data, s, &m);
-    return true;
 }
 
 void direct_end_turn(struct session *s, bool gone)

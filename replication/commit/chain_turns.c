@@ -40,13 +40,13 @@ static bool may_offer(struct database *db)
     const struct chain *c = &db->chain;
 
     return c->writer == NULL && !c->direct.running && is_on_its_way(db) &&
-           db->copy.at.position.txid < c->position.txid && may_go_on(db);
+           db->copy.at.position.txid < c->position.txid && may_go_on(db) &&
+           direct_prepare(db);
 }
 
 static void offer(struct database *db, struct session *s)
 {
     struct chain *c = &db->chain;
-    struct session_message m = {.kind = SESSION_CHAIN};
 
     ASSERT(c->open && c->writer == NULL);
     (void)slot_claim(db); /* The owner must not retain the write lock. */
@@ -54,13 +54,8 @@ static void offer(struct database *db, struct session *s)
     s->base = c->position;
     list_remove(&s->wait);
     session_turn(s, TURN_INVITED);
-    slot_set_ticket(db->slot, TICKET_GONE);
-    if (!direct_invite(db, s)) {
-        m.chain = chain_describe(db, lease_share(db));
-        m.chain.ticket = c->ticket = s->id << 32 | ++c->offers;
-        slot_set_ticket(db->slot, c->ticket);
-        db->env->session_send(db->env->data, s, &m);
-    }
+    slot_set_chain(db->slot, true);
+    direct_invite(db, s);
     FAILPOINT("node.chain_offered");
     db->env->wake_after(db->env->data, db, db->env->times.offer_us);
 }
@@ -98,8 +93,8 @@ void chain_step(struct database *db)
         db->chain.open = false;
         chain_stop_passing(db);
         overlay_clear(&db->chain.pages);
-        if (slot_ticket(db->slot) != TICKET_NO_CHAIN) {
-            slot_set_ticket(db->slot, TICKET_NO_CHAIN);
+        if (slot_chain_word(db->slot) != 0) {
+            slot_set_chain(db->slot, false);
         }
     }
 }
@@ -109,7 +104,7 @@ void chain_enter(struct session *s)
     ASSERT(chain_is_idle(s->db));
     chain_begin(s->db);
     s->db->chain.writer = s;
-    slot_set_ticket(s->db->slot, TICKET_GONE);
+    slot_set_chain(s->db->slot, true);
 }
 
 void chain_leave(struct session *s, bool gone)
@@ -120,7 +115,7 @@ void chain_leave(struct session *s, bool gone)
     if (db->chain.writer == s) {
         db->chain.writer = NULL;
         direct_end_turn(s, gone);
-        slot_set_ticket(db->slot, TICKET_GONE);
+        slot_set_chain(db->slot, true);
     }
     if (p != NULL) {
         p->session = NULL; /* proposal_step() finishes the proposal. */

@@ -1,5 +1,5 @@
 /* The pages that in-flight transactions have changed and the local file lacks.
- * The overlay has the newest image of each, in the layout of SESSION_CHAIN. A
+ * The overlay has the newest image of each, as in struct session_chain. A
  * zeroed overlay is empty. */
 #ifndef REPLICATION_OVERLAY_H
 #define REPLICATION_OVERLAY_H

@@ -113,7 +113,7 @@ static void finish(struct database *db, struct proposal *p,
     proposal_drop(db, p);
     /* The session must not take itself for another writer. */
     if (db->chain.writer == NULL && list_empty(&db->chain.proposals)) {
-        slot_set_ticket(db->slot, TICKET_NO_CHAIN);
+        slot_set_chain(db->slot, false);
     }
     tell(s, m);
 }

@@ -31,7 +31,7 @@ struct database;
  *
  * And in a chain (chain.h), without the slot:
  *
- *   WAITING, PARKED --CHAIN--> INVITED --> OWNED --> PROPOSING --answer--> NONE
+ *   WAITING, PARKED --TURN--> INVITED --> OWNED --> PROPOSING --answer--> NONE
  */
 enum turn {
     TURN_NONE,
@@ -55,7 +55,7 @@ struct session {
     enum turn turn;
     bool welcomed;
     bool chains;       /* it can take its turn in a chain */
-    bool passes_turns; /* It can use the turn word and the chain buffer. */
+    bool lacks_buffer; /* It cannot map the chain buffer. */
     bool local_lock;   /* Its turn is for a checkpoint, and cannot commit. */
     bool reserves; /* It waits for a reservation, not for the lock itself. */
     /* Its last request for the lock was granted, so a PARK gets no answer. */

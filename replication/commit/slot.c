@@ -329,9 +329,9 @@ void slot_reserve(struct session *s)
 
 void slot_lock_or_chain(struct session *s)
 {
-    s->chains = true;
+    s->chains = !s->lacks_buffer;
     s->was_granted = false;
-    if (s->turn != TURN_INVITED) { /* or its CHAIN is on its way */
+    if (s->turn != TURN_INVITED) { /* or its TURN is on its way */
         lock(s, false);
     }
 }
@@ -373,7 +373,7 @@ void slot_queue(struct session *s, bool may_write)
         say(s, SESSION_OFFER); /* it asks, and is told why not */
         return;
     }
-    s->chains = true;
+    s->chains = !s->lacks_buffer;
     s->reserves = false;
     list_push(&db->waiters, &s->wait);
     session_turn(s, TURN_WAITING);
@@ -392,8 +392,7 @@ void slot_confirm(struct session *s)
     wake(s->db);
 }
 
-/* It may cross a CHAIN; otherwise, without a LOCK, it asks about an empty file.
- */
+/* It may cross a TURN. Without a LOCK, it asks about an empty file. */
 void slot_park(struct session *s)
 {
     char why[TEXT_MAX / 2];

@@ -28,7 +28,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     while (session_decode(data, size, &m, &used) == 0) {
         CHECK(used <= size && session_length(data) == used);
-        encode_again(&m, data, used);
+        if (m.kind != SESSION_CHAIN) { /* The decoder skips its payload. */
+            encode_again(&m, data, used);
+        }
         data += used;
         size -= used;
     }

@@ -1,8 +1,9 @@
 /* Group commit: writers of one node build upon transactions that are on their
  * way (replication/commit/chain.h, vfs/chain/guest_chain.c).
  *
- * A session is offered a turn with the transactions that the file lacks, takes
- * a snapshot of the file, and then its ticket. It proposes, or has only read.
+ * A session is offered a turn, reads the transactions that the file lacks from
+ * the chain buffer, takes a snapshot of the file, and then takes its ticket from
+ * the turn word (turns.pml has those steps). It proposes, or has only read.
  * The log accepts a proposal when its base is the last that it accepted, at any
  * later time; it may judge one in vain before its base is there. Other nodes
  * commit in between. The file gets what the node has read of the log and

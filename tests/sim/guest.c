@@ -194,7 +194,7 @@ static void park(struct guest *g)
 static void ask(struct guest *g)
 {
     bool waits = slot_is_anothers(slot_of(g), g->session) ||
-                 slot_ticket(slot_of(g)) != TICKET_NO_CHAIN ||
+                 slot_chain_word(slot_of(g)) != 0 ||
                  turn_look(slot_of(g)).session != 0;
     bool chains = slot_chains(slot_of(g), g->token.start);
     bool queues = chains && waits && !g->has_asked;
@@ -534,16 +534,10 @@ static void while_locking(struct guest *g, const struct letter *l)
 {
     uint8_t kind = l->kind;
 
-    if (kind == SESSION_CHAIN) {
-        g->offer = l->chain;
-        g->offered = *l->part;
-        g->offered_content = l->content;
-        g->direct.offered = false;
-    } else if (kind == SESSION_TURN) {
-        bool accepted = guest_direct_accept(g, l->chain.ticket, l->content);
-
-        kind = accepted ? SESSION_CHAIN : SESSION_OFFER;
-        g->declined = g->declined || !accepted;
+    if (kind == SESSION_TURN &&
+        !guest_direct_accept(g, l->chain.ticket, l->content)) {
+        kind = SESSION_OFFER;
+        g->declined = true;
     }
     if (kind == SESSION_REFUSED && g->state == GUEST_PARKING) {
         hang_up(g); /* As attempt in vfs/client/guest_turn.c. */
@@ -558,7 +552,7 @@ static void while_locking(struct guest *g, const struct letter *l)
         step_after(g, LOCK_WAIT_US);
     } else if (kind == SESSION_REFUSED && !guest_checkpoint_locally(g)) {
         back_off(g);
-    } else if (kind == SESSION_CHAIN && g->state == GUEST_LOCKING) {
+    } else if (kind == SESSION_TURN && g->state == GUEST_LOCKING) {
         park(g);
     } else if (kind == SESSION_PARKED && g->state == GUEST_PARKING) {
         become(g, GUEST_PARKED);
@@ -575,7 +569,7 @@ void guest_told(struct guest *g, const struct letter *l)
 {
     uint8_t kind = l->kind;
 
-    if (kind == SESSION_TURN) {
+    if (kind == SESSION_TURN && guest_direct_is_possible(g)) {
         guest_direct_map(g, l->buffer);
     }
     if (kind == SESSION_PARKED && g->state != GUEST_PARKING) {

@@ -37,7 +37,7 @@ struct conn {
     uint64_t last_in, last_out; /* when the last message arrives */
 };
 
-/* A part of a proposal, or the pages of a CHAIN, as it travels. */
+/* A part of a proposal, as it travels, or the pages of an offer. */
 struct guest_part {
     uint32_t number, count, db_pages;
     uint8_t numbers[4 * SIM_PAGES_MAX];
@@ -92,7 +92,6 @@ struct guest {
         struct chain_buffer *buffer; /* The session holds a reference. */
         bool welcome;                /* Its last commit was chained. */
         bool waited;     /* This transaction has tried to reserve a turn. */
-        bool offered;    /* `offer` came from the buffer. */
         bool passed;     /* Its proposal went through the buffer. */
         uint64_t ticket; /* It has taken this direct turn; 0 means none. */
         uint8_t schema[DB_SCHEMA_BYTES]; /* The turn began with these bytes. */
@@ -120,8 +119,9 @@ struct letter {
     unsigned content;
     uint64_t counter; /* of the file, when it left the node */
     struct session_unlock unlock;
-    struct token token;         /* to be resumed, from `position` */
-    struct session_chain chain; /* of an OUTCOME only the link */
+    struct token token; /* to be resumed, from `position` */
+    struct session_chain
+        chain; /* An OUTCOME has the link, a TURN the ticket. */
     struct guest_part *part;
     struct chain_buffer *buffer; /* A TURN holds a reference. */
 };

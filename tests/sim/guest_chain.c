@@ -22,14 +22,6 @@ static void lay_over(struct guest *g)
     }
 }
 
-static bool take_ticket(struct guest *g, uint64_t ticket)
-{
-    struct slot_page *page = &g->node->slots[g->db];
-
-    return g->direct.offered ? turn_take(page, ticket)
-                             : slot_take_ticket(page, ticket);
-}
-
 bool guest_chain_take(struct guest *g)
 {
     struct sim *s = g->node->sim;
@@ -40,11 +32,12 @@ bool guest_chain_take(struct guest *g)
     if (ticket == 0 || g->conn == NULL ||
         (!s->plan.steady && chance(s, 1, guest_odds(g, 20))) ||
         s->now_us >= g->offer.until_us ||
-        (!take_ticket(g, ticket) && s->plan.mutant != MUTANT_OLD_TICKET)) {
+        (!turn_take(&g->node->slots[g->db], ticket) &&
+         s->plan.mutant != MUTANT_OLD_TICKET)) {
         return false;
     }
     lay_over(g);
-    g->direct.ticket = g->direct.offered ? ticket : 0;
+    g->direct.ticket = ticket;
     memcpy(g->direct.schema, g->next.images[0] + DB_SCHEMA_AT, DB_SCHEMA_BYTES);
     g->content = g->offered_content;
     g->link = g->offer.link;

@@ -14,14 +14,14 @@ static struct slot_page *slot_of(const struct guest *g)
     return &g->node->slots[g->db];
 }
 
-/* Some sessions cannot pass turns. */
+/* Some sessions cannot map the buffer, and behave as a 1.3.0 library then does.
+ */
 bool guest_direct_is_possible(const struct guest *g)
 {
     const struct sim_plan *plan = &g->node->sim->plan;
     unsigned in = plan->bursts ? 12 * (1 + plan->extra_writers) : 4;
 
-    return (plan->steady || g->session % in != 0) &&
-           slot_confirms(slot_of(g), g->token.start);
+    return plan->steady || g->session % in != 0;
 }
 
 void guest_direct_map(struct guest *g, struct chain_buffer *b)
@@ -61,7 +61,6 @@ bool guest_direct_accept(struct guest *g, uint64_t ticket, unsigned content)
     g->offer = chain;
     g->offered.count = chain.count;
     g->offered_content = content;
-    g->direct.offered = true;
     return true;
 }
 
@@ -107,8 +106,12 @@ static bool extends_chain(const struct guest *g)
                   DB_SCHEMA_BYTES) == 0;
 }
 
+/* A transaction sometimes goes through the socket, as if the buffer were full.
+ */
 bool guest_direct_append(struct guest *g)
 {
+    struct sim *s = g->node->sim;
+
     g->direct.record = (struct chain_record){.txid = g->link.txid + 1,
                                              .sequence = g->token.sequence,
                                              .session = g->session,
@@ -116,6 +119,7 @@ bool guest_direct_append(struct guest *g)
                                              .count = g->n_changed};
     return g->chained && g->direct.ticket != 0 && !g->has_unwritten &&
            extends_chain(g) &&
+           (s->plan.steady || !chance(s, 1, guest_odds(g, 5))) &&
            chain_buffer_append(g->direct.buffer, (uint32_t)g->direct.ticket,
                                SIM_PAGE, &g->direct.record);
 }

@@ -102,15 +102,6 @@ void server_send(void *data, struct session *session,
         l->content = check_content(n->sim, session->db);
         l->buffer = chain_memory_hold(session->db->chain.direct.buffer);
     }
-    if (m->kind == SESSION_CHAIN) {
-        l->chain = m->chain;
-        l->content = check_content(n->sim, session->db);
-        l->part = must_alloc(sizeof *l->part);
-        l->part->count = m->chain.count;
-        memcpy(l->part->numbers, m->chain.numbers, 4 * (size_t)m->chain.count);
-        memcpy(l->part->images, m->chain.images,
-               SIM_PAGE * (size_t)m->chain.count);
-    }
 }
 
 /* The node's end goes: by its death, or because it read the end. */
@@ -263,11 +254,11 @@ static void take_part(struct conn *c, const struct letter *l)
     server_propose(&c->session, &m);
 }
 
-static void take_queue(struct session *s, bool passes_turns)
+static void take_queue(struct session *s, bool lacks_buffer)
 {
     bool may_write = changed_has_file(s, true) && !session_is_deposed(s);
 
-    s->passes_turns = passes_turns && may_write;
+    s->lacks_buffer = lacks_buffer;
     slot_queue(s, may_write);
 }
 
@@ -324,7 +315,7 @@ static void on_node_letter(struct sim *s, void *data)
             slot_confirm(&c->session);
         } else if (l->kind == SESSION_QUEUE ||
                    l->kind == SESSION_QUEUE_DIRECT) {
-            take_queue(&c->session, l->kind == SESSION_QUEUE_DIRECT);
+            take_queue(&c->session, l->kind == SESSION_QUEUE);
         } else if (l->kind == SESSION_RESUME || l->kind == SESSION_OUTCOME) {
             take_resume(c, l);
         } else if (l->kind != SESSION_PASSED) {

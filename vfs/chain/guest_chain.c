@@ -1,8 +1,8 @@
 /* Runs a transaction in a *chain*, on top of transactions that are not
- * committed yet. The node *offers* a writer its turn, with the pages of those
- * transactions and a *ticket*. The writer takes the ticket from shared memory
- * in place of the write lock. If the offer has expired or was withdrawn, SQLite
- * gets SQLITE_BUSY_SNAPSHOT.
+ * committed yet. A writer is *offered* its turn with a *ticket*, and copies the
+ * pages of those transactions from the chain buffer. It takes the ticket from
+ * the turn word in place of the write lock. If the offer has expired or was
+ * withdrawn, SQLite gets SQLITE_BUSY_SNAPSHOT.
  *
  * SQLite takes its snapshot before it requests the write lock. Its intent to
  * write is known only when it retries from its busy handler, so the view begins
@@ -36,14 +36,6 @@
 
 enum { WRITE = 0, READ0 = 3 };
 
-static bool offer_stands(const struct guest_client *c)
-{
-    uint64_t ticket = c->offer.chain.ticket;
-
-    return c->offer.direct ? turn_is_reserved(c->slot, ticket)
-                           : slot_ticket(c->slot) == ticket;
-}
-
 /* The snapshot is taken, under the real lock `slot`. */
 static bool begin_view(struct guest_db *db, int slot)
 {
@@ -53,7 +45,7 @@ static bool begin_view(struct guest_db *db, int slot)
     c->declined = true; /* This stands unless SQLite gets the lock now. */
     /* The ticket is revoked before the file receives any transaction from
      * outside the chain. */
-    if (db->wal == NULL || !offer_stands(c) ||
+    if (db->wal == NULL || !turn_is_reserved(c->slot, c->offer.chain.ticket) ||
         guest_view_begin(&db->view, &c->offer, db->wal) != SQLITE_OK) {
         guest_offer_clear(&c->offer);
         return false;
@@ -181,17 +173,16 @@ bool guest_chain_confirm(struct guest_db *db)
 static int take_ticket(struct guest_db *db)
 {
     const struct session_chain *offer = &db->view.offer.chain;
-    bool direct = db->view.offer.direct;
     struct guest_client *c = &db->client;
 
     if (c->slot == NULL || clock_us() + c->offsets.us >= offer->until_us ||
         slot_lease_expired(c->slot, clock_boot_us() + c->offsets.boot_us) ||
-        !(direct ? turn_take : slot_take_ticket)(c->slot, offer->ticket)) {
+        !turn_take(c->slot, offer->ticket)) {
         guest_wait_skip();
         return SQLITE_BUSY_SNAPSHOT;
     }
     c->link = offer->link;
-    c->direct.ticket = direct && c->direct.buffer != NULL ? offer->ticket : 0;
+    c->direct.ticket = c->direct.buffer != NULL ? offer->ticket : 0;
     return SQLITE_OK;
 }
 

@@ -36,7 +36,6 @@
 struct guest_offer {
     struct session_chain chain;
     void *memory; /* that it points into; NULL: there is none */
-    bool direct;  /* Its ticket is one of the turn word. */
 };
 
 static inline void guest_offer_clear(struct guest_offer *o)
@@ -113,7 +112,7 @@ struct guest_client {
         struct chain_buffer *buffer; /* It came with this connection. */
         uint64_t ticket;      /* The session has taken this turn; or 0. */
         bool welcome;         /* Its last transaction committed in a chain. */
-        bool failed;          /* The buffer could not be mapped. */
+        bool failed;          /* It lacks the buffer, so it joins no chain. */
     } direct;                 /* guest_direct.h */
     bool chained;             /* what is `granted` is a turn in a chain, */
     struct session_link link; /* behind this transaction */

@@ -18,6 +18,7 @@ void guest_direct_unmap(struct guest_client *c)
     }
     c->direct.buffer = NULL;
     c->direct.ticket = 0;
+    c->direct.failed = false;
 }
 
 void guest_direct_map(struct guest_client *c, int fd)
@@ -28,11 +29,6 @@ void guest_direct_map(struct guest_client *c, int fd)
     close(fd);
     guest_direct_unmap(c);
     c->direct.buffer = memory == MAP_FAILED ? NULL : memory;
-}
-
-bool guest_direct_is_possible(const struct guest_client *c)
-{
-    return !c->direct.failed && slot_confirms(c->slot, c->token.start);
 }
 
 static bool has_buffer(const struct guest_client *c)
@@ -47,12 +43,11 @@ bool guest_direct_accept(struct guest_client *c, uint64_t ticket)
     struct guest_offer *o = &c->offer;
 
     guest_offer_clear(o);
-    c->direct.failed = c->direct.failed || c->direct.buffer == NULL;
+    c->direct.failed = c->direct.buffer == NULL;
     if (has_buffer(c)) {
         o->memory =
             chain_buffer_read(c->direct.buffer, (uint32_t)ticket, &o->chain);
     }
-    o->direct = true;
     o->chain.ticket = ticket;
     o->chain.link.token.node = c->token.node;
     o->chain.link.token.start = c->token.start;

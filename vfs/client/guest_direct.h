@@ -5,9 +5,6 @@
 
 #include "vfs/client/guest_client.h"
 
-/* Returns true if the node passes turns and the session can map its memory. */
-bool guest_direct_is_possible(const struct guest_client *c);
-
 /* Maps the chain buffer that the node has sent. The descriptor is taken. */
 void guest_direct_map(struct guest_client *c, int fd);
 void guest_direct_unmap(struct guest_client *c);

@@ -61,30 +61,17 @@ int guest_talk_send(struct guest_client *c, const struct session_message *m)
     return flush(c);
 }
 
-/* Its pages stay where they were received. */
-static int keep_offer(struct guest_client *c, const struct session_chain *chain)
+/* If the chain buffer does not have the pages of an offered turn, the caller
+ * sees SESSION_OFFER. The next request comes at once, and declines the turn. */
+static void take_message(struct guest_client *c, struct session_message *m)
 {
-    size_t used = c->used, len;
-    uint8_t *memory = buf_take(&c->in, &len);
-
-    guest_offer_clear(&c->offer);
-    c->offer = (struct guest_offer){.chain = *chain, .memory = memory};
-    c->used = 0;
-    return buf_append(&c->in, memory + used, len - used);
-}
-
-/* Callers see SESSION_TURN as SESSION_CHAIN. If its pages cannot be read, they
- * see SESSION_OFFER, and the next request declines the turn. */
-static int take_message(struct guest_client *c, struct session_message *m)
-{
-    if (m->kind == SESSION_TURN) {
-        bool accepted = guest_direct_accept(c, m->ticket);
-
-        m->kind = accepted ? SESSION_CHAIN : SESSION_OFFER;
-        c->declined = c->declined || !accepted;
-        return 0;
+    if (m->kind == SESSION_CHAIN ||
+        (m->kind == SESSION_TURN && !guest_direct_accept(c, m->ticket))) {
+        guest_offer_clear(&c->offer);
+        m->kind = SESSION_OFFER;
+        c->declined = true;
+        c->asked_us = 0;
     }
-    return m->kind == SESSION_CHAIN ? keep_offer(c, &m->chain) : 0;
 }
 
 static int receive(struct guest_client *c, uint64_t deadline_us)
@@ -129,7 +116,8 @@ int guest_talk_next(struct guest_client *c, uint64_t deadline_us,
                  ? ERR_SHORT
                  : session_decode(c->in.data, c->in.len, m, &c->used);
         if (rc == 0) {
-            return take_message(c, m);
+            take_message(c, m);
+            return 0;
         }
         rc = rc == ERR_SHORT ? receive_more(c, deadline_us) : rc;
     }

@@ -31,10 +31,10 @@ int guest_talk_send(struct guest_client *c, const struct session_message *m);
 /* They come unasked, and wake whoever polls the socket. */
 static inline bool guest_talk_is_offer(const struct session_message *m)
 {
-    return m->kind == SESSION_OFFER || m->kind == SESSION_CHAIN;
+    return m->kind == SESSION_OFFER || m->kind == SESSION_TURN;
 }
 
-/* The next message; a CHAIN becomes c->offer. *m borrows from c->in until the
+/* The next message; a TURN becomes c->offer. *m borrows from c->in until the
  * next call. `deadline_us` 0: do not wait. */
 int guest_talk_next(struct guest_client *c, uint64_t deadline_us,
                     struct session_message *m);

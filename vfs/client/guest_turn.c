@@ -21,7 +21,6 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/failpoint.h"
-#include "vfs/client/guest_direct.h"
 #include "vfs/client/guest_socket.h"
 #include "vfs/client/guest_talk.h"
 #include "vfs/client/guest_wait.h"
@@ -68,14 +67,14 @@ static int lock_answer(struct guest_client *c, const struct session_message *m,
 
 bool guest_client_chains(const struct guest_client *c)
 {
-    return c->has_views && c->slot != NULL &&
+    return c->has_views && !c->direct.failed && c->slot != NULL &&
            slot_chains(c->slot, c->token.start);
 }
 
 /* Returns the session that has, or is offered, a turn in a chain; or 0. */
 static uint32_t turn_holder(const struct guest_client *c)
 {
-    uint32_t session = (uint32_t)(slot_ticket(c->slot) >> 32);
+    uint32_t session = (uint32_t)(slot_chain_word(c->slot) >> 32);
 
     return session == 0 && slot_confirms(c->slot, c->token.start)
                ? turn_look(c->slot).session
@@ -87,7 +86,7 @@ bool guest_client_another_writes(const struct guest_client *c)
     return c->slot != NULL &&
            (slot_is_anothers(c->slot, c->session) ||
             (slot_chains(c->slot, c->token.start) &&
-             (slot_ticket(c->slot) != TICKET_NO_CHAIN || turn_holder(c) != 0)));
+             (slot_chain_word(c->slot) != 0 || turn_holder(c) != 0)));
 }
 
 bool guest_client_another_holds(const struct guest_client *c)
@@ -270,7 +269,7 @@ bool guest_client_has_offer(struct guest_client *c)
     }
     if (c->offer.memory == NULL && turn_holder(c) == c->session &&
         guest_socket_is(c->fd, c->inode) && guest_talk_next(c, 0, &m) == 0 &&
-        m.kind != SESSION_CHAIN) {
+        m.kind != SESSION_TURN) {
         c->asked_us = 0; /* Ask again, so that the node repeats this message. */
     }
     return c->offer.memory != NULL;
@@ -279,12 +278,6 @@ bool guest_client_has_offer(struct guest_client *c)
 bool guest_client_is_quiet(struct guest_client *c)
 {
     return !c->asked && c->in.len <= c->used && look_at_line(c) == LINE_QUIET;
-}
-
-static int send_queue(struct guest_client *c)
-{
-    return send_kind(
-        c, guest_direct_is_possible(c) ? SESSION_QUEUE_DIRECT : SESSION_QUEUE);
 }
 
 bool guest_client_queue(struct guest_client *c)
@@ -296,7 +289,7 @@ bool guest_client_queue(struct guest_client *c)
     c->asked = true;
     c->asked_us = clock_us();
     guest_offer_clear(&c->offer);
-    c->parked = send_queue(c) == 0;
+    c->parked = send_kind(c, SESSION_QUEUE_DIRECT) == 0;
     if (!c->parked) {
         guest_client_drop(c);
     }
@@ -322,7 +315,7 @@ static int attempt(struct guest_client *c, bool retries,
     c->asked_us = clock_us();
     c->parked = c->granted = false;
     if (first && guest_client_chains(c) && guest_client_another_writes(c)) {
-        rc = send_queue(c);
+        rc = send_kind(c, SESSION_QUEUE_DIRECT);
         return rc == 0 ? parked(c) : guest_talk_broken(c, rc);
     }
     rc = ask_for_lock(c, patience, &m, &sent_park);

@@ -41,6 +41,19 @@ struct chain_buffer {
     _Alignas(64) uint8_t images[CHAIN_BUFFER_BYTES];
 };
 
+/* The database as it will be after `link`. That is the local file, at
+ * any time while `ticket` is in the turn word, with these pages laid over it.
+ * `numbers` and `images` are borrowed. */
+struct session_chain {
+    struct session_link link;
+    uint64_t ticket;
+    uint64_t until_us; /* of clock_us(): the turn must be taken before */
+    uint32_t page_size, db_pages;
+    uint32_t count;
+    const uint8_t *numbers; /* count little-endian u32, in any order */
+    const uint8_t *images;  /* count * page_size bytes */
+};
+
 /* The pages of a record, or of several, in private memory. */
 struct chain_pages {
     uint8_t numbers[4 * CHAIN_PAGES_MAX];

@@ -395,7 +395,7 @@ void slot_reset(struct slot_page *page, uint64_t start)
     __atomic_store_n(&page->turn, 0, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->turn_start, start, __ATOMIC_SEQ_CST);
     __atomic_store_n(&page->fresh_start, start, __ATOMIC_SEQ_CST);
-    slot_set_ticket(page, TICKET_NO_CHAIN);
+    slot_set_chain(page, false);
     slot_clear(page);
 }
 
@@ -647,19 +647,12 @@ void slot_allow_chains(struct slot_page *page, uint64_t start)
     __atomic_store_n(&page->chain_start, start, __ATOMIC_SEQ_CST);
 }
 
-uint64_t slot_ticket(const struct slot_page *page)
+uint64_t slot_chain_word(const struct slot_page *page)
 {
-    return __atomic_load_n(&page->ticket, __ATOMIC_SEQ_CST);
+    return __atomic_load_n(&page->chain, __ATOMIC_SEQ_CST);
 }
 
-void slot_set_ticket(struct slot_page *page, uint64_t ticket)
+void slot_set_chain(struct slot_page *page, bool exists)
 {
-    __atomic_store_n(&page->ticket, ticket, __ATOMIC_SEQ_CST);
-}
-
-bool slot_take_ticket(struct slot_page *page, uint64_t ticket)
-{
-    return __atomic_compare_exchange_n(&page->ticket, &ticket, TICKET_GONE,
-                                       false, __ATOMIC_SEQ_CST,
-                                       __ATOMIC_SEQ_CST);
+    __atomic_store_n(&page->chain, exists, __ATOMIC_SEQ_CST);
 }

@@ -30,9 +30,7 @@
  * asks its sessions to rest for some milliseconds before they begin the next.
  *
  * A turn in a chain (replication/commit/chain.h) needs no slot, and has a word
- * of its own: the ticket that came with the offer, whose upper half is the
- * number of the session. The session takes it or the node withdraws it, whoever
- * is first.
+ * of its own (turn_word.h).
  *
  * What the last transaction left in the WAL is recorded beside the word before
  * the slot is left. Whether a session lives is told by a lock on a byte of the
@@ -67,7 +65,9 @@ struct slot_page {
         struct wal_state state;
     } record;
     uint64_t retired_1;
-    uint64_t ticket; /* or TICKET_NO_CHAIN, TICKET_GONE */
+    /* It is not 0 while a chain exists. A 1.3.0 node puts the session to which
+     * it sends SESSION_CHAIN into the upper half. */
+    uint64_t chain;
     /* Equals `start` if the running node maintains `lease_until_us`. */
     uint64_t lease_start;
     /* The end of the node's lease on clock_boot_us(). The other times stay on
@@ -126,8 +126,6 @@ enum slot_role {
     SLOT_ROLE_REPLICA,
     SLOT_ROLE_LASTING_REPLICA
 };
-
-enum { TICKET_NO_CHAIN, TICKET_GONE };
 
 enum slot_state {
     SLOT_FREE,
@@ -303,12 +301,10 @@ void slot_set_paused(struct slot_page *page, uint64_t until_us);
 
 /* ---- chains -------------------------------------------------------------- */
 
-/* Does this start of the node take SESSION_QUEUE and SESSION_OUTCOME? */
+/* Does this start of the node make chains? */
 bool slot_chains(const struct slot_page *page, uint64_t start);
 void slot_allow_chains(struct slot_page *page, uint64_t start);
-uint64_t slot_ticket(const struct slot_page *page);
-void slot_set_ticket(struct slot_page *page, uint64_t ticket);
-/* False: it is gone already. */
-bool slot_take_ticket(struct slot_page *page, uint64_t ticket);
+uint64_t slot_chain_word(const struct slot_page *page);
+void slot_set_chain(struct slot_page *page, bool exists);
 
 #endif

@@ -8,6 +8,10 @@ import unittest
 import marmot
 from case import Case
 
+from pane import ask
+
+needs_release = unittest.skipUnless(marmot.RELEASE.exists(), "run scripts/build-release")
+
 SCHEMA = "CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT UNIQUE, n INTEGER UNIQUE)"
 
 # Each row takes the next number, so it depends on the previous transaction. The
@@ -27,6 +31,15 @@ while not os.path.exists(stop):
         failures += 1
 print(failures, int("marmot-chain" in open("/proc/self/maps").read()))
 """
+
+# After its first commit, this writer has no descriptor left for the chain buffer.
+STARVED = WRITER.replace("        out.write(", """\
+        if i == 1:
+            import resource
+            limits, spare = resource.getrlimit(resource.RLIMIT_NOFILE), os.dup(0)
+            os.close(spare)
+            resource.setrlimit(resource.RLIMIT_NOFILE, (spare, limits[1]))
+        out.write(""").replace("print(", "resource.setrlimit(resource.RLIMIT_NOFILE, limits)\nprint(")
 
 # The program waits for a direct turn, publishes a record with 0 pages in the
 # database (FORMATS.md), and stays connected.
@@ -51,21 +64,23 @@ signal.pause()
 
 @unittest.skipIf(marmot.VIA, "system calls alone make no chains")
 class DirectTurns(Case):
-    def begin(self, writers):
+    def begin(self, writers, program=marmot.MARMOT):
         self.nodes = self.cluster(3, start=False)
+        for node in self.nodes.nodes:
+            node.program = program
         marmot.make_database(self.nodes[1].path(), SCHEMA)
         self.nodes.start()
         self.folder, self.lists = self.nodes.folder, []
         return [self.writer() for _ in range(writers)]
 
-    def writer(self, source=WRITER):
+    def writer(self, source=WRITER, library=marmot.PRELOAD):
         name = f"w{len(self.lists)}"
         self.lists.append(self.folder / name)
         self.lists[-1].touch()
         arguments = [self.nodes[1].path(), name, self.folder / "stop", self.lists[-1]]
         program = marmot.spawn(
             [marmot.PYTHON, "-c", source, *arguments],
-            env=marmot.environment(True),
+            env=marmot.environment(False, LD_PRELOAD=library),
             stdout=subprocess.PIPE,
         )
         self.addCleanup(program.communicate)
@@ -84,7 +99,8 @@ class DirectTurns(Case):
         (self.folder / "stop").touch()
         reports = [p.communicate(timeout=90)[0].split() for p in programs]
         self.assertEqual([p.returncode for p in programs], [0] * len(programs))
-        self.assertIn(1, [int(shares) for _, shares in reports])
+        self.has_buffer = [int(shares) for _, shares in reports]
+        self.assertIn(1, self.has_buffer)
         self.assertSamePages(self.nodes)
         self.assertIntact(self.nodes[2])
         with marmot.Session(self.nodes[2].path()) as session:
@@ -120,5 +136,40 @@ class DirectTurns(Case):
         self.nodes[1].wait_log(
             rf"session_dropped db=main pid={faulty.pid} .*invalid transaction"
         )
+        self.await_commits(500)
+        self.assertEqual(self.finish(programs), 0)
+
+    def check_writer_without_buffer(self, program, library):
+        self.begin(0, program)
+        programs = [self.writer(STARVED, library)]
+        self.await_commits(2)
+        programs += [self.writer(library=library) for _ in range(3)]
+        self.await_commits(500)
+        before = self.lists[0].read_text().count("\n")
+        self.assertTrue(marmot.eventually(lambda: self.lists[0].read_text().count("\n") > before + 20))
+        self.assertEqual(self.finish(programs), 0)
+        self.assertEqual(self.has_buffer[0], 0)
+
+    def test_a_writer_without_the_buffer_gets_the_ordinary_lock(self):
+        self.check_writer_without_buffer(marmot.MARMOT, marmot.PRELOAD)
+
+    @needs_release
+    def test_a_released_library_without_the_buffer_gets_the_ordinary_lock(self):
+        self.check_writer_without_buffer(marmot.MARMOT, marmot.RELEASE / marmot.PRELOAD.name)
+
+    @needs_release
+    def test_a_released_node_serves_a_writer_without_the_buffer(self):
+        self.check_writer_without_buffer(marmot.RELEASE / "marmot", marmot.PRELOAD)
+
+    @needs_release
+    def test_pages_that_a_released_node_sends_in_the_socket_are_declined(self):
+        """That node sends CHAIN to writers that began to wait while no local program wrote."""
+        self.begin(0, marmot.RELEASE / "marmot")
+        remote = self.nodes.session(2, busy_ms=20000)
+        remote.sql("BEGIN IMMEDIATE")
+        programs = [self.writer() for _ in range(4)]
+        self.assertTrue(marmot.eventually(
+            lambda: ask(self.nodes[1], "/status").json()["databases"][0]["writing"]["waiting"] == 4))
+        remote.sql("COMMIT")
         self.await_commits(500)
         self.assertEqual(self.finish(programs), 0)

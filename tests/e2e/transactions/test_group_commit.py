@@ -131,7 +131,7 @@ class Crowds(LinesCase):
     def test_busy_writers_get_their_pages_through_shared_memory(self):
         self.assertGreater(self.count_busily("plain"), 0)
 
-    def test_a_program_without_a_free_descriptor_uses_the_socket(self):
+    def test_a_program_without_a_free_descriptor_waits_for_the_lock(self):
         self.assertEqual(self.count_busily("no descriptors"), 0)
 
     def test_transactions_over_two_databases(self):

@@ -10,13 +10,30 @@
 #include "replication/commit/slot.h"
 #include "tests/seeds.h"
 #include "tests/unit/replication/fake_guest.h"
+#include "vfs/shared/chain_buffer.h"
+#include "vfs/shared/turn_word.h"
 
 #define PAGES 100
+
+static struct chain_buffer *new_buffer(struct database *db)
+{
+    static struct chain_buffer buffer;
+
+    (void)db;
+    return memset(&buffer, 0, offsetof(struct chain_buffer, images));
+}
+
+static void free_buffer(struct database *db)
+{
+    (void)db;
+}
 
 static int setup(void **state)
 {
     struct world *w = *state = world_open(PAGES);
 
+    w->env.new_chain_buffer = new_buffer;
+    w->env.free_chain_buffer = free_buffer;
     slot_allow_chains(w->db.slot, w->env.start);
     return 0;
 }
@@ -38,8 +55,8 @@ static struct guest *queued(struct world *w)
 
 static void take_turn(struct world *w, struct guest *g)
 {
-    guest_told(g, SESSION_CHAIN);
-    assert_true(slot_take_ticket(w->db.slot, w->db.chain.ticket));
+    guest_told(g, SESSION_TURN);
+    assert_true(turn_take(w->db.slot, w->db.chain.ticket));
 }
 
 /* The first has proposed, and the second is offered its turn. */
@@ -103,11 +120,11 @@ static void all_fail_with_the_first_and_the_offer_is_withdrawn(void **state)
 
     take_turn(w, second);
     guest_last(w, second, 3);
-    guest_told(third, SESSION_CHAIN);
+    guest_told(third, SESSION_TURN);
     world_foreign(w);
     guest_told(first, SESSION_CONFLICT);
     guest_told(second, SESSION_CONFLICT);
-    assert_false(slot_take_ticket(w->db.slot, w->db.chain.ticket));
+    assert_false(turn_take(w->db.slot, w->db.chain.ticket));
     guest_unlock(w, first, UNLOCK_NOTHING);
     guest_told(third, SESSION_OFFER);
 }
@@ -253,7 +270,7 @@ static void do_anything(struct world *w, struct guest **at, unsigned *seed)
     if (what < 3) {
         slot_queue(&g->session, true);
     } else if (what < 5) {
-        (void)slot_take_ticket(w->db.slot, w->db.chain.ticket);
+        (void)turn_take(w->db.slot, w->db.chain.ticket);
         guest_last(w, g, 10 + (uint32_t)g->session.id % 80);
     } else if (what < 7) {
         guest_lock(w, g);

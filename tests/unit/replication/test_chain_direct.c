@@ -64,14 +64,6 @@ static void free_buffer(struct database *db)
     scene_of(db)->freed = db->chain.direct.buffer;
 }
 
-static struct guest *direct_guest(struct world *w)
-{
-    struct guest *g = guest_open(w);
-
-    g->session.passes_turns = true;
-    return g;
-}
-
 static int setup(void **state)
 {
     struct scene *s = *state = calloc(1, sizeof *s);
@@ -84,9 +76,9 @@ static int setup(void **state)
     w->env.free_chain_buffer = free_buffer;
     slot_allow_chains(w->db.slot, w->env.start);
     s->owner = guest_owner(w);
-    s->a = direct_guest(w);
-    s->b = direct_guest(w);
-    s->c = direct_guest(w);
+    s->a = guest_open(w);
+    s->b = guest_open(w);
+    s->c = guest_open(w);
     return 0;
 }
 
@@ -243,7 +235,7 @@ static void a_waiter_in_the_queue_closes_the_word_and_is_next(void **state)
 
     queue(w, s->c);
     assert_true(pass(w, s->b, ticket, 4));
-    assert_int_equal(reserve(w, direct_guest(w)), 0);
+    assert_int_equal(reserve(w, guest_open(w)), 0);
     guest_not_told(s->c);
     run_node(w);
     guest_told(s->c, SESSION_TURN);
@@ -458,35 +450,33 @@ static void an_unseen_holder_that_disconnects_retires_the_buffer(void **state)
     disconnect_holder(*state, false);
 }
 
-static void a_session_that_cannot_pass_turns_is_sent_the_pages(void **state)
+static void a_session_without_the_buffer_waits_for_the_lock(void **state)
 {
     struct scene *s = *state;
     struct world *w = begin_chain(s);
-    struct guest *old = guest_open(w);
 
-    queue(w, old);
-    guest_told(old, SESSION_CHAIN);
-    assert_int_equal(reserve(w, s->b), 0);
-    assert_true(slot_take_ticket(w->db.slot, w->db.chain.ticket));
-    guest_last(w, old, 4);
+    s->c->session.lacks_buffer = true;
+    queue(w, s->c);
+    slot_lock_or_chain(&s->c->session);
     queue(w, s->b);
-    guest_told(s->b, SESSION_TURN);
-    assert_true(turn_take(w->db.slot, w->db.chain.ticket));
-    assert_true(pass(w, s->b, w->db.chain.ticket, 4));
+    guest_not_told(s->c);
+    assert_int_equal(reserve(w, guest_open(w)), 0);
     drain(s);
-    assert_committed(old, 3);
-    assert_committed(s->b, 4);
-    assert_chain_has_ended(w, 4);
+    assert_committed(s->a, 2);
+    assert_int_equal(guest_told(s->c, SESSION_GRANT).position.txid, 2);
+    guest_not_told(s->b);
 }
 
-static void without_a_buffer_a_session_is_sent_the_pages(void **state)
+static void without_memory_for_a_buffer_no_chain_begins(void **state)
 {
     struct scene *s = *state;
 
     s->no_memory = true;
     queue(s->world, s->a);
     guest_last(s->world, s->owner, 2);
-    guest_told(s->a, SESSION_CHAIN);
+    guest_not_told(s->a);
+    drain(s);
+    guest_told(s->a, SESSION_OFFER);
 }
 
 static void a_word_that_is_both_reserved_and_taken_ends_the_chain(void **state)
@@ -574,8 +564,8 @@ int main(void)
         TEST(a_record_without_a_notice_is_found),
         TEST(a_holder_that_disconnects_retires_the_buffer),
         TEST(an_unseen_holder_that_disconnects_retires_the_buffer),
-        TEST(a_session_that_cannot_pass_turns_is_sent_the_pages),
-        TEST(without_a_buffer_a_session_is_sent_the_pages),
+        TEST(a_session_without_the_buffer_waits_for_the_lock),
+        TEST(without_memory_for_a_buffer_no_chain_begins),
         TEST(a_word_that_is_both_reserved_and_taken_ends_the_chain),
         TEST(the_node_outlives_random_bytes_in_shared_memory),
     };

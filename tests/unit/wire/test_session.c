@@ -112,23 +112,22 @@ static void a_resume_comes_back(void **state)
     assert_true(position_equal(&back.resume.base, &m.resume.base));
 }
 
-static void a_chain_comes_back_with_its_pages(void **state)
+/* A 1.3.0 node sends 92 bytes, and then the numbers and images of the pages. */
+static void the_largest_chain_of_an_older_node_is_skipped(void **state)
 {
-    static const uint8_t numbers[8] = {7, 0, 0, 0, 2},
-                         images[1024] = {1, [1023] = 9};
-    struct session_message m = {
-        .kind = SESSION_CHAIN,
-        .chain = {
-            {{{5}}, {1, 2, 3, 4}, 20, 18}, 6, 7, 512, 9, 2, numbers, images}};
-    struct session_chain back = pass(*state, &m).chain;
-    struct buf *out = *state;
+    enum { PAYLOAD = 92 + 4 * CHAIN_PAGES_MAX + CHAIN_BYTES_MAX };
+    static uint8_t bytes[SESSION_HEADER_BYTES + PAYLOAD + 1] = {
+        [4] = SESSION_VERSION, SESSION_CHAIN};
+    struct session_message m;
+    size_t used;
 
-    assert_memory_equal(&back.link, &m.chain.link, sizeof back.link);
-    assert_true(back.ticket == 6 && back.until_us == 7 && back.db_pages == 9);
-    assert_memory_equal(back.numbers, numbers, sizeof numbers);
-    assert_memory_equal(back.images, images, sizeof images);
-    out->data[SESSION_HEADER_BYTES + 88]++; /* one page more than there is */
-    assert_int_equal(decode(out->data, out->len), ERR_CORRUPT);
+    (void)state;
+    put_le32(bytes, PAYLOAD);
+    assert_int_equal(session_decode(bytes, sizeof bytes, &m, &used), 0);
+    assert_int_equal(m.kind, SESSION_CHAIN);
+    assert_int_equal(used, sizeof bytes - 1);
+    put_le32(bytes, PAYLOAD + 1);
+    assert_int_equal(decode(bytes, sizeof bytes), ERR_TOO_BIG);
 }
 
 static void a_turn_comes_back_with_its_ticket(void **state)
@@ -513,7 +512,7 @@ int main(void)
         TEST(a_hello_comes_back),
         TEST(a_welcome_comes_back),
         TEST(a_resume_comes_back),
-        TEST(a_chain_comes_back_with_its_pages),
+        TEST(the_largest_chain_of_an_older_node_is_skipped),
         TEST(a_turn_comes_back_with_its_ticket),
         TEST(a_mirror_returns_tickets_and_has_a_bounded_wait),
         TEST(an_outcome_is_asked_within_one_chain_only),
