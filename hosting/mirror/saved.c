@@ -315,7 +315,7 @@ static bool is_named_like_log(const char *name)
  */
 static bool is_harmless(int directory, const char *name)
 {
-    char text[HEAD_BYTES + 1] = "", *end;
+    char text[HEAD_BYTES + 1] = "", *end = text;
     int fd =
         openat(directory, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     ssize_t len = file_read_and_close(fd, text, HEAD_BYTES);
