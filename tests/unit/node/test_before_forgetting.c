@@ -82,14 +82,6 @@ unsigned groups_voters(const struct groups *g, unsigned group, uint64_t *ids)
     return 1;
 }
 
-bool features_of_member(const struct node *n, uint64_t id, uint64_t feature)
-{
-    (void)n;
-    (void)id;
-    (void)feature;
-    return true;
-}
-
 bool groups_is_connected(const struct groups *g, uint64_t id)
 {
     (void)g;
