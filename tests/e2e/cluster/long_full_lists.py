@@ -23,7 +23,10 @@ class FullLists(MemberCase):
         self.hosts.start()
 
     def add_and_remove_replicas(self, ids):
-        replicas = [self.join(self.hosts, i, role="replica") for i in ids]
+        replicas = [self.hosts.add(i, [self.hosts[1]], "replica") for i in ids]
+        for node in replicas:
+            node.program = self.hosts[1].program
+            node.start()
         for node in replicas:
             node.wait_log(r"\bready db=main\b")
         self.assertTrue(eventually(lambda: all(
