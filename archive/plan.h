@@ -3,7 +3,6 @@
 #ifndef ARCHIVE_PLAN_H
 #define ARCHIVE_PLAN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
 #define ARCHIVE_S3_SETTINGS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #define S3_ADDRESS_BYTES 1024

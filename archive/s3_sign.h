@@ -5,8 +5,6 @@
 #ifndef ARCHIVE_S3_SIGN_H
 #define ARCHIVE_S3_SIGN_H
 
-#include <stdbool.h>
-
 #include "archive/s3_settings.h"
 
 #define S3_AUTHORIZATION_BYTES 1280

@@ -2,7 +2,6 @@
 #ifndef ARCHIVE_TIMESTAMP_H
 #define ARCHIVE_TIMESTAMP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TIMESTAMP_BYTES 64

@@ -3,7 +3,6 @@
 #define BASE_ADDRESSES_H
 
 #include <netdb.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

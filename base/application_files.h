@@ -4,7 +4,6 @@
 #define BASE_APPLICATION_FILES_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 #define APPLICATION_NAME_MAX 100
 /* With an application's name, this names its companion's unit and directories.

@@ -8,7 +8,6 @@
 #define BASE_CONNECTED_PATHS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 
 #define CONNECTED_PATHS_VARIABLE "MARMOT_PATHS"

@@ -7,7 +7,6 @@
 #ifndef BASE_DRIVERS_H
 #define BASE_DRIVERS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

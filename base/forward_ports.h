@@ -3,7 +3,6 @@
 #define BASE_FORWARD_PORTS_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FORWARD_PORTS_USAGE                                                  \

@@ -7,8 +7,6 @@
 #ifndef BASE_INVARIANT_H
 #define BASE_INVARIANT_H
 
-#include <stdbool.h>
-
 struct invariant {
     const char *file, *condition;
     int line;

@@ -4,7 +4,6 @@
 #ifndef BASE_LOCAL_FILES_H
 #define BASE_LOCAL_FILES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define LOCAL_FILES_REMEDY                                              \

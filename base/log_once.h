@@ -3,7 +3,6 @@
 #ifndef BASE_LOG_ONCE_H
 #define BASE_LOG_ONCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct log_once {

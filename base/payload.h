@@ -6,7 +6,6 @@
 #define BASE_PAYLOAD_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/buf.h"

@@ -6,7 +6,6 @@
 #ifndef BASE_PROCESS_FACTS_H
 #define BASE_PROCESS_FACTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

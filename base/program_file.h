@@ -5,7 +5,6 @@
 #define BASE_PROGRAM_FILE_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 /* Searches PATH as execvp() does. Returns false if there is no such program. */
 bool program_file_find(const char *command, char out[PATH_MAX]);

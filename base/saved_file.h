@@ -5,7 +5,6 @@
 #define BASE_SAVED_FILE_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #define SAVED_REPLACED_INFIX ".before-marmot-"

@@ -2,8 +2,6 @@
 #ifndef BASE_SERVICE_MANAGER_H
 #define BASE_SERVICE_MANAGER_H
 
-#include <stdbool.h>
-
 /* `name` is the value of NOTIFY_SOCKET, and may be NULL. Does not block.
  * Returns true if the message was sent. */
 bool service_manager_notify(const char *name, const char *text);

@@ -6,7 +6,6 @@
 #define BASE_SIDECAR_H
 
 #include <fnmatch.h>
-#include <stdbool.h>
 #include <string.h>
 
 /* ---- sidecars ------------------------------------------------------------ */

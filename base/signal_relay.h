@@ -7,7 +7,6 @@
 #define BASE_SIGNAL_RELAY_H
 
 #include <signal.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/signalfd.h>
 

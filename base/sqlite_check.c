@@ -1,7 +1,6 @@
 #include "base/sqlite_check.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

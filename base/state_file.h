@@ -6,7 +6,6 @@
 #ifndef BASE_STATE_FILE_H
 #define BASE_STATE_FILE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* This is enough for a path and a database name. */

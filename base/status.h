@@ -6,7 +6,6 @@
 #ifndef BASE_STATUS_H
 #define BASE_STATUS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A refusal has only a text. Every release puts these words in the one that it

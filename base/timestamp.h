@@ -2,7 +2,6 @@
 #ifndef BASE_TIMESTAMP_H
 #define BASE_TIMESTAMP_H
 
-#include <stdbool.h>
 #include <time.h>
 
 /* Changes within one tick of the kernel's clock can have the same timestamp. */

@@ -6,7 +6,6 @@
 #define CLI_BACKUP_DIRECTORY_H
 
 #include <dirent.h>
-#include <stdbool.h>
 
 #include "vfs/file/folder_names.h"
 

@@ -6,7 +6,6 @@
 #ifndef CLI_CONFINEMENT_H
 #define CLI_CONFINEMENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

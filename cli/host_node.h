@@ -9,7 +9,6 @@
 #define CLI_HOST_NODE_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* The user marmot-NAME must fit in 31 characters. */

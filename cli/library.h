@@ -3,7 +3,6 @@
 #define CLI_LIBRARY_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "hosting/contract/library_name.h"

@@ -6,8 +6,6 @@
 #ifndef CLI_NODE_CHOICE_H
 #define CLI_NODE_CHOICE_H
 
-#include <stdbool.h>
-
 #include "cli/host_node.h"
 
 struct call;

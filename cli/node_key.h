@@ -14,7 +14,6 @@
 #define CLI_NODE_KEY_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "cli/config.h"

@@ -3,8 +3,6 @@
 #ifndef CLI_QUESTION_H
 #define CLI_QUESTION_H
 
-#include <stdbool.h>
-
 /* Returns true if the standard input and the standard error are terminals. */
 bool question_has_terminal(void);
 

@@ -3,7 +3,6 @@
 #define CLI_SCALER_PLAN_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum scaler_action {

@@ -6,7 +6,6 @@
 #define CLI_SCRATCH_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 /* Creates a private, empty file in the directory of `beside`, under a name that
  * nodes ignore. Returns its descriptor, or -errno and an empty `path`. `path`

@@ -3,7 +3,6 @@
 #define CLI_STATUS_HEALTH_H
 
 #include <jansson.h>
-#include <stdbool.h>
 
 /* Prints why /health fails, and nothing if it passes. That is normal for a
  * standby, so it gets the line only with `all`. */

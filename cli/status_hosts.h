@@ -3,7 +3,6 @@
 #define CLI_STATUS_HOSTS_H
 
 #include <jansson.h>
-#include <stdbool.h>
 
 /* Prints a line for each singleton. `all` adds its database and generation. */
 void status_print_singletons(const json_t *document, bool all);

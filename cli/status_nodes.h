@@ -2,8 +2,6 @@
 #ifndef CLI_STATUS_NODES_H
 #define CLI_STATUS_NODES_H
 
-#include <stdbool.h>
-
 struct call;
 
 /* Returns true if the call is a marmot status that covers several nodes. */

@@ -12,7 +12,6 @@
 #ifndef CONSENSUS_BULK_H
 #define CONSENSUS_BULK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

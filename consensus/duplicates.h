@@ -6,7 +6,6 @@
 #ifndef CONSENSUS_DUPLICATES_H
 #define CONSENSUS_DUPLICATES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

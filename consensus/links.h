@@ -13,7 +13,6 @@
 #ifndef CONSENSUS_LINKS_H
 #define CONSENSUS_LINKS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

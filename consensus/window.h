@@ -10,7 +10,6 @@
 #ifndef CONSENSUS_WINDOW_H
 #define CONSENSUS_WINDOW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Queues in both directions must leave time to renew a lease of 0.3 s. */

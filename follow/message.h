@@ -10,7 +10,6 @@
 #ifndef FOLLOW_MESSAGE_H
 #define FOLLOW_MESSAGE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
 #ifndef FOLLOW_PAGE_SET_H
 #define FOLLOW_PAGE_SET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct page_set {

@@ -10,7 +10,6 @@
 #ifndef IMPORT_ACTING_H
 #define IMPORT_ACTING_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* Returns the last user other than root that owns a directory or link on the

@@ -6,7 +6,6 @@
 #ifndef IMPORT_COPY_DATABASE_H
 #define IMPORT_COPY_DATABASE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

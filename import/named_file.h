@@ -9,7 +9,6 @@
 #define IMPORT_NAMED_FILE_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 /* As realpath(3), but root's file need not exist. */
 bool named_file_resolve(const char *path, char resolved[PATH_MAX]);

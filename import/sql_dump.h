@@ -3,7 +3,6 @@
 #define IMPORT_SQL_DUMP_H
 
 #include <sqlite3.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,6 @@
 #include "node/leftovers.h"
 
 #include <signal.h>
-#include <stdbool.h>
 #include <string.h>
 #include <unistd.h>
 

@@ -3,8 +3,6 @@
 #ifndef NODE_OFFLINE_H
 #define NODE_OFFLINE_H
 
-#include <stdbool.h>
-
 #include "node/options/options.h"
 
 /* Makes root act as the node's user until acting_end(). `o` may be all

@@ -2,7 +2,6 @@
 #ifndef PANE_HEALTH_WORDS_H
 #define PANE_HEALTH_WORDS_H
 
-#include <stdbool.h>
 #include <string.h>
 
 /* The node works, but no application of its host takes requests. */

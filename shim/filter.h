@@ -9,8 +9,6 @@
 #ifndef SHIM_FILTER_H
 #define SHIM_FILTER_H
 
-#include <stdbool.h>
-
 enum region { REGION_MAIN, REGION_SHM, REGION_WAL, REGION_LIFE, REGIONS };
 
 /* The high band is below the hard limit of descriptors, far from a server's

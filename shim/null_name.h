@@ -2,7 +2,6 @@
 #ifndef SHIM_NULL_NAME_H
 #define SHIM_NULL_NAME_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* libc declares most names as never null, so the compiler removes a plain

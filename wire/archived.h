@@ -3,7 +3,6 @@
 #ifndef WIRE_ARCHIVED_H
 #define WIRE_ARCHIVED_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buf.h"

@@ -6,7 +6,6 @@
 #ifndef WIRE_CATALOG_H
 #define WIRE_CATALOG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buf.h"

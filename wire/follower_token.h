@@ -3,7 +3,6 @@
 #ifndef WIRE_FOLLOWER_TOKEN_H
 #define WIRE_FOLLOWER_TOKEN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buf.h"

@@ -7,7 +7,6 @@
 #ifndef WIRE_LTX_H
 #define WIRE_LTX_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #ifndef WIRE_MEET_H
 #define WIRE_MEET_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
 #ifndef WIRE_NODE_MESSAGE_H
 #define WIRE_NODE_MESSAGE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #ifndef WIRE_OUTCOME_H
 #define WIRE_OUTCOME_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,6 +1,5 @@
 #include "wire/page_patch.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "base/bytes.h"

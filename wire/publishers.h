@@ -13,7 +13,6 @@
 #ifndef WIRE_PUBLISHERS_H
 #define WIRE_PUBLISHERS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 #ifndef WIRE_REPORT_LIST_H
 #define WIRE_REPORT_LIST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,6 @@
 #ifndef WIRE_SINGLETON_H
 #define WIRE_SINGLETON_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "wire/ids.h"

@@ -5,7 +5,6 @@
 #ifndef WIRE_STANDING_H
 #define WIRE_STANDING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #ifndef ROWS_BTREE_H
 #define ROWS_BTREE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,8 +2,6 @@
 #ifndef ROWS_COMPARE_H
 #define ROWS_COMPARE_H
 
-#include <stdbool.h>
-
 #include "changes/rows/pages.h"
 #include "changes/rows/schema.h"
 

@@ -2,7 +2,6 @@
 #ifndef ROWS_CURSOR_H
 #define ROWS_CURSOR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "changes/rows/pages.h"

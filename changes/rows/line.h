@@ -3,7 +3,6 @@
 #ifndef ROWS_LINE_H
 #define ROWS_LINE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

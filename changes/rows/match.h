@@ -7,7 +7,6 @@
 #ifndef ROWS_MATCH_H
 #define ROWS_MATCH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

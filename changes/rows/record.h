@@ -3,7 +3,6 @@
 #ifndef ROWS_RECORD_H
 #define ROWS_RECORD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

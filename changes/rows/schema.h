@@ -2,7 +2,6 @@
 #ifndef ROWS_SCHEMA_H
 #define ROWS_SCHEMA_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "changes/rows/pages.h"

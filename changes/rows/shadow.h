@@ -7,8 +7,6 @@
 #ifndef ROWS_SHADOW_H
 #define ROWS_SHADOW_H
 
-#include <stdbool.h>
-
 /* Returns true if `table` belongs to the virtual table `owner`, whose CREATE
  * VIRTUAL TABLE statement is `sql`. */
 bool shadow_is_owned(const char *owner, const char *sql, const char *table);

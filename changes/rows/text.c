@@ -1,7 +1,5 @@
 #include "changes/rows/text.h"
 
-#include <stdbool.h>
-
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/utf8.h"

@@ -8,7 +8,6 @@
 #ifndef ROWS_TREE_H
 #define ROWS_TREE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "changes/rows/pages.h"

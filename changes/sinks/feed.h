@@ -8,7 +8,6 @@
 #ifndef SINKS_FEED_H
 #define SINKS_FEED_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

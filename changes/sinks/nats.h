@@ -10,7 +10,6 @@
 #define SINKS_NATS_H
 
 #include <nats/nats.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

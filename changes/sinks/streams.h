@@ -7,8 +7,6 @@
 #ifndef CHANGES_SINKS_STREAMS_H
 #define CHANGES_SINKS_STREAMS_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 
 #define STREAMS_VARIABLE "MARMOT_STREAMS"

@@ -3,7 +3,6 @@
 #ifndef SINKS_URL_H
 #define SINKS_URL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

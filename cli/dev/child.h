@@ -2,7 +2,6 @@
 #ifndef CLI_DEV_CHILD_H
 #define CLI_DEV_CHILD_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* From now on, SIGINT, SIGTERM and SIGHUP only make child_interrupted() true,

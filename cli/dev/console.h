@@ -2,8 +2,6 @@
 #ifndef CLI_DEV_CONSOLE_H
 #define CLI_DEV_CONSOLE_H
 
-#include <stdbool.h>
-
 struct hosts;
 
 /* Runs each command to its end before it reads the next. Returns at the end of

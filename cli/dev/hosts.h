@@ -4,7 +4,6 @@
 #define CLI_DEV_HOSTS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -8,8 +8,6 @@
 #ifndef CLI_DEV_REDIRECT_H
 #define CLI_DEV_REDIRECT_H
 
-#include <stdbool.h>
-
 #include "cli/dev/hosts.h"
 
 /* Sets all->redirected if the system allows the redirection of `source`.

@@ -3,8 +3,6 @@
 #ifndef CLI_HOSTING_DISCONNECT_H
 #define CLI_HOSTING_DISCONNECT_H
 
-#include <stdbool.h>
-
 bool disconnect_stop_all(void);
 
 /* Disables the units, and removes what marmot connect has written. The node

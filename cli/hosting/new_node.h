@@ -3,8 +3,6 @@
 #ifndef CLI_HOSTING_NEW_NODE_H
 #define CLI_HOSTING_NEW_NODE_H
 
-#include <stdbool.h>
-
 #include "cli/hosting/host/token.h"
 
 struct call;

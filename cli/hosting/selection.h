@@ -2,8 +2,6 @@
 #ifndef CLI_HOSTING_SELECTION_H
 #define CLI_HOSTING_SELECTION_H
 
-#include <stdbool.h>
-
 struct call;
 
 /* Finds the node from -name, or from the units and paths among the arguments,

@@ -2,8 +2,6 @@
 #ifndef CLI_HOSTING_UPGRADE_CHECKS_H
 #define CLI_HOSTING_UPGRADE_CHECKS_H
 
-#include <stdbool.h>
-
 struct call;
 struct release;
 

@@ -8,7 +8,6 @@
 #define CONSENSUS_EVENT_CORE_H
 
 #include <raft.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

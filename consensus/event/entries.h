@@ -7,7 +7,6 @@
 #define CONSENSUS_EVENT_ENTRIES_H
 
 #include <raft.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

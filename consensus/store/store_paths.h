@@ -6,7 +6,6 @@
 #define CONSENSUS_STORE_STORE_PATHS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 

@@ -16,7 +16,6 @@
 #define HOSTING_COMPANION_APPLICATION_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/types.h>
 

@@ -6,7 +6,6 @@
 #ifndef HOSTING_COMPANION_CGROUP_H
 #define HOSTING_COMPANION_CGROUP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

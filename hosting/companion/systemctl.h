@@ -3,7 +3,6 @@
 #ifndef HOSTING_COMPANION_SYSTEMCTL_H
 #define HOSTING_COMPANION_SYSTEMCTL_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "base/buf.h"

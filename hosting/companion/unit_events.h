@@ -7,8 +7,6 @@
 #ifndef HOSTING_COMPANION_UNIT_EVENTS_H
 #define HOSTING_COMPANION_UNIT_EVENTS_H
 
-#include <stdbool.h>
-
 struct unit_events {
     int fd;           /* It is -1 while there is no connection. */
     bool is_accepted; /* systemd has accepted the connection. */

@@ -6,7 +6,6 @@
 #ifndef HOSTING_CONTRACT_MIRROR_CONTROL_H
 #define HOSTING_CONTRACT_MIRROR_CONTROL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/application_files.h"

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <ifaddrs.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/socket.h>
 

@@ -2,7 +2,6 @@
 #ifndef HOSTING_MIRROR_ENTRY_H
 #define HOSTING_MIRROR_ENTRY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/stat.h>

@@ -6,8 +6,6 @@
 #ifndef HOSTING_MIRROR_FAILURE_H
 #define HOSTING_MIRROR_FAILURE_H
 
-#include <stdbool.h>
-
 #include "hosting/contract/mirror_control.h"
 
 struct failure {

@@ -7,7 +7,6 @@
 #define HOSTING_MIRROR_PATH_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "hosting/mirror/failure.h"

@@ -5,7 +5,6 @@
 #ifndef HOSTING_MIRROR_PROCESS_H
 #define HOSTING_MIRROR_PROCESS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct sqlite3;

@@ -3,7 +3,6 @@
 #ifndef HOSTING_ROLE_HOST_CHECK_H
 #define HOSTING_ROLE_HOST_CHECK_H
 
-#include <stdbool.h>
 #include <sys/stat.h>
 
 #include "shim/run/caller.h"

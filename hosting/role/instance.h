@@ -3,7 +3,6 @@
 #define HOSTING_ROLE_INSTANCE_H
 
 #include <signal.h>
-#include <stdbool.h>
 #include <sys/resource.h>
 #include <sys/types.h>
 

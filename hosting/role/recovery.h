@@ -16,7 +16,6 @@
 #ifndef HOSTING_ROLE_RECOVERY_H
 #define HOSTING_ROLE_RECOVERY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct recovery_facts {

@@ -4,7 +4,6 @@
 #ifndef HOSTING_SYSTEMD_CHILD_OUTPUT_H
 #define HOSTING_SYSTEMD_CHILD_OUTPUT_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "base/buf.h"

@@ -3,7 +3,6 @@
 #ifndef HOSTING_SYSTEMD_DROP_IN_H
 #define HOSTING_SYSTEMD_DROP_IN_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #define DROP_IN_MARK "# marmot connect wrote this file"

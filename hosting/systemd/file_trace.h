@@ -5,7 +5,6 @@
 #define HOSTING_SYSTEMD_FILE_TRACE_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 enum file_use {
     FILE_LOOKED_UP, /* The program asks whether the file exists. */

@@ -4,7 +4,6 @@
 #ifndef HOSTING_SYSTEMD_PROPERTIES_H
 #define HOSTING_SYSTEMD_PROPERTIES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

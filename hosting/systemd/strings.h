@@ -5,7 +5,6 @@
 #define HOSTING_SYSTEMD_STRINGS_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "hosting/systemd/system.h"

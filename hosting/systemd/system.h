@@ -6,7 +6,6 @@
 #ifndef HOSTING_SYSTEMD_SYSTEM_H
 #define HOSTING_SYSTEMD_SYSTEM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -3,8 +3,6 @@
 #ifndef HOSTING_SYSTEMD_UNIT_H
 #define HOSTING_SYSTEMD_UNIT_H
 
-#include <stdbool.h>
-
 #include "hosting/systemd/properties.h"
 #include "hosting/systemd/strings.h"
 

@@ -1,6 +1,5 @@
 #include "hosting/systemd/variables.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "base/match.h"

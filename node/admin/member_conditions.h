@@ -2,7 +2,6 @@
 #ifndef NODE_ADMIN_MEMBER_CONDITIONS_H
 #define NODE_ADMIN_MEMBER_CONDITIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct conditions;

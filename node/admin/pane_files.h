@@ -3,7 +3,6 @@
 #ifndef NODE_ADMIN_PANE_FILES_H
 #define NODE_ADMIN_PANE_FILES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/stat.h>

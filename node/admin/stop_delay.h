@@ -3,7 +3,6 @@
 #ifndef NODE_ADMIN_STOP_DELAY_H
 #define NODE_ADMIN_STOP_DELAY_H
 
-#include <stdbool.h>
 #include <uv.h>
 
 struct node;

@@ -2,8 +2,6 @@
 #ifndef NODE_ARCHIVE_COMPLETE_VOLUME_H
 #define NODE_ARCHIVE_COMPLETE_VOLUME_H
 
-#include <stdbool.h>
-
 struct archiver;
 
 #define COMPLETE_VOLUME_FILE "restored"

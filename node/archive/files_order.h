@@ -8,7 +8,6 @@
 #ifndef NODE_ARCHIVE_FILES_ORDER_H
 #define NODE_ARCHIVE_FILES_ORDER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct archiver;

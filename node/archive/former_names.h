@@ -8,8 +8,6 @@
 #ifndef NODE_ARCHIVE_FORMER_NAMES_H
 #define NODE_ARCHIVE_FORMER_NAMES_H
 
-#include <stdbool.h>
-
 struct archiver;
 
 /* The cluster has a database of this name. */

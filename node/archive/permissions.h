@@ -2,8 +2,6 @@
 #ifndef NODE_ARCHIVE_PERMISSIONS_H
 #define NODE_ARCHIVE_PERMISSIONS_H
 
-#include <stdbool.h>
-
 #include "wire/file_access.h"
 
 struct archiver;

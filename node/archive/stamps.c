@@ -1,7 +1,6 @@
 #include "node/archive/stamps.h"
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "base/err.h"

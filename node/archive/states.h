@@ -4,7 +4,6 @@
 #ifndef NODE_ARCHIVE_STATES_H
 #define NODE_ARCHIVE_STATES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buf.h"

@@ -7,7 +7,6 @@
 #ifndef NODE_CATALOG_DESCRIPTORS_H
 #define NODE_CATALOG_DESCRIPTORS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,6 @@
 #ifndef NODE_CAPTURE_H
 #define NODE_CAPTURE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/log_once.h"

@@ -7,7 +7,6 @@
 #define NODE_CHANGES_EVENT_LOG_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buf.h"

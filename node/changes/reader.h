@@ -12,7 +12,6 @@
 #define NODE_READER_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buf.h"

@@ -2,7 +2,6 @@
 #ifndef NODE_SINK_PROGRAM_H
 #define NODE_SINK_PROGRAM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

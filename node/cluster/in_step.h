@@ -3,7 +3,6 @@
 #ifndef NODE_CLUSTER_IN_STEP_H
 #define NODE_CLUSTER_IN_STEP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -12,8 +12,6 @@
 #ifndef NODE_COPY_CHMOD_H
 #define NODE_COPY_CHMOD_H
 
-#include <stdbool.h>
-
 struct database;
 struct node;
 

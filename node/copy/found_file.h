@@ -7,7 +7,6 @@
 #ifndef NODE_COPY_FOUND_FILE_H
 #define NODE_COPY_FOUND_FILE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct apply;

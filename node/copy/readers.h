@@ -7,8 +7,6 @@
 #ifndef NODE_COPY_READERS_H
 #define NODE_COPY_READERS_H
 
-#include <stdbool.h>
-
 struct database;
 struct node;
 

@@ -6,8 +6,6 @@
 #ifndef NODE_FILES_REPLACED_H
 #define NODE_FILES_REPLACED_H
 
-#include <stdbool.h>
-
 struct conditions;
 struct node;
 

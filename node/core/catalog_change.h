@@ -3,7 +3,6 @@
 #ifndef NODE_CORE_CATALOG_CHANGE_H
 #define NODE_CORE_CATALOG_CHANGE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/payload.h"

@@ -3,7 +3,6 @@
 #ifndef NODE_CORE_CATALOG_ENTRY_H
 #define NODE_CORE_CATALOG_ENTRY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/deadlines.h"

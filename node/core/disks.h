@@ -3,7 +3,6 @@
 #ifndef NODE_CORE_DISKS_H
 #define NODE_CORE_DISKS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "pane/pane.h"

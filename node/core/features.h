@@ -12,7 +12,6 @@
 #ifndef NODE_CORE_FEATURES_H
 #define NODE_CORE_FEATURES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
 #ifndef NODE_CORE_MOUNTS_H
 #define NODE_CORE_MOUNTS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct options;

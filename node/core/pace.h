@@ -6,8 +6,6 @@
 #ifndef NODE_CORE_PACE_H
 #define NODE_CORE_PACE_H
 
-#include <stdbool.h>
-
 #include "node/core/catalog_entry.h"
 
 struct database;

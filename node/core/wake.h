@@ -3,7 +3,6 @@
 #ifndef NODE_CORE_WAKE_H
 #define NODE_CORE_WAKE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct database;

@@ -3,8 +3,6 @@
 #ifndef NODE_DIRECTORY_FOLDER_WALK_H
 #define NODE_DIRECTORY_FOLDER_WALK_H
 
-#include <stdbool.h>
-
 #include "node/options/options.h"
 
 enum folder_content {

@@ -3,8 +3,6 @@
 #ifndef NODE_DIRECTORY_SUBDIRS_UPGRADE_H
 #define NODE_DIRECTORY_SUBDIRS_UPGRADE_H
 
-#include <stdbool.h>
-
 #include "base/buf.h"
 #include "wire/file_message.h"
 

@@ -7,7 +7,6 @@
 #ifndef NODE_DIRECTORY_UNCONNECTED_H
 #define NODE_DIRECTORY_UNCONNECTED_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

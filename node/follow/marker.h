@@ -3,7 +3,6 @@
 #ifndef NODE_FOLLOW_MARKER_H
 #define NODE_FOLLOW_MARKER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FOLLOWER_MARKER_SUFFIX "-follow"

@@ -6,7 +6,6 @@
 #ifndef NODE_FOLLOW_MONITOR_H
 #define NODE_FOLLOW_MONITOR_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #ifndef NODE_HOSTING_LOCAL_DATABASES_H
 #define NODE_HOSTING_LOCAL_DATABASES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

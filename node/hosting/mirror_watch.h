@@ -3,8 +3,6 @@
 #ifndef NODE_HOSTING_MIRROR_WATCH_H
 #define NODE_HOSTING_MIRROR_WATCH_H
 
-#include <stdbool.h>
-
 struct session;
 
 /* After a failure, the mirror never counts as idle. */

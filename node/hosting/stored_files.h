@@ -5,7 +5,6 @@
 #ifndef NODE_HOSTING_STORED_FILES_H
 #define NODE_HOSTING_STORED_FILES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct node;

@@ -2,7 +2,6 @@
 #ifndef NODE_IMPORT_STAGING_H
 #define NODE_IMPORT_STAGING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

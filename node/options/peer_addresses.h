@@ -7,7 +7,6 @@
 #define NODE_OPTIONS_PEER_ADDRESSES_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef NODE_OPTIONS_TABLE_H
 #define NODE_OPTIONS_TABLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

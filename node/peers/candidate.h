@@ -7,7 +7,6 @@
 #ifndef NODE_PEERS_CANDIDATE_H
 #define NODE_PEERS_CANDIDATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct candidate {

@@ -4,8 +4,6 @@
 #ifndef NODE_SESSIONS_DRAIN_H
 #define NODE_SESSIONS_DRAIN_H
 
-#include <stdbool.h>
-
 struct database;
 struct node;
 

@@ -4,7 +4,6 @@
 #ifndef REPLICATION_OVERLAY_H
 #define REPLICATION_OVERLAY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

@@ -2,7 +2,6 @@
 #ifndef REPLICATION_SESSION_H
 #define REPLICATION_SESSION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/list.h"

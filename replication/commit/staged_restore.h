@@ -14,7 +14,6 @@
 #ifndef REPLICATION_COMMIT_STAGED_RESTORE_H
 #define REPLICATION_COMMIT_STAGED_RESTORE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

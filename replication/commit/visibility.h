@@ -15,7 +15,6 @@
 #ifndef REPLICATION_COMMIT_VISIBILITY_H
 #define REPLICATION_COMMIT_VISIBILITY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "wire/ids.h"

@@ -22,7 +22,6 @@
 #ifndef REPLICATION_COPY_COPY_H
 #define REPLICATION_COPY_COPY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/list.h"

@@ -10,7 +10,6 @@
 #ifndef REPLICATION_COPY_GATE_H
 #define REPLICATION_COPY_GATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
 #ifndef REPLICATION_VERSIONS_H
 #define REPLICATION_VERSIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "replication/database.h"

@@ -20,7 +20,6 @@
 #ifndef REPLICATION_HANDOVER_H
 #define REPLICATION_HANDOVER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct database;

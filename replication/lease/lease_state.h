@@ -3,7 +3,6 @@
 #ifndef REPLICATION_LEASE_LEASE_STATE_H
 #define REPLICATION_LEASE_LEASE_STATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct lease_state {

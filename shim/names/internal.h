@@ -3,7 +3,6 @@
 #define SHIM_NAMES_INTERNAL_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 #include "shim/names/names.h"
 #include "wire/session.h"

@@ -1,7 +1,6 @@
 /* LD_PRELOAD: replaces libc's functions that rename and delete files. */
 #include <errno.h>
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <unistd.h>
 

@@ -7,8 +7,6 @@
 #ifndef SHIM_NAMES_NAMES_H
 #define SHIM_NAMES_NAMES_H
 
-#include <stdbool.h>
-
 #define NAMES_PASS 1
 
 int names_unlink(int directory, const char *name, int flags);

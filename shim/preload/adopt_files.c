@@ -3,7 +3,6 @@
  * stands in front of nothing, so it rewrites the runtime's imports instead. */
 #include <dlfcn.h>
 #include <fcntl.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "base/match.h"

@@ -2,7 +2,6 @@
 
 #include <fnmatch.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "base/match.h"

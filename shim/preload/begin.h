@@ -6,8 +6,6 @@
 #ifndef SHIM_PRELOAD_BEGIN_H
 #define SHIM_PRELOAD_BEGIN_H
 
-#include <stdbool.h>
-
 #include "shim/preload/copies.h"
 
 /* Returns true if the variable is set now, or was set at an earlier call. The

@@ -4,7 +4,6 @@
  * quoted names (https://sqlite.org/draft/tokenreq.html). */
 #include "shim/preload/begin_text.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

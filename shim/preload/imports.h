@@ -5,8 +5,6 @@
 #ifndef SHIM_PRELOAD_IMPORTS_H
 #define SHIM_PRELOAD_IMPORTS_H
 
-#include <stdbool.h>
-
 /* `handle` comes from dlopen(). `replacement` is called with the name of each
  * imported function, and returns the function to call instead, or NULL.
  * Returns false if the module could not be changed. */

@@ -14,7 +14,6 @@
  * SQL text and new statements also pass through begin.h. */
 #include "shim/preload/statements.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdlib.h>
 

@@ -9,7 +9,6 @@
 #ifndef SHIM_CALLER_H
 #define SHIM_CALLER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -7,7 +7,6 @@
 #ifndef SHIM_RUN_INTERRUPTED_CALL_H
 #define SHIM_RUN_INTERRUPTED_CALL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -11,7 +11,6 @@
 #define SHIM_RUN_LATE_CLAIM_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 #define LATE_CLAIM_INTERVAL_MS 1000u
 #define LATE_CLAIM_REFUSAL                                                  \

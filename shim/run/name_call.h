@@ -3,8 +3,6 @@
 #ifndef SHIM_RUN_NAME_CALL_H
 #define SHIM_RUN_NAME_CALL_H
 
-#include <stdbool.h>
-
 struct seccomp_notif;
 
 /* Returns false, without an answer, for any other call. */

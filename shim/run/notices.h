@@ -8,8 +8,6 @@
 #ifndef SHIM_RUN_NOTICES_H
 #define SHIM_RUN_NOTICES_H
 
-#include <stdbool.h>
-
 /* Returns a descriptor for notices_setup(), which takes it. The caller may
  * change its number in between. */
 int notices_open(void);

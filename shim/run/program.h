@@ -4,7 +4,6 @@
 #define SHIM_PROGRAM_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/stat.h>

@@ -9,7 +9,6 @@
 
 #include <fcntl.h>
 #include <linux/seccomp.h>
-#include <stdbool.h>
 
 /* `call` requests the lock `l` on a descriptor that the supervisor has not
  * lent. Returns true if it begins a read that must be checked. */

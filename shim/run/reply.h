@@ -3,7 +3,6 @@
 #define SHIM_REPLY_H
 
 #include <linux/seccomp.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "shim/filter.h"

@@ -13,7 +13,6 @@
 #ifndef SHIM_RUN_S6_OVERLAY_H
 #define SHIM_RUN_S6_OVERLAY_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* The front calls this before it forks. Returns true if it is process 1 of a

@@ -6,7 +6,6 @@
 #ifndef SHIM_RUN_SENTINEL_H
 #define SHIM_RUN_SENTINEL_H
 
-#include <stdbool.h>
 #include <sys/signalfd.h>
 #include <sys/types.h>
 

@@ -8,7 +8,6 @@
 #ifndef SHIM_RUN_SERVICE_H
 #define SHIM_RUN_SERVICE_H
 
-#include <stdbool.h>
 #include <sys/socket.h>
 #include <sys/types.h>
 #include <sys/un.h>

@@ -8,7 +8,6 @@
 #define SHIM_RUN_SLEEP_CALL_H
 
 #include <linux/seccomp.h>
-#include <stdbool.h>
 
 /* Records the result of `call`, which is a request for the write lock. */
 void sleep_call_note_lock(const struct seccomp_notif *call, bool refused);

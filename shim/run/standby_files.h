@@ -3,7 +3,6 @@
 #ifndef SHIM_RUN_STANDBY_FILES_H
 #define SHIM_RUN_STANDBY_FILES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -14,7 +14,6 @@
 #ifndef SHIM_RUN_TRACER_H
 #define SHIM_RUN_TRACER_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* Call this from a worker while thread `tid` waits for its reply. Returns when

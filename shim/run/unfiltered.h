@@ -8,8 +8,6 @@
 #ifndef SHIM_RUN_UNFILTERED_H
 #define SHIM_RUN_UNFILTERED_H
 
-#include <stdbool.h>
-
 /* Returns true if programs run without the filter on this host. */
 bool unfiltered_is_required(void);
 

@@ -8,7 +8,6 @@
 #define SHIM_RUN_WORKERS_H
 
 #include <linux/seccomp.h>
-#include <stdbool.h>
 
 typedef void workers_answer_fn(const struct seccomp_notif *call);
 

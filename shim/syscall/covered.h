@@ -7,8 +7,6 @@
 #ifndef SHIM_SYSCALL_COVERED_H
 #define SHIM_SYSCALL_COVERED_H
 
-#include <stdbool.h>
-
 /* The linker defines the bounds of this library. */
 [[gnu::visibility("hidden")]] extern const char library_start[] __asm__(
     "__ehdr_start");

@@ -7,8 +7,6 @@
 #ifndef SHIM_SYSCALL_DELIVERED_H
 #define SHIM_SYSCALL_DELIVERED_H
 
-#include <stdbool.h>
-
 enum delivery {
     DELIVERY_RENAME, /* The node has already imported the file. */
     DELIVERY_COPY    /* The import is still to come, and changes the header. */

@@ -3,7 +3,6 @@
 #define SHIM_SYSCALL_EXCLUSIVE_H
 
 #include <fcntl.h>
-#include <stdbool.h>
 
 static inline bool exclusive_is_requested(int flags)
 {

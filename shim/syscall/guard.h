@@ -6,7 +6,6 @@
 #ifndef SHIM_SYSCALL_GUARD_H
 #define SHIM_SYSCALL_GUARD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

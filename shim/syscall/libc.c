@@ -17,7 +17,6 @@
 #include <fcntl.h>
 #include <linux/seccomp.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>

@@ -10,7 +10,6 @@
 #define SHIM_SYSCALL_SYSCALL_DB_H
 
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/stat.h>

@@ -3,8 +3,6 @@
 #ifndef SHIM_SYSCALL_SYSCALL_DB_FILE_H
 #define SHIM_SYSCALL_SYSCALL_DB_FILE_H
 
-#include <stdbool.h>
-
 #include "vfs/client/guest_sqlite.h"
 
 /* Where the slots of the -shm are locked (os_unix.c). */

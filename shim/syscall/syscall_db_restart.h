@@ -20,7 +20,6 @@
 #define SHIM_SYSCALL_SYSCALL_DB_RESTART_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct syscall_db;

@@ -11,7 +11,6 @@
 #ifndef SHIM_SYSCALL_UNLOCKED_H
 #define SHIM_SYSCALL_UNLOCKED_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/stat.h>
 

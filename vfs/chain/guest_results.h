@@ -14,8 +14,6 @@
 #ifndef VFS_GUEST_RESULTS_H
 #define VFS_GUEST_RESULTS_H
 
-#include <stdbool.h>
-
 #include "vfs/client/pointer_table.h"
 
 struct guest_db;

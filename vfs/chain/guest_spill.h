@@ -5,8 +5,6 @@
 #ifndef VFS_CHAIN_GUEST_SPILL_H
 #define VFS_CHAIN_GUEST_SPILL_H
 
-#include <stdbool.h>
-
 #include "vfs/client/guest_sqlite.h"
 
 /* A zeroed struct is empty. */

@@ -8,7 +8,6 @@
 #ifndef VFS_CLIENT_GUEST_BELOW_H
 #define VFS_CLIENT_GUEST_BELOW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "vfs/client/guest_sqlite.h"

@@ -15,7 +15,6 @@
 #ifndef VFS_GUEST_CHECKPOINT_H
 #define VFS_GUEST_CHECKPOINT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct guest_db;

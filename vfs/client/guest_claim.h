@@ -9,7 +9,6 @@
 #define VFS_CLIENT_GUEST_CLAIM_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct guest_claim {

@@ -8,7 +8,6 @@
 #ifndef VFS_CLIENT_GUEST_CLOCK_H
 #define VFS_CLIENT_GUEST_CLOCK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "vfs/shared/slot_word.h"

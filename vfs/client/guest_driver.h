@@ -16,7 +16,6 @@
 #ifndef VFS_CLIENT_GUEST_DRIVER_H
 #define VFS_CLIENT_GUEST_DRIVER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct guest_db;

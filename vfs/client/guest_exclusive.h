@@ -9,7 +9,6 @@
 #define VFS_GUEST_EXCLUSIVE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 
 struct guest_db;
 

@@ -5,8 +5,6 @@
 #ifndef VFS_CLIENT_GUEST_FOREIGN_H
 #define VFS_CLIENT_GUEST_FOREIGN_H
 
-#include <stdbool.h>
-
 #include "vfs/client/guest_sqlite.h"
 
 /* From now on, guards the files that SQLite's own "unix" VFSs open for writing

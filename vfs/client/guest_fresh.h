@@ -11,7 +11,6 @@
 #ifndef VFS_GUEST_FRESH_H
 #define VFS_GUEST_FRESH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct guest_db;

@@ -6,7 +6,6 @@
 #ifndef VFS_CLIENT_GUEST_HISTORY_H
 #define VFS_CLIENT_GUEST_HISTORY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct guest_history {

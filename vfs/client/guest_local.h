@@ -13,7 +13,6 @@
 #ifndef VFS_CLIENT_GUEST_LOCAL_H
 #define VFS_CLIENT_GUEST_LOCAL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 #ifndef VFS_CLIENT_GUEST_PRIVATE_H
 #define VFS_CLIENT_GUEST_PRIVATE_H
 
-#include <stdbool.h>
 #include <sys/stat.h>
 #include <sys/types.h>
 

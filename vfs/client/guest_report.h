@@ -3,7 +3,6 @@
 #ifndef VFS_CLIENT_GUEST_REPORT_H
 #define VFS_CLIENT_GUEST_REPORT_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "vfs/search/sqlite_search.h"

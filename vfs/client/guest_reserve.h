@@ -10,7 +10,6 @@
 #ifndef VFS_CLIENT_GUEST_RESERVE_H
 #define VFS_CLIENT_GUEST_RESERVE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct guest_db;

@@ -8,7 +8,6 @@
 #define VFS_GUEST_SETTINGS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Shared between libmarmot-preload.so and libmarmot.so: only append fields. */

@@ -6,7 +6,6 @@
 #ifndef VFS_CLIENT_GUEST_SIDECARS_H
 #define VFS_CLIENT_GUEST_SIDECARS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Both inodes are 0 while the connection has no WAL. */

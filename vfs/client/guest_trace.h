@@ -10,8 +10,6 @@
 #ifndef VFS_CLIENT_GUEST_TRACE_H
 #define VFS_CLIENT_GUEST_TRACE_H
 
-#include <stdbool.h>
-
 #include "vfs/client/guest_sqlite.h"
 
 /* Returns false if it needs no further statements. */

@@ -8,7 +8,6 @@
 #ifndef VFS_CLIENT_GUEST_UNFILTERED_H
 #define VFS_CLIENT_GUEST_UNFILTERED_H
 
-#include <stdbool.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 

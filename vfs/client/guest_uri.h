@@ -4,7 +4,6 @@
 #ifndef VFS_CLIENT_GUEST_URI_H
 #define VFS_CLIENT_GUEST_URI_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 bool guest_uri_is_unparsed(const char *name);

@@ -8,7 +8,6 @@
 #ifndef VFS_CLIENT_OUTAGE_WAIT_H
 #define VFS_CLIENT_OUTAGE_WAIT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct guest_client;

@@ -7,7 +7,6 @@
 #define VFS_CLIENT_POINTER_TABLE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 /* A zeroed table is empty. */

@@ -7,7 +7,6 @@
 #ifndef VFS_CUT_FILE_H
 #define VFS_CUT_FILE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "vfs/shared/wal_index.h"

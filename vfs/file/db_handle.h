@@ -16,7 +16,6 @@
 #define VFS_DB_HANDLE_H
 
 #include <sqlite3.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 

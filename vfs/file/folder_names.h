@@ -5,8 +5,6 @@
 #ifndef VFS_FILE_FOLDER_NAMES_H
 #define VFS_FILE_FOLDER_NAMES_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 
 /* A relative path, with its terminator. */

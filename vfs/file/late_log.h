@@ -5,7 +5,6 @@
 #ifndef VFS_FILE_LATE_LOG_H
 #define VFS_FILE_LATE_LOG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct apply;

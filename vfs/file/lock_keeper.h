@@ -13,8 +13,6 @@
 #ifndef VFS_FILE_LOCK_KEEPER_H
 #define VFS_FILE_LOCK_KEEPER_H
 
-#include <stdbool.h>
-
 #include "vfs/file/db_handle.h"
 
 #define LOCK_KEEPER_NAME "marmot-locks"

@@ -16,7 +16,6 @@
 #define VFS_FILE_LOCK_STORE_H
 
 #include <sqlite3.h>
-#include <stdbool.h>
 
 /* Takes the inherited descriptors. With `uses_systemd`, $FDSTORE is the number
  * of descriptors that the store accepts. Call this once, before any thread is

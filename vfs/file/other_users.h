@@ -2,7 +2,6 @@
 #ifndef VFS_FILE_OTHER_USERS_H
 #define VFS_FILE_OTHER_USERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct apply;

@@ -3,7 +3,6 @@
 #ifndef VFS_FILE_RESTRICTED_H
 #define VFS_FILE_RESTRICTED_H
 
-#include <stdbool.h>
 #include <sys/stat.h>
 
 #include "wire/file_access.h"

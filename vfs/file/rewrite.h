@@ -8,8 +8,6 @@
 #ifndef VFS_FILE_REWRITE_H
 #define VFS_FILE_REWRITE_H
 
-#include <stdbool.h>
-
 struct apply;
 
 /* Returns true if a sync through `a` has failed. */

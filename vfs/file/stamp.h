@@ -6,7 +6,6 @@
 #ifndef VFS_FILE_STAMP_H
 #define VFS_FILE_STAMP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "vfs/shared/db_header.h"

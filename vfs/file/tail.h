@@ -11,7 +11,6 @@
 #ifndef VFS_FILE_TAIL_H
 #define VFS_FILE_TAIL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct apply;

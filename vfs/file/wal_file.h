@@ -9,7 +9,6 @@
 #define VFS_WAL_FILE_H
 
 #include <sqlite3.h>
-#include <stdbool.h>
 
 /* `name` comes from sqlite3_filename_wal, and must outlive the handle. A
  * missing file is created. Returns 0, ERR_READONLY or another error. */

@@ -9,7 +9,6 @@
 #define VFS_SEARCH_SQLITE_SEARCH_H
 
 #include <elf.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

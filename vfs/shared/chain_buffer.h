@@ -9,7 +9,6 @@
 #ifndef VFS_CHAIN_BUFFER_H
 #define VFS_CHAIN_BUFFER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

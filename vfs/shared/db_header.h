@@ -7,7 +7,6 @@
 #ifndef VFS_DB_HEADER_H
 #define VFS_DB_HEADER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

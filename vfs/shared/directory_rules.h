@@ -3,7 +3,6 @@
 #ifndef VFS_SHARED_DIRECTORY_RULES_H
 #define VFS_SHARED_DIRECTORY_RULES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/sidecar.h"

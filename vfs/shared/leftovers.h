@@ -2,7 +2,6 @@
 #ifndef VFS_SHARED_LEFTOVERS_H
 #define VFS_SHARED_LEFTOVERS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Returns the length of the suffix if `name` ends like a database's -wal, -shm,

@@ -8,7 +8,6 @@
 #define VFS_SHARED_MARKER_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <sys/stat.h>
 
 /* A pointer can name only a path with this suffix. */

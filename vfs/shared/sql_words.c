@@ -1,6 +1,5 @@
 #include "vfs/shared/sql_words.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 const char *sql_skip_until(const char *at, const char *end)

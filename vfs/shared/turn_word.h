@@ -14,7 +14,6 @@
 #ifndef VFS_TURN_WORD_H
 #define VFS_TURN_WORD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "vfs/shared/slot_word.h"

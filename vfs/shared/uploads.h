@@ -8,8 +8,6 @@
 #ifndef VFS_SHARED_UPLOADS_H
 #define VFS_SHARED_UPLOADS_H
 
-#include <stdbool.h>
-
 /* Registers the absolute, resolved path of a directory until the result is
  * closed. Returns -1 if the path is not in a -db-dir, or cannot be registered.
  */

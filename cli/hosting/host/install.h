@@ -4,7 +4,6 @@
 #define CLI_HOSTING_HOST_INSTALL_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 #define INSTALL_PREFIX "/opt/marmot"
 

@@ -7,8 +7,6 @@
 #ifndef CLI_HOSTING_HOST_NEIGHBOURS_H
 #define CLI_HOSTING_HOST_NEIGHBOURS_H
 
-#include <stdbool.h>
-
 #include "cli/host_node.h"
 #include "hosting/systemd/system.h"
 

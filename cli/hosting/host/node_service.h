@@ -4,7 +4,6 @@
 #define CLI_HOSTING_HOST_NODE_SERVICE_H
 
 #include <jansson.h>
-#include <stdbool.h>
 
 #include "cli/host_node.h"
 #include "hosting/systemd/system.h"

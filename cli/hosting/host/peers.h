@@ -3,8 +3,6 @@
 #ifndef CLI_HOSTING_HOST_PEERS_H
 #define CLI_HOSTING_HOST_PEERS_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 
 /* Returns false, after a message, if the name does not resolve. */

@@ -3,8 +3,6 @@
 #ifndef CLI_HOSTING_HOST_SETTINGS_H
 #define CLI_HOSTING_HOST_SETTINGS_H
 
-#include <stdbool.h>
-
 struct host_node;
 
 /* Returns the lines that all hosts of a new cluster share. `archive` may be

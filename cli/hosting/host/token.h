@@ -3,8 +3,6 @@
 #ifndef CLI_HOSTING_HOST_TOKEN_H
 #define CLI_HOSTING_HOST_TOKEN_H
 
-#include <stdbool.h>
-
 /* The token owns its texts. */
 struct token_content {
     char *settings;     /* These lines of the configuration are shared. */

@@ -2,8 +2,6 @@
 #ifndef CLI_HOSTING_MIRROR_FILES_H
 #define CLI_HOSTING_MIRROR_FILES_H
 
-#include <stdbool.h>
-
 struct call;
 
 int files_command(const struct call *c);

@@ -3,8 +3,6 @@
 #ifndef CLI_HOSTING_PATHS_APP_PATH_H
 #define CLI_HOSTING_PATHS_APP_PATH_H
 
-#include <stdbool.h>
-
 #include "hosting/systemd/strings.h"
 
 struct app_path {

@@ -8,8 +8,6 @@
 #ifndef CLI_HOSTING_PATHS_PLACEMENT_H
 #define CLI_HOSTING_PATHS_PLACEMENT_H
 
-#include <stdbool.h>
-
 #include "cli/hosting/paths/app_path.h"
 #include "hosting/systemd/system.h"
 

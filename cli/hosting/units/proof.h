@@ -5,8 +5,6 @@
 #ifndef CLI_HOSTING_UNITS_PROOF_H
 #define CLI_HOSTING_UNITS_PROOF_H
 
-#include <stdbool.h>
-
 struct service;
 
 /* The copy runs: marmot connect -PROOF_FLAG VFS PATH */

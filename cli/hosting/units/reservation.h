@@ -8,8 +8,6 @@
 #ifndef CLI_HOSTING_UNITS_RESERVATION_H
 #define CLI_HOSTING_UNITS_RESERVATION_H
 
-#include <stdbool.h>
-
 /* Returns true if a killed command has left a reservation, and nobody has
  * resumed the application since. `role` names the database of its role. */
 bool reservation_find(const char *application, const char *role);
