@@ -33,7 +33,8 @@ enum follower_message_type {
     /* Asks for the pages from `first` on that differ from the hashes in the
      * body. Missing hashes count as 0, which matches no page. */
     FOLLOWER_ASK_PAGES,
-    /* Asks the source to confirm now, and then to end the wait for commits. */
+    /* Asks the source to confirm now, and then to end the wait for commits.
+     * If no request waits, it only shows that the follower is alive. */
     FOLLOWER_HURRY,
     /* The body has the entries that lead to `state`, and may be empty. */
     FOLLOWER_COMMITS,
@@ -45,7 +46,7 @@ enum follower_message_type {
     /* The body is empty, or an ENTRY_PART with the pages of `state` that differ
      * among the `count` pages from `first` on. */
     FOLLOWER_PAGES,
-    /* The request is still waiting for its turn. */
+    /* The request is still arriving, or waiting for its turn. */
     FOLLOWER_ALIVE,
     /* The source closes the connection because of `refusal`. */
     FOLLOWER_REFUSED

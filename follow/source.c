@@ -12,7 +12,12 @@
  *    The floor rises when an answer starts a sweep, because the owner's file
  *    can lag behind the commits that the link has already carried.
  * 4. While unsent answers fill their memory, only small answers are sent. So
- *    stalled followers do not delay the ordinary commits of the others. */
+ *    stalled followers do not delay the ordinary commits of the others.
+ * 5. A follower gets ALIVE while its request waits, or is still arriving.
+ *
+ * On a slow link, one message can take minutes, and its sender cannot see the
+ * progress behind a proxy. So the receiver reports it: the source with ALIVE,
+ * and the follower with HURRY. */
 #include "follow/source.h"
 
 #include <string.h>
@@ -248,7 +253,7 @@ static bool expire(struct follower_source *s, struct follower_link *link,
     } else if (now >= MAX(view->confirmed_us, link->admitted_us) +
                           FOLLOWER_CONFIRM_US_MAX) {
         refuse(s, link, FOLLOWER_NO_MAJORITY);
-    } else if (now >= link->spoke_us + FOLLOWER_STALL_US) {
+    } else if (now >= MAX(link->spoke_us, link->heard_us) + FOLLOWER_STALL_US) {
         close_link(s, link);
     } else {
         link->tokens_version = view->tokens_version;
@@ -278,13 +283,24 @@ static uint64_t step_link(struct follower_source *s, struct follower_link *link)
 {
     struct follower_view view = follower_queue_watch(s->queue, link->database);
     uint64_t now = now_of(s), delay_us;
+    uint64_t received_bytes = s->env.received_bytes(link);
 
+    if (received_bytes != link->received_bytes) {
+        link->received_bytes = received_bytes;
+        link->heard_us = now;
+    }
     if (expire(s, link, &view, now)) {
         return CONFIRM_EVERY_US;
     }
     delay_us = want_confirmation(s, link, &view, now);
-    if (link->is_waiting && s->env.unsent_bytes(link) == 0) {
+    if (s->env.unsent_bytes(link) != 0) {
+        return delay_us;
+    }
+    if (link->is_waiting) {
         serve(s, link, &view, now);
+    } else if (link->heard_us >= link->spoke_us + SILENCE_US) {
+        send_message(s, link,
+                     &(struct follower_message){.type = FOLLOWER_ALIVE});
     }
     return delay_us;
 }

@@ -13,7 +13,8 @@
 #define FOLLOWER_UNSENT_BYTES_MAX (64u << 20)
 /* A source stops serving when its last confirmation is this old. */
 #define FOLLOWER_CONFIRM_US_MAX 4000000u
-/* A follower that reads or asks nothing for this long is disconnected. */
+/* A link ends after this long without a new message to the follower, and
+ * without a byte from it. */
 #define FOLLOWER_STALL_US 15000000u
 
 struct follower_link {
@@ -24,7 +25,9 @@ struct follower_link {
     uint64_t floor_us; /* No answer precedes a confirmation of this time. */
     uint64_t hurry_us; /* A confirmation of this time ends the wait, or 0. */
     uint64_t spoke_us; /* The last message was sent then. */
-    bool is_waiting;   /* The next two fields describe a request. */
+    /* The result of env.received_bytes(), and when it last changed. */
+    uint64_t received_bytes, heard_us;
+    bool is_waiting; /* The next two fields describe a request. */
     uint64_t asked_us;
     struct follower_message request; /* The link owns its body. */
 };
@@ -36,6 +39,8 @@ struct follower_source_env {
     void (*send)(struct follower_link *link, const struct follower_message *m);
     /* Returns the bytes of memory that unsent messages of the link take. */
     size_t (*unsent_bytes)(const struct follower_link *link);
+    /* Returns how many bytes have arrived, also of an incomplete message. */
+    uint64_t (*received_bytes)(const struct follower_link *link);
     /* The source has removed the link. */
     void (*close)(struct follower_link *link);
 };

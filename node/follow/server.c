@@ -85,6 +85,11 @@ static size_t unsent_bytes(const struct follower_link *link)
     return conn->writing ? conn->sending.len : 0;
 }
 
+static uint64_t received_bytes(const struct follower_link *link)
+{
+    return peer_of(link)->conn->received_bytes;
+}
+
 static void close_link(struct follower_link *link)
 {
     struct peer *p = peer_of(link);
@@ -274,8 +279,8 @@ static void init_state(struct follower_server *s)
     static const struct conn_events events = {.packet = on_packet,
                                               .lost = on_lost};
     const struct follower_wakes wakes = {s, wake_owner, wake_source};
-    const struct follower_source_env env = {s, now_us, send_message,
-                                            unsent_bytes, close_link};
+    const struct follower_source_env env = {
+        s, now_us, send_message, unsent_bytes, received_bytes, close_link};
     uint64_t descriptors = MAX(s->options.descriptors, 2);
 
     s->handshakes_max = (unsigned)MIN(HANDSHAKES_MAX, descriptors / 2);

@@ -4,16 +4,22 @@
 
 #include <netdb.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 
 #include "base/err.h"
 #include "base/file_io.h"
+#include "base/log.h"
 #include "follow/follower.h"
+#include "follow/source.h"
 #include "node/follow/packets.h"
 
 #define WAIT_MS_MIN 20u
 #define WAIT_MS_MAX 4000u
+#define TICK_MS 1000u
+/* The follower never waits longer for a byte than the source does. */
+#define QUIET_MS_MAX (FOLLOWER_STALL_US / 1000 - FOLLOWER_SILENCE_MS)
 #define TOKEN_FILE_BYTES_MAX (2 * FOLLOWER_TOKEN_TEXT_BYTES)
 #define WHY_BYTES 1024
 
@@ -27,8 +33,10 @@ static unsigned random_number(void)
 
 /* ---- the token ----------------------------------------------------------- */
 
-/* The token stays as it was on failure. */
-static int read_token(struct follower_upstream *u, char *why, size_t size)
+/* Writes the outputs only on success. `why` does not contain the path. */
+static int read_token(const struct follower_upstream *u,
+                      struct follower_token *token,
+                      struct follower_sources *sources, char *why, size_t size)
 {
     char text[TOKEN_FILE_BYTES_MAX];
     const char *defect;
@@ -36,42 +44,54 @@ static int read_token(struct follower_upstream *u, char *why, size_t size)
 
     if (rv < 0) {
         snprintf(why, size,
-                 "cannot read the token in %s: %s. Save the output of marmot "
-                 "follow-token there, and let this user read it",
-                 u->token_path, err_str(rv));
+                 "cannot read the token: %s. Save the output of marmot "
+                 "follow-token in this file, and let the follower's user read "
+                 "it",
+                 err_str(rv));
         return rv;
     }
-    defect = follower_token_parse(text, &u->token, &u->sources);
+    defect = follower_token_parse(text, token, sources);
     if (defect != NULL) {
-        snprintf(why, size, "%s: %s", u->token_path, defect);
+        snprintf(why, size, "%s", defect);
         return ERR_CORRUPT;
     }
     if (u->from != NULL) {
-        follower_sources_parse(u->from, &u->sources);
+        follower_sources_parse(u->from, sources);
     }
     return 0;
 }
 
-/* A pipe can be read only once. A file that is being replaced may be missing or
- * incomplete for a moment, so a failure keeps the previous token. */
-static void reread_token(struct follower_upstream *u)
+/* Logs each new defect of the file. The previous token then stays in use. */
+static void reread_token(struct follower_upstream *u,
+                         struct follower_token *token,
+                         struct follower_sources *sources)
 {
-    char why[WHY_BYTES];
-    struct stat st;
+    char why[sizeof u->token_defect] = "";
 
-    if (stat(u->token_path, &st) == 0 && S_ISREG(st.st_mode)) {
-        (void)read_token(u, why, sizeof why);
+    if (u->can_reread && read_token(u, token, sources, why, sizeof why) != 0 &&
+        strcmp(why, u->token_defect) != 0) {
+        log_warn("token_unusable", "path=%s why=\"%s\"", u->token_path, why);
     }
+    memcpy(u->token_defect, why, sizeof why);
 }
 
 int follower_upstream_open(struct follower_upstream *u, const char *token_path,
                            const char *from, char *why, size_t size)
 {
+    struct stat st;
+    int rv;
+
     memset(u, 0, sizeof *u);
     u->token_path = token_path;
+    u->can_reread = stat(token_path, &st) == 0 && S_ISREG(st.st_mode);
     u->from = from;
     u->attempts = random_number();
-    return read_token(u, why, size);
+    rv = read_token(u, &u->token, &u->sources, u->token_defect,
+                    sizeof u->token_defect);
+    if (rv != 0) {
+        snprintf(why, size, "%s: %s", token_path, u->token_defect);
+    }
+    return rv;
 }
 
 /* ---- failures ------------------------------------------------------------ */
@@ -113,11 +133,14 @@ void follower_upstream_succeeded(struct follower_upstream *u)
 static void fail(struct follower_upstream *u, const char *what,
                  const char *remedy)
 {
+    bool has_defect = u->token_defect[0] != '\0';
     char why[WHY_BYTES];
 
-    snprintf(why, sizeof why, "cannot follow %s from %s: %s. %s",
+    /* The unusable file may have the very token or address that is needed. */
+    snprintf(why, sizeof why, "cannot follow %s from %s: %s. %s%s",
              u->token.database, u->sources.address[follower_upstream_index(u)],
-             what, remedy);
+             what, has_defect ? "The token file is unusable: " : "",
+             has_defect ? u->token_defect : remedy);
     follower_upstream_drop(u);
     u->events.failed(u->events.data, why);
 }
@@ -166,12 +189,44 @@ static void take_refusal(struct follower_upstream *u, enum follower_refusal why)
 
 /* ---- the connection ------------------------------------------------------ */
 
+static void send_sign_of_life(struct follower_upstream *u)
+{
+    follower_packet_send(u->conn,
+                         &(struct follower_message){.type = FOLLOWER_HURRY});
+}
+
+/* TCP can pause for seconds on a congested link, and a new connection would
+ * lose the incomplete answer. So each tick in which the answer makes progress
+ * lets the source be silent for one tick longer. */
+static void on_tick(uv_timer_t *timer)
+{
+    struct follower_upstream *u = timer->data;
+    struct follower_sources sources;
+    struct follower_token token;
+
+    reread_token(u, &token, &sources);
+    if (u->conn->received_bytes > u->seen_bytes) {
+        u->seen_bytes = u->conn->received_bytes;
+        conn_allow_quiet(u->conn,
+                         MIN(u->conn->quiet_ms + TICK_MS, QUIET_MS_MAX));
+        send_sign_of_life(u);
+    }
+}
+
 static void on_connected(struct conn *conn)
 {
     struct follower_upstream *u = conn->set->data;
 
     conn_become(conn, CONN_UP);
-    u->events.connected(u->events.data);
+    u->seen_bytes = conn->received_bytes;
+    uv_timer_start(&u->timer, on_tick, TICK_MS, TICK_MS);
+    /* The source's deadline for the handshake ends with the first message,
+     * which must therefore be short and have its own TLS record. */
+    send_sign_of_life(u);
+    conn_set_flush(&u->conns);
+    if (u->conn != NULL) {
+        u->events.connected(u->events.data);
+    }
 }
 
 static void on_packet(struct conn *conn, const struct packet *packet)
@@ -179,6 +234,8 @@ static void on_packet(struct conn *conn, const struct packet *packet)
     struct follower_upstream *u = conn->set->data;
     struct follower_message m;
 
+    u->seen_bytes = conn->received_bytes;
+    conn_allow_quiet(conn, 0);
     if (!follower_packet_is_message(packet) ||
         follower_message_decode(packet->payload, packet->len, &m) != 0) {
         fail(u, "the source has sent an unknown message", SAME_VERSION);
@@ -246,7 +303,7 @@ static void on_timer(uv_timer_t *timer)
     struct address address;
     int rv;
 
-    reread_token(u);
+    reread_token(u, &u->token, &u->sources);
     u->attempts++;
     rv =
         address_parse(u->sources.address[follower_upstream_index(u)], &address);

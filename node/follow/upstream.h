@@ -4,7 +4,10 @@
  *      ^-----------'-----------'-----------'      after any failure
  *
  * Each attempt reads the token's file again, and takes the next address. The
- * wait between attempts grows, and is random so that followers spread out. */
+ * wait between attempts grows, and is random so that followers spread out.
+ *
+ * While connected, it checks every second that the token's file is still
+ * usable, and tells the source if an incomplete answer has made progress. */
 #ifndef NODE_FOLLOW_UPSTREAM_H
 #define NODE_FOLLOW_UPSTREAM_H
 
@@ -28,7 +31,9 @@ struct follower_upstream_events {
 struct follower_upstream {
     struct follower_upstream_events events;
     const char *token_path;
-    const char *from; /* It replaces the token's addresses, or is NULL. */
+    bool can_reread; /* The token is in a regular file, and not in a pipe. */
+    char token_defect[256]; /* Why that file is unusable now, or "". */
+    const char *from;       /* It replaces the token's addresses, or is NULL. */
     struct follower_token token;
     struct follower_sources sources;
     unsigned attempts; /* It begins at random, and selects the source. */
@@ -37,6 +42,7 @@ struct follower_upstream {
     uv_prepare_t flush;
     struct detached *lookup; /* It is NULL unless the state is RESOLVING. */
     struct conn *conn;       /* It is NULL unless DIALING or CONNECTED. */
+    uint64_t seen_bytes; /* conn->received_bytes at the last message or tick. */
     struct secrets *secrets;
     struct conn_set conns;
 };

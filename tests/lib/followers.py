@@ -9,6 +9,7 @@ import socket
 import sqlite3
 import subprocess
 import threading
+import time
 
 import marmot
 from case import ROWS, Case
@@ -51,11 +52,13 @@ def create_token(cluster, label, name="main"):
 
 class Recorder:
     """Passes TCP connections on to `target`, and keeps what comes back. It drops
-    all beyond `limit` bytes."""
+    all beyond `limit` bytes. Each direction carries at most `rate` bytes a second."""
 
     def __init__(self, target, limit=None):
         host, port = target.split(":")
         self.target, self.limit = (host, int(port)), limit
+        self.rate, self.connections = None, 0
+        self.gate = threading.Lock()  # Nothing passes while a test holds it.
         self.received, self.sent = bytearray(), bytearray()
         self.listener = socket.create_server(("127.0.0.1", free_port()))
         self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
@@ -65,15 +68,19 @@ class Recorder:
         with contextlib.suppress(OSError):
             while True:
                 near = self.listener.accept()[0]
+                self.connections += 1
                 far = socket.create_connection(self.target)
                 for pair in (near, far, self.sent), (far, near, self.received):
                     threading.Thread(target=self.copy, args=pair, daemon=True).start()
 
     def copy(self, source, sink, record):
         with contextlib.suppress(OSError), source:
-            while data := source.recv(1 << 16):
+            while data := source.recv(self.rate // 10 if self.rate else 1 << 16):
+                if rate := self.rate:
+                    time.sleep(len(data) / rate)
                 if self.limit is None or len(record) < self.limit:
-                    record += data
+                    with self.gate:
+                        record += data
                     sink.sendall(data)
             sink.shutdown(socket.SHUT_RDWR)
 

@@ -47,6 +47,7 @@ struct connection {
     struct sim_source *source;
     uint64_t token_id;
     struct follower_link link;
+    uint64_t received_bytes; /* By the source. */
     enum { LINK_NEW, LINK_ADMITTED, LINK_CLOSED } state;
     bool is_silent; /* All messages are lost. */
     uint64_t
@@ -199,6 +200,11 @@ static size_t unsent_bytes(const struct follower_link *link)
     return 0;
 }
 
+static uint64_t received_bytes(const struct follower_link *link)
+{
+    return LIST_ENTRY(link, struct connection, link)->received_bytes;
+}
+
 static void close_link(struct follower_link *link)
 {
     struct connection *c = LIST_ENTRY(link, struct connection, link);
@@ -258,8 +264,9 @@ static void wake_owner(void *source)
 static void open_source(struct sim_source *source)
 {
     const struct follower_wakes wakes = {source, wake_owner, wake_source};
-    const struct follower_source_env env = {source, now_us, send_to_follower,
-                                            unsent_bytes, close_link};
+    const struct follower_source_env env = {source,           now_us,
+                                            send_to_follower, unsent_bytes,
+                                            received_bytes,   close_link};
 
     source->is_up = true;
     source->step_us = 0;
@@ -309,6 +316,7 @@ static void source_receive(struct connection *c, const struct message *m)
         c->state = LINK_CLOSED;
         follower_source_remove(source, &c->link);
     } else if (c->state == LINK_ADMITTED) {
+        c->received_bytes += m->len;
         follower_source_receive(source, &c->link, m->bytes, m->len);
         wake_source(c->source);
     }

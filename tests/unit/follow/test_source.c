@@ -19,6 +19,7 @@ struct peer {
     struct follower_link link;
     struct follower_message last; /* Its body is not valid. */
     size_t unsent_bytes;
+    uint64_t received_bytes;
     bool is_stalled, is_closed;
 };
 
@@ -50,6 +51,11 @@ static size_t unsent_bytes(const struct follower_link *link)
     return LIST_ENTRY(link, struct peer, link)->unsent_bytes;
 }
 
+static uint64_t received_bytes(const struct follower_link *link)
+{
+    return LIST_ENTRY(link, struct peer, link)->received_bytes;
+}
+
 static void close_link(struct follower_link *link)
 {
     LIST_ENTRY(link, struct peer, link)->is_closed = true;
@@ -69,8 +75,8 @@ static struct follower_state state_of(uint64_t checksum)
 static int set_up(void **state)
 {
     struct world *w = *state = must_alloc(sizeof *w);
-    const struct follower_source_env env = {w, now_us, send_message,
-                                            unsent_bytes, close_link};
+    const struct follower_source_env env = {
+        w, now_us, send_message, unsent_bytes, received_bytes, close_link};
     struct follower_token token = {.id = TOKEN, .database = "shop"};
     const struct follower_state first = state_of(A);
 
@@ -131,6 +137,7 @@ static void tell(struct world *w, struct peer *p, struct follower_message m)
     buf_init(&out, FOLLOWER_ANSWER_BYTES_MAX);
     follower_message_encode(&m, &out);
     p->last.type = 0;
+    p->received_bytes += out.len;
     follower_source_receive(&w->source, &p->link, out.data, out.len);
     buf_close(&out);
 }
@@ -303,6 +310,48 @@ static void stalled_followers_share_their_memory_and_then_leave(void **state)
     assert_int_equal(w->peers[100].last.state.checksum, B);
 }
 
+static void a_slow_answer_may_take_as_long_as_it_makes_progress(void **state)
+{
+    struct world *w = *state;
+    struct peer *p = join(w, 0);
+
+    p->is_stalled = true;
+    commit(w, B, FOLLOWER_BODY_BYTES_MAX);
+    ask(w, p, A);
+    confirm(w);
+    for (unsigned i = 0; i < 10; i++) {
+        w->now_us += FOLLOWER_STALL_US - 1;
+        confirm(w);
+        assert_false(p->is_closed);
+        tell(w, p, (struct follower_message){.type = FOLLOWER_HURRY});
+        pass(w, 0);
+    }
+    w->now_us += FOLLOWER_STALL_US;
+    confirm(w);
+    assert_true(p->is_closed);
+}
+
+static void a_follower_hears_from_the_source_while_its_request_arrives(
+    void **state)
+{
+    struct world *w = *state;
+    struct peer *p = join(w, 0);
+
+    for (unsigned second = 1; second <= 60; second++) {
+        p->last.type = 0;
+        p->received_bytes += 500;
+        w->now_us += 1000 * MS;
+        confirm(w);
+        assert_int_equal(p->last.type, FOLLOWER_ALIVE);
+    }
+    for (unsigned second = 1; second <= 15; second++) {
+        assert_false(p->is_closed);
+        w->now_us += 1000 * MS;
+        confirm(w);
+    }
+    assert_true(p->is_closed);
+}
+
 static void a_source_without_confirmations_stops_within_five_seconds(
     void **state)
 {
@@ -356,6 +405,8 @@ int main(void)
         TEST(the_oldest_commits_leave_a_full_queue),
         TEST(the_follower_after_the_thousandth_is_refused),
         TEST(stalled_followers_share_their_memory_and_then_leave),
+        TEST(a_slow_answer_may_take_as_long_as_it_makes_progress),
+        TEST(a_follower_hears_from_the_source_while_its_request_arrives),
         TEST(a_source_without_confirmations_stops_within_five_seconds),
         TEST(a_revocation_closes_a_link_whose_pages_are_being_read),
         TEST(a_second_request_or_an_answer_closes_the_link),
