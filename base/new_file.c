@@ -71,6 +71,15 @@ int new_file_end(FILE *f, const char *path)
     return folder_sync_of(path);
 }
 
+void new_file_cancel(FILE *f, const char *path)
+{
+    char temp[TEMP_BYTES];
+
+    temp_of(path, temp);
+    (void)fclose(f);
+    unlink(temp);
+}
+
 int file_write_all(int fd, const void *bytes, size_t len)
 {
     for (size_t at = 0; at < len;) {

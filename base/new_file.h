@@ -21,6 +21,9 @@ FILE *new_file_begin_private(const char *path);
  * something of what was printed had failed. */
 int new_file_end(FILE *f, const char *path);
 
+/* Frees `f` and deletes what was printed. `path` stays as it was. */
+void new_file_cancel(FILE *f, const char *path);
+
 /* Writes all bytes to `fd`. Returns 0 or -errno. */
 int file_write_all(int fd, const void *bytes, size_t len);
 

@@ -339,7 +339,7 @@ const struct command commands[] = {
      "create, list or revoke tokens for followers",
      "A token lets any number of followers read the database DB, and nothing "
      "else. It is printed only once. LABEL is your name for it.",
-     .example = "edge shop.db > token", .run = follower_token_command,
+     .example = "-o token edge shop.db", .run = follower_token_command,
      .most = 2, .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_REPORTS,
      .databases = DATABASE_SECOND},
     {"recover", "", "continue after the permanent loss of the majority",

@@ -204,6 +204,10 @@ const struct command_flag command_flags[] = {
       "the addresses to put into the token", ""},
      .commands = "follow-token",
      .list = true},
+    {{"o", "FILE", "the standard output", "save the token in a private file",
+      "It replaces only a token file or an empty file, and only if the request "
+      "succeeds."},
+     .commands = "follow-token"},
     {{"bind-monitor", "HOST:PORT", "none", "serve /health and /metrics here",
       "It speaks plain HTTP, without a key."},
      .commands = "follow"},

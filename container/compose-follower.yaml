@@ -1,6 +1,6 @@
 # A follower beside an application that only reads. See docs/COPIES.md.
 #     make image
-#     marmot follow-token web shop.db > container/token     # on a member
+#     marmot follow-token -o container/token web shop.db     # on a member
 #     docker compose -f container/compose-follower.yaml up -d
 # The image runs as user 999, which must be able to read the token.
 name: shop

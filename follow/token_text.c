@@ -144,7 +144,7 @@ const char *follower_token_parse(const char *text, struct follower_token *token,
     }
     if (at == NULL) {
         return "the file has no token. On a member, run: marmot follow-token "
-               "LABEL DATABASE > FILE";
+               "-o FILE LABEL DATABASE";
     }
     for (; *at != '\0' && len < sizeof word - 1; at++) {
         if (!isspace((unsigned char)*at)) {

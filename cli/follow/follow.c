@@ -1,8 +1,15 @@
 #include "cli/follow/follow.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
+#include "base/err.h"
+#include "base/file_io.h"
+#include "base/new_file.h"
+#include "base/path.h"
 #include "cli/cli.h"
 #include "cli/internal.h"
 #include "cli/table.h"
@@ -84,6 +91,87 @@ static int show(const struct call *c, json_t *answer,
     return 0;
 }
 
+/* Returns 0 if `file` is empty or has a token, -EEXIST, or another -errno. */
+static int check_replaceable(const char *file, const struct stat *st)
+{
+    char text[FOLLOWER_TOKEN_TEXT_BYTES];
+    ssize_t len = S_ISREG(st->st_mode) ? file_read_text(file, text, sizeof text)
+                                       : -EEXIST;
+
+    if (len <= 0) {
+        return (int)len;
+    }
+    return strstr(text, FOLLOWER_TOKEN_PREFIX) != NULL ? 0 : -EEXIST;
+}
+
+/* The follower must still be able to read a file that root has replaced. But in
+ * a directory like /tmp, any user can have created the old file. */
+static void keep_owner(FILE *out, const char *file, const struct stat *old)
+{
+    char directory[PATH_MAX];
+    struct stat st;
+
+    if (stat(path_directory(file, directory), &st) == 0 &&
+        (st.st_mode & S_IWOTH) == 0) {
+        (void)!fchown(fileno(out), old->st_uid, old->st_gid);
+    }
+}
+
+/* Returns NULL after it has printed the reason. */
+static FILE *begin_token_file(const char *file)
+{
+    struct stat st;
+    bool exists = lstat(file, &st) == 0;
+    int rv = exists ? check_replaceable(file, &st) : 0;
+    FILE *out = rv == 0 ? new_file_begin_private(file) : NULL;
+
+    if (rv == -EEXIST) {
+        cli_fail("%s exists, and is not a token file. Give -o another path",
+                 file);
+    } else if (out == NULL) {
+        cli_fail("cannot write %s: %s. Give -o another path", file,
+                 err_str(rv != 0 ? rv : -errno));
+    } else if (exists) {
+        keep_owner(out, file, &st);
+    }
+    return out;
+}
+
+static void print_saved(const json_t *answer)
+{
+    char room[32];
+
+    printf("%s: the token is saved\n", show_text(answer, "label", room));
+}
+
+/* The new file is opened first, so that a wrong path uses up no label. */
+static int create_in_file(const struct call *c, const char *request,
+                          const char *file)
+{
+    FILE *out = begin_token_file(file);
+    json_t *answer = out != NULL ? http_post(c, request) : NULL;
+    char room[32];
+    int rv;
+
+    if (answer == NULL) {
+        if (out != NULL) {
+            new_file_cancel(out, file);
+        }
+        return 1;
+    }
+    fprintf(out, "%s\n", show_text(answer, "token", room));
+    rv = new_file_end(out, file);
+    if (rv != 0) {
+        json_decref(answer);
+        return cli_fail(
+            "cannot write %s: %s. Run marmot follow-token -revoke %s, and then "
+            "create the token again",
+            file, err_str(rv), c->argv[0]);
+    }
+    json_object_del(answer, "token");
+    return show(c, answer, print_saved);
+}
+
 static int create(const struct call *c)
 {
     const char *from = call_value(c, "from");
@@ -95,6 +183,9 @@ static int create(const struct call *c)
     for (; from != NULL && *from != '\0'; from++) {
         at += snprintf(at, 4, "%%%02X", (unsigned char)*from);
     }
+    if (call_has(c, "o")) {
+        return create_in_file(c, path, call_value(c, "o"));
+    }
     return show(c, http_post(c, path), print_token);
 }
 
@@ -104,10 +195,11 @@ int follower_token_command(const struct call *c)
     const char *label = c->argc == 2 ? c->argv[0] : revoked;
     char path[FOLLOWER_LABEL_MAX + 32];
 
-    if (c->argc == 1 ||
+    if (c->argc == 1 || (call_has(c, "o") && c->argc != 2) ||
         call_has(c, "list") + (revoked != NULL) + (c->argc == 2) != 1) {
         cli_fail(
-            "usage: marmot follow-token LABEL DB, marmot follow-token -revoke "
+            "usage: marmot follow-token [-o FILE] LABEL DB, marmot "
+            "follow-token -revoke "
             "LABEL, or marmot follow-token -list");
         return 2;
     }
