@@ -338,7 +338,8 @@ const struct command commands[] = {
     {"follow-token", "[LABEL DB]",
      "create, list or revoke tokens for followers",
      "A token lets any number of followers read the database DB, and nothing "
-     "else. It is printed only once. LABEL is your name for it.",
+     "else. It survives a restore, and ends when DB is deleted or renamed. "
+     "It is printed only once. LABEL is your name for it.",
      .example = "-o token edge shop.db", .run = follower_token_command,
      .most = 2, .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_REPORTS,
      .databases = DATABASE_SECOND},

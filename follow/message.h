@@ -58,16 +58,20 @@ enum follower_refusal {
     FOLLOWER_NO_DATABASE,
     FOLLOWER_NO_MAJORITY,
     FOLLOWER_UNREADABLE,
-    FOLLOWER_BAD_REQUEST
+    FOLLOWER_BAD_REQUEST,
+    FOLLOWER_ENDED /* The tenure of the token is over. */
 };
 
-/* One committed state of a database. All zero means that there is none. */
+/* One committed state of a database. There is none if `pages` is 0. */
 struct follower_state {
     /* It changes when the name gets another database, or the cluster is
      * recovered. Within one lineage, each state follows from those before. */
     uint64_t lineage;
     uint64_t txid, checksum;
     uint32_t page_size, pages;
+    /* The tenure of the name (wire/tenure.h), also if `pages` is 0. No message
+     * carries it, so a relay's states and its token have TENURE_INITIAL. */
+    uint64_t tenure;
 };
 
 /* The fields that a type does not use are 0. */

@@ -13,7 +13,10 @@
  *    can lag behind the commits that the link has already carried.
  * 4. While unsent answers fill their memory, only small answers are sent. So
  *    stalled followers do not delay the ordinary commits of the others.
- * 5. A follower gets ALIVE while its request waits, or is still arriving.
+ * 5. A state leaves only if the token has its tenure. The owner can change the
+ *    stream at any time, so the source checks the answer itself. A stream that
+ *    lags can have an earlier tenure, so the refusal also waits for the floor.
+ * 6. A follower gets ALIVE while its request waits, or is still arriving.
  *
  * On a slow link, one message can take minutes, and its sender cannot see the
  * progress behind a proxy. So the receiver reports it: the source with ALIVE,
@@ -120,6 +123,7 @@ bool follower_source_admit(struct follower_source *s,
         return false;
     }
     memcpy(link->database, token.database, sizeof link->database);
+    link->tenure = token.tenure;
     return true;
 }
 
@@ -147,6 +151,14 @@ void follower_source_receive(struct follower_source *s,
 
 /* ---- answers ------------------------------------------------------------- */
 
+/* Release 1.3.0 does not know FOLLOWER_ENDED, and a revocation has the same
+ * remedy. */
+static void refuse_ended(struct follower_source *s, struct follower_link *link)
+{
+    refuse(s, link,
+           link->request.release == 0 ? FOLLOWER_REVOKED : FOLLOWER_ENDED);
+}
+
 static bool has_memory(const struct follower_source *s)
 {
     return s->unsent_bytes + FOLLOWER_ANSWER_BYTES_MAX <=
@@ -162,7 +174,8 @@ static bool waits_for_commit(const struct follower_link *link,
            (link->hurry_us == 0 || view->confirmed_us < link->hurry_us);
 }
 
-static void answer_commits(struct follower_source *s,
+/* Returns true if it has sent an answer, or has closed the link. */
+static bool answer_commits(struct follower_source *s,
                            struct follower_link *link)
 {
     struct follower_message answer;
@@ -172,7 +185,12 @@ static void answer_commits(struct follower_source *s,
     s->body.max = has_memory(s) ? FOLLOWER_BODY_BYTES_MAX : SMALL_BODY_BYTES;
     if (!follower_queue_read(s->queue, link->database, &link->request, &s->body,
                              &answer, &confirmed_us)) {
-        return;
+        return false;
+    }
+    if (answer.type != FOLLOWER_GAP &&
+        !tenure_grants(link->tenure, answer.state.tenure)) {
+        refuse_ended(s, link);
+        return true;
     }
     if (answer.type != FOLLOWER_COMMITS) {
         link->floor_us = now_of(s);
@@ -183,6 +201,7 @@ static void answer_commits(struct follower_source *s,
     }
     send_message(s, link, &answer);
     end_request(link);
+    return true;
 }
 
 static void ask_for_pages(struct follower_source *s, struct follower_link *link)
@@ -198,15 +217,24 @@ static void answer_pages(struct follower_source *s)
 {
     const struct follower_range *r = follower_queue_collect_range(s->queue);
     struct follower_link *link = s->reader;
+    struct follower_token token;
 
     if (r == NULL) {
         return;
     }
     s->is_reading = false;
     s->reader = NULL;
-    if (link != NULL && r->rv != 0) {
+    if (link == NULL) {
+        return;
+    }
+    /* A relay may have read the pages after it changed to another token. */
+    if (!follower_queue_token(s->queue, link->token_id, &token)) {
+        refuse(s, link, FOLLOWER_REVOKED);
+    } else if (r->rv != 0) {
         refuse(s, link, FOLLOWER_UNREADABLE);
-    } else if (link != NULL) {
+    } else if (!tenure_grants(token.tenure, r->state.tenure)) {
+        refuse_ended(s, link);
+    } else {
         send_message(s, link,
                      &(struct follower_message){.type = FOLLOWER_PAGES,
                                                 .state = r->state,
@@ -221,19 +249,26 @@ static void answer_pages(struct follower_source *s)
 static void serve(struct follower_source *s, struct follower_link *link,
                   const struct follower_view *view, uint64_t now)
 {
-    if (view->confirmed_us >= link->floor_us) {
+    bool is_confirmed = view->confirmed_us >= link->floor_us;
+
+    if (link->tenure == TENURE_NONE ||
+        (is_confirmed && !tenure_grants(link->tenure, view->state.tenure))) {
+        refuse_ended(s, link);
+        return;
+    }
+    if (is_confirmed) {
         if (view->state.pages == 0) {
             refuse(s, link, FOLLOWER_NO_DATABASE);
             return;
         }
         if (link->request.type == FOLLOWER_ASK_PAGES) {
             ask_for_pages(s, link);
-        } else if (!waits_for_commit(link, view, now)) {
-            answer_commits(s, link);
+        } else if (!waits_for_commit(link, view, now) &&
+                   answer_commits(s, link)) {
+            return;
         }
     }
-    if (link->is_waiting &&
-        now >= MAX(link->asked_us, link->spoke_us) + SILENCE_US) {
+    if (now >= MAX(link->asked_us, link->spoke_us) + SILENCE_US) {
         send_message(s, link,
                      &(struct follower_message){.type = FOLLOWER_ALIVE});
     }
@@ -245,7 +280,7 @@ static void serve(struct follower_source *s, struct follower_link *link,
 static bool expire(struct follower_source *s, struct follower_link *link,
                    const struct follower_view *view, uint64_t now)
 {
-    struct follower_token token;
+    struct follower_token token = {.tenure = link->tenure};
 
     if (link->tokens_version != view->tokens_version &&
         !follower_queue_token(s->queue, link->token_id, &token)) {
@@ -257,6 +292,7 @@ static bool expire(struct follower_source *s, struct follower_link *link,
         close_link(s, link);
     } else {
         link->tokens_version = view->tokens_version;
+        link->tenure = token.tenure;
         return false;
     }
     return true;

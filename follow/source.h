@@ -21,6 +21,7 @@ struct follower_link {
     struct list link;
     uint64_t token_id, tokens_version; /* The token was live in that version. */
     char database[DB_NAME_MAX + 1];
+    uint64_t tenure; /* Of the token. */
     uint64_t admitted_us;
     uint64_t floor_us; /* No answer precedes a confirmation of this time. */
     uint64_t hurry_us; /* A confirmation of this time ends the wait, or 0. */

@@ -55,8 +55,14 @@ static struct token_call *begin(struct pane *p, struct MHD_Connection *c,
                         : r->kind == ROUTE_TOKEN_REVOKE ? PANE_TOKEN_REVOKE
                                                         : PANE_TOKEN_LIST;
     t->request.label = memcpy(t->label, r->name, sizeof t->label);
+    /* It takes the place of `database`, so that an older node refuses it. */
     t->request.database =
-        MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "database");
+        MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "by_name");
+    t->request.by_name = t->request.database != NULL;
+    if (!t->request.by_name) {
+        t->request.database =
+            MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "database");
+    }
     t->request.from =
         MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "from");
     return t;
@@ -64,8 +70,9 @@ static struct token_call *begin(struct pane *p, struct MHD_Connection *c,
 
 static void add_token(void *array, const struct pane_token *t)
 {
-    json_array_append_new(array, json_pack("{s:s, s:s}", "label", t->label,
-                                           "database", t->database));
+    json_array_append_new(
+        array, json_pack("{s:s, s:s, s:s}", "label", t->label, "database",
+                         t->database, "state", t->state));
 }
 
 static json_t *result_of(const struct pane_source *s,

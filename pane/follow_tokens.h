@@ -11,13 +11,14 @@ struct pane;
 struct route;
 
 struct pane_token {
-    const char *label, *database;
+    const char *label, *database, *state;
 };
 
 struct pane_token_request {
     enum { PANE_TOKEN_LIST, PANE_TOKEN_CREATE, PANE_TOKEN_REVOKE } action;
     const char *label;
     const char *database, *from; /* These may be NULL. */
+    bool by_name; /* The token reads every database that gets the name. */
     /* The node keeps its progress here. They begin as 0. */
     uint64_t since_us, propose_us, id;
     char text[PANE_TOKEN_TEXT_BYTES]; /* The token that was created. */

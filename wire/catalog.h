@@ -13,6 +13,7 @@
 #include "wire/file_access.h"
 #include "wire/ids.h"
 #include "wire/moves.h"
+#include "wire/tenure.h"
 #include "wire/unpack.h"
 
 /* A shard remembers the verdicts of this many recent commands. */
@@ -81,6 +82,7 @@ struct catalog_verdict {
 struct catalog_drop {
     struct uuid db;
     char name[DB_NAME_MAX + 1]; /* The database's paths keep it; or "". */
+    uint64_t tenure; /* It is reserved for an import, or TENURE_NONE. */
 };
 
 /* A name that marmot rename has taken from the database `db`. */

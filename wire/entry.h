@@ -39,7 +39,7 @@ enum entry_kind {
     ENTRY_ADOPT,       /* its new group takes it or refuses */
     ENTRY_MOVED,       /* its old group lets it go, or goes on with it */
     ENTRY_SHARDS,      /* there are to be more groups */
-    ENTRY_FEATURES,    /* all members support these features; group 0 only */
+    ENTRY_FEATURES,    /* all members support these features */
     ENTRY_CHANGE,      /* a catalog change with its token and base */
     ENTRY_SINGLETON,   /* a change of a database's singleton role */
     ENTRY_EPOCH,       /* the shard rejects all earlier stamps from here on */

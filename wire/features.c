@@ -4,5 +4,5 @@
 
 uint64_t features_supported(void)
 {
-    return FEATURES_BASE | FEATURE_NAME_RESERVATIONS;
+    return FEATURES_BASE | FEATURE_NAME_RESERVATIONS | FEATURE_TENURES;
 }

@@ -21,6 +21,10 @@
 /* The node reads ENTRY_NAME_RESERVATION and snapshots of version 12. */
 #define FEATURE_NAME_RESERVATIONS (UINT64_C(1) << 25)
 
+/* The node keeps tenures (wire/tenure.h), and reads snapshots of version 13.
+ * After shard 0, each other shard enables this feature in its own log. */
+#define FEATURE_TENURES (UINT64_C(1) << 26)
+
 /* The other bits of the hello's field have other meanings (wire/hello.h). */
 #define FEATURES_IN_HELLO UINT64_C(0xff8)
 

@@ -7,7 +7,7 @@
 #include "wire/entry.h"
 #include "wire/pack.h"
 
-enum { TOKEN_FIELDS = 4, ENTRY_FIELDS = 5 };
+enum { TOKEN_FIELDS = 4, TOKEN_FIELDS_TENURE = 5, ENTRY_FIELDS = 5 };
 
 bool follower_label_valid(const char *label)
 {
@@ -17,29 +17,42 @@ bool follower_label_valid(const char *label)
 static bool is_valid(const struct follower_token *t)
 {
     return t->id != 0 && follower_label_valid(t->label) &&
-           db_name_valid(t->database);
+           db_name_valid(t->database) &&
+           (t->tenure == TENURE_ANY || tenure_valid(t->tenure));
 }
 
 void follower_token_pack(struct buf *out, const struct follower_token *t)
 {
+    bool has_tenure = t->tenure != TENURE_INITIAL;
+
     if (out->err == 0 && !is_valid(t)) {
         out->err = ERR_CORRUPT;
     }
-    pack_array(out, TOKEN_FIELDS);
+    pack_array(out, has_tenure ? TOKEN_FIELDS_TENURE : TOKEN_FIELDS);
     pack_uint(out, t->id);
     pack_bin(out, t->key, sizeof t->key);
     pack_str(out, t->label);
     pack_str(out, t->database);
+    if (has_tenure) {
+        pack_uint(out, t->tenure);
+    }
 }
 
 void follower_token_unpack(struct unpack *u, struct follower_token *t)
 {
+    uint32_t fields = unpack_array(u);
+
     memset(t, 0, sizeof *t);
-    unpack_array_of(u, TOKEN_FIELDS);
+    if (fields != TOKEN_FIELDS && fields != TOKEN_FIELDS_TENURE) {
+        unpack_fail(u, ERR_CORRUPT);
+    }
     t->id = unpack_uint(u, UINT64_MAX);
     unpack_bin_exact(u, t->key, sizeof t->key);
     unpack_str(u, t->label, sizeof t->label);
     unpack_str(u, t->database, sizeof t->database);
+    if (fields == TOKEN_FIELDS_TENURE) {
+        t->tenure = unpack_uint(u, UINT64_MAX);
+    }
     unpack_leave(u);
     if (!is_valid(t)) {
         unpack_fail(u, ERR_CORRUPT);

@@ -7,6 +7,7 @@
 
 #include "base/buf.h"
 #include "base/limits.h"
+#include "wire/tenure.h"
 #include "wire/unpack.h"
 
 #define FOLLOWER_TOKENS_MAX 1024u
@@ -18,6 +19,7 @@ struct follower_token {
     uint8_t key[FOLLOWER_KEY_BYTES];
     char label[FOLLOWER_LABEL_MAX + 1];
     char database[DB_NAME_MAX + 1];
+    uint64_t tenure; /* Of `database`, or TENURE_ANY. The text omits it. */
 };
 
 /* The live tokens, oldest first. A zeroed table is empty. */

@@ -13,6 +13,7 @@ enum {
     DB_FIELDS_EXTENDED = 13,
     DB_FIELDS_PATH = 14,
     DB_FIELDS_CHMODS = 15,
+    DB_FIELDS_TENURE = 16,
     RING_FIELDS = 5
 };
 
@@ -28,15 +29,36 @@ static const uint32_t head_fields[] = {[SNAPSHOT_VERSION] = 6,
                                        [SNAPSHOT_VERSION_FORMER_NAMES] = 14,
                                        [SNAPSHOT_VERSION_CHMODS] = 14,
                                        [SNAPSHOT_VERSION_TOKENS] = 17,
-                                       [SNAPSHOT_VERSION_RESERVATIONS] = 19};
+                                       [SNAPSHOT_VERSION_RESERVATIONS] = 19,
+                                       [SNAPSHOT_VERSION_TENURES] = 19};
 
 /* ---- encoding ------------------------------------------------------------ */
 
+static unsigned choose_version(const struct snapshot_head *h)
+{
+    if ((h->features & FEATURE_TENURES) != 0) {
+        return SNAPSHOT_VERSION_TENURES;
+    }
+    return h->name_reservations.granted != 0 ? SNAPSHOT_VERSION_RESERVATIONS
+                                             : SNAPSHOT_VERSION_TOKENS;
+}
+
+static void write_drops(struct buf *out, const struct catalog_state *c,
+                        bool has_tenures)
+{
+    pack_array(out, (has_tenures ? 3 : 2) * c->n_drops);
+    for (unsigned i = 0; i < c->n_drops; i++) {
+        pack_bin(out, c->drops[i].db.b, sizeof(struct uuid));
+        pack_str(out, c->drops[i].name);
+        if (has_tenures) {
+            pack_uint(out, c->drops[i].tenure);
+        }
+    }
+}
+
 int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
 {
-    unsigned version = h->name_reservations.granted != 0
-                           ? SNAPSHOT_VERSION_RESERVATIONS
-                           : SNAPSHOT_VERSION_TOKENS;
+    unsigned version = choose_version(h);
 
     pack_array(out, head_fields[version]);
     pack_uint(out, version);
@@ -49,11 +71,7 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
     catalog_state_pack(out, &h->catalog);
     rename_file_pack(out, &h->moves.file);
     pack_uint(out, h->registry.vacancies);
-    pack_array(out, 2 * h->catalog.n_drops);
-    for (unsigned i = 0; i < h->catalog.n_drops; i++) {
-        pack_bin(out, h->catalog.drops[i].db.b, sizeof(struct uuid));
-        pack_str(out, h->catalog.drops[i].name);
-    }
+    write_drops(out, &h->catalog, version >= SNAPSHOT_VERSION_TENURES);
     pack_uint(out, h->epoch);
     pack_array(out, h->former_names.count);
     for (unsigned i = 0; i < h->former_names.count; i++) {
@@ -81,7 +99,9 @@ int snapshot_encode_head(const struct snapshot_head *h, struct buf *out)
 
 int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
 {
-    pack_array(out, DB_FIELDS_CHMODS);
+    bool has_tenure = db->tenure != TENURE_INITIAL;
+
+    pack_array(out, has_tenure ? DB_FIELDS_TENURE : DB_FIELDS_CHMODS);
     pack_str(out, db->name);
     pack_bin(out, db->db.b, sizeof db->db.b);
     pack_uint(out, db->position.txid);
@@ -107,6 +127,9 @@ int snapshot_encode_db(const struct snapshot_db *db, struct buf *out)
     file_access_pack(out, &db->access);
     pack_str(out, db->path);
     pack_uint(out, db->chmods);
+    if (has_tenure) {
+        pack_uint(out, db->tenure);
+    }
     return out->err;
 }
 
@@ -117,7 +140,7 @@ static uint64_t read_version(struct unpack *u)
     uint32_t fields = unpack_array(u);
     uint64_t version = unpack_uint(u, UINT32_MAX);
 
-    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_RESERVATIONS) {
+    if (version < SNAPSHOT_VERSION || version > SNAPSHOT_VERSION_TENURES) {
         unpack_fail(u, ERR_VERSION);
     } else if (fields != head_fields[version]) {
         unpack_fail(u, ERR_CORRUPT);
@@ -134,13 +157,16 @@ static void read_catalog(struct unpack *u, struct snapshot_head *h)
     catalog_state_unpack(u, &h->catalog);
 }
 
-static void read_drops(struct unpack *u, struct catalog_state *c)
+static void read_drops(struct unpack *u, struct catalog_state *c,
+                       bool has_tenures)
 {
-    c->n_drops = unpack_count(u, 2, CATALOG_DROPS);
+    c->n_drops = unpack_count(u, has_tenures ? 3 : 2, CATALOG_DROPS);
     for (struct catalog_drop *d = c->drops; d < c->drops + c->n_drops; d++) {
         unpack_bin_exact(u, d->db.b, sizeof d->db.b);
         unpack_str(u, d->name, sizeof d->name);
-        if (d->name[0] != '\0' && !db_name_valid(d->name)) {
+        d->tenure = has_tenures ? unpack_uint(u, UINT64_MAX) : TENURE_NONE;
+        if ((d->name[0] != '\0' && !db_name_valid(d->name)) ||
+            (d->tenure != TENURE_NONE && !tenure_valid(d->tenure))) {
             unpack_fail(u, ERR_CORRUPT);
         }
     }
@@ -238,7 +264,7 @@ void snapshot_begin(struct unpack *u, const void *bytes, size_t len,
         h->registry.vacancies = (unsigned)unpack_uint(u, NODES_MAX);
     }
     if (version >= SNAPSHOT_VERSION_DROPS) {
-        read_drops(u, &h->catalog);
+        read_drops(u, &h->catalog, version >= SNAPSHOT_VERSION_TENURES);
     }
     if (version >= SNAPSHOT_VERSION_EPOCH) {
         h->epoch = unpack_uint(u, UINT64_MAX);
@@ -302,7 +328,7 @@ static bool consistent(const struct snapshot_db *db)
     bool size = db->page_size == 0 || page_size_valid(db->page_size);
 
     return known && size && db_name_valid(db->name) && db->enrolled_by != 0 &&
-           !uuid_is_none(&db->db);
+           !uuid_is_none(&db->db) && tenure_valid(db->tenure);
 }
 
 void snapshot_next(struct unpack *u, struct snapshot_db *db)
@@ -310,8 +336,8 @@ void snapshot_next(struct unpack *u, struct snapshot_db *db)
     uint32_t fields = unpack_array(u);
 
     memset(db, 0, sizeof *db);
-    if (fields != DB_FIELDS && fields != DB_FIELDS_EXTENDED &&
-        fields != DB_FIELDS_PATH && fields != DB_FIELDS_CHMODS) {
+    if (fields != DB_FIELDS &&
+        (fields < DB_FIELDS_EXTENDED || fields > DB_FIELDS_TENURE)) {
         unpack_fail(u, ERR_CORRUPT);
     }
     unpack_str(u, db->name, sizeof db->name);
@@ -332,8 +358,11 @@ void snapshot_next(struct unpack *u, struct snapshot_db *db)
     if (fields >= DB_FIELDS_PATH) {
         unpack_str(u, db->path, sizeof db->path);
     }
-    if (fields == DB_FIELDS_CHMODS) {
+    if (fields >= DB_FIELDS_CHMODS) {
         db->chmods = unpack_uint(u, INT64_MAX);
+    }
+    if (fields >= DB_FIELDS_TENURE) {
+        db->tenure = unpack_uint(u, UINT64_MAX);
     }
     unpack_leave(u);
     if (u->err == 0 && !consistent(db)) {

@@ -25,9 +25,10 @@
  * 4 allows extended database records, version 5 adds paths, version 6 adds
  * vacant votes, version 7 adds drops, version 8 adds the epoch, version 9
  * adds former names, version 10 allows a count of chmods, version 11 adds
- * the tokens of followers and the moves of roles, and version 12 adds name
- * reservations. The encoder writes version 11 until a name has been reserved,
- * because release 1.3.0 cannot read version 12. */
+ * the tokens of followers and the moves of roles, version 12 adds name
+ * reservations, and version 13 adds tenures. Release 1.3.0 cannot read the last
+ * two, so the encoder writes the oldest version from 11 on that can hold the
+ * state. */
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_MOVES 2
 #define SNAPSHOT_VERSION_CATALOG 3
@@ -40,6 +41,7 @@
 #define SNAPSHOT_VERSION_CHMODS 10
 #define SNAPSHOT_VERSION_TOKENS 11
 #define SNAPSHOT_VERSION_RESERVATIONS 12
+#define SNAPSHOT_VERSION_TENURES 13
 
 struct snapshot_head {
     struct uuid cluster; /* none: not named yet, or not group 0 */
@@ -89,6 +91,7 @@ struct snapshot_db {
     struct file_access access;
     char path[CATALOG_PATH_BYTES]; /* See struct machine_db. */
     uint64_t chmods;
+    uint64_t tenure;
 };
 
 /* Append to `out`: one head, then n_dbs databases. Return 0 or out->err. */

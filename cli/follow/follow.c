@@ -52,10 +52,11 @@ static void print_tokens(const json_t *answer)
     struct table t;
     char room[32];
 
-    table_init(&t, "LABEL DATABASE");
+    table_init(&t, "LABEL DATABASE STATE");
     for (size_t i = 0; i < json_array_size(tokens); i++) {
         table_add(&t, show_text(json_array_get(tokens, i), "label", room));
         table_add(&t, show_text(json_array_get(tokens, i), "database", room));
+        table_add(&t, show_text(json_array_get(tokens, i), "state", room));
     }
     table_print(&t, stdout);
 }
@@ -177,8 +178,9 @@ static int create(const struct call *c)
     const char *from = call_value(c, "from");
     char path[PATH_BYTES];
     char *at = path + snprintf(path, sizeof path,
-                               "/follow-tokens/create/%s?database=%s%s",
-                               c->argv[0], c->argv[1], from ? "&from=" : "");
+                               "/follow-tokens/create/%s?%s=%s%s", c->argv[0],
+                               call_has(c, "by-name") ? "by_name" : "database",
+                               c->argv[1], from ? "&from=" : "");
 
     for (; from != NULL && *from != '\0'; from++) {
         at += snprintf(at, 4, "%%%02X", (unsigned char)*from);
@@ -195,10 +197,11 @@ int follower_token_command(const struct call *c)
     const char *label = c->argc == 2 ? c->argv[0] : revoked;
     char path[FOLLOWER_LABEL_MAX + 32];
 
-    if (c->argc == 1 || (call_has(c, "o") && c->argc != 2) ||
+    if (c->argc == 1 ||
+        ((call_has(c, "o") || call_has(c, "by-name")) && c->argc != 2) ||
         call_has(c, "list") + (revoked != NULL) + (c->argc == 2) != 1) {
         cli_fail(
-            "usage: marmot follow-token [-o FILE] LABEL DB, marmot "
+            "usage: marmot follow-token [-o FILE] [-by-name] LABEL DB, marmot "
             "follow-token -revoke "
             "LABEL, or marmot follow-token -list");
         return 2;

@@ -13,6 +13,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "node/cluster/move.h"
+#include "node/core/features.h"
 #include "node/core/group_state.h"
 #include "node/node.h"
 
@@ -90,7 +91,12 @@ void shards_drive(struct group_state *g)
     if (from == 0) {
         rule.from = to;
     }
-    if (!machine_has_rule(&g->machine, rule.from, to)) {
+    /* Otherwise a new shard would give a new name TENURE_INITIAL, which the
+     * token of a deleted database can have. */
+    if (features_shard_lacks_tenures(n, g->group)) {
+        g->move.shards_us = now;
+        features_enable_tenures(n, g->group);
+    } else if (!machine_has_rule(&g->machine, rule.from, to)) {
         g->move.shards_us = now;
         propose(n, g->group, &rule);
         FAILPOINT("shards.rule");

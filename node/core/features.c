@@ -47,14 +47,32 @@ void features_receive(struct node *n, uint64_t peer, const void *body,
     features_step(n);
 }
 
-static void enable(const struct node *n, uint64_t features)
+static void propose(const struct node *n, unsigned group, uint64_t features)
 {
     struct buf out;
 
+    buf_init(&out, PACKET_BYTES_MAX);
+    (void)entry_encode_features(features, &out);
+    (void)propose_entry(&n->env, group, &out);
+}
+
+static void enable(const struct node *n, uint64_t features)
+{
     if (!features_enabled(n, features)) {
-        buf_init(&out, PACKET_BYTES_MAX);
-        (void)entry_encode_features(features, &out);
-        (void)propose_entry(&n->env, 0, &out);
+        propose(n, 0, features);
+    }
+}
+
+bool features_shard_lacks_tenures(const struct node *n, unsigned group)
+{
+    return features_enabled(n, FEATURE_TENURES) &&
+           !machine_has_tenures(&n->group[group].machine);
+}
+
+void features_enable_tenures(const struct node *n, unsigned group)
+{
+    if (features_shard_lacks_tenures(n, group)) {
+        propose(n, group, FEATURE_TENURES);
     }
 }
 
@@ -90,6 +108,19 @@ static bool is_connected_to_majority(const struct node *n)
     return connected > count / 2;
 }
 
+/* This binds the tokens from before the upgrade to their present databases. */
+static void enable_tenures_for_tokens(const struct node *n)
+{
+    if (!may_propose(n) || n->group[0].machine.tokens.count == 0) {
+        return;
+    }
+    for (unsigned i = 1; i < n->options->shards; i++) {
+        if (groups_leader(n->groups, i) == n->env.node_id) {
+            features_enable_tenures(n, i);
+        }
+    }
+}
+
 void features_tick(struct node *n)
 {
     if (!features_enabled(n, features_supported())) {
@@ -98,6 +129,7 @@ void features_tick(struct node *n)
         }
     }
     features_step(n);
+    enable_tenures_for_tokens(n);
     /* A leader of release 1.3.0 waits for every member, so a follower proposes
      * too. That leader may also serve older nodes, which the entry would stop.
      * They are not connected to this node, and must not be needed. */

@@ -31,6 +31,12 @@ bool features_have_base(const struct node *n);
  * announce. */
 void features_step(struct node *n);
 
+/* Returns true if shard 0 has enabled FEATURE_TENURES, and `group` has not. */
+bool features_shard_lacks_tenures(const struct node *n, unsigned group);
+/* Proposes FEATURE_TENURES to that shard, if it lacks them. Only tokens need
+ * tenures, so this waits until there is a token, or shards are added. */
+void features_enable_tenures(const struct node *n, unsigned group);
+
 /* These send and receive EXTENSION_FEATURES. */
 void features_announce(struct node *n, uint64_t peer);
 void features_receive(struct node *n, uint64_t peer, const void *body,

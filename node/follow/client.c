@@ -275,12 +275,12 @@ static void on_failed(void *data, const char *why)
     step(c);
 }
 
-static void on_revoked(void *data)
+static void on_revoked(void *data, enum follower_refusal why)
 {
     const struct client *c = data;
 
     if (c->relay != NULL) {
-        follower_relay_set_token(follower_server_queue(c->relay), NULL);
+        follower_relay_refuse(follower_server_queue(c->relay), why);
     }
 }
 

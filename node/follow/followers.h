@@ -2,6 +2,7 @@
  * it copies one database from a source, which is a member or a relay.
  *
  *   tokens.c   creates and revokes tokens, on any member
+ *   tenure.c   finds the tenure of a name, which a token must match
  *   member.c   supplies a source's queue (follow/queue.h) from a member
  *   server.c   the thread of a source, and its connections
  *   service.c  starts and stops those two, for -bind-follow

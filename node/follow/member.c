@@ -8,6 +8,7 @@
 #include "node/core/catalog.h"
 #include "node/follow/followers.h"
 #include "node/follow/pages.h"
+#include "node/follow/tenure.h"
 #include "node/sessions/freshness.h"
 #include "node/sessions/read_index.h"
 
@@ -43,7 +44,14 @@ static struct follower_state state_of(const struct node *n,
                                    .txid = db->position.txid,
                                    .checksum = db->checksum,
                                    .page_size = db->page_size,
-                                   .pages = db->pages};
+                                   .pages = db->pages,
+                                   .tenure = db->tenure};
+}
+
+static bool is_same_history(const struct follower_state *a,
+                            const struct follower_state *b)
+{
+    return a->lineage == b->lineage && a->tenure == b->tenure;
 }
 
 /* A snapshot or a new database moves the state machine without a commit. */
@@ -52,7 +60,7 @@ static void catch_up(struct follower_member *m, struct follower_stream *s,
 {
     struct follower_state state = state_of(m->node, db);
 
-    if (state.lineage != s->state.lineage || state.txid > s->state.txid) {
+    if (!is_same_history(&state, &s->state) || state.txid > s->state.txid) {
         follower_queue_restart(m->queue, s, &state);
     }
 }
@@ -103,7 +111,7 @@ void followers_accepted(struct node *n, const struct machine_db *db,
         return;
     }
     state = state_of(n, db);
-    if (state.lineage == s->state.lineage && state.txid == s->state.txid + 1 &&
+    if (is_same_history(&state, &s->state) && state.txid == s->state.txid + 1 &&
         a->txn->parts <= LISTED_PARTS_MAX) {
         append(m, s, &state, a);
     }
@@ -126,7 +134,6 @@ static struct database *find_readable(struct node *n, const char *name)
 /* Returns true if the round has ended. */
 static bool confirm(struct follower_member *m, struct follower_stream *s)
 {
-    static const struct follower_state none;
     struct node *n = m->node;
     bool has_tokens = read_index_confirm(&n->group[0], s->round_us, NULL);
     int rv = freshness_of_database(n, s->name, s->round_us);
@@ -137,8 +144,13 @@ static bool confirm(struct follower_member *m, struct follower_stream *s)
     }
     if (rv == 0 && db != NULL) {
         catch_up(m, s, db->m);
+    } else if (follower_tenures_confirm(n, s->round_us)) {
+        const struct follower_state absent = {
+            .tenure = follower_tenure_of(n, s->name)};
+
+        follower_queue_restart(m->queue, s, &absent);
     } else {
-        follower_queue_restart(m->queue, s, &none);
+        return false;
     }
     follower_queue_confirm(m->queue, s, s->round_us);
     return true;
@@ -241,7 +253,8 @@ static void on_opened(struct consistent_read *r)
                                                .txid = r->version.position.txid,
                                                .checksum = r->version.checksum,
                                                .page_size = r->page_size,
-                                               .pages = r->version.pages};
+                                               .pages = r->version.pages,
+                                               .tenure = s->state.tenure};
     }
     consistent_read_run(r, read_pages, on_read);
 }

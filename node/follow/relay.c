@@ -24,6 +24,18 @@ void follower_relay_set_token(struct follower_queue *q,
     follower_tokens_close(&table);
 }
 
+void follower_relay_refuse(struct follower_queue *q, enum follower_refusal why)
+{
+    if (why == FOLLOWER_ENDED && q->tokens.count > 0) {
+        struct follower_token ended = q->tokens.all[0];
+
+        ended.tenure = TENURE_NONE;
+        follower_relay_set_token(q, &ended);
+    } else {
+        follower_relay_set_token(q, NULL);
+    }
+}
+
 void follower_relay_append(struct follower_queue *q, uint64_t before,
                            const struct follower_message *commits)
 {

@@ -12,10 +12,12 @@
 
 struct apply;
 
-/* Call this with each token that the follower uses, and with NULL once that is
- * known to be revoked. */
+/* Call this with each token that the follower uses. */
 void follower_relay_set_token(struct follower_queue *q,
                               const struct follower_token *token);
+
+/* Passes FOLLOWER_REVOKED or FOLLOWER_ENDED on to the relay's followers. */
+void follower_relay_refuse(struct follower_queue *q, enum follower_refusal why);
 
 /* Call this when the follower has applied a COMMITS to a file that had the
  * checksum `before`. */

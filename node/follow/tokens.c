@@ -2,7 +2,8 @@
  *
  * The pane repeats a step until the request is done. A step first confirms
  * shard 0, so a member that lags neither lists a revoked token nor misses a new
- * one. It then proposes the change until the table shows it. */
+ * one. Except for a revocation, it also confirms the other shards, which have
+ * the tenures. It then proposes the change until the table shows it. */
 #include <errno.h>
 #include <openssl/rand.h>
 #include <stdio.h>
@@ -14,10 +15,12 @@
 #include "node/core/catalog.h"
 #include "node/core/features.h"
 #include "node/follow/followers.h"
-#include "node/sessions/freshness.h"
+#include "node/follow/tenure.h"
 #include "node/sessions/read_index.h"
 #include "pane/follow_tokens.h"
 #include "replication/lease/lease.h"
+#include "wire/features.h"
+#include "wire/placement.h"
 
 /* A proposal can be lost, or lose against another change. */
 #define PROPOSE_AGAIN_US 250000u
@@ -30,6 +33,17 @@ static const struct follower_tokens *live_tokens(const struct node *n)
     return &n->group[0].machine.tokens;
 }
 
+static bool may_propose_again(struct node *n, struct pane_token_request *r)
+{
+    uint64_t now = lease_clock_us(&n->env);
+
+    if (now < r->propose_us) {
+        return false;
+    }
+    r->propose_us = now + PROPOSE_AGAIN_US;
+    return true;
+}
+
 static int propose(struct node *n, struct pane_token_request *r,
                    const struct follower_token *token)
 {
@@ -37,12 +51,10 @@ static int propose(struct node *n, struct pane_token_request *r,
         .base = live_tokens(n)->version,
         .revokes = r->action == PANE_TOKEN_REVOKE,
         .token = *token};
-    uint64_t now = lease_clock_us(&n->env);
     struct buf out;
 
     r->id = token->id;
-    if (now >= r->propose_us) {
-        r->propose_us = now + PROPOSE_AGAIN_US;
+    if (may_propose_again(n, r)) {
         buf_init(&out, PACKET_BYTES_MAX);
         (void)entry_encode_follower_token(&e, &out);
         (void)propose_entry(&n->env, 0, &out);
@@ -117,20 +129,55 @@ static int check_new(struct node *n, const struct pane_token_request *r,
                  FOLLOWER_TOKENS_MAX);
         return ERR_MISMATCH;
     }
-    if (catalog_lookup(n, r->database) != NULL) {
+    if (!follower_tenures_confirm(n, r->since_us)) {
+        return ERR_BUSY;
+    }
+    if (r->by_name && !features_enabled(n, FEATURE_TENURES)) {
+        snprintf(why, size,
+                 "-by-name needs version 1.3.1 on every member. Upgrade or "
+                 "start the members that marmot status shows as older or down");
+        return ERR_MISMATCH;
+    }
+    return catalog_lookup(n, r->database) != NULL
+               ? 0
+               : catalog_report_unknown(n, "the cluster", r->database, why,
+                                        size);
+}
+
+static bool has_shard_without_tenures(const struct node *n)
+{
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        if (features_shard_lacks_tenures(n, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A shard without tenures would let the new token read the next database. */
+static int enable_tenures(struct node *n, struct pane_token_request *r)
+{
+    if (!has_shard_without_tenures(n)) {
+        if (r->id == 0) {
+            r->propose_us = 0; /* The token's first proposal need not wait. */
+        }
         return 0;
     }
-    return freshness_of_database(n, r->database, r->since_us) == ERR_NOT_FOUND
-               ? catalog_report_unknown(n, "the cluster", r->database, why,
-                                        size)
-               : ERR_BUSY;
+    if (may_propose_again(n, r)) {
+        for (unsigned i = 0; i < n->options->shards; i++) {
+            features_enable_tenures(n, i);
+        }
+    }
+    return ERR_BUSY;
 }
 
 /* Each proposal has the request's id and a new key. At most one is accepted. */
-static int make_token(const struct pane_token_request *r,
+static int make_token(const struct node *n, const struct pane_token_request *r,
                       struct follower_token *out)
 {
-    *out = (struct follower_token){.id = r->id};
+    *out = (struct follower_token){
+        .id = r->id,
+        .tenure = r->by_name ? TENURE_ANY : follower_tenure_of(n, r->database)};
     snprintf(out->label, sizeof out->label, "%s", r->label);
     snprintf(out->database, sizeof out->database, "%s", r->database);
     while (out->id == 0) {
@@ -164,7 +211,8 @@ static int create(struct node *n, struct pane_token_request *r, char *why,
         return -EINVAL;
     }
     rv = rv != 0 ? rv : check_new(n, r, why, size);
-    rv = rv != 0 ? rv : make_token(r, &token);
+    rv = rv != 0 ? rv : enable_tenures(n, r);
+    rv = rv != 0 ? rv : make_token(n, r, &token);
     return rv != 0 ? rv : propose(n, r, &token);
 }
 
@@ -206,7 +254,27 @@ int followers_token_step(struct node *n, struct pane_token_request *r,
     if (r->action == PANE_TOKEN_CREATE) {
         return create(n, r, why, size);
     }
-    return r->action == PANE_TOKEN_REVOKE ? revoke_token(n, r, why, size) : 0;
+    if (r->action == PANE_TOKEN_REVOKE) {
+        return revoke_token(n, r, why, size);
+    }
+    return follower_tenures_confirm(n, r->since_us) ? 0 : ERR_BUSY;
+}
+
+/* A database can have moved since the request was confirmed. */
+static const char *state_of(struct node *n, const struct follower_token *t)
+{
+    unsigned home = placement_group(t->database, n->options->shards);
+
+    if (t->tenure == TENURE_ANY) {
+        return "by-name";
+    }
+    if (!machine_has_tenures(&n->group[home].machine)) {
+        return "unbound";
+    }
+    if (t->tenure == follower_tenure_of(n, t->database)) {
+        return "active";
+    }
+    return follower_tenures_confirm(n, 0) ? "ended" : "unknown";
 }
 
 void followers_tokens_see(struct node *n,
@@ -217,6 +285,7 @@ void followers_tokens_see(struct node *n,
 
     for (unsigned i = 0; i < live->count; i++) {
         each(arg,
-             &(struct pane_token){live->all[i].label, live->all[i].database});
+             &(struct pane_token){live->all[i].label, live->all[i].database,
+                                  state_of(n, &live->all[i])});
     }
 }

@@ -175,14 +175,19 @@ static void take_refusal(struct follower_upstream *u, enum follower_refusal why)
              "Check marmot status there, or the /health of a relay"},
         [FOLLOWER_UNREADABLE] = {"the source cannot read its copy now",
                                  "Check marmot status there"},
-        [FOLLOWER_BAD_REQUEST] = {
-            "the source does not understand this follower", SAME_VERSION}};
+        [FOLLOWER_BAD_REQUEST] =
+            {"the source does not understand this follower", SAME_VERSION},
+        [FOLLOWER_ENDED] = {
+            "the token has ended, because its database was deleted or renamed",
+            "The file keeps its last content. To follow another database, "
+            "create a token for it with marmot follow-token, and save it in "
+            "the follower's token file"}};
 
-    if (why < FOLLOWER_REVOKED || why > FOLLOWER_BAD_REQUEST) {
+    if (why < FOLLOWER_REVOKED || why > FOLLOWER_ENDED) {
         why = FOLLOWER_BAD_REQUEST;
     }
-    if (why == FOLLOWER_REVOKED) {
-        u->events.revoked(u->events.data);
+    if (why == FOLLOWER_REVOKED || why == FOLLOWER_ENDED) {
+        u->events.revoked(u->events.data, why);
     }
     fail(u, texts[why].what, texts[why].remedy);
 }

@@ -25,7 +25,7 @@ struct follower_upstream_events {
     /* An attempt or the connection has failed. `why` includes the remedy. */
     void (*failed)(void *data, const char *why);
     /* The source has said that the token is revoked. `failed` follows. */
-    void (*revoked)(void *data);
+    void (*revoked)(void *data, enum follower_refusal why);
 };
 
 struct follower_upstream {

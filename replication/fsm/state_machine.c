@@ -195,6 +195,7 @@ void machine_enroll(struct machine *m, const struct entry_enroll *e,
                     const char *path)
 {
     struct machine_db *db;
+    uint64_t reserved;
 
     if (!machine_is_home(m, e->name) || machine_find(m, e->name) != NULL ||
         machine_find_uuid(m, &e->db) != NULL ||
@@ -202,8 +203,12 @@ void machine_enroll(struct machine *m, const struct entry_enroll *e,
         m->ignored++;
         return;
     }
+    reserved = machine_take_reserved_tenure(m, e->name);
     machine_forget_drop(m, &e->db);
     db = machine_new_db(m, &e->db);
+    db->tenure = reserved != TENURE_NONE && e->pages > 0
+                     ? reserved
+                     : machine_new_tenure(m, &e->db, m->group, 0);
     machine_set_name(m, db, e->name);
     db->page_size = e->page_size;
     db->pages = e->pages;

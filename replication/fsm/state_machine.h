@@ -40,6 +40,7 @@ struct machine_db {
      * rename records it, and a new copy then takes its path from the name. */
     char path[CATALOG_PATH_BYTES];
     struct uuid uuid;
+    uint64_t tenure; /* wire/tenure.h */
     struct position position;
     uint32_t page_size; /* 0 until the first transaction of an empty one */
     uint32_t pages;
@@ -143,7 +144,7 @@ struct machine {
     struct uuid cluster; /* none: not named here */
     uint32_t shards;
     struct registry registry; /* group 0 only */
-    uint64_t features;        /* Group 0 only: the enabled FEATURE_* bits. */
+    uint64_t features;        /* Enabled FEATURE_* bits; see wire/features.h. */
     uint32_t group;           /* its own number */
     uint64_t epoch;           /* wire/epoch.h; 0 until the first ENTRY_EPOCH. */
     struct moves moves;
@@ -186,6 +187,11 @@ struct machine_db *machine_find_stem(struct machine *m, const struct uuid *u);
 struct catalog_drop *machine_find_drop(struct machine *m, const struct uuid *u);
 struct former_name *machine_find_former_name(const struct machine *m,
                                              const char *name);
+
+/* Returns true if this shard's log has enabled FEATURE_TENURES. */
+bool machine_has_tenures(const struct machine *m);
+/* Returns the tenure that an import of `name` will inherit, or TENURE_NONE. */
+uint64_t machine_reserved_tenure(struct machine *m, const char *name);
 
 /* Who took the database to `txid`, and the position's hash there. False when
  * that is too long ago, or not yet. */

@@ -54,10 +54,13 @@ void machine_forget_drop(struct machine *m, const struct uuid *stem)
 void machine_drop_db(struct machine *m, struct machine_db *db)
 {
     struct catalog_state *c = &m->catalog;
-    struct catalog_drop drop = {.db = db->uuid};
+    struct catalog_drop drop = {.db = db->uuid, .tenure = TENURE_NONE};
 
     if (db->made_anew || db->deleted) {
         memcpy(drop.name, db->name, sizeof drop.name);
+    }
+    if (machine_has_tenures(m) && (db->replaced || db->import_follows)) {
+        drop.tenure = db->tenure;
     }
     machine_forget_drop(m, &db->uuid);
     if (c->n_drops == CATALOG_DROPS) {

@@ -32,6 +32,17 @@ void machine_forget_former_name(struct machine *m, const char *name);
 void machine_note_rename(struct machine *m, const struct machine_db *db,
                          const char *to, const struct rename_file *file);
 
+/* ---- state_machine_tenure.c ---- */
+/* Returns the tenure that `db` begins with move number `move` of shard `group`.
+ * An enrollment counts as move 0. */
+uint64_t machine_new_tenure(const struct machine *m, const struct uuid *db,
+                            uint32_t group, uint64_t move);
+/* As machine_reserved_tenure(), and ends the reservation. Call this whenever a
+ * database gets the name. */
+uint64_t machine_take_reserved_tenure(struct machine *m, const char *name);
+/* Ends the reservations of names that now belong to other shards. */
+void machine_end_foreign_tenures(struct machine *m);
+
 /* ---- state_machine_singleton.c ---- */
 void machine_singleton(struct machine *m, const struct entry_singleton *e);
 

@@ -33,6 +33,7 @@
 
 #include "base/err.h"
 #include "replication/fsm/state_machine_internal.h"
+#include "wire/features.h"
 
 static void tell(struct machine *m)
 {
@@ -61,19 +62,29 @@ bool machine_may_rename(struct machine *m, const struct machine_db *db,
            (only_path || is_available(m, name, file));
 }
 
-static void drop_replaced(struct machine *m, struct machine_db *db)
+/* Frees `name` for another database. Returns the tenure that the other one
+ * inherits, or `tenure` if it replaces nothing. */
+static uint64_t drop_replaced(struct machine *m, const char *name,
+                              uint64_t tenure)
 {
+    struct machine_db *db = machine_find(m, name);
+
+    (void)machine_take_reserved_tenure(m, name);
     if (db != NULL) {
+        tenure = db->tenure;
         machine_release_name(m, db->name);
         machine_drop_db(m, db);
     }
+    return tenure;
 }
 
 static void rename_db(struct machine *m, struct machine_db *db,
                       const char *name, const struct rename_file *file)
 {
     if (strcmp(db->name, name) != 0) {
-        drop_replaced(m, machine_find(m, name));
+        db->tenure = drop_replaced(
+            m, name,
+            machine_new_tenure(m, &db->uuid, m->group, m->moves.number));
     }
     machine_set_path(m, db, file->path);
     machine_release_name(m, db->name);
@@ -239,7 +250,15 @@ void machine_adopt(struct machine *m, const struct entry_move *e)
         machine_find_uuid(m, &state.db) == NULL &&
         m->n_dbs < GROUP_DATABASES_MAX) {
         d->adopted = true;
-        drop_replaced(m, machine_find(m, state.name));
+        /* Only a shard that keeps tenures can have sent another one. */
+        if (state.tenure != TENURE_INITIAL) {
+            m->features |= FEATURE_TENURES;
+        }
+        if (e->renamed) {
+            state.tenure =
+                machine_new_tenure(m, &state.db, e->group, e->number);
+        }
+        state.tenure = drop_replaced(m, state.name, state.tenure);
         db = machine_new_db(m, &state.db);
         machine_become(m, db, &state);
         m->events->adopted(m->events->data, db);

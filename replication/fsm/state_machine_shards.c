@@ -102,6 +102,7 @@ void machine_shards(struct machine *m, const struct entry_shards *e)
                                               : rule(&m->moves, e);
 
     if (changed) {
+        machine_end_foreign_tenures(m);
         m->events->moving(m->events->data);
     } else {
         m->ignored++;

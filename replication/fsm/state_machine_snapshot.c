@@ -25,6 +25,7 @@ void machine_describe(const struct machine_db *db, struct snapshot_db *out)
     out->singleton = db->singleton;
     out->access = db->access;
     out->chmods = db->chmods;
+    out->tenure = db->tenure;
     for (uint64_t txid = last - n + 1; txid <= last; txid++) {
         /* After a restore the oldest ones may be unknown. */
         if (machine_token(db, txid, &out->ring[out->n_ring].token,
@@ -87,6 +88,7 @@ void machine_become(struct machine *m, struct machine_db *db,
     db->singleton = s->singleton;
     db->access = s->access;
     db->chmods = s->chmods;
+    db->tenure = s->tenure;
     memset(db->ring, 0, sizeof db->ring);
     for (unsigned i = 0; i < s->n_ring; i++) {
         unsigned at = (unsigned)((first + i) % TOKEN_RING);

@@ -149,6 +149,12 @@ static void on_message(void *member, const struct follower_message *message)
     follower_step(&m->follower);
 }
 
+static void on_revoked(void *data, enum follower_refusal why)
+{
+    (void)data;
+    (void)why;
+}
+
 static void on_failed(void *member, const char *why)
 {
     (void)why;
@@ -206,7 +212,7 @@ int main(int argc, char **argv)
         follower_upstream_start(
             &m->upstream, loop,
             &(struct follower_upstream_events){m, on_connected, on_message,
-                                               on_failed, abandon});
+                                               on_failed, on_revoked});
     }
     uv_signal_init(loop, &stall);
     uv_signal_start(&stall, on_stall, SIGUSR1);

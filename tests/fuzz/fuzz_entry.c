@@ -113,7 +113,7 @@ static void encode_adopt_again(const struct entry_move *e, struct buf *out)
     struct snapshot_db state;
 
     snapshot_next(&u, &state);
-    CHECK(u.err == 0);
+    CHECK(u.err == 0 && tenure_valid(state.tenure));
     CHECK(entry_encode_adopt(e, &state, out) == 0);
 }
 
@@ -174,6 +174,7 @@ static void encode_again(struct entry *e, struct buf *out)
         CHECK(entry_encode_singleton(&e->singleton, out) == 0);
         break;
     case ENTRY_FOLLOWER_TOKEN:
+        CHECK(e->follower_token.token.tenure != TENURE_NONE);
         CHECK(entry_encode_follower_token(&e->follower_token, out) == 0);
         break;
     case ENTRY_ROLE_MOVE:

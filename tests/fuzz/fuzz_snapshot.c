@@ -20,8 +20,12 @@ static void encode(const uint8_t *data, size_t size, struct buf *out)
     h.former_names.all = names;
     for (unsigned i = 0; i < h.tokens.count; i++) {
         follower_token_unpack(&h.packed_tokens, &tokens[i]);
+        CHECK(tokens[i].tenure == TENURE_ANY || tenure_valid(tokens[i].tenure));
     }
     h.tokens.all = tokens;
+    for (unsigned i = 0; i < h.catalog.n_drops; i++) {
+        CHECK(h.catalog.drops[i].tenure != TENURE_ANY);
+    }
     for (unsigned i = 0; i < h.role_moves.count; i++) {
         role_move_unpack(&h.packed_role_moves, &role_moves[i]);
     }
@@ -33,7 +37,7 @@ static void encode(const uint8_t *data, size_t size, struct buf *out)
     CHECK(snapshot_encode_head(&h, out) == 0);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
         snapshot_next(&u, &db);
-        CHECK(u.err == 0);
+        CHECK(u.err == 0 && tenure_valid(db.tenure));
         CHECK(snapshot_encode_db(&db, out) == 0);
     }
 }

@@ -38,11 +38,11 @@ def serve_followers(node):
     node.command = lambda *extra: command("-bind-follow", node.follow, *extra)
 
 
-def create_token(cluster, label, name="main"):
+def create_token(cluster, label, name="main", *flags):
     """Returns the path of a new token that names all nodes."""
     sources = ",".join(node.follow for node in cluster.nodes)
     node = next(node for node in cluster.nodes if node.running())
-    done = pane.command("follow-token", "-from", sources, label, name, node=node)
+    done = pane.command("follow-token", "-from", sources, *flags, label, name, node=node)
     if done.returncode != 0:
         raise AssertionError(done.stdout)
     path = cluster.folder / f"{label}.token"

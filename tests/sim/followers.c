@@ -3,8 +3,9 @@
  * Each group has a relay and one more follower, which dials a node or that
  * relay at random. A connection delivers in order, after a random delay. While
  * faults happen, connections break or fall silent, followers are killed or lose
- * power, and tokens are revoked and created again. The run's other faults drop,
- * rename and replace the databases, and make sources lag.
+ * power, and tokens are revoked and created again, a third with -by-name. The
+ * run's other faults drop, rename and replace the databases, and make sources
+ * lag.
  *
  * The simulated databases are tiny, so answers are limited to a few pages and
  * small commits already count as large. */
@@ -75,9 +76,10 @@ struct sim_followers {
     /* The operator's request for each group, and the life of its node. */
     struct order {
         struct sim_node *node;
-        uint64_t life;
+        uint64_t life, since_us;
         struct pane_token_request request;
     } orders[SIM_DBS];
+    uint64_t ended[SIM_DBS]; /* A follower has reported this token's end. */
 };
 
 /* A message without bytes is the end of the connection. */
@@ -95,6 +97,8 @@ static void step_follower(struct sim *s, struct sim_follower *f);
 WRAP(int, RAND_bytes, (unsigned char *out, int len));
 WRAP(struct follower_view, follower_queue_watch,
      (struct follower_queue *, const char *name));
+WRAP(bool, follower_queue_token,
+     (struct follower_queue *, uint64_t id, struct follower_token *));
 WRAP(int, image_source_read,
      (struct image_source *, uint32_t, uint32_t, const uint8_t *, uint32_t,
       uint32_t *, uint8_t *, struct image_found *));
@@ -115,6 +119,18 @@ struct follower_view sim_follower_queue_watch(struct follower_queue *q,
         view.confirmed_us = sim_now->now_us + sim_now->spin_us;
     }
     return view;
+}
+
+/* The mutant treats every token as one of -by-name. */
+bool sim_follower_queue_token(struct follower_queue *q, uint64_t id,
+                              struct follower_token *out)
+{
+    bool is_found = real_follower_queue_token(q, id, out);
+
+    if (is_found && sim_now->plan.mutant == MUTANT_NO_TENURES) {
+        out->tenure = TENURE_ANY;
+    }
+    return is_found;
 }
 
 /* NOLINTNEXTLINE(readability-function-size): eight parameters */
@@ -190,6 +206,10 @@ static void send_to_follower(struct follower_link *link,
     if (m->state.pages != 0) {
         check_follower_served(sim_now, c->token_id,
                               link->admitted_us - sim_now->spin_us);
+        check_follower_granted(sim_now, c->follower->group, c->token_id,
+                               m->state.checksum);
+    } else if (m->refusal == FOLLOWER_ENDED) {
+        check_follower_ended(sim_now, c->follower->group, c->token_id);
     }
     post(c, false, m);
 }
@@ -363,6 +383,18 @@ static void check_file(struct sim *s, struct sim_follower *f)
     }
 }
 
+static void take_end(struct sim *s, struct sim_follower *f)
+{
+    if (f->connection->token_id == check_follower_token(s, f->group)) {
+        s->report.ended_tokens +=
+            s->followers->ended[f->group] != f->connection->token_id;
+        s->followers->ended[f->group] = f->connection->token_id;
+    }
+    if (f->source != NULL) {
+        follower_relay_refuse(&f->source->queue, FOLLOWER_ENDED);
+    }
+}
+
 static void follower_take(struct sim *s, struct sim_follower *f,
                           const struct message *message)
 {
@@ -373,6 +405,9 @@ static void follower_take(struct sim *s, struct sim_follower *f,
                  : follower_message_decode(message->bytes, message->len, &m);
 
     if (rv == 0 && m.type == FOLLOWER_REFUSED) {
+        if (m.refusal == FOLLOWER_ENDED) {
+            take_end(s, f);
+        }
         disconnect(f);
         return;
     }
@@ -481,20 +516,30 @@ static void tick_follower(struct sim *s, struct sim_follower *f)
 
 /* ---- the operator -------------------------------------------------------- */
 
+/* While faults happen, an ended token stays long enough to meet the next
+ * database. */
+static bool wants_change(struct sim *s, unsigned group, uint64_t live)
+{
+    return live == 0 ||
+           (s->faulty ? chance(s, 1, 80) : live == s->followers->ended[group]);
+}
+
 static void tick_tokens(struct sim *s, unsigned group)
 {
     struct order *o = &s->followers->orders[group];
-    bool is_live = check_follower_token(s, group) != 0;
+    uint64_t live = check_follower_token(s, group);
     char why[TEXT_MAX];
 
-    if (o->node == NULL && (!is_live || (s->faulty && chance(s, 1, 80)))) {
+    if (o->node == NULL && wants_change(s, group, live)) {
         o->node = &s->nodes[draw(s, s->n_nodes)];
         o->life = o->node->life;
         o->request = (struct pane_token_request){
-            .action = is_live ? PANE_TOKEN_REVOKE : PANE_TOKEN_CREATE,
+            .action = live != 0 ? PANE_TOKEN_REVOKE : PANE_TOKEN_CREATE,
             .label = sim_places[group],
             .database = sim_places[group],
-            .from = "source"};
+            .from = "source",
+            .by_name = chance(s, 1, 3)};
+        o->since_us = s->now_us;
     }
     if (o->node == NULL) {
         return;
@@ -508,6 +553,8 @@ static void tick_tokens(struct sim *s, unsigned group)
     if (followers_token_step(&o->node->node, &o->request, why, sizeof why) !=
         ERR_BUSY) {
         o->node = NULL;
+    } else if (o->request.action == PANE_TOKEN_CREATE && o->request.id != 0) {
+        check_follower_requested(s, o->request.id, o->since_us);
     }
 }
 

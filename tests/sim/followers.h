@@ -60,6 +60,14 @@ void check_follower_file(struct sim *s, unsigned group, uint64_t sum,
 /* A source sends content on a connection that it admitted at that time. */
 void check_follower_served(struct sim *s, uint64_t token_id,
                            uint64_t admitted_us);
+/* The operator began to create this token at that time. */
+void check_follower_requested(struct sim *s, uint64_t token_id,
+                              uint64_t since_us);
+/* A source sends a state with the checksum `sum` to a follower of `group`. */
+void check_follower_granted(struct sim *s, unsigned group, uint64_t token_id,
+                            uint64_t sum);
+/* A source tells a follower of `group` that its token has ended. */
+void check_follower_ended(struct sim *s, unsigned group, uint64_t token_id);
 /* Returns the id of the group's live token, or 0. */
 uint64_t check_follower_token(const struct sim *s, unsigned group);
 /* Returns the database that has the group's name, or NULL if none has pages. */

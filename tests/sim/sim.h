@@ -110,6 +110,7 @@ enum sim_mutant {
     MUTANT_NO_FORMER_NAMES, /* See mutants_names.c. */
     MUTANT_NO_FILES_WAIT,   /* See mirror.c. */
     MUTANT_SERVE_UNCONFIRMED, /* A source answers before it has confirmed. */
+    MUTANT_NO_TENURES,        /* A source compares only a token's name. */
 };
 
 struct sim_plan {
@@ -192,6 +193,7 @@ struct sim_report {
     uint64_t uploads; /* So many of its proposals had a mirror. */
     /* Followers applied so many answers and sweeps, and lost so many tokens. */
     uint64_t followed, sweeps, revocations;
+    uint64_t ended_tokens; /* The operator replaced so many ended tokens. */
     uint64_t exempted[EXEMPTIONS];
     bool violated;
     char why[512];

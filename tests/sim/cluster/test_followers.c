@@ -35,8 +35,10 @@ static void followers_keep_their_promises_through_faults(void **state)
         all.followed += r.followed;
         all.sweeps += r.sweeps;
         all.revocations += r.revocations;
+        all.ended_tokens += r.ended_tokens;
     }
     assert_true(all.followed > 0 && all.sweeps > 0 && all.revocations > 0);
+    assert_true(all.ended_tokens > 0);
 }
 
 /* A program waits for the write lock while a repair replaces its file. */
@@ -53,6 +55,17 @@ static void a_source_that_answers_unconfirmed_is_detected(void **state)
     (void)state;
     while (strstr(run(seed, MUTANT_SERVE_UNCONFIRMED).why, "has gone back") ==
            NULL) {
+        assert_true(++seed <= MUTANT_SEEDS);
+    }
+}
+
+static void a_source_that_ignores_tenures_is_detected(void **state)
+{
+    uint64_t seed = 1;
+
+    (void)state;
+    while (strstr(run(seed, MUTANT_NO_TENURES).why,
+                  "reads the next database") == NULL) {
         assert_true(++seed <= MUTANT_SEEDS);
     }
 }
@@ -122,6 +135,7 @@ int main(void)
         TEST(followers_keep_their_promises_through_faults),
         TEST(a_waiting_writer_does_not_use_a_replaced_file),
         TEST(a_source_that_answers_unconfirmed_is_detected),
+        TEST(a_source_that_ignores_tenures_is_detected),
         TEST(after_a_b_a_a_lagging_source_does_not_send_b),
         TEST(without_confirmations_a_lagging_source_sets_a_follower_back),
     };

@@ -93,7 +93,7 @@ static void messages_beyond_their_limits_are_refused(void **state)
                                    .body = zeros,
                                    .len = FOLLOWER_RANGE_PAGES * 8};
     struct follower_message large = {.type = FOLLOWER_LARGE_COMMIT,
-                                     .state = {1, 1, 1, 512, 1},
+                                     .state = {1, 1, 1, 512, 1, 0},
                                      .body = zeros,
                                      .len = sizeof zeros};
 
@@ -112,7 +112,7 @@ static void a_body_has_whole_entries_or_their_blocks(void **state)
     static const uint8_t images[2 * 512];
     const struct entry_txn part = {.db = {{1}}, .pages = {512, 2}};
     struct follower_message m = {.type = FOLLOWER_COMMITS,
-                                 .state = {1, 1, 1, 512, 20000}};
+                                 .state = {1, 1, 1, 512, 20000, 0}};
     struct buf entry, body;
 
     (void)state;

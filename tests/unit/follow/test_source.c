@@ -20,6 +20,7 @@ struct peer {
     struct follower_message last; /* Its body is not valid. */
     size_t unsent_bytes;
     uint64_t received_bytes;
+    unsigned answers; /* The number of messages with a state. */
     bool is_stalled, is_closed;
 };
 
@@ -29,11 +30,19 @@ struct world {
     struct follower_stream *stream;
     struct follower_source source;
     struct peer peers[PEERS];
+    /* The owner's thread calls this when the source next reads the clock. */
+    struct follower_state (*interrupt)(struct world *w);
 };
 
 static uint64_t now_us(void *world)
 {
-    return ((struct world *)world)->now_us;
+    struct world *w = world;
+
+    if (w->interrupt != NULL) {
+        w->interrupt(w);
+        w->interrupt = NULL;
+    }
+    return w->now_us;
 }
 
 static void send_message(struct follower_link *link,
@@ -43,6 +52,7 @@ static void send_message(struct follower_link *link,
 
     assert_true(FOLLOWER_HEAD_BYTES + m->len <= FOLLOWER_ANSWER_BYTES_MAX);
     p->last = *m;
+    p->answers += m->state.pages != 0;
     p->unsent_bytes += p->is_stalled ? m->len : 0;
 }
 
@@ -68,7 +78,7 @@ static void ignore(void *data)
 
 static struct follower_state state_of(uint64_t checksum)
 {
-    return (struct follower_state){1, 0, checksum, 4096, 1};
+    return (struct follower_state){1, 0, checksum, 4096, 1, TENURE_INITIAL};
 }
 
 /* The database has the state A, and the queue has no commit. */
@@ -352,6 +362,124 @@ static void a_follower_hears_from_the_source_while_its_request_arrives(
     assert_true(p->is_closed);
 }
 
+static void set_token(struct world *w, uint64_t id, uint64_t tenure)
+{
+    struct follower_token token = {
+        .id = id, .database = "shop", .tenure = tenure};
+
+    follower_queue_set_tokens(
+        &w->queue,
+        &(struct follower_tokens){w->queue.tokens.version + 1, 1, &token});
+}
+
+/* The name gets a database with the state B and another tenure. */
+static struct follower_state begin_next_tenure(struct world *w)
+{
+    struct follower_state next = state_of(B);
+
+    next.tenure = TENURE_GENERATED;
+    follower_queue_restart(&w->queue, w->stream, &next);
+    return next;
+}
+
+static struct peer *join_and_ask(struct world *w, unsigned i, uint64_t after)
+{
+    struct peer *p = join(w, i);
+
+    tell(w, p,
+         (struct follower_message){
+             .type = FOLLOWER_ASK_COMMITS, .after = after, .release = 1003001});
+    return p;
+}
+
+static void the_next_tenure_ends_all_tokens_but_those_by_name(void **state)
+{
+    struct world *w = *state;
+    struct peer *p = join_and_ask(w, 0, A), *released = join(w, 1);
+
+    ask(w, released, A);
+    confirm(w);
+    begin_next_tenure(w);
+    pass(w, 0);
+    assert_refused(p, FOLLOWER_ENDED);
+    assert_refused(released, FOLLOWER_REVOKED);
+    set_token(w, TOKEN, TENURE_ANY);
+    p = join_and_ask(w, 2, B);
+    confirm(w);
+    pass(w, 1000 * MS);
+    assert_int_equal(p->last.state.checksum, B);
+}
+
+static void a_source_that_lags_neither_serves_nor_ends_a_newer_token(
+    void **state)
+{
+    struct world *w = *state;
+    struct peer *p;
+
+    confirm(w);
+    set_token(w, TOKEN, TENURE_GENERATED);
+    p = join_and_ask(w, 0, B);
+    pass(w, 100 * MS);
+    assert_int_equal(p->last.type, 0);
+    begin_next_tenure(w);
+    confirm(w);
+    pass(w, 1000 * MS);
+    assert_int_equal(p->last.state.checksum, B);
+}
+
+static void a_tenure_that_begins_during_a_step_is_not_sent(void **state)
+{
+    struct world *w = *state;
+    struct peer *p = join_and_ask(w, 0, B);
+
+    follower_queue_confirm(&w->queue, w->stream, w->now_us);
+    w->interrupt = begin_next_tenure;
+    pass(w, 0);
+    assert_refused(p, FOLLOWER_ENDED);
+}
+
+static void return_range(struct world *w, struct follower_state read)
+{
+    struct follower_range *r = follower_queue_take_range(&w->queue);
+
+    r->rv = 0;
+    r->state = read;
+    follower_queue_return_range(&w->queue);
+    pass(w, 0);
+}
+
+static void pages_that_were_read_for_another_token_are_not_sent(void **state)
+{
+    struct world *w = *state;
+    struct peer *p = join(w, 0);
+
+    ask_pages(w, p);
+    confirm(w);
+    return_range(w, begin_next_tenure(w));
+    assert_refused(p, FOLLOWER_REVOKED);
+    assert_int_equal(p->answers, 0);
+
+    set_token(w, TOKEN, TENURE_ANY);
+    ask_pages(w, p = join(w, 1));
+    confirm(w);
+    set_token(w, TOKEN + 1, TENURE_ANY);
+    return_range(w, state_of(C));
+    assert_refused(p, FOLLOWER_REVOKED);
+    assert_int_equal(p->answers, 0);
+}
+
+static void a_relay_reports_an_ended_token_without_a_confirmation(void **state)
+{
+    struct world *w = *state;
+    struct peer *before = join_and_ask(w, 0, A), *after;
+
+    set_token(w, TOKEN, TENURE_NONE);
+    after = join_and_ask(w, 1, A);
+    pass(w, 0);
+    assert_refused(before, FOLLOWER_ENDED);
+    assert_refused(after, FOLLOWER_ENDED);
+}
+
 static void a_source_without_confirmations_stops_within_five_seconds(
     void **state)
 {
@@ -407,6 +535,11 @@ int main(void)
         TEST(stalled_followers_share_their_memory_and_then_leave),
         TEST(a_slow_answer_may_take_as_long_as_it_makes_progress),
         TEST(a_follower_hears_from_the_source_while_its_request_arrives),
+        TEST(the_next_tenure_ends_all_tokens_but_those_by_name),
+        TEST(a_source_that_lags_neither_serves_nor_ends_a_newer_token),
+        TEST(a_tenure_that_begins_during_a_step_is_not_sent),
+        TEST(pages_that_were_read_for_another_token_are_not_sent),
+        TEST(a_relay_reports_an_ended_token_without_a_confirmation),
         TEST(a_source_without_confirmations_stops_within_five_seconds),
         TEST(a_revocation_closes_a_link_whose_pages_are_being_read),
         TEST(a_second_request_or_an_answer_closes_the_link),

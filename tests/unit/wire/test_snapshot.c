@@ -326,7 +326,7 @@ static void a_newer_version_is_told_from_damage(void **state)
     (void)state;
     encode(&out, h, NULL);
     assert_int_equal(out.data[3], SNAPSHOT_VERSION_TOKENS);
-    out.data[3] = SNAPSHOT_VERSION_RESERVATIONS + 1;
+    out.data[3] = SNAPSHOT_VERSION_TENURES + 1;
     assert_int_equal(snapshot_check(out.data, out.len), ERR_VERSION);
     buf_close(&out);
 }

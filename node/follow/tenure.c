@@ -1,0 +1,27 @@
+#include "node/follow/tenure.h"
+
+#include "node/catalog/db_group.h"
+#include "node/core/catalog.h"
+#include "node/sessions/read_index.h"
+#include "wire/placement.h"
+
+/* A database that moves can be missing from all of a node's shards for a
+ * moment, which must not look like the end of its tenure. */
+bool follower_tenures_confirm(struct node *n, uint64_t moment_us)
+{
+    bool is_confirmed = db_group_absence_is_certain(n);
+
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        is_confirmed &= read_index_confirm(&n->group[i], moment_us, NULL);
+    }
+    return is_confirmed;
+}
+
+uint64_t follower_tenure_of(const struct node *n, const char *name)
+{
+    const struct machine_db *db = catalog_lookup(n, name);
+    unsigned home = placement_group(name, n->options->shards);
+
+    return db != NULL ? db->tenure
+                      : machine_reserved_tenure(&n->group[home].machine, name);
+}
