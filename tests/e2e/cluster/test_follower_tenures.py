@@ -143,6 +143,20 @@ class Ends(TenureCase):
         self.assertReads(new, "second")
         self.assertEnded(old)
 
+    def test_a_new_shard_does_not_give_a_name_the_initial_tenure_again(self):
+        self.start(flags=("-shards", "2"))
+        names = [f"{letter}.db" for letter in "abcdef"]
+        for name in names:  # Before the first token, shard 1 gives them the initial tenure.
+            self.create(name, "first")
+        for name in names:
+            self.token(name, name=name)
+        for name in "shop.db", *names:  # With nothing to move, the new shards open at once.
+            self.command("drop", "-yes", name)
+        self.command("shards", "7")
+        for name in names:
+            self.create(name, "second")
+        self.assertBecomes(self.states, dict.fromkeys(names, "ended"))
+
     def test_a_name_without_a_database_gets_no_token(self):
         self.start()
         for flags in [], ["-by-name"]:
@@ -187,10 +201,9 @@ class Survives(TenureCase):
 
     def test_added_shards_a_restart_and_a_recovery_change_no_token(self):
         self.start(flags=("-shards", "2", "-max-log-entries", "16"))
-        node, names = self.hosts[1], [f"{letter}.db" for letter in "abcdef"]
-        for name in names:  # Before the first token, shard 1 gives them the initial tenure.
-            self.create(name, "first")
+        node, names = self.hosts[1], ["a.db", "b.db", "c.db"]
         for name in names:
+            self.create(name, "first")
             self.token(f"old-{name}", name=name)
             self.command("drop", "-yes", name)
         follower = self.follow(self.token("edge")).wait_following()
