@@ -1,24 +1,27 @@
 #include "consensus/transport/listeners.h"
 
 #include <errno.h>
+#include <netinet/in.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 /* A plain socket: bind and listen fail at once, and there is no handle of
  * libuv yet that would need a turn of the loop to go away. */
-static int open_listener(const struct sockaddr_storage *at)
+static int open_listener(const struct sockaddr_storage *at, bool dual_stack)
 {
     socklen_t len = at->ss_family == AF_INET6 ? sizeof(struct sockaddr_in6)
                                               : sizeof(struct sockaddr_in);
     int fd =
         socket(at->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    int on = 1, rc;
+    int on = 1, off = 0, rc;
 
     if (fd < 0) {
         return -errno;
     }
     if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
+        (dual_stack &&
+         setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off) != 0) ||
         bind(fd, (const struct sockaddr *)at, len) != 0 ||
         listen(fd, SOMAXCONN) != 0) {
         rc = -errno;
@@ -35,8 +38,8 @@ void listeners_close(const int *fds, unsigned count)
     }
 }
 
-static int open_all(const char *bind, int fds[ADDRESS_FOUND_MAX],
-                    unsigned *count)
+static int open_all(const char *bind, bool dual_stack,
+                    int fds[ADDRESS_FOUND_MAX], unsigned *count)
 {
     struct sockaddr_storage at[ADDRESS_FOUND_MAX];
     struct address address;
@@ -50,7 +53,7 @@ static int open_all(const char *bind, int fds[ADDRESS_FOUND_MAX],
         return rc;
     }
     for (unsigned i = 0; i < n; i++) {
-        fd = open_listener(&at[i]);
+        fd = open_listener(&at[i], dual_stack);
         if (fd >= 0) {
             fds[opened++] = fd;
         } else if (fd != -EADDRNOTAVAIL && fd != -EAFNOSUPPORT) {
@@ -72,13 +75,13 @@ int listeners_open(const char *bind, int fds[ADDRESS_FOUND_MAX],
     int rc;
 
     if (bind[0] != ':') {
-        return open_all(bind, fds, count);
+        return open_all(bind, false, fds, count);
     }
-    snprintf(all, sizeof all, "[::]%s", bind); /* takes IPv4 as well */
-    rc = open_all(all, fds, count);
+    snprintf(all, sizeof all, "[::]%s", bind);
+    rc = open_all(all, true, fds, count);
     if (rc == -EADDRNOTAVAIL || rc == -EAFNOSUPPORT) {
         snprintf(all, sizeof all, "0.0.0.0%s", bind);
-        rc = open_all(all, fds, count);
+        rc = open_all(all, false, fds, count);
     }
     return rc;
 }
