@@ -1,14 +1,19 @@
 # Prometheus alert rules for Marmot. docs/reference/MONITORING.md describes the setup.
 #
 # The labels job and namespace identify a cluster. A target counts as a node if
-# it had Marmot's metrics within the last day, or if its job has "marmot" in its name.
+# it had a node's metrics within the last day, and as a follower if it had a follower's.
+# Otherwise the name of its job decides: it counts as a follower if that has "marmot"
+# and "follower", and as a node if it has only "marmot".
 groups:
   - name: marmot
     rules:
       - alert: MarmotClusterDown
         expr: |
           count by (job, namespace) (
-            last_over_time(marmot_health{state="starting"}[1d]) or up{job=~".*marmot.*"}
+            last_over_time(marmot_health{state="starting"}[1d]) or (
+              up{job=~".*marmot.*", job!~".*follower.*"}
+              unless on (job, instance) last_over_time(marmot_follower_info[1d])
+            )
           ) unless count by (job, namespace) (marmot_health)
         for: 30s
         labels: {severity: critical}
@@ -64,7 +69,10 @@ groups:
       - alert: MarmotNodeDown
         expr: |
           up == 0 and on (job, instance) (
-            last_over_time(marmot_health{state="starting"}[1d]) or up{job=~".*marmot.*"}
+            last_over_time(marmot_health{state="starting"}[1d]) or (
+              up{job=~".*marmot.*", job!~".*follower.*"}
+              unless on (job, instance) last_over_time(marmot_follower_info[1d])
+            )
           )
         for: 2m
         labels: {severity: warning}
@@ -103,6 +111,29 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within 14 days."
           description: Install new files. No restart is needed.
+
+      - alert: MarmotFollowerDown
+        expr: |
+          up == 0 and on (job, instance) (
+            last_over_time(marmot_follower_info[1d]) or (
+              up{job=~".*marmot.*", job=~".*follower.*"}
+              unless on (job, instance) last_over_time(marmot_health{state="starting"}[1d])
+            )
+          )
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The follower {{ $labels.instance }} does not answer."
+          description: Start the follower. Programs on that host may be reading old data.
+
+      # The age is infinite until a source has confirmed the copy.
+      - alert: MarmotFollowerStale
+        expr: marmot_follower_age_seconds > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The copy of the follower {{ $labels.instance }} is more than a minute old, or missing."
+          description: Read the log of the follower, or its /health, for the cause and the remedy.
 
   # These rules look at a period, so they outlast their cause by up to that time.
   - name: marmot-trends

@@ -108,7 +108,7 @@ class Alerts(Case):
         self.assertEqual(done.returncode, 0, done.stdout)
 
     def test_every_rule_fires_for_its_series_and_only_then(self):
-        """promtool simulates 20 minutes, beside a healthy cluster of another job."""
+        """promtool simulates 20 minutes, beside a healthy cluster and healthy followers."""
         starting = 'marmot_health{job="a",instance="1",state="starting"}'
         cases = {
             "ClusterDown": {starting: "0 0 stale"},
@@ -121,6 +121,9 @@ class Alerts(Case):
             "Degraded": {'marmot_condition{severity="degraded"}': "1x20"},
             "Warning": {'marmot_condition{severity="warning",condition="hard-link"}': "1x20"},
             "CertificateExpires": {"marmot_tls_expires_seconds": "86400x20"},
+            "FollowerDown": {'up{job="marmot-edge",instance="1"}': "1 0x20",
+                             'marmot_follower_info{job="marmot-edge",instance="1"}': "1 stale"},
+            "FollowerStale": {'marmot_follower_age_seconds{instance="1"}': "0+60x20"},
             "NodeRestarts": {"marmot_uptime_seconds": "70 10 " * 10},
             "SingletonRestarts": {"marmot_singleton_generation": "1+1x20"},
             "EventsLost": {"marmot_sink_lost_total": "0x10 3x10"},
@@ -130,8 +133,15 @@ class Alerts(Case):
         }
         others = {'marmot_health{job="b",state="ok"}': "1x20", 'up{job="mail"}': "0x20",
                   'marmot_group_quorum{job="b",shard="0"}': "1x20"}
+        for job in "marmot-followers", "marmot-web":
+            others |= {f'{metric}{{job="{job}",instance="2"}}': "1x20" for metric in (
+                "up", "marmot_follower_info", "marmot_follower_age_seconds")}
         cases = {name: own | others for name, own in cases.items()} | {"MetricsMissing": {}}
         self.assertCountEqual(cases, re.findall(r"alert: Marmot(\w+)", prometheus.RULES.read_text()))
+        # A target that has never answered is known only by the name of its job.
+        unseen = [("FollowerDown", {'up{job="marmot-followers",instance="3"}': "0x20"} | others),
+                  ("NodeDown", {'up{job="marmot",instance="3"}': "0x20",
+                                'marmot_health{job="marmot",state="ok"}': "1x20"} | others)]
         file = self.cluster(0).folder / "rules-test.yaml"
         file.write_text(json.dumps({"rule_files": [str(prometheus.RULES)], "tests": [{
             "interval": "1m",
@@ -139,6 +149,6 @@ class Alerts(Case):
             "promql_expr_test": [{
                 "expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "20m",
                 "exp_samples": [{"labels": f'{{alertname="Marmot{name}"}}', "value": 1}]}],
-        } for name, series in cases.items()]}))
+        } for name, series in [*cases.items(), *unseen]]}))
         done = marmot.run([prometheus.program("promtool"), "test", "rules", file])
         self.assertEqual(done.returncode, 0, done.stdout)
