@@ -299,6 +299,9 @@ void applier_step(struct node *n, struct database *db)
         write_back(n, db);
     } else if (db_now(db) < db->copy.retry_us) {
         db_wake_after(db, db->copy.retry_us - db_now(db));
+        if (db->copy.blocked == BLOCKED_DISK_FULL) {
+            write_back(n, db); /* The WAL may be what fills the disk. */
+        }
     } else if ((wait_us = apply_batching_wait_us(n, db)) > 0) {
         db_wake_after(db, wait_us);
     } else if (copy_claim_append(db) && !db->copy.stale && must_append(db)) {

@@ -210,6 +210,9 @@ int batch_apply(struct apply *a, struct checksum *checksum,
     } else {
         rv = keep_hashes(checksum, &c, last->db_pages);
     }
+    if (rv == ERR_FULL) {
+        (void)apply_trim(a);
+    }
     *damaged = c.damaged;
     free(c.numbers);
     free(c.hashes);

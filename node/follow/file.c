@@ -242,9 +242,6 @@ static int append(struct follower_file *f,
         /* No page has this hash, so the sweep fetches the page. */
         (void)checksum_set(&f->hashes, corrupt, 0);
     }
-    if (rv == ERR_FULL) {
-        (void)apply_trim(f->apply);
-    }
     f->wal.checkpoint_frames = MIN(f->wal.checkpoint_frames, wal_frames(f));
     if (wal_frames(f) - f->wal.checkpoint_frames >= CHECKPOINT_DUE_FRAMES) {
         checkpoint(f);

@@ -11,6 +11,7 @@
 #include "replication/commit/proposals.h"
 #include "replication/commit/unwritten.h"
 #include "replication/database.h"
+#include "vfs/file/apply.h"
 #include "vfs/shared/db_header.h"
 #include "wire/entry.h"
 #include "wire/page.h"
@@ -208,6 +209,11 @@ static int add_piece(struct proposal *p, const struct session_propose *m)
     if (rv == 0 && p->on_damage) {
         rv = ERR_BUSY;
     }
+    if (rv == 0 && m->last && db->apply != NULL &&
+        !gate_is_exclusive(&db->copy.gate)) {
+        rv = apply_reserve(db->apply, m->db_pages);
+        p->lacks_space = rv != 0;
+    }
     if (rv == 0 && m->last) {
         p->db_pages = m->db_pages;
         p->complete = true;
@@ -343,7 +349,10 @@ void proposal_part(struct session *s, const struct session_propose *m)
         direct_end_turn(s, false);
     }
     if (p->bad && m->last) {
-        proposal_fail(db, p, p->bad_reason, text_of(p->bad_reason));
+        proposal_fail(db, p, p->bad_reason,
+                      p->lacks_space
+                          ? "the disk of the database is full. Free some space"
+                          : text_of(p->bad_reason));
         return;
     }
     if (!db->chain.direct.receiving) {

@@ -119,6 +119,7 @@ struct proposal {
     bool bad; /* It was refused midway; further parts are discarded. */
     uint8_t bad_reason;
     bool on_damage; /* One of its pages was corrupt when the session read it. */
+    bool lacks_space; /* The disk has no space for the larger database. */
     uint64_t since_us, sent_us;
     uint32_t n_staged;    /* The most parts that the log has had. */
     uint64_t staged_us;   /* When that number last grew, or 0. */

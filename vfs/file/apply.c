@@ -290,6 +290,7 @@ int apply_open_as(const char *path, bool alone, struct apply **out)
     }
     lock_store_add(a->files.db);
     pthread_mutex_init(&a->tail_mutex, NULL);
+    pthread_mutex_init(&a->file_mutex, NULL);
     a->txn.capacity_max =
         WAL_WRITE_BYTES_MAX / (WAL_FRAME_HEADER_BYTES + a->files.page_size);
     wal_index_state(&a->h, &a->expected);

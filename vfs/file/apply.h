@@ -136,6 +136,11 @@ int apply_read_written(struct apply *a, uint32_t i, uint32_t *number,
  * its last image is the one that counts. */
 void apply_resize(struct apply *a, uint32_t db_pages);
 
+/* Reserves the disk space that a checkpoint needs to grow the file to
+ * `db_pages` pages. Returns 0, or ERR_FULL if the transaction must be refused.
+ * apply_commit() calls it; call it also for the commit of a session. */
+int apply_reserve(struct apply *a, uint32_t db_pages);
+
 /* Give back the room that an aborted transaction took in the WAL. Call only
  * while no session has the write slot and no transaction is open. */
 int apply_trim(struct apply *a);

@@ -26,6 +26,9 @@ struct apply_txn {
     uint32_t count, room;
 };
 
+/* A reservation includes this much for later commits, if the disk has it. */
+#define RESERVE_AHEAD_BYTES (1 << 20)
+
 struct apply {
     struct base_files files;
     struct wal_index index;
@@ -49,11 +52,21 @@ struct apply {
     bool sync_failed;           /* nobody knows what the disk holds */
     pthread_mutex_t tail_mutex; /* tail.c owns it and tail_frozen. */
     bool tail_frozen;
+    /* It is held while the database file changes, and guards `reserved`. */
+    pthread_mutex_t file_mutex;
+    int64_t reserved;         /* The file has disk space up to this size. */
+    _Atomic bool lacks_space; /* The next reset leaves the WAL no space. */
 };
 
 /* Read the header into a->h, rebuilding a torn index first: only while no
  * session has the write slot. */
 int apply_load(struct apply *a);
+
+/* Returns the size of the database file or the WAL, or 0 if it is unknown. */
+uint64_t apply_file_bytes(sqlite3_file *file);
+
+/* Returns the size to which a reset shortens the WAL. */
+uint64_t apply_wal_bytes_kept(const struct apply *a);
 
 /* Makes `h` the header that readers see. */
 void apply_publish(struct apply *a, struct wal_index_header *h);

@@ -153,6 +153,9 @@ static int drain(struct apply *a)
         a->files.wal, t->buffer, (int)(t->buffered * frame_bytes(a)),
         (sqlite3_int64)wal_frame_offset(a->files.page_size, first));
     t->buffered = 0;
+    if (rc == SQLITE_FULL) {
+        a->lacks_space = true;
+    }
     return sqlite_code_err(rc);
 }
 
@@ -333,6 +336,10 @@ int apply_commit(struct apply *a, struct wal_state *state)
     assert(t->open);
     if (t->count == 0) {
         return commit_nothing(a, state);
+    }
+    err = apply_reserve(a, t->db_pages);
+    if (err != 0) {
+        return err;
     }
     seal(a, t->db_pages);
     put_be32(next.salt, t->cursor.salt[0]);

@@ -52,9 +52,6 @@
 /* Written in one system call. */
 #define RUN_BYTES WAL_PAGE_SIZE_MAX
 
-/* What an empty WAL keeps of its file: blocks that were written before are
- * written faster. */
-#define WAL_FRAMES_KEPT 4096u
 /* Given back at once. */
 #define SHORTEN_BYTES (64ull << 20)
 
@@ -247,13 +244,16 @@ static int announce_pages(struct apply *a, const struct moved_page *pages,
 static int move_stamped(struct apply *a, const struct moved_page *pages,
                         uint32_t count)
 {
-    int err = announce_pages(a, pages, count);
+    int err;
 
-    if (err != 0) {
-        return err;
+    pthread_mutex_lock(&a->file_mutex);
+    err = announce_pages(a, pages, count);
+    if (err == 0) {
+        err = move_pages(a, pages, count);
+        err = stamp_after_write(a) != 0 ? ERR_FOREIGN : err;
     }
-    err = move_pages(a, pages, count);
-    return stamp_after_write(a) != 0 ? ERR_FOREIGN : err;
+    pthread_mutex_unlock(&a->file_mutex);
+    return err;
 }
 
 static uint32_t piece_length(const struct moved_page *pages, uint32_t count)
@@ -292,13 +292,18 @@ static int resize_file(struct apply *a, int64_t size)
     if (!tail_lock(a)) {
         return ERR_BUSY;
     }
-    if (size != a->stamp.shape.size) {
+    pthread_mutex_lock(&a->file_mutex);
+    /* A truncation also frees what is reserved beyond the end. */
+    if (size != a->stamp.shape.size ||
+        a->reserved > size + RESERVE_AHEAD_BYTES) {
         err = stamp_before_write(a, size, NULL);
     }
     if (a->stamp.writing) {
         err = sqlite_code_err(db->pMethods->xTruncate(db, size));
         err = stamp_after_write(a) != 0 ? ERR_FOREIGN : err;
+        a->reserved = 0;
     }
+    pthread_mutex_unlock(&a->file_mutex);
     tail_unlock(a);
     return err;
 }
@@ -324,6 +329,16 @@ static int shrink_without_readers(struct apply *a, int64_t size)
     return err;
 }
 
+static int64_t stamped_size(struct apply *a)
+{
+    int64_t size;
+
+    pthread_mutex_lock(&a->file_mutex);
+    size = a->stamp.shape.size;
+    pthread_mutex_unlock(&a->file_mutex);
+    return size;
+}
+
 /* The file now holds the whole database. Gives it its size, and syncs it. */
 static int finish_file(struct apply *a)
 {
@@ -331,8 +346,8 @@ static int finish_file(struct apply *a)
     int err = 0;
 
     /* New readers wait for one piece at a time. */
-    while (err == 0 && a->stamp.shape.size > size) {
-        int64_t next = a->stamp.shape.size - (int64_t)SHORTEN_BYTES;
+    while (err == 0 && stamped_size(a) > size) {
+        int64_t next = stamped_size(a) - (int64_t)SHORTEN_BYTES;
         err = shrink_without_readers(a, next > size ? next : size);
     }
     /* Overlapping readers must not keep the WAL from being reset. SQLite's own
@@ -576,20 +591,6 @@ int apply_reuse_wal(struct apply *a)
     return err;
 }
 
-static uint64_t file_bytes(sqlite3_file *file)
-{
-    sqlite3_int64 size;
-
-    return file->pMethods->xFileSize(file, &size) == SQLITE_OK ? (uint64_t)size
-                                                               : 0;
-}
-
-static uint64_t wal_bytes_kept(const struct apply *a)
-{
-    return wal_frame_offset(a->files.page_size,
-                            (WAL_FRAMES_KEPT << a->wal_scale) + 1);
-}
-
 /* Until the next transaction writes its header, the file holds the old frames.
  * A recovery that found only some of them would take the database back: so none
  * may be left before the file gets shorter. */
@@ -606,9 +607,12 @@ static int forget_old_frames(struct apply *a)
 static int shorten_wal(struct apply *a)
 {
     sqlite3_file *wal = a->files.wal;
-    uint64_t kept = wal_bytes_kept(a), size = file_bytes(wal);
+    uint64_t kept = apply_wal_bytes_kept(a), size = apply_file_bytes(wal);
     int err;
 
+    if (size <= kept + SHORTEN_BYTES) {
+        a->lacks_space = false;
+    }
     if (size <= kept) {
         return 0;
     }
@@ -681,17 +685,4 @@ void apply_empty_wal(struct apply *a)
         (void)a->files.wal->pMethods->xTruncate(a->files.wal, 0);
     }
     base_shm_unlock_exclusive(a->files.db, SLOT_READ0, READ_SLOTS);
-}
-
-bool apply_has_spare_room(const struct apply *a)
-{
-    struct wal_index_header h;
-    uint32_t size = a->files.page_size;
-
-    if (wal_index_read(&a->index, &h) != 0) {
-        return false;
-    }
-    return file_bytes(a->files.wal) > wal_bytes_kept(a) ||
-           (h.frames > 0 &&
-            file_bytes(a->files.db) > (uint64_t)h.db_pages * size);
 }

@@ -442,6 +442,14 @@ bool db_handle_stat(sqlite3_file *file, struct stat *st)
     return file->pMethods == &methods && fstat(handle_of(file)->fd, st) == 0;
 }
 
+bool db_handle_allocate(sqlite3_file *file, int64_t start, int64_t end)
+{
+    return TEMP_FAILURE_RETRY(fallocate(
+               handle_of(file)->fd, FALLOC_FL_KEEP_SIZE, start, end - start)) ==
+               0 ||
+           (errno != ENOSPC && errno != EDQUOT);
+}
+
 bool db_handle_is_public(sqlite3_file *file)
 {
     struct stat st;

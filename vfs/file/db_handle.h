@@ -38,6 +38,10 @@ void db_handle_announce_recovery(sqlite3_file *file);
 /* Calls fstat() for the database file. Returns false if that fails. */
 bool db_handle_stat(sqlite3_file *file, struct stat *st);
 
+/* Allocates disk space from `start` to `end`, but does not change the size of
+ * the file. Returns false only if the space is lacking. */
+bool db_handle_allocate(sqlite3_file *file, int64_t start, int64_t end);
+
 /* Returns true if every user is known to have read permission on the file. */
 bool db_handle_is_public(sqlite3_file *file);
 
