@@ -21,6 +21,11 @@
 /* No database is named "*-marmot", so this is not the image of another one. */
 #define SIDECAR_DRAFT SIDECAR_SOCKET SIDECAR_IMAGE
 
+/* A file with this suffix marks a follower's copy if its text has this prefix.
+ * The name alone means nothing, so sidecar_classify() does not know it. */
+#define FOLLOWER_MARKER_SUFFIX "-follow"
+#define FOLLOWER_MARKER_PREFIX "marmot-follower-"
+
 enum sidecar_kind {
     SIDECAR_KIND_NONE,
     SIDECAR_KIND_SQLITE,

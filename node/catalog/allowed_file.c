@@ -10,6 +10,7 @@
 #include "base/probe.h"
 #include "base/saved_file.h"
 #include "base/sidecar.h"
+#include "node/copy/found_file.h"
 #include "node/core/catalog.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/slot_word.h"
@@ -127,6 +128,9 @@ int allowed_new_file(const char *path, char *why, size_t size)
     if (rv != 0 && rv != ERR_NOT_FOUND) {
         snprintf(why, size, "%s: %s", path, err_str(rv));
         return rv;
+    }
+    if (found_file_check_follower(path, why, size) != 0) {
+        return ERR_MISMATCH;
     }
     if (rv != 0 || !S_ISREG(st.st_mode) || st.st_nlink == 1 ||
         st.st_nlink == count_saved_links(path, &st) +

@@ -154,11 +154,13 @@ struct open_job {
     bool rewrite; /* A sync has failed. */
     bool brought; /* A program made the file, and the cluster may import it. */
     bool found;   /* The same, and no node has served or validated it. */
+    bool first;   /* The cluster has no content, and would take the file's. */
     bool expendable; /* A malformed file may be saved and fetched again. */
     bool truncated;  /* The file is shorter than its header says. */
     /* A malformed file was saved under this name; or "". */
     char aside[PATH_MAX];
     char defect[512]; /* This is why a found file is not admitted; or "". */
+    char marked[512]; /* This is why a follower's copy is refused; or "". */
     enum file_kind kind;
     uint32_t page_size;
     struct apply *apply; /* It was already open, or the job has opened it. */
@@ -213,6 +215,10 @@ static int open_file(struct open_job *o)
     const char *path = o->job.db->path;
     int rv;
 
+    if (o->first && o->brought &&
+        found_file_check_follower(path, o->marked, sizeof o->marked) != 0) {
+        return ERR_MISMATCH;
+    }
     image_remove_placeholder(path);
     rv = wal_owner_separate(path);
     rv = rv != 0 ? rv : file_classify(path, &o->kind, &o->page_size);
@@ -386,7 +392,9 @@ static void report_unreadable(const struct open_job *o)
     char why[PATH_MAX + 256];
     int rv = o->job.rv;
 
-    if (o->truncated) {
+    if (o->marked[0] != '\0') {
+        snprintf(why, sizeof why, "%s", o->marked);
+    } else if (o->truncated) {
         snprintf(why, sizeof why,
                  "%s is shorter than its header says. Copy it again with its "
                  "-wal, or move it away to fetch the cluster's copy",
@@ -489,8 +497,9 @@ void applier_open(struct node *n, struct database *db, bool convert)
     o->alone = list_empty(&db->sessions);
     o->rewrite = db->copy.unsynced;
     o->brought = !db->copy.record.member || !db->copy.located;
-    o->found = !db->copy.record.member && uuid_is_none(&db->follows) &&
-               db->import == NULL && (db->m == NULL || db->m->page_size == 0);
+    o->first = db->import == NULL && (db->m == NULL || db->m->page_size == 0);
+    o->found =
+        o->first && !db->copy.record.member && uuid_is_none(&db->follows);
     /* A program that is creating the file can make the first attempts fail. */
     o->expendable = n->n_members > 1 && db->apply == NULL &&
                     db->copy.open_failures > 1 &&

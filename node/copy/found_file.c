@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -11,9 +12,11 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/file_io.h"
 #include "base/listing.h"
 #include "base/match.h"
 #include "base/path.h"
+#include "base/probe.h"
 #include "base/sidecar.h"
 #include "base/timestamp.h"
 #include "import/check_file.h"
@@ -186,6 +189,38 @@ bool found_file_is_complete(const char *path)
              is_being_written(path, SIDECAR_SHM) ||
              is_being_written(path, SIDECAR_JOURNAL) ||
              has_temporary_sidecar(path));
+}
+
+/* A follower writes its marker before it installs any content. A larger file of
+ * that name may be a database, whose locks a close would drop. */
+int found_file_check_follower(const char *path, char *why, size_t size)
+{
+    char marker[PATH_MAX + 16], text[sizeof FOLLOWER_MARKER_PREFIX] = "";
+    struct stat st;
+    int rv = probe_stat(
+        sidecar_path(marker, sizeof marker, path, FOLLOWER_MARKER_SUFFIX), &st);
+
+    if (rv == 0 && S_ISREG(st.st_mode) && st.st_size > 0 &&
+        st.st_size < WAL_PAGE_SIZE_MIN) {
+        rv = (int)file_read_text(marker, text, sizeof text);
+    }
+    if (strcmp(text, FOLLOWER_MARKER_PREFIX) == 0) {
+        snprintf(why, size,
+                 "%s is the copy of a follower, so the node leaves it alone. "
+                 "Give the follower a path that no node uses. To replicate the "
+                 "file instead, stop the follower and delete "
+                 "its " FOLLOWER_MARKER_SUFFIX " file",
+                 path);
+    } else if (rv < 0 && rv != ERR_NOT_FOUND && rv != -ENOENT &&
+               rv != -ENAMETOOLONG) {
+        snprintf(why, size,
+                 "cannot read %s: %s. It may mark the copy of a follower. Let "
+                 "the node's user read it, or move it away",
+                 marker, err_str(rv));
+    } else {
+        return 0;
+    }
+    return ERR_MISMATCH;
 }
 
 int found_file_admit(const char *path, const struct apply *a, char *why,

@@ -23,6 +23,10 @@ bool found_file_is_complete(const char *path);
  * permissions. A copier does that before it creates the next file. */
 bool found_file_may_get_sidecars(const char *path);
 
+/* Returns 0 if `path` is not the copy of a follower. Returns ERR_MISMATCH, with
+ * the cause and the remedy in `why`, if it is one or if that is unknown. */
+int found_file_check_follower(const char *path, char *why, size_t size);
+
 /* Reads the whole database that `a` has open at `path`. Returns 0, ERR_BUSY if
  * the file changed meanwhile, or ERR_MISMATCH. `why` then continues a sentence
  * about the file. Call it in a job. */

@@ -15,9 +15,8 @@
 
 #include "base/err.h"
 #include "base/new_file.h"
-#include "base/sidecar.h"
 
-#define PREFIX "marmot-follower-1"
+#define PREFIX FOLLOWER_MARKER_PREFIX "1"
 #define NUMBER " %016" PRIx64
 #define LINE_BYTES 128
 

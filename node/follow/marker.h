@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#define FOLLOWER_MARKER_SUFFIX "-follow"
+#include "base/sidecar.h"
 
 struct follower_claim {
     bool exists; /* It is false until a follower first installs a file. */

@@ -2,10 +2,14 @@
 
 import json
 import os
+import pathlib
 import stat
+import subprocess
+import sys
 import unittest
 
 import marmot
+import tenants
 from followers import FollowerCase, create_token
 
 import pane
@@ -84,3 +88,79 @@ class TokenFiles(FollowerCase):
         self.assertEqual(follower.log().count(f"path={follower.token} why=\"cannot read"), 1)
         create_token(cluster, "edge")
         self.assertBecomes(lambda: follower.health("?age=0")["code"], 200)
+
+
+class Addresses(FollowerCase):
+    @unittest.skipUnless(os.geteuid() == 0, "needs root")
+    def test_a_port_without_a_host_takes_ipv4_where_ipv6_sockets_do_not(self):
+        setup = ("ip link set lo up; f=/proc/sys/net/ipv6/bindv6only; [ ! -e $f ] || echo 1 >$f;"
+                 "echo; exec sleep 900")
+        network = marmot.spawn(["unshare", "-n", "sh", "-ec", setup], stdout=subprocess.PIPE)
+        self.addCleanup(network.communicate)
+        self.addCleanup(network.kill)
+        self.assertEqual(network.stdout.readline().strip(), b"")
+        inside = ["nsenter", "-n", "-t", network.pid]
+        node = self.cluster(1, start=False)[1]
+        node.start_command([*inside, *node.command("-bind-follow", ":8612")])
+        node.wait_log("serving_followers")
+        done = marmot.run([*inside, sys.executable, "-c",
+                           "import socket; socket.create_connection(('127.0.0.1', 8612))"])
+        self.assertEqual(done.returncode, 0, done.stdout)
+
+
+class MarkedCopies(FollowerCase):
+    REFUSAL = "is the copy of a follower.*stop the follower and delete"
+
+    def follow_into(self, path):
+        source = self.sources()
+        follower = self.follower(source, create_token(source, "edge"))
+        follower.path = path
+        return source, follower.start().wait_following()
+
+    def names(self, node):
+        return pane.command("list", node=node).stdout
+
+    def test_a_node_leaves_a_copy_in_its_directory_alone_until_the_marker_is_gone(self):
+        region = tenants.cluster(1)
+        self.addCleanup(region.close)
+        node = region.start()[1]
+        source, follower = self.follow_into(tenants.folder(node) / "accounts.db")
+        for count, end in enumerate((follower.stop, follower.kill), 1):
+            end()
+            node.stop()
+            node.start().wait_ready().wait_log(self.REFUSAL)
+            self.assertNotIn("accounts", self.names(node))
+            source.session(1).sql("INSERT INTO rows VALUES('a', ?)", count)
+            self.assertCopies(follower.start().wait_following(), source[1])
+        follower.stop()
+        os.unlink(f"{follower.path}-follow")
+        self.assertBecomes(lambda: "accounts" in self.names(node), True)
+
+    def test_no_flag_or_command_hosts_a_copy(self):
+        other = self.cluster(1, start=False)
+        other[1].folder.mkdir(exist_ok=True)
+        _, follower = self.follow_into(pathlib.Path(other[1].path()))
+        follower.stop()
+        self.assertExits(other[1].start(), self.REFUSAL)
+        done = pane.command("attach", f"copy={follower.path}", node=self.rows_cluster(1)[1])
+        self.assertEqual(done.returncode, 1)
+        self.assertRegex(done.stdout, self.REFUSAL)
+
+    def test_a_copy_that_arrives_at_the_path_of_an_empty_database_is_not_imported(self):
+        other = self.cluster(1)
+        _, follower = self.follow_into(other.folder / "copy.db")
+        follower.stop()
+        for suffix in "-follow", "":
+            os.rename(f"{follower.path}{suffix}", other[1].path() + suffix)
+        other[1].wait_log(self.REFUSAL)
+
+    def test_another_file_with_the_name_of_a_marker_means_nothing(self):
+        region = tenants.cluster(1)
+        self.addCleanup(region.close)
+        tenants.make_files(region[1], 3)
+        markers = [pathlib.Path(tenants.path(region[1], f"t{k}") + "-follow") for k in range(3)]
+        markers[0].write_text("some notes")
+        markers[1].touch()
+        markers[2].mkdir()
+        node = region.start()[1]
+        self.assertBecomes(lambda: [f"t{k}.db" in self.names(node) for k in range(3)], [True] * 3)
