@@ -519,6 +519,7 @@ static void on_peer(struct node *n, uint64_t peer, bool up)
     archiver_peer(n, peer, up);
     if (up) {
         features_announce(n, peer);
+        followers_greet(n, peer);
         roles_greet(n);
         membership_meet(n, peer);
         features_step(n);

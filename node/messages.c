@@ -17,6 +17,7 @@
 #include "node/directory/aliases.h"
 #include "node/directory/folder.h"
 #include "node/files/file_request.h"
+#include "node/follow/followers.h"
 #include "node/hosting/roles.h"
 #include "node/sessions/outcome_query.h"
 #include "node/transfer/copies.h"
@@ -170,6 +171,7 @@ static const struct route subtypes[] = {
     [EXTENSION_SINGLETON] = {.receive = roles_heard},
     [EXTENSION_WRITING] = {.receive = lock_delay_receive},
     [EXTENSION_ARCHIVE] = {.receive = archiver_heard, .while_stopping = true},
+    [EXTENSION_FOLLOWER_ADDRESS] = {.receive = followers_receive_address},
 };
 
 /* A message without a route comes from a later release, and is ignored. */

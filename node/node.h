@@ -100,6 +100,7 @@ struct node {
     struct changes *changes;   /* It is NULL without -changes. */
     struct archiver *archiver; /* It is NULL without -archive. */
     struct follower_member *followers; /* It is NULL without -bind-follow. */
+    struct follower_addresses *follower_addresses; /* It is NULL until used. */
     /* All applications were last seen to be up then (hosting/applications.h).
      */
     uint64_t applications_up_us;

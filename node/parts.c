@@ -105,6 +105,7 @@ void node_parts_init(struct node *n)
 
 void node_parts_close(struct node *n)
 {
+    free(n->follower_addresses);
     free(n->watch);
     in_step_free(n->in_step);
     free(n->locator);

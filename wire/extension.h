@@ -17,6 +17,7 @@ enum extension_subtype : uint16_t {
     EXTENSION_SINGLETON = 4, /* wire/singleton_report.h */
     EXTENSION_WRITING = 6,   /* node/cluster/lock_delay.c */
     EXTENSION_ARCHIVE = 9,   /* wire/archived.h */
+    EXTENSION_FOLLOWER_ADDRESS = 10, /* wire/follower_address.h */
 };
 
 struct extension {

@@ -3,6 +3,7 @@
  *
  *   tokens.c   creates and revokes tokens, on any member
  *   tenure.c   finds the tenure of a name, which a token must match
+ *   addresses.c  finds the addresses of the members, for a token
  *   member.c   supplies a source's queue (follow/queue.h) from a member
  *   server.c   the thread of a source, and its connections
  *   service.c  starts and stops those two, for -bind-follow
@@ -16,6 +17,7 @@
 #define NODE_FOLLOW_FOLLOWERS_H
 
 #include <stddef.h>
+#include <stdint.h>
 
 struct call;
 struct machine_accept;
@@ -39,6 +41,14 @@ void followers_accepted(struct node *n, const struct machine_db *m,
                         const struct machine_accept *a);
 /* Call this in each turn of the loop, after the ReadIndex rounds' steps. */
 void followers_step(struct node *n);
+
+/* ---- addresses.c ---- */
+
+/* Call this when a peer has connected. */
+void followers_greet(struct node *n, uint64_t peer);
+/* Handles EXTENSION_FOLLOWER_ADDRESS, also without -bind-follow. */
+void followers_receive_address(struct node *n, uint64_t peer, const void *body,
+                               size_t len);
 
 /* ---- tokens.c: see struct pane_source ---- */
 

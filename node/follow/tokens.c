@@ -8,12 +8,12 @@
 #include <openssl/rand.h>
 #include <stdio.h>
 
-#include "base/addresses.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "follow/token_text.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
+#include "node/follow/addresses.h"
 #include "node/follow/followers.h"
 #include "node/follow/tenure.h"
 #include "node/sessions/read_index.h"
@@ -64,41 +64,30 @@ static int propose(struct node *n, struct pane_token_request *r,
 
 /* ---- creating ------------------------------------------------------------ */
 
-/* Members do not know each other's flags, so all are assumed to use one port.
- */
-static void list_members(const struct node *n, struct follower_sources *out)
-{
-    const struct registry *registry = &n->group[0].machine.registry;
-    char host[ADDRESS_MAX];
-    const char *port = address_split(n->options->follow, host);
-
-    out->count = 0;
-    for (unsigned i = 0; i < registry->n && out->count < FOLLOWER_SOURCES_MAX;
-         i++) {
-        const char *address = registry->members[i].info.address;
-
-        if (!registry->members[i].leaving) {
-            snprintf(out->address[out->count++], ADDRESS_MAX, "%.*s:%s",
-                     (int)(address_split(address, host) - 1 - address), address,
-                     port);
-        }
-    }
-}
-
-static int find_sources(const struct node *n, const char *from,
+static int list_members(struct node *n, uint64_t since_us,
                         struct follower_sources *out, char *why, size_t size)
 {
-    if (from == NULL && n->options->follow[0] == '\0') {
+    if (!follower_addresses_list(n, since_us, out) ||
+        n->group[0].machine.registry.n == 0) {
+        return ERR_BUSY;
+    }
+    if (out->count == 0) {
         snprintf(why, size,
-                 "this node serves no followers. Restart it with -bind-follow "
-                 ":" FOLLOWER_PORT ", or name the sources with -from");
+                 "no member is known to serve followers. Restart the nodes "
+                 "with -bind-follow :" FOLLOWER_PORT
+                 ", or name the sources with -from");
         return ERR_MISMATCH;
     }
-    if (from == NULL) {
-        list_members(n, out);
-        return out->count > 0 ? 0 : ERR_BUSY;
+    return 0;
+}
+
+static int find_sources(struct node *n, const struct pane_token_request *r,
+                        struct follower_sources *out, char *why, size_t size)
+{
+    if (r->from == NULL) {
+        return list_members(n, r->since_us, out, why, size);
     }
-    if (!follower_sources_parse(from, out)) {
+    if (!follower_sources_parse(r->from, out)) {
         snprintf(why, size, "-from must be 1 to %u HOST:PORT, with commas",
                  FOLLOWER_SOURCES_MAX);
         return -EINVAL;
@@ -195,7 +184,7 @@ static int create(struct node *n, struct pane_token_request *r, char *why,
         follower_tokens_find(live_tokens(n), r->id);
     struct follower_sources sources;
     struct follower_token token;
-    int rv = find_sources(n, r->from, &sources, why, size);
+    int rv = find_sources(n, r, &sources, why, size);
 
     if (rv == 0 && stored != NULL) {
         follower_token_format(stored, &sources, r->text);

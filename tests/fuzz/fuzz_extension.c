@@ -2,6 +2,7 @@
 #include "tests/fuzz/fuzz.h"
 #include "wire/extension.h"
 #include "wire/file_message.h"
+#include "wire/follower_address.h"
 #include "wire/singleton_report.h"
 
 static void check_singleton(const struct extension *e)
@@ -43,6 +44,24 @@ static void check_files(const struct extension *e)
     buf_close(&out);
 }
 
+static void check_follower_address(const struct extension *e)
+{
+    struct follower_address m, again;
+    struct extension encoded;
+    struct buf out;
+
+    if (follower_address_decode(e->body, e->len, &m) != 0) {
+        return;
+    }
+    buf_init(&out, e->len + sizeof e->subtype);
+    CHECK(follower_address_encode(&m, &out) == 0);
+    CHECK(extension_decode(out.data, out.len, &encoded) == 0);
+    CHECK(follower_address_decode(encoded.body, encoded.len, &again) == 0);
+    CHECK(again.wants_reply == m.wants_reply &&
+          strcmp(again.bind, m.bind) == 0);
+    buf_close(&out);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct extension e;
@@ -54,6 +73,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     check_singleton(&e);
     check_files(&e);
+    check_follower_address(&e);
     buf_init(&out, size);
     if (e.subtype == EXTENSION_FEATURES &&
         extension_decode_features(e.body, e.len, &features) == 0) {

@@ -10,7 +10,9 @@ import unittest
 
 import marmot
 import tenants
-from followers import FollowerCase, create_token
+from followers import FollowerCase, create_token, serve_followers
+from ports import free_port
+from released import ReleasedCluster
 
 import pane
 
@@ -90,7 +92,53 @@ class TokenFiles(FollowerCase):
         self.assertBecomes(lambda: follower.health("?age=0")["code"], 200)
 
 
-class Addresses(FollowerCase):
+class AddressCase(FollowerCase):
+    def addresses(self, node, label):
+        """Creates a token, and returns its addresses."""
+        path = node.cluster.folder / label
+        done = pane.command("follow-token", "-o", path, label, "main", node=node)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        return path.read_text().split("/")[2].split(",")
+
+
+class AddressesDuringUpgrade(ReleasedCluster, AddressCase):
+    def test_an_old_member_is_assumed_to_use_the_same_port(self):
+        cluster, port = self.released, free_port()
+        for node, bind in (cluster[1], f"127.0.0.2:{port}"), (cluster[2], f"127.0.0.3:{port}"):
+            self.assertEqual(node.stop(), 0)
+            node.program = marmot.MARMOT
+            node.start("-bind-follow", bind).wait_ready()
+        self.assertCountEqual(self.addresses(cluster[1], "edge"),
+                              [f"127.0.0.{host}:{port}" for host in (1, 2, 3)])
+
+
+class Addresses(AddressCase):
+    def test_a_follower_fails_over_between_members_with_different_ports(self):
+        cluster = self.sources(3)
+        self.assertCountEqual(self.addresses(cluster[1], "edge"), [n.follow for n in cluster.nodes])
+        follower = self.follower(cluster, cluster.folder / "edge").start().wait_following()
+        source = follower.health()["source"]
+        (lost,) = [node for node in cluster.nodes if node.follow == source]
+        lost.kill()
+        self.assertBecomes(lambda: follower.health()["source"] in (None, source), False)
+        self.assertBecomes(lambda: follower.health("?age=0")["code"], 200)
+
+    def test_a_token_names_each_member_that_serves_followers_even_while_it_is_down(self):
+        cluster = self.cluster(3, start=False)
+        marmot.make_database(cluster[1].path(), "CREATE TABLE t(x)")
+        cluster.start()
+        port = free_port()
+        serve_followers(cluster[2])
+        for node, flags in (cluster[2], ()), (cluster[3], ("-bind-follow", f"127.0.0.2:{port}")):
+            node.stop()
+            node.start(*flags).wait_ready()
+        both = [cluster[2].follow, f"127.0.0.2:{port}"]
+        self.assertCountEqual(self.addresses(cluster[2], "up"), both)
+        cluster[3].stop()
+        self.assertCountEqual(self.addresses(cluster[2], "down"), both)
+        cluster[3].start().wait_ready()
+        self.assertEqual(self.addresses(cluster[1], "without"), [cluster[2].follow])
+
     @unittest.skipUnless(os.geteuid() == 0, "needs root")
     def test_a_port_without_a_host_takes_ipv4_where_ipv6_sockets_do_not(self):
         setup = ("ip link set lo up; f=/proc/sys/net/ipv6/bindv6only; [ ! -e $f ] || echo 1 >$f;"
