@@ -116,6 +116,7 @@ class Alerts(Case):
                          starting.replace("1", "2"): "0x20"},
             "NoMajority": {'marmot_group_quorum{job="a",shard="0"}': "0x20"},
             "NodeUnhealthy": {'marmot_condition{severity="unhealthy",condition="split"}': "1x20"},
+            "ApplicationDown": {'marmot_application_up{job="a",application="shop"}': "0x20"},
             "SingletonDown": {'marmot_condition{condition="singleton-crashing"}': "1x20"},
             "NodeNotReady": {'marmot_health{job="a",state="ok"}': "0x20"},
             "Degraded": {'marmot_condition{severity="degraded"}': "1x20"},
