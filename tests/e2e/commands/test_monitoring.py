@@ -7,6 +7,7 @@ import types
 import marmot
 import tenants
 from case import Case
+from followers import FollowerCase
 from marmot import eventually
 from singleton import Supervisor, role
 
@@ -20,7 +21,7 @@ def monitored(node, *flags):
     return monitor
 
 
-class Monitoring(Case):
+class Monitoring(FollowerCase):
     def test_the_monitor_needs_no_key_and_serves_nothing_else(self):
         node = self.cluster(1, start=False)[1]
         node.env = {"AUTH_KEY": "admin:secret"}
@@ -121,7 +122,9 @@ class Monitoring(Case):
     def test_the_alert_rules_name_real_metrics_and_conditions(self):
         rules = (marmot.ROOT / "container/chart/prometheus-alerts.yaml").read_text()
         manual = (marmot.ROOT / "docs/reference/MONITORING.md").read_text()
-        metrics = ask(self.rows_cluster(1)[1], "/metrics").body.decode()
+        cluster = self.sources()
+        metrics = ask(cluster[1], "/metrics").body.decode()
+        metrics += self.following(cluster).get("/metrics")[1]
         names = set(re.findall(r"\bmarmot_\w+", rules)) - set(re.findall(r"\w+", metrics))
         self.assertEqual(names, {"marmot_tls_expires_seconds"})  # It needs a certificate.
         for name in "|".join(re.findall(r'condition[=!]~"(.*?)"', rules)).split("|"):
