@@ -28,7 +28,7 @@
 
 #define READ_BYTES 65536u
 /* A session asks one thing at a time. */
-#define ANSWERS_BYTES_MAX (4u * TEXT_MAX)
+#define ANSWERS_BYTES_MAX ((size_t)4 * TEXT_MAX)
 
 struct write_rest {
     uv_write_t req;
