@@ -62,11 +62,13 @@ IN_SYSROOT := OPT=$(DIST_OPT) SYMBOLS=-g0 PKG_CONFIG='env PKG_CONFIG_PATH= \
 TARGET_glibc := $(CPU)-linux-gnu.2.28
 TARGET_musl  := $(CPU)-linux-musl
 WARN_musl    := -Wno-missing-prototypes -Wno-conversion -Wno-sign-compare
+# The static programs contain these objects.
+ALSO_glibc   := $(SUPERVISORS:%.c=$(PORTABLE)/glibc/ext/%.o)
 portable-glibc portable-musl: portable-%: $(SYSROOT)/versions $(ZIG)/zig \
     $(PORTABLE)/$(notdir $(SYSROOT))
 	$(MAKE) $(IN_SYSROOT) BUILD=$(PORTABLE)/$* CC='$(ZIG)/zig cc -target $(TARGET_$*)' \
 	    PKG_FLAGS='-idirafter $(SYSROOT)/usr/include $(WARN_$*)' \
-	    LDFLAGS='-s -Wl,--undefined-version' libraries
+	    LDFLAGS='-s -Wl,--undefined-version' libraries $(ALSO_$*)
 
 # A quick check, without the release's tools, that the libraries use no function,
 # type or constant that musl lacks.
