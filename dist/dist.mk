@@ -63,7 +63,7 @@ TARGET_glibc := $(CPU)-linux-gnu.2.28
 TARGET_musl  := $(CPU)-linux-musl
 WARN_musl    := -Wno-missing-prototypes -Wno-conversion -Wno-sign-compare
 # The static programs contain these objects.
-ALSO_glibc   := $(SUPERVISORS:%.c=$(PORTABLE)/glibc/ext/%.o)
+ALSO_glibc   := $(BUILTIN:%.c=$(PORTABLE)/glibc/ext/%.o)
 portable-glibc portable-musl: portable-%: $(SYSROOT)/versions $(ZIG)/zig \
     $(PORTABLE)/$(notdir $(SYSROOT))
 	$(MAKE) $(IN_SYSROOT) BUILD=$(PORTABLE)/$* CC='$(ZIG)/zig cc -target $(TARGET_$*)' \
