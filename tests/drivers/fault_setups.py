@@ -102,10 +102,10 @@ UNSAFE = {
 }
 # These may go wrong in these faults, as DRIVERS.md says, but sometimes recover.
 UNRELIABLE = {
-    "@libsql/client, preload": ("returning", "outage", "stop"),
-    "@libsql/client, run": ("returning", "outage", "stop"),
-    **{f"{name}, {method}": ("returning",) for name in SQLX for method in ("preload", "run", "extension")},
+    f"{name}, {method}": ("returning",) for name in SQLX for method in ("preload", "run", "extension")
 }
+# These may go wrong once their busy timeout has expired, as they do on a plain file.
+BROKEN_BY_TIMEOUT = ("@libsql/client, preload", "@libsql/client, run")
 
 
 @dataclasses.dataclass

@@ -73,6 +73,7 @@ class Trial:
         self.first = 0  # The index of the first request of the current fault.
         self.was_hit = False  # The current fault has failed a request.
         self.markers = 0
+        self.excused = set(setup.unreliable)  # The manual allows wrong results in these faults.
 
     def step(self, fault, action):
         if fault in self.violations:
@@ -82,7 +83,12 @@ class Trial:
         except (Violation, OSError, sqlite3.Error, subprocess.SubprocessError) as error:
             self.violations[fault] = error
             self.cells[fault] = getattr(error, "kind", "ERROR")
+            if self.setup.name in fault_setups.BROKEN_BY_TIMEOUT and self.has_timed_out():
+                self.excused.add(fault)
             self.app.stop()
+
+    def has_timed_out(self):
+        return any("database is locked" in request.text for request in self.app.requests[self.first :])
 
     def write_on(self, node_id, sql):
         done = marmot.cli(self.paths[node_id - 1], sql, timeout_ms=WRITE_TIMEOUT_MS, timeout=120)
@@ -156,7 +162,7 @@ class Trial:
         wrong = {fault for fault, cell in self.cells.items() if cell in fault_setups.WRONG}
         if unsafe:
             return self.violations.keys() <= wrong and set(unsafe) & self.cells.keys() <= wrong
-        return self.violations.keys() <= wrong.intersection(self.setup.unreliable)
+        return self.violations.keys() <= wrong & self.excused
 
 
 def start(node):
@@ -251,7 +257,7 @@ def report(trials, faults):
 
     row("driver and method", faults, "")
     for trial in trials:
-        verdict = "unsafe, as documented" if trial.setup.unsafe or trial.setup.unreliable else ""
+        verdict = "unsafe, as documented" if trial.setup.unsafe or trial.excused else ""
         row(trial.setup.name, map(trial.cells.get, faults), verdict if trial.passed() else "FAILED")
     failed = [trial.setup.name for trial in trials if not trial.passed()]
     for trial in trials:
