@@ -49,8 +49,8 @@ static bool is_again(struct flags *f, int flag)
     while (f->known[at].val != flag) {
         at++;
     }
-    again = (f->given >> at & 1) != 0;
-    f->given |= UINT64_C(1) << at;
+    again = f->given[at];
+    f->given[at] = true;
     return again && !is_repeatable(f, flag);
 }
 

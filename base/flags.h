@@ -11,13 +11,14 @@
 #include <stdint.h>
 
 #define FLAG_WRONG (-2)
+#define FLAGS_MAX 96
 
 struct flags {
-    const struct option *known; /* at most 64, then one of zeros */
+    const struct option *known; /* at most FLAGS_MAX, then one of zeros */
     const int *repeatable;      /* values (`val`) of them, then 0; or NULL */
     bool in_order;              /* the first word that is no flag ends them */
     bool begun;                 /* ours from here on, false and 0 at first */
-    uint64_t given;             /* by place in `known` */
+    bool given[FLAGS_MAX];      /* by place in `known` */
 };
 
 /* The next flag's `val`, its value in `optarg`; -1 when there is none left, the

@@ -29,6 +29,9 @@
  * each: 256 KiB, and 64 requests for a database of 8 GiB that is the same. */
 #define IMAGE_RANGE_PAGES_MAX 32768u
 
+/* The same limit for a follower, which has many requests under way. */
+#define FOLLOWER_RANGE_PAGES 1024u
+
 /* Answers to one request for an image, of PART_BYTES_MAX each. The asker has as
  * many in memory twice: on their way, and being written. */
 #define IMAGE_PARTS_MAX 4u

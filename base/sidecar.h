@@ -25,6 +25,10 @@
  * The name alone means nothing, so sidecar_classify() does not know it. */
 #define FOLLOWER_MARKER_SUFFIX "-follow"
 #define FOLLOWER_MARKER_PREFIX "marmot-follower-"
+/* A directory that a follower keeps has its marker under this name. */
+#define FOLLOWER_DIRECTORY_MARKER ".marmot-follow"
+/* A follower's state directory has the name of its marker and this suffix. */
+#define FOLLOWER_STATE_SUFFIX ".d"
 
 enum sidecar_kind {
     SIDECAR_KIND_NONE,

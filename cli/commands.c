@@ -328,21 +328,24 @@ const struct command commands[] = {
      .example = "shop", .run = retire_command, .most = ANY,
      .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_TAKES_APPLICATION,
      .databases = DATABASE_FIRST},
-    {"follow", "TOKEN-FILE FILE", "keep a read-only copy of one database",
+    {"follow", "TOKEN-FILE PATH",
+     "keep read-only copies of a token's databases",
      "The follower is not a member, and needs neither root nor a "
-     "configuration. "
-     "It creates FILE, and updates it until it is stopped. Programs read FILE "
-     "with plain SQLite. TOKEN-FILE has the output of marmot follow-token.",
+     "configuration. It creates the file PATH, and updates it until it is "
+     "stopped. With -dir, PATH is a directory. Programs read the copies with "
+     "plain SQLite. TOKEN-FILE has the output of marmot follow-token.",
      .example = "token /srv/copy/shop.db", .run = follower_command, .least = 2,
      .most = 2},
-    {"follow-token", "[LABEL DB]",
+    {"follow-token", "[LABEL DB...]",
      "create, list or revoke tokens for followers",
-     "A token lets any number of followers read the database DB, and nothing "
-     "else. It survives a restore, and ends when DB is deleted or renamed. "
-     "It is printed only once. LABEL is your name for it.",
+     "A token lets any number of followers read up to 16 databases or "
+     "patterns, and nothing else. A name survives a restore, and ends when its "
+     "database is deleted or renamed. A DB with *, ? or [ is a pattern as in "
+     "-db-exclude, and grants all matching databases, also future ones. The "
+     "token is printed only once. LABEL is your name for it.",
      .example = "-o token edge shop.db", .run = follower_token_command,
-     .most = 2, .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_REPORTS,
-     .databases = DATABASE_SECOND},
+     .most = ANY, .traits = COMMAND_ASKS_NODE | COMMAND_WAITS | COMMAND_REPORTS,
+     .databases = DATABASE_AFTER_LABEL},
     {"recover", "", "continue after the permanent loss of the majority",
      "Run it on the host of a stopped node. It finds the node through "
      "-raft-path, -config, -name or the host's only configuration, and asks "

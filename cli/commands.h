@@ -11,6 +11,8 @@
 #include <getopt.h>
 #include <stdbool.h>
 
+#include "base/flags.h"
+
 struct call;
 
 enum command_trait {
@@ -28,8 +30,8 @@ enum database_arguments {
     DATABASE_NONE,
     DATABASE_FIRST,
     DATABASE_FIRST_OF_TWO, /* unless -all is given */
-    DATABASE_SECOND,
-    DATABASE_IN_ARCHIVE, /* the second */
+    DATABASE_AFTER_LABEL,  /* all but the first, and but patterns */
+    DATABASE_IN_ARCHIVE,   /* the second */
     DATABASE_ALL,
 };
 
@@ -65,7 +67,7 @@ struct command_flag {
     const char *mirror; /* It goes to call.files under this MIRROR_FLAG_*. */
 };
 
-#define COMMAND_FLAGS_MAX 63
+#define COMMAND_FLAGS_MAX (FLAGS_MAX - 1)
 
 /* Each ends with an entry whose name is NULL. */
 extern const struct command commands[];

@@ -9,6 +9,7 @@
 #include "base/json_fields.h"
 #include "cli/commands.h"
 #include "vfs/file/folder_names.h"
+#include "wire/follower_token.h"
 
 bool database_argument_is(const struct call *c, int i)
 {
@@ -17,8 +18,8 @@ bool database_argument_is(const struct call *c, int i)
         return i == 0;
     case DATABASE_FIRST_OF_TWO:
         return i == 0 && c->argc == 2 && !c->all;
-    case DATABASE_SECOND:
-        return i == 1;
+    case DATABASE_AFTER_LABEL:
+        return i > 0 && !follower_name_is_pattern(c->argv[i]);
     case DATABASE_IN_ARCHIVE:
         /* The archive also knows deleted files, by their paths in -db-dir. */
         return i == 1 &&

@@ -207,6 +207,13 @@ const struct command_flag command_flags[] = {
       "It replaces only a token file or an empty file, and only if the request "
       "succeeds."},
      .commands = "follow-token"},
+    {{"dir", "", "", "copy all databases of the token into the directory PATH",
+      "It must be empty or missing at the first start. A copy is deleted when "
+      "its database leaves the token."},
+     .commands = "follow"},
+    {{"mode", "OCTAL", "as on a member", "the permissions of the copies",
+      "Without it, a private database has a private copy."},
+     .commands = "follow"},
     {{"bind-monitor", "HOST:PORT", "none", "serve /health and /metrics here",
       "It speaks plain HTTP, without a key."},
      .commands = "follow"},
@@ -233,7 +240,7 @@ const struct command_flag command_flags[] = {
 };
 _Static_assert(sizeof command_flags / sizeof *command_flags <=
                    COMMAND_FLAGS_MAX + 1,
-               "flags_next() takes 64 flags");
+               "flags_next() takes FLAGS_MAX flags");
 
 bool command_is_among(const char *words, const char *word)
 {

@@ -1,93 +1,83 @@
 #include "follow/message.h"
 
-#include <stdckdint.h>
-
-#include "base/bytes.h"
 #include "base/err.h"
 #include "wire/entry.h"
+#include "wire/pack.h"
+#include "wire/page.h"
 
-#define VERSION 1
-#define LENGTH_BYTES 4u
+#define VERSION 2u
+
+static bool has_image(enum follower_message_type type)
+{
+    return type == FOLLOWER_ASK_PAGES || type == FOLLOWER_END_PAGES ||
+           type == FOLLOWER_PAGES || type == FOLLOWER_NO_PAGES;
+}
+
+static bool has_id(enum follower_message_type type)
+{
+    return type == FOLLOWER_LIST || type == FOLLOWER_GONE;
+}
 
 int follower_message_encode(const struct follower_message *m, struct buf *out)
 {
-    uint8_t head[FOLLOWER_HEAD_BYTES] = {VERSION, (uint8_t)m->type,
-                                         (uint8_t)m->refusal};
+    static const uint8_t too_old[64] = {1, 9, 6};
 
-    put_le32(head + 8, m->first);
-    put_le32(head + 12, m->count);
-    put_le64(head + 16, m->after);
-    put_le64(head + 24, (uint64_t)m->confirmed_us);
-    put_le64(head + 32, m->state.lineage);
-    put_le64(head + 40, m->state.txid);
-    put_le64(head + 48, m->state.checksum);
-    put_le32(head + 56, m->state.page_size);
-    put_le32(head + 60, m->state.pages);
-    buf_append(out, head, sizeof head);
-    return buf_append(out, m->body, m->len);
-}
-
-bool follower_body_next_entry(const struct follower_message *m, size_t *offset,
-                              struct piece *entry)
-{
-    size_t left;
-
-    if (ckd_sub(&left, m->len, *offset + LENGTH_BYTES) ||
-        get_le32(m->body + *offset) > left) {
-        return false;
+    if (m->type == FOLLOWER_REFUSED && m->number == FOLLOWER_TOO_OLD) {
+        return buf_append(out, too_old, sizeof too_old);
     }
-    *entry =
-        piece_of(m->body + *offset + LENGTH_BYTES, get_le32(m->body + *offset));
-    *offset += LENGTH_BYTES + entry->len;
-    return true;
+    pack_uint(out, VERSION);
+    pack_uint(out, m->type);
+    pack_bool(out, m->flag);
+    pack_uint(out, m->number);
+    if (has_id(m->type)) {
+        pack_bin(out, m->id.b, sizeof m->id.b);
+    } else if (m->type == FOLLOWER_RECORD) {
+        follower_record_pack(out, &m->record);
+    }
+    return has_image(m->type) ? image_message_encode(&m->image, out)
+                              : buf_append(out, m->body, m->len);
 }
 
-static bool is_state(const struct follower_state *s)
-{
-    return page_size_valid(s->page_size) && page_number_valid(s->pages) &&
-           s->lineage != 0;
-}
-
-static bool has_pages_of(struct piece entry, const struct follower_state *s)
+static bool is_commit_entry(const uint8_t *bytes, size_t len)
 {
     struct entry e;
 
-    return entry_decode(entry.bytes, entry.len, &e) == 0 &&
-           (e.kind == ENTRY_TXN || e.kind == ENTRY_PART) &&
-           (e.txn.pages.count == 0 || e.txn.pages.page_size == s->page_size);
+    return entry_decode(bytes, len, &e) == 0 &&
+           (e.kind == ENTRY_TXN || e.kind == ENTRY_PART);
 }
 
-static bool has_commits(const struct follower_message *m)
+static bool is_range(const struct image_message *m)
 {
-    struct piece entry;
-    size_t offset = 0;
-
-    while (follower_body_next_entry(m, &offset, &entry)) {
-        if (!has_pages_of(entry, &m->state)) {
-            return false;
-        }
-    }
-    return offset == m->len;
+    return page_number_valid(m->first) && m->count > 0 &&
+           m->count <= FOLLOWER_RANGE_PAGES;
 }
 
 static bool is_valid(const struct follower_message *m)
 {
     switch (m->type) {
+    case FOLLOWER_HELLO:
+        return m->len % sizeof(struct follower_state) == 0 &&
+               m->len <= FOLLOWER_HELLO_STATES * sizeof(struct follower_state);
     case FOLLOWER_ASK_PAGES:
-        return page_number_valid(m->first) && m->len % sizeof(uint64_t) == 0 &&
-               m->len <= FOLLOWER_RANGE_PAGES * sizeof(uint64_t);
-    case FOLLOWER_COMMITS:
-        return is_state(&m->state) && has_commits(m);
-    case FOLLOWER_LARGE_COMMIT:
-        return is_state(&m->state);
+        return is_range(&m->image) && image_message_range_valid(&m->image);
     case FOLLOWER_PAGES:
-        return is_state(&m->state) && page_number_valid(m->first) &&
-               m->count <= FOLLOWER_RANGE_PAGES &&
-               (m->len == 0 ||
-                has_pages_of(piece_of(m->body, m->len), &m->state));
-    case FOLLOWER_ASK_COMMITS:
-    case FOLLOWER_HURRY:
-    case FOLLOWER_GAP:
+        return is_range(&m->image) && page_number_valid(m->image.pages) &&
+               page_size_valid(m->image.page_size) &&
+               (m->image.part_len == 0 ||
+                is_commit_entry(m->image.part, m->image.part_len));
+    case FOLLOWER_END_PAGES:
+    case FOLLOWER_NO_PAGES:
+        return m->image.part_len == 0;
+    case FOLLOWER_ENTRY:
+        return is_commit_entry(m->body, m->len);
+    case FOLLOWER_SOURCES:
+        return true;
+    case FOLLOWER_ASK:
+    case FOLLOWER_LIST:
+    case FOLLOWER_RECORD:
+    case FOLLOWER_LISTED:
+    case FOLLOWER_GONE:
+    case FOLLOWER_CONFIRMED:
     case FOLLOWER_ALIVE:
     case FOLLOWER_REFUSED:
         return m->len == 0;
@@ -98,81 +88,31 @@ static bool is_valid(const struct follower_message *m)
 int follower_message_decode(const void *bytes, size_t len,
                             struct follower_message *m)
 {
-    static const uint8_t reserved[5];
-    const uint8_t *head = bytes;
-    struct follower_message found;
+    struct follower_message found = {};
+    struct unpack u;
 
-    if (len > 0 && head[0] != VERSION) {
-        return ERR_VERSION;
+    unpack_init(&u, bytes, len);
+    if (unpack_uint(&u, UINT8_MAX) != VERSION) {
+        unpack_fail(&u, ERR_VERSION);
     }
-    if (len > FOLLOWER_ANSWER_BYTES_MAX) {
-        return ERR_TOO_BIG;
+    found.type = (enum follower_message_type)unpack_uint(&u, FOLLOWER_REFUSED);
+    found.flag = unpack_bool(&u);
+    found.number = unpack_uint(&u, UINT64_MAX);
+    if (has_id(found.type)) {
+        unpack_bin_exact(&u, found.id.b, sizeof found.id.b);
+    } else if (found.type == FOLLOWER_RECORD) {
+        follower_record_unpack(&u, &found.record);
     }
-    if (len < FOLLOWER_HEAD_BYTES ||
-        memcmp(head + 3, reserved, sizeof reserved) != 0) {
-        return ERR_CORRUPT;
+    if (has_image(found.type)) {
+        unpack_fail(&u, image_message_decode(u.at, (size_t)(u.end - u.at),
+                                             &found.image));
+    } else {
+        found.body = u.at;
+        found.len = (size_t)(u.end - u.at);
     }
-    found =
-        (struct follower_message){.type = (enum follower_message_type)head[1],
-                                  .refusal = (enum follower_refusal)head[2],
-                                  .first = get_le32(head + 8),
-                                  .count = get_le32(head + 12),
-                                  .after = get_le64(head + 16),
-                                  .confirmed_us = (int64_t)get_le64(head + 24),
-                                  .state = {.lineage = get_le64(head + 32),
-                                            .txid = get_le64(head + 40),
-                                            .checksum = get_le64(head + 48),
-                                            .page_size = get_le32(head + 56),
-                                            .pages = get_le32(head + 60)},
-                                  .body = head + FOLLOWER_HEAD_BYTES,
-                                  .len = len - FOLLOWER_HEAD_BYTES};
-    if (!is_valid(&found)) {
-        return ERR_CORRUPT;
+    if (u.err != 0 || !is_valid(&found)) {
+        return u.err != 0 ? u.err : ERR_CORRUPT;
     }
     *m = found;
     return 0;
-}
-
-void follower_body_add_entry(struct buf *body, struct piece entry)
-{
-    uint8_t length[LENGTH_BYTES];
-
-    put_le32(length, (uint32_t)entry.len);
-    buf_append(body, length, sizeof length);
-    buf_append(body, entry.bytes, entry.len);
-}
-
-static void add_block(struct buf *body, uint32_t block)
-{
-    static const uint8_t zero;
-
-    while (body->err == 0 && body->len <= block / 8) {
-        buf_append(body, &zero, 1);
-    }
-    if (body->err == 0) {
-        body->data[block / 8] |= (uint8_t)(1u << block % 8);
-    }
-}
-
-void follower_body_add_blocks(struct buf *body, struct piece entry)
-{
-    struct entry_page_cursor cursor;
-    struct entry_page page;
-    struct entry e;
-
-    if (entry_decode(entry.bytes, entry.len, &e) != 0) {
-        body->err = ERR_CORRUPT;
-        return;
-    }
-    entry_pages_begin(&e.txn.pages, &cursor);
-    while (entry_pages_next(&cursor, &page) == 0) {
-        add_block(body, (page.number - 1) / FOLLOWER_BLOCK_PAGES);
-    }
-}
-
-bool follower_body_has_page(const struct follower_message *m, uint32_t number)
-{
-    uint32_t block = (number - 1) / FOLLOWER_BLOCK_PAGES;
-
-    return block / 8 < m->len && (m->body[block / 8] >> block % 8 & 1) != 0;
 }

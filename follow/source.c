@@ -1,39 +1,34 @@
-/* A step visits every link, and applies these rules in order:
+/* A step takes the owner's items, and then applies these rules to every link:
  *
- * 1. A link ends if its token is gone, if its follower has stalled, or if its
- *    stream has not been confirmed for FOLLOWER_CONFIRM_US_MAX. The last rule
+ * 1. A link ends if its token is gone, if its follower has stalled, or if the
+ *    owner has confirmed nothing for FOLLOWER_CONFIRM_US_MAX. The last rule
  *    bounds the time until a revocation reaches a source that is cut off.
- * 2. The source asks the owner for a confirmation four times a second, and
- *    sooner if a link waits for one.
- * 3. A request is answered only after a confirmation of the link's *floor*. The
- *    floor is first the time of the connection, so the source has all that the
- *    follower can have received elsewhere. Otherwise a source that has only the
- *    states A, B of A, B, A would move a follower from the second A back to B.
- *    The floor rises when an answer starts a sweep, because the owner's file
- *    can lag behind the commits that the link has already carried.
- * 4. While unsent answers fill their memory, only small answers are sent. So
- *    stalled followers do not delay the ordinary commits of the others.
- * 5. A state leaves only if the token has its tenure. The owner can change the
- *    stream at any time, so the source checks the answer itself. A stream that
- *    lags can have an earlier tenure, so the refusal also waits for the floor.
- * 6. A follower gets ALIVE while its request waits, or is still arriving.
- *
- * On a slow link, one message can take minutes, and its sender cannot see the
- * progress behind a proxy. So the receiver reports it: the source with ALIVE,
- * and the follower with HURRY. */
-#include "follow/source.h"
+ * 2. A link gets nothing before the time of its admission is confirmed. The
+ *    source then has all that the follower can have received elsewhere, and a
+ *    database that it lacks is certainly gone.
+ * 3. Items are sent only while the link's socket accepts them. While unsent
+ *    messages fill their memory, only small ones are sent. So stalled followers
+ *    do not delay the ordinary commits of the others.
+ * 4. One confirmation answers the questions of all links. Each answer follows
+ *    the items that precede the confirmation.
+ * 5. An idle link gets ALIVE. On a slow link, one message can take minutes, so
+ *    both ends count any byte as a sign of life. */
+#include "follow/source_internal.h"
 
-#include <string.h>
 #include <sys/param.h>
 
+#include "base/err.h"
 #include "base/out_of_memory.h"
 
-#define CONFIRM_EVERY_US 250000u
-/* However many followers hurry, rounds begin at least this far apart. */
-#define CONFIRM_PAUSE_US 5000u
-/* A step comes at least every CONFIRM_EVERY_US, so no silence exceeds 1 s. */
-#define SILENCE_US 750000u
+/* The least pause between two confirmations: if somebody waits, if a follower
+ * has only asked, and otherwise. */
+#define URGENT_PAUSE_US 2000u
+#define ASKED_PAUSE_US 250000u
+#define IDLE_PAUSE_US 1000000u
+#define SILENCE_US 1000000u
 #define SMALL_BODY_BYTES (16u << 10)
+/* One step sends about this much to one link. */
+#define STEP_BYTES (1u << 20)
 
 void follower_source_init(struct follower_source *s,
                           const struct follower_source_env *env,
@@ -42,31 +37,22 @@ void follower_source_init(struct follower_source *s,
     *s = (struct follower_source){
         .env = *env, .queue = queue, .count_max = count_max};
     list_init(&s->links);
-    buf_init(&s->body, FOLLOWER_BODY_BYTES_MAX);
+    follower_history_init(&s->history);
 }
 
-static uint64_t now_of(const struct follower_source *s)
+static struct follower_link *link_at(struct list *l)
 {
-    return s->env.now_us(s->env.data);
-}
-
-static void end_request(struct follower_link *link)
-{
-    free((void *)link->request.body);
-    link->request = (struct follower_message){0};
-    link->is_waiting = false;
-    link->hurry_us = 0;
+    return LIST_ENTRY(l, struct follower_link, link);
 }
 
 void follower_source_remove(struct follower_source *s,
                             struct follower_link *link)
 {
-    end_request(link);
+    source_pages_cancel(s, link, NULL);
+    buf_close(&link->hello);
+    buf_close(&link->replay);
     list_remove(&link->link);
     s->count--;
-    if (s->reader == link) {
-        s->reader = NULL;
-    }
 }
 
 static void close_link(struct follower_source *s, struct follower_link *link)
@@ -80,50 +66,180 @@ void follower_source_close(struct follower_source *s)
     struct list *l;
 
     while ((l = list_pop(&s->links)) != NULL) {
-        close_link(s, LIST_ENTRY(l, struct follower_link, link));
+        close_link(s, link_at(l));
     }
-    buf_close(&s->body);
+    if (s->reading != NULL) {
+        source_pages_returned(s);
+    }
+    follower_history_close(&s->history);
+    follower_tokens_close(&s->tokens);
 }
 
-static void send_message(struct follower_source *s, struct follower_link *link,
-                         const struct follower_message *m)
+/* ---- sending ------------------------------------------------------------- */
+
+bool source_may_send(const struct follower_source *s,
+                     const struct follower_link *link, size_t bytes)
 {
+    return s->env.unsent_bytes(link) == 0 && link->step_bytes < STEP_BYTES &&
+           (link->step_bytes + bytes <= SMALL_BODY_BYTES ||
+            s->unsent_bytes + bytes <= FOLLOWER_UNSENT_BYTES_MAX);
+}
+
+void source_send(struct follower_source *s, struct follower_link *link,
+                 const struct follower_message *m)
+{
+    size_t bytes = m->len + m->image.part_len +
+                   (m->type == FOLLOWER_RECORD ? sizeof m->record : 0);
+
     s->env.send(link, m);
-    s->unsent_bytes += m->len;
-    link->spoke_us = now_of(s);
+    s->unsent_bytes += bytes;
+    link->step_bytes += bytes;
+    link->spoke_us = source_now(s);
 }
 
 static void refuse(struct follower_source *s, struct follower_link *link,
                    enum follower_refusal refusal)
 {
     const struct follower_message m = {.type = FOLLOWER_REFUSED,
-                                       .refusal = refusal};
+                                       .number = refusal};
 
-    send_message(s, link, &m);
+    source_send(s, link, &m);
     close_link(s, link);
+}
+
+/* ---- the owner's items --------------------------------------------------- */
+
+static void take_tokens(struct follower_source *s,
+                        const struct follower_item *item)
+{
+    const struct follower_token *all = (const void *)item->body;
+
+    follower_tokens_close(&s->tokens);
+    for (size_t i = 0; i < item->len / sizeof *all; i++) {
+        follower_tokens_add(&s->tokens, &all[i]);
+    }
+    for (struct list *l = s->links.next, *next; l != &s->links; l = next) {
+        const struct follower_token *token =
+            follower_tokens_find(&s->tokens, link_at(l)->token.id);
+
+        next = l->next;
+        if (token != NULL) {
+            link_at(l)->token = *token;
+        } else {
+            refuse(s, link_at(l), FOLLOWER_REVOKED);
+        }
+    }
+}
+
+/* A relay's cluster can change. Only a new connection tells its followers. */
+static void take_cluster(struct follower_source *s,
+                         const struct follower_cluster *cluster)
+{
+    bool is_other = !uuid_equal(&s->cluster.id, &cluster->id);
+
+    s->cluster = *cluster;
+    for (struct list *l = s->links.next, *next; l != &s->links; l = next) {
+        next = l->next;
+        link_at(l)->has_sources = false;
+        if (is_other && link_at(l)->state == LINK_LISTED) {
+            close_link(s, link_at(l));
+        }
+    }
+}
+
+static void take_item(struct follower_source *s, struct follower_item *item)
+{
+    switch (item->kind) {
+    case ITEM_ENTRY:
+    case ITEM_RECORD:
+    case ITEM_GONE:
+        follower_history_add(&s->history, item);
+        return;
+    case ITEM_CONFIRMED:
+        s->confirmed_us = item->moment_us;
+        break;
+    case ITEM_TOKENS:
+        take_tokens(s, item);
+        break;
+    case ITEM_CLUSTER:
+        take_cluster(s, (const void *)item->body);
+        break;
+    case ITEM_RANGE:
+        source_pages_returned(s);
+        break;
+    }
+    free(item);
+}
+
+static void take_items(struct follower_source *s)
+{
+    struct list items, *l;
+
+    follower_queue_take(s->queue, s->count > 0, &items);
+    while ((l = list_pop(&items)) != NULL) {
+        take_item(s, LIST_ENTRY(l, struct follower_item, link));
+    }
+}
+
+/* ---- the followers' messages --------------------------------------------- */
+
+const struct follower_token *follower_source_token(struct follower_source *s,
+                                                   uint64_t id)
+{
+    take_items(s);
+    return follower_tokens_find(&s->tokens, id);
 }
 
 bool follower_source_admit(struct follower_source *s,
                            struct follower_link *link, uint64_t token_id)
 {
-    uint64_t now = now_of(s);
-    struct follower_token token;
+    const struct follower_token *token = follower_source_token(s, token_id);
+    uint64_t now = source_now(s);
 
-    *link = (struct follower_link){.token_id = token_id,
-                                   .admitted_us = now,
-                                   .floor_us = now,
-                                   .spoke_us = now};
+    *link = (struct follower_link){
+        .admitted_us = now, .spoke_us = now, .heard_us = now, .urgent_us = now};
+    buf_init(&link->hello, DATABASES_MAX * sizeof(struct follower_state));
+    buf_init(&link->replay, SIZE_MAX);
+    list_init(&link->ranges);
     list_push(&s->links, &link->link);
-    if (++s->count > s->count_max) {
-        refuse(s, link, FOLLOWER_SOURCE_FULL);
+    if (++s->count > s->count_max || token == NULL) {
+        refuse(s, link,
+               token == NULL ? FOLLOWER_REVOKED : FOLLOWER_SOURCE_FULL);
         return false;
     }
-    if (!follower_queue_token(s->queue, token_id, &token)) {
-        refuse(s, link, FOLLOWER_REVOKED);
+    link->token = *token;
+    return true;
+}
+
+/* The oldest question stays, so that it is answered however many follow. */
+static void take_question(const struct follower_source *s,
+                          struct follower_link *link,
+                          const struct follower_message *m)
+{
+    link->newest = (struct follower_question){m->number, source_now(s)};
+    if (link->oldest.came_us == 0) {
+        link->oldest = link->newest;
+    }
+    if (m->flag) {
+        link->urgent_us = link->newest.came_us;
+    }
+}
+
+static bool take_message(struct follower_source *s, struct follower_link *link,
+                         const struct follower_message *m)
+{
+    if (m->type == FOLLOWER_ASK) {
+        take_question(s, link, m);
+    } else if (m->type == FOLLOWER_HELLO && link->state == LINK_GREETING) {
+        link->state = m->flag ? LINK_UNLISTED : LINK_GREETING;
+        return buf_append(&link->hello, m->body, m->len) == 0;
+    } else if (m->type == FOLLOWER_ASK_PAGES && link->state == LINK_LISTED) {
+        source_pages_ask(s, link, &m->image);
+    } else if (m->type == FOLLOWER_END_PAGES) {
+        source_pages_cancel(s, link, &m->image.id);
+    } else {
         return false;
     }
-    memcpy(link->database, token.database, sizeof link->database);
-    link->tenure = token.tenure;
     return true;
 }
 
@@ -132,231 +248,114 @@ void follower_source_receive(struct follower_source *s,
                              size_t len)
 {
     struct follower_message m;
+    int rv = follower_message_decode(bytes, len, &m);
 
-    if (follower_message_decode(bytes, len, &m) != 0 ||
-        m.type > FOLLOWER_HURRY ||
-        (m.type != FOLLOWER_HURRY && link->is_waiting)) {
+    if (rv == ERR_VERSION && *(const uint8_t *)bytes == 1) {
+        refuse(s, link, FOLLOWER_TOO_OLD);
+    } else if (rv != 0 || !take_message(s, link, &m)) {
         refuse(s, link, FOLLOWER_BAD_REQUEST);
-    } else if (m.type != FOLLOWER_HURRY) {
-        m.body = m.len == 0 ? NULL : memcpy(must_alloc(m.len), m.body, m.len);
-        link->request = m;
-        link->is_waiting = true;
-        link->asked_us = now_of(s);
-        list_remove(&link->link);
-        list_push(&s->links, &link->link);
-    } else if (link->is_waiting && link->hurry_us == 0) {
-        link->hurry_us = now_of(s);
-    }
-}
-
-/* ---- answers ------------------------------------------------------------- */
-
-/* Release 1.3.0 does not know FOLLOWER_ENDED, and a revocation has the same
- * remedy. */
-static void refuse_ended(struct follower_source *s, struct follower_link *link)
-{
-    refuse(s, link,
-           link->request.release == 0 ? FOLLOWER_REVOKED : FOLLOWER_ENDED);
-}
-
-static bool has_memory(const struct follower_source *s)
-{
-    return s->unsent_bytes + FOLLOWER_ANSWER_BYTES_MAX <=
-           FOLLOWER_UNSENT_BYTES_MAX;
-}
-
-static bool waits_for_commit(const struct follower_link *link,
-                             const struct follower_view *view, uint64_t now)
-{
-    return link->request.state.checksum == 0 &&
-           link->request.after == view->state.checksum &&
-           now < link->asked_us + SILENCE_US &&
-           (link->hurry_us == 0 || view->confirmed_us < link->hurry_us);
-}
-
-/* Returns true if it has sent an answer, or has closed the link. */
-static bool answer_commits(struct follower_source *s,
-                           struct follower_link *link)
-{
-    struct follower_message answer;
-    uint64_t confirmed_us;
-
-    buf_reset(&s->body);
-    s->body.max = has_memory(s) ? FOLLOWER_BODY_BYTES_MAX : SMALL_BODY_BYTES;
-    if (!follower_queue_read(s->queue, link->database, &link->request, &s->body,
-                             &answer, &confirmed_us)) {
-        return false;
-    }
-    if (answer.type != FOLLOWER_GAP &&
-        !tenure_grants(link->tenure, answer.state.tenure)) {
-        refuse_ended(s, link);
-        return true;
-    }
-    if (answer.type != FOLLOWER_COMMITS) {
-        link->floor_us = now_of(s);
-    } else if (confirmed_us == 0) {
-        answer.confirmed_us = FOLLOWER_UNCONFIRMED;
-    } else {
-        answer.confirmed_us = (int64_t)confirmed_us - (int64_t)link->asked_us;
-    }
-    send_message(s, link, &answer);
-    end_request(link);
-    return true;
-}
-
-static void ask_for_pages(struct follower_source *s, struct follower_link *link)
-{
-    if (!s->is_reading && has_memory(s)) {
-        follower_queue_ask_range(s->queue, link->database, &link->request);
-        s->is_reading = true;
-        s->reader = link;
-    }
-}
-
-static void answer_pages(struct follower_source *s)
-{
-    const struct follower_range *r = follower_queue_collect_range(s->queue);
-    struct follower_link *link = s->reader;
-    struct follower_token token;
-
-    if (r == NULL) {
-        return;
-    }
-    s->is_reading = false;
-    s->reader = NULL;
-    if (link == NULL) {
-        return;
-    }
-    /* A relay may have read the pages after it changed to another token. */
-    if (!follower_queue_token(s->queue, link->token_id, &token)) {
-        refuse(s, link, FOLLOWER_REVOKED);
-    } else if (r->rv != 0) {
-        refuse(s, link, FOLLOWER_UNREADABLE);
-    } else if (!tenure_grants(token.tenure, r->state.tenure)) {
-        refuse_ended(s, link);
-    } else {
-        send_message(s, link,
-                     &(struct follower_message){.type = FOLLOWER_PAGES,
-                                                .state = r->state,
-                                                .first = r->first,
-                                                .count = r->count,
-                                                .body = r->pages.data,
-                                                .len = r->pages.len});
-        end_request(link);
-    }
-}
-
-static void serve(struct follower_source *s, struct follower_link *link,
-                  const struct follower_view *view, uint64_t now)
-{
-    bool is_confirmed = view->confirmed_us >= link->floor_us;
-
-    if (link->tenure == TENURE_NONE ||
-        (is_confirmed && !tenure_grants(link->tenure, view->state.tenure))) {
-        refuse_ended(s, link);
-        return;
-    }
-    if (is_confirmed) {
-        if (view->state.pages == 0) {
-            refuse(s, link, FOLLOWER_NO_DATABASE);
-            return;
-        }
-        if (link->request.type == FOLLOWER_ASK_PAGES) {
-            ask_for_pages(s, link);
-        } else if (!waits_for_commit(link, view, now) &&
-                   answer_commits(s, link)) {
-            return;
-        }
-    }
-    if (now >= MAX(link->asked_us, link->spoke_us) + SILENCE_US) {
-        send_message(s, link,
-                     &(struct follower_message){.type = FOLLOWER_ALIVE});
     }
 }
 
 /* ---- a step -------------------------------------------------------------- */
 
+static void answer_question(struct follower_source *s,
+                            struct follower_link *link)
+{
+    bool has_all = s->confirmed_us >= link->newest.came_us;
+
+    if (!link->answer.is_due && link->oldest.came_us != 0 &&
+        s->confirmed_us >= link->oldest.came_us) {
+        link->answer.is_due = true;
+        link->answer.number =
+            has_all ? link->newest.number : link->oldest.number;
+        link->answer.after = s->history.end;
+        link->oldest = has_all ? (struct follower_question){} : link->newest;
+    }
+    if (link->answer.is_due &&
+        source_feed_has_reached(link, link->answer.after) &&
+        s->env.unsent_bytes(link) == 0) {
+        link->answer.is_due = false;
+        source_send(s, link,
+                    &(struct follower_message){.type = FOLLOWER_CONFIRMED,
+                                               .flag = link->token.has_ended,
+                                               .number = link->answer.number});
+    }
+}
+
 /* Returns true if it has closed the link. */
 static bool expire(struct follower_source *s, struct follower_link *link,
-                   const struct follower_view *view, uint64_t now)
+                   uint64_t now)
 {
-    struct follower_token token = {.tenure = link->tenure};
-
-    if (link->tokens_version != view->tokens_version &&
-        !follower_queue_token(s->queue, link->token_id, &token)) {
-        refuse(s, link, FOLLOWER_REVOKED);
-    } else if (now >= MAX(view->confirmed_us, link->admitted_us) +
-                          FOLLOWER_CONFIRM_US_MAX) {
-        refuse(s, link, FOLLOWER_NO_MAJORITY);
-    } else if (now >= MAX(link->spoke_us, link->heard_us) + FOLLOWER_STALL_US) {
-        close_link(s, link);
-    } else {
-        link->tokens_version = view->tokens_version;
-        link->tenure = token.tenure;
-        return false;
-    }
-    return true;
-}
-
-/* Returns the time until the link needs the next round. */
-static uint64_t want_confirmation(struct follower_source *s,
-                                  const struct follower_link *link,
-                                  const struct follower_view *view,
-                                  uint64_t now)
-{
-    bool is_urgent = view->wanted_us < MAX(link->floor_us, link->hurry_us);
-    uint64_t due_us =
-        view->wanted_us + (is_urgent ? CONFIRM_PAUSE_US : CONFIRM_EVERY_US);
-
-    if (now < due_us) {
-        return due_us - now;
-    }
-    follower_queue_want(s->queue, link->database, now);
-    return CONFIRM_EVERY_US;
-}
-
-static uint64_t step_link(struct follower_source *s, struct follower_link *link)
-{
-    struct follower_view view = follower_queue_watch(s->queue, link->database);
-    uint64_t now = now_of(s), delay_us;
     uint64_t received_bytes = s->env.received_bytes(link);
 
     if (received_bytes != link->received_bytes) {
         link->received_bytes = received_bytes;
         link->heard_us = now;
     }
-    if (expire(s, link, &view, now)) {
-        return CONFIRM_EVERY_US;
+    if (now >=
+        MAX(s->confirmed_us, link->admitted_us) + FOLLOWER_CONFIRM_US_MAX) {
+        refuse(s, link, FOLLOWER_NO_MAJORITY);
+    } else if (now >= link->heard_us + FOLLOWER_STALL_US) {
+        close_link(s, link);
+    } else {
+        return false;
     }
-    delay_us = want_confirmation(s, link, &view, now);
-    if (s->env.unsent_bytes(link) != 0) {
-        return delay_us;
+    return true;
+}
+
+static void serve(struct follower_source *s, struct follower_link *link,
+                  uint64_t now)
+{
+    link->step_bytes = 0;
+    if (link->state != LINK_GREETING && s->confirmed_us >= link->admitted_us) {
+        source_feed_step(s, link);
+        answer_question(s, link);
+        source_pages_step(s, link);
     }
-    if (link->is_waiting) {
-        serve(s, link, &view, now);
-    } else if (link->heard_us >= link->spoke_us + SILENCE_US) {
-        send_message(s, link,
-                     &(struct follower_message){.type = FOLLOWER_ALIVE});
+    if (now >= link->spoke_us + SILENCE_US && source_may_send(s, link, 0)) {
+        source_send(s, link,
+                    &(struct follower_message){.type = FOLLOWER_ALIVE});
     }
-    return delay_us;
+}
+
+/* Returns when the link needs the owner's next confirmation to begin. */
+static uint64_t confirmation_due_us(const struct follower_source *s,
+                                    const struct follower_link *link)
+{
+    return s->wanted_us + (link->urgent_us > s->wanted_us ? URGENT_PAUSE_US
+                           : link->newest.came_us > s->wanted_us
+                               ? ASKED_PAUSE_US
+                               : IDLE_PAUSE_US);
 }
 
 uint64_t follower_source_step(struct follower_source *s)
 {
-    uint64_t delay_us = CONFIRM_EVERY_US;
+    uint64_t now, next_us, confirm_us = UINT64_MAX;
 
+    take_items(s);
+    now = source_now(s);
+    next_us = now + ASKED_PAUSE_US;
     s->unsent_bytes = 0;
     for (struct list *l = s->links.next; l != &s->links; l = l->next) {
-        s->unsent_bytes +=
-            s->env.unsent_bytes(LIST_ENTRY(l, struct follower_link, link));
+        s->unsent_bytes += s->env.unsent_bytes(link_at(l));
     }
-    answer_pages(s);
     for (struct list *l = s->links.next, *next; l != &s->links; l = next) {
-        uint64_t link_us;
+        struct follower_link *link = link_at(l);
 
         next = l->next;
-        link_us = step_link(s, LIST_ENTRY(l, struct follower_link, link));
-        delay_us = MIN(delay_us, link_us);
+        if (!expire(s, link, now)) {
+            serve(s, link, now);
+            confirm_us = MIN(confirm_us, confirmation_due_us(s, link));
+            next_us = link->step_bytes >= SMALL_BODY_BYTES ? now : next_us;
+            next_us =
+                link->retry_us > now ? MIN(next_us, link->retry_us) : next_us;
+        }
     }
-    return s->count == 0 ? 0 : delay_us;
+    if (confirm_us <= now) {
+        follower_queue_want(s->queue, s->wanted_us = now);
+    } else {
+        next_us = MIN(next_us, confirm_us);
+    }
+    return s->count == 0 ? 0 : next_us - now + 1;
 }

@@ -9,12 +9,14 @@
 
 #include "base/addresses.h"
 #include "base/bytes.h"
+#include "base/match.h"
 #include "wire/ids.h"
 
-#define VERSION "1"
+#define FOR_ONE FOLLOWER_TOKEN_PREFIX "1/"
+#define FOR_MANY FOLLOWER_TOKEN_PREFIX "2/"
 #define CHECK_BYTES 4u
 
-enum { KIND, DATABASE, SOURCES, ID, KEY, CHECK, PARTS };
+enum { KIND, TITLE, SOURCES, ID, KEY, CHECK, PARTS };
 
 static bool is_address(const char *address)
 {
@@ -57,6 +59,35 @@ bool follower_sources_parse(const char *list, struct follower_sources *out)
     return true;
 }
 
+void follower_sources_format(const struct follower_sources *sources,
+                             char out[FOLLOWER_SOURCES_TEXT_BYTES])
+{
+    out[0] = '\0';
+    for (unsigned i = 0; i < sources->count; i++) {
+        out = stpcpy(stpcpy(out, i == 0 ? "" : ","), sources->address[i]);
+    }
+}
+
+bool follower_sources_have(const struct follower_sources *sources,
+                           const char *address)
+{
+    for (unsigned i = 0; i < sources->count; i++) {
+        if (strcmp(sources->address[i], address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void follower_sources_add(struct follower_sources *sources, const char *address)
+{
+    if (sources->count < FOLLOWER_SOURCES_MAX &&
+        !follower_sources_have(sources, address)) {
+        snprintf(sources->address[sources->count++], ADDRESS_MAX, "%s",
+                 address);
+    }
+}
+
 /* Writes a slash and the bytes in hexadecimal, and returns the new end. */
 static char *put_part(char *at, const uint8_t *bytes, size_t len)
 {
@@ -71,14 +102,13 @@ void follower_token_format(const struct follower_token *token,
                            const struct follower_sources *sources,
                            char out[FOLLOWER_TOKEN_TEXT_BYTES])
 {
-    char *at = stpcpy(out, FOLLOWER_TOKEN_PREFIX VERSION "/");
+    bool is_for_one = db_name_valid(token->names);
+    char *at = stpcpy(out, is_for_one ? FOR_ONE : FOR_MANY);
     uint8_t id[sizeof token->id], check[CHECK_BYTES];
 
-    at = stpcpy(at, token->database);
-    for (unsigned i = 0; i < sources->count; i++) {
-        *at++ = i == 0 ? '/' : ',';
-        at = stpcpy(at, sources->address[i]);
-    }
+    at = stpcpy(stpcpy(at, is_for_one ? token->names : token->label), "/");
+    follower_sources_format(sources, at);
+    at += strlen(at);
     put_le64(id, token->id);
     at = put_part(at, id, sizeof id);
     at = put_part(at, token->key, sizeof token->key);
@@ -102,11 +132,13 @@ static bool read_hex(const char *text, uint8_t *bytes, size_t len)
 
 /* Splits `word` in place. */
 static bool read_parts(char *word, struct follower_token *token,
+                       char database[DB_NAME_MAX + 1],
                        struct follower_sources *sources)
 {
     const char *last = strrchr(word, '/'), *part[PARTS];
     uint32_t expected = (uint32_t)XXH3_64bits(word, (size_t)(last - word));
-    struct follower_token found = {0};
+    struct follower_token found = {.names = "*", .tenures = {TENURE_ANY}};
+    bool is_for_one = starts_with(word, FOR_ONE);
     uint8_t id[sizeof found.id], check[CHECK_BYTES];
 
     for (unsigned i = 0; i < PARTS; i++) {
@@ -116,20 +148,22 @@ static bool read_parts(char *word, struct follower_token *token,
         !read_hex(part[CHECK], check, sizeof check) ||
         get_le32(check) != expected || !read_hex(part[ID], id, sizeof id) ||
         !read_hex(part[KEY], found.key, sizeof found.key) ||
-        !db_name_valid(part[DATABASE]) ||
+        !(is_for_one ? db_name_valid : follower_label_valid)(part[TITLE]) ||
         !follower_sources_parse(part[SOURCES], sources)) {
         return false;
     }
     found.id = get_le64(id);
-    snprintf(found.database, sizeof found.database, "%s", part[DATABASE]);
+    snprintf(found.label, sizeof found.label, "%s",
+             is_for_one ? "" : part[TITLE]);
+    snprintf(database, DB_NAME_MAX + 1, "%s", is_for_one ? part[TITLE] : "");
     *token = found;
     return true;
 }
 
 const char *follower_token_parse(const char *text, struct follower_token *token,
+                                 char database[DB_NAME_MAX + 1],
                                  struct follower_sources *sources)
 {
-    static const char current[] = FOLLOWER_TOKEN_PREFIX VERSION "/";
     static const char incomplete[] =
         "the token is incomplete or corrupt. Copy the whole line again, or "
         "create another token with marmot follow-token";
@@ -155,9 +189,9 @@ const char *follower_token_parse(const char *text, struct follower_token *token,
     if (strchr(word, '/') == NULL) {
         return incomplete;
     }
-    if (strncmp(word, current, strlen(current)) != 0) {
+    if (!starts_with(word, FOR_ONE) && !starts_with(word, FOR_MANY)) {
         return "the token is from a newer version of Marmot. Use that version "
                "on this host too";
     }
-    return read_parts(word, token, sources) ? NULL : incomplete;
+    return read_parts(word, token, database, sources) ? NULL : incomplete;
 }

@@ -89,6 +89,7 @@ static void on_enrolled(void *data, struct machine_db *m)
     reports_mark(g->node, g->group, &m->uuid);
     roles_changed(g, m);
     archiver_changed(g, m);
+    followers_changed(g->node, m);
     bind_or_host(g, m);
 }
 
@@ -108,6 +109,7 @@ static void on_renamed(void *data, struct machine_db *m)
     if (m->local != NULL) {
         roles_changed(g, m);
         archiver_changed(g, m);
+        followers_changed(g->node, m);
         node_wake(g->node, m->local);
     } else {
         on_enrolled(data, m); /* a flag may name it so already */
@@ -119,6 +121,7 @@ static void on_left(void *data, struct machine_db *m, uint32_t to)
     struct group_state *g = data;
 
     reports_mark(g->node, g->group, &m->uuid);
+    followers_changed(g->node, m);
     if (to == GROUP_UNKNOWN) {
         archiver_unlocated(g, m);
     }
@@ -146,6 +149,7 @@ static void on_jumped(void *data, struct machine_db *m)
     struct database *db = m->local;
 
     archiver_changed(g, m);
+    followers_changed(g->node, m);
     if (db != NULL) {
         chmod_apply(g->node, db);
         forgetting_unread(g->node, db);
@@ -159,6 +163,7 @@ static void on_restricted(void *data, struct machine_db *m)
 {
     const struct group_state *g = data;
 
+    followers_changed(g->node, m);
     if (m->local != NULL) {
         chmod_apply(g->node, m->local);
     }
@@ -224,6 +229,7 @@ static void on_drop_entry(void *data, struct machine_db *m)
     const struct group_state *g = data;
 
     changes_dropped(g->node, &m->uuid, m->position.txid);
+    followers_changed(g->node, m);
     on_dropped(data, m, true);
 }
 
@@ -390,6 +396,7 @@ static int on_restore(struct node *n, unsigned group, const void *bytes,
     binding_skip_entries(&n->group[group]);
     rv = machine_restore(&n->group[group].machine, bytes, len);
     db_group_note_departure(n);
+    followers_changed(n, NULL);
     log_tail_forget(&n->group[group].unread);
     reports_mark_all(n, group);
     roles_scan(&n->group[group]);

@@ -93,7 +93,9 @@ static int run(struct options *options)
     if (options->claim) {
         return claimed ? 0 : 1;
     }
-    options_log_unknown_variables();
+    if (options->follower == NULL) {
+        options_log_unknown_variables();
+    }
     if (archiver_acquire_lease(options) != 0) {
         return 1;
     }
@@ -117,11 +119,15 @@ static bool backs_up_to_stdout(int argc, char **argv)
     return false;
 }
 
-/* A relay needs a descriptor for each of its followers. */
+static int run_node(struct options *options, char **argv);
+
+/* A follower never restarts itself, so it needs no arguments for that. */
 static int run_follower(const struct call *c)
 {
-    process_raise_descriptors();
-    return follower_run(c);
+    static struct options options;
+    int status = follower_prepare(c, &options);
+
+    return status != 0 ? status : run_node(&options, NULL);
 }
 
 static int run_command_line(int argc, char **argv)

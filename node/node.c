@@ -92,15 +92,24 @@ static int start_groups_with_room(struct node *n, char *why, size_t size)
     return rv;
 }
 
-static int start_all(struct node *n, char *why, size_t size)
+/* A source must see each database from its first event on. */
+static int start_databases(struct node *n, char *why, size_t size)
+{
+    int rv = followers_start(n, why, size);
+
+    rv = rv == 0 ? attached_list_load(n, why, size) : rv;
+    if (rv == 0) {
+        file_watch_init(n);
+        rv = folder_watch(n, why, size);
+    }
+    return rv;
+}
+
+static int start_member(struct node *n, char *why, size_t size)
 {
     const struct options *o = n->options;
     int rv = 0;
 
-    if (events_init(n) != 0) {
-        snprintf(why, size, "out of memory or random numbers");
-        return -ENOMEM;
-    }
     if (o->role_twice && n->roster->n == 0) {
         snprintf(why, size, "-role is given twice: remove one");
         return -EINVAL;
@@ -108,12 +117,7 @@ static int start_all(struct node *n, char *why, size_t size)
     node_conditions_log_flags(n);
     rv = changes_start(n, why, size);
     rv = rv == 0 ? archiver_start(n, why, size) : rv;
-    rv = rv == 0 ? followers_start(n, why, size) : rv;
-    rv = rv == 0 ? attached_list_load(n, why, size) : rv;
-    if (rv == 0) {
-        file_watch_init(n);
-        rv = folder_watch(n, why, size);
-    }
+    rv = rv == 0 ? start_databases(n, why, size) : rv;
     if (rv == 0 &&
         n->watch->pane_source.of == NULL) { /* find_members may have */
         rv = status_start(n, why, size);
@@ -128,6 +132,21 @@ static int start_all(struct node *n, char *why, size_t size)
             n); /* also an empty one: it can be looked at */
     }
     return rv;
+}
+
+static int start_all(struct node *n, char *why, size_t size)
+{
+    int rv;
+
+    if (events_init(n) != 0) {
+        snprintf(why, size, "out of memory or random numbers");
+        return -ENOMEM;
+    }
+    if (n->options->follower == NULL) {
+        return start_member(n, why, size);
+    }
+    rv = follower_client_start(n, why, size);
+    return rv != 0 ? rv : start_databases(n, why, size);
 }
 
 static void stop_panes(struct node *n)
@@ -176,6 +195,7 @@ static void close_handles(struct node *n)
 {
     archiver_close(n);
     followers_stop(n);
+    follower_client_stop(n);
     changes_stop(n);
     locator_close(n);
     wake_close(n);
@@ -217,6 +237,9 @@ static void start_notes(const struct node *n)
 {
     const struct options *o = n->options;
 
+    if (node_is_follower(n)) {
+        return;
+    }
     if (o->replicate_given) {
         log_warn("replicate",
                  "-replicate is accepted and ignored: all tables "
@@ -227,6 +250,8 @@ static void start_notes(const struct node *n)
                  "two voters: losing either one stops writes; "
                  "three survive the loss of one");
     }
+    log_info("started", "node=%" PRIu64 " bind=%s shards=%u databases=%u",
+             o->node_id, o->bind, o->shards, o->n_dbs);
 }
 
 int node_run(const struct options *options)
@@ -243,7 +268,7 @@ int node_run(const struct options *options)
     uv_loop_init(&loop);
     n.loop = &loop;
     stored_files_init(&n);
-    if (find_members(&n, why, sizeof why) != 0) {
+    if (options->follower == NULL && find_members(&n, why, sizeof why) != 0) {
         log_error("fatal", "%s", why);
         uv_loop_close(&loop);
         node_parts_close(&n);
@@ -260,12 +285,10 @@ int node_run(const struct options *options)
     } else {
         owner_give_files(options->raft_path);
         start_notes(&n);
-        log_info("started", "node=%" PRIu64 " bind=%s shards=%u databases=%u",
-                 n.options->node_id, options->bind, options->shards,
-                 options->n_dbs);
         for_each_database (db, &n) {
             node_wake(&n, db);
         }
+        node_wake(&n, NULL);
         uv_run(&loop, UV_RUN_DEFAULT);
         log_info("stopped", "node=%" PRIu64 " status=%d", n.options->node_id,
                  node_exit_status(&n));

@@ -14,6 +14,7 @@
 
 struct conditions;
 struct group_state;
+struct image_message;
 struct machine_db;
 struct session_file;
 
@@ -34,8 +35,13 @@ struct node {
     bool joins;  /* The roster says that it has asked to join. */
     bool founds; /* with a store that the roster names */
     struct locator *locator;
-    struct groups *groups;
-    struct uuid last_cluster;  /* its id, for when they have stopped */
+    struct groups *groups; /* It is NULL unless Raft runs. */
+    /* A follower has these two instead (node/follow/feed.h). The second takes
+     * the requests that a replica would send; `image` may be NULL. */
+    struct follower_feed *feed;
+    void (*send_to_source)(struct node *n, uint8_t kind,
+                           const struct image_message *image);
+    struct uuid last_cluster;  /* This is the cluster's id without Raft. */
     struct group_state *group; /* [SHARDS_MAX], of which options->shards */
     struct list growths;       /* shards.c: decided, not begun yet */
     struct db_env env;
@@ -106,6 +112,22 @@ struct node {
     uint64_t applications_up_us;
     struct watch *watch;
 };
+
+static inline bool node_is_follower(const struct node *n)
+{
+    return n->feed != NULL;
+}
+
+/* Returns true while the state machines can get new entries. */
+static inline bool node_is_fed(const struct node *n)
+{
+    return n->groups != NULL || (node_is_follower(n) && !n->sessions_closed);
+}
+
+static inline struct uuid node_cluster(const struct node *n)
+{
+    return n->groups != NULL ? groups_cluster(n->groups) : n->last_cluster;
+}
 
 /* Runs the node until it is told to stop. Returns the exit status. */
 int node_run(const struct options *options);

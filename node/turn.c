@@ -77,9 +77,11 @@ static void database_step(struct node *n, struct database *db)
     chain_receive(db);
     slot_look(db);
     events_find_shard(n, db);
+    follower_place(n, db);
     if (copy_is_leaving(db)) {
         return;
     }
+    followers_hosted(n, db);
     rename_step(n, db);
     resume_identify_file(db);
     (void)copy_step(n, db);
@@ -220,6 +222,7 @@ void node_turn(struct node *n)
     writeback_wake_next(n);
     in_step_flush(n);
     say_ready(n);
+    follower_client_step(n);
     if (n->stopping) {
         stop_step(n);
     }
@@ -233,6 +236,10 @@ void node_second(struct node *n)
     activity_tick(n);
     descriptors_tick(n);
     pace_tick(n);
+    attached_list_retry(n);
+    if (node_is_follower(n)) {
+        return;
+    }
     features_tick(n);
     founders_tick(n);
     locator_tick(n);
@@ -244,7 +251,6 @@ void node_second(struct node *n)
     import_pause_tick(n);
     catalog_requests_tick(n);
     former_name_tick(n);
-    attached_list_retry(n);
     copies_tell(n);
     file_expiry_tick(n);
     unconnected_tick(n, archiver_locate);

@@ -56,11 +56,11 @@ static struct token_call *begin(struct pane *p, struct MHD_Connection *c,
                                                         : PANE_TOKEN_LIST;
     t->request.label = memcpy(t->label, r->name, sizeof t->label);
     /* It takes the place of `database`, so that an older node refuses it. */
-    t->request.database =
+    t->request.names =
         MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "by_name");
-    t->request.by_name = t->request.database != NULL;
+    t->request.by_name = t->request.names != NULL;
     if (!t->request.by_name) {
-        t->request.database =
+        t->request.names =
             MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "database");
     }
     t->request.from =
@@ -82,7 +82,7 @@ static json_t *result_of(const struct pane_source *s,
 
     if (r->action == PANE_TOKEN_CREATE) {
         return json_pack("{s:s, s:s, s:s}", "label", r->label, "database",
-                         r->database, "token", r->text);
+                         r->names, "token", r->text);
     }
     if (r->action == PANE_TOKEN_REVOKE) {
         return json_pack("{s:s}", "revoked", r->label);

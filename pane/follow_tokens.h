@@ -10,6 +10,7 @@
 struct pane;
 struct route;
 
+/* One name or pattern of a token. */
 struct pane_token {
     const char *label, *database, *state;
 };
@@ -17,7 +18,8 @@ struct pane_token {
 struct pane_token_request {
     enum { PANE_TOKEN_LIST, PANE_TOKEN_CREATE, PANE_TOKEN_REVOKE } action;
     const char *label;
-    const char *database, *from; /* These may be NULL. */
+    /* These may be NULL. Line feeds separate the names and patterns. */
+    const char *names, *from;
     bool by_name; /* The token reads every database that gets the name. */
     /* The node keeps its progress here. They begin as 0. */
     uint64_t since_us, propose_us, id;

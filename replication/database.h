@@ -186,6 +186,16 @@ struct db_reads {
     uint64_t lock_wait_us, announce_us;
 };
 
+/* What a follower knows about the file (node/follow/placement.c). */
+struct db_following {
+    bool is_judged;
+    enum provenance provenance;
+    uint64_t checksum; /* The file had it when it got its provenance. */
+    uint64_t txid;     /* It had at least this transaction at the start. */
+    uint64_t identity; /* See follower_identity(). It is 0 if unknown. */
+    uint64_t kept_us;  /* Until then, the file awaits a successor. */
+};
+
 /* Counters for status and metrics. No decision depends on them. */
 struct db_stats {
     uint64_t commits, chained_commits, conflicts, applied_count;
@@ -211,6 +221,7 @@ struct database {
     bool since_start; /* kept since then: what happened before counts */
     struct db_catalog catalog;
     struct db_enrollment enrollment;
+    struct db_following following;
     /* No program has waited for this temporary database since then; or 0. */
     uint64_t abandoned_us;
 
@@ -312,6 +323,17 @@ static inline bool database_is_of_directory(const struct database *db)
 static inline bool database_awaits_import(const struct database *db)
 {
     return db->m == NULL && db_now(db) < db->catalog.import_due_us;
+}
+
+/* A file that has changed since it was judged is like any file of a member. */
+static inline enum provenance database_provenance(const struct database *db)
+{
+    const struct db_following *f = &db->following;
+
+    return f->provenance == PROVENANCE_DIVERGED ||
+                   f->checksum == db->checksum.sum
+               ? f->provenance
+               : PROVENANCE_NONE;
 }
 
 /* ---- database.c ---- */

@@ -1,60 +1,117 @@
 #include "wire/follower_token.h"
 
-#include <string.h>
+#include <ctype.h>
 
 #include "base/err.h"
+#include "base/match.h"
 #include "base/out_of_memory.h"
 #include "wire/entry.h"
 #include "wire/pack.h"
 
-enum { TOKEN_FIELDS = 4, TOKEN_FIELDS_TENURE = 5, ENTRY_FIELDS = 5 };
+enum { TOKEN_FIELDS = 4, ENTRY_FIELDS = 5 };
 
 bool follower_label_valid(const char *label)
 {
     return strlen(label) <= FOLLOWER_LABEL_MAX && db_name_valid(label);
 }
 
+bool follower_names_next(struct follower_names *n)
+{
+    size_t len;
+
+    if (n->rest == NULL) {
+        return false;
+    }
+    len = strcspn(n->rest, "\n");
+    *(char *)mempcpy(n->text, n->rest, len) = '\0';
+    n->rest = n->rest[len] == '\n' ? n->rest + len + 1 : NULL;
+    n->index++;
+    return true;
+}
+
+static bool is_pattern_valid(const char *text)
+{
+    for (const char *at = text; *at != '\0'; at++) {
+        if (iscntrl((unsigned char)*at)) {
+            return false;
+        }
+    }
+    return follower_name_is_pattern(text) && text[0] != '/' &&
+           !ends_with(text, "/");
+}
+
+/* Returns 0 if the list is invalid. */
+static unsigned count_names(const char *names)
+{
+    struct follower_names n = follower_names_of(names);
+
+    if (strlen(names) >= sizeof n.text) {
+        return 0;
+    }
+    while (follower_names_next(&n)) {
+        if (n.index == FOLLOWER_NAMES_MAX ||
+            !(db_name_valid(n.text) || is_pattern_valid(n.text))) {
+            return 0;
+        }
+    }
+    return n.index + 1;
+}
+
+bool follower_names_valid(const char *names)
+{
+    return count_names(names) > 0;
+}
+
 static bool is_valid(const struct follower_token *t)
 {
+    for (unsigned i = 0; i < FOLLOWER_NAMES_MAX; i++) {
+        if (t->tenures[i] != TENURE_ANY && !tenure_valid(t->tenures[i])) {
+            return false;
+        }
+    }
     return t->id != 0 && follower_label_valid(t->label) &&
-           db_name_valid(t->database) &&
-           (t->tenure == TENURE_ANY || tenure_valid(t->tenure));
+           follower_names_valid(t->names);
+}
+
+/* Release 1.3.0 reads only a token for one name, and without a tenure. */
+static unsigned count_tenures(const struct follower_token *t)
+{
+    return db_name_valid(t->names) && t->tenures[0] == TENURE_INITIAL
+               ? 0
+               : count_names(t->names);
 }
 
 void follower_token_pack(struct buf *out, const struct follower_token *t)
 {
-    bool has_tenure = t->tenure != TENURE_INITIAL;
+    unsigned tenures = count_tenures(t);
 
     if (out->err == 0 && !is_valid(t)) {
         out->err = ERR_CORRUPT;
     }
-    pack_array(out, has_tenure ? TOKEN_FIELDS_TENURE : TOKEN_FIELDS);
+    pack_array(out, TOKEN_FIELDS + tenures);
     pack_uint(out, t->id);
     pack_bin(out, t->key, sizeof t->key);
     pack_str(out, t->label);
-    pack_str(out, t->database);
-    if (has_tenure) {
-        pack_uint(out, t->tenure);
+    pack_str(out, t->names);
+    for (unsigned i = 0; i < tenures; i++) {
+        pack_uint(out, t->tenures[i]);
     }
 }
 
 void follower_token_unpack(struct unpack *u, struct follower_token *t)
 {
-    uint32_t fields = unpack_array(u);
+    uint32_t tenures = unpack_array(u) - TOKEN_FIELDS;
 
     memset(t, 0, sizeof *t);
-    if (fields != TOKEN_FIELDS && fields != TOKEN_FIELDS_TENURE) {
-        unpack_fail(u, ERR_CORRUPT);
-    }
     t->id = unpack_uint(u, UINT64_MAX);
     unpack_bin_exact(u, t->key, sizeof t->key);
     unpack_str(u, t->label, sizeof t->label);
-    unpack_str(u, t->database, sizeof t->database);
-    if (fields == TOKEN_FIELDS_TENURE) {
-        t->tenure = unpack_uint(u, UINT64_MAX);
+    unpack_str(u, t->names, sizeof t->names);
+    for (unsigned i = 0; i < tenures && i < FOLLOWER_NAMES_MAX; i++) {
+        t->tenures[i] = unpack_uint(u, UINT64_MAX);
     }
     unpack_leave(u);
-    if (!is_valid(t)) {
+    if (!is_valid(t) || tenures != count_tenures(t)) {
         unpack_fail(u, ERR_CORRUPT);
     }
 }

@@ -3,7 +3,9 @@
 #ifndef WIRE_FOLLOWER_TOKEN_H
 #define WIRE_FOLLOWER_TOKEN_H
 
+#include <limits.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "base/buf.h"
 #include "base/limits.h"
@@ -13,14 +15,43 @@
 #define FOLLOWER_TOKENS_MAX 1024u
 #define FOLLOWER_KEY_BYTES 32u
 #define FOLLOWER_LABEL_MAX 64
+/* The names of one token. All tokens must fit into the snapshot of shard 0. */
+#define FOLLOWER_NAMES_MAX 16u
+#define FOLLOWER_NAMES_BYTES 512
 
 struct follower_token {
     uint64_t id; /* Random and not 0. It travels unencrypted. */
     uint8_t key[FOLLOWER_KEY_BYTES];
     char label[FOLLOWER_LABEL_MAX + 1];
-    char database[DB_NAME_MAX + 1];
-    uint64_t tenure; /* Of `database`, or TENURE_ANY. The text omits it. */
+    /* Names of databases and patterns of paths, separated by line feeds. */
+    char names[FOLLOWER_NAMES_BYTES];
+    /* The tenure of each name, or TENURE_ANY, which a pattern always has. */
+    uint64_t tenures[FOLLOWER_NAMES_MAX];
+    bool has_ended; /* No name has its tenure any more. It is not stored. */
 };
+
+/* A loop over the names and patterns of a token. */
+struct follower_names {
+    const char *rest;
+    unsigned index;
+    char text[FOLLOWER_NAMES_BYTES];
+};
+
+static inline struct follower_names follower_names_of(const char *names)
+{
+    return (struct follower_names){.rest = names, .index = UINT_MAX};
+}
+
+/* Sets `index` and `text` to the next name. Returns false at the end. */
+bool follower_names_next(struct follower_names *n);
+
+static inline bool follower_name_is_pattern(const char *text)
+{
+    return strpbrk(text, "*?[") != NULL;
+}
+
+/* Returns true for 1 to FOLLOWER_NAMES_MAX valid names and patterns. */
+bool follower_names_valid(const char *names);
 
 /* The live tokens, oldest first. A zeroed table is empty. */
 struct follower_tokens {

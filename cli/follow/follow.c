@@ -1,6 +1,7 @@
 #include "cli/follow/follow.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -16,8 +17,8 @@
 #include "follow/token_text.h"
 #include "wire/ids.h"
 
-/* Percent-encoding can triple the addresses. */
-#define PATH_BYTES (3 * FOLLOWER_TOKEN_TEXT_BYTES)
+/* Percent-encoding can triple the names and the addresses. */
+#define PATH_BYTES (3 * (FOLLOWER_TOKEN_TEXT_BYTES + FOLLOWER_NAMES_BYTES))
 
 static bool check_sources(const struct call *c)
 {
@@ -32,10 +33,24 @@ static bool check_sources(const struct call *c)
     return true;
 }
 
+/* The follower itself must be able to read and write the copies. */
+static bool check_mode(const struct call *c)
+{
+    const char *mode = call_value(c, "mode");
+
+    if (mode != NULL &&
+        fnmatch("6[0246][0246]", mode + (mode[0] == '0'), 0) != 0) {
+        cli_fail("-mode must be an octal mode like 600, 640 or 644");
+        return false;
+    }
+    return true;
+}
+
 int follower_command(const struct call *c)
 {
     for (int i = 0; i < c->argc; i++) {
-        if (strstr(c->argv[i], FOLLOWER_TOKEN_PREFIX "1/") != NULL) {
+        if (fnmatch("*" FOLLOWER_TOKEN_PREFIX "[12]/*/*/*/*/*", c->argv[i],
+                    0) == 0) {
             cli_fail(
                 "every user can read a command line, so the token must be in a "
                 "file. Revoke this token, and run: marmot follow TOKEN-FILE "
@@ -43,7 +58,7 @@ int follower_command(const struct call *c)
             return 2;
         }
     }
-    return check_sources(c) ? c->node->follow(c) : 2;
+    return check_sources(c) && check_mode(c) ? c->node->follow(c) : 2;
 }
 
 static void print_tokens(const json_t *answer)
@@ -173,17 +188,56 @@ static int create_in_file(const struct call *c, const char *request,
     return show(c, answer, print_saved);
 }
 
+static char *put_encoded(char *at, const char *text)
+{
+    for (; *text != '\0'; text++) {
+        at += snprintf(at, 4, "%%%02X", (unsigned char)*text);
+    }
+    return at;
+}
+
+/* Returns false after a message. */
+static bool join_names(const struct call *c, char out[FOLLOWER_NAMES_BYTES])
+{
+    size_t len = 0;
+
+    for (int i = 1; i < c->argc && len < FOLLOWER_NAMES_BYTES; i++) {
+        if (strchr(c->argv[i], '\n') != NULL ||
+            !follower_names_valid(c->argv[i])) {
+            cli_fail(
+                "%s is neither a database's name nor a pattern. marmot list "
+                "shows the names. A pattern has a *, ? or [, and is relative "
+                "to -db-dir",
+                c->argv[i]);
+            return false;
+        }
+        len += (size_t)snprintf(out + len, FOLLOWER_NAMES_BYTES - len, "%s%s",
+                                i == 1 ? "" : "\n", c->argv[i]);
+    }
+    if (len >= FOLLOWER_NAMES_BYTES || !follower_names_valid(out)) {
+        cli_fail(
+            "a token has at most %u names or patterns, of %d bytes in all. Use "
+            "a pattern, and put it in quotes so that the shell keeps it",
+            FOLLOWER_NAMES_MAX, FOLLOWER_NAMES_BYTES - 1);
+        return false;
+    }
+    return true;
+}
+
 static int create(const struct call *c)
 {
     const char *from = call_value(c, "from");
-    char path[PATH_BYTES];
+    char path[PATH_BYTES], names[FOLLOWER_NAMES_BYTES];
     char *at = path + snprintf(path, sizeof path,
-                               "/follow-tokens/create/%s?%s=%s%s", c->argv[0],
-                               call_has(c, "by-name") ? "by_name" : "database",
-                               c->argv[1], from ? "&from=" : "");
+                               "/follow-tokens/create/%s?%s=", c->argv[0],
+                               call_has(c, "by-name") ? "by_name" : "database");
 
-    for (; from != NULL && *from != '\0'; from++) {
-        at += snprintf(at, 4, "%%%02X", (unsigned char)*from);
+    if (!check_sources(c) || !join_names(c, names)) {
+        return 2;
+    }
+    at = put_encoded(at, names);
+    if (from != NULL) {
+        put_encoded(stpcpy(at, "&from="), from);
     }
     if (call_has(c, "o")) {
         return create_in_file(c, path, call_value(c, "o"));
@@ -194,31 +248,27 @@ static int create(const struct call *c)
 int follower_token_command(const struct call *c)
 {
     const char *revoked = call_value(c, "revoke");
-    const char *label = c->argc == 2 ? c->argv[0] : revoked;
+    const char *label = c->argc > 0 ? c->argv[0] : revoked;
     char path[FOLLOWER_LABEL_MAX + 32];
 
     if (c->argc == 1 ||
-        ((call_has(c, "o") || call_has(c, "by-name")) && c->argc != 2) ||
-        call_has(c, "list") + (revoked != NULL) + (c->argc == 2) != 1) {
+        ((call_has(c, "o") || call_has(c, "by-name")) && c->argc == 0) ||
+        call_has(c, "list") + (revoked != NULL) + (c->argc > 0) != 1) {
         cli_fail(
-            "usage: marmot follow-token [-o FILE] [-by-name] LABEL DB, marmot "
-            "follow-token -revoke "
-            "LABEL, or marmot follow-token -list");
+            "usage: marmot follow-token [-o FILE] [-by-name] LABEL DB..., "
+            "marmot follow-token -revoke LABEL, or marmot follow-token -list");
         return 2;
     }
     if (label == NULL) {
         return show(c, http_get(c, "/follow-tokens", false), print_tokens);
     }
-    if (!follower_label_valid(label) ||
-        (revoked == NULL && !db_name_valid(c->argv[1]))) {
-        cli_fail(
-            "a label has 1 to %d, and a database's name 1 to %d, of the "
-            "characters A-Z a-z 0-9 . _ -",
-            FOLLOWER_LABEL_MAX, DB_NAME_MAX);
+    if (!follower_label_valid(label)) {
+        cli_fail("a label has 1 to %d of the characters A-Z a-z 0-9 . _ -",
+                 FOLLOWER_LABEL_MAX);
         return 2;
     }
     if (revoked == NULL) {
-        return check_sources(c) ? create(c) : 2;
+        return create(c);
     }
     snprintf(path, sizeof path, "/follow-tokens/revoke/%s", label);
     return show(c, http_post(c, path), print_revoked);

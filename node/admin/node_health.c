@@ -513,12 +513,14 @@ static void on_time(uv_timer_t *timer)
     struct node *n = timer->data;
 
     n->watch->second(n);
-    report_to_manager(n);
-    release_application(n);
-    recent_look(n);
-    program_list_tick(n);
-    pane_files_look(n);
-    changes_tick(n);
+    if (!node_is_follower(n)) {
+        report_to_manager(n);
+        release_application(n);
+        recent_look(n);
+        program_list_tick(n);
+        pane_files_look(n);
+        changes_tick(n);
+    }
     malloc_trim(0);
 }
 

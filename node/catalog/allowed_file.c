@@ -120,7 +120,8 @@ static nlink_t count_saved_links(const char *path, const struct stat *file)
 /* SQLite looks for the -wal beside the name by which it was opened: through
  * another one a program would write past everybody. A file that was kept before
  * is kept on; copies made by links are not worth an outage. */
-int allowed_new_file(const char *path, char *why, size_t size)
+int allowed_new_file(const struct node *n, const char *path, char *why,
+                     size_t size)
 {
     struct stat st;
     int rv = probe_stat(path, &st);
@@ -129,7 +130,8 @@ int allowed_new_file(const char *path, char *why, size_t size)
         snprintf(why, size, "%s: %s", path, err_str(rv));
         return rv;
     }
-    if (found_file_check_follower(path, why, size) != 0) {
+    if (!node_is_follower(n) &&
+        found_file_check_follower(path, why, size) != 0) {
         return ERR_MISMATCH;
     }
     if (rv != 0 || !S_ISREG(st.st_mode) || st.st_nlink == 1 ||

@@ -12,7 +12,8 @@ int allowed_file(const struct node *n, const char *path, char *why,
                  size_t size);
 /* By its inode and a follower's marker, for one that has not been kept here
  * before. */
-int allowed_new_file(const char *path, char *why, size_t size);
+int allowed_new_file(const struct node *n, const char *path, char *why,
+                     size_t size);
 /* The node's own log is no database of anybody. */
 bool allowed_is_store(const struct node *n, const char *path);
 

@@ -127,7 +127,7 @@ static int prepare(struct node *n, struct database *db, bool name_may_be_old,
         rv = import_load(n, db->name, pending, why, size);
     }
     if (rv == 0 && uuid_is_none(&db->follows)) {
-        rv = allowed_new_file(db->path, why, size);
+        rv = allowed_new_file(n, db->path, why, size);
     }
     if (rv == 0 && catalog_find(n, db->name) != NULL) {
         snprintf(why, size,

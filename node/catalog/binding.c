@@ -7,7 +7,9 @@
 #include "node/copy/member_file.h"
 #include "node/core/catalog.h"
 #include "node/import/pending.h"
+#include "node/transfer/images.h"
 #include "replication/copy/file_position.h"
+#include "replication/copy/plan.h"
 #include "replication/lease/lease.h"
 
 #define TO(state) (1u << BINDING_##state)
@@ -19,7 +21,7 @@ static const unsigned may_become[] = {
     [BINDING_PROPOSED] =
         TO(NEW) | TO(PROPOSED) | TO(UNDECIDED) | TO(SOUGHT) | TO(BOUND),
     [BINDING_UNDECIDED] = TO(PROPOSED) | TO(BOUND),
-    [BINDING_SOUGHT] = TO(NEW) | TO(BOUND),
+    [BINDING_SOUGHT] = TO(NEW) | TO(SOUGHT) | TO(BOUND),
     [BINDING_BOUND] = TO(NEW) | TO(UNDECIDED) | TO(SOUGHT),
 };
 
@@ -185,4 +187,24 @@ void binding_release(struct node *n, struct database *db)
     lease_moved(db);
     binding_begin(n, db); /* The search skips `m` while that has a file. */
     m->local = NULL;
+}
+
+void binding_make_anonymous(struct database *db)
+{
+    ASSERT(db->m == db->limbo);
+    db->limbo->uuid = (struct uuid){};
+    member_file_retarget(db, &db->limbo->uuid);
+}
+
+void binding_succeed(struct node *n, struct database *db,
+                     const struct machine_db *m)
+{
+    image_fetch_cancel(db);
+    if (db->copy.state == DB_READY || db->copy.state == DB_FETCHING) {
+        copy_begin(db, ACTION_RELOCATE);
+    }
+    db_group_leave_limbo(db);
+    file_position_parted(db);
+    member_file_retarget(db, &m->uuid);
+    binding_begin(n, db);
 }

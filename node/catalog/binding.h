@@ -47,4 +47,12 @@ void binding_follow(struct group_state *g, struct database *db,
 /* Asserts the invariants that hold between the steps of a database. */
 void binding_check(const struct database *db);
 
+/* The next two are for a follower's file that is in limbo or is not bound. */
+
+/* No state can take the database out of limbo any more. */
+void binding_make_anonymous(struct database *db);
+/* The file is to become the copy of `m`. No job may be running. */
+void binding_succeed(struct node *n, struct database *db,
+                     const struct machine_db *m);
+
 #endif

@@ -199,6 +199,12 @@ struct machine_db *db_group_step(struct node *n, struct database *db)
     return NULL;
 }
 
+void db_group_leave_limbo(struct database *db)
+{
+    database_bind(db, db->group, NULL);
+    free(take_limbo(db));
+}
+
 void db_group_moved(struct node *n, const struct uuid *uuid)
 {
     struct database *db = catalog_find_uuid(n, uuid);

@@ -51,4 +51,7 @@ void db_group_place_by_name(struct node *n, struct database *db);
 /* The node has read the log of its shard to the end. */
 void db_group_caught_up(struct database *db);
 
+/* Unbinds a database that is in limbo, or has no state in any shard. */
+void db_group_leave_limbo(struct database *db);
+
 #endif

@@ -30,11 +30,14 @@
 #include "node/transfer/images.h"
 #include "vfs/file/image/image.h"
 
+#include "base/path.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
 #include "node/catalog/descriptors.h"
 #include "node/copy/hard_links.h"
 #include "node/core/pace.h"
+#include "vfs/file/displace.h"
+#include "vfs/file/rescue.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/slot_word.h"
 
@@ -85,6 +88,23 @@ static void forget_files(const struct database *db)
     managed_unmark(db->path);
 }
 
+/* If the file `stays`, the caller renames another one over it. A directory that
+ * has become empty goes too. */
+static void delete_file(const struct node *n, const struct database *db,
+                        struct file_identity identity, bool stays)
+{
+    char path[PATH_MAX];
+
+    if (!stays && displace_remove(db->path, identity) == 0) {
+        save_dropped_clear_sidecars(db, NULL);
+        (void)folder_sync_of(db->path);
+        snprintf(path, sizeof path, "%s", db->path);
+        while (path_ascend(path) && strlen(path) > strlen(n->options->db_dir) &&
+               rmdir(path) == 0) {
+        }
+    }
+}
+
 /* Last of all: a start before that must know what the file was, or what was
  * dropped would come back as a new database. */
 static void forget_member(struct node *n, struct database *db)
@@ -116,6 +136,7 @@ static void remember(const struct database *db, struct former *out)
 void detach_finish(struct node *n, struct database *db, bool stays,
                    struct former *left)
 {
+    struct file_identity identity = {};
     bool ours;
 
     image_end_reservation(db->path);
@@ -124,6 +145,10 @@ void detach_finish(struct node *n, struct database *db, bool stays,
     remember(db, left);
     staging_detach(db);
     image_fetch_cancel(db);
+    if (db->copy.removal == REMOVAL_DELETE && db->apply != NULL) {
+        rescue_identify(db->apply, &identity);
+        applier_release(db);
+    }
     applier_close(db);
     forget_files(db);
     FAILPOINT_IF(copy_is_dropped(&db->copy), "drop.closed");
@@ -131,6 +156,9 @@ void detach_finish(struct node *n, struct database *db, bool stays,
         save_dropped(n, db, stays, left->saved);
     } else if (db->copy.removal == REMOVAL_DROP) {
         save_dropped_finish(db->path);
+    } else if (db->copy.removal == REMOVAL_DELETE) {
+        left->is_discarded = ours && identity.inode != 0;
+        delete_file(n, db, identity, stays);
     }
     FAILPOINT_IF(copy_is_dropped(&db->copy), "drop.aside");
     forget_member(n, db);

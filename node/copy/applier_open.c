@@ -497,7 +497,8 @@ void applier_open(struct node *n, struct database *db, bool convert)
     o->alone = list_empty(&db->sessions);
     o->rewrite = db->copy.unsynced;
     o->brought = !db->copy.record.member || !db->copy.located;
-    o->first = db->import == NULL && (db->m == NULL || db->m->page_size == 0);
+    o->first = !node_is_follower(n) && db->import == NULL &&
+               (db->m == NULL || db->m->page_size == 0);
     o->found =
         o->first && !db->copy.record.member && uuid_is_none(&db->follows);
     /* A program that is creating the file can make the first attempts fail. */

@@ -580,7 +580,7 @@ void forgetting_gone(struct node *n, struct database *db)
 
 void forgetting_note(struct node *n, struct database *db)
 {
-    if (!db->forgetting.wanted) {
+    if (!db->forgetting.wanted && !node_is_follower(n)) {
         want(n, db, true);
     }
 }

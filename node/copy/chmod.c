@@ -114,7 +114,8 @@ void chmod_apply(struct node *n, struct database *db)
 {
     uint32_t mode;
 
-    if (db->m->chmods > 0 && read_mode(n, db, &mode) && has_unapplied(db)) {
+    if (n->options->copy_mode == 0 && db->m->chmods > 0 &&
+        read_mode(n, db, &mode) && has_unapplied(db)) {
         apply(n, db, mode);
     }
 }
@@ -136,11 +137,35 @@ static void propose(struct node *n, struct database *db)
     }
 }
 
+/* A follower's -mode takes the place of the cluster's permissions. */
+static void impose(const struct node *n, struct database *db)
+{
+    const struct file_access access = chmod_access(n, db);
+    struct stat st;
+
+    if (is_settled(db) && stat(db->path, &st) == 0 &&
+        (st.st_mode & 0777) != access.mode &&
+        restricted_change(db->path, &access) == 0) {
+        socket_share(db->path);
+    }
+}
+
+struct file_access chmod_access(const struct node *n, const struct database *db)
+{
+    return n->options->copy_mode != 0
+               ? (struct file_access){.mode = n->options->copy_mode}
+               : machine_access(db->m);
+}
+
 bool chmod_check(struct node *n, struct database *db)
 {
     const struct db_chmod *known = &db->files->chmod;
     uint32_t mode;
 
+    if (n->options->copy_mode != 0) {
+        impose(n, db);
+        return false;
+    }
     if (!read_mode(n, db, &mode)) {
         return false;
     }
@@ -151,7 +176,7 @@ bool chmod_check(struct node *n, struct database *db)
     if (!is_settled(db)) {
         return false;
     }
-    if (!is_within(known->mode, mode)) {
+    if (!is_within(known->mode, mode) && !node_is_follower(n)) {
         if (db->caught_up) {
             propose(n, db);
         }

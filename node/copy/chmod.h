@@ -12,6 +12,8 @@
 #ifndef NODE_COPY_CHMOD_H
 #define NODE_COPY_CHMOD_H
 
+#include "wire/file_access.h"
+
 struct database;
 struct node;
 
@@ -21,5 +23,9 @@ void chmod_apply(struct node *n, struct database *db);
 /* Does that too, and proposes a local chmod. Returns true if the caller should
  * repeat the call soon, as for a proposal that can be lost. */
 bool chmod_check(struct node *n, struct database *db);
+
+/* Returns the permissions that a new copy of the database gets. */
+struct file_access chmod_access(const struct node *n,
+                                const struct database *db);
 
 #endif

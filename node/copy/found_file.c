@@ -23,6 +23,7 @@
 #include "vfs/file/locked_files.h"
 #include "vfs/file/stamp.h"
 #include "vfs/shared/db_header.h"
+#include "vfs/shared/managed.h"
 #include "vfs/shared/wal_format.h"
 
 /* A copy counts as abandoned after this long without a write. */
@@ -193,12 +194,12 @@ bool found_file_is_complete(const char *path)
 
 /* A follower writes its marker before it installs any content. A larger file of
  * that name may be a database, whose locks a close would drop. */
-int found_file_check_follower(const char *path, char *why, size_t size)
+static int check_marker(const char *path, const char *marker, char *why,
+                        size_t size)
 {
-    char marker[PATH_MAX + 16], text[sizeof FOLLOWER_MARKER_PREFIX] = "";
+    char text[sizeof FOLLOWER_MARKER_PREFIX] = "";
     struct stat st;
-    int rv = probe_stat(
-        sidecar_path(marker, sizeof marker, path, FOLLOWER_MARKER_SUFFIX), &st);
+    int rv = probe_stat(marker, &st);
 
     if (rv == 0 && S_ISREG(st.st_mode) && st.st_size > 0 &&
         st.st_size < WAL_PAGE_SIZE_MIN) {
@@ -208,9 +209,8 @@ int found_file_check_follower(const char *path, char *why, size_t size)
         snprintf(why, size,
                  "%s is the copy of a follower, so the node leaves it alone. "
                  "Give the follower a path that no node uses. To replicate the "
-                 "file instead, stop the follower and delete "
-                 "its " FOLLOWER_MARKER_SUFFIX " file",
-                 path);
+                 "file instead, stop the follower and delete %s",
+                 path, marker);
     } else if (rv < 0 && rv != ERR_NOT_FOUND && rv != -ENOENT &&
                rv != -ENAMETOOLONG) {
         snprintf(why, size,
@@ -221,6 +221,19 @@ int found_file_check_follower(const char *path, char *why, size_t size)
         return 0;
     }
     return ERR_MISMATCH;
+}
+
+int found_file_check_follower(const char *path, char *why, size_t size)
+{
+    char marker[PATH_MAX + 16];
+    int root = (int)managed_claim_find(path);
+    int rv = check_marker(
+        path, sidecar_path(marker, sizeof marker, path, FOLLOWER_MARKER_SUFFIX),
+        why, size);
+
+    snprintf(marker, sizeof marker, "%.*s" FOLLOWER_DIRECTORY_MARKER, root,
+             path);
+    return rv != 0 || root == 0 ? rv : check_marker(path, marker, why, size);
 }
 
 int found_file_admit(const char *path, const struct apply *a, char *why,

@@ -16,6 +16,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/new_file.h"
+#include "base/path.h"
 #include "base/probe.h"
 #include "node/copy/crash_hashes.h"
 #include "node/copy/db_state.h"
@@ -52,9 +53,16 @@ static void print_state(FILE *f, const char *word, const struct db_noted *s)
     }
 }
 
-static struct uuid cluster_of(const struct node *n)
+/* A follower's directory can be copied to another path. */
+static const char *recorded_path(const struct node *n, const char *path)
 {
-    return n->groups != NULL ? groups_cluster(n->groups) : n->last_cluster;
+    char parent[PATH_MAX];
+    const char *relative =
+        node_is_follower(n)
+            ? path_below(path, path_directory(n->options->raft_path, parent))
+            : NULL;
+
+    return relative != NULL ? relative : path;
 }
 
 void member_file_print(FILE *f, const struct node *n, const struct database *db,
@@ -62,12 +70,12 @@ void member_file_print(FILE *f, const struct node *n, const struct database *db,
 {
     char cluster[UUID_TEXT_BYTES], uuid[UUID_TEXT_BYTES];
     /* The record of a proposed database names no real cluster. */
-    struct uuid of = db->m == NULL ? db->proposed : cluster_of(n);
+    struct uuid of = db->m == NULL ? db->proposed : node_cluster(n);
 
     uuid_text(&of, cluster);
     uuid_text(db->m != NULL ? &db->m->uuid : &db->proposed, uuid);
     fprintf(f, "cluster %s\n%s %s\npath %s\n%s", cluster,
-            r->member ? "database" : "expects", uuid, path,
+            r->member ? "database" : "expects", uuid, recorded_path(n, path),
             db->m != NULL ? "" : "proposed\n");
     if (db->copy.page_size != 0 && !copy_is_dropped(&db->copy)) {
         fprintf(f, "page_size %" PRIu32 "\n", db->copy.page_size);
@@ -109,7 +117,7 @@ static bool save_member(struct node *n, struct database *db,
     }
     copy_recorded(db, r);
     db->files->has_moved = false;
-    db->files->cluster = cluster_of(n);
+    db->files->cluster = node_cluster(n);
     db->files->replaces = replaced_checksum(db, r);
     return true;
 }
@@ -202,6 +210,11 @@ void member_file_disregard(const struct node *n, struct database *db)
     }
     db->follows = (struct uuid){{0}};
     copy_recorded(db, &(struct copy_record){0});
+}
+
+void member_file_retarget(struct database *db, const struct uuid *id)
+{
+    db->follows = *id;
 }
 
 /* ---- at the start -------------------------------------------------------- */
@@ -340,7 +353,9 @@ int member_file_load(const struct node *n, struct database *db,
         db->files->chmod = r.chmod;
         db->files->chmod.of = r.database;
     }
-    r.copy.noted.valid &= r.copy.member;
+    /* A follower's source may have lost those states. */
+    r.copy.noted.valid &= r.copy.member && !node_is_follower(n);
+    r.copy.coming.valid &= !node_is_follower(n);
     copy_recorded(db, &r.copy);
     /* Release 0.9.0 leaves this file if it crashes during an enrollment. */
     snprintf(obsolete, sizeof obsolete, "%s/%s.enrolling", directory, db->name);

@@ -57,6 +57,10 @@ int member_file_release_path(struct node *n, const char *path, const char *own);
 /* The file no longer belongs to the database that its member file names. */
 void member_file_disregard(const struct node *n, struct database *db);
 
+/* The file is to follow another database, or none. Its member file changes only
+ * when it gets that content. */
+void member_file_retarget(struct database *db, const struct uuid *id);
+
 /* Returns the id of the database that an unattached file follows, or none. */
 struct uuid member_file_followed(const struct node *n, const char *name,
                                  const char *path);

@@ -7,6 +7,7 @@
 #include "base/err.h"
 #include "base/listing.h"
 #include "base/match.h"
+#include "base/path.h"
 #include "base/probe.h"
 #include "base/state_file.h"
 
@@ -84,6 +85,17 @@ static bool parse_line(void *arg, const char *line)
            snprintf(r->path, PATH_MAX, "%s", line) < PATH_MAX;
 }
 
+void member_record_resolve(const char *directory, char path[PATH_MAX])
+{
+    char parent[PATH_MAX], whole[PATH_MAX];
+
+    if (path[0] != '\0' && path[0] != '/' &&
+        snprintf(whole, sizeof whole, "%s/%s",
+                 path_directory(directory, parent), path) < (int)sizeof whole) {
+        memcpy(path, whole, sizeof whole);
+    }
+}
+
 int member_record_read(const char *directory, const char *name,
                        struct member_record *out, char *why, size_t size)
 {
@@ -99,6 +111,7 @@ int member_record_read(const char *directory, const char *name,
     if (rv != 0) {
         memset(out, 0, sizeof *out);
     }
+    member_record_resolve(directory, out->path);
     return state_file_explain(
         rv, path,
         "remove it, and the node compares its database file with the cluster's",

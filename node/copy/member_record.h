@@ -39,6 +39,10 @@ void member_record_hashes_path(const char *directory, const char *name,
 void member_record_crash_hashes_path(const char *directory, const char *name,
                                      char out[MEMBER_PATH_BYTES]);
 
+/* A follower records paths relative to the parent of its state directory. This
+ * makes such a path absolute. */
+void member_record_resolve(const char *directory, char path[PATH_MAX]);
+
 /* Returns 0, ERR_NOT_FOUND, or another error with a line in `why`, which may be
  * NULL if `size` is 0. `out` is zeroed on failure. */
 int member_record_read(const char *directory, const char *name,

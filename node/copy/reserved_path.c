@@ -2,6 +2,7 @@
 
 #include "base/probe.h"
 #include "node/copy/changed.h"
+#include "node/copy/chmod.h"
 #include "replication/database.h"
 #include "replication/fsm/state_machine.h"
 #include "vfs/file/image/image.h"
@@ -44,8 +45,8 @@ void reserved_path_step(const struct database *db)
                !copy_is_busy(db) && db->image.pages == 0 &&
                needs_reservation(db) && may_reserve(db) && !file_has_come(db) &&
                managed_is_protected(db->path)) {
-        access =
-            db->m != NULL ? machine_access(db->m) : (struct file_access){0};
+        access = db->m != NULL ? chmod_access(db->env->data, db)
+                               : (struct file_access){0};
         image_reserve(db->path, db->m != NULL ? &access : NULL);
     }
 }

@@ -114,7 +114,7 @@ void save_dropped_copy(struct node *n, struct database *db)
 /* ---- renaming ------------------------------------------------------------ */
 
 /* A -wal or -shm left at the path would be mistaken for the next database's. */
-static void clear_sidecars(const struct database *db, const char *aside)
+void save_dropped_clear_sidecars(const struct database *db, const char *aside)
 {
     char from[PATH_MAX + 8], to[PATH_MAX + 72];
 
@@ -171,10 +171,10 @@ void save_dropped(const struct node *n, const struct database *db, bool stays,
         return;
     }
     if (!copied) {
-        clear_sidecars(db, aside);
+        save_dropped_clear_sidecars(db, aside);
     } else if (!stays) {
         (void)displace_remove(db->path, db->saved->copied);
-        clear_sidecars(db, NULL);
+        save_dropped_clear_sidecars(db, NULL);
     }
     if (db->catalog.replaced && db->copy.successor != NULL) {
         image_reserve(db->path, NULL);

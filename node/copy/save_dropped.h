@@ -23,4 +23,8 @@ void save_dropped_finish(const char *path);
 /* Saves a file that a crash has left at `path`. Returns 0, -errno or ERR_*. */
 int save_dropped_unattached(const char *name, const char *path);
 
+/* Removes the -shm, and moves the -wal beside `aside`, or removes it too if
+ * that is NULL. */
+void save_dropped_clear_sidecars(const struct database *db, const char *aside);
+
 #endif

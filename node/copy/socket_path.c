@@ -16,6 +16,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "vfs/shared/marker.h"
 #include "vfs/shared/rights.h"
@@ -379,6 +380,22 @@ uint64_t socket_identity(const char *marker)
     return stat(own_socket(marker, target), &st) == 0 && S_ISSOCK(st.st_mode)
                ? st.st_ino
                : 0;
+}
+
+void socket_retire(const char *database, const char *model)
+{
+    char marker[PATH_MAX + 32], from[PATH_MAX + 32], draft[PATH_MAX + 64];
+
+    sidecar_path(marker, sizeof marker, database, SIDECAR_SOCKET);
+    snprintf(draft, sizeof draft, "%.*s" NEW_SOCKET_PREFIX "%d",
+             path_prefix_length(marker), marker, (int)getpid());
+    if (model == NULL ||
+        link(sidecar_path(from, sizeof from, model, SIDECAR_SOCKET), draft) !=
+            0 ||
+        rename(draft, marker) != 0) {
+        (void)write_pointer(marker, "/stopped" MARKER_TARGET_SUFFIX, true);
+    }
+    (void)unlink(draft);
 }
 
 void socket_remove(const char *marker)

@@ -24,6 +24,11 @@ int socket_listen(const char *marker, int type, const char *like);
  * if programs cannot find the socket. */
 uint64_t socket_identity(const char *marker);
 
+/* Replaces the socket of `database`, which has no listener, with a pointer that
+ * leads nowhere. `model` may be NULL, or a database whose socket was just
+ * replaced; linking its pointer saves a sync. */
+void socket_retire(const char *database, const char *model);
+
 /* Removes the marker and its socket. */
 void socket_remove(const char *marker);
 

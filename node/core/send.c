@@ -35,6 +35,8 @@ void send_to_node(struct node *n, uint64_t to, uint8_t kind, unsigned group,
 {
     if (to == n->env.node_id) {
         post(n, kind, group, out);
+    } else if (node_is_follower(n)) {
+        n->send_to_source(n, kind, NULL);
     } else if (to == ALL_PEERS) {
         broadcast(n, kind, group, out);
     } else if (to != 0 && n->groups != NULL) {
@@ -60,6 +62,10 @@ void send_image_message(struct node *n, uint64_t to, uint8_t kind,
 {
     struct buf out;
 
+    if (node_is_follower(n)) {
+        n->send_to_source(n, kind, m);
+        return;
+    }
     buf_init(&out, PACKET_BYTES_MAX);
     if (image_message_encode(m, &out) == 0 && n->groups != NULL) {
         (void)groups_send_bulk(n->groups, to, kind, group, m->id,

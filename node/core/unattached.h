@@ -20,6 +20,7 @@ struct former {
     enum db_origin origin;
     uint64_t import_due_us; /* See struct db_catalog. */
     bool again, drop;
+    bool is_discarded;   /* A follower's file may be replaced unsaved. */
     bool renamed;        /* The path is to have another name than it had. */
     bool since_start;    /* The node has tried to attach it since its start. */
     struct uuid follows; /* With since_start, its member file has this id. */

@@ -144,6 +144,9 @@ static void examine_for(struct folder *f, const char *file,
     char why[FOLDER_WHY_BYTES] = "";
     unsigned busy = f->busy.count;
 
+    if (node_is_follower(f->node)) {
+        return; /* It hosts only what its source names. */
+    }
     if (db != NULL && copy_is_leaving(db)) {
         enqueue(f, file, SCAN_MS); /* Another file may be at its path. */
     } else if (db == NULL && may_be_database(f, file)) {
@@ -363,7 +366,8 @@ static void walk_if_due(struct folder *f)
 {
     uint64_t now = f->node->env.now_us(f->node);
 
-    if (!f->walk.running && now >= f->walk.next_us) {
+    if (!f->walk.running && now >= f->walk.next_us &&
+        !node_is_follower(f->node)) {
         buf_init(&f->walk.found, WALK_BYTES_MAX);
         f->walk.running = true;
         work_queue(f->node->loop, &f->walk.work, run_walk, walk_done);
@@ -571,7 +575,7 @@ static void on_tick(uv_timer_t *timer)
 {
     struct folder *f = timer->data;
 
-    if (f->node->stopping || f->node->groups == NULL ||
+    if (f->node->stopping || !node_is_fed(f->node) ||
         (f->node->db_dir_closed && open_directory(f) != 0) ||
         !check_directory(f)) {
         return;

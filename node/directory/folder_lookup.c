@@ -62,7 +62,8 @@ static bool is_unknown_to_replica(struct folder *f, const char *file)
 }
 
 /* A compiled-in SQLite has created the file before it asks. */
-static void refuse_unknown(struct folder *f, const char *file, int reply)
+static void refuse_unknown(struct folder *f, const char *file, int reply,
+                           const char *why)
 {
     char path[FOLDER_PATH_BYTES];
     struct stat st;
@@ -72,9 +73,7 @@ static void refuse_unknown(struct folder *f, const char *file, int reply)
         (void)displace_remove(path,
                               (struct file_identity){st.st_dev, st.st_ino});
     }
-    folder_news_answer(reply,
-                       "this read-only replica knows no database at this path. "
-                       "Create it on a voter, or check marmot status");
+    folder_news_answer(reply, why);
 }
 
 static void attach_and_answer(struct folder *f, const char *file, int reply)
@@ -82,8 +81,16 @@ static void attach_and_answer(struct folder *f, const char *file, int reply)
     char why[FOLDER_WHY_BYTES] = "";
     int rv;
 
+    if (node_is_follower(f->node) && folder_database_of(f, file) == NULL) {
+        refuse_unknown(f, file, reply,
+                       "this follower has no database at this path. Check its "
+                       "token and its log");
+        return;
+    }
     if (is_eligible(f, file) && is_unknown_to_replica(f, file)) {
-        refuse_unknown(f, file, reply);
+        refuse_unknown(f, file, reply,
+                       "this read-only replica knows no database at this path. "
+                       "Create it on a voter, or check marmot status");
         return;
     }
     rv = folder_consider(f, file, BY_PROGRAM, why);

@@ -31,6 +31,11 @@ const char *location_of(const struct node *n, const struct database *db)
     return database_is_of_directory(db) ? location_relative(n, db->path) : NULL;
 }
 
+struct database *location_database(const struct node *n, const char *file)
+{
+    return folder_database_of(n->folder, file);
+}
+
 const struct machine_db *location_owner(const struct node *n, const char *path)
 {
     const char *file = location_relative(n, path);

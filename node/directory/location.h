@@ -11,6 +11,9 @@ const char *location_relative(const struct node *n, const char *path);
 /* The same for the file of `db`, but NULL if it was attached by name. */
 const char *location_of(const struct node *n, const struct database *db);
 
+/* Returns the database that is hosted at this relative path, or NULL. */
+struct database *location_database(const struct node *n, const char *file);
+
 /* Returns the database for which a rename has recorded the resolved `path`, or
  * NULL. After marmot rename, its name is not the file's. */
 const struct machine_db *location_owner(const struct node *n, const char *path);

@@ -300,6 +300,7 @@ int move_journal_recover(struct node *n, char *why, size_t size)
     struct move_journal j = {.inode = 0};
     int rv = state_file_read(journal_path(n, path), parse_line, &j);
 
+    member_record_resolve(n->options->raft_path, j.to);
     if (rv == 0 &&
         (!db_name_valid(j.name) || j.from[0] != '/' || j.to[0] != '/')) {
         rv = ERR_CORRUPT;

@@ -69,7 +69,8 @@ static void move(struct node *n, struct database *db, const char *to,
     if (replaced != NULL) {
         detach_finish(n, replaced, true, &former);
     }
-    rv = move_journal_finish(n, &journal, former.saved[0] != '\0');
+    rv = move_journal_finish(n, &journal,
+                             former.saved[0] != '\0' || former.is_discarded);
     if (rv == 0) {
         log_info("file_renamed", "db=%s from=%s path=%s", db->name, db->path,
                  to);

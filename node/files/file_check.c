@@ -305,6 +305,10 @@ void file_check(struct node *n, const struct file_call *call,
     if (db == NULL) {
         (void)stop(out, ENOENT,
                    "another program has renamed or deleted the database");
+    } else if (node_is_follower(n)) {
+        (void)stop(out, EROFS,
+                   "this is a follower's copy. Rename or delete the database "
+                   "in its cluster");
     } else if (copy_is_leaving(db)) {
         (void)stop(out, FILE_PENDING,
                    "the database is being dropped or detached");

@@ -111,19 +111,30 @@ static void add(struct follower_sources *out, const char *host_of,
     struct follower_sources one;
     char text[2 * ADDRESS_MAX];
 
-    if (end == NULL || port == NULL || out->count == FOLLOWER_SOURCES_MAX) {
+    if (end == NULL || port == NULL) {
         return;
     }
     snprintf(text, sizeof text, "%.*s%s", (int)(end - host_of), host_of, port);
-    if (!follower_sources_parse(text, &one)) {
-        return;
+    if (follower_sources_parse(text, &one)) {
+        follower_sources_add(out, one.address[0]);
     }
-    for (unsigned i = 0; i < out->count; i++) {
-        if (strcmp(out->address[i], one.address[0]) == 0) {
-            return;
+}
+
+void follower_addresses_known(struct node *n, struct follower_sources *out)
+{
+    const struct registry *registry = &n->group[0].machine.registry;
+
+    record(n, n->env.node_id, n->options->follow);
+    out->count = 0;
+    for (unsigned i = 0; i < registry->n; i++) {
+        const struct registered *m = &registry->members[i];
+        const struct announcement *a = find(n, m->info.id);
+
+        if (!m->leaving && a != NULL) {
+            add(out, options_is_wildcard(a->bind) ? m->info.address : a->bind,
+                a->bind);
         }
     }
-    memcpy(out->address[out->count++], one.address[0], ADDRESS_MAX);
 }
 
 bool follower_addresses_list(struct node *n, uint64_t since_us,
@@ -138,22 +149,13 @@ bool follower_addresses_list(struct node *n, uint64_t since_us,
         table->asked_us = now;
         announce(n, ALL_PEERS, true);
     }
-    record(n, n->env.node_id, n->options->follow);
-    out->count = 0;
+    follower_addresses_known(n, out);
     for (unsigned i = 0; i < registry->n; i++) {
         const struct registered *m = &registry->members[i];
         const struct announcement *a = find(n, m->info.id);
 
         is_complete &= m->leaving || (a != NULL && a->heard_us >= since_us);
-        if (!m->leaving && a != NULL) {
-            add(out, options_is_wildcard(a->bind) ? m->info.address : a->bind,
-                a->bind);
-        }
-    }
-    for (unsigned i = 0; i < registry->n; i++) {
-        const struct registered *m = &registry->members[i];
-
-        if (!m->leaving && find(n, m->info.id) == NULL) {
+        if (!m->leaving && a == NULL) {
             add(out, m->info.address, n->options->follow);
         }
     }

@@ -5,6 +5,9 @@
 #include "follow/token_text.h"
 #include "node/node.h"
 
+/* Lists those that members have announced. A relay knows none. */
+void follower_addresses_known(struct node *n, struct follower_sources *out);
+
 /* Lists them for a request that began at `since_us` of lease_clock_us(). The
  * list can be empty. Returns false while answers are awaited, which is for at
  * most a second; call it again then. */

@@ -1,18 +1,20 @@
 /* What the rest of the node knows about followers. A follower is not a member:
- * it copies one database from a source, which is a member or a relay.
+ * it copies the databases of its token from a source, which is a member or a
+ * relay. A relay is a follower that is also a source.
  *
- *   tokens.c   creates and revokes tokens, on any member
- *   tenure.c   finds the tenure of a name, which a token must match
- *   addresses.c  finds the addresses of the members, for a token
- *   member.c   supplies a source's queue (follow/queue.h) from a member
- *   server.c   the thread of a source, and its connections
- *   service.c  starts and stops those two, for -bind-follow
- *   client.c   the process of `marmot follow`, and its connection
- *   file.c     the follower's file; marker.c says that it is the follower's
- *   relay.c    supplies a source's queue from a follower
- *   monitor.c  the follower's /health and /metrics
+ * On any member:
+ *   tokens.c     creates and revokes tokens
+ *   tenure.c     finds the tenure of a name, which a token must match
+ *   addresses.c  finds the addresses of the members
+ * On a source:
+ *   member.c     supplies the queue (follow/queue.h), with member_pages.c
+ *   server.c     the thread that serves followers, and its connections
+ *   service.c    starts and stops those two, for -bind-follow
+ * On a follower:
+ *   feed.h       lists the parts that make a node a follower
+ *   client.c     joins them to upstream.c, marker.c, report.c and monitor.c
  *
- * Without -bind-follow, n->followers is NULL and the hooks do nothing. */
+ * Each hook does nothing on a node that has no such role. */
 #ifndef NODE_FOLLOW_FOLLOWERS_H
 #define NODE_FOLLOW_FOLLOWERS_H
 
@@ -20,9 +22,11 @@
 #include <stdint.h>
 
 struct call;
+struct database;
 struct machine_accept;
 struct machine_db;
 struct node;
+struct options;
 struct pane_token;
 struct pane_token_request;
 
@@ -39,6 +43,11 @@ unsigned followers_count(const struct node *n);
 
 void followers_accepted(struct node *n, const struct machine_db *m,
                         const struct machine_accept *a);
+/* Call this for any other event of a state machine that concerns `db`, and with
+ * NULL after a snapshot. */
+void followers_changed(struct node *n, const struct machine_db *db);
+/* Call this in each step of a database. */
+void followers_hosted(struct node *n, const struct database *db);
 /* Call this in each turn of the loop, after the ReadIndex rounds' steps. */
 void followers_step(struct node *n);
 
@@ -58,9 +67,21 @@ void followers_tokens_see(struct node *n,
                           void (*each)(void *arg, const struct pane_token *t),
                           void *arg);
 
+/* ---- placement.c ---- */
+
+/* Call this in each step of a database, before its copy is planned. */
+void follower_place(struct node *n, struct database *db);
+
 /* ---- client.c ---- */
 
-/* Runs `marmot follow`, and returns its exit status. */
-int follower_run(const struct call *c);
+/* Reads the token of `marmot follow`, claims its file or directory, and fills
+ * the options of its node. Returns 0, or the exit status after a message. */
+int follower_prepare(const struct call *c, struct options *out);
+/* Call this after events_init(). Returns 0, or < 0 with a line in `why`. */
+int follower_client_start(struct node *n, char *why, size_t size);
+/* Call this at the end of each turn. */
+void follower_client_step(struct node *n);
+/* Call this after the loop has ended. It must then run once more. */
+void follower_client_stop(struct node *n);
 
 #endif

@@ -1,123 +1,185 @@
-/* The line has a fixed length and fits into a sector, so it is overwritten in
- * place. That keeps the lock, and works on a full disk. */
+/* The marker is overwritten in place, which keeps its lock. */
 #include "node/follow/marker.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include <xxhash.h>
 
 #include "base/err.h"
+#include "base/listing.h"
+#include "base/match.h"
 #include "base/new_file.h"
+#include "base/path.h"
+#include "base/sidecar.h"
+#include "vfs/shared/marker.h"
 
-#define PREFIX FOLLOWER_MARKER_PREFIX "1"
-#define NUMBER " %016" PRIx64
+#define TEXT FOLLOWER_MARKER_PREFIX "2\n"
+#define RELEASED_PREFIX FOLLOWER_MARKER_PREFIX "1 "
 #define LINE_BYTES 128
-
-static size_t format(const struct follower_claim *c, char line[LINE_BYTES])
-{
-    return (size_t)snprintf(line, LINE_BYTES, PREFIX NUMBER NUMBER NUMBER "\n",
-                            c->identity, c->lineage, c->checksum);
-}
 
 int follower_claim_read(int fd, struct follower_claim *out)
 {
-    char line[LINE_BYTES] = "", again[LINE_BYTES], *at = line + strlen(PREFIX);
+    char line[LINE_BYTES] = "", *at = line + strlen(RELEASED_PREFIX);
     ssize_t len = pread(fd, line, sizeof line - 1, 0);
 
-    *out = (struct follower_claim){0};
+    *out = (struct follower_claim){};
     if (len <= 0) {
-        return len == 0 ? 0 : -errno;
+        return len == 0 ? ERR_NOT_FOUND : -errno;
     }
-    out->exists = true;
-    out->identity = strtoull(at, &at, 16);
-    out->lineage = strtoull(at, &at, 16);
-    out->checksum = strtoull(at, &at, 16);
-    format(out, again);
-    return strcmp(line, again) == 0 ? 0 : ERR_CORRUPT;
+    if (starts_with(line, RELEASED_PREFIX)) {
+        out->identity = strtoull(at, &at, 16);
+        out->lineage = strtoull(at, &at, 16);
+        out->checksum = strtoull(at, &at, 16);
+    }
+    return starts_with(line, FOLLOWER_MARKER_PREFIX) ? 0 : ERR_CORRUPT;
 }
 
-int follower_marker_open(struct follower_marker *m, const char *path)
+static int write_text(const struct follower_marker *m)
 {
-    char name[PATH_MAX];
-    int fd = open(sidecar_path(name, sizeof name, path, FOLLOWER_MARKER_SUFFIX),
-                  O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0644);
-    struct follower_claim claim;
+    errno = ENOSPC; /* A short write does not set it. */
+    return pwrite(m->fd, TEXT, strlen(TEXT), 0) == (ssize_t)strlen(TEXT) &&
+                   ftruncate(m->fd, (off_t)strlen(TEXT)) == 0 &&
+                   fdatasync(m->fd) == 0
+               ? folder_sync_of(m->path)
+               : -errno;
+}
+
+/* Returns 0, -EWOULDBLOCK if another follower has the lock, or another -errno.
+ */
+static int lock(struct follower_marker *m)
+{
+    m->fd = open(m->path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0644);
+    return m->fd >= 0 && flock(m->fd, LOCK_EX | LOCK_NB) == 0 ? 0 : -errno;
+}
+
+static bool is_vacant(const char *target, bool is_directory)
+{
+    struct stat st;
+    int error = 0;
+
+    if (!is_directory) {
+        return !marker_is_beside(target) &&
+               (lstat(target, &st) != 0 ||
+                (S_ISREG(st.st_mode) && st.st_size == 0));
+    }
+    for_each_entry (e, target, &error) {
+        if (!starts_with(e.name, FOLLOWER_DIRECTORY_MARKER) &&
+            strcmp(e.name, "lost+found") != 0) {
+            return false;
+        }
+    }
+    return error == 0;
+}
+
+static const char *remedy_for(int rv, bool is_directory)
+{
+    switch (rv) {
+    case ERR_CORRUPT:
+    case -EEXIST:
+        return is_directory
+                   ? "a follower did not create the files in this directory, "
+                     "so they stay unchanged. Choose an empty directory"
+                   : "a follower did not create this file, so it stays "
+                     "unchanged. Choose another path. If no program or node "
+                     "needs the file, you can remove it with its -wal, -shm "
+                     "and " SIDECAR_SOCKET " files";
+    case -EWOULDBLOCK:
+        return is_directory ? "another follower has this directory. Stop it, "
+                              "or choose another path"
+                            : "another follower has this file. Stop it, or "
+                              "choose another path";
+    case -ENOSPC:
+    case -EDQUOT:
+        return "the disk is full. Free some space";
+    case -ENOENT:
+        return "its directory does not exist. Create or mount the directory";
+    case -EACCES:
+    case -EPERM:
+    case -EROFS:
+        return "permission denied. Let this user write the directory and its "
+               "files";
+    default:
+        return err_str(rv);
+    }
+}
+
+static int claim(struct follower_marker *m, const char *target,
+                 bool is_directory)
+{
+    int rv = lock(m);
+
+    rv = rv != 0 ? rv : follower_claim_read(m->fd, &m->released);
+    if (rv == ERR_NOT_FOUND) {
+        rv = is_vacant(target, is_directory) ? write_text(m) : -EEXIST;
+        if (rv != 0) {
+            (void)unlink(m->path);
+        }
+    }
+    if (rv == 0 && mkdir(m->state_directory, 0755) != 0 && errno != EEXIST) {
+        rv = -errno;
+    }
+    return rv;
+}
+
+int follower_marker_open(struct follower_marker *m, const char *target,
+                         bool is_directory, char *why, size_t size)
+{
+    const char *suffix =
+        is_directory ? "/" FOLLOWER_DIRECTORY_MARKER : FOLLOWER_MARKER_SUFFIX;
     int rv;
 
-    if (fd < 0) {
-        return -errno;
+    *m = (struct follower_marker){.fd = -1};
+    sidecar_path(m->path, sizeof m->path, target, suffix);
+    sidecar_path(m->state_directory, sizeof m->state_directory, m->path,
+                 FOLLOWER_STATE_SUFFIX);
+    if (is_directory) {
+        (void)mkdir(target, 0777);
+    } else if (path_is_directory(target)) {
+        snprintf(why, size,
+                 "%s is a directory. Name the file of the copy, or add -dir",
+                 target);
+        return -EISDIR;
     }
-    if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
-        rv = errno == EWOULDBLOCK ? ERR_BUSY : -errno;
-    } else {
-        rv = follower_claim_read(fd, &claim);
-    }
-    rv = rv != 0 ? rv : folder_sync_of(name);
+    rv = strlen(m->state_directory) <= strlen(target)
+             ? -ENAMETOOLONG
+             : claim(m, target, is_directory);
     if (rv != 0) {
-        close(fd);
-        return rv;
+        snprintf(why, size, "cannot update %s: %s", target,
+                 remedy_for(rv, is_directory));
     }
-    *m = (struct follower_marker){fd, claim};
-    return 0;
+    return rv;
 }
 
-bool follower_marker_is_deleted(const struct follower_marker *m)
+bool follower_marker_repair(struct follower_marker *m)
 {
     struct stat st;
 
-    return fstat(m->fd, &st) == 0 && st.st_nlink == 0;
+    if (m->fd < 0 || (fstat(m->fd, &st) == 0 && st.st_nlink == 0)) {
+        close(m->fd);
+        if (lock(m) == 0) {
+            (void)write_text(m);
+        }
+    }
+    return mkdir(m->state_directory, 0755) == 0;
 }
 
-void follower_marker_close(struct follower_marker *m, const char *path)
+void follower_marker_upgrade(struct follower_marker *m)
 {
-    char name[PATH_MAX];
-
-    if (m->fd < 0) {
-        return;
+    if (m->released.identity != 0 && write_text(m) == 0) {
+        m->released = (struct follower_claim){};
     }
-    if (!m->claim.exists && !follower_marker_is_deleted(m)) {
-        unlink(sidecar_path(name, sizeof name, path, FOLLOWER_MARKER_SUFFIX));
-    }
-    close(m->fd);
-    m->fd = -1;
 }
 
-int follower_marker_write(struct follower_marker *m,
-                          const struct follower_claim *claim)
+void follower_marker_remove(const struct follower_marker *m)
 {
-    char line[LINE_BYTES];
-    size_t len = format(claim, line);
-
-    errno = ENOSPC; /* A short write does not set it. */
-    if ((claim->exists ? pwrite(m->fd, line, len, 0) != (ssize_t)len
-                       : ftruncate(m->fd, 0) != 0) ||
-        fdatasync(m->fd) != 0) {
-        return errno == ENOSPC || errno == EDQUOT ? ERR_FULL : -errno;
+    for_each_entry (e, m->state_directory, NULL) {
+        (void)unlinkat(e.fd, e.name, 0);
     }
-    m->claim = *claim;
-    return 0;
-}
-
-int follower_identity(const char *path, uint64_t *out)
-{
-    struct statx st;
-    uint64_t facts[3] = {0};
-
-    if (statx(AT_FDCWD, path, 0, STATX_INO | STATX_BTIME, &st) != 0) {
-        return -errno;
-    }
-    facts[0] = st.stx_ino;
-    if ((st.stx_mask & STATX_BTIME) != 0) {
-        facts[1] = (uint64_t)st.stx_btime.tv_sec;
-        facts[2] = st.stx_btime.tv_nsec;
-    }
-    *out = XXH3_64bits(facts, sizeof facts) | 1;
-    return 0;
+    (void)rmdir(m->state_directory);
+    (void)unlink(m->path);
 }

@@ -1,40 +1,41 @@
-/* The file FILE-follow, which says that a follower has created FILE. A running
- * follower keeps it locked. FORMATS.md defines its one line. */
+/* The *marker* says that a file or a directory belongs to a follower. No node
+ * imports what it covers, and a running follower keeps it locked. The
+ * follower's *state directory* lies beside it. FORMATS.md defines both. */
 #ifndef NODE_FOLLOW_MARKER_H
 #define NODE_FOLLOW_MARKER_H
 
+#include <limits.h>
+#include <stddef.h>
 #include <stdint.h>
 
-#include "base/sidecar.h"
-
+/* What the marker of release 1.3.0 says about its file. Any field may be 0. */
 struct follower_claim {
-    bool exists; /* It is false until a follower first installs a file. */
-    /* follower_identity() of the file, or 0 while one is being installed. */
-    uint64_t identity;
-    uint64_t lineage;  /* See struct follower_state. It is 0 if unknown. */
-    uint64_t checksum; /* The file had it at a clean stop; otherwise 0. */
+    uint64_t identity; /* See follower_identity(). */
+    uint64_t lineage; /* It is a hash of the cluster's and the database's id. */
+    uint64_t checksum; /* The file had it at a clean stop. */
 };
 
 struct follower_marker {
-    int fd; /* It is -1 while the marker is closed. */
-    struct follower_claim claim;
+    int fd;
+    char path[PATH_MAX], state_directory[PATH_MAX];
+    struct follower_claim released;
 };
 
-/* Returns 0, ERR_CORRUPT if the file is no marker, or -errno. */
-int follower_claim_read(int fd, struct follower_claim *out);
+/* Returns 0, ERR_NOT_FOUND if the file is empty, ERR_CORRUPT if it is no
+ * marker, or -errno. */
+[[nodiscard]] int follower_claim_read(int fd, struct follower_claim *out);
 
-/* Opens or creates the marker of the database at `path`. Returns 0, ERR_BUSY if
- * another follower has it, ERR_CORRUPT if it is no marker, or -errno. */
-int follower_marker_open(struct follower_marker *m, const char *path);
-/* Also removes a marker that claims nothing. */
-void follower_marker_close(struct follower_marker *m, const char *path);
-bool follower_marker_is_deleted(const struct follower_marker *m);
-/* The claim is on the disk when this returns 0. */
-int follower_marker_write(struct follower_marker *m,
-                          const struct follower_claim *claim);
-
-/* Tells a file from its successors at a path, even if they reuse its inode
- * number. It survives a reboot. Returns 0 or -errno. */
-int follower_identity(const char *path, uint64_t *out);
+/* Locks the marker of `target`, which must be resolved. A new marker is made
+ * only if the target holds nothing. Returns 0, or < 0 with a line in `why`. */
+[[nodiscard]] int follower_marker_open(struct follower_marker *m,
+                                       const char *target, bool is_directory,
+                                       char *why, size_t size);
+/* Creates the marker and the state directory again if they were deleted.
+ * Returns true if the directory was missing. */
+bool follower_marker_repair(struct follower_marker *m);
+/* Replaces the claim of release 1.3.0, once the saved state has taken over. */
+void follower_marker_upgrade(struct follower_marker *m);
+/* Removes the marker and the state directory of a target without a copy. */
+void follower_marker_remove(const struct follower_marker *m);
 
 #endif

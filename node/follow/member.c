@@ -1,300 +1,439 @@
-/* A stream follows the state machine, and pages come from the file, which can
- * lag behind it. A confirmation covers both, and the tokens in shard 0. */
+/* A database is *published* while the queue has its record, which it has if
+ * some token grants it. Its commits then go into the queue as they are
+ * accepted.
+ *
+ * Any other change *marks* the database, and holds its commits back. A node
+ * reads each shard's log separately, so at that moment another shard may know
+ * better. A *round* of ReadIndex in all shards, begun after the mark, removes
+ * that doubt. The mark is then *resolved*: the queue gets the newest record, or
+ * learns that the database is gone. So records never go back, and a database
+ * that is only moving between shards is never reported as deleted.
+ *
+ * A round also *proves* that the state machines have all that was committed
+ * before it began. The queue gets that *confirmation* once all marks from
+ * before the round's end are resolved, because they may be holding commits
+ * back. */
 #include "node/follow/member.h"
 
-#include <xxhash.h>
+#include <stdio.h>
+#include <sys/param.h>
 
-#include "base/err.h"
+#include "base/out_of_memory.h"
+#include "node/catalog/db_group.h"
 #include "node/core/catalog.h"
+#include "node/directory/location.h"
+#include "node/follow/addresses.h"
 #include "node/follow/followers.h"
-#include "node/follow/pages.h"
 #include "node/follow/tenure.h"
-#include "node/sessions/freshness.h"
 #include "node/sessions/read_index.h"
+#include "replication/lease/lease.h"
+#include "vfs/file/folder_names.h"
 
-/* Listing the pages of a larger commit would hold up the loop. Followers then
- * compare all pages, which costs little beside such a commit. */
-#define LISTED_PARTS_MAX 64u
+/* A database that is published, marked or both. */
+struct tracked {
+    struct list link;
+    struct hash_link by_id;
+    struct uuid id;
+    bool is_published;
+    bool lacks_path;     /* Its record has its hashed name as its path. */
+    bool awaits_import;  /* It was dropped to make way for another file. */
+    uint64_t since_txid; /* Its record has this txid. */
+    struct list marked;
+    uint64_t mark;      /* The number of its first unresolved mark. */
+    uint64_t marked_us; /* The time of its last one. */
+};
 
 void follower_member_init(struct follower_member *m, struct node *n,
                           struct follower_queue *queue)
 {
-    *m = (struct follower_member){.node = n, .queue = queue};
-    buf_init(&m->body, FOLLOWER_BODY_BYTES_MAX);
+    *m = (struct follower_member){.node = n,
+                                  .queue = queue,
+                                  .commit_bytes_max = FOLLOWER_QUEUE_BYTES / 2};
+    list_init(&m->databases);
+    list_init(&m->marked);
     n->followers = m;
+}
+
+static void forget(struct follower_member *m, struct tracked *t)
+{
+    list_remove(&t->link);
+    list_remove(&t->marked);
+    hash_table_remove(&m->by_id, &t->by_id);
+    free(t);
 }
 
 void follower_member_close(struct follower_member *m)
 {
+    struct list *l;
+
     if (m->range != NULL) {
         consistent_read_end(&m->read);
     }
-    buf_close(&m->body);
+    while ((l = list_pop(&m->databases)) != NULL) {
+        forget(m, LIST_ENTRY(l, struct tracked, link));
+    }
+    hash_table_close(&m->by_id);
     m->node->followers = NULL;
+}
+
+static struct tracked *find(const struct follower_member *m,
+                            const struct uuid *id)
+{
+    for_each_hashed (link, &m->by_id, hash_bytes(id, sizeof *id)) {
+        struct tracked *t = LIST_ENTRY(link, struct tracked, by_id);
+
+        if (uuid_equal(&t->id, id)) {
+            return t;
+        }
+    }
+    return NULL;
+}
+
+static bool is_flowing(const struct tracked *t)
+{
+    return t != NULL && t->is_published && list_empty(&t->marked);
+}
+
+bool follower_member_covers(const struct follower_member *m,
+                            const struct uuid *db, uint64_t txid)
+{
+    const struct tracked *t = find(m, db);
+
+    return is_flowing(t) && txid >= t->since_txid;
+}
+
+static const struct follower_tokens *live_tokens(const struct node *n)
+{
+    return &n->group[0].machine.tokens;
+}
+
+/* ---- records ------------------------------------------------------------- */
+
+/* Returns false if the path is unknown. Only a node that hosts a database with
+ * a hashed name knows the name of its file. */
+static bool find_path(const struct node *n, const struct machine_db *db,
+                      char out[CATALOG_PATH_BYTES])
+{
+    char decoded[FOLDER_FILE_BYTES];
+    const char *path = db->path;
+    bool is_hashed = folder_names_is_hashed(db->name);
+
+    if (path[0] == '\0' && folder_names_decode(db->name, decoded)) {
+        path = decoded;
+    } else if (path[0] == '\0') {
+        path =
+            is_hashed && db->local != NULL ? location_of(n, db->local) : NULL;
+    }
+    snprintf(
+        out, CATALOG_PATH_BYTES, "%s",
+        path != NULL && strlen(path) < CATALOG_PATH_BYTES ? path : db->name);
+    return path != NULL || !is_hashed;
+}
+
+/* Fills the record, and returns true if some token grants it. */
+static bool describe(const struct node *n, const struct machine_db *db,
+                     struct follower_record *out)
+{
+    const struct follower_tokens *tokens = live_tokens(n);
+
+    *out = (struct follower_record){
+        .db = db->uuid,
+        .tenure = db->tenure,
+        .version = {db->position, db->checksum, db->pages},
+        .page_size = db->page_size,
+        .access = machine_access(db),
+        .chmods = db->chmods};
+    memcpy(out->name, db->name, sizeof out->name);
+    (void)find_path(n, db, out->path);
+    for (unsigned i = 0; db->pages > 0 && i < tokens->count; i++) {
+        if (follower_token_grants(&tokens->all[i], out)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- marks --------------------------------------------------------------- */
+
+static struct tracked *mark(struct follower_member *m, const struct uuid *id)
+{
+    struct tracked *t = find(m, id);
+
+    if (t == NULL) {
+        t = must_alloc(sizeof *t);
+        t->id = *id;
+        list_init(&t->marked);
+        list_push(&m->databases, &t->link);
+        hash_table_put(&m->by_id, &t->by_id, hash_bytes(id, sizeof *id));
+    }
+    if (list_empty(&t->marked)) {
+        t->mark = ++m->marks;
+        list_push(&m->marked, &t->marked);
+    }
+    t->marked_us = lease_clock_us(&m->node->env);
+    m->needed_us = t->marked_us + 1;
+    node_wake(m->node, NULL);
+    return t;
+}
+
+/* A database may have moved unseen, so an earlier round proves too little. */
+static void restart_round(struct follower_member *m)
+{
+    m->round_us = 0;
+    m->needed_us = lease_clock_us(&m->node->env) + 1;
+}
+
+void followers_changed(struct node *n, const struct machine_db *db)
+{
+    struct follower_member *m = n->followers;
+
+    if (m == NULL || (live_tokens(n)->count == 0 && m->by_id.count == 0)) {
+        return;
+    }
+    if (db == NULL) {
+        restart_round(m);
+    } else {
+        mark(m, &db->uuid)->awaits_import = db->replaced || db->import_follows;
+    }
+}
+
+void followers_hosted(struct node *n, const struct database *db)
+{
+    const struct tracked *t =
+        n->followers == NULL || db->m == NULL || !database_is_of_directory(db)
+            ? NULL
+            : find(n->followers, &db->m->uuid);
+
+    if (t != NULL && t->lacks_path && list_empty(&t->marked)) {
+        mark(n->followers, &t->id);
+    }
+}
+
+/* A frozen state may have been superseded in a shard that has dropped it. */
+static void resolve(struct follower_member *m, struct tracked *t)
+{
+    const struct machine_db *db = shard_search(m->node, &t->id, NULL).m;
+    struct follower_item item = {.db = t->id};
+    struct follower_record record;
+    bool was_published = t->is_published;
+
+    if (db != NULL && db->frozen) {
+        return;
+    }
+    list_remove(&t->marked);
+    m->are_endings_stale = true;
+    t->is_published = db != NULL && describe(m->node, db, &record);
+    t->lacks_path = db != NULL && !find_path(m->node, db, record.path);
+    if (t->is_published) {
+        t->since_txid = db->position.txid;
+        item.kind = ITEM_RECORD;
+        item.len = sizeof record;
+        follower_queue_push(m->queue, &item, &record);
+    } else if (was_published) {
+        item.kind = ITEM_GONE;
+        item.flag = t->awaits_import;
+        follower_queue_push(m->queue, &item, NULL);
+    }
+    if (!t->is_published && !t->lacks_path) {
+        forget(m, t);
+    }
 }
 
 /* ---- commits ------------------------------------------------------------- */
 
-static struct follower_state state_of(const struct node *n,
-                                      const struct machine_db *db)
+static size_t commit_bytes(const struct machine_accept *a)
 {
-    const struct uuid ids[] = {groups_cluster(n->groups), db->uuid};
+    size_t bytes = a->entry.len;
 
-    return (struct follower_state){.lineage = XXH3_64bits(ids, sizeof ids) | 1,
-                                   .txid = db->position.txid,
-                                   .checksum = db->checksum,
-                                   .page_size = db->page_size,
-                                   .pages = db->pages,
-                                   .tenure = db->tenure};
-}
-
-static bool is_same_history(const struct follower_state *a,
-                            const struct follower_state *b)
-{
-    return a->lineage == b->lineage && a->tenure == b->tenure;
-}
-
-/* A snapshot or a new database moves the state machine without a commit. */
-static void catch_up(struct follower_member *m, struct follower_stream *s,
-                     const struct machine_db *db)
-{
-    struct follower_state state = state_of(m->node, db);
-
-    if (!is_same_history(&state, &s->state) || state.txid > s->state.txid) {
-        follower_queue_restart(m->queue, s, &state);
+    for (const struct list *l = a->parts->next; l != a->parts; l = l->next) {
+        bytes += LIST_ENTRY(l, struct machine_part, link)->entry.len;
     }
+    return bytes;
 }
 
-static int fill_body(struct buf *body, const struct machine_accept *a,
-                     void (*add)(struct buf *body, struct piece entry))
+static void push_commit(struct follower_member *m, const struct machine_db *db,
+                        const struct machine_accept *a)
 {
-    buf_reset(body);
+    struct follower_item item = {
+        .kind = ITEM_ENTRY,
+        .db = db->uuid,
+        .after = {db->position, db->checksum, db->pages}};
+
     for (const struct list *l = a->parts->next; l != a->parts; l = l->next) {
         struct piece part = LIST_ENTRY(l, struct machine_part, link)->entry;
 
-        add(body, part);
+        item.len = part.len;
+        follower_queue_push(m->queue, &item, part.bytes);
         payload_idle(part.in);
     }
-    add(body, a->entry);
-    return body->err;
-}
-
-static void append(struct follower_member *m, struct follower_stream *s,
-                   const struct follower_state *state,
-                   const struct machine_accept *a)
-{
-    struct follower_message commit = {.type = FOLLOWER_COMMITS,
-                                      .state = *state};
-    int rv = fill_body(&m->body, a, follower_body_add_entry);
-
-    if (rv == ERR_TOO_BIG) {
-        commit.type = FOLLOWER_LARGE_COMMIT;
-        rv = fill_body(&m->body, a, follower_body_add_blocks);
-    }
-    commit.body = m->body.data;
-    commit.len = m->body.len;
-    if (rv == 0) {
-        follower_queue_append(m->queue, s, &commit);
-    }
+    item.flag = true;
+    item.len = a->entry.len;
+    follower_queue_push(m->queue, &item, a->entry.bytes);
 }
 
 void followers_accepted(struct node *n, const struct machine_db *db,
                         const struct machine_accept *a)
 {
     struct follower_member *m = n->followers;
-    struct follower_stream *s =
-        m == NULL ? NULL : follower_queue_find(m->queue, db->name);
-    struct follower_state state;
+    const struct tracked *t = m == NULL ? NULL : find(m, &db->uuid);
 
-    /* During a move, only one of two shards has the database that is hosted. */
-    if (s == NULL || db->local == NULL) {
-        return;
+    if (is_flowing(t)) {
+        size_t bytes = commit_bytes(a);
+
+        if (bytes <= m->commit_bytes_max &&
+            follower_queue_has_space(m->queue, bytes)) {
+            push_commit(m, db, a);
+        } else {
+            mark(m, &db->uuid);
+        }
+    } else if (db->position.txid == 1) {
+        followers_changed(n, db); /* It may have been empty so far. */
     }
-    state = state_of(n, db);
-    if (is_same_history(&state, &s->state) && state.txid == s->state.txid + 1 &&
-        a->txn->parts <= LISTED_PARTS_MAX) {
-        append(m, s, &state, a);
-    }
-    catch_up(m, s, db);
 }
 
-/* ---- confirmations ------------------------------------------------------- */
+/* ---- tokens and addresses ------------------------------------------------ */
 
-/* Returns NULL unless this node has a readable copy under that name. */
-static struct database *find_readable(struct node *n, const char *name)
+/* `has_changed` forces the push. A token ends only once, so the count tells. */
+static void push_tokens(struct follower_member *m, bool has_changed)
 {
-    struct database *db = catalog_find(n, name);
+    const struct follower_tokens *live = live_tokens(m->node);
+    struct follower_token *all = must_alloc((live->count + 1) * sizeof *all);
+    const struct follower_item item = {.kind = ITEM_TOKENS,
+                                       .len = live->count * sizeof *all};
+    unsigned n_ended = 0;
 
-    return db != NULL && db->m != NULL && strcmp(db->m->name, name) == 0 &&
-                   database_why_no_snapshot(db) == NULL
-               ? db
-               : NULL;
+    for (unsigned i = 0; i < live->count; i++) {
+        all[i] = live->all[i];
+        all[i].has_ended |=
+            !has_changed && follower_token_has_ended(m->node, &all[i]);
+        n_ended += all[i].has_ended;
+    }
+    if (has_changed || n_ended != m->n_ended) {
+        follower_queue_push(m->queue, &item, all);
+    }
+    m->n_ended = n_ended;
+    m->are_endings_stale = has_changed;
+    free(all);
 }
 
-/* Returns true if the round has ended. */
-static bool confirm(struct follower_member *m, struct follower_stream *s)
+static void take_tokens(struct follower_member *m)
 {
     struct node *n = m->node;
-    bool has_tokens = read_index_confirm(&n->group[0], s->round_us, NULL);
-    int rv = freshness_of_database(n, s->name, s->round_us);
-    const struct database *db = find_readable(n, s->name);
 
-    if (!has_tokens || (rv != 0 && rv != ERR_NOT_FOUND)) {
-        return false;
-    }
-    if (rv == 0 && db != NULL) {
-        catch_up(m, s, db->m);
-    } else if (follower_tenures_confirm(n, s->round_us)) {
-        const struct follower_state absent = {
-            .tenure = follower_tenure_of(n, s->name)};
+    m->tokens_version = live_tokens(n)->version;
+    push_tokens(m, true);
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        const struct list *all = &n->group[i].machine.dbs;
 
-        follower_queue_restart(m->queue, s, &absent);
-    } else {
-        return false;
-    }
-    follower_queue_confirm(m->queue, s, s->round_us);
-    return true;
-}
+        for (const struct list *l = all->next; l != all; l = l->next) {
+            const struct machine_db *db =
+                LIST_ENTRY(l, struct machine_db, link);
+            const struct tracked *t = find(m, &db->uuid);
+            struct follower_record record;
 
-static struct follower_stream *stream_at(struct list *link)
-{
-    return LIST_ENTRY(link, struct follower_stream, link);
-}
-
-static void advance_rounds(struct follower_member *m)
-{
-    struct list *streams = &m->queue->streams;
-
-    m->is_confirming = false;
-    for (struct list *l = streams->next; l != streams; l = l->next) {
-        struct follower_stream *s = stream_at(l);
-
-        while (s->round_us != 0 && confirm(m, s)) {
-            follower_queue_next_round(m->queue, s);
-        }
-        m->is_confirming = m->is_confirming || s->round_us != 0;
-    }
-}
-
-/* A new stream gets its state at once, so that it keeps its first commit. */
-static void copy_tokens(struct follower_member *m)
-{
-    const struct follower_tokens *live = &m->node->group[0].machine.tokens;
-    struct list *streams = &m->queue->streams;
-
-    if (live->version == m->queue->tokens.version) {
-        return;
-    }
-    follower_queue_set_tokens(m->queue, live);
-    for (struct list *l = streams->next; l != streams; l = l->next) {
-        const struct database *db = find_readable(m->node, stream_at(l)->name);
-
-        if (db != NULL) {
-            catch_up(m, stream_at(l), db->m);
+            if (describe(n, db, &record) != (t != NULL && t->is_published) ||
+                (t == NULL && !find_path(n, db, record.path))) {
+                mark(m, &db->uuid);
+            }
         }
     }
+    restart_round(m);
 }
 
+static void push_cluster(struct follower_member *m)
+{
+    const struct follower_item item = {.kind = ITEM_CLUSTER,
+                                       .len = sizeof m->cluster};
+    struct follower_cluster now = {.id = node_cluster(m->node)};
+    struct follower_sources sources;
+
+    follower_addresses_known(m->node, &sources);
+    follower_sources_format(&sources, now.sources);
+    if (memcmp(&now, &m->cluster, sizeof now) != 0) {
+        m->cluster = now;
+        follower_queue_push(m->queue, &item, &now);
+    }
+}
+
+/* ---- rounds -------------------------------------------------------------- */
+
+static bool prove(struct node *n, uint64_t moment_us)
+{
+    bool is_proved = db_group_all_read(n) &&
+                     n->group[0].machine.shards <= n->options->shards;
+
+    for (unsigned i = 0; i < n->options->shards; i++) {
+        is_proved &= read_index_confirm(&n->group[i], moment_us, NULL);
+    }
+    return is_proved;
+}
+
+static void end_round(struct follower_member *m)
+{
+    m->proved_us = m->round_us;
+    m->round_us = 0;
+    push_cluster(m);
+    for (struct list *l = m->marked.next, *next; l != &m->marked; l = next) {
+        struct tracked *t = LIST_ENTRY(l, struct tracked, marked);
+
+        next = l->next;
+        if (t->marked_us < m->proved_us) {
+            resolve(m, t);
+        }
+    }
+    if (m->are_endings_stale && list_empty(&m->marked)) {
+        push_tokens(m, false);
+    }
+}
+
+static void confirm(struct follower_member *m)
+{
+    const struct list *oldest = list_first(&m->marked);
+
+    while (m->confirmed_us < m->proved_us) {
+        struct follower_item item = {.kind = ITEM_CONFIRMED};
+
+        if (m->due.us <= m->confirmed_us) {
+            m->due.us = m->proved_us;
+            m->due.marks = m->marks;
+        }
+        if (oldest != NULL &&
+            LIST_ENTRY(oldest, struct tracked, marked)->mark <= m->due.marks) {
+            return;
+        }
+        item.moment_us = m->confirmed_us = m->due.us;
+        follower_queue_push(m->queue, &item, NULL);
+    }
+}
+
+/* A round keeps its time, so that it ends however often the source asks. */
 void followers_step(struct node *n)
 {
-    if (n->followers != NULL) {
-        copy_tokens(n->followers);
-        if (n->followers->is_confirming) {
-            advance_rounds(n->followers);
-        }
-    }
-}
+    struct follower_member *m = n->followers;
 
-/* ---- ranges -------------------------------------------------------------- */
-
-static struct follower_member *member_of(struct consistent_read *r)
-{
-    return LIST_ENTRY(r, struct follower_member, read);
-}
-
-static void return_range(struct follower_member *m)
-{
-    m->range = NULL;
-    follower_queue_return_range(m->queue);
-}
-
-static int read_pages(struct consistent_read *r)
-{
-    struct follower_member *m = member_of(r);
-
-    return m->range->state.pages == 0
-               ? ERR_NOT_FOUND
-               : follower_range_read(m->range, r->source, &m->corrupt_page);
-}
-
-static void on_read(struct consistent_read *r, int rv)
-{
-    struct follower_member *m = member_of(r);
-
-    m->range->rv = rv;
-    if (rv == ERR_MISMATCH) {
-        copy_pages_corrupt(r->db, &m->corrupt_page, 1);
-    }
-    consistent_read_end(r);
-}
-
-/* The stream must not be older than the snapshot, or its commits could take the
- * follower back. The database may have been renamed while the read waited. */
-static void on_opened(struct consistent_read *r)
-{
-    struct follower_member *m = member_of(r);
-    struct follower_range *range = m->range;
-    struct follower_stream *s = follower_queue_find(m->queue, range->database);
-    const struct database *db = find_readable(m->node, range->database);
-
-    if (s != NULL && db != NULL && db == r->db) {
-        catch_up(m, s, db->m);
-        range->state = (struct follower_state){.lineage = s->state.lineage,
-                                               .txid = r->version.position.txid,
-                                               .checksum = r->version.checksum,
-                                               .page_size = r->page_size,
-                                               .pages = r->version.pages,
-                                               .tenure = s->state.tenure};
-    }
-    consistent_read_run(r, read_pages, on_read);
-}
-
-static void on_closed(struct consistent_read *r, int rv)
-{
-    (void)rv; /* The range has an error unless on_read() has cleared it. */
-    return_range(member_of(r));
-}
-
-static void begin_range(struct follower_member *m, struct follower_range *range)
-{
-    struct database *db = find_readable(m->node, range->database);
-
-    m->range = range;
-    range->rv = ERR_CLOSED;
-    range->state = (struct follower_state){0};
-    if (db == NULL || m->node->stopping) {
-        return_range(m);
+    if (m == NULL || n->stopping) {
         return;
     }
-    m->read = (struct consistent_read){.opened = on_opened,
-                                       .closed = on_closed,
-                                       .check_first = range->first,
-                                       .check_count = FOLLOWER_RANGE_PAGES,
-                                       .finite = true,
-                                       .beside_writer = true};
-    consistent_read_begin(m->node, db, &m->read);
+    if (live_tokens(n)->version != m->tokens_version) {
+        take_tokens(m);
+    }
+    while (m->needed_us > m->proved_us) {
+        m->round_us = m->round_us != 0 ? m->round_us : m->needed_us;
+        if (!prove(n, m->round_us)) {
+            return;
+        }
+        end_round(m);
+        confirm(m);
+    }
 }
 
 void follower_member_wake(struct follower_member *m)
 {
     struct follower_range *range = follower_queue_take_range(m->queue);
-    struct list *streams = &m->queue->streams;
 
-    for (struct list *l = streams->next; l != streams; l = l->next) {
-        follower_queue_next_round(m->queue, stream_at(l));
-    }
-    m->is_confirming = true;
+    m->needed_us = MAX(m->needed_us, follower_queue_wanted(m->queue));
+    node_wake(m->node, NULL);
     if (range != NULL) {
-        begin_range(m, range);
+        follower_member_read(m, range);
     }
 }

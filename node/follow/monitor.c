@@ -80,11 +80,12 @@ static json_t *health_of(const struct follower_report *r, bool is_fresh)
                           : "the first copy is not complete";
 
     return json_pack(
-        "{s:s, s:s, s:o, s:I, s:s?, s:o}", "status",
+        "{s:s, s:s?, s:i, s:o, s:I, s:s?, s:o}", "status",
         is_fresh      ? "follower"
         : r->has_file ? "lagging"
                       : "starting",
-        "database", r->database, "age_ms",
+        "database", r->database[0] != '\0' ? r->database : NULL, "databases",
+        (int)r->databases, "age_ms",
         r->confirmed_us == 0 ? json_null() : json_integer((json_int_t)age_ms),
         "txid", (json_int_t)r->txid, "source",
         r->source[0] != '\0' ? r->source : NULL, "why",
@@ -132,25 +133,33 @@ static enum MHD_Result serve_metrics(struct follower_monitor *m,
     buf_init(&out, METRICS_BYTES_MAX);
     head(&out, "marmot_follower_info", "gauge",
          "The identity of this follower; always 1.");
-    put(&out, "marmot_follower_info{db=\"%s\",version=\"%s\"} 1\n", r.database,
+    put(&out, "marmot_follower_info{db=\"%s\",version=\"%s\"} 1\n", r.title,
         version_text);
     head(&out, "marmot_follower_age_seconds", "gauge",
-         "The copy has every commit that is older than this.");
+         "Each copy has every commit that is older than this.");
     if (r.confirmed_us == 0) {
         put(&out, "marmot_follower_age_seconds +Inf\n");
     } else {
         put(&out, "marmot_follower_age_seconds %.6f\n",
             (double)(clock_boot_us() - r.confirmed_us) / 1e6);
     }
+    head(&out, "marmot_follower_oldest", "gauge",
+         "Names the oldest copy, unless all are equally fresh; always 1.");
+    if (r.database[0] != '\0') {
+        put(&out, "marmot_follower_oldest{db=\"%s\"} 1\n", r.database);
+    }
+    put_number(&out, "marmot_follower_databases", "gauge",
+               "Databases that the source has named.", r.databases);
     put_number(&out, "marmot_follower_connected", "gauge",
                "1 if the follower is connected to a source.", r.source[0] != 0);
     put_number(&out, "marmot_follower_txid", "gauge",
-               "The last transaction in the copy, or 0 if unknown.", r.txid);
+               "The last transaction in the oldest copy, or 0.", r.txid);
     put_number(&out, "marmot_follower_sweeps_total", "counter",
                "Times that the follower has compared and fetched pages.",
                r.sweeps);
     put_number(&out, "marmot_follower_unchecked_pages", "gauge",
-               "Pages that the current sweep has left.", r.unchecked_pages);
+               "Pages that the current comparisons have left.",
+               r.unchecked_pages);
     put_number(&out, "marmot_followers", "gauge",
                "Followers that this relay serves.", r.followers);
     return answer_text(c, MHD_HTTP_OK, "text/plain; version=0.0.4", &out);

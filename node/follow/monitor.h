@@ -16,13 +16,16 @@
 struct follower_monitor;
 
 struct follower_report {
+    char title[DB_NAME_MAX + 1]; /* See follower_upstream_title(). */
+    /* The only copy, or the oldest one. It is "" if all are equally fresh. */
     char database[DB_NAME_MAX + 1];
     char source[ADDRESS_MAX];             /* It is "" without a connection. */
     char problem[FOLLOWER_PROBLEM_BYTES]; /* It is "" if there is none. */
-    bool has_file;
-    uint64_t confirmed_us; /* See struct follower; clock_boot_us(). */
+    bool has_file;                        /* The first copies are complete. */
+    uint64_t confirmed_us; /* See struct follower_age; clock_boot_us(). */
+    unsigned databases;
     uint64_t txid, sweeps;
-    uint32_t unchecked_pages; /* The current sweep has these left. */
+    uint64_t unchecked_pages; /* The current fetches have these left. */
     unsigned followers;       /* A relay serves these. */
 };
 

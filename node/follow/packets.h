@@ -10,9 +10,6 @@
 #include "follow/message.h"
 #include "wire/follower_token.h"
 
-/* A packet's group is its channel. Each connection has only this one so far. */
-#define FOLLOWER_CHANNEL 0u
-
 /* The pre-shared key of a token is named by the token's id. */
 static inline void follower_key_of(const struct follower_token *token,
                                    struct key *out)
@@ -24,14 +21,14 @@ static inline void follower_key_of(const struct follower_token *token,
 
 static inline bool follower_packet_is_message(const struct packet *p)
 {
-    return p->kind == PACKET_FOLLOW && p->group == FOLLOWER_CHANNEL;
+    return p->kind == PACKET_FOLLOW && p->group == 0;
 }
 
 /* The message leaves with the next conn_set_flush(). */
 static inline void follower_packet_send(struct conn *conn,
                                         const struct follower_message *m)
 {
-    size_t begin = packet_begin(&conn->out, PACKET_FOLLOW, FOLLOWER_CHANNEL);
+    size_t begin = packet_begin(&conn->out, PACKET_FOLLOW, 0);
 
     follower_message_encode(m, &conn->out);
     packet_end(&conn->out, begin);

@@ -112,13 +112,13 @@ static uint64_t token_id_of(const char *key_name)
 static bool find_key(void *data, const char *name, struct key *out)
 {
     struct follower_server *s = data;
-    struct follower_token token;
+    const struct follower_token *token =
+        follower_source_token(&s->source, token_id_of(name));
 
-    if (!follower_queue_token(&s->queue, token_id_of(name), &token)) {
-        return false;
+    if (token != NULL) {
+        follower_key_of(token, out);
     }
-    follower_key_of(&token, out);
-    return true;
+    return token != NULL;
 }
 
 static void close_oldest_handshake(struct follower_server *s)

@@ -25,3 +25,17 @@ uint64_t follower_tenure_of(const struct node *n, const char *name)
     return db != NULL ? db->tenure
                       : machine_reserved_tenure(&n->group[home].machine, name);
 }
+
+bool follower_token_has_ended(const struct node *n,
+                              const struct follower_token *token)
+{
+    struct follower_names names = follower_names_of(token->names);
+
+    while (follower_names_next(&names)) {
+        if (tenure_grants(token->tenures[names.index],
+                          follower_tenure_of(n, names.text))) {
+            return false;
+        }
+    }
+    return true;
+}

@@ -5,6 +5,7 @@
 
 #include <stdint.h>
 
+struct follower_token;
 struct node;
 
 /* Returns true if follower_tenure_of() reflects all that was committed before
@@ -14,5 +15,9 @@ bool follower_tenures_confirm(struct node *n, uint64_t moment_us);
 /* Returns the tenure of the database with this name, or the one that is
  * reserved for an import, or TENURE_NONE. */
 uint64_t follower_tenure_of(const struct node *n, const char *name);
+
+/* Returns true if the token can never read a database again. */
+bool follower_token_has_ended(const struct node *n,
+                              const struct follower_token *token);
 
 #endif

@@ -95,6 +95,30 @@ static int find_sources(struct node *n, const struct pane_token_request *r,
     return 0;
 }
 
+static int check_names(struct node *n, const struct pane_token_request *r,
+                       char *why, size_t size)
+{
+    struct follower_names names = follower_names_of(r->names);
+
+    if ((r->by_name || !db_name_valid(r->names)) &&
+        !features_enabled(n, FEATURE_TENURES)) {
+        snprintf(
+            why, size,
+            "%s version 1.3.1 on every member. Upgrade or start the "
+            "members that marmot status shows as older or down",
+            r->by_name ? "-by-name needs" : "patterns and several names need");
+        return ERR_MISMATCH;
+    }
+    while (follower_names_next(&names)) {
+        if (!follower_name_is_pattern(names.text) &&
+            catalog_lookup(n, names.text) == NULL) {
+            return catalog_report_unknown(n, "the cluster", names.text, why,
+                                          size);
+        }
+    }
+    return 0;
+}
+
 static int check_new(struct node *n, const struct pane_token_request *r,
                      char *why, size_t size)
 {
@@ -118,19 +142,9 @@ static int check_new(struct node *n, const struct pane_token_request *r,
                  FOLLOWER_TOKENS_MAX);
         return ERR_MISMATCH;
     }
-    if (!follower_tenures_confirm(n, r->since_us)) {
-        return ERR_BUSY;
-    }
-    if (r->by_name && !features_enabled(n, FEATURE_TENURES)) {
-        snprintf(why, size,
-                 "-by-name needs version 1.3.1 on every member. Upgrade or "
-                 "start the members that marmot status shows as older or down");
-        return ERR_MISMATCH;
-    }
-    return catalog_lookup(n, r->database) != NULL
-               ? 0
-               : catalog_report_unknown(n, "the cluster", r->database, why,
-                                        size);
+    return follower_tenures_confirm(n, r->since_us)
+               ? check_names(n, r, why, size)
+               : ERR_BUSY;
 }
 
 static bool has_shard_without_tenures(const struct node *n)
@@ -164,11 +178,17 @@ static int enable_tenures(struct node *n, struct pane_token_request *r)
 static int make_token(const struct node *n, const struct pane_token_request *r,
                       struct follower_token *out)
 {
-    *out = (struct follower_token){
-        .id = r->id,
-        .tenure = r->by_name ? TENURE_ANY : follower_tenure_of(n, r->database)};
+    struct follower_names names = follower_names_of(r->names);
+
+    *out = (struct follower_token){.id = r->id};
     snprintf(out->label, sizeof out->label, "%s", r->label);
-    snprintf(out->database, sizeof out->database, "%s", r->database);
+    snprintf(out->names, sizeof out->names, "%s", r->names);
+    while (follower_names_next(&names)) {
+        out->tenures[names.index] =
+            r->by_name || follower_name_is_pattern(names.text)
+                ? TENURE_ANY
+                : follower_tenure_of(n, names.text);
+    }
     while (out->id == 0) {
         if (RAND_bytes((uint8_t *)&out->id, sizeof out->id) != 1) {
             return ERR_IO;
@@ -188,15 +208,16 @@ static int create(struct node *n, struct pane_token_request *r, char *why,
 
     if (rv == 0 && stored != NULL) {
         follower_token_format(stored, &sources, r->text);
-        log_info("token_created", "label=%s db=%s", r->label, r->database);
+        log_info("token_created", "label=%s db=%s", r->label,
+                 db_name_valid(r->names) ? r->names : "several");
         return 0;
     }
-    if (!follower_label_valid(r->label) || r->database == NULL ||
-        !db_name_valid(r->database)) {
+    if (!follower_label_valid(r->label) || r->names == NULL ||
+        !follower_names_valid(r->names)) {
         snprintf(why, size,
-                 "a token needs the name of a database, and a label of 1 to %d "
-                 "of the characters A-Z a-z 0-9 . _ -",
-                 FOLLOWER_LABEL_MAX);
+                 "a token needs 1 to %u names or patterns, and a label of 1 to "
+                 "%d of the characters A-Z a-z 0-9 . _ -",
+                 FOLLOWER_NAMES_MAX, FOLLOWER_LABEL_MAX);
         return -EINVAL;
     }
     rv = rv != 0 ? rv : check_new(n, r, why, size);
@@ -250,17 +271,17 @@ int followers_token_step(struct node *n, struct pane_token_request *r,
 }
 
 /* A database can have moved since the request was confirmed. */
-static const char *state_of(struct node *n, const struct follower_token *t)
+static const char *state_of(struct node *n, const char *name, uint64_t tenure)
 {
-    unsigned home = placement_group(t->database, n->options->shards);
+    unsigned home = placement_group(name, n->options->shards);
 
-    if (t->tenure == TENURE_ANY) {
-        return "by-name";
+    if (tenure == TENURE_ANY) {
+        return follower_name_is_pattern(name) ? "pattern" : "by-name";
     }
     if (!machine_has_tenures(&n->group[home].machine)) {
         return "unbound";
     }
-    if (t->tenure == follower_tenure_of(n, t->database)) {
+    if (tenure == follower_tenure_of(n, name)) {
         return "active";
     }
     return follower_tenures_confirm(n, 0) ? "ended" : "unknown";
@@ -272,9 +293,14 @@ void followers_tokens_see(struct node *n,
 {
     const struct follower_tokens *live = live_tokens(n);
 
-    for (unsigned i = 0; i < live->count; i++) {
-        each(arg,
-             &(struct pane_token){live->all[i].label, live->all[i].database,
-                                  state_of(n, &live->all[i])});
+    for (const struct follower_token *t = live->all;
+         t != NULL && t < live->all + live->count; t++) {
+        struct follower_names names = follower_names_of(t->names);
+
+        while (follower_names_next(&names)) {
+            each(arg, &(struct pane_token){
+                          t->label, names.text,
+                          state_of(n, names.text, t->tenures[names.index])});
+        }
     }
 }

@@ -1,5 +1,6 @@
-/* upstream.h has the states. Every failure passes through fail(), which names
- * the source and the remedy, and schedules the next attempt. */
+/* upstream.h has the states. Every failure passes through
+ * follower_upstream_fail(), which names the source and the remedy, and
+ * schedules the next attempt. */
 #include "node/follow/upstream.h"
 
 #include <netdb.h>
@@ -11,7 +12,6 @@
 #include "base/err.h"
 #include "base/file_io.h"
 #include "base/log.h"
-#include "follow/follower.h"
 #include "follow/source.h"
 #include "node/follow/packets.h"
 
@@ -33,12 +33,13 @@ static unsigned random_number(void)
 
 /* ---- the token ----------------------------------------------------------- */
 
-/* Writes the outputs only on success. `why` does not contain the path. */
-static int read_token(const struct follower_upstream *u,
-                      struct follower_token *token,
-                      struct follower_sources *sources, char *why, size_t size)
+/* `why` does not contain the path. The token changes only if it `takes` it. */
+static int read_token(struct follower_upstream *u, bool takes, char *why,
+                      size_t size)
 {
-    char text[TOKEN_FILE_BYTES_MAX];
+    char text[TOKEN_FILE_BYTES_MAX], database[sizeof u->database];
+    struct follower_sources sources;
+    struct follower_token token;
     const char *defect;
     int rv = (int)file_read_text(u->token_path, text, sizeof text);
 
@@ -50,25 +51,33 @@ static int read_token(const struct follower_upstream *u,
                  err_str(rv));
         return rv;
     }
-    defect = follower_token_parse(text, token, sources);
+    defect = follower_token_parse(text, &token, database, &sources);
+    if (defect == NULL && database[0] == '\0' && !u->takes_many) {
+        defect =
+            "the token is for several databases. Follow them with marmot "
+            "follow -dir TOKEN-FILE DIRECTORY";
+    }
     if (defect != NULL) {
         snprintf(why, size, "%s", defect);
         return ERR_CORRUPT;
     }
     if (u->from != NULL) {
-        follower_sources_parse(u->from, sources);
+        follower_sources_parse(u->from, &sources);
+    }
+    if (takes) {
+        u->token = token;
+        u->given = sources;
+        strcpy(u->database, database);
     }
     return 0;
 }
 
 /* Logs each new defect of the file. The previous token then stays in use. */
-static void reread_token(struct follower_upstream *u,
-                         struct follower_token *token,
-                         struct follower_sources *sources)
+static void reread_token(struct follower_upstream *u, bool takes)
 {
     char why[sizeof u->token_defect] = "";
 
-    if (u->can_reread && read_token(u, token, sources, why, sizeof why) != 0 &&
+    if (u->can_reread && read_token(u, takes, why, sizeof why) != 0 &&
         strcmp(why, u->token_defect) != 0) {
         log_warn("token_unusable", "path=%s why=\"%s\"", u->token_path, why);
     }
@@ -76,7 +85,8 @@ static void reread_token(struct follower_upstream *u,
 }
 
 int follower_upstream_open(struct follower_upstream *u, const char *token_path,
-                           const char *from, char *why, size_t size)
+                           const char *from, bool takes_many, char *why,
+                           size_t size)
 {
     struct stat st;
     int rv;
@@ -85,13 +95,18 @@ int follower_upstream_open(struct follower_upstream *u, const char *token_path,
     u->token_path = token_path;
     u->can_reread = stat(token_path, &st) == 0 && S_ISREG(st.st_mode);
     u->from = from;
+    u->takes_many = takes_many;
     u->attempts = random_number();
-    rv = read_token(u, &u->token, &u->sources, u->token_defect,
-                    sizeof u->token_defect);
+    rv = read_token(u, true, u->token_defect, sizeof u->token_defect);
     if (rv != 0) {
         snprintf(why, size, "%s: %s", token_path, u->token_defect);
     }
     return rv;
+}
+
+const char *follower_upstream_title(const struct follower_upstream *u)
+{
+    return u->database[0] != '\0' ? u->database : u->token.label;
 }
 
 /* ---- failures ------------------------------------------------------------ */
@@ -117,88 +132,66 @@ static void end_attempt(struct follower_upstream *u)
 
 static void on_timer(uv_timer_t *timer);
 
-void follower_upstream_drop(struct follower_upstream *u)
-{
-    uint64_t ms = backoff_next(&u->backoff_ms, WAIT_MS_MIN, WAIT_MS_MAX);
-
-    end_attempt(u);
-    uv_timer_start(&u->timer, on_timer, ms - random_number() % (ms / 2), 0);
-}
-
 void follower_upstream_succeeded(struct follower_upstream *u)
 {
     backoff_reset(&u->backoff_ms);
 }
 
-static void fail(struct follower_upstream *u, const char *what,
-                 const char *remedy)
+void follower_upstream_fail(struct follower_upstream *u, const char *what,
+                            const char *remedy)
 {
+    uint64_t ms = backoff_next(&u->backoff_ms, WAIT_MS_MIN, WAIT_MS_MAX);
     bool has_defect = u->token_defect[0] != '\0';
     char why[WHY_BYTES];
 
     /* The unusable file may have the very token or address that is needed. */
     snprintf(why, sizeof why, "cannot follow %s from %s: %s. %s%s",
-             u->token.database, u->sources.address[follower_upstream_index(u)],
-             what, has_defect ? "The token file is unusable: " : "",
+             follower_upstream_title(u),
+             u->sources.address[follower_upstream_index(u)], what,
+             has_defect ? "The token file is unusable: " : "",
              has_defect ? u->token_defect : remedy);
-    follower_upstream_drop(u);
+    end_attempt(u);
+    uv_timer_start(&u->timer, on_timer, ms - random_number() % (ms / 2), 0);
     u->events.failed(u->events.data, why);
 }
 
 static void fail_to_reach(struct follower_upstream *u, const char *what)
 {
-    fail(u, what,
-         "Check that the source runs with -bind-follow and that this host can "
-         "reach it, or name other sources with -from");
+    follower_upstream_fail(
+        u, what,
+        "Check that the source runs with -bind-follow and that this host can "
+        "reach it, or name other sources with -from");
 }
 
 #define NEW_TOKEN                                                             \
     "Create a token with marmot follow-token, and save it in the follower's " \
     "token file"
-#define SAME_VERSION "Use the same version of Marmot on both hosts"
 
-static void take_refusal(struct follower_upstream *u, enum follower_refusal why)
+static void take_refusal(struct follower_upstream *u, uint64_t why)
 {
     static const struct {
         const char *what, *remedy;
-    } texts[] = {
-        [FOLLOWER_REVOKED] = {"the token has been revoked", NEW_TOKEN},
-        [FOLLOWER_SOURCE_FULL] =
-            {"the source has reached its limit of followers",
-             "Add a source or a relay"},
-        [FOLLOWER_NO_DATABASE] =
-            {"the source has no database of that name, or it is still empty",
-             "Check marmot list there. After a rename, create a token for the "
-             "new name"},
-        [FOLLOWER_NO_MAJORITY] =
-            {"the source cannot confirm that its copy is current",
-             "Check marmot status there, or the /health of a relay"},
-        [FOLLOWER_UNREADABLE] = {"the source cannot read its copy now",
-                                 "Check marmot status there"},
-        [FOLLOWER_BAD_REQUEST] =
-            {"the source does not understand this follower", SAME_VERSION},
-        [FOLLOWER_ENDED] = {
-            "the token has ended, because its database was deleted or renamed",
-            "The file keeps its last content. To follow another database, "
-            "create a token for it with marmot follow-token, and save it in "
-            "the follower's token file"}};
+    } texts[] = {[FOLLOWER_REVOKED] = {"the token has been revoked", NEW_TOKEN},
+                 [FOLLOWER_SOURCE_FULL] =
+                     {"the source has reached its limit of followers",
+                      "Add a source or a relay"},
+                 [FOLLOWER_NO_MAJORITY] =
+                     {"the source cannot confirm that its copy is current",
+                      "Check marmot status there, or the /health of a relay"},
+                 [FOLLOWER_BAD_REQUEST] = {
+                     "the source does not understand this follower",
+                     FOLLOWER_SAME_VERSION}};
 
-    if (why < FOLLOWER_REVOKED || why > FOLLOWER_ENDED) {
+    if (why < FOLLOWER_REVOKED || why > FOLLOWER_BAD_REQUEST) {
         why = FOLLOWER_BAD_REQUEST;
     }
-    if (why == FOLLOWER_REVOKED || why == FOLLOWER_ENDED) {
-        u->events.revoked(u->events.data, why);
+    if (why == FOLLOWER_REVOKED) {
+        u->events.revoked(u->events.data);
     }
-    fail(u, texts[why].what, texts[why].remedy);
+    follower_upstream_fail(u, texts[why].what, texts[why].remedy);
 }
 
 /* ---- the connection ------------------------------------------------------ */
-
-static void send_sign_of_life(struct follower_upstream *u)
-{
-    follower_packet_send(u->conn,
-                         &(struct follower_message){.type = FOLLOWER_HURRY});
-}
 
 /* TCP can pause for seconds on a congested link, and a new connection would
  * lose the incomplete answer. So each tick in which the answer makes progress
@@ -206,15 +199,12 @@ static void send_sign_of_life(struct follower_upstream *u)
 static void on_tick(uv_timer_t *timer)
 {
     struct follower_upstream *u = timer->data;
-    struct follower_sources sources;
-    struct follower_token token;
 
-    reread_token(u, &token, &sources);
+    reread_token(u, false);
     if (u->conn->received_bytes > u->seen_bytes) {
         u->seen_bytes = u->conn->received_bytes;
         conn_allow_quiet(u->conn,
                          MIN(u->conn->quiet_ms + TICK_MS, QUIET_MS_MAX));
-        send_sign_of_life(u);
     }
 }
 
@@ -227,7 +217,8 @@ static void on_connected(struct conn *conn)
     uv_timer_start(&u->timer, on_tick, TICK_MS, TICK_MS);
     /* The source's deadline for the handshake ends with the first message,
      * which must therefore be short and have its own TLS record. */
-    send_sign_of_life(u);
+    follower_packet_send(u->conn,
+                         &(struct follower_message){.type = FOLLOWER_ASK});
     conn_set_flush(&u->conns);
     if (u->conn != NULL) {
         u->events.connected(u->events.data);
@@ -238,14 +229,22 @@ static void on_packet(struct conn *conn, const struct packet *packet)
 {
     struct follower_upstream *u = conn->set->data;
     struct follower_message m;
+    int rv = follower_packet_is_message(packet)
+                 ? follower_message_decode(packet->payload, packet->len, &m)
+                 : ERR_CORRUPT;
 
     u->seen_bytes = conn->received_bytes;
     conn_allow_quiet(conn, 0);
-    if (!follower_packet_is_message(packet) ||
-        follower_message_decode(packet->payload, packet->len, &m) != 0) {
-        fail(u, "the source has sent an unknown message", SAME_VERSION);
+    if (rv == ERR_VERSION) {
+        follower_upstream_fail(
+            u, "the source has another version of Marmot",
+            "Upgrade the members first, then the relays, and then the "
+            "other followers");
+    } else if (rv != 0) {
+        follower_upstream_fail(u, "the source has sent an unknown message",
+                               FOLLOWER_SAME_VERSION);
     } else if (m.type == FOLLOWER_REFUSED) {
-        take_refusal(u, m.refusal);
+        take_refusal(u, m.number);
     } else {
         u->events.message(u->events.data, &m);
     }
@@ -256,10 +255,11 @@ static void on_lost(struct conn *conn, int code, const char *why)
     struct follower_upstream *u = conn->set->data;
 
     if (code == ERR_MISMATCH && !secure_is_up(conn->secure)) {
-        fail(u,
-             "the source does not accept the token. It is revoked or from "
-             "another cluster, or the port is not that of -bind-follow",
-             NEW_TOKEN);
+        follower_upstream_fail(
+            u,
+            "the source does not accept the token. It is revoked or from "
+            "another cluster, or the port is not that of -bind-follow",
+            NEW_TOKEN);
     } else {
         fail_to_reach(u, code == UV_EOF ? "the connection was closed" : why);
     }
@@ -308,7 +308,11 @@ static void on_timer(uv_timer_t *timer)
     struct address address;
     int rv;
 
-    reread_token(u, &u->token, &u->sources);
+    reread_token(u, true);
+    u->sources = u->given;
+    if (u->from == NULL) {
+        u->events.add_sources(u->events.data, u->token.id, &u->sources);
+    }
     u->attempts++;
     rv =
         address_parse(u->sources.address[follower_upstream_index(u)], &address);
@@ -328,9 +332,6 @@ void follower_upstream_send(struct follower_upstream *u,
                             const struct follower_message *m)
 {
     follower_packet_send(u->conn, m);
-    if (m->type == FOLLOWER_ASK_PAGES) {
-        conn_set_flush(&u->conns); /* The follower is about to write pages. */
-    }
 }
 
 static void on_flush(uv_prepare_t *flush)

@@ -7,7 +7,7 @@
  * wait between attempts grows, and is random so that followers spread out.
  *
  * While connected, it checks every second that the token's file is still
- * usable, and tells the source if an incomplete answer has made progress. */
+ * usable. */
 #ifndef NODE_FOLLOW_UPSTREAM_H
 #define NODE_FOLLOW_UPSTREAM_H
 
@@ -16,7 +16,11 @@
 #include "follow/message.h"
 #include "follow/token_text.h"
 
-/* The callbacks come from the loop, and may call follower_upstream_drop(). */
+/* A follower leaves a source that has sent nothing for this long. */
+#define FOLLOWER_SILENCE_MS 4000u
+#define FOLLOWER_SAME_VERSION "Use the same version of Marmot on both hosts"
+
+/* The callbacks come from the loop, and may call follower_upstream_fail(). */
 struct follower_upstream_events {
     void *data;
     void (*connected)(void *data);
@@ -25,7 +29,10 @@ struct follower_upstream_events {
     /* An attempt or the connection has failed. `why` includes the remedy. */
     void (*failed)(void *data, const char *why);
     /* The source has said that the token is revoked. `failed` follows. */
-    void (*revoked)(void *data, enum follower_refusal why);
+    void (*revoked)(void *data);
+    /* Adds the addresses that sources have announced for this token. */
+    void (*add_sources)(void *data, uint64_t token_id,
+                        struct follower_sources *out);
 };
 
 struct follower_upstream {
@@ -34,8 +41,11 @@ struct follower_upstream {
     bool can_reread; /* The token is in a regular file, and not in a pipe. */
     char token_defect[256]; /* Why that file is unusable now, or "". */
     const char *from;       /* It replaces the token's addresses, or is NULL. */
+    bool takes_many;        /* The token may be for more than one name. */
     struct follower_token token;
-    struct follower_sources sources;
+    char database[DB_NAME_MAX + 1]; /* The token's only name, or "". */
+    /* The addresses of the token or of `from`, and those of this attempt. */
+    struct follower_sources given, sources;
     unsigned attempts; /* It begins at random, and selects the source. */
     struct backoff backoff_ms;
     uv_timer_t timer;
@@ -50,22 +60,26 @@ struct follower_upstream {
 /* Reads the token. Keeps `token_path` and `from`, which must be valid. Returns
  * 0, or < 0 with a line in `why`. */
 int follower_upstream_open(struct follower_upstream *u, const char *token_path,
-                           const char *from, char *why, size_t size);
+                           const char *from, bool takes_many, char *why,
+                           size_t size);
 void follower_upstream_start(struct follower_upstream *u, uv_loop_t *loop,
                              const struct follower_upstream_events *events);
 /* The loop must run once more afterwards. */
 void follower_upstream_stop(struct follower_upstream *u);
 
-/* Call this only while connected. It may cause the event `failed`. */
+/* Call this only while connected. The message leaves before the loop polls. */
 void follower_upstream_send(struct follower_upstream *u,
                             const struct follower_message *m);
-/* Ends the attempt or the connection without an event, and tries again later.
- */
-void follower_upstream_drop(struct follower_upstream *u);
+/* Ends the attempt or the connection with the event `failed`, and tries again
+ * later. */
+void follower_upstream_fail(struct follower_upstream *u, const char *what,
+                            const char *remedy);
 /* The source has been useful, so the next wait is short again. */
 void follower_upstream_succeeded(struct follower_upstream *u);
 
 /* Returns the index in `sources` of the current attempt. */
 unsigned follower_upstream_index(const struct follower_upstream *u);
+/* Returns the token's database, or else its label. */
+const char *follower_upstream_title(const struct follower_upstream *u);
 
 #endif

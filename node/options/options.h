@@ -105,8 +105,10 @@ struct options {
     uint64_t publish_timeout_s; /* 0: never */
     struct archive_options archive;
     char pane[ADDRESS_MAX];
-    char monitor[ADDRESS_MAX]; /* This is empty without -bind-monitor. */
-    char follow[ADDRESS_MAX];  /* This is empty without -bind-follow. */
+    char monitor[ADDRESS_MAX];        /* This is empty without -bind-monitor. */
+    char follow[ADDRESS_MAX];         /* This is empty without -bind-follow. */
+    struct follower_client *follower; /* It is NULL except in marmot follow. */
+    uint32_t copy_mode;               /* This is a follower's -mode, or 0. */
     uint64_t stop_delay_ms;
     char exec[EXEC_BYTES_MAX]; /* This is "" without -exec. */
     uint32_t database_metrics;

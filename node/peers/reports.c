@@ -57,7 +57,9 @@ static void add_uuid(struct report_list *set, const void *db)
 
 void reports_mark(struct node *n, unsigned shard, const struct uuid *db)
 {
-    add_uuid(&n->group[shard].reports->marked, db);
+    if (!node_is_follower(n)) {
+        add_uuid(&n->group[shard].reports->marked, db);
+    }
 }
 
 void reports_mark_all(struct node *n, unsigned shard)

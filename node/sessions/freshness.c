@@ -131,6 +131,21 @@ static struct database *find_older(struct group_state *g, uint64_t moment_us,
     return NULL;
 }
 
+void freshness_each_behind(struct group_state *g, freshness_visit *visit,
+                           void *arg)
+{
+    const struct list *behind = &g->read->behind;
+
+    for (struct list *l = behind->next; l != behind; l = l->next) {
+        const struct db_freshness *f =
+            LIST_ENTRY(l, struct db_freshness, behind);
+
+        advance(f->db, g->read->confirmed_us);
+        visit(arg, f->db,
+              f->fresh_us > f->behind_us ? f->fresh_us : f->behind_us);
+    }
+}
+
 static bool are_fresh(struct node *n, uint64_t moment_us, bool only_replicated,
                       char *why, size_t size)
 {

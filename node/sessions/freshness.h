@@ -17,6 +17,12 @@ void freshness_find_txid(struct database *db, struct session *s);
  * ask for a bounded age. */
 void freshness_step(struct node *n, struct database *db);
 
+/* Visits each database of the shard whose file lacks commits, with the time as
+ * of which it is fresh, or 0. The others are as fresh as the shard's proof. */
+typedef void freshness_visit(void *arg, struct database *db, uint64_t fresh_us);
+void freshness_each_behind(struct group_state *g, freshness_visit *visit,
+                           void *arg);
+
 /* Returns true if all files are fresh as of `moment_us` (clock_boot_us).
  * Otherwise it fills `why` and asks for the proofs that are missing. */
 bool freshness_of_node(struct node *n, uint64_t moment_us, char *why,

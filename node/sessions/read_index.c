@@ -77,6 +77,17 @@ void read_index_packet(struct group_state *g, const struct lease_message *l)
     }
 }
 
+void read_index_advance(struct group_state *g, uint64_t moment_us)
+{
+    struct read_index *r = g->read;
+
+    r->confirmed_us = moment_us > r->confirmed_us ? moment_us : r->confirmed_us;
+    if (r->confirmed_us >= r->asked_us) {
+        r->next_ask_us = 0;
+    }
+    wake_waiting(g);
+}
+
 void read_index_step(struct group_state *g)
 {
     struct read_index *r = g->read;
@@ -85,12 +96,8 @@ void read_index_step(struct group_state *g)
         groups_applied(g->node->groups, g->group) < r->answer.index) {
         return;
     }
-    r->confirmed_us = r->answer.since_us;
+    read_index_advance(g, r->answer.since_us);
     r->answer.since_us = 0;
-    if (r->confirmed_us >= r->asked_us) {
-        r->next_ask_us = 0;
-    }
-    wake_waiting(g);
 }
 
 void read_index_leader_changed(struct group_state *g)

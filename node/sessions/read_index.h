@@ -59,6 +59,9 @@ void read_index_packet(struct group_state *g, const struct lease_message *l);
  * after the databases that the log has woken have had their step. */
 void read_index_step(struct group_state *g);
 
+/* Records that all before `moment_us` has been applied. */
+void read_index_advance(struct group_state *g, uint64_t moment_us);
+
 void read_index_leader_changed(struct group_state *g);
 
 /* ---- as the leader ---- */

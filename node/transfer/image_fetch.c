@@ -22,6 +22,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/statvfs.h>
 
 #include "base/backoff.h"
 #include "base/bytes.h"
@@ -51,13 +53,33 @@
 #define ALIVE_US 2000000u    /* we are busy, and still there */
 #define GIVE_UP_US 15000000u /* nobody helps with damage */
 #define AFTER_FAILURE_US 1000000u
+/* Free space does not show a quota, so a full disk is tried again after this.
+ */
+#define FULL_US 60000000u
+#define FULL_SLACK_BYTES (1u << 20)
 /* A first source may lag, and be farther than the nearest, by this much. */
 #define SOURCE_LAG_MS_MAX 2000u
 #define SOURCE_SLACK_US 20000u
 
+/* A follower's source would go on to answer all that was asked. */
+static void end_requests(struct database *db)
+{
+    struct node *n = db->env->data;
+    const struct image_fetch *f = db->fetch;
+
+    if (node_is_follower(n) && f->asked > 0) {
+        send_image_message(n, f->peer, MESSAGE_IMAGE_END, db->group,
+                           &(struct image_message){.id = f->id});
+    }
+}
+
 void image_fetch_cancel(struct database *db)
 {
+    struct node *n = db->env->data;
+
     if (db->fetch != NULL) {
+        end_requests(db);
+        n->transfers->n_fetches--;
         image_load_drop(db->fetch);
         image_answers_free(&db->fetch->held);
         free(db->fetch);
@@ -71,6 +93,7 @@ static void ask_later(struct database *db, uint64_t us)
 {
     struct image_fetch *f = db->fetch;
 
+    end_requests(db);
     f->state = FETCH_ASKING;
     f->peer = 0;
     f->asked = 0;
@@ -151,6 +174,9 @@ static uint64_t whom_to_ask(struct node *n, const struct database *db)
     bool first = f->turn == 0 || f->soon;
     uint64_t id;
 
+    if (node_is_follower(n)) {
+        return db->limbo == NULL ? n->env.leader(n, db->group) : 0;
+    }
     if (f->turn == 0 && db->checksum.pages == 0) {
         f->turn = first_source(n, db);
     }
@@ -194,8 +220,30 @@ static void ask_for_snapshot(struct node *n, struct database *db, uint64_t peer)
     if (peer != 0 && uuid_random(&random) == 0) {
         f->peer = peer;
         memcpy(&f->id, random.b, sizeof f->id);
-        say(n, db, MESSAGE_IMAGE_ASK, &m);
+        if (node_is_follower(n)) {
+            image_stream_begin(n, db);
+        } else {
+            say(n, db, MESSAGE_IMAGE_ASK, &m);
+        }
     }
+}
+
+static uint64_t free_bytes(const struct database *db)
+{
+    struct statvfs fs;
+
+    return statvfs(db->path, &fs) == 0 ? (uint64_t)fs.f_bavail * fs.f_frsize
+                                       : 0;
+}
+
+/* A patch that fills the disk loses all its pages. So the next attempt waits
+ * until the disk has more space, or the database has shrunk. */
+static bool lacks_space(const struct database *db)
+{
+    const struct image_fetch *f = db->fetch;
+
+    return db_now(db) < f->full.until_us && db->m->pages >= f->version.pages &&
+           free_bytes(db) < f->full.free_bytes + FULL_SLACK_BYTES;
 }
 
 /* Ask the next member in turn. There is no job. */
@@ -206,7 +254,13 @@ static void ask(struct node *n, struct database *db)
     if (gives_up(db)) {
         return;
     }
-    image_look_in_vain(n, db);
+    if (lacks_space(db)) {
+        ask_later(db, AFTER_FAILURE_US);
+        return;
+    }
+    if (!node_is_follower(n)) {
+        image_look_in_vain(n, db);
+    }
     if (f->may_patch && f->patch == NULL) {
         if (!copy_claim(db, ACCESS_EXCLUSIVE)) {
             ask_later(db, CLAIM_US);
@@ -223,6 +277,7 @@ static void ask(struct node *n, struct database *db)
 static void start(struct node *n, struct database *db)
 {
     db->fetch = must_alloc(sizeof *db->fetch);
+    n->transfers->n_fetches++;
     db->fetch->may_patch = FAILPOINT_ERROR("image.in_place", true, false) ||
                            db->copy.fetch.mode == FETCH_MODE_PATCH;
     list_init(&db->fetch->held);
@@ -277,10 +332,10 @@ static void follow_log(struct node *n, struct database *db)
 /* ---- what is asked for --------------------------------------------------- */
 
 /* Their hashes, or nothing when there are none. */
-static int append_hashes(const struct image_fetch *f, uint32_t count,
-                         struct buf *out)
+static int append_hashes(const struct image_fetch *f, uint32_t first,
+                         uint32_t count, struct buf *out)
 {
-    const uint64_t *hashes = image_load_sum(f)->hashes + f->next - 1;
+    const uint64_t *hashes = image_load_sum(f)->hashes + first - 1;
     uint8_t *to = buf_room(out, 8u * (size_t)count);
     bool any = false;
 
@@ -297,13 +352,29 @@ static int append_hashes(const struct image_fetch *f, uint32_t count,
     return 0;
 }
 
+bool image_fetch_request(struct node *n, struct database *db,
+                         struct image_message *m)
+{
+    struct buf hashes;
+    int rv;
+
+    buf_init(&hashes, (size_t)8 * IMAGE_RANGE_PAGES_MAX);
+    rv = append_hashes(db->fetch, m->first, m->count, &hashes);
+    if (rv == 0) {
+        m->part = hashes.data;
+        m->part_len = hashes.len;
+        say(n, db, MESSAGE_IMAGE_MORE, m);
+    }
+    buf_close(&hashes);
+    return rv == 0;
+}
+
 static void ask_pages(struct node *n, struct database *db)
 {
     struct image_fetch *f = db->fetch;
     struct image_message m = {.first = f->next};
     uint32_t left = f->version.pages - f->next + 1;
     uint64_t wait = image_pace_wait(&n->transfers->pace, db_now(db));
-    struct buf hashes;
 
     if (f->asked != 0 || !list_empty(&f->held) || f->next > f->version.pages ||
         is_renewal_due(n, db)) {
@@ -316,17 +387,12 @@ static void ask_pages(struct node *n, struct database *db)
     }
     m.count = f->range < left ? f->range : left;
     m.pages = (f->part_bytes - 1) / f->page_size + 1;
-    buf_init(&hashes, (size_t)8 * IMAGE_RANGE_PAGES_MAX);
-    if (append_hashes(f, m.count, &hashes) == 0) {
-        m.part = hashes.data;
-        m.part_len = hashes.len;
+    if (image_fetch_request(n, db, &m)) {
         f->asked = m.count;
         f->covered = 0;
         f->parts = IMAGE_PARTS_MAX;
         f->heard_us = f->asked_us = db_now(db);
-        say(n, db, MESSAGE_IMAGE_MORE, &m);
     }
-    buf_close(&hashes);
 }
 
 static void keep_alive(struct node *n, struct database *db)
@@ -350,6 +416,10 @@ void image_fetch_step(struct node *n, struct database *db)
         start(n, db);
         return;
     }
+    if (node_is_follower(n) && f->state != FETCH_ASKING) {
+        image_stream_step(n, db);
+        return;
+    }
     follow_log(n, db);
     if (f->state == FETCH_INSTALLING) {
         return;
@@ -364,7 +434,7 @@ void image_fetch_step(struct node *n, struct database *db)
     if (copy_is_busy(db) || (f->state == FETCH_LOADING && f->asked == 0)) {
         return;
     }
-    if (groups_is_congested(n->groups, f->peer) &&
+    if (n->groups != NULL && groups_is_congested(n->groups, f->peer) &&
         db_now(db) - f->helped_us < QUEUED_US) {
         f->heard_us = db_now(db);
     }
@@ -441,7 +511,8 @@ void image_fetch_begin(struct node *n, struct database *db, uint64_t peer,
     f->version.checksum = m->checksum;
     f->page_size = m->page_size;
     f->version.pages = m->pages;
-    f->heard_us = f->helped_us = db_now(db);
+    f->heard_us = db_now(db);
+    f->helped_us = node_is_follower(n) ? f->helped_us : f->heard_us;
     f->in_place = f->may_patch && db->apply != NULL &&
                   apply_page_size(db->apply) == f->page_size;
     if (f->renewing) {
@@ -470,7 +541,7 @@ void image_fetch_prepared(struct node *n, struct database *db, int rv)
         f->state = FETCH_ADVANCING;
     } else {
         f->state = FETCH_LOADING;
-        ask_pages(n, db);
+        (node_is_follower(n) ? image_stream_step : ask_pages)(n, db);
     }
 }
 
@@ -518,6 +589,11 @@ void image_fetch_failed(struct node *n, struct database *db, int rv,
     if (rv != ERR_MISMATCH && rv != ERR_CORRUPT) {
         image_load_drop(f);
     }
+    if ((rv == ERR_FULL || rv == -ENOSPC) && f->in_place &&
+        (uint64_t)db->image.received * f->page_size > FULL_SLACK_BYTES) {
+        f->full.until_us = db_now(db) + FULL_US;
+        f->full.free_bytes = free_bytes(db);
+    }
     applier_check_syncs(db, db->apply);
     if (f->in_place && (rv == ERR_FOREIGN || db->copy.unsynced ||
                         changed_paths(db) != PATHS_OURS)) {
@@ -538,12 +614,12 @@ void image_fetch_failed(struct node *n, struct database *db, int rv,
 
 /* ---- pages --------------------------------------------------------------- */
 
-static void note_progress(struct database *db)
+void image_fetch_note_progress(struct database *db)
 {
     struct image_fetch *f = db->fetch;
     uint64_t us = db_now(db) - f->progress.begun_us + 1;
 
-    db->image.done = f->next - 1;
+    db->image.done = MIN(f->next - 1, f->version.pages);
     db->image.percent = (unsigned)(100ull * db->image.done / f->version.pages);
     db->image.bytes_per_s = (uint64_t)((double)db->image.received *
                                        f->page_size * 1e6 / (double)us);
@@ -563,7 +639,7 @@ int image_fetch_percent(const struct database *db)
     return db->fetch == NULL ? -1 : (int)db->image.percent;
 }
 
-static int keep_answer(struct image_fetch *f, const struct image_message *m)
+int image_fetch_keep(struct image_fetch *f, const struct image_message *m)
 {
     struct image_answer *a = malloc(sizeof *a + m->part_len);
 
@@ -572,6 +648,7 @@ static int keep_answer(struct image_fetch *f, const struct image_message *m)
     }
     a->first = m->first;
     a->count = m->count;
+    a->version = (struct db_version){m->position, m->checksum, m->pages};
     a->len = m->part_len;
     memcpy(a->part, m->part, m->part_len);
     list_push(&f->held, &a->link);
@@ -598,11 +675,25 @@ static void note_answer(struct node *n, struct database *db, uint32_t count)
     }
 }
 
+void image_fetch_install(struct node *n, struct database *db)
+{
+    struct image_fetch *f = db->fetch;
+    struct image_message m = {.first = 0};
+
+    if (!member_file_expect(n, db, &f->version)) {
+        ask_later(db, AFTER_FAILURE_US);
+        return;
+    }
+    say(n, db, MESSAGE_IMAGE_END, &m);
+    f->asked = 0;
+    f->state = FETCH_INSTALLING;
+    image_load_install(n, db);
+}
+
 /* All is here and written: check it and put it in place. */
 static void maybe_install(struct node *n, struct database *db)
 {
     struct image_fetch *f = db->fetch;
-    struct image_message m = {.first = 0};
 
     if (f->state != FETCH_LOADING || f->next <= f->version.pages ||
         !list_empty(&f->held) || copy_is_busy(db)) {
@@ -611,12 +702,8 @@ static void maybe_install(struct node *n, struct database *db)
     if (f->mixed && image_load_sum(f)->sum != f->version.checksum) {
         begin_pass(f);
         ask_pages(n, db);
-    } else if (!member_file_expect(n, db, &f->version)) {
-        ask_later(db, AFTER_FAILURE_US);
     } else {
-        say(n, db, MESSAGE_IMAGE_END, &m);
-        f->state = FETCH_INSTALLING;
-        image_load_install(n, db);
+        image_fetch_install(n, db);
     }
 }
 
@@ -641,13 +728,13 @@ void image_fetch_pages(struct node *n, struct database *db, uint64_t peer,
     if (m->count == 0 || m->first != f->next || m->count > f->asked) {
         return; /* a sign of life, or nonsense: it will time out */
     }
-    if (m->part_len > 0 && keep_answer(f, m) != 0) {
+    if (m->part_len > 0 && image_fetch_keep(f, m) != 0) {
         ask_later(db, AFTER_FAILURE_US);
         return;
     }
     image_pace_spend(&n->transfers->pace, db_now(db), m->part_len);
     note_answer(n, db, m->count);
-    note_progress(db);
+    image_fetch_note_progress(db);
     go_on(n, db);
 }
 
@@ -664,5 +751,5 @@ void image_fetch_written(struct node *n, struct database *db, int rv,
     if (f->state != FETCH_LOADING || !is_wanted(n, db)) {
         return;
     }
-    go_on(n, db);
+    (node_is_follower(n) ? image_stream_step : go_on)(n, db);
 }

@@ -8,6 +8,7 @@
 #include "replication/copy/copy.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_patch.h"
+#include "wire/node_message.h"
 
 enum fetch_state {
     FETCH_ASKING,
@@ -20,7 +21,8 @@ enum fetch_state {
 /* Pages that have come and are not written yet. */
 struct image_answer {
     struct list link;
-    uint32_t first, count; /* the pages among which they are */
+    uint32_t first, count;     /* the pages among which they are */
+    struct db_version version; /* They come from this snapshot. */
     size_t len;
     uint8_t part[]; /* an encoded ENTRY_PART */
 };
@@ -53,6 +55,10 @@ struct image_fetch {
     uint64_t asked_us;   /* The current request left at this time. */
     struct list held;    /* answers that wait for the job that writes */
     struct image_progress progress;
+    /* A patch has filled the disk. See lacks_space() in image_fetch.c. */
+    struct {
+        uint64_t until_us, free_bytes;
+    } full;
 
     /* image_advance.c explains these. */
     uint64_t txid; /* The image has no use for transactions up to this one. */
@@ -60,6 +66,19 @@ struct image_fetch {
     bool mixed;    /* The current pass has used more than one snapshot. */
     bool served;   /* The snapshot has answered, or -image-rate delays it. */
 };
+
+/* image_fetch.c shares these with image_stream.c. */
+/* Adds the hashes of its range to a MESSAGE_IMAGE_MORE, and sends it. */
+bool image_fetch_request(struct node *n, struct database *db,
+                         struct image_message *m);
+/* Appends an answer to f->held. Returns 0 or -ENOMEM. */
+int image_fetch_keep(struct image_fetch *f, const struct image_message *m);
+void image_fetch_note_progress(struct database *db);
+void image_fetch_install(struct node *n, struct database *db);
+
+/* A follower does these in place of MESSAGE_IMAGE_ASK and of its requests. */
+void image_stream_begin(struct node *n, struct database *db);
+void image_stream_step(struct node *n, struct database *db);
 
 /* If no node has the database, the status and the log say what to do. */
 void image_look_in_vain(struct node *n, struct database *db);
@@ -81,7 +100,7 @@ void image_advance_free(struct database *db, struct list *commits);
 
 /* Jobs. Each ends with the function of image_fetch.c of its name. */
 void image_load_prepare(struct node *n, struct database *db);
-/* Takes all that is held. */
+/* Takes the held answers that come from the same snapshot as the first. */
 void image_load_write(struct node *n, struct database *db);
 void image_answers_free(struct list *answers);
 void image_load_install(struct node *n, struct database *db);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/err.h"
 #include "base/failpoint.h"
@@ -18,12 +19,14 @@
 #include "node/changes/changes.h"
 #include "node/copy/applier.h"
 #include "node/copy/changed.h"
+#include "node/copy/chmod.h"
 #include "node/copy/member_file.h"
 #include "node/copy/replaced.h"
 #include "node/copy/truncation.h"
 #include "node/core/job.h"
 #include "node/transfer/image_fetch.h"
 #include "node/transfer/images.h"
+#include "node/transfer/transfers.h"
 #include "replication/copy/health.h"
 #include "replication/fsm/state_machine.h"
 #include "vfs/file/other_users.h"
@@ -71,9 +74,15 @@ struct prepare_job {
 static int open_patch(struct database *db)
 {
     struct image_fetch *f = db->fetch;
-    int rv =
-        image_patch_open(db->apply, &db->checksum, f->version.pages, &f->patch);
+    bool is_complete;
+    int rv;
 
+    /* A reader that has ended may have left the WAL to fill the disk. */
+    if (f->full.until_us != 0) {
+        (void)apply_checkpoint_all(db->apply, &is_complete);
+    }
+    rv =
+        image_patch_open(db->apply, &db->checksum, f->version.pages, &f->patch);
     for (unsigned i = 0; i < db->copy.n_corrupt && rv == 0; i++) {
         image_patch_distrust(f->patch, db->copy.corrupt[i]);
     }
@@ -121,7 +130,7 @@ void image_load_prepare(struct node *n, struct database *db)
 {
     struct prepare_job *p = must_alloc(sizeof *p);
 
-    db->fetch->access = machine_access(db->m);
+    db->fetch->access = chmod_access(n, db);
     list_init(&p->commits);
     image_advance_take(db, &p->commits);
     job_start(n, db, &p->job, run_prepare, prepare_done);
@@ -142,8 +151,12 @@ static int write_pages(struct image_fetch *f, const struct image_answer *a,
     struct entry e;
     uint8_t *image;
     uint32_t number;
-    int rv = entry_decode(a->part, a->len, &e);
+    int rv;
 
+    if (a->len == 0) {
+        return 0;
+    }
+    rv = entry_decode(a->part, a->len, &e);
     if (rv != 0 || e.kind != ENTRY_PART ||
         e.txn.pages.page_size != f->page_size) {
         return rv != 0 ? rv : ERR_CORRUPT;
@@ -202,14 +215,20 @@ void image_answers_free(struct list *answers)
     }
 }
 
+static uint64_t txid_of(const struct list *answer)
+{
+    return LIST_ENTRY(answer, struct image_answer, link)->version.position.txid;
+}
+
 void image_load_write(struct node *n, struct database *db)
 {
     struct write_job *w = must_alloc(sizeof *w);
-    struct list *l;
+    struct list *held = &db->fetch->held;
 
     list_init(&w->answers);
-    while ((l = list_pop(&db->fetch->held)) != NULL) {
-        list_push(&w->answers, l);
+    for (uint64_t txid = txid_of(held->next);
+         !list_empty(held) && txid_of(held->next) == txid;) {
+        list_push(&w->answers, list_pop(held));
     }
     job_start(n, db, &w->job, run_write, write_done);
 }
@@ -221,6 +240,7 @@ struct install_job {
     bool unsynced; /* The image is in place, but its sync has failed. */
     char aside[PATH_MAX];
     char other[PATH_MAX + 16];
+    bool discards; /* The file at the path need not be saved. */
     bool differs;
     bool same_rows; /* The file at the path has the cluster's rows. */
 };
@@ -281,6 +301,8 @@ static void run_install(struct job *job)
     /* The unchanged result of the previous fetch is not worth saving. */
     if (db->copy.fetch.installed_us != 0) {
         image_writer_may_discard(f->writer, db->copy.fetch.checksum);
+    } else if (i->discards) {
+        image_writer_may_discard(f->writer, db->checksum.sum);
     }
     job->rv = applier_install(db, f->writer, f->version.checksum, i->aside);
     i->unsynced = job->rv != 0 && image_writer_is_placed(f->writer);
@@ -312,6 +334,11 @@ static void describe_choices(const struct database *db, char *out, size_t size)
     bool cluster_has_tables = db->fetch->version.pages > 1;
     int used = 0;
 
+    if (node_is_follower(db->env->data)) {
+        snprintf(out, size,
+                 " Move the file away; the follower then continues.");
+        return;
+    }
     if (file_pages(db) > 1 || !cluster_has_tables) {
         used = snprintf(out, size,
                         " To keep this file, move it elsewhere, start the node "
@@ -379,6 +406,7 @@ static void installed(struct node *n, struct database *db, const char *aside)
     bool patched = db->fetch->in_place;
 
     db->stats.images_received++;
+    n->transfers->n_installed++;
     changed_forget_file(db);
     say_installed(db, aside);
     image_fetch_cancel(db);
@@ -405,10 +433,36 @@ static void report_locked(struct job *job)
     (void)copy_blocked(job->db, BLOCKED_LOCKED, job->text);
 }
 
+/* An install that cannot keep the file has saved it, whatever it holds. */
+static void report_follower(struct install_job *i)
+{
+    const struct database *db = i->job.db;
+    char wal[PATH_MAX];
+
+    if (!i->discards) {
+        log_warn("follower_saved",
+                 "path=%s saved=%s why=\"the file may have commits that the "
+                 "cluster lacks\"",
+                 db->path, i->aside);
+        return;
+    }
+    (void)unlink(sidecar_path(wal, sizeof wal, i->aside, SIDECAR_WAL));
+    (void)unlink(i->aside);
+    i->aside[0] = '\0';
+    log_warn("follower_replaced",
+             "path=%s why=\"the name has another database now, so open "
+             "connections fail until they reconnect\"",
+             db->path);
+}
+
 static void install_done(struct job *job)
 {
     struct install_job *i = LIST_ENTRY(job, struct install_job, job);
 
+    if (node_is_follower(job->node) && i->aside[0] != '\0' &&
+        (job->rv == 0 || i->unsynced)) {
+        report_follower(i);
+    }
     if (!i->same_rows && !job->db->copy.located && !copy_is_blank(job->db)) {
         replaced_record(job->node, job->db->name, i->aside, REPLACED_UNKNOWN);
     }
@@ -433,5 +487,7 @@ void image_load_install(struct node *n, struct database *db)
 {
     struct install_job *i = must_alloc(sizeof *i);
 
+    i->discards = database_provenance(db) == PROVENANCE_PREDECESSOR &&
+                  changed_paths(db) == PATHS_OURS;
     job_start(n, db, &i->job, run_install, install_done);
 }

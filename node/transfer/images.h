@@ -22,6 +22,9 @@ void image_fetch_no(struct node *n, struct database *db, uint64_t peer,
                     const struct image_message *m);
 void image_fetch_pages(struct node *n, struct database *db, uint64_t peer,
                        const struct image_message *m);
+/* Takes a follower's FOLLOWER_PAGES. */
+void image_stream_pages(struct node *n, struct database *db,
+                        const struct image_message *m);
 /* The link to that node is down. */
 void image_fetch_lost(struct database *db, uint64_t peer);
 void image_fetch_cancel(struct database *db);

@@ -7,7 +7,8 @@
 
 struct transfers {
     struct image_pace pace; /* All copies share it, in both directions. */
-    unsigned n_backups;     /* So many are under way. */
+    unsigned n_backups, n_fetches; /* So many are under way. */
+    uint64_t n_installed;          /* So many fetches have been completed. */
     /* These peers were connected at the last tick. A 0 ends the list. */
     uint64_t reached[NODES_MAX];
 };

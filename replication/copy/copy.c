@@ -58,10 +58,14 @@ void copy_begin(struct database *db, enum copy_action action)
         break;
     case ACTION_FETCH_MISSING:
     case ACTION_FETCH_REPLACE:
+    case ACTION_FETCH_NEXT:
         begin_fetch(db, FETCH_MODE_REPLACE);
         break;
     case ACTION_FETCH_COMPARE:
         begin_fetch(db, FETCH_MODE_COMPARE);
+        break;
+    case ACTION_FETCH_EARLIER:
+        begin_fetch(db, FETCH_MODE_PATCH);
         break;
     case ACTION_FETCH_GAP:
     case ACTION_FETCH_CORRUPT:

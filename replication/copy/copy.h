@@ -66,6 +66,7 @@ enum removal {
     REMOVAL_NONE,
     REMOVAL_DETACH,      /* The file stays as a plain SQLite database. */
     REMOVAL_DROP,        /* The file is renamed to PATH.dropped-TIME. */
+    REMOVAL_DELETE,      /* A follower deletes the file. */
     REMOVAL_DROP_FOREIGN /* The file never held the database and stays. */
 };
 
@@ -87,6 +88,14 @@ enum fetch_mode {
     FETCH_MODE_REPLACE, /* A new file takes the place of the old one. */
     FETCH_MODE_COMPARE, /* The same, if both have the same rows. */
     FETCH_MODE_PATCH    /* The pages that differ become one transaction. */
+};
+
+/* What a follower knows about a file that it cannot locate. */
+enum provenance : uint8_t {
+    PROVENANCE_NONE,
+    PROVENANCE_EARLIER,     /* It is an earlier state of the database. */
+    PROVENANCE_PREDECESSOR, /* It is a state of a database that is gone. */
+    PROVENANCE_DIVERGED     /* It was a copy, and may have its own commits. */
 };
 
 /* The progress of an import (node/import/pending.h). */
@@ -204,7 +213,7 @@ static inline bool copy_is_importing(const struct copy *c)
 
 static inline bool copy_is_dropped(const struct copy *c)
 {
-    return c->removal == REMOVAL_DROP || c->removal == REMOVAL_DROP_FOREIGN;
+    return c->removal != REMOVAL_NONE && c->removal != REMOVAL_DETACH;
 }
 
 /* ---- facts about jobs ---------------------------------------------------- */

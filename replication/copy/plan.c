@@ -43,6 +43,7 @@ static const enum copy_access access_of[ACTION_COUNT] = {
     [ACTION_FETCH_CORRUPT] = ACCESS_BACKGROUND,
     [ACTION_FETCH_MISSING] = ACCESS_REPLACE,
     [ACTION_FETCH_REPLACE] = ACCESS_REPLACE,
+    [ACTION_FETCH_NEXT] = ACCESS_REPLACE,
     [ACTION_FETCH_COMPARE] = ACCESS_REPLACE,
     [ACTION_DOWNLOAD] = ACCESS_REPLACE,
     [ACTION_ADOPT_FILE] = ACCESS_REPLACE,
@@ -163,7 +164,13 @@ static struct plan plan_unknown_content(const struct copy *c,
         return c->kind == FILE_ROLLBACK ? convert(c, f)
                                         : propose(ACTION_IMPORT_FILE, f);
     }
-    if (!c->record.member) {
+    if (f->provenance == PROVENANCE_EARLIER) {
+        return act(ACTION_FETCH_EARLIER);
+    }
+    if (f->provenance == PROVENANCE_PREDECESSOR) {
+        return fetch_whole(ACTION_FETCH_NEXT, c, f);
+    }
+    if (!c->record.member && f->provenance == PROVENANCE_NONE) {
         /* The fetch records the file's checksum, which must be current. */
         return conversion_has_failed(c) ? open_file(c, f)
                                         : act(ACTION_FETCH_COMPARE);

@@ -34,8 +34,10 @@ enum copy_action {
     /* The file needs pages that it cannot get from the log. */
     ACTION_FETCH_MISSING, /* There is no file. */
     ACTION_FETCH_GAP,     /* The file is older than the log. */
+    ACTION_FETCH_EARLIER, /* The same, but its position is unknown. */
     ACTION_FETCH_CORRUPT, /* Some pages are corrupt. */
     ACTION_FETCH_REPLACE, /* The file was a copy, and now is no version. */
+    ACTION_FETCH_NEXT,    /* The file has the database's predecessor. */
     ACTION_FETCH_COMPARE, /* The file has never been a copy. */
     ACTION_TRANSFER,      /* Continue the fetch. */
     ACTION_ADOPT_FILE,    /* No other node exists, so import the file. */
@@ -113,6 +115,7 @@ struct copy_facts {
     struct position position; /* It has this position in the cluster. */
 
     /* These matter in DB_PLACING and DB_ENROLLING. */
+    enum provenance provenance;
     bool writer_waits;
     bool blank;          /* The archive may replace the file (copy_is_blank). */
     bool awaits_archive; /* The archive may still supply the content. */

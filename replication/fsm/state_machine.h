@@ -65,6 +65,7 @@ struct machine_db {
     bool import_follows; /* That call renames another file onto its path. */
     bool replaced;       /* It was dropped because its file was swapped. */
     void *local;         /* for the receiver of the events */
+    uint64_t absent_us;  /* A follower's token lacked it at this time. */
     struct {
         uint64_t seen, since_us;
     } watch; /* fence.c */
@@ -174,6 +175,14 @@ int machine_snapshot(const struct machine *m, struct buf *out);
 /* Take the state from a snapshot, which is never older than the own one.
  * Returns 0 or what snapshot_check says; then nothing has changed. */
 int machine_restore(struct machine *m, const void *bytes, size_t len);
+/* These take only the databases of a snapshot, one at a time. The last removes
+ * those that were not restored since the first. */
+struct snapshot_db;
+void machine_restore_begin(struct machine *m);
+void machine_restore_db(struct machine *m, const struct snapshot_db *s);
+void machine_restore_end(struct machine *m);
+/* Removes a database that a snapshot lacks. */
+void machine_gone(struct machine *m, struct machine_db *db);
 
 struct machine_db *machine_find(struct machine *m, const char *name);
 /* Finds only a database whose path a rename has recorded. */

@@ -60,8 +60,6 @@ void machine_shards(struct machine *m, const struct entry_shards *e);
 bool machine_may_grow(const struct machine *m, uint32_t from, uint32_t to);
 /* May a name begin here, and not only go on? */
 bool machine_is_home(const struct machine *m, const char *name);
-/* A snapshot does not have it any more. */
-void machine_gone(struct machine *m, struct machine_db *db);
 
 /* As machine_move(), for a rename that also concerns the file. */
 void machine_move_file(struct machine *m, const struct entry_move *e,

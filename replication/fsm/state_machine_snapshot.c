@@ -98,7 +98,7 @@ void machine_become(struct machine *m, struct machine_db *db,
     }
 }
 
-static void restore_db(struct machine *m, const struct snapshot_db *s)
+void machine_restore_db(struct machine *m, const struct snapshot_db *s)
 {
     struct machine_db *db = machine_find_uuid(m, &s->db);
     bool known = db != NULL;
@@ -122,7 +122,7 @@ static void restore_db(struct machine *m, const struct snapshot_db *s)
 }
 
 /* A database that the snapshot lacks was dropped, or has moved. */
-static void sweep(struct machine *m)
+void machine_restore_end(struct machine *m)
 {
     struct list *next;
 
@@ -135,7 +135,7 @@ static void sweep(struct machine *m)
     }
 }
 
-static void mark_old(struct machine *m)
+void machine_restore_begin(struct machine *m)
 {
     for (struct list *l = m->dbs.next; l != &m->dbs; l = l->next) {
         LIST_ENTRY(l, struct machine_db, link)->restored = false;
@@ -218,12 +218,12 @@ int machine_restore(struct machine *m, const void *bytes, size_t len)
     restore_tokens(m, &h);
     restore_role_moves(m, &h);
     restore_reservations(m, &h);
-    mark_old(m);
+    machine_restore_begin(m);
     for (uint32_t i = 0; i < h.n_dbs; i++) {
         snapshot_next(&u, &s);
-        restore_db(m, &s);
+        machine_restore_db(m, &s);
     }
-    sweep(m);
+    machine_restore_end(m);
     if (moves_any(&m->moves)) {
         m->events->moving(m->events->data);
     }

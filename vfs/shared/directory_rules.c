@@ -28,7 +28,7 @@ bool directory_rules_add(struct directory_rules *r, const char *pattern)
     return true;
 }
 
-static bool matches(const char *pattern, const char *file)
+bool directory_pattern_matches(const char *pattern, const char *file)
 {
     bool anchored = strchr(pattern, '/') != NULL;
 
@@ -45,8 +45,8 @@ static bool matches(const char *pattern, const char *file)
 
 bool directory_rules_exclude(const struct directory_rules *r, const char *file)
 {
-    return matches(MIRROR_STATE, file) ||
-           matches(LOCAL_FILES_STATE_PREFIX "*", file) ||
+    return directory_pattern_matches(MIRROR_STATE, file) ||
+           directory_pattern_matches(LOCAL_FILES_STATE_PREFIX "*", file) ||
            directory_rules_match(r, file);
 }
 
@@ -57,7 +57,7 @@ bool directory_rules_match(const struct directory_rules *r, const char *file)
     for (const char *at = r->patterns, *end; (end = strchr(at, '\n')) != NULL;
          at = end + 1) {
         *(char *)mempcpy(pattern, at, (size_t)(end - at)) = '\0';
-        if (matches(pattern, file)) {
+        if (directory_pattern_matches(pattern, file)) {
             return true;
         }
     }

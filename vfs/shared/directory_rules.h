@@ -17,7 +17,10 @@ struct directory_rules {
 /* Adds a pattern of -db-exclude. Returns false if it is invalid or too long. */
 bool directory_rules_add(struct directory_rules *r, const char *pattern);
 
-/* Returns true if a pattern matches the relative path or a directory in it. */
+/* Returns true if the pattern matches the relative path or a directory in it.
+ * A pattern without a slash matches at any depth. */
+bool directory_pattern_matches(const char *pattern, const char *file);
+/* Returns true if any pattern of the rules matches. */
 bool directory_rules_match(const struct directory_rules *r, const char *file);
 /* Also returns true for the state directories of -files. */
 bool directory_rules_exclude(const struct directory_rules *r, const char *file);

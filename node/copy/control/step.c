@@ -128,6 +128,7 @@ static bool observe(struct node *n, struct database *db)
 static void add_placing_facts(struct node *n, const struct database *db,
                               struct copy_facts *f)
 {
+    f->provenance = database_provenance(db);
     f->writer_waits =
         !list_empty(&db->waiters) || singleton_awaits_database(db);
     f->awaits_archive = database_awaits_archive(db, NULL, 0);

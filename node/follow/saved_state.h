@@ -1,0 +1,50 @@
+/* The file `state` in a follower's state directory (FORMATS.md).
+ *
+ * It has a *proof* for each file that the follower may overwrite without saving
+ * it. While the follower runs, and so after a kill, the proof is the file's
+ * identity. After a clean stop it is the file's checksum, which shows a later
+ * write, and stays valid in a copy of the directory.
+ *
+ * A proof that is missing only makes the follower save a file needlessly. So a
+ * failure to read or write the state is logged, and stops nothing. */
+#ifndef NODE_FOLLOW_SAVED_STATE_H
+#define NODE_FOLLOW_SAVED_STATE_H
+
+#include "base/buf.h"
+#include "base/log_once.h"
+#include "follow/token_text.h"
+#include "wire/ids.h"
+
+struct node;
+
+struct follower_state_file {
+    struct uuid cluster; /* The proofs are valid only in this cluster. */
+    bool is_complete;    /* All first copies have once been complete. */
+    /* A source has announced these addresses to the holder of this token. */
+    uint64_t token_id;
+    struct follower_sources sources;
+    struct buf proofs; /* The previous process has left these. */
+
+    bool is_current;  /* This process has replaced that one's file. */
+    bool has_changed; /* The file is due to be written again. */
+    struct log_once failure_log;
+};
+
+void follower_state_read(struct follower_state_file *s, const char *directory);
+void follower_state_close(struct follower_state_file *s);
+/* The node's files must be closed if it `has_stopped`. */
+void follower_state_write(struct follower_state_file *s, const struct node *n,
+                          bool has_stopped);
+
+/* Adds a proof from elsewhere than the file. */
+void follower_state_add(struct follower_state_file *s, uint64_t proof);
+/* If it returns true, the file has had at least the transaction *txid. */
+bool follower_state_has(const struct follower_state_file *s, uint64_t proof,
+                        uint64_t *txid);
+
+/* Tells a file from its successors at a path, even if they reuse its inode
+ * number. It survives a reboot. The file must have been opened for writing,
+ * because overlayfs then gives it another birth time. Returns 0 or -errno. */
+[[nodiscard]] int follower_identity(const char *path, uint64_t *out);
+
+#endif
