@@ -38,11 +38,13 @@ def serve_followers(node):
     node.command = lambda *extra: command("-bind-follow", node.follow, *extra)
 
 
-def create_token(cluster, label, name="main", *flags):
-    """Returns the path of a new token that names all nodes."""
+def create_token(cluster, label, *words):
+    """Returns the path of a new token that names all nodes.
+
+    `words` are names, patterns and flags. Without any, the token is for `main`."""
     sources = ",".join(node.follow for node in cluster.nodes)
     node = next(node for node in cluster.nodes if node.running())
-    done = pane.command("follow-token", "-from", sources, *flags, label, name, node=node)
+    done = pane.command("follow-token", "-from", sources, label, *words or ["main"], node=node)
     if done.returncode != 0:
         raise AssertionError(done.stdout)
     path = cluster.folder / f"{label}.token"
@@ -90,22 +92,25 @@ class Recorder:
 
 
 class Follower:
-    """One follower's directory, and the process that may be running there."""
+    """One follower's directory, and the process that may be running there.
 
-    def __init__(self, directory, token, *flags, monitor=True):
+    `path` is the copy, or the directory itself if the follower runs with -dir."""
+
+    def __init__(self, directory, token, *flags, monitor=True, is_directory=False):
         self.directory = pathlib.Path(directory)
         self.directory.mkdir(exist_ok=True)
-        self.path, self.token = self.directory / "copy.db", token
+        self.path = self.directory if is_directory else self.directory / "copy.db"
+        self.token, self.program = token, marmot.MARMOT
         self.log_path = self.directory.with_suffix(".log")
         self.port = free_port() if monitor else None
-        self.flags = list(flags)
+        self.flags = ["-dir", *flags] if is_directory else list(flags)
         if monitor:
             self.flags += ["-bind-monitor", f"127.0.0.1:{self.port}"]
         self.prefix, self.env = [], {}
         self.process, self.processes, self.mark = None, [], 0
 
     def command(self):
-        return [*self.prefix, marmot.MARMOT, "follow", *self.flags, self.token, self.path]
+        return [*self.prefix, self.program, "follow", *self.flags, self.token, self.path]
 
     def start(self):
         with open(self.log_path, "a") as log:
@@ -128,7 +133,7 @@ class Follower:
         return self
 
     def wait_following(self, timeout=DEADLINE):
-        return self.wait_log(r"\bfollowing db=", timeout)
+        return self.wait_log(r"\bfollowing (db|databases)=", timeout)
 
     def stop(self):
         self.process.terminate()
@@ -160,10 +165,12 @@ class Follower:
     def metric(self, name):
         return float(re.search(rf"^marmot_{name} (\S+)$", self.get("/metrics")[1], re.MULTILINE)[1])
 
-    def read(self, statement):
-        """Returns the rows, or the error if the file cannot be read."""
+    def read(self, statement, name=""):
+        """Returns the rows, or the error if the file cannot be read.
+
+        `name` is the path of a copy within a directory."""
         try:
-            return marmot.read_plain(self.path, statement)
+            return marmot.read_plain(self.path / name, statement)
         except sqlite3.OperationalError as error:
             return error
 
@@ -189,9 +196,9 @@ class FollowerCase(Case):
             serve_followers(node)
         return cluster.start()
 
-    def follower(self, cluster, token, *flags, name="follower"):
+    def follower(self, cluster, token, *flags, name="follower", **options):
         """Returns a follower that is not started."""
-        follower = Follower(cluster.folder / name, token, *flags)
+        follower = Follower(cluster.folder / name, token, *flags, **options)
         self.addCleanup(follower.close)
         return follower
 
