@@ -48,5 +48,8 @@ void reserved_path_step(const struct database *db)
         access = db->m != NULL ? chmod_access(db->env->data, db)
                                : (struct file_access){0};
         image_reserve(db->path, db->m != NULL ? &access : NULL);
+        if (!db_env_may_write(db->env)) {
+            image_bar(db->path);
+        }
     }
 }

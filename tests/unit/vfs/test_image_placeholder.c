@@ -1,6 +1,8 @@
 /* What is at the path of a database during its first copy. */
 #include "tests/unit/vfs/databases.h"
 
+#include <sys/wait.h>
+
 #include "vfs/file/image/image.h"
 
 #define PAGE_BYTES 4096u
@@ -77,11 +79,63 @@ static void a_first_copy_without_readers_is_not_written_twice(void **state)
     drop_folder(p.folder);
 }
 
+static void leave_barred_placeholder(const struct place *p)
+{
+    int status;
+    pid_t child = fork();
+
+    if (child == 0) {
+        image_reserve(p->path, NULL);
+        image_bar(p->path);
+        _exit(0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+}
+
+static void the_owner_cannot_read_a_barred_path_after_a_kill(void **state)
+{
+    struct place p;
+    struct image_writer *w;
+    uint64_t checksum;
+    sqlite3 *db;
+
+    (void)state;
+    place_open(&p);
+    leave_barred_placeholder(&p);
+    assert_int_equal(sqlite3_open(p.path, &db), SQLITE_OK);
+    assert_int_equal(sqlite3_exec(db, "CREATE TABLE own(a)", NULL, NULL, NULL),
+                     SQLITE_IOERR);
+    image_remove_placeholder(p.path);
+    w = fetch(&p, &checksum);
+    assert_int_equal(image_writer_install(w, checksum, IMAGE_KEEP, NULL), 0);
+    run(db, "SELECT * FROM t");
+    sqlite3_close(db);
+    drop_folder(p.folder);
+}
+
+static void a_start_removes_the_bar_from_any_file(void **state)
+{
+    struct place p;
+
+    (void)state;
+    place_open(&p);
+    leave_barred_placeholder(&p);
+    image_remove_placeholder(p.path);
+    assert_int_equal(count_files(p.folder, "app.db"), 0);
+    leave_barred_placeholder(&p);
+    assert_int_equal(rename(p.model, p.path), 0);
+    image_remove_placeholder(p.path);
+    assert_int_equal(count_files(p.folder, "app.db"), 1);
+    drop_folder(p.folder);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_reader_waits_for_the_first_copy),
         cmocka_unit_test(a_first_copy_without_readers_is_not_written_twice),
+        cmocka_unit_test(the_owner_cannot_read_a_barred_path_after_a_kill),
+        cmocka_unit_test(a_start_removes_the_bar_from_any_file),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -51,6 +51,8 @@ void image_writer_end_wait(struct image_writer *w, struct image_writer *heir);
  * an image or the reservation ends. Pass NULL if the database's permissions are
  * not known yet. No writer may be working on the path. A failure is ignored. */
 void image_reserve(const char *path, const struct file_access *access);
+/* Keeps even the owner from using a reserved path after the node is killed. */
+void image_bar(const char *path);
 bool image_is_reserved(const char *path);
 void image_end_reservation(const char *path);
 

@@ -58,8 +58,10 @@ static void close_image(struct image_writer *w)
 static int renew_sidecars(const struct image_writer *w)
 {
     static const char *const suffixes[] = {SIDECAR_JOURNAL, SIDECAR_WAL};
-    int rv = wal_owner_save_foreign(w->path);
+    int rv;
 
+    placeholder_unbar(w->path);
+    rv = wal_owner_save_foreign(w->path);
     if (rv != 0) {
         return rv;
     }

@@ -52,6 +52,8 @@ bool placeholder_is_at_path(const struct image_writer *w);
 bool placeholder_seize(struct image_writer *w);
 /* Unless the image is in place, this also removes an unused placeholder. */
 void placeholder_release(struct image_writer *w);
+/* Undoes image_bar(). */
+void placeholder_unbar(const char *path);
 
 /* Makes the locks of `fd` outlast it. */
 void image_keep_locked(int fd);

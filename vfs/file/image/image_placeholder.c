@@ -12,7 +12,8 @@
  *
  * The lock ends if the node is killed. The placeholder therefore also has a
  * -wal of one byte. SQLite insists on deleting that, which a reader without
- * write permission on the directory cannot do. */
+ * write permission on the directory cannot do. On a read-only copy, the -wal
+ * becomes a directory, which SQLite cannot delete for any user. */
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -92,7 +93,7 @@ static bool has_own_wal(const char *path, char wal[PATH_MAX + 8])
     struct stat st;
 
     sidecar_path(wal, PATH_MAX + 8, path, SIDECAR_WAL);
-    return lstat(wal, &st) == 0 && st.st_size == 1;
+    return lstat(wal, &st) == 0 && (st.st_size == 1 || S_ISDIR(st.st_mode));
 }
 
 static void remove_wal(const struct image_writer *w)
@@ -100,8 +101,24 @@ static void remove_wal(const struct image_writer *w)
     char wal[PATH_MAX + 8];
 
     if (has_own_wal(w->path, wal)) {
-        (void)unlink(wal);
+        (void)remove(wal);
     }
+}
+
+void image_bar(const char *path)
+{
+    char wal[PATH_MAX + 8];
+
+    if (image_is_reserved(path) && has_own_wal(path, wal) && unlink(wal) == 0) {
+        (void)mkdir(wal, 0755);
+    }
+}
+
+void placeholder_unbar(const char *path)
+{
+    char wal[PATH_MAX + 8];
+
+    (void)rmdir(sidecar_path(wal, sizeof wal, path, SIDECAR_WAL));
 }
 
 void placeholder_hold(struct image_writer *w, bool may_create)
@@ -162,6 +179,8 @@ void placeholder_release(struct image_writer *w)
     if (!w->placed && placeholder_seize(w) &&
         displace_empty(NULL, w->path, p->identity) == 0) {
         remove_wal(w);
+    } else if (!placeholder_is_at_path(w)) {
+        placeholder_unbar(w->path);
     }
     was_opened = p->is_seized && fcntl(p->fd, F_GETLEASE) != F_WRLCK;
     (void)fcntl(p->fd, F_SETLEASE, F_UNLCK);
@@ -182,10 +201,13 @@ void image_remove_placeholder(const char *path)
     struct stat st;
     int fd;
 
-    if (lstat(path, &st) != 0 || st.st_size != 0 ||
-        (!has_own_wal(path, temp) &&
-         access(sidecar_path(temp, sizeof temp, path, IMAGE_SUFFIX), F_OK) !=
-             0)) {
+    if (lstat(path, &st) != 0 || st.st_size != 0) {
+        placeholder_unbar(path);
+        return;
+    }
+    if (!has_own_wal(path, temp) &&
+        access(sidecar_path(temp, sizeof temp, path, IMAGE_SUFFIX), F_OK) !=
+            0) {
         return;
     }
     fd = unlocked_file_open(path, O_RDWR | O_NOFOLLOW);
