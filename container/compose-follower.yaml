@@ -8,7 +8,8 @@ name: shop
 services:
   follower:
     image: marmot
-    command: follow -bind-monitor :6011 /etc/marmot/token /var/lib/marmot/shop.db
+    # -mode lets the application read the copy under any user id.
+    command: follow -mode 644 -bind-monitor :6011 /etc/marmot/token /var/lib/marmot/shop.db
     volumes:
       - ./token:/etc/marmot/token:ro
       - copy:/var/lib/marmot
