@@ -96,12 +96,13 @@ const struct follower_stream *follower_history_find(
 
 /* ---- adding -------------------------------------------------------------- */
 
-static void add_entry(struct follower_stream *s, struct follower_item *item)
+static void add_entry(struct follower_history *h, struct follower_stream *s,
+                      struct follower_item *item)
 {
-    item->begins_commit = !s->is_in_commit;
+    item->begins_commit = !h->is_in_commit;
     item->before = s->version;
     list_push(&s->entries, &item->link);
-    s->is_in_commit = !item->flag;
+    h->is_in_commit = !item->flag;
     if (item->flag) {
         s->version = item->after;
     }
@@ -150,7 +151,7 @@ void follower_history_add(struct follower_history *h,
     item->record = s != NULL ? refer(s->record) : NULL;
     h->ring[item->number % RING_ITEMS] = refer(item);
     if (item->kind == ITEM_ENTRY) {
-        add_entry(s, item);
+        add_entry(h, s, item);
     } else if (item->kind == ITEM_RECORD) {
         add_record(h, s, item);
     } else {

@@ -16,13 +16,13 @@ struct follower_stream {
     struct follower_item *record; /* It may have an older version. */
     struct follower_version version;
     struct list entries; /* The oldest is first. */
-    bool is_in_commit;   /* The last entry of a commit is still to come. */
 };
 
 struct follower_history {
     struct follower_item **ring;
     uint64_t first, end; /* It has the items from `first` to before `end`. */
     size_t bytes;
+    bool is_in_commit; /* The last entry of a commit is still to come. */
     struct list streams;
     struct hash_table by_id;
 };

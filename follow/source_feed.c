@@ -159,7 +159,9 @@ void source_feed_step(struct follower_source *s, struct follower_link *link)
     const struct follower_history *h = &s->history;
 
     if (link->state != LINK_LISTED || next_number(link) < h->first) {
-        if (!source_may_send(s, link,
+        /* After a list within a commit, the feed would lack its first parts. */
+        if (h->is_in_commit ||
+            !source_may_send(s, link,
                              h->by_id.count * sizeof(struct follower_record))) {
             return;
         }

@@ -1,339 +1,45 @@
-/* A source and its queue, under a fake clock and without a network. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
+/* The five rules of follow/source.c, and the messages that a source refuses. */
+#include "tests/unit/follow/source_world.h"
 
-#include <cmocka.h>
+/* ---- 1. when a link ends ------------------------------------------------- */
 
-#include "base/out_of_memory.h"
-#include "follow/source.h"
-
-#define MS 1000u
-#define TOKEN 7u
-#define PEERS (FOLLOWER_LINKS_MAX + 1)
-
-enum { A = 0xa, B = 0xb, C = 0xc };
-
-struct peer {
-    struct follower_link link;
-    struct follower_message last; /* Its body is not valid. */
-    size_t unsent_bytes;
-    uint64_t received_bytes;
-    unsigned answers; /* The number of messages with a state. */
-    bool is_stalled, is_closed;
-};
-
-struct world {
-    uint64_t now_us;
-    struct follower_queue queue;
-    struct follower_stream *stream;
-    struct follower_source source;
-    struct peer peers[PEERS];
-    /* The owner's thread calls this when the source next reads the clock. */
-    struct follower_state (*interrupt)(struct world *w);
-};
-
-static uint64_t now_us(void *world)
-{
-    struct world *w = world;
-
-    if (w->interrupt != NULL) {
-        w->interrupt(w);
-        w->interrupt = NULL;
-    }
-    return w->now_us;
-}
-
-static void send_message(struct follower_link *link,
-                         const struct follower_message *m)
-{
-    struct peer *p = LIST_ENTRY(link, struct peer, link);
-
-    assert_true(FOLLOWER_HEAD_BYTES + m->len <= FOLLOWER_ANSWER_BYTES_MAX);
-    p->last = *m;
-    p->answers += m->state.pages != 0;
-    p->unsent_bytes += p->is_stalled ? m->len : 0;
-}
-
-static size_t unsent_bytes(const struct follower_link *link)
-{
-    return LIST_ENTRY(link, struct peer, link)->unsent_bytes;
-}
-
-static uint64_t received_bytes(const struct follower_link *link)
-{
-    return LIST_ENTRY(link, struct peer, link)->received_bytes;
-}
-
-static void close_link(struct follower_link *link)
-{
-    LIST_ENTRY(link, struct peer, link)->is_closed = true;
-}
-
-static void ignore(void *data)
-{
-    (void)data;
-}
-
-static struct follower_state state_of(uint64_t checksum)
-{
-    return (struct follower_state){1, 0, checksum, 4096, 1, TENURE_INITIAL};
-}
-
-/* The database has the state A, and the queue has no commit. */
-static int set_up(void **state)
-{
-    struct world *w = *state = must_alloc(sizeof *w);
-    const struct follower_source_env env = {
-        w, now_us, send_message, unsent_bytes, received_bytes, close_link};
-    struct follower_token token = {.id = TOKEN, .database = "shop"};
-    const struct follower_state first = state_of(A);
-
-    w->now_us = 1000 * MS;
-    follower_queue_init(&w->queue, &(struct follower_wakes){w, ignore, ignore});
-    follower_queue_set_tokens(&w->queue,
-                              &(struct follower_tokens){1, 1, &token});
-    w->stream = follower_queue_find(&w->queue, "shop");
-    follower_queue_restart(&w->queue, w->stream, &first);
-    follower_source_init(&w->source, &env, &w->queue, FOLLOWER_LINKS_MAX);
-    return 0;
-}
-
-static int tear_down(void **state)
+static void a_revocation_closes_the_link_before_the_next_commit(void **state)
 {
     struct world *w = *state;
+    struct peer *p = listed(w, 0), *late = &w->peers[1];
 
-    follower_source_close(&w->source);
-    follower_queue_close(&w->queue);
-    free(w);
-    return 0;
-}
-
-static void append(struct world *w, enum follower_message_type type,
-                   uint64_t checksum, size_t len)
-{
-    static const uint8_t body[FOLLOWER_BODY_BYTES_MAX];
-
-    follower_queue_append(
-        &w->queue, w->stream,
-        &(struct follower_message){.type = type,
-                                   .state = state_of(checksum),
-                                   .body = body,
-                                   .len = len});
-}
-
-static void commit(struct world *w, uint64_t checksum, size_t len)
-{
-    append(w, FOLLOWER_COMMITS, checksum, len);
-}
-
-static void pass(struct world *w, uint64_t us)
-{
-    w->now_us += us;
-    follower_source_step(&w->source);
-}
-
-static void confirm(struct world *w)
-{
-    follower_queue_confirm(&w->queue, w->stream, w->now_us);
+    revoke_all(w);
+    commit(w, SHOP, 2);
     pass(w, 0);
+    expect(p, "refused");
+    expect_refusal(p, FOLLOWER_REVOKED);
+    assert_null(follower_source_token(&w->source, TOKEN));
+    assert_false(follower_source_admit(&w->source, &late->link, TOKEN));
+    expect_refusal(late, FOLLOWER_REVOKED);
 }
 
-static void tell(struct world *w, struct peer *p, struct follower_message m)
-{
-    struct buf out;
-
-    buf_init(&out, FOLLOWER_ANSWER_BYTES_MAX);
-    follower_message_encode(&m, &out);
-    p->last.type = 0;
-    p->received_bytes += out.len;
-    follower_source_receive(&w->source, &p->link, out.data, out.len);
-    buf_close(&out);
-}
-
-static void ask(struct world *w, struct peer *p, uint64_t after)
-{
-    tell(w, p,
-         (struct follower_message){.type = FOLLOWER_ASK_COMMITS,
-                                   .after = after});
-}
-
-static void ask_pages(struct world *w, struct peer *p)
-{
-    tell(w, p,
-         (struct follower_message){.type = FOLLOWER_ASK_PAGES, .first = 1});
-}
-
-static struct peer *join(struct world *w, unsigned i)
-{
-    w->now_us++;
-    assert_true(follower_source_admit(&w->source, &w->peers[i].link, TOKEN));
-    return &w->peers[i];
-}
-
-static void assert_refused(const struct peer *p, enum follower_refusal why)
-{
-    assert_int_equal(p->last.type, FOLLOWER_REFUSED);
-    assert_int_equal(p->last.refusal, why);
-    assert_true(p->is_closed);
-}
-
-static void a_source_that_lacks_the_second_a_of_a_b_a_does_not_send_b(
+static void a_source_without_confirmations_stops_after_four_seconds(
     void **state)
 {
     struct world *w = *state;
-    struct peer *p;
+    struct peer *p = listed(w, 0);
 
-    commit(w, B, 10);
-    confirm(w);
-    ask(w, p = join(w, 0), A);
-    pass(w, 100 * MS);
-    assert_int_equal(p->last.type, 0);
-    commit(w, A, 20);
-    commit(w, C, 40);
-    confirm(w);
-    assert_int_equal(p->last.state.checksum, C);
-    assert_int_equal(p->last.len, 40);
+    pass(w, 4 * SECOND - 1);
+    assert_false(p->is_closed);
+    pass(w, 1);
+    expect_refusal(p, FOLLOWER_NO_MAJORITY);
 }
 
-static void a_wait_ends_with_a_commit_a_hurry_or_after_a_second(void **state)
+static void a_link_lasts_as_long_as_single_bytes_arrive(void **state)
 {
     struct world *w = *state;
-    struct peer *p = join(w, 0);
+    struct peer *p = admit(w, 0);
 
-    ask(w, p, A);
-    confirm(w);
-    pass(w, 500 * MS);
-    assert_int_equal(p->last.type, 0);
-    pass(w, 500 * MS);
-    assert_int_equal(p->last.type, FOLLOWER_COMMITS);
-    assert_int_equal(p->last.confirmed_us, 0);
-
-    ask(w, p, A);
-    commit(w, B, 10);
-    pass(w, 0);
-    assert_int_equal(p->last.state.checksum, B);
-    assert_int_equal(p->last.confirmed_us, -1000000);
-
-    ask(w, p, B);
-    pass(w, 10 * MS);
-    tell(w, p, (struct follower_message){.type = FOLLOWER_HURRY});
-    pass(w, 0);
-    assert_int_equal(w->stream->wanted_us, w->now_us);
-    assert_int_equal(p->last.type, 0);
-    confirm(w);
-    assert_int_equal(p->last.confirmed_us, 10 * MS);
-}
-
-static void an_answer_that_ends_before_the_newest_commit_is_unconfirmed(
-    void **state)
-{
-    struct world *w = *state;
-    struct peer *p = join(w, 0);
-
-    commit(w, B, FOLLOWER_BODY_BYTES_MAX);
-    commit(w, C, 1);
-    ask(w, p, A);
-    confirm(w);
-    assert_int_equal(p->last.state.checksum, B);
-    assert_int_equal(p->last.confirmed_us, FOLLOWER_UNCONFIRMED);
-}
-
-static void pages_after_a_large_commit_wait_for_the_file(void **state)
-{
-    struct world *w = *state;
-    struct peer *p = join(w, 0);
-
-    confirm(w);
-    append(w, FOLLOWER_LARGE_COMMIT, B, 1);
-    commit(w, C, 10);
-    ask(w, p, A);
-    pass(w, MS);
-    assert_int_equal(p->last.type, FOLLOWER_LARGE_COMMIT);
-    assert_int_equal(p->last.state.checksum, B);
-    ask_pages(w, p);
-    pass(w, MS);
-    assert_null(follower_queue_take_range(&w->queue));
-    confirm(w);
-    assert_non_null(follower_queue_take_range(&w->queue));
-}
-
-static void the_oldest_commits_leave_a_full_queue(void **state)
-{
-    struct world *w = *state;
-    struct peer *early = join(w, 0), *late = join(w, 1);
-
-    for (uint64_t sum = 100; sum < 117; sum++) {
-        commit(w, sum, 1000000);
-        assert_true(w->queue.bytes <= FOLLOWER_QUEUE_BYTES);
-    }
-    ask(w, early, A);
-    ask(w, late, 100);
-    confirm(w);
-    assert_int_equal(early->last.type, FOLLOWER_GAP);
-    assert_int_equal(late->last.state.checksum, 101);
-}
-
-static void the_follower_after_the_thousandth_is_refused(void **state)
-{
-    struct world *w = *state;
-    struct peer *extra = &w->peers[FOLLOWER_LINKS_MAX];
-
-    for (unsigned i = 0; i < FOLLOWER_LINKS_MAX; i++) {
-        join(w, i);
-    }
-    assert_false(follower_source_admit(&w->source, &extra->link, TOKEN));
-    assert_refused(extra, FOLLOWER_SOURCE_FULL);
-    follower_source_remove(&w->source, &w->peers[0].link);
-    join(w, FOLLOWER_LINKS_MAX);
-}
-
-static void stalled_followers_share_their_memory_and_then_leave(void **state)
-{
-    struct world *w = *state;
-    struct peer *healthy = join(w, 200);
-    size_t unsent = 0;
-
-    commit(w, B, FOLLOWER_BODY_BYTES_MAX);
-    commit(w, C, 1000);
-    for (unsigned i = 0; i < 200; i++) {
-        ask(w, join(w, i), A);
-        w->peers[i].is_stalled = true;
-    }
-    ask(w, healthy, B);
-    confirm(w);
-    for (unsigned i = 0; i < 200; i++) {
-        unsent += w->peers[i].unsent_bytes;
-    }
-    assert_in_range(unsent, 60u << 20, FOLLOWER_UNSENT_BYTES_MAX);
-    assert_int_equal(healthy->last.state.checksum, C);
-
-    for (unsigned second = 1; second <= 15; second++) {
-        assert_false(w->peers[0].is_closed);
-        w->now_us += 1000 * MS;
-        confirm(w);
-    }
-    assert_true(w->peers[0].is_closed);
-    assert_int_equal(w->peers[199].last.type, FOLLOWER_ALIVE);
-    pass(w, 0);
-    assert_int_equal(w->peers[100].last.state.checksum, B);
-}
-
-static void a_slow_answer_may_take_as_long_as_it_makes_progress(void **state)
-{
-    struct world *w = *state;
-    struct peer *p = join(w, 0);
-
-    p->is_stalled = true;
-    commit(w, B, FOLLOWER_BODY_BYTES_MAX);
-    ask(w, p, A);
-    confirm(w);
     for (unsigned i = 0; i < 10; i++) {
         w->now_us += FOLLOWER_STALL_US - 1;
         confirm(w);
         assert_false(p->is_closed);
-        tell(w, p, (struct follower_message){.type = FOLLOWER_HURRY});
+        p->received_bytes++;
         pass(w, 0);
     }
     w->now_us += FOLLOWER_STALL_US;
@@ -341,208 +47,303 @@ static void a_slow_answer_may_take_as_long_as_it_makes_progress(void **state)
     assert_true(p->is_closed);
 }
 
-static void a_follower_hears_from_the_source_while_its_request_arrives(
-    void **state)
+/* ---- 2. the first message ------------------------------------------------ */
+
+static void a_link_gets_nothing_before_its_admission_is_confirmed(void **state)
 {
     struct world *w = *state;
-    struct peer *p = join(w, 0);
+    struct peer *p = join(w, 0, 0);
 
-    for (unsigned second = 1; second <= 60; second++) {
-        p->last.type = 0;
-        p->received_bytes += 500;
-        w->now_us += 1000 * MS;
-        confirm(w);
-        assert_int_equal(p->last.type, FOLLOWER_ALIVE);
-    }
-    for (unsigned second = 1; second <= 15; second++) {
-        assert_false(p->is_closed);
-        w->now_us += 1000 * MS;
-        confirm(w);
-    }
-    assert_true(p->is_closed);
-}
-
-static void set_token(struct world *w, uint64_t id, uint64_t tenure)
-{
-    struct follower_token token = {
-        .id = id, .database = "shop", .tenure = tenure};
-
-    follower_queue_set_tokens(
-        &w->queue,
-        &(struct follower_tokens){w->queue.tokens.version + 1, 1, &token});
-}
-
-/* The name gets a database with the state B and another tenure. */
-static struct follower_state begin_next_tenure(struct world *w)
-{
-    struct follower_state next = state_of(B);
-
-    next.tenure = TENURE_GENERATED;
-    follower_queue_restart(&w->queue, w->stream, &next);
-    return next;
-}
-
-static struct peer *join_and_ask(struct world *w, unsigned i, uint64_t after)
-{
-    struct peer *p = join(w, i);
-
-    tell(w, p,
-         (struct follower_message){
-             .type = FOLLOWER_ASK_COMMITS, .after = after, .release = 1003001});
-    return p;
-}
-
-static void the_next_tenure_ends_all_tokens_but_those_by_name(void **state)
-{
-    struct world *w = *state;
-    struct peer *p = join_and_ask(w, 0, A), *released = join(w, 1);
-
-    ask(w, released, A);
+    ask(w, p, 1, true);
+    confirm_at(w, w->now_us - 1);
+    expect(p, "");
+    assert_int_equal(follower_queue_wanted(&w->queue), w->now_us);
     confirm(w);
-    begin_next_tenure(w);
-    pass(w, 0);
-    assert_refused(p, FOLLOWER_ENDED);
-    assert_refused(released, FOLLOWER_REVOKED);
-    set_token(w, TOKEN, TENURE_ANY);
-    p = join_and_ask(w, 2, B);
-    confirm(w);
-    pass(w, 1000 * MS);
-    assert_int_equal(p->last.state.checksum, B);
+    expect(p, "list record:shop@1 listed confirmed:1");
 }
 
-static void a_source_that_lags_neither_serves_nor_ends_a_newer_token(
-    void **state)
+/* The follower had the state 1 twice, and has the second one. */
+static void a_lagging_source_does_not_take_a_follower_back(void **state)
 {
     struct world *w = *state;
     struct peer *p;
 
+    commit(w, SHOP, 2);
     confirm(w);
-    set_token(w, TOKEN, TENURE_GENERATED);
-    p = join_and_ask(w, 0, B);
+    p = join(w, 0, 1);
     pass(w, 100 * MS);
-    assert_int_equal(p->last.type, 0);
-    begin_next_tenure(w);
+    commit(w, SHOP, 1);
+    commit(w, SHOP, 3);
     confirm(w);
-    pass(w, 1000 * MS);
-    assert_int_equal(p->last.state.checksum, B);
+    expect(p, "list record:shop@1 listed entry:1>3");
 }
 
-static void a_tenure_that_begins_during_a_step_is_not_sent(void **state)
+/* ---- 3. stalled followers ------------------------------------------------ */
+
+static void a_stalled_link_continues_where_it_has_stopped(void **state)
 {
     struct world *w = *state;
-    struct peer *p = join_and_ask(w, 0, B);
+    struct peer *p = listed(w, 0);
 
-    follower_queue_confirm(&w->queue, w->stream, w->now_us);
-    w->interrupt = begin_next_tenure;
+    p->is_stalled = true;
+    commit(w, SHOP, 2);
+    commit(w, SHOP, 3);
     pass(w, 0);
-    assert_refused(p, FOLLOWER_ENDED);
-}
-
-static void return_range(struct world *w, struct follower_state read)
-{
-    struct follower_range *r = follower_queue_take_range(&w->queue);
-
-    r->rv = 0;
-    r->state = read;
-    follower_queue_return_range(&w->queue);
+    expect(p, "entry:1>2");
+    p->unsent_bytes = 0;
     pass(w, 0);
+    expect(p, "entry:1>3");
 }
 
-static void pages_that_were_read_for_another_token_are_not_sent(void **state)
-{
-    struct world *w = *state;
-    struct peer *p = join(w, 0);
-
-    ask_pages(w, p);
-    confirm(w);
-    return_range(w, begin_next_tenure(w));
-    assert_refused(p, FOLLOWER_REVOKED);
-    assert_int_equal(p->answers, 0);
-
-    set_token(w, TOKEN, TENURE_ANY);
-    ask_pages(w, p = join(w, 1));
-    confirm(w);
-    set_token(w, TOKEN + 1, TENURE_ANY);
-    return_range(w, state_of(C));
-    assert_refused(p, FOLLOWER_REVOKED);
-    assert_int_equal(p->answers, 0);
-}
-
-static void a_relay_reports_an_ended_token_without_a_confirmation(void **state)
-{
-    struct world *w = *state;
-    struct peer *before = join_and_ask(w, 0, A), *after;
-
-    set_token(w, TOKEN, TENURE_NONE);
-    after = join_and_ask(w, 1, A);
-    pass(w, 0);
-    assert_refused(before, FOLLOWER_ENDED);
-    assert_refused(after, FOLLOWER_ENDED);
-}
-
-static void a_source_without_confirmations_stops_within_five_seconds(
+static void stalled_followers_share_their_memory_and_delay_no_small_commit(
     void **state)
 {
     struct world *w = *state;
-    struct peer *p = join(w, 0);
+    struct peer *healthy;
+    size_t unsent = 0;
 
+    for (unsigned i = 0; i < 200; i++) {
+        listed(w, i)->is_stalled = true;
+    }
+    push_entry(w, SHOP, 2, MEGABYTE);
+    healthy = listed(w, 200);
+    push_entry(w, SHOP, 3, 8000);
+    pass(w, 0);
+    for (unsigned i = 0; i < 200; i++) {
+        unsent += w->peers[i].unsent_bytes;
+    }
+    assert_in_range(unsent, 60 * MEGABYTE, FOLLOWER_UNSENT_BYTES_MAX);
+    expect(healthy, "entry:1>3");
+
+    expect(&w->peers[100], "");
+    for (unsigned i = 0; i < 100; i++) {
+        follower_source_remove(&w->source, &w->peers[i].link);
+    }
+    pass(w, 0);
+    expect(&w->peers[100], "entry:1>2");
+}
+
+static void a_long_backlog_takes_several_steps_without_a_pause(void **state)
+{
+    struct world *w = *state;
+    struct peer *p = listed(w, 0);
+
+    push_entry(w, SHOP, 2, MEGABYTE);
+    commit(w, SHOP, 3);
+    assert_int_equal(follower_source_step(&w->source), 1);
+    expect(p, "entry:1>2");
+    assert_true(follower_source_step(&w->source) > 100 * MS);
+    expect(p, "entry:1>3");
+}
+
+/* ---- 4. confirmations ---------------------------------------------------- */
+
+static void one_confirmation_answers_all_links_after_their_commits(void **state)
+{
+    struct world *w = *state;
+    struct peer *fast = listed(w, 0), *slow = listed(w, 1);
+
+    w->now_us++;
+    ask(w, fast, 10, false);
+    ask(w, slow, 20, false);
+    commit(w, SHOP, 2);
+    push_entry(w, SHOP, 3, MEGABYTE);
+    commit(w, SHOP, 4);
+    slow->unsent_bytes = 1;
     confirm(w);
-    pass(w, 3900 * MS);
+    expect(fast, "entry:1>2 entry:1>3");
+    expect(slow, "");
+    slow->unsent_bytes = 0;
+    pass(w, 0);
+    pass(w, 0);
+    expect(fast, "entry:1>4 confirmed:10");
+    expect(slow, "entry:1>2 entry:1>3 entry:1>4 confirmed:20");
+}
+
+static void a_confirmation_answers_only_the_questions_before_it(void **state)
+{
+    struct world *w = *state;
+    struct peer *p = listed(w, 0);
+    uint64_t between_us;
+
+    w->now_us++;
+    ask(w, p, 1, true);
+    between_us = ++w->now_us;
+    for (uint64_t number = 2; number <= 4; number++) {
+        w->now_us++;
+        ask(w, p, number, true);
+    }
+    pass(w, 0);
+    expect(p, "");
+    confirm_at(w, between_us);
+    pass(w, 0);
+    expect(p, "confirmed:1");
+    confirm(w);
+    confirm(w);
+    expect(p, "confirmed:4");
+}
+
+static uint64_t time_to_next_request(struct world *w)
+{
+    uint64_t before_us = follower_queue_wanted(&w->queue);
+
+    for (unsigned i = 0; follower_queue_wanted(&w->queue) == before_us; i++) {
+        assert_true(i < 2000);
+        w->now_us += MS;
+        confirm(w);
+    }
+    return follower_queue_wanted(&w->queue) - before_us;
+}
+
+static void the_pause_between_confirmations_depends_on_who_waits(void **state)
+{
+    struct world *w = *state;
+    struct peer *p = listed(w, 0);
+
+    assert_int_equal(time_to_next_request(w), SECOND);
+    w->now_us += MS;
+    ask(w, p, 1, false);
+    assert_int_equal(time_to_next_request(w), 250 * MS);
+    w->now_us += MS;
+    ask(w, p, 2, true);
+    assert_int_equal(time_to_next_request(w), 2 * MS);
+}
+
+static void an_answer_says_that_the_token_has_ended(void **state)
+{
+    struct world *w = *state;
+    struct peer *p = listed(w, 0);
+
+    drop(w, SHOP, false);
+    set_token(w, (struct follower_token){
+                     .id = TOKEN, .names = "shop", .has_ended = true});
+    ask(w, p, 1, false);
+    confirm(w);
+    expect(p, "gone:1 ended:1");
+}
+
+/* ---- 5. signs of life ---------------------------------------------------- */
+
+static void a_follower_hears_from_the_source_while_its_hello_arrives(
+    void **state)
+{
+    struct world *w = *state;
+    struct peer *p = admit(w, 0);
+
+    for (unsigned second = 1; second <= 60; second++) {
+        p->received_bytes += 500;
+        w->now_us += SECOND;
+        confirm(w);
+        pass(w, 0);
+        assert_int_equal(p->n_messages, second);
+    }
+    expect(p, "");
+}
+
+static void a_source_without_followers_sleeps_through_small_commits(
+    void **state)
+{
+    struct world *w = *state;
+
+    assert_int_equal(follower_source_step(&w->source), 0);
+    w->source_wakes = 0;
+    commit(w, SHOP, 2);
+    assert_int_equal(w->source_wakes, 0);
+    push_entry(w, SHOP, 3, MEGABYTE);
+    assert_int_equal(w->source_wakes, 1);
+
+    listed(w, 0);
+    w->source_wakes = 0;
+    commit(w, SHOP, 4);
+    commit(w, SHOP, 5);
+    assert_int_equal(w->source_wakes, 1);
+}
+
+/* ---- refusals ------------------------------------------------------------ */
+
+static void the_follower_after_the_thousandth_is_refused(void **state)
+{
+    struct world *w = *state;
+    struct peer *extra = &w->peers[FOLLOWER_LINKS_MAX];
+
+    for (unsigned i = 0; i < FOLLOWER_LINKS_MAX; i++) {
+        admit(w, i);
+    }
+    assert_false(follower_source_admit(&w->source, &extra->link, TOKEN));
+    expect_refusal(extra, FOLLOWER_SOURCE_FULL);
+    follower_source_remove(&w->source, &w->peers[0].link);
+    admit(w, FOLLOWER_LINKS_MAX);
+}
+
+static void a_follower_of_protocol_version_1_is_too_old(void **state)
+{
+    static const uint8_t ask_commits[64] = {1, 1}, newer[64] = {3, 1};
+    struct world *w = *state;
+    struct peer *old = admit(w, 0), *future = admit(w, 1), *mute = admit(w, 2);
+
+    follower_source_receive(&w->source, &old->link, ask_commits, 64);
+    follower_source_receive(&w->source, &future->link, newer, 64);
+    follower_source_receive(&w->source, &mute->link, ask_commits, 0);
+    expect_refusal(old, FOLLOWER_TOO_OLD);
+    expect_refusal(future, FOLLOWER_BAD_REQUEST);
+    expect_refusal(mute, FOLLOWER_BAD_REQUEST);
+}
+
+static void a_message_out_of_turn_closes_the_link(void **state)
+{
+    struct world *w = *state;
+    struct peer *twice = join(w, 0, 0), *early = join(w, 1, 0),
+                *answering = admit(w, 2);
+
+    hello(w, twice, SHOP, 1, true);
+    tell(w, early,
+         (struct follower_message){
+             .type = FOLLOWER_ASK_PAGES,
+             .image = {.db = id_of(SHOP), .first = 1, .count = 1}});
+    tell(w, answering, (struct follower_message){.type = FOLLOWER_LISTED});
+    expect_refusal(twice, FOLLOWER_BAD_REQUEST);
+    expect_refusal(early, FOLLOWER_BAD_REQUEST);
+    expect_refusal(answering, FOLLOWER_BAD_REQUEST);
+}
+
+static void a_hello_has_at_most_the_databases_of_one_node(void **state)
+{
+    static const struct follower_state states[FOLLOWER_HELLO_STATES];
+    struct world *w = *state;
+    struct peer *p = admit(w, 0);
+
+    for (unsigned i = 0; i < DATABASES_MAX / FOLLOWER_HELLO_STATES; i++) {
+        tell(w, p,
+             (struct follower_message){.type = FOLLOWER_HELLO,
+                                       .body = (const uint8_t *)states,
+                                       .len = sizeof states});
+    }
     assert_false(p->is_closed);
-    pass(w, 100 * MS);
-    assert_refused(p, FOLLOWER_NO_MAJORITY);
+    hello(w, p, SHOP, 1, true);
+    expect_refusal(p, FOLLOWER_BAD_REQUEST);
 }
-
-static void a_revocation_closes_a_link_whose_pages_are_being_read(void **state)
-{
-    struct world *w = *state;
-    struct peer *p = join(w, 0);
-
-    ask_pages(w, p);
-    confirm(w);
-    assert_non_null(follower_queue_take_range(&w->queue));
-    follower_queue_set_tokens(&w->queue,
-                              &(struct follower_tokens){.version = 2});
-    pass(w, 0);
-    follower_queue_return_range(&w->queue);
-    pass(w, 0);
-    assert_refused(p, FOLLOWER_REVOKED);
-}
-
-static void a_second_request_or_an_answer_closes_the_link(void **state)
-{
-    struct world *w = *state;
-    struct peer *twice = join(w, 0), *answering = join(w, 1);
-
-    ask(w, twice, A);
-    ask(w, twice, A);
-    tell(w, answering, (struct follower_message){.type = FOLLOWER_GAP});
-    assert_refused(twice, FOLLOWER_BAD_REQUEST);
-    assert_refused(answering, FOLLOWER_BAD_REQUEST);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_source_that_lacks_the_second_a_of_a_b_a_does_not_send_b),
-        TEST(a_wait_ends_with_a_commit_a_hurry_or_after_a_second),
-        TEST(an_answer_that_ends_before_the_newest_commit_is_unconfirmed),
-        TEST(pages_after_a_large_commit_wait_for_the_file),
-        TEST(the_oldest_commits_leave_a_full_queue),
+        TEST(a_revocation_closes_the_link_before_the_next_commit),
+        TEST(a_source_without_confirmations_stops_after_four_seconds),
+        TEST(a_link_lasts_as_long_as_single_bytes_arrive),
+        TEST(a_link_gets_nothing_before_its_admission_is_confirmed),
+        TEST(a_lagging_source_does_not_take_a_follower_back),
+        TEST(a_stalled_link_continues_where_it_has_stopped),
+        TEST(stalled_followers_share_their_memory_and_delay_no_small_commit),
+        TEST(a_long_backlog_takes_several_steps_without_a_pause),
+        TEST(one_confirmation_answers_all_links_after_their_commits),
+        TEST(a_confirmation_answers_only_the_questions_before_it),
+        TEST(the_pause_between_confirmations_depends_on_who_waits),
+        TEST(an_answer_says_that_the_token_has_ended),
+        TEST(a_follower_hears_from_the_source_while_its_hello_arrives),
+        TEST(a_source_without_followers_sleeps_through_small_commits),
         TEST(the_follower_after_the_thousandth_is_refused),
-        TEST(stalled_followers_share_their_memory_and_then_leave),
-        TEST(a_slow_answer_may_take_as_long_as_it_makes_progress),
-        TEST(a_follower_hears_from_the_source_while_its_request_arrives),
-        TEST(the_next_tenure_ends_all_tokens_but_those_by_name),
-        TEST(a_source_that_lags_neither_serves_nor_ends_a_newer_token),
-        TEST(a_tenure_that_begins_during_a_step_is_not_sent),
-        TEST(pages_that_were_read_for_another_token_are_not_sent),
-        TEST(a_relay_reports_an_ended_token_without_a_confirmation),
-        TEST(a_source_without_confirmations_stops_within_five_seconds),
-        TEST(a_revocation_closes_a_link_whose_pages_are_being_read),
-        TEST(a_second_request_or_an_answer_closes_the_link),
+        TEST(a_follower_of_protocol_version_1_is_too_old),
+        TEST(a_message_out_of_turn_closes_the_link),
+        TEST(a_hello_has_at_most_the_databases_of_one_node),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
