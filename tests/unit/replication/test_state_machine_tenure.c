@@ -219,7 +219,7 @@ static void a_stored_token_binds_to_the_database_that_has_its_name(void **state)
         machine_restore(&w->machine, before_tenures, sizeof before_tenures), 0);
     assert_int_equal(restart(w), SNAPSHOT_VERSION_RESERVATIONS);
     enable(w);
-    assert_int_equal(w->machine.tokens.all->tenure, TENURE_INITIAL);
+    assert_int_equal(w->machine.tokens.all->tenures[0], TENURE_INITIAL);
     assert_int_equal(tenure_of(w, "a"), TENURE_INITIAL);
     drop(w, CHANGE_REPLACE, "a");
     assert_int_equal(import(w, "a"), TENURE_INITIAL);
@@ -386,7 +386,7 @@ static void a_token_stores_its_tenure_unless_it_is_the_initial_one(void **state)
     for (unsigned i = 0; i < sizeof tenures / sizeof *tenures; i++) {
         struct entry_follower_token e = {
             .base = i,
-            .token = {.id = i + 1, .database = "a", .tenure = tenures[i]}};
+            .token = {.id = i + 1, .names = "a", .tenures = {tenures[i]}}};
 
         snprintf(e.token.label, sizeof e.token.label, "t%u", i);
         buf_init(&out, PACKET_BYTES_MAX);
@@ -395,14 +395,14 @@ static void a_token_stores_its_tenure_unless_it_is_the_initial_one(void **state)
         buf_reset(&out);
         entry_encode_follower_token(&e, &out);
         commit(w, &out);
-        assert_int_equal(w->machine.tokens.all[i].tenure, tenures[i]);
+        assert_int_equal(w->machine.tokens.all[i].tenures[0], tenures[i]);
     }
 }
 
 static void a_value_that_is_no_tenure_is_corrupt(void **state)
 {
     struct follower_token token = {
-        .id = 1, .label = "t", .database = "a", .tenure = TENURE_ANY};
+        .id = 1, .label = "t", .names = "a", .tenures = {TENURE_ANY}};
     struct world *w = enabled(state);
     struct unpack u;
     struct buf out;

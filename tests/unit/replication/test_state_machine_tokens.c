@@ -54,7 +54,7 @@ static void change(struct world *w, uint64_t base, bool revokes, uint64_t id,
                    const char *label)
 {
     struct entry_follower_token e = {
-        base, revokes, {.id = id, .key = {(uint8_t)id}, .database = "shop"}};
+        base, revokes, {.id = id, .key = {(uint8_t)id}, .names = "shop"}};
     struct buf out;
 
     snprintf(e.token.label, sizeof e.token.label, "%s", label);
@@ -154,6 +154,73 @@ static void a_state_without_reservations_keeps_version_11(void **state)
     assert_string_equal(follower_tokens_find(&w->machine.tokens, 7)->label,
                         "t7");
     assert_int_equal(w->machine.role_moves.all->pause_ms, 70);
+}
+
+static void a_token_of_release_1_3_0_keeps_its_name_and_its_bytes(void **state)
+{
+    struct world *w = *state;
+    const struct follower_token *token;
+    struct buf out;
+
+    assert_int_equal(machine_restore(&w->machine, before_reservations,
+                                     sizeof before_reservations),
+                     0);
+    token = follower_tokens_find(&w->machine.tokens, 7);
+    assert_string_equal(token->names, "shop");
+    assert_int_equal(token->tenures[0], TENURE_INITIAL);
+    buf_init(&out, SNAPSHOT_BYTES_MAX);
+    follower_token_pack(&out, token);
+    assert_non_null(memmem(before_reservations, sizeof before_reservations,
+                           out.data, out.len));
+    buf_close(&out);
+}
+
+static void apply_token(struct world *w, const struct follower_token *token)
+{
+    const struct entry_follower_token e = {.base = w->machine.tokens.version,
+                                           .token = *token};
+    struct buf out;
+
+    buf_init(&out, PACKET_BYTES_MAX);
+    assert_int_equal(entry_encode_follower_token(&e, &out), 0);
+    apply(w, &out);
+}
+
+static void each_name_and_pattern_keeps_its_tenure(void **state)
+{
+    const struct follower_token token = {
+        .id = 1,
+        .label = "edge",
+        .names = "shop\neu/*\nprices",
+        .tenures = {TENURE_INITIAL, TENURE_ANY, UINT64_MAX}};
+    struct world *w = *state;
+
+    apply_token(w, &token);
+    reload(w);
+    assert_string_equal(w->machine.tokens.all->names, token.names);
+    assert_memory_equal(w->machine.tokens.all->tenures, token.tenures,
+                        sizeof token.tenures);
+}
+
+static void a_snapshot_holds_a_full_table_of_the_largest_tokens(void **state)
+{
+    struct world *w = *state;
+    struct follower_token token = {};
+
+    memset(token.names, 'n', sizeof token.names - 1);
+    for (unsigned i = 0; i < FOLLOWER_NAMES_MAX; i++) {
+        token.names[32 * i + 31] = i + 1 < FOLLOWER_NAMES_MAX ? '\n' : '\0';
+        token.tenures[i] = UINT64_MAX;
+    }
+    for (unsigned i = 0; i < FOLLOWER_TOKENS_MAX; i++) {
+        token.id = UINT64_MAX - i;
+        (void)snprintf(token.label, sizeof token.label, "%0*u",
+                       FOLLOWER_LABEL_MAX, i);
+        apply_token(w, &token);
+    }
+    reload(w);
+    assert_int_equal(w->machine.tokens.count, FOLLOWER_TOKENS_MAX);
+    assert_string_equal(w->machine.tokens.all[1000].names, token.names);
 }
 
 static void hand_over(struct world *w, uint64_t generation, uint64_t pause_ms)
@@ -280,6 +347,9 @@ int main(void)
         TEST(a_full_table_takes_a_token_only_after_a_revocation),
         TEST(version_10_is_read_and_written_as_version_11),
         TEST(a_state_without_reservations_keeps_version_11),
+        TEST(a_token_of_release_1_3_0_keeps_its_name_and_its_bytes),
+        TEST(each_name_and_pattern_keeps_its_tenure),
+        TEST(a_snapshot_holds_a_full_table_of_the_largest_tokens),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
