@@ -15,6 +15,7 @@ $(BUILD)/follow/crowd: $(call obj,tests/follow/crowd.c) $(call archives,node)
 bench-followers: all $(BUILD)/follow/crowd
 	/usr/bin/python3 tests/follow/bench.py $(ROWS)
 
-$(BUILD)/fuzz/fuzz_follower_message: follow/message.c
+$(BUILD)/fuzz/fuzz_follower_message: follow/message.c follow/record.c \
+    vfs/shared/directory_rules.c
 $(BUILD)/fuzz/fuzz_follower_token: follow/token_text.c
-$(BUILD)/fuzz/fuzz_follower_marker: node/follow/marker.c
+$(BUILD)/fuzz/fuzz_follower_marker: node/follow/marker.c vfs/shared/marker.c

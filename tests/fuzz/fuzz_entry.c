@@ -174,7 +174,8 @@ static void encode_again(struct entry *e, struct buf *out)
         CHECK(entry_encode_singleton(&e->singleton, out) == 0);
         break;
     case ENTRY_FOLLOWER_TOKEN:
-        CHECK(e->follower_token.token.tenure != TENURE_NONE);
+        CHECK(e->follower_token.token.tenures[0] != TENURE_NONE);
+        CHECK(follower_names_valid(e->follower_token.token.names));
         CHECK(entry_encode_follower_token(&e->follower_token, out) == 0);
         break;
     case ENTRY_ROLE_MOVE:

@@ -1,27 +1,32 @@
-/* A follower's marker: a claim that is accepted is written as the same line. */
+/* A follower's marker: only a marker of release 1.3.0 has a claim, and its
+ * upgrade leaves a marker without one. */
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "node/follow/marker.h"
 #include "tests/fuzz/fuzz.h"
 
+static bool begins_with(const uint8_t *data, size_t size, const char *prefix)
+{
+    return size >= strlen(prefix) && memcmp(data, prefix, strlen(prefix)) == 0;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct follower_marker marker = {.fd = memfd_create("marker", 0)};
+    struct follower_marker m = {.fd = memfd_create("marker", 0),
+                                .path = "marker"};
+    int expected = begins_with(data, size, "marmot-follower-") ? 0
+                   : size == 0                                 ? ERR_NOT_FOUND
+                                                               : ERR_CORRUPT;
     struct follower_claim claim;
-    char line[128];
 
-    CHECK(write(marker.fd, data, size) == (ssize_t)size);
-    if (follower_claim_read(marker.fd, &claim) == 0) {
-        ssize_t len;
-
-        CHECK(claim.exists == (size > 0));
-        CHECK(ftruncate(marker.fd, 0) == 0);
-        CHECK(follower_marker_write(&marker, &claim) == 0);
-        len = pread(marker.fd, line, sizeof line, 0);
-        CHECK(len >= 0 && (size_t)len <= size);
-        CHECK(len == 0 || memcmp(line, data, (size_t)len) == 0);
-    }
-    close(marker.fd);
+    CHECK(write(m.fd, data, size) == (ssize_t)size);
+    CHECK(follower_claim_read(m.fd, &m.released) == expected);
+    CHECK(begins_with(data, size, "marmot-follower-1 ") ||
+          (m.released.identity | m.released.lineage | m.released.checksum) ==
+              0);
+    follower_marker_upgrade(&m);
+    CHECK(follower_claim_read(m.fd, &claim) == expected && claim.identity == 0);
+    close(m.fd);
     return 0;
 }

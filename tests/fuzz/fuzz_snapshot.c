@@ -20,7 +20,11 @@ static void encode(const uint8_t *data, size_t size, struct buf *out)
     h.former_names.all = names;
     for (unsigned i = 0; i < h.tokens.count; i++) {
         follower_token_unpack(&h.packed_tokens, &tokens[i]);
-        CHECK(tokens[i].tenure == TENURE_ANY || tenure_valid(tokens[i].tenure));
+        for (unsigned name = 0; name < FOLLOWER_NAMES_MAX; name++) {
+            uint64_t tenure = tokens[i].tenures[name];
+
+            CHECK(tenure == TENURE_ANY || tenure_valid(tenure));
+        }
     }
     h.tokens.all = tokens;
     for (unsigned i = 0; i < h.catalog.n_drops; i++) {
