@@ -64,6 +64,11 @@ class Service(Followers):
         edge.type("systemctl stop marmot-follow@shop")
         self.assertEqual(int(count()), 3)
 
+        edge.write("/etc/marmot/follow-shop.env", "FLAGS=-dir\nCOPY=copies\n")
+        edge.type("systemctl start marmot-follow@shop")
+        copy = COPY.replace("shop.db", "copies/shop.db")
+        self.assertEqual(int(edge.type(f"runuser -u analyst -- sqlite3 {copy} {COUNT}")), 3)
+
 
 class Container(Followers):
     layer = images.LAYER

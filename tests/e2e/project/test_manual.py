@@ -88,7 +88,8 @@ class Typed(MachineCase):
         self.assertComes("/tmp/replica.db", "SELECT count(*) FROM t", ["2"])
         read.run_with(self.type)
         refused = self.type(f"! {SQLITE} /tmp/replica.db 'DELETE FROM t'")
-        self.assertIn("database is locked", refused)
+        self.assertIn("readonly database", refused)
+        self.assertIn("database is locked", self.type("! sqlite3 /tmp/replica.db 'DELETE FROM t'"))
         for running in reversed(self.reader.running):
             running.terminate()
         clean_up.run_with(self.type)
@@ -101,6 +102,15 @@ class Typed(MachineCase):
         follower.wait_for(r"\bfollowing db=")
         self.reader.follow("COPIES.md#revoke-a-token")
         follower.wait_for("has been revoked")
+
+    def test_a_follower_of_a_directory(self):
+        self.type("mkdir -p /srv/data/eu /srv/data/us")
+        for name in "eu/acme.db", "us/other.db", "prices.db":
+            self.type(f"sqlite3 /srv/data/{name} 'CREATE TABLE t(x)'")
+        self.reader.start("marmot -node-id 1 -db-dir /srv/data -bind-follow :8612")
+        self.reader.follow("COPIES.md#follow-a-directory")[-1].wait_for(r"\bfollowing databases=2")
+        copies = self.type("cd /srv/copies; find * -name '*.db' | sort")
+        self.assertEqual(copies.split(), ["eu/acme.db", "prices.db"])
 
     def test_three_simulated_hosts(self):
         self.follow("TRY-IT.md#crash-a-host")
