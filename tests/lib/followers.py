@@ -125,6 +125,11 @@ class Follower:
         """Returns what was logged since the last start."""
         return self.log_path.read_bytes()[self.mark:].decode()
 
+    def report(self):
+        if self.process is not None:
+            print(f"--- follower ({self.log_path}) ---")
+            print("\n".join(self.log_path.read_text().splitlines()[-40:]))
+
     def wait_log(self, pattern, timeout=DEADLINE):
         eventually(lambda: re.search(pattern, self.log()) or self.process.poll() is not None,
                    timeout)
@@ -165,13 +170,18 @@ class Follower:
     def metric(self, name):
         return float(re.search(rf"^marmot_{name} (\S+)$", self.get("/metrics")[1], re.MULTILINE)[1])
 
+    def saved(self):
+        """Returns the files that the follower has saved, oldest first."""
+        found = [*self.directory.rglob("*.before-marmot-*"), *self.directory.rglob("*.dropped-*")]
+        return sorted(path for path in found if not path.name.endswith(("-wal", "-shm")))
+
     def read(self, statement, name=""):
         """Returns the rows, or the error if the file cannot be read.
 
         `name` is the path of a copy within a directory."""
         try:
             return marmot.read_plain(self.path / name, statement)
-        except sqlite3.OperationalError as error:
+        except sqlite3.DatabaseError as error:
             return error
 
 
@@ -200,12 +210,44 @@ class FollowerCase(Case):
         """Returns a follower that is not started."""
         follower = Follower(cluster.folder / name, token, *flags, **options)
         self.addCleanup(follower.close)
+        report = cluster.report
+        cluster.report = lambda: (report(), follower.report())
         return follower
 
     def following(self, cluster, *flags):
         """Returns a follower of `main` that has its first copy."""
         token = create_token(cluster, "edge")
         return self.follower(cluster, token, *flags).start().wait_following()
+
+    def recorder(self, node, limit=None):
+        recorder = Recorder(node.follow, limit)
+        self.addCleanup(recorder.close)
+        return recorder
+
+    def relay(self, cluster, token, *flags, name="relay", **options):
+        """Returns a follower that is not started, and that serves others at its `follow`."""
+        address = f"127.0.0.1:{free_port()}"
+        relay = self.follower(cluster, token, "-bind-follow", address, *flags, name=name, **options)
+        relay.follow = address
+        return relay
+
+    def service_manager(self, follower):
+        """Returns a socket that receives what the follower's next start tells systemd."""
+        path = follower.directory.with_suffix(".notify")
+        manager = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        self.addCleanup(manager.close)
+        manager.bind(str(path))
+        manager.settimeout(DEADLINE)
+        follower.env["NOTIFY_SOCKET"] = path
+        return manager
+
+    def assertCurrent(self, follower):
+        """The follower comes to have all commits that were acknowledged before the call."""
+        def code():
+            with contextlib.suppress(ConnectionRefusedError):
+                return follower.health("?age=0")["code"]
+
+        self.assertBecomes(code, 200)
 
     def assertCopies(self, follower, node, name="main"):
         """The follower comes to have the node's bytes."""

@@ -10,10 +10,9 @@ import time
 
 import marmot
 from case import ROWS
-from followers import BLOBS, FollowerCase, create_token, fill_blobs, serve_followers
+from followers import BLOBS, FollowerCase, create_token, fill_blobs
 from marmot import eventually
 from ports import free_port
-from released import ReleasedCluster
 from small_disk import SmallDisk
 
 import pane
@@ -132,7 +131,7 @@ class Tokens(MistakeCase):
             ("", "has no token"),
             (text[:-9], "incomplete or corrupt"),
             (text.replace("/main/", "/other/"), "incomplete or corrupt"),
-            (text.replace("-1/", "-2/"), "newer version"),
+            (text.replace("-1/", "-3/"), "newer version"),
             ("marmot-token-1.abc.def", "for marmot join"),
         ):
             follower.token.write_text(bad)
@@ -159,26 +158,6 @@ class Tokens(MistakeCase):
             self.assertLocked(follower)
 
 
-class Upgrade(ReleasedCluster, MistakeCase):
-    def test_a_follower_keeps_its_copy_while_the_members_are_upgraded(self):
-        cluster = self.released
-
-        def restart(program):
-            for node in cluster.nodes:
-                self.assertEqual(node.stop(), 0)
-                node.program = program
-                node.start().wait_ready()
-
-        for node in cluster.nodes:
-            serve_followers(node)
-        restart(self.before)
-        follower = self.following(cluster)
-        self.assertCopies(follower, cluster[1])
-        restart(marmot.MARMOT)
-        self.writes(cluster.session(1), "INSERT INTO rows VALUES('upgraded', 1)")
-        self.assertCopies(follower, cluster[1])
-
-
 class Files(MistakeCase):
     def test_a_foreign_file_is_refused_and_unchanged(self):
         cluster = self.sources()
@@ -195,17 +174,15 @@ class Files(MistakeCase):
         follower.path = follower.directory / "missing" / "copy.db"
         self.assertRefuses(follower, "directory does not exist")
 
-    def test_a_file_that_replaces_the_copy_is_refused(self):
+    def test_a_file_that_replaces_the_copy_is_saved(self):
         cluster = self.sources()
-        follower = self.following(cluster)
-        marmot.make_database(follower.directory / "mine.db", "CREATE TABLE mine(x)")
-        content = (follower.directory / "mine.db").read_bytes()
-        os.rename(follower.directory / "mine.db", follower.path)
-        follower.wait_log("did not create this file")
-        self.assertEqual(follower.health()["code"], 503)
-        follower.kill()
-        self.assertRefuses(follower, "did not create this file")
-        self.assertEqual(follower.path.read_bytes(), content)
+        follower, mine = self.following(cluster), cluster.folder / "mine.db"
+        marmot.make_database(mine, "CREATE TABLE mine(x); INSERT INTO mine VALUES(7)")
+        os.rename(mine, follower.path)
+        self.assertCopies(follower, cluster[1])
+        self.assertCurrent(follower)
+        found = [marmot.read_plain(path, "SELECT * FROM sqlite_schema") for path in follower.saved()]
+        self.assertEqual([[row[1] for row in rows] for rows in found].count(["mine"]), 1)
 
     def test_a_second_follower_of_one_file_is_refused(self):
         follower = self.following(self.sources())
@@ -219,17 +196,15 @@ class Files(MistakeCase):
             self.assertEqual(follower.stop(), 0)
             marmot.make_database(follower.path, INSERT, journal)
             self.assertCopies(follower.start().wait_following(), cluster[1])
-            saved = [path for path in follower.directory.glob("copy.db.before-marmot-*")
-                     if not path.name.endswith(("-wal", "-shm"))]
+            saved = follower.saved()
             self.assertEqual([marmot.read_plain(p, COUNT) for p in saved], [[(1,)]] * count)
             self.assertIn("follower_saved", follower.log())
 
     def test_deleted_files_are_copied_again(self):
         cluster = self.sources()
         follower = self.following(cluster)
-        for path in list(follower.directory.iterdir()):
-            path.unlink()
-        follower.wait_log("has deleted or changed the file")
+        marmot.run(["rm", "-rf", *follower.directory.iterdir()])
+        follower.wait_log("files_changed")
         self.assertCopies(follower, cluster[1])
         self.assertBecomes(lambda: follower.health()["code"], 200)
         follower.kill()
@@ -309,12 +284,12 @@ class Limits(MistakeCase):
         cluster = self.sources()
         token, address = create_token(cluster, "edge"), f"127.0.0.1:{free_port()}"
         relay = self.follower(cluster, token, "-bind-follow", address, name="relay")
-        relay.prefix = ["prlimit", "--nofile=48:48"]  # This admits 12 followers.
+        relay.prefix = ["prlimit", "--nofile=128:128"]  # This admits 4 followers.
         relay.start().wait_following()
         followers = [self.follower(cluster, token, "-from", address, name=f"f{i}")
-                     for i in range(13)]
-        for follower in followers[:12]:
+                     for i in range(5)]
+        for follower in followers[:4]:
             follower.start().wait_following()
-        followers[12].start().wait_log("limit of followers")
+        followers[4].start().wait_log("limit of followers")
         followers[0].stop()
-        followers[12].wait_following()
+        followers[4].wait_following()

@@ -4,7 +4,6 @@ import contextlib
 import os
 import shutil
 import signal
-import socket
 import sqlite3
 import time
 
@@ -12,7 +11,7 @@ import marmot
 import users
 from case import ROWS
 from dashboard import DashboardCase
-from followers import BLOBS, FollowerCase, Recorder, create_token, fill_blobs
+from followers import BLOBS, FollowerCase, create_token, fill_blobs
 from ports import free_port
 
 import pane
@@ -22,11 +21,6 @@ INSERT = "INSERT INTO rows VALUES('a', 1)"
 
 
 class CopyCase(FollowerCase):
-    def recorder(self, node, limit=None):
-        recorder = Recorder(node.follow, limit)
-        self.addCleanup(recorder.close)
-        return recorder
-
     def reader(self, follower):
         connection = sqlite3.connect(f"file:{follower.path}?mode=ro", uri=True,
                                      isolation_level=None)
@@ -75,15 +69,17 @@ class Commits(CopyCase):
         self.assertNotIn("follower_failed", follower.log())
 
     def test_a_large_commit_costs_only_its_own_pages(self):
-        cluster = self.sources(script=f"{BLOBS}; {fill_blobs(100)}")
+        cluster = self.sources(script=f"{BLOBS}; {fill_blobs(30)}")
         recorder = self.recorder(cluster[1])
         follower = self.following(cluster, "-from", recorder.address)
-        sent, received = len(recorder.sent), len(recorder.received)
-        cluster.session(1).sql("UPDATE blobs SET data = randomblob(4000) WHERE id <= 400")
-        self.assertBecomes(lambda: follower.metric("follower_sweeps_total"), 2)
+        for sweeps, rows in (1, 400), (2, 2500):  # Above 8 MiB, the follower compares hashes.
+            sent, received = len(recorder.sent), len(recorder.received)
+            cluster.session(1).sql(f"UPDATE blobs SET data = randomblob(4000) WHERE id <= {rows}")
+            self.assertCurrent(follower)
+            self.assertEqual(follower.metric("follower_sweeps_total"), sweeps)
+            self.assertLess(len(recorder.received) - received, rows * 4400)
+            self.assertLess(len(recorder.sent) - sent, 80_000 if sweeps == 2 else 10_000)
         self.assertCopies(follower, cluster[1])
-        self.assertLess(len(recorder.received) - received, 2 << 20)
-        self.assertLess(len(recorder.sent) - sent, 120_000)  # All hashes take 200 kB.
 
     def test_a_first_copy_ends_under_constant_writes(self):
         cluster = self.sources(script=f"{ROWS}; {BLOBS}; {fill_blobs(30)}")
@@ -231,11 +227,7 @@ class Restarts(CopyCase):
     def test_systemd_hears_ready_only_with_a_confirmed_copy(self):
         cluster = self.sources()
         follower = self.follower(cluster, create_token(cluster, "edge"))
-        manager = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-        self.addCleanup(manager.close)
-        manager.bind(str(cluster.folder / "notify"))
-        manager.settimeout(marmot.DEADLINE)
-        follower.env = {"NOTIFY_SOCKET": cluster.folder / "notify"}
+        manager = self.service_manager(follower)
         cluster.stop()
         follower.start()
         self.assertRegex(manager.recv(4096).decode(), "^STATUS=cannot follow main")
@@ -263,14 +255,14 @@ class OtherDatabases(CopyCase):
         self.assertEqual(reader.execute("SELECT x FROM a").fetchall(), [("old a",)])
         self.rename(cluster, "main", "former")
         cluster.session(1).sql("INSERT INTO a VALUES('under another name')")
-        self.assertBecomes(lambda: follower.health()["code"], 503)
-        self.assertIn("no database of that name", follower.health()["why"])
+        self.assertBecomes(lambda: "no database of that name" in str(follower.health("?age=0")), True)
         self.assertEqual(follower.read("SELECT x FROM a"), [("old a",)])
         self.rename(cluster, "next", "main")
-        self.assertBecomes(lambda: follower.health()["code"], 200)
+        self.assertCurrent(follower)
         self.assertCopies(follower, cluster[1], "next")
-        self.assertEqual(sorted(os.listdir(follower.directory)),
-                         ["copy.db", "copy.db-follow", "copy.db-shm", "copy.db-wal"])
+        self.assertEqual(sorted(name.removeprefix("copy.db") for name in os.listdir(follower.directory)),
+                         ["", "-follow", "-follow.d", "-marmot", "-marmot-slot", "-shm", "-wal"])
+        self.assertNotRegex(follower.log(), r"image_fetching .*\n.* following db=")
         return reader
 
     def test_an_open_connection_never_reads_with_the_former_schema(self):
