@@ -16,6 +16,7 @@
 #include "base/new_file.h"
 #include "base/path.h"
 #include "base/sidecar.h"
+#include "vfs/file/folder_names.h"
 #include "vfs/shared/marker.h"
 
 #define TEXT FOLLOWER_MARKER_PREFIX "2\n"
@@ -98,6 +99,12 @@ static const char *remedy_for(int rv, bool is_directory)
         return "the disk is full. Free some space";
     case -ENOENT:
         return "its directory does not exist. Create or mount the directory";
+    case -ENOTDIR:
+        return "a part of the path is not a directory. With -dir, name a "
+               "directory";
+    case -ENAMETOOLONG:
+        return "the name is too long for the files beside it. Choose a shorter "
+               "name";
     case -EACCES:
     case -EPERM:
     case -EROFS:
@@ -137,17 +144,21 @@ int follower_marker_open(struct follower_marker *m, const char *target,
     sidecar_path(m->path, sizeof m->path, target, suffix);
     sidecar_path(m->state_directory, sizeof m->state_directory, m->path,
                  FOLLOWER_STATE_SUFFIX);
-    if (is_directory) {
-        (void)mkdir(target, 0777);
-    } else if (path_is_directory(target)) {
+    if (!is_directory && path_is_directory(target)) {
         snprintf(why, size,
                  "%s is a directory. Name the file of the copy, or add -dir",
                  target);
         return -EISDIR;
     }
-    rv = strlen(m->state_directory) <= strlen(target)
-             ? -ENAMETOOLONG
-             : claim(m, target, is_directory);
+    if (strlen(m->state_directory) <= strlen(target) ||
+        (!is_directory && folder_names_classify(strrchr(target, '/') + 1) ==
+                              FOLDER_FILE_TOO_LONG)) {
+        rv = -ENAMETOOLONG;
+    } else if (is_directory && mkdir(target, 0777) != 0 && errno != EEXIST) {
+        rv = -errno;
+    } else {
+        rv = claim(m, target, is_directory);
+    }
     if (rv != 0) {
         snprintf(why, size, "cannot update %s: %s", target,
                  remedy_for(rv, is_directory));
