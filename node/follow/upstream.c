@@ -64,6 +64,7 @@ static int read_token(struct follower_upstream *u, bool takes, char *why,
     if (u->from != NULL) {
         follower_sources_parse(u->from, &sources);
     }
+    u->file_token_id = token.id;
     if (takes) {
         u->token = token;
         u->given = sources;
@@ -201,6 +202,11 @@ static void on_tick(uv_timer_t *timer)
     struct follower_upstream *u = timer->data;
 
     reread_token(u, false);
+    if (u->token_defect[0] == '\0' && u->file_token_id != u->token.id) {
+        follower_upstream_fail(u, "the token file has another token",
+                               "The follower connects again with that token");
+        return;
+    }
     if (u->conn->received_bytes > u->seen_bytes) {
         u->seen_bytes = u->conn->received_bytes;
         conn_allow_quiet(u->conn,

@@ -40,6 +40,7 @@ struct follower_upstream {
     const char *token_path;
     bool can_reread; /* The token is in a regular file, and not in a pipe. */
     char token_defect[256]; /* Why that file is unusable now, or "". */
+    uint64_t file_token_id; /* The file had this token when it was usable. */
     const char *from;       /* It replaces the token's addresses, or is NULL. */
     bool takes_many;        /* The token may be for more than one name. */
     struct follower_token token;
