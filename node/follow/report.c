@@ -165,7 +165,8 @@ static void note_success(struct follower_client *c,
         f->saved.is_complete = true;
         follower_state_write(&f->saved, f->node, false);
     }
-    if (is_current && !c->is_announced && c->report.problem[0] == '\0') {
+    if (is_current && !c->is_announced && c->report.problem[0] == '\0' &&
+        f->node->transfers->n_fetches == 0) {
         follower_marker_upgrade(&c->marker);
         announce(c);
     }
