@@ -305,6 +305,13 @@ static void run_install(struct job *job)
         image_writer_may_discard(f->writer, db->checksum.sum);
     }
     job->rv = applier_install(db, f->writer, f->version.checksum, i->aside);
+    /* No reader may keep a follower from a database with another page size. */
+    if (job->rv == ERR_BUSY && node_is_follower(job->node) &&
+        db->copy.kind == FILE_WAL && db->copy.page_size != f->page_size &&
+        image_vacate(db->path, i->aside) == 0) {
+        job->rv = image_writer_install(f->writer, f->version.checksum,
+                                       IMAGE_KEEP, NULL);
+    }
     i->unsynced = job->rv != 0 && image_writer_is_placed(f->writer);
     if (i->unsynced) {
         image_writer_cancel(f->writer);
@@ -463,7 +470,8 @@ static void install_done(struct job *job)
         (job->rv == 0 || i->unsynced)) {
         report_follower(i);
     }
-    if (!i->same_rows && !job->db->copy.located && !copy_is_blank(job->db)) {
+    if (!node_is_follower(job->node) && !i->same_rows &&
+        !job->db->copy.located && !copy_is_blank(job->db)) {
         replaced_record(job->node, job->db->name, i->aside, REPLACED_UNKNOWN);
     }
     if (job->rv == 0 || i->unsynced) {

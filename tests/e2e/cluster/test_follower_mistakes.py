@@ -206,7 +206,8 @@ class Files(MistakeCase):
         marmot.run(["rm", "-rf", *follower.directory.iterdir()])
         follower.wait_log("files_changed")
         self.assertCopies(follower, cluster[1])
-        self.assertBecomes(lambda: follower.health()["code"], 200)
+        self.assertCurrent(follower)
+        self.assertBecomes(pathlib.Path(f"{follower.path}-follow.d/state").exists, True)
         follower.kill()
         follower.start().wait_following()
 
