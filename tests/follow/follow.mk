@@ -5,7 +5,11 @@ sim-followers: $(BUILD)/tests/sim/sim $(BUILD)/tests/cluster/test_followers
 	$(BUILD)/tests/cluster/test_followers
 	$(BUILD)/tests/sim/sim 1-$(SEEDS) --quiet --followers
 
-soak-followers: all
+$(BUILD)/follow/libtap.so: $(call obj,tests/follow/tap.c)
+	$(call step,LD)
+	$(CC) $(LDFLAGS) -shared -o $@ $^ -ldl
+
+soak-followers: all $(BUILD)/follow/libtap.so
 	/usr/bin/python3 tests/follow/soak.py $(or $(MINUTES),30)
 
 $(BUILD)/follow/crowd: $(call obj,tests/follow/crowd.c) $(call archives,node)
