@@ -1,188 +1,123 @@
 /* crowd TOKEN-FILE COUNT STALLED
  *
- * Runs COUNT followers in one process, for the benchmark. Each has its own
- * connection and keeps its copy in memory, so the database should be small. It
- * applies every commit and verifies the checksum, with the product's code.
+ * Runs COUNT followers of one database in one process, for the benchmark. Each
+ * has its own connection, and asks for confirmations as often as a real one.
+ * It keeps no pages, but checks that each commit continues the previous one.
  *
  * The first STALLED followers stop reading their connections on SIGUSR1. The
  * program prints a line each second: how many followers are confirmed as of
- * 5 s ago, and how many answers they have verified. */
+ * 5 s ago, and how many commits they have received. */
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/socket.h>
 
 #include "base/clock.h"
-#include "base/err.h"
 #include "base/out_of_memory.h"
-#include "follow/follower.h"
-#include "node/follow/pages.h"
 #include "node/follow/upstream.h"
-#include "wire/page.h"
+#include "wire/entry.h"
 
+#define ASK_MS 500u
 #define FRESH_US 5000000u
 #define STALLED_BUFFER_BYTES 4096
 
-struct member {
-    struct follower follower;
+struct follower {
     struct follower_upstream upstream;
-    struct checksum hashes;
-    uint32_t page_size;
-    uint8_t *pages;
+    uv_timer_t tick; /* It runs while connected. */
+    uint64_t txid, confirmed_us;
     bool will_stall;
 };
 
-static struct member *crowd;
+static struct follower *crowd;
 static unsigned count;
-static uint64_t verified;
+static uint64_t commits;
 
-/* ---- a copy in memory, which is its own draft ---------------------------- */
-
-static const struct checksum *hashes(void *member)
+static void ask(uv_timer_t *tick)
 {
-    return &((struct member *)member)->hashes;
+    struct follower *f = tick->data;
+    const struct follower_message m = {.type = FOLLOWER_ASK,
+                                       .number = clock_boot_us()};
+
+    follower_upstream_send(&f->upstream, &m);
 }
 
-static bool is_paused(void *member)
+static void on_connected(void *follower)
 {
-    (void)member;
-    return false;
-}
-
-static int resize(void *member, const struct follower_state *state)
-{
-    struct member *m = member;
-
-    m->page_size = state->page_size;
-    m->pages = must_grow(m->pages, (size_t)state->pages * m->page_size);
-    return checksum_resize(&m->hashes, state->pages);
-}
-
-static int read_page(void *member, uint32_t number, uint8_t *image)
-{
-    const struct member *m = member;
-
-    if (number > m->hashes.pages) {
-        return ERR_NOT_FOUND;
-    }
-    memcpy(image, m->pages + (size_t)(number - 1) * m->page_size, m->page_size);
-    return 0;
-}
-
-static int write_page(void *member, uint32_t number, const uint8_t *image)
-{
-    struct member *m = member;
-
-    memcpy(m->pages + (size_t)(number - 1) * m->page_size, image, m->page_size);
-    return checksum_set(&m->hashes, number,
-                        page_hash(number, image, m->page_size));
-}
-
-static int merge(void *member, const struct follower_message *commits,
-                 const struct page_set *skipped)
-{
-    return follower_commits_merge(
-        commits, &(struct batch_target){member, read_page, write_page},
-        skipped);
-}
-
-static int apply(void *member, const struct follower_message *commits)
-{
-    struct page_set none = {0};
-    int rv = resize(member, &commits->state);
-
-    page_set_resize(&none, commits->state.pages);
-    page_set_put(&none, 1, none.pages, false);
-    rv = rv != 0 ? rv : merge(member, commits, &none);
-    page_set_close(&none);
-    verified++;
-    return rv == 0 && hashes(member)->sum != commits->state.checksum
-               ? ERR_MISMATCH
-               : rv;
-}
-
-static void abandon(void *member)
-{
-    (void)member;
-}
-
-static const struct follower_storage storage = {
-    hashes, is_paused, apply, resize, write_page, merge, resize, abandon};
-
-/* ---- the connection ------------------------------------------------------ */
-
-static uint64_t now_us(void *member)
-{
-    (void)member;
-    return clock_boot_us();
-}
-
-static void send_message(void *member, const struct follower_message *message)
-{
-    follower_upstream_send(&((struct member *)member)->upstream, message);
-}
-
-static void on_connected(void *member)
-{
-    struct member *m = member;
+    const struct follower_message hello = {.type = FOLLOWER_HELLO,
+                                           .flag = true};
     const int bytes = STALLED_BUFFER_BYTES;
+    struct follower *f = follower;
     uv_os_fd_t fd;
 
-    if (m->will_stall &&
-        uv_fileno((uv_handle_t *)&m->upstream.conn->tcp, &fd) == 0) {
+    if (f->will_stall &&
+        uv_fileno((uv_handle_t *)&f->upstream.conn->tcp, &fd) == 0) {
         setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof bytes);
     }
-    follower_connected(&m->follower);
-    follower_step(&m->follower);
+    follower_upstream_send(&f->upstream, &hello);
+    uv_timer_start(&f->tick, ask, (uint64_t)(f - crowd) % ASK_MS, ASK_MS);
 }
 
-static void on_message(void *member, const struct follower_message *message)
+static void take_entry(struct follower *f, const struct follower_message *m)
 {
-    struct member *m = member;
-    int rv = follower_receive(&m->follower, message);
+    struct entry e;
 
-    if (rv != 0) {
-        fprintf(stderr, "crowd: an answer is wrong: %s\n", err_str(rv));
+    if (entry_decode(m->body, m->len, &e) != 0 || e.txn.base.txid != f->txid) {
+        fprintf(stderr, "crowd: the commit after %" PRIu64 " is missing\n",
+                f->txid);
         exit(1);
     }
-    follower_upstream_succeeded(&m->upstream);
-    follower_step(&m->follower);
+    if (e.kind == ENTRY_TXN) {
+        f->txid++;
+        commits++;
+    }
 }
 
-static void on_revoked(void *data, enum follower_refusal why)
+static void on_message(void *follower, const struct follower_message *m)
 {
-    (void)data;
-    (void)why;
+    struct follower *f = follower;
+
+    if (m->type == FOLLOWER_RECORD) {
+        f->txid = m->record.version.position.txid;
+    } else if (m->type == FOLLOWER_ENTRY) {
+        take_entry(f, m);
+    } else if (m->type == FOLLOWER_CONFIRMED) {
+        f->confirmed_us = m->number;
+        follower_upstream_succeeded(&f->upstream);
+    }
 }
 
-static void on_failed(void *member, const char *why)
+static void on_failed(void *follower, const char * /*why*/)
 {
-    (void)why;
-    follower_disconnected(&((struct member *)member)->follower);
+    uv_timer_stop(&((struct follower *)follower)->tick);
 }
 
-static void on_stall(uv_signal_t *signal, int number)
-{
-    (void)signal, (void)number;
-    for (struct member *m = crowd; m < crowd + count; m++) {
-        struct conn *conn = m->upstream.conn;
+static void on_revoked(void * /*follower*/) {}
 
-        if (m->will_stall && conn != NULL && conn->state == CONN_UP) {
+static void add_sources(void * /*follower*/, uint64_t /*token_id*/,
+                        struct follower_sources * /*out*/)
+{
+}
+
+static void on_stall(uv_signal_t * /*signal*/, int /*number*/)
+{
+    for (struct follower *f = crowd; f < crowd + count; f++) {
+        struct conn *conn = f->upstream.conn;
+
+        if (f->will_stall && conn != NULL && conn->state == CONN_UP) {
             uv_read_stop((uv_stream_t *)&conn->tcp);
             uv_timer_stop(&conn->timer);
         }
     }
 }
 
-static void on_second(uv_timer_t *timer)
+static void on_second(uv_timer_t * /*timer*/)
 {
     unsigned fresh = 0;
 
-    (void)timer;
     for (unsigned i = 0; i < count; i++) {
-        fresh += crowd[i].follower.confirmed_us + FRESH_US > clock_boot_us();
+        fresh += crowd[i].confirmed_us + FRESH_US > clock_boot_us();
     }
-    printf("%u %" PRIu64 "\n", fresh, verified);
+    printf("%u %" PRIu64 "\n", fresh, commits);
     fflush(stdout);
 }
 
@@ -200,19 +135,19 @@ int main(int argc, char **argv)
     signal(SIGPIPE, SIG_IGN);
     count = (unsigned)strtoul(argv[2], NULL, 10);
     crowd = must_alloc(count * sizeof *crowd);
-    for (struct member *m = crowd; m < crowd + count; m++) {
-        if (follower_upstream_open(&m->upstream, argv[1], NULL, why,
+    for (struct follower *f = crowd; f < crowd + count; f++) {
+        const struct follower_upstream_events events = {
+            f, on_connected, on_message, on_failed, on_revoked, add_sources};
+
+        if (follower_upstream_open(&f->upstream, argv[1], NULL, false, why,
                                    sizeof why) != 0) {
             fprintf(stderr, "crowd: %s\n", why);
             return 1;
         }
-        m->will_stall = m - crowd < strtol(argv[3], NULL, 10);
-        follower_init(&m->follower, &(struct follower_env){
-                                        m, now_us, send_message, &storage, m});
-        follower_upstream_start(
-            &m->upstream, loop,
-            &(struct follower_upstream_events){m, on_connected, on_message,
-                                               on_failed, on_revoked});
+        f->will_stall = f - crowd < strtol(argv[3], NULL, 10);
+        uv_timer_init(loop, &f->tick);
+        f->tick.data = f;
+        follower_upstream_start(&f->upstream, loop, &events);
     }
     uv_signal_init(loop, &stall);
     uv_signal_start(&stall, on_stall, SIGUSR1);

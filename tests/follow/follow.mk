@@ -16,7 +16,17 @@ $(BUILD)/follow/crowd: $(call obj,tests/follow/crowd.c) $(call archives,node)
 	$(call step,LD)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-bench-followers: all $(BUILD)/follow/crowd
+# scripts/build-release does not optimize, so its programs cannot be compared.
+$(BUILD)/follow/1.3.0/marmot: | $(BUILD)/raft/libraft.a
+	mkdir -p $(@D)/tree/build
+	git archive 769583fb | tar -x -C $(@D)/tree
+	cp -a $(BUILD)/raft $(@D)/tree/build
+	$(MAKE) -s -C $(@D)/tree BUILD=build SYMBOLS= build/libmarmot.so \
+	    build/libmarmot-preload.so build/marmot
+	mv $(@D)/tree/build/libmarmot*.so $(@D)/tree/build/marmot $(@D)
+	rm -r $(@D)/tree
+
+bench-followers: all $(BUILD)/follow/crowd $(BUILD)/follow/1.3.0/marmot
 	/usr/bin/python3 tests/follow/bench.py $(ROWS)
 
 $(BUILD)/fuzz/fuzz_follower_message: follow/message.c follow/record.c \
