@@ -79,8 +79,9 @@ $(filter-out $(SCALE) %/test_directory %/test_archiver,$(CLUSTER)) $(BUILD)/test
 # tests/sim/scale/ runs nodes with many databases on the lower half of the simulator,
 # which is compiled again with enough shards and descriptors for them.
 SCALE_SOURCES := $(wildcard tests/sim/scale/*.c) tests/sim/cluster/test_many_databases.c \
-    $(patsubst %,tests/sim/%.c,changes clock disk exemptions fs loop members net \
-    notifications pins platter process sqlite_vfs syscalls syscalls_names tell worker)
+    $(patsubst %,tests/sim/%.c,changes check_followers check_grants clock disk exemptions \
+    file_view follower_links followers fs loop members net notifications pins platter process \
+    sqlite_vfs switch_history syscalls syscalls_names tell worker)
 
 $(TESTS)/obj/scale/%.o: %.c | $(filter %.a,$(RAFT_LIBS))
 	$(call step,CC)

@@ -1,273 +1,336 @@
-/* The promises to followers, checked against the model of the log:
+/* The promises about a follower's files, checked against the cluster's facts
+ * (check_grants.h) after each turn of the follower and after each crash:
  *
- * 1. A file has only content that its name has had, and never goes back.
- * 2. A file that is confirmed as of a time has all that was committed before.
- * 3. A revoked token gets nothing on a new connection, and nothing on an old
- *    one after 5 s.
- * 4. A token gets no content that its name first had after a deletion or a
- *    rename away, unless it was made with -by-name.
- * 5. A source says that a token has ended only after such an event.
- *
- * The last two rules use the times of those events, and not the product's
- * tenures. */
+ * 1. A reader sees a state that the cluster has had, and never an empty file.
+ * 2. Only a power cut takes a database or a path back to an earlier state.
+ * 3. The files have all that was committed before the reported age.
+ * 4. No copy is saved, because the cluster never loses a commit.
+ * 5. In the end, the follower has exactly the databases of its token. */
+#include <assert.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/out_of_memory.h"
-#include "tests/sim/check.h"
-#include "tests/sim/followers.h"
-#include "tests/sim/wrap.h"
-#include "wire/features.h"
-#include "wire/placement.h"
+#include "base/sidecar.h"
+#include "tests/sim/followers_internal.h"
+#include "vfs/file/folder_names.h"
 
-#define REVOCATION_US (5 * SECOND)
-
-/* A checksum that a name has had, or the id of a token. */
-struct event {
-    uint64_t value, since_us;
-    uint64_t ends; /* The name had lost so many databases by then. */
-};
-
-struct events {
-    struct event *all;
-    size_t count;
-};
-
-struct watched_name {
-    const struct model_db *holder; /* It is NULL while the name is free. */
-    bool is_protected;             /* Its shard has enabled tenures. */
-    bool awaits_import;  /* Its database was dropped to be replaced. */
-    uint64_t ends;       /* Deletions and renames since it is protected. */
-    uint64_t may_end_us; /* The last event that may end a token. */
-};
-
-struct follower_check {
-    struct events histories[SIM_DBS], revocations;
-    struct events requests, creations; /* The second omits -by-name. */
-    struct watched_name names[SIM_DBS];
-    struct follower_tokens tokens;
-};
-
-struct follower_check *follower_check_new(void)
+static char letter_of(const struct sim_follower *f)
 {
-    return must_alloc(sizeof(struct follower_check));
+    return (char)('a' + f->host.number - SIM_NODES_MAX);
 }
 
-void follower_check_free(struct follower_check *c)
+static const struct grants *grants_of(const struct sim_follower *f)
 {
-    for (unsigned i = 0; i < SIM_DBS; i++) {
-        free(c->histories[i].all);
-    }
-    free(c->revocations.all);
-    free(c->requests.all);
-    free(c->creations.all);
-    follower_tokens_close(&c->tokens);
-    free(c);
+    return f->host.sim->followers->grants;
 }
 
-static void record(struct events *e, uint64_t value, uint64_t now_us,
-                   uint64_t ends)
+void check_follower_close(struct sim_follower *f)
 {
-    if (e->count == 0 || e->all[e->count - 1].value != value) {
-        e->all = must_grow(e->all, (e->count + 1) * sizeof *e->all);
-        e->all[e->count++] = (struct event){value, now_us, ends};
-    }
+    free(f->check.copies);
+    free(f->check.least_txids);
 }
 
-/* A database that is frozen for a move still has its old name there. */
-static const struct model_db *find_holder(const struct sim *s, unsigned group,
-                                          const struct model_state **state)
-{
-    for (unsigned i = 0; i < s->check->n_dbs; i++) {
-        const struct model_db *m = s->check->dbs[i];
+/* ---- names --------------------------------------------------------------- */
 
-        for (unsigned k = 0; k < SIM_SHARDS; k++) {
-            if (m->in[k].here &&
-                strcmp(m->in[k].name, sim_places[group]) == 0) {
-                *state = model_state(m, m->in[k].position.txid);
-                return m;
-            }
+static struct seen_copy *find_copy(const struct follower_check *c,
+                                   const char *path)
+{
+    for (unsigned i = 0; i < c->n_copies; i++) {
+        if (strcmp(c->copies[i].path, path) == 0) {
+            return &c->copies[i];
         }
     }
     return NULL;
 }
 
-static const struct model_db *find_named(const struct sim *s, unsigned group,
-                                         const struct model_state **state)
+static void watch_copy(struct follower_check *c, const char *path)
 {
-    const struct model_db *m = find_holder(s, group, state);
-
-    return m != NULL && (*state)->pages > 0 ? m : NULL;
-}
-
-const struct model_db *check_follower_database(const struct sim *s,
-                                               unsigned group)
-{
-    const struct model_state *state;
-
-    return find_named(s, group, &state);
-}
-
-static bool prepares_import(const struct entry *e)
-{
-    return e->kind == ENTRY_CHANGE && (e->change.action == CHANGE_REPLACE ||
-                                       (e->change.action == CHANGE_DROP &&
-                                        e->change.to == DROP_FOR_IMPORT));
-}
-
-/* Notes what the entry that was just applied has done to the group's name. */
-static void watch_name(struct sim *s, unsigned group, unsigned shard,
-                       const struct entry *e)
-{
-    struct watched_name *n = &s->follower_check->names[group];
-    const struct model_state *state;
-    const struct model_db *holder = find_holder(s, group, &state);
-    bool has_ended = false;
-
-    if (shard != placement_group(sim_places[group], SIM_SHARDS)) {
-        return;
-    }
-    if (e->kind == ENTRY_FEATURES && (e->features & FEATURE_TENURES) != 0) {
-        n->is_protected = true;
-    }
-    if (holder != n->holder && holder == NULL) {
-        n->awaits_import = n->is_protected && prepares_import(e);
-        has_ended = !n->awaits_import;
-    } else if (holder != n->holder) {
-        has_ended = n->awaits_import &&
-                    (e->kind != ENTRY_CHANGE || e->change.pages == 0);
-        n->awaits_import = false;
-    } else if (n->awaits_import && e->kind == ENTRY_CHANGE &&
-               e->change.action != CHANGE_ENROLL) {
-        n->may_end_us = s->now_us; /* Another drop can evict the record. */
-    }
-    if (has_ended) {
-        n->ends += n->is_protected;
-        n->may_end_us = s->now_us;
-    }
-    n->holder = holder;
-}
-
-static void watch_tokens(struct sim *s, const struct entry_follower_token *e)
-{
-    struct follower_check *c = s->follower_check;
-    unsigned before = c->tokens.count, group = 0;
-
-    while (strcmp(sim_places[group], e->token.database) != 0) {
-        group++;
-    }
-    follower_tokens_apply(&c->tokens, e);
-    if (c->tokens.count < before) {
-        record(&c->revocations, e->token.id, s->now_us, 0);
-        s->report.revocations++;
-    } else if (c->tokens.count > before && e->token.tenure != TENURE_ANY) {
-        record(&c->creations, e->token.id, s->now_us, c->names[group].ends);
+    if (find_copy(c, path) == NULL) {
+        assert(strlen(path) < FACT_TEXT_BYTES);
+        c->copies = must_grow(c->copies, ++c->n_copies * sizeof *c->copies);
+        c->copies[c->n_copies - 1] = (struct seen_copy){};
+        memcpy(c->copies[c->n_copies - 1].path, path, strlen(path));
     }
 }
 
-WRAP(void, model_apply, (struct sim *, unsigned, const void *, size_t));
-
-void sim_model_apply(struct sim *s, unsigned shard, const void *bytes,
-                     size_t len)
+static void note_saved(struct sim_follower *f, const char *name)
 {
-    struct follower_check *c = s->follower_check;
-    const struct model_state *state;
-    struct entry e;
+    f->host.sim->report.followers[COUNT_SAVES]++;
+    if (!f->may_save) {
+        violation(f->host.sim, "follower %c saves a copy needlessly, as %s",
+                  letter_of(f), name);
+    }
+}
 
-    real_model_apply(s, shard, bytes, len);
-    if (c == NULL || entry_decode(bytes, len, &e) != 0) {
-        return;
+static void read_names(struct sim_follower *f)
+{
+    static const char *const suffixes[] = {"", SIDECAR_WAL, SIDECAR_SHM};
+    const struct directory *d = &f->host.data;
+    struct follower_check *c = &f->check;
+    unsigned n_saved = 0;
+    char name[SIM_PATH_BYTES];
+
+    c->names_version = d->version;
+    for (unsigned i = 0; i < d->n_names; i++) {
+        enum folder_file kind = folder_names_classify(d->names[i].text);
+
+        if (kind == FOLDER_FILE_DATABASE) {
+            watch_copy(c, d->names[i].text);
+        } else if (kind == FOLDER_FILE_SAVED && ++n_saved > c->n_saved) {
+            note_saved(f, d->names[i].text);
+        }
     }
-    if (e.kind == ENTRY_FOLLOWER_TOKEN) {
-        watch_tokens(s, &e.follower_token);
-    }
-    for (unsigned group = 0; group < SIM_DBS; group++) {
-        watch_name(s, group, shard, &e);
-        if (find_named(s, group, &state) != NULL) {
-            record(&c->histories[group], state->sum, s->now_us,
-                   c->names[group].ends);
+    c->n_saved = n_saved;
+    for (struct seen_copy *s = c->copies; s < c->copies + c->n_copies; s++) {
+        for (unsigned i = 0; i < FILE_PARTS; i++) {
+            s->parts[i] = fs_find(
+                d, sidecar_path(name, sizeof name, s->path, suffixes[i]));
         }
     }
 }
 
-uint64_t check_follower_token(const struct sim *s, unsigned group)
-{
-    const struct follower_token *t = follower_tokens_find_label(
-        &s->follower_check->tokens, sim_places[group]);
+/* ---- content ------------------------------------------------------------- */
 
-    return t == NULL ? 0 : t->id;
+static uint64_t *least_txid(struct follower_check *c, const struct lineage *l)
+{
+    while (c->n_txids <= l->number) {
+        c->least_txids =
+            must_grow(c->least_txids, ++c->n_txids * sizeof *c->least_txids);
+        c->least_txids[c->n_txids - 1] = 0;
+    }
+    return &c->least_txids[l->number];
 }
 
-static size_t find_from(const struct events *e, size_t from, uint64_t value)
+/* Returns the oldest fact with this content from `txid` on, or NULL. */
+static const struct fact *find_content(const struct lineage *l, uint64_t sum,
+                                       uint64_t txid)
 {
-    while (from < e->count && e->all[from].value != value) {
-        from++;
+    const struct fact *found = NULL;
+
+    for (size_t i = l->count; i-- > 0 && l->facts[i].txid >= txid;) {
+        found = l->facts[i].sum == sum ? &l->facts[i] : found;
     }
-    return from;
+    return found;
 }
 
-void check_follower_file(struct sim *s, unsigned group, uint64_t sum,
-                         uint64_t confirmed_us, size_t *position)
+/* Several databases can have had the content. The file is then right if one of
+ * them explains it, and proves nothing about any of them. */
+static void check_content_of(struct sim_follower *f, struct seen_copy *s)
 {
-    const struct events *h = &s->follower_check->histories[group];
-    size_t least = *position;
+    const struct lineage *l, *of = NULL;
+    const struct fact *oldest = NULL;
+    unsigned n_possible = 0;
 
-    while (least + 1 < h->count && h->all[least + 1].since_us < confirmed_us) {
-        least++;
+    for (unsigned i = 0; (l = grants_lineage(grants_of(f), i)) != NULL; i++) {
+        const struct fact *fact =
+            find_content(l, s->sum, *least_txid(&f->check, l));
+
+        if (fact != NULL && (lineage_now(l) != NULL ||
+                             l->facts[l->count - 1].until_us >= s->since_us)) {
+            n_possible++;
+            of = l;
+            oldest = oldest == NULL || fact->since_us < oldest->since_us
+                         ? fact
+                         : oldest;
+        }
     }
-    if (find_from(h, least, sum) < h->count) {
-        *position = find_from(h, least, sum);
-    } else {
-        violation(s, "a follower of %s %s", sim_places[group],
-                  find_from(h, 0, sum) == h->count
-                      ? "has content that the name has never had"
-                  : find_from(h, *position, sum) == h->count
-                      ? "has gone back"
-                      : "understates its age");
+    if (n_possible == 0) {
+        for (unsigned i = 0; (l = grants_lineage(grants_of(f), i)) != NULL &&
+                             find_content(l, s->sum, 0) == NULL;
+             i++) {
+        }
+        violation(f->host.sim, "%s of follower %c %s", s->path, letter_of(f),
+                  l == NULL ? "has content that the cluster has never had"
+                            : "has gone back");
+        return;
+    }
+    if (n_possible == 1) {
+        f->host.sim->report.followers[COUNT_REPLACEMENTS] +=
+            s->of != NULL && s->of != of;
+        *least_txid(&f->check, of) = oldest->txid;
+    }
+    s->of = n_possible == 1 ? of : NULL;
+    s->since_us = oldest->since_us;
+}
+
+void check_follower_files(struct sim_follower *f)
+{
+    struct follower_check *c = &f->check;
+
+    if (c->names_version != f->host.data.version) {
+        read_names(f);
+    }
+    for (struct seen_copy *s = c->copies; s < c->copies + c->n_copies; s++) {
+        struct inode *db = s->parts[FILE_PART_DB];
+        const struct file_state *now =
+            file_view(db, s->parts[FILE_PART_WAL], s->parts[FILE_PART_SHM]);
+
+        if (db != NULL && now->pages == 0) {
+            violation(f->host.sim, "%s of follower %c is empty", s->path,
+                      letter_of(f));
+        }
+        if (now->sum == s->sum) {
+            continue;
+        }
+        trace(f->host.sim, f->host.number + 1, "copy",
+              (uint64_t)(s - c->copies), now->pages, now->sum);
+        s->sum = now->sum;
+        c->fresh_us = 0;
+        if (now->pages > 0) {
+            check_content_of(f, s);
+        }
     }
 }
 
-void check_follower_served(struct sim *s, uint64_t token_id,
-                           uint64_t admitted_us)
+void check_follower_power_cut(struct sim_follower *f)
 {
-    const struct events *r = &s->follower_check->revocations;
-    size_t at = find_from(r, 0, token_id);
+    struct follower_check *c = &f->check;
 
-    if (at < r->count && (admitted_us > r->all[at].since_us ||
-                          s->now_us > r->all[at].since_us + REVOCATION_US)) {
-        violation(s, "a token is served %" PRIu64 " us after its revocation",
-                  s->now_us - r->all[at].since_us);
+    c->n_txids = 0;
+    for (struct seen_copy *s = c->copies; s < c->copies + c->n_copies; s++) {
+        s->sum = s->since_us = 0;
     }
 }
 
-void check_follower_requested(struct sim *s, uint64_t token_id,
-                              uint64_t since_us)
+/* ---- the age ------------------------------------------------------------- */
+
+/* Returns the newest fact from before `moment_us`, if the token has granted the
+ * database ever since. *has_moved tells whether its path has changed since. */
+static const struct fact *find_due(const struct sim_follower *f,
+                                   const struct lineage *l, uint64_t moment_us,
+                                   bool *has_moved)
 {
-    record(&s->follower_check->requests, token_id, since_us, 0);
+    const struct fact *now = lineage_now(l);
+
+    *has_moved = false;
+    for (size_t i = now == NULL ? 0 : l->count; i-- > 0;) {
+        const struct fact *fact = &l->facts[i];
+
+        if (fact->sum == 0 ||
+            grants_decide(grants_of(f), f->token.id, fact) != GRANT_YES) {
+            break;
+        }
+        *has_moved |= strcmp(fact->path, now->path) != 0;
+        if (fact->since_us < moment_us) {
+            return fact;
+        }
+    }
+    return NULL;
 }
 
-void check_follower_granted(struct sim *s, unsigned group, uint64_t token_id,
-                            uint64_t sum)
+/* `path` may be NULL, for any. */
+static bool has_content(const struct sim_follower *f, const struct lineage *l,
+                        uint64_t txid, const char *path)
 {
-    const struct events *h = &s->follower_check->histories[group];
-    const struct events *tokens = &s->follower_check->creations;
-    size_t first = find_from(h, 0, sum), at = find_from(tokens, 0, token_id);
+    const struct follower_check *c = &f->check;
 
-    if (first < h->count && at < tokens->count &&
-        h->all[first].ends > tokens->all[at].ends) {
-        violation(s, "a token for %s reads the next database of that name",
-                  sim_places[group]);
+    for (const struct seen_copy *s = c->copies; s < c->copies + c->n_copies;
+         s++) {
+        if (s->sum != 0 && (path == NULL || strcmp(path, s->path) == 0) &&
+            find_content(l, s->sum, txid) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void check_follower_age(struct sim_follower *f)
+{
+    uint64_t fresh_us = follower_age_find(&f->host.node).fresh_us;
+    const struct lineage *l;
+
+    if (fresh_us == f->check.fresh_us || fresh_us < f->token_us) {
+        return;
+    }
+    f->check.fresh_us = fresh_us;
+    for (unsigned i = 0; (l = grants_lineage(grants_of(f), i)) != NULL; i++) {
+        bool has_moved;
+        const struct fact *due = find_due(f, l, fresh_us, &has_moved);
+
+        if (due != NULL &&
+            !has_content(f, l, due->txid,
+                         f->is_directory && !has_moved ? due->path : NULL)) {
+            violation(f->host.sim,
+                      "follower %c understates its age: as of %" PRIu64
+                      " us, %s lacks transaction %" PRIu64,
+                      letter_of(f), fresh_us, due->path, due->txid);
+        }
     }
 }
 
-void check_follower_ended(struct sim *s, unsigned group, uint64_t token_id)
-{
-    const struct follower_check *c = s->follower_check;
-    size_t at = find_from(&c->requests, 0, token_id);
+/* ---- the end ------------------------------------------------------------- */
 
-    if (find_from(&c->creations, 0, token_id) == c->creations.count ||
-        c->names[group].may_end_us < c->requests.all[at].since_us) {
-        violation(s, "a token for %s has ended without a reason",
-                  sim_places[group]);
+static bool is_granted_path(const struct sim_follower *f, const char *path,
+                            size_t len)
+{
+    const struct lineage *l;
+
+    for (unsigned i = 0; (l = grants_lineage(grants_of(f), i)) != NULL; i++) {
+        const struct fact *now = lineage_now(l);
+
+        if (now != NULL && now->sum != 0 && strlen(now->path) == len &&
+            strncmp(now->path, path, len) == 0 &&
+            grants_decide(grants_of(f), f->token.id, now) != GRANT_NO) {
+            return true;
+        }
     }
+    return false;
+}
+
+/* Returns a file that belongs to no database of the token, or NULL. */
+static const char *find_leftover(const struct sim_follower *f)
+{
+    const struct directory *d = &f->host.data;
+
+    for (unsigned i = 0; f->is_directory && i < d->n_names; i++) {
+        const char *name = d->names[i].text;
+        size_t len = strlen(name);
+
+        (void)sidecar_classify(name, &len);
+        if (strcmp(name, FOLDER_SOCKET) != 0 && strcmp(name, CLAIM_FILE) != 0 &&
+            strcmp(name, RULES_FILE) != 0 &&
+            folder_names_classify(name) != FOLDER_FILE_SAVED &&
+            !is_granted_path(f, name, len)) {
+            return name;
+        }
+    }
+    return NULL;
+}
+
+bool check_follower_converged(struct sim_follower *f, uint64_t since_us,
+                              char why[TEXT_MAX])
+{
+    const char *leftover = find_leftover(f);
+    const struct lineage *l;
+    unsigned n_copies = 0;
+
+    for (unsigned i = 0; (l = grants_lineage(grants_of(f), i)) != NULL; i++) {
+        const struct fact *now = lineage_now(l);
+
+        if (now == NULL || now->sum == 0 ||
+            grants_decide(grants_of(f), f->token.id, now) != GRANT_YES) {
+            continue;
+        }
+        n_copies++;
+        if (!has_content(f, l, now->txid, f->is_directory ? now->path : NULL)) {
+            snprintf(why, TEXT_MAX, "follower %c lacks %s", letter_of(f),
+                     now->path);
+            return false;
+        }
+    }
+    if (leftover != NULL) {
+        snprintf(why, TEXT_MAX, "follower %c keeps %s", letter_of(f), leftover);
+        return false;
+    }
+    /* A single file without a database is as old as it was. */
+    if (!f->host.alive || f->feed.state != FEED_LISTED ||
+        ((f->is_directory || n_copies > 0) &&
+         follower_age_find(&f->host.node).fresh_us < since_us)) {
+        snprintf(why, TEXT_MAX, "follower %c is not confirmed", letter_of(f));
+        return false;
+    }
+    f->host.sim->report.followers[COUNT_CONVERGED] += n_copies;
+    return true;
 }

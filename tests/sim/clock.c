@@ -85,6 +85,9 @@ bool sim_step(struct sim *s, uint64_t until_us)
     e = take_first(s);
     s->now_us = e.at_us;
     s->report.events++;
+    if (s->followers != NULL) {
+        s->spin_us = 0; /* Their ages compare the clock between events. */
+    }
     e.run(s, e.data);
     free(e.data);
     return true;

@@ -1,10 +1,7 @@
-/* Reads the databases in the simulated file system, independently of the node.
- *
- * While a process has the -shm mapped, its header says which frames count.
- * Otherwise the WAL's checksums do, as in a recovery. The checks ask after
- * every turn of a node, so the result is cached with the database's inode. */
+/* The paths of a member's databases, and what is durable there (file.h). */
 #include "tests/sim/file.h"
 #include "tests/sim/file_faults.h"
+#include "tests/sim/file_view.h"
 #include "tests/sim/guest.h"
 #include "vfs/file/rescue.h"
 #include "vfs/file/stamp.h"
@@ -14,47 +11,17 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/bytes.h"
 #include "base/new_file.h"
-#include "base/out_of_memory.h"
 #include "replication/database.h"
 #include "tests/sim/sim.h"
 #include "vfs/shared/wal_format.h"
-#include "vfs/shared/wal_index.h"
 #include "wire/entry.h"
 
 const char *const sim_places[SIM_DBS] = {"shops", "users", "carts"};
 
 static const char *const suffixes[FILE_PARTS] = {"", "-wal", "-shm"};
 
-/* The committed frames of a WAL. */
-struct frames {
-    uint64_t wal; /* This is the number of its inode. */
-    uint8_t salt[8];
-    uint32_t count, db_pages;
-    uint32_t newest[SIM_PAGES_MAX]; /* It is 0 for a page without a frame. */
-};
-
-struct view {
-    struct view_key {
-        uint64_t db, wal; /* These are the versions of the inodes. */
-        uint64_t frames, backfilled, db_pages, is_indexed;
-    } key;
-    struct frames frames;
-    struct file_state state;
-};
-
 /* ---- states -------------------------------------------------------------- */
-
-uint64_t file_sum(const struct file_state *f)
-{
-    uint64_t sum = 0;
-
-    for (uint32_t i = 0; i < f->pages; i++) {
-        sum ^= page_hash(i + 1, f->images[i], SIM_PAGE);
-    }
-    return sum;
-}
 
 void file_put_entry(struct file_state *f, const void *bytes, size_t len)
 {
@@ -79,139 +46,6 @@ void file_put_entry(struct file_state *f, const void *bytes, size_t len)
     if (e.kind == ENTRY_TXN) {
         f->pages = e.txn.db_pages;
     }
-}
-
-/* ---- the WAL ------------------------------------------------------------- */
-
-/* Returns the number of frames up to the last valid commit. */
-static uint32_t recover(const struct inode *wal)
-{
-    struct wal_cursor c;
-    struct wal_frame frame;
-    uint32_t committed = 0;
-
-    if (wal->size < WAL_HEADER_BYTES || wal_cursor_begin(&c, wal->bytes) != 0) {
-        return 0;
-    }
-    for (size_t at = WAL_HEADER_BYTES;
-         wal_cursor_next(&c, wal->bytes + at, wal->size - at, &frame) == 0;
-         at = wal_frame_offset(SIM_PAGE, c.frame + 1)) {
-        committed = frame.db_pages != 0 ? frame.number : committed;
-    }
-    return committed;
-}
-
-static void scan(struct frames *f, const struct inode *wal, uint32_t count)
-{
-    if (count == 0 || wal_frame_offset(SIM_PAGE, count + 1) > wal->size) {
-        memset(f, 0, sizeof *f);
-        return;
-    }
-    if (f->wal != wal->number || count < f->count ||
-        memcmp(f->salt, wal->bytes + WAL_HEADER_SALT, sizeof f->salt) != 0) {
-        memset(f, 0, sizeof *f);
-        f->wal = wal->number;
-        memcpy(f->salt, wal->bytes + WAL_HEADER_SALT, sizeof f->salt);
-    }
-    while (f->count < count) {
-        const uint8_t *header =
-            wal->bytes + wal_frame_offset(SIM_PAGE, ++f->count);
-        uint32_t page = get_be32(header);
-
-        if (page == 0) {
-            continue; /* A program has appended to a -wal that a fault emptied.
-                       */
-        }
-        assert(page <= SIM_PAGES_MAX);
-        f->newest[page - 1] = f->count;
-        f->db_pages = get_be32(header + 4);
-    }
-}
-
-/* `out` holds the `size` bytes of the database file. This adds the frames after
- * `backfilled`. */
-static void overlay(struct file_state *out, size_t size, const struct frames *f,
-                    const struct inode *wal, uint32_t backfilled)
-{
-    size = size < sizeof out->images ? size : sizeof out->images;
-    out->pages =
-        f->count > 0 && size > 0 ? f->db_pages : (uint32_t)(size / SIM_PAGE);
-    if ((size_t)out->pages * SIM_PAGE > size) {
-        memset((uint8_t *)out->images + size, 0,
-               (size_t)out->pages * SIM_PAGE - size);
-    }
-    for (uint32_t i = 0; i < out->pages; i++) {
-        if (f->newest[i] > backfilled) {
-            inode_read(wal, out->images[i], SIM_PAGE,
-                       wal_frame_offset(SIM_PAGE, f->newest[i]) +
-                           WAL_FRAME_HEADER_BYTES);
-        }
-    }
-    if (out->pages > 0 && out->images[0][0] == 0) {
-        out->pages = 0; /* An install writes page 1 last. */
-    }
-    out->sum = file_sum(out);
-}
-
-static struct view_key key_of(const struct inode *db, const struct inode *wal,
-                              const struct inode *shm)
-{
-    const struct wal_index_header *h = shm == NULL ? NULL : shm->blocks[0];
-    struct view_key key = {.db = db->version};
-
-    if (wal != NULL) {
-        key.wal = wal->version;
-    }
-    if (wal != NULL && h != NULL && h->is_init) {
-        key.is_indexed = true;
-        key.frames = h->frames;
-        key.db_pages = h->db_pages;
-        key.backfilled =
-            ((const struct wal_index_info *)(const void *)(h + 2))->backfilled;
-    }
-    return key;
-}
-
-const struct file_state *file_view(struct inode *db, const struct inode *wal,
-                                   const struct inode *shm)
-{
-    static const struct file_state none;
-    struct view_key key;
-    struct view *v;
-
-    if (db == NULL) {
-        return &none;
-    }
-    if (db->view == NULL) {
-        db->view = must_alloc(sizeof *db->view);
-    }
-    v = db->view;
-    key = key_of(db, wal, shm);
-    if (memcmp(&key, &v->key, sizeof key) != 0) {
-        v->key = key;
-        if (!key.is_indexed) {
-            v->frames.wal = 0; /* A power cut may have changed any frame. */
-        }
-        scan(&v->frames, wal,
-             wal == NULL      ? 0
-             : key.is_indexed ? (uint32_t)key.frames
-                              : recover(wal));
-        inode_read(db, v->state.images, sizeof v->state.images, 0);
-        overlay(&v->state, db->size, &v->frames, wal, (uint32_t)key.backfilled);
-    }
-    return &v->state;
-}
-
-uint64_t file_sum_at(const struct inode *db, const struct inode *wal,
-                     uint32_t frames)
-{
-    struct frames found = {0};
-    struct file_state state;
-
-    scan(&found, wal, frames);
-    inode_read(db, state.images, sizeof state.images, 0);
-    overlay(&state, db->size, &found, wal, 0);
-    return state.sum;
 }
 
 /* ---- paths --------------------------------------------------------------- */
@@ -261,8 +95,8 @@ bool file_wal_is_valid(struct file *f)
     const struct inode *wal = file_inode(f, FILE_PART_WAL);
 
     return file_now(f)->pages == 0 || wal == NULL ||
-           (recover(wal) >= db->view->frames.count &&
-            file_sum_at(db, wal, recover(wal)) == file_now(f)->sum);
+           (view_recover(wal) >= db->view->frames.count &&
+            file_sum_at(db, wal, view_recover(wal)) == file_now(f)->sum);
 }
 
 bool file_is_open_by_node(struct file *f)
@@ -349,7 +183,7 @@ static void note_synced(struct file *f)
     }
     if (db != NULL && (wal == NULL || wal->undo == NULL)) {
         (void)file_now(f);
-        overlay(&f->synced,
+        view_overlay(&f->synced,
                 inode_read_synced(db, (uint8_t *)f->synced.images,
                                   sizeof f->synced.images),
                 &db->view->frames, wal, 0);

@@ -1,77 +1,46 @@
-/* Followers in a simulated run.
+/* Followers in a simulated run: of tests/sim/sim.h, whose members have all
+ * faults, or of tests/sim/directory/run.h, whose programs rename and replace
+ * files.
  *
- * Each node runs the product's member and source, and each follower the
- * product's decisions. This part replaces the threads, the connections and the
- * follower's file (followers.c), and checks the promises (check_followers.c).
+ * Each follower is the product's node without Raft, on a host of its own. Each
+ * member and relay runs the product's source. These parts are replaced:
  *
- * A *group* is the followers of one name, which share a token. */
+ *   followers.c        the process around the feed, and the operator
+ *   follower_links.c   the source's thread, and the connections
+ *
+ * So there is no TLS, marker file or monitor. The simulated file system has no
+ * subdirectories, and a power cut keeps all changes of names (fs.h).
+ *
+ * check_grants.c records what the cluster has had and what each token grants.
+ * check_followers.c compares the followers' files and ages with that record. */
 #ifndef TESTS_SIM_FOLLOWERS_H
 #define TESTS_SIM_FOLLOWERS_H
 
-#include "follow/follower.h"
 #include "tests/sim/sim.h"
 
-struct follower_range;
-struct model_db;
+/* This follower shares its token with no other. */
+#define FOLLOWER_ALONE 2u
 
 /* These do nothing unless the plan has followers. */
 void followers_world_new(struct sim *s);
 void followers_world_free(struct sim *s);
 void followers_node_boot(struct sim_node *n);
 void followers_node_bury(struct sim_node *n);
-/* Reports a violation unless all followers catch up in a calm cluster. */
+/* A member has applied this entry. */
+void followers_applied(struct sim_node *n, unsigned shard, uint64_t index,
+                       struct piece entry);
+/* Followers have faults while the run has them, and from this call on. */
+void followers_disturb(struct sim *s);
+/* Ends those faults. Reports a violation unless each follower then gets exactly
+ * the databases of its token. */
 void followers_settle(struct sim *s);
-/* Restarts the follower of the first database that is no relay. From now on it
- * dials only that node. */
+
+/* Returns NULL if no follower has this letter (fs.h). */
+struct sim_node *followers_host(struct sim *s, char letter);
+/* The follower has changed its disk, and may die at this very point. */
+void followers_moment(struct sim_node *host);
+
+/* Restarts FOLLOWER_ALONE. From now on it dials only that member. */
 void followers_restart_at(struct sim_node *n);
-
-/* ---- follower_file.c: a follower's file in memory ------------------------ */
-
-struct memory_content {
-    struct file_state state;
-    struct checksum hashes;
-};
-
-struct memory_file {
-    struct memory_content visible, draft;
-    bool has_draft;
-};
-
-extern const struct follower_storage memory_storage;
-
-/* Gives the file this content, and forgets the draft. */
-void memory_file_set(struct memory_file *f, const struct file_state *content);
-void memory_file_close(struct memory_file *f);
-/* Reads at most `max` pages that differ, for a relay. */
-void memory_file_read(const struct memory_file *f, uint32_t max,
-                      struct follower_range *r);
-
-/* ---- check_followers.c --------------------------------------------------- */
-
-struct follower_check;
-struct follower_check *follower_check_new(void);
-void follower_check_free(struct follower_check *c);
-
-/* The file of a follower of `group` has the checksum `sum`, and is confirmed as
- * of `confirmed_us`. *position is the least place in the history of the name
- * that the file can have; it starts as 0, and never goes back. */
-void check_follower_file(struct sim *s, unsigned group, uint64_t sum,
-                         uint64_t confirmed_us, size_t *position);
-/* A source sends content on a connection that it admitted at that time. */
-void check_follower_served(struct sim *s, uint64_t token_id,
-                           uint64_t admitted_us);
-/* The operator began to create this token at that time. */
-void check_follower_requested(struct sim *s, uint64_t token_id,
-                              uint64_t since_us);
-/* A source sends a state with the checksum `sum` to a follower of `group`. */
-void check_follower_granted(struct sim *s, unsigned group, uint64_t token_id,
-                            uint64_t sum);
-/* A source tells a follower of `group` that its token has ended. */
-void check_follower_ended(struct sim *s, unsigned group, uint64_t token_id);
-/* Returns the id of the group's live token, or 0. */
-uint64_t check_follower_token(const struct sim *s, unsigned group);
-/* Returns the database that has the group's name, or NULL if none has pages. */
-const struct model_db *check_follower_database(const struct sim *s,
-                                               unsigned group);
 
 #endif

@@ -13,6 +13,7 @@
 #include <xxhash.h>
 
 #include "base/out_of_memory.h"
+#include "tests/sim/followers.h"
 #include "tests/sim/sim.h"
 
 /* During the faults, one of this many syncs of a database fails. */
@@ -28,12 +29,33 @@ struct undo {
 
 bool fs_as_program;
 
+static bool locate_follower(const char *path, struct location *out)
+{
+    const size_t len = strlen(FS_STATE_DIRECTORY);
+    struct sim_node *host = followers_host(sim_now, path[1]);
+    const char *name;
+
+    if (host == NULL || (path[2] != '/' && path[2] != '\0')) {
+        return false;
+    }
+    name = path + 2 + (path[2] == '/');
+    *out = (struct location){host, &host->data, name};
+    if (strncmp(name, FS_STATE_DIRECTORY, len) == 0) {
+        out->directory = &host->disk.files;
+        out->name = name + len + (name[len] == '/');
+    }
+    return true;
+}
+
 bool fs_locate(const char *path, struct location *out)
 {
     bool is_data = path[0] == '/';
     const char *digit = path + is_data;
     unsigned k = (unsigned)(*digit - '0');
 
+    if (sim_now != NULL && is_data && locate_follower(path, out)) {
+        return true;
+    }
     if (sim_now == NULL || k >= sim_now->n_nodes ||
         (digit[1] != '/' && digit[1] != '\0')) {
         return false;
@@ -47,6 +69,12 @@ bool fs_locate(const char *path, struct location *out)
 static bool is_data(const struct location *at)
 {
     return at->node != NULL && at->directory == &at->node->data;
+}
+
+/* file.c watches only these directories. */
+static bool is_members_data(const struct location *at)
+{
+    return is_data(at) && !at->node->is_follower;
 }
 
 bool fs_is_dead(const struct sim_node *n)
@@ -71,13 +99,15 @@ bool fs_permits(const struct inode *i, int want)
 /* The node may die right after a change that it has made. */
 static void changed(const struct location *at, bool rare)
 {
-    if (is_data(at)) {
+    if (is_members_data(at)) {
         files_note_synced(at->node);
     }
     if (fs_as_program || at->node == NULL) {
         return;
     }
-    if (rare) {
+    if (at->node->is_follower) {
+        followers_moment(at->node);
+    } else if (rare) {
         faults_rare_moment(at->node);
     } else {
         faults_moment(at->node);
@@ -216,7 +246,7 @@ int fs_resize(const struct location *at, struct inode *i, size_t size)
 
 static bool is_wal(const struct location *at, const struct inode *i)
 {
-    for (unsigned k = 0; is_data(at) && k < SIM_DBS; k++) {
+    for (unsigned k = 0; is_members_data(at) && k < SIM_DBS; k++) {
         if (file_inode(&at->node->files[k], FILE_PART_WAL) == i) {
             return true;
         }
@@ -232,7 +262,7 @@ int fs_sync(const struct location *at, struct inode *i)
     if (fs_is_dead(at->node)) {
         return -EIO;
     }
-    if (!fs_as_program && is_data(at)) {
+    if (!fs_as_program && is_members_data(at)) {
         s->report.syncs++;
         if ((s->faulty && chance(s, 1, SYNCS_PER_FAILURE)) ||
             (at->node->failing_sync != 0 && --at->node->failing_sync == 0)) {
@@ -240,7 +270,9 @@ int fs_sync(const struct location *at, struct inode *i)
             return -EIO;
         }
     }
-    if (!wal || s->plan.mutant != MUTANT_NO_SYNC) {
+    if (s->plan.mutant == MUTANT_COPY_UNSYNCED
+            ? !is_data(at) || is_members_data(at) || i->links == 0
+            : !wal || s->plan.mutant != MUTANT_NO_SYNC) {
         forget_undo(i);
     }
     changed(at, is_data(at) && !wal);
@@ -415,7 +447,9 @@ int fs_unlink(const struct location *at)
     remove_name(at->directory, name);
     announce(at, "unlink", IN_DELETE);
     changed(at, false);
-    files_note_unlink(at->node, at->name);
+    if (!at->node->is_follower) {
+        files_note_unlink(at->node, at->name);
+    }
     return 0;
 }
 
@@ -433,7 +467,7 @@ int fs_rename(const struct location *from, const struct location *to)
     if (old != NULL && old->inode == i) {
         return 0;
     }
-    if (!fs_as_program) {
+    if (!fs_as_program && !to->node->is_follower) {
         files_note_rename(to->node, i, to->name);
     }
     if (old != NULL) {

@@ -3,6 +3,9 @@
  *   /K/NAME   is in the directory of the databases of node K.
  *   K/NAME    is in the Raft directory of node K.
  *
+ * A follower has a letter in place of K, and its state directory
+ * /K/.marmot-follow.d in place of a Raft directory.
+ *
  * A change of names is durable at once. Data is durable after a sync, and a
  * power cut keeps an arbitrary prefix of the later writes to each file.
  *
@@ -25,6 +28,7 @@
 #define SHARED_GID 1000u
 
 #define SHM_BLOCKS_MAX 16
+#define FS_STATE_DIRECTORY ".marmot-follow.d"
 
 struct sim_node;
 struct undo;

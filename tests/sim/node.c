@@ -92,7 +92,9 @@ static void on_turn_event(struct sim *s, void *data)
     if (n->node.groups == NULL) {
         memset(n->leads, 0, sizeof n->leads);
     }
-    check_node(n);
+    if (!n->is_follower) {
+        check_node(n);
+    }
 }
 
 void node_turn_soon(struct sim_node *n)
@@ -141,7 +143,9 @@ void become(struct database *db,
 
 void become(struct database *db, enum db_state next)
 {
-    note_transition(db, next);
+    if (!node_is_follower(db->env->data)) {
+        note_transition(db, next);
+    }
     become_next(db, next);
 }
 
@@ -231,6 +235,7 @@ static void on_apply(struct node *node, unsigned group, uint64_t index,
     check_apply(n, group, index, entry.bytes, entry.len);
     n->hooks.apply(node, group, index, entry);
     check_applied(n, group, index);
+    followers_applied(n, group, index, entry);
     faults_moment(n);
 }
 

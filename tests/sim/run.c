@@ -37,6 +37,12 @@ void sim_plan_churn(struct sim_plan *p)
     p->log_bytes_keep = 1u << 20;
 }
 
+void sim_plan_followers(struct sim_plan *p)
+{
+    p->followers = true;
+    p->far_names |= p->seed / 3 % 2 == 0;
+}
+
 void sim_plan_slow_copies(struct sim_plan *p)
 {
     p->image_rate = UINT64_C(4) * SIM_PAGE;

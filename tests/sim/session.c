@@ -390,7 +390,6 @@ struct sim_server {
 int server_start(struct node *node, struct database *db, char *why, size_t size)
 {
     struct sim_node *n = sim_node_of(node);
-    unsigned place = place_of(db);
     struct sim_server *server;
     int fd = process_listen(db, why, size);
 
@@ -399,8 +398,10 @@ int server_start(struct node *node, struct database *db, char *why, size_t size)
     }
     db->server = server = must_alloc(sizeof *server);
     server->fd = fd;
-    db->slot = &n->slots[place];
-    db->slot_fd = (int)(n->number * SIM_DBS + place);
+    if (!n->is_follower) {
+        db->slot = &n->slots[place_of(db)];
+        db->slot_fd = (int)(n->number * SIM_DBS + place_of(db));
+    }
     db->next_session = draw(n->sim, 0x3fffffff);
     slot_reset(db->slot, db->env->start);
     if (n->sim->plan.crowded) {
@@ -422,8 +423,10 @@ void close_slot(int fd, struct slot_page *page)
 void server_share(struct database *db)
 {
     struct sim_server *server = db->server;
-    const struct inode *i = file_inode(
-        &sim_node_of(db->env->data)->files[place_of(db)], FILE_PART_DB);
+    struct sim_node *n = sim_node_of(db->env->data);
+    const struct inode *i =
+        n->is_follower ? NULL
+                       : file_inode(&n->files[place_of(db)], FILE_PART_DB);
 
     if (server != NULL && i != NULL && i->mode != server->shared) {
         server->shared = i->mode;
@@ -435,6 +438,9 @@ void server_drop_sessions(struct database *db)
 {
     struct list *l;
 
+    if (node_is_follower(db->env->data)) {
+        return; /* It has no guests. */
+    }
     tell_eof(sim_node_of(db->env->data), place_of(db));
     while ((l = list_first(&db->sessions)) != NULL) {
         struct conn *c = LIST_ENTRY(l, struct conn, session.link);

@@ -80,8 +80,9 @@ static void print_report(uint64_t seed, const struct sim_report *r)
     }
     printf(" singleton=%" PRIu64 "+%" PRIu64 "+%" PRIu64, r->instances,
            r->instance_commits, r->stale);
-    printf(" followers=%" PRIu64 "+%" PRIu64 "+%" PRIu64, r->followed,
-           r->sweeps, r->revocations);
+    for (unsigned i = 0; i < FOLLOWER_COUNTS; i++) {
+        printf("%s%" PRIu64, i == 0 ? " followers=" : "+", r->followers[i]);
+    }
     printf(" uploads=%" PRIu64, r->uploads);
     printf(" imports=%" PRIu64 " backups=%" PRIu64 "%s%s\n", r->imports,
            r->backups, r->violated ? ": " : "", r->violated ? r->why : "");
@@ -99,13 +100,15 @@ static void add_options(struct sim_plan *plan, const struct sim_plan *extra)
     /* A demotion beside a witness leaves one host, which cannot write. */
     plan->refuse_single_copy =
         extra->refuse_single_copy && !(plan->witness && plan->checkpoints);
-    plan->followers = extra->followers;
     plan->far_names = extra->far_names;
     plan->pauses = plan->pauses || extra->pauses;
     plan->bursts = plan->bursts || extra->bursts;
     plan->crowded = plan->crowded || extra->bursts;
     if (extra->extra_writers != 0) {
         plan->extra_writers = extra->extra_writers;
+    }
+    if (extra->followers) {
+        sim_plan_followers(plan);
     }
     if (extra->churn) {
         sim_plan_churn(plan);

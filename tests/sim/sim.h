@@ -109,8 +109,14 @@ enum sim_mutant {
     MUTANT_STAMP_UNREAD,    /* A node stamps without reading the role again. */
     MUTANT_NO_FORMER_NAMES, /* See mutants_names.c. */
     MUTANT_NO_FILES_WAIT,   /* See mirror.c. */
+    /* These concern followers (followers.h). */
     MUTANT_SERVE_UNCONFIRMED, /* A source answers before it has confirmed. */
     MUTANT_NO_TENURES,        /* A source compares only a token's name. */
+    MUTANT_ANY_NAME,          /* Every token grants every database. */
+    MUTANT_NO_PROOFS,         /* A follower ignores its saved state. */
+    MUTANT_KEEP_ORPHANS,      /* A follower deletes no copy. */
+    MUTANT_NEVER_BEHIND,      /* A follower's age ignores its files. */
+    MUTANT_COPY_UNSYNCED,     /* A follower's syncs have no effect. */
 };
 
 struct sim_plan {
@@ -167,6 +173,24 @@ enum file_fault {
     FILE_FAULTS
 };
 
+enum follower_count {
+    COUNT_ENTRIES,
+    COUNT_RANGES,
+    COUNT_RELAYED, /* A relay has sent an entry or a range. */
+    COUNT_DEPARTURES,
+    COUNT_RENAMES,      /* A database has another name or path. */
+    COUNT_REPLACEMENTS, /* A path has the copy of another database. */
+    COUNT_OVERFLOWS,    /* A link has fallen out of the history. */
+    COUNT_REVOCATIONS,
+    COUNT_ENDINGS,
+    COUNT_KILLS,
+    COUNT_POWER_CUTS,
+    COUNT_STOPS,
+    COUNT_SAVES,
+    COUNT_CONVERGED, /* A copy was required at the end, and was there. */
+    FOLLOWER_COUNTS
+};
+
 struct sim_report {
     uint64_t hash; /* of the trace */
     uint64_t events, end_us;
@@ -191,9 +215,7 @@ struct sim_report {
     /* The starts of the singleton, its commits, and the rejected stamps. */
     uint64_t instances, instance_commits, stale;
     uint64_t uploads; /* So many of its proposals had a mirror. */
-    /* Followers applied so many answers and sweeps, and lost so many tokens. */
-    uint64_t followed, sweeps, revocations;
-    uint64_t ended_tokens; /* The operator replaced so many ended tokens. */
+    uint64_t followers[FOLLOWER_COUNTS];
     uint64_t exempted[EXEMPTIONS];
     bool violated;
     char why[512];
@@ -350,6 +372,8 @@ struct sim_node {
     struct node node; /* the product's */
     struct sim *sim;
     unsigned number; /* 0, 1, ...; its id is one more */
+    /* A follower's host is not in sim->nodes, and has no `files` or guests. */
+    bool is_follower;
     bool replica, alive, dying, stopped;
     bool witness;           /* It votes and hosts no database. */
     bool ended;             /* its loop, in an orderly stop */
@@ -580,8 +604,7 @@ struct sim {
     unsigned n_nodes;
     struct net net;
     struct check *check;
-    struct sim_followers *followers; /* These are NULL without followers. */
-    struct follower_check *follower_check;
+    struct sim_followers *followers; /* It is NULL without followers. */
     bool forges;       /* leases are forgotten and forged */
     bool unsplit;      /* No transaction is sent in parts. */
     bool faulty, calm; /* faults happen; guests begin nothing by themselves */
@@ -619,6 +642,8 @@ struct sim_report sim_run(const struct sim_plan *plan);
 struct sim_plan sim_plan_of(uint64_t seed);
 /* Makes databases move between groups all the time, with short logs. */
 void sim_plan_churn(struct sim_plan *p);
+/* Adds followers. In half of the runs, renames also move between shards. */
+void sim_plan_followers(struct sim_plan *p);
 /* Each copy takes seconds, during which the logs are compacted. */
 void sim_plan_slow_copies(struct sim_plan *p);
 

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,21 +15,20 @@
 #include "tests/seeds.h"
 #include "tests/sim/directory/run.h"
 
-static void no_outside_change_alters_a_database_on_another_host(void **state)
+static struct run_counts run_seeds(unsigned long last, bool followers)
 {
     const char *range = getenv("MARMOT_SEEDS");
-    unsigned long first = 1, last = seeds(100);
+    unsigned long first = 1;
     struct run_counts c = {0};
     char why[TEXT_MAX], *end;
     unsigned failed = 0;
 
-    (void)state;
     if (range != NULL) {
         first = strtoul(range, &end, 10);
         last = *end == '-' ? strtoul(end + 1, NULL, 10) : first;
     }
     for (unsigned long seed = first; seed <= last; seed++) {
-        if (!directory_run(seed, false, &c, why)) {
+        if (!directory_run((struct run_plan){.seed = seed, .followers = followers}, &c, why)) {
             printf("seed %lu: %s\n", seed, why);
             failed++;
         }
@@ -45,10 +45,37 @@ static void no_outside_change_alters_a_database_on_another_host(void **state)
         }
     }
     assert_int_equal(failed, 0);
-    assert_true(range != NULL ||
+    return c;
+}
+
+static void no_outside_change_alters_a_database_on_another_host(void **state)
+{
+    struct run_counts c = run_seeds(seeds(100), false);
+
+    (void)state;
+    assert_true(getenv("MARMOT_SEEDS") != NULL ||
                 (c.commits > 0 && c.replacements > 0 && c.deletes > 0 &&
                  c.crashes_in_move > 0 && c.crashes_in_enrollment > 0 &&
                  c.crashes_in_conversion > 0));
+}
+
+static void followers_keep_up_with_renames_and_deletions(void **state)
+{
+    const uint64_t *counts;
+    struct run_counts c = run_seeds(seeds(30), true);
+
+    (void)state;
+    counts = c.followers;
+    printf("followers: %" PRIu64 " departures, %" PRIu64
+           " replacements, %" PRIu64 " kills, %" PRIu64 " power cuts, %" PRIu64
+           " copies at the end\n",
+           counts[COUNT_DEPARTURES], counts[COUNT_REPLACEMENTS],
+           counts[COUNT_KILLS], counts[COUNT_POWER_CUTS],
+           counts[COUNT_CONVERGED]);
+    assert_true(getenv("MARMOT_SEEDS") != NULL ||
+                (counts[COUNT_DEPARTURES] > 0 &&
+                 counts[COUNT_REPLACEMENTS] > 0 && counts[COUNT_RELAYED] > 0 &&
+                 counts[COUNT_POWER_CUTS] > 0 && counts[COUNT_CONVERGED] > 0));
 }
 
 /* A refused file that outlives a rename or a drop, a locked file that holds up
@@ -70,7 +97,7 @@ static void rare_orders_of_events_are_survived(void **state)
     unsetenv("MARMOT_TRACE");
     log_set_level(LOG_ERROR + 1);
     for (size_t i = 0; i < sizeof rare / sizeof *rare; i++) {
-        if (!directory_run(rare[i], false, &counts, why)) {
+        if (!directory_run((struct run_plan){.seed = rare[i]}, &counts, why)) {
             fail_msg("%s", why);
         }
     }
@@ -85,7 +112,7 @@ static void a_node_that_trusts_its_disk_is_caught(void **state)
     (void)state;
     unsetenv("MARMOT_TRACE");
     log_set_level(LOG_ERROR + 1);
-    while (directory_run(seed, true, &counts, why) || why[0] != '/') {
+    while (directory_run((struct run_plan){.seed = seed, .old_policy = true}, &counts, why) || why[0] != '/') {
         assert_true(++seed <= 20);
     }
     assert_non_null(strstr(why, "is not the model's database"));
@@ -95,6 +122,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_outside_change_alters_a_database_on_another_host),
+        cmocka_unit_test(followers_keep_up_with_renames_and_deletions),
         cmocka_unit_test(rare_orders_of_events_are_survived),
         cmocka_unit_test(a_node_that_trusts_its_disk_is_caught)};
 

@@ -14,6 +14,7 @@
 #include "node/directory/location.h"
 #include "node/files/file_request.h"
 #include "replication/copy/plan.h"
+#include "tests/sim/followers.h"
 #include "tests/sim/scale/value_db.h"
 #include "tests/sim/wrap.h"
 #include "wire/node_message.h"
@@ -507,9 +508,10 @@ static void check_leftovers(struct run *r)
     }
 }
 
-bool directory_run(uint64_t seed, bool old_policy, struct run_counts *counts,
+bool directory_run(struct run_plan plan, struct run_counts *counts,
                    char why[TEXT_MAX])
 {
+    const uint64_t seed = plan.seed;
     struct sim *s = hosts_new(seed, NODES - HOSTS);
     struct run r = {.sim = s,
                     .victim = &s->nodes[seed % NODES],
@@ -520,12 +522,16 @@ bool directory_run(uint64_t seed, bool old_policy, struct run_counts *counts,
 
     s->plan.print = getenv("MARMOT_TRACE") != NULL;
     s->plan.log_entries_keep = seed % 3 == 0 ? 0 : 4;
-    has_old_policy = old_policy;
+    s->plan.followers = plan.followers;
+    has_old_policy = plan.old_policy;
+    followers_world_new(s);
+    followers_disturb(s);
     disturb_begin(&r);
     for (unsigned i = 0; i < NODES; i++) {
         node_boot(&s->nodes[i]);
     }
-    for (unsigned i = 0; i < STEPS && !s->report.violated; i++) {
+    for (unsigned i = 0;
+         i < (plan.followers ? 2 * STEPS : STEPS) && !s->report.violated; i++) {
         step(&r);
     }
     if (chance(s, 1, 4) && await_quiet(&r)) {
@@ -538,11 +544,15 @@ bool directory_run(uint64_t seed, bool old_policy, struct run_counts *counts,
     for (unsigned i = 0; i < 2 && await_quiet(&r); i++) {
         compare(&r);
     }
+    followers_settle(s);
     if (await_quiet(&r)) {
         check_leftovers(&r);
     }
     if (chance(s, 1, 4) && await_quiet(&r)) {
         write_after_missed_rename(&r);
+    }
+    for (unsigned i = 0; i < FOLLOWER_COUNTS; i++) {
+        counts->followers[i] += s->report.followers[i];
     }
     passed = !s->report.violated;
     snprintf(why, TEXT_MAX, "%s", s->report.why);

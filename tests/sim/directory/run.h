@@ -25,6 +25,7 @@ struct run_counts {
     unsigned commits, renames, replacements, deletes, unknown;
     unsigned crashes, crashes_in_move, crashes_in_enrollment;
     unsigned crashes_in_conversion, changes, mounts;
+    uint64_t followers[FOLLOWER_COUNTS];
 };
 
 /* What the programs have put under one name. */
@@ -49,9 +50,16 @@ struct run {
     struct run_counts *counts;
 };
 
-/* Returns false with the violation in `why`. With `old_policy`, a node takes
- * any file that it finds for a replacement, as release 0.5.0 does. */
-bool directory_run(uint64_t seed, bool old_policy, struct run_counts *counts,
+struct run_plan {
+    uint64_t seed;
+    /* A node takes any file that it finds for a replacement, as release 0.5.0
+     * does. */
+    bool old_policy;
+    bool followers; /* See tests/sim/followers.h. */
+};
+
+/* Returns false with the violation in `why`. */
+bool directory_run(struct run_plan plan, struct run_counts *counts,
                    char why[TEXT_MAX]);
 
 /* ---- disturb.c ---- */

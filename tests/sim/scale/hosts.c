@@ -12,6 +12,7 @@
 #include "node/directory/folder.h"
 #include "node/events.h"
 #include "node/stop.h"
+#include "tests/sim/followers.h"
 #include "tests/sim/process.h"
 #include "tests/sim/wrap.h"
 
@@ -97,6 +98,16 @@ static void fill_options(const struct sim_node *n, struct options *o)
     members_fill(n, o);
 }
 
+static void (*apply_entry)(struct node *n, unsigned shard, uint64_t index,
+                           struct piece entry);
+
+static void on_apply(struct node *n, unsigned shard, uint64_t index,
+                     struct piece entry)
+{
+    apply_entry(n, shard, index, entry);
+    followers_applied(sim_node_of(n), shard, index, entry);
+}
+
 void node_boot(struct sim_node *n)
 {
     struct node *node = &n->node;
@@ -110,9 +121,12 @@ void node_boot(struct sim_node *n)
     rv = rv == 0 ? process_init(n) : rv;
     raise_limits(node);
     rv = rv == 0 ? archiver_start(node, why, sizeof why) : rv;
+    followers_node_boot(n);
     file_watch_init(node);
     rv = rv == 0 ? folder_watch(node, why, sizeof why) : rv;
     events_fill(node, &g);
+    apply_entry = g.apply;
+    g.apply = on_apply;
     rv = rv == 0 ? groups_start(&g, &node->groups, why, sizeof why) : rv;
     if (rv != 0) {
         violation(n->sim, "node %u does not start: %s", n->number + 1, why);
@@ -130,6 +144,7 @@ void host_reap(struct sim_node *n)
     loop_end_work(n);
     loop_turn(n);
     archiver_free(&n->node);
+    followers_node_bury(n);
     process_free(n);
     n->dying = n->alive = n->turn_queued = false;
     n->life++;
@@ -176,5 +191,6 @@ void hosts_free(struct sim *s)
             host_kill(&s->nodes[i]);
         }
     }
+    followers_world_free(s);
     world_free(s);
 }
