@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/out_of_memory.h"
 #include "base/sidecar.h"
@@ -155,6 +156,16 @@ static void check_content_of(struct sim_follower *f, struct seen_copy *s)
     s->since_us = oldest->since_us;
 }
 
+/* The node locks a placeholder while it has it open. SQLite also fails on a
+ * -wal that it cannot delete. */
+static bool is_unreadable(const struct seen_copy *s)
+{
+    const struct inode *wal = s->parts[FILE_PART_WAL];
+
+    return s->parts[FILE_PART_DB]->opens > 0 ||
+           (wal != NULL && (S_ISDIR(wal->mode) || wal->size == 1));
+}
+
 void check_follower_files(struct sim_follower *f)
 {
     struct follower_check *c = &f->check;
@@ -167,7 +178,7 @@ void check_follower_files(struct sim_follower *f)
         const struct file_state *now =
             file_view(db, s->parts[FILE_PART_WAL], s->parts[FILE_PART_SHM]);
 
-        if (db != NULL && now->pages == 0) {
+        if (db != NULL && now->pages == 0 && !is_unreadable(s)) {
             violation(f->host.sim, "%s of follower %c is empty", s->path,
                       letter_of(f));
         }

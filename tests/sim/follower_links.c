@@ -80,7 +80,8 @@ static void post(struct connection *c, bool to_source,
         sent_us = rate->free_us =
             MAX(rate->free_us, sent_us) + out.len * SECOND / rate->bytes_per_s;
     }
-    *arrive_us = MAX(*arrive_us, sent_us + draw(s, is_late ? SECOND : 5 * MS));
+    sent_us += draw(s, is_late ? SECOND : 5 * MS);
+    *arrive_us = MAX(*arrive_us, sent_us);
     message = sim_after(s, *arrive_us - s->now_us, on_message,
                         sizeof *message + out.len);
     *message = (struct message){c, to_source, out.len};

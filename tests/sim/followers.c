@@ -417,7 +417,8 @@ void followers_world_new(struct sim *s)
     w->grants = grants_new();
     w->history_bytes = chance(s, 1, 2) ? FOLLOWER_QUEUE_BYTES
                                        : (size_t)1024 << draw(s, 6);
-    w->commit_bytes_max = MIN(w->history_bytes / 2, 512u << draw(s, 6));
+    w->commit_bytes_max = (size_t)512 << draw(s, 6);
+    w->commit_bytes_max = MIN(w->commit_bytes_max, w->history_bytes / 2);
     for (unsigned i = 0; i < FOLLOWERS; i++) {
         struct sim_follower *f = &w->all[i];
 

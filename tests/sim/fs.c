@@ -467,6 +467,9 @@ int fs_rename(const struct location *from, const struct location *to)
     if (old != NULL && old->inode == i) {
         return 0;
     }
+    if (old != NULL && S_ISDIR(old->inode->mode)) {
+        return -EISDIR;
+    }
     if (!fs_as_program && !to->node->is_follower) {
         files_note_rename(to->node, i, to->name);
     }
@@ -532,6 +535,9 @@ int fs_open(const struct location *at, int flags, mode_t mode,
     }
     if ((flags & O_EXCL) != 0) {
         return -EEXIST;
+    }
+    if (S_ISDIR(i->mode) && (flags & O_ACCMODE) != O_RDONLY) {
+        return -EISDIR;
     }
     if ((flags & O_PATH) == 0 && !fs_permits(i, wants[flags & O_ACCMODE])) {
         return -EACCES;

@@ -1,5 +1,6 @@
 /* The calls of libc that take paths, on the file system of fs.h. It has no
- * subdirectories or symbolic links, and only one extended attribute. */
+ * symbolic links, and only one extended attribute. The only subdirectory is the
+ * empty one that bars a placeholder (vfs/file/image/image.h). */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -14,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/out_of_memory.h"
+#include "base/sidecar.h"
 #include "tests/sim/fs.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/syscalls.h"
@@ -253,15 +255,24 @@ WRAP(int, linkat, (int, const char *from, int, const char *to, int flags));
 WRAP(int, rename, (const char *from, const char *to));
 WRAP(int, renameat2, (int, const char *, int, const char *, unsigned flags));
 WRAP(int, mkdir, (const char *path, mode_t mode));
+WRAP(int, rmdir, (const char *path));
+WRAP(int, remove, (const char *path));
 WRAP(char *, realpath, (const char *path, char *out));
 WRAP(char *, __realpath_chk, (const char *path, char *out, size_t size));
 WRAP(ssize_t, readlink, (const char *path, char *out, size_t size));
+
+static bool is_subdirectory(const struct location *at)
+{
+    const struct inode *i = fs_find(at->directory, at->name);
+
+    return i != NULL && S_ISDIR(i->mode);
+}
 
 int sim_unlinkat(int fd, const char *path, int flags)
 {
     struct location at;
 
-    return locate_at(fd, path, &at) ? syscall_result(fs_unlink(&at))
+    return locate_at(fd, path, &at) ? syscall_result(is_subdirectory(&at) ? -EISDIR : fs_unlink(&at))
                                     : real_unlinkat(fd, path, flags);
 }
 
@@ -318,10 +329,39 @@ int sim_rename(const char *from, const char *to)
 int sim_mkdir(const char *path, mode_t mode)
 {
     struct location at;
+    struct inode *i;
+    int rv;
 
-    return fs_locate(path, &at)
-               ? syscall_result(at.name[0] == '\0' ? -EEXIST : -EPERM)
-               : real_mkdir(path, mode);
+    if (!fs_locate(path, &at)) {
+        return real_mkdir(path, mode);
+    }
+    if (sidecar_classify(at.name, NULL) != SIDECAR_KIND_SQLITE) {
+        return syscall_result(at.name[0] == '\0' ? -EEXIST : -EPERM);
+    }
+    i = inode_new(S_IFDIR | mode);
+    rv = fs_link(&at, i);
+    inode_close(i);
+    return syscall_result(rv);
+}
+
+int sim_rmdir(const char *path)
+{
+    struct location at;
+
+    if (!fs_locate(path, &at)) {
+        return real_rmdir(path);
+    }
+    return syscall_result(is_subdirectory(&at) ? fs_unlink(&at)
+                          : fs_find(at.directory, at.name) != NULL ? -ENOTDIR
+                                                                   : -ENOENT);
+}
+
+int sim_remove(const char *path)
+{
+    struct location at;
+
+    return syscall_locate(path, &at) ? syscall_result(fs_unlink(&at))
+                                     : real_remove(path);
 }
 
 char *sim_realpath(const char *path, char *out)
