@@ -587,7 +587,8 @@ void forgetting_note(struct node *n, struct database *db)
 
 void forgetting_unread(struct node *n, struct database *db)
 {
-    if (log_tail_follow(&n->group[db->group].unread, db)) {
+    if (!node_is_follower(n) &&
+        log_tail_follow(&n->group[db->group].unread, db)) {
         want(n, db, false);
     }
 }
