@@ -50,6 +50,11 @@ static char *journal_path(const struct node *n, char out[MEMBER_PATH_BYTES])
     return out;
 }
 
+static bool discards(const struct node *n, const struct database *replaced)
+{
+    return node_is_follower(n) && replaced->copy.removal == REMOVAL_DELETE;
+}
+
 int move_journal_begin(struct node *n, const struct database *db,
                        const char *to, const struct database *replaced,
                        struct move_journal *out)
@@ -74,10 +79,10 @@ int move_journal_begin(struct node *n, const struct database *db,
     member_file_print(f, n, db, &db->copy.record, to);
     fprintf(f, "name %s\nfrom %" PRIu64 " %s\n", db->name, out->inode,
             db->path);
-    if (replaced != NULL && replaced->copy.removal == REMOVAL_DROP &&
-        probe_stat(to, &st) == 0) {
+    if (replaced != NULL && probe_stat(to, &st) == 0 &&
+        (replaced->copy.removal == REMOVAL_DROP || discards(n, replaced))) {
         fprintf(f, "dropped %" PRIu64 " %s\n", (uint64_t)st.st_ino,
-                replaced->name);
+                discards(n, replaced) ? "" : replaced->name);
     }
     rv = new_file_end(f, path);
     if (rv != 0) {
@@ -265,15 +270,16 @@ static bool parse_line(void *arg, const char *line)
 }
 
 /* The file may have been saved before the crash, but it may also have changed
- * since then. */
+ * since then. A follower's file has no name here if it may be discarded. */
 static int redo_main_file(const struct move_journal *j)
 {
     struct stat st;
     bool dropped = probe_stat(j->to, &st) == 0 && st.st_size > 0 &&
                    st.st_ino == j->dropped_inode;
-    int rv = dropped ? save_dropped_unattached(j->dropped_name, j->to) : 0;
+    bool saves = dropped && j->dropped_name[0] != '\0';
+    int rv = saves ? save_dropped_unattached(j->dropped_name, j->to) : 0;
 
-    return rv != 0 ? rv : move_main_file(j, false);
+    return rv != 0 ? rv : move_main_file(j, dropped && !saves);
 }
 
 static int redo(struct node *n, const struct move_journal *j)
