@@ -18,6 +18,7 @@
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/copy/chmod.h"
+#include "node/copy/db_state.h"
 #include "node/core/catalog.h"
 #include "node/directory/location.h"
 #include "node/follow/feed.h"
@@ -46,6 +47,7 @@ void follower_distrust(struct follower_feed *f, struct database *db)
         db->following.provenance = PROVENANCE_DIVERGED;
     }
     db->following.txid = 0;
+    copy_recorded(db, &(struct copy_record){.member = db->copy.record.member});
     if (db->m != NULL && db->limbo == NULL) {
         machine_gone(&f->node->group[0].machine, db->m);
     }
@@ -64,6 +66,30 @@ static void identify(struct follower_feed *f, struct database *db)
     }
 }
 
+/* A new copy enters the saved state only at the next tick. Until then its
+ * member file vouches for the content that was fetched. */
+static bool is_as_fetched(const struct follower_feed *f, struct database *db)
+{
+    const struct copy_record *r = &db->copy.record;
+    const struct db_version *v = r->coming.version.checksum == db->checksum.sum
+                                     ? &r->coming.version
+                                     : &r->noted.version;
+
+    if (v->checksum != db->checksum.sum ||
+        !uuid_equal(&db->files->cluster, &f->saved.cluster)) {
+        return false;
+    }
+    db->following.txid = v->position.txid;
+    return true;
+}
+
+static bool leaves_fetched_state(const struct database *db)
+{
+    return db->m != NULL && db->copy.fetch.installed_us != 0 &&
+           db->copy.at.checksum == db->copy.fetch.checksum &&
+           db->copy.at.position.txid < db->m->position.txid;
+}
+
 static void judge(struct follower_feed *f, struct database *db)
 {
     struct db_following *j = &db->following;
@@ -75,7 +101,8 @@ static void judge(struct follower_feed *f, struct database *db)
     }
     identify(f, db);
     if (follower_state_has(&f->saved, j->checksum, &j->txid) ||
-        follower_state_has(&f->saved, j->identity, &j->txid)) {
+        follower_state_has(&f->saved, j->identity, &j->txid) ||
+        is_as_fetched(f, db)) {
         j->provenance = db->copy.record.member ? PROVENANCE_EARLIER
                                                : PROVENANCE_PREDECESSOR;
     } else if (has_been_copy(db) || !uuid_is_none(&db->follows)) {
@@ -114,6 +141,9 @@ static void update_provenance(struct follower_feed *f, struct database *db)
         f->saved.has_changed |= db->following.provenance == PROVENANCE_DIVERGED;
         db->following.provenance = PROVENANCE_NONE;
         identify(f, db);
+        if (f->saved.has_changed && leaves_fetched_state(db)) {
+            follower_state_write(&f->saved, f->node, false);
+        }
     }
 }
 
