@@ -9,7 +9,7 @@
 #include "follow/message.h"
 #include "tests/sim/sim.h"
 
-#define FACT_TEXT_BYTES 32
+#define FACT_TEXT_BYTES 48
 #define FACT_CURRENT UINT64_MAX
 
 struct watched_name;

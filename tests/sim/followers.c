@@ -380,7 +380,7 @@ static void tick_tokens(struct sim *s, unsigned group)
     }
     n = o->node;
     if (n == NULL || o->life != n->life || !n->alive || n->mute ||
-        n->node.sessions_closed || chance(s, 1, 50)) {
+        n->node.sessions_closed || chance(s, 1, 20)) {
         o->node = NULL;
         return;
     }
