@@ -352,7 +352,8 @@ int follower_server_start(const struct follower_server_options *o,
     }
     if (rv != 0) {
         snprintf(why, size,
-                 "-bind-follow %s: %s. Choose a free port of this host",
+                 "-bind-follow %s: %s. Give HOST:PORT or :PORT, with a free "
+                 "port of this host",
                  o->bind, err_str(rv));
         return rv;
     }
