@@ -247,6 +247,7 @@ static void change_cluster(struct follower_feed *f, const struct uuid *id)
 static void begin_list(struct follower_feed *f, const struct uuid *cluster)
 {
     f->state = FEED_LISTING;
+    f->has_gone_back = false;
     if (!uuid_equal(cluster, &f->saved.cluster)) {
         change_cluster(f, cluster);
     }
@@ -255,9 +256,15 @@ static void begin_list(struct follower_feed *f, const struct uuid *cluster)
     machine_restore_begin(machine_of(f));
 }
 
+/* A cluster that has lost commits may also have lost whole databases. */
 static void end_list(struct follower_feed *f)
 {
     f->state = FEED_LISTED;
+    for_each_database (db, f->node) {
+        if (f->has_gone_back && (db->m == NULL || !db->m->restored)) {
+            follower_distrust(f, db);
+        }
+    }
     machine_restore_end(machine_of(f));
     read_index_leader_changed(&f->node->group[0]);
     for_each_database (db, f->node) {
@@ -279,6 +286,7 @@ static void check_history(struct follower_feed *f,
                          !position_equal(next, &db->m->position)
                    : (db = catalog_find_follower(f->node, &r->db)) != NULL &&
                          next->txid < db->following.txid) {
+        f->has_gone_back = true;
         follower_distrust(f, db);
         follower_state_write(&f->saved, f->node, false);
     }

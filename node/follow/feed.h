@@ -31,7 +31,8 @@ struct follower_feed {
         FEED_LISTED
     } state;
     uint64_t connected_us;
-    bool has_ended; /* The source has said that the token has ended. */
+    bool has_gone_back; /* A record of this list is older than its copy. */
+    bool has_ended;     /* The source has said that the token has ended. */
     /* The source has refused all pages from the first to the second time. */
     uint64_t refused_us, last_refused_us;
     size_t

@@ -2,8 +2,10 @@
 
 import os
 import shutil
+import time
 
 import marmot
+import tenants
 from follower_tenants import ENDED, OWNER, TenantCase, files_in, owners
 from followers import fill_blobs
 
@@ -112,12 +114,20 @@ class Stopped(Changes, TenantCase):
 
 class Killed(Changes, TenantCase):
     def interrupt(self):
+        """The follower records a new file at its next tick, which also renews its age."""
+        began = time.monotonic()
+
+        def has_ticked():
+            waited = time.monotonic() - began
+            return self.edge.metric("follower_age_seconds") < waited
+
+        self.assertBecomes(has_ticked, True)
         self.edge.kill()
 
 
 class Names(TenantCase):
     def test_unicode_spaces_and_long_paths_are_kept(self):
-        long = f"eu/{'d' * 200}/{'f' * 180}.db"
+        long = f"eu/{'d' * 100}/{'f' * 148}.db"  # A token's patterns see at most 255 bytes.
         names = ["eu/Zürich 東京.db", "eu/.hidden", "eu/-flag", "eu/a_41.db", long]
         self.start(names=names)
         edge = self.follow_directory("eu/*")
@@ -210,7 +220,7 @@ class ForeignFiles(TenantCase):
             self.assertIn("Choose an empty directory", done.stdout)
             self.assertEqual(sorted(os.listdir(edge.path)), before)
 
-    def test_a_file_at_the_path_of_a_new_or_renamed_database_is_saved(self):
+    def test_a_file_at_the_path_of_a_new_or_renamed_database_is_kept(self):
         self.start(names=["a.db"])
         edge = self.follow_directory("*")
         for name in "new.db", "renamed.db", "mine.db":
@@ -219,13 +229,16 @@ class ForeignFiles(TenantCase):
         self.create("new.db")
         self.create("text.db")
         self.move("a.db", "renamed.db")
-        for name, owner in (same("new.db", "text.db") | {"renamed.db": "a.db"}).items():
-            self.assertBecomes(lambda name=name: edge.read(OWNER, name), [(owner,)])
-        new, renamed, text = edge.saved()
-        self.assertEqual(text.read_text(), "some notes")
-        for path in new, renamed, edge.path / "mine.db":
-            self.assertEqual(marmot.read_plain(path, OWNER), [("foreign",)])
+        edge.wait_log("new.db holds another database.*Move the file away")
+        self.assertBecomes(lambda: edge.health("?age=0")["database"], "new.db")
+        os.rename(edge.path / "new.db", edge.path / "moved.db")
         self.assertCurrent(edge)
+        expected = same("new.db", "text.db") | {"renamed.db": "a.db"}
+        expected |= {"moved.db": "foreign", "mine.db": "foreign"}
+        self.assertEqual(owners(edge, expected), expected)
+        renamed, text = edge.saved()
+        self.assertEqual(marmot.read_plain(renamed, OWNER), [("foreign",)])
+        self.assertEqual(text.read_text(), "some notes")
 
     def test_a_changed_copy_is_not_deleted_with_its_database(self):
         self.start(names=["written.db", "replaced.db", "clean.db"])
@@ -277,6 +290,24 @@ class Monitoring(TenantCase):
         self.assertIn('marmot_follower_oldest{db="stuck.db"} 1\n', edge.get("/metrics")[1])
         shutil.rmtree(edge.path / "stuck.db")
         self.assertHas(edge, same("b.db", "stuck.db") | {"a.db": "current"})
+
+
+@marmot.expensive
+class Many(TenantCase):
+    def test_a_follower_has_more_databases_than_a_node_has_flags_for(self):
+        self.hosts = self.cluster(1, databases=(), start=False)
+        tenants.make_files(tenants.use_folder(self.hosts[1]), 1100)
+        ready = tenants.ReadyCounter(self.serve(self.hosts)[1])
+        self.assertTrue(marmot.eventually(lambda: ready.count() == 1100, 300))
+        edge = self.follow(self.token("edge", names=["*"]), is_directory=True).wait_following(300)
+        self.assertEqual(len(files_in(edge)), 1100)
+        for count, end in enumerate((edge.stop, edge.kill), 1):
+            end()
+            self.sql("t7.db", "INSERT INTO t VALUES(1)")
+            edge.start().wait_following(300)
+            self.assertEqual(edge.read("SELECT count(*) FROM t", "t7.db"), [(count,)])
+            self.assertLessEqual(edge.metric("follower_sweeps_total"), 1)
+            self.assertEqual(len(files_in(edge)), 1100)
 
 
 class Relays(TenantCase):

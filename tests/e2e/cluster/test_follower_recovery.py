@@ -126,6 +126,9 @@ class LostCommits(TenantCase):
     def test_a_running_follower_saves_them_after_its_source_is_restored(self):
         self.check_saved(False, lambda follower: None)
 
+    def test_a_stopped_follower_saves_them_after_its_source_is_restored(self):
+        self.check_saved(False, lambda follower: follower.stop())
+
 
 class NewMembers(TenantCase):
     def test_a_follower_remembers_a_member_that_its_token_does_not_name(self):
