@@ -7,10 +7,15 @@
    after the node was killed during it.
 3. Writes without Marmot. They fail with "database is locked" and not with "readonly" if
    the account may write the file. So does BEGIN IMMEDIATE. While the node is stopped,
-   nothing prevents them. On a follower, this also holds for programs with Marmot.
+   nothing prevents them.
 4. Local commits. An account with only read permission can get SQLITE_READONLY_RECOVERY
    at the instant in which a program on the same host commits. That happens on one file
    too, but less often.
+
+The read-only kinds of copy differ from each other in one way:
+
+5. A write without Marmot after a kill. A replica saves the file before it repairs it. A
+   follower has no log in which to locate its file, so it may undo the write in place.
 
 Keep this list consistent with "Differences from one SQLite file" in COPIES.md.
 
@@ -32,13 +37,14 @@ def permits_read_error(scenario, code, has_read):
 
 
 def permits_write_error(scenario, method, code):
-    is_plain = method == "plain" or scenario.copy == "follower"
-    return code == BUSY and is_plain and scenario.may_write_file
+    return code == BUSY and method == "plain" and scenario.may_write_file
 
 
 def must_refuse_writes(scenario, method, node_is_running):
     if not scenario.may_write_file:
         return True
-    if scenario.copy == "follower":
-        return node_is_running
-    return scenario.copy == "replica" and (method != "plain" or node_is_running)
+    return scenario.copy != "voter" and (method != "plain" or node_is_running)
+
+
+def saves_write_after_kill(scenario):
+    return not scenario.is_follower

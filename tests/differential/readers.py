@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Compares the readers of a node's copy with the readers of one plain file.
+"""Compares the readers of every kind of copy with the readers of one plain file.
 
     readers.py [--all] [--jobs N] [WORD...]
 
@@ -14,6 +14,8 @@ Both *sides* get the same commits, and have one reader for each integration meth
 1. Every answer on the cluster is a state of the plain file, in the same order.
 2. At each pause in the event, the readers of both sides arrive at the same answer.
 3. Where the reader must not write, the PROBES give what they give on a read-only file.
+4. Where a plain file has no counterpart, such as health, all kinds of copy must give the
+   one result that the event expects.
 
 reader_differences.py has the intended exceptions.
 """
@@ -21,23 +23,27 @@ reader_differences.py has the intended exceptions.
 import argparse
 import collections
 import contextlib
+import functools
 import itertools
 import json
 import multiprocessing
 import os
 import pathlib
 import shutil
+import signal
 import sqlite3
 import subprocess
 import sys
 import tempfile
 import time
+import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import marmot
 import reader_differences
 from followers import Follower, Recorder, create_token, serve_followers
 from reader_program import QUERY
+from small_disk import SmallDisk
 from users import GROUP, OTHER, SERVICE
 
 import pane
@@ -46,11 +52,13 @@ METHODS = "plain", "preload", "compiled-in", "system-calls", "vfs", "run"
 APSW_METHODS = "compiled-in", "system-calls"
 STYLES = "lasting", "per request", "mmap", "mode=ro"
 ACCESSES = "node's user", "read permission", "writable directory", "read-only mount"
-COPIES = "voter", "replica", "follower"
+FOLLOWERS = "follower", "directory follower", "relay"
+COPIES = "voter", "replica", *FOLLOWERS
 EVENTS = ("first copy", "commits", "checkpoint", "vacuum", "stop", "kill", "restart",
-          "compaction", "restore")
+          "compaction", "restore", "fresh reads", "private file", "chmod", "stray writes",
+          "long reader", "full disk")
 
-SCHEMA = """CREATE TABLE total(n); INSERT INTO total VALUES(0);
+SCHEMA = """CREATE TABLE total(n); INSERT INTO total VALUES(0); CREATE TABLE notes(text);
             CREATE TABLE rows(n, pad); INSERT INTO rows VALUES(0, randomblob(300000));"""
 COMMIT = """BEGIN IMMEDIATE; UPDATE total SET n = n + 1;
             INSERT INTO rows SELECT n, zeroblob(5000) FROM total; COMMIT"""
@@ -62,6 +70,9 @@ PROBES = {
     "a write": [*NO_WAIT, "DELETE FROM total"],
     "a write in a transaction": [*NO_WAIT, "BEGIN IMMEDIATE", "DELETE FROM total"],
 }
+SUFFIXES = "", "-wal", "-shm"
+PRIVATE = 0o600
+WAIT_MS = 300
 CATCH_UP_SECONDS = 10
 LOG_ENTRIES = 16
 
@@ -75,6 +86,10 @@ class Scenario(collections.namedtuple("Scenario", "event copy access style")):
         return self.copy == "voter" and self.event in ("commits", "checkpoint", "vacuum")
 
     @property
+    def is_follower(self):
+        return self.copy in FOLLOWERS
+
+    @property
     def may_write_file(self):
         return self.access == "node's user" and self.style != "mode=ro"
 
@@ -84,11 +99,11 @@ def all_scenarios():
 
 
 def pairwise_scenarios():
-    """Each event gets every access and every style, in another combination."""
+    """Each event gets every copy, every access and every style, in another combination."""
     return [
-        Scenario(event, COPIES[(a + e // 4 + e % 2) % 3], access, STYLES[(a + e) % 4])
+        Scenario(event, copy, ACCESSES[(c + e) % 4], STYLES[(c + e // 4) % 4])
         for e, event in enumerate(EVENTS)
-        for a, access in enumerate(ACCESSES)
+        for c, copy in enumerate(COPIES)
     ]
 
 
@@ -113,10 +128,17 @@ def prepare_directory(directory, access):
     directory.chmod(0o1777 if access == "writable directory" else 0o755)
 
 
+def create_database(path, scenario):
+    marmot.make_database(path, SCHEMA)
+    os.chown(path, SERVICE, GROUP)
+    if scenario.event == "private file":
+        os.chmod(path, PRIVATE)
+
+
 class Reader:
     """A running reader_program.py. `seen` has the answers of all its own queries."""
 
-    def __init__(self, tools, path, scenario, method, with_marmot):
+    def __init__(self, tools, path, scenario, method, with_marmot, **variables):
         user = SERVICE if scenario.access in ("node's user", "read-only mount") else OTHER
         command = as_user(user)
         if scenario.access == "read-only mount":
@@ -134,7 +156,7 @@ class Reader:
         self.seen = []
         self.process = marmot.spawn_cheaply(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, cwd="/",
-            env=marmot.environment(False), stderr=subprocess.PIPE)
+            env=marmot.environment(False, **variables), stderr=subprocess.PIPE)
 
     def begin(self):
         print(file=self.process.stdin, flush=True)
@@ -161,8 +183,7 @@ class PlainSide:
         directory.mkdir()
         prepare_directory(directory, scenario.access)
         self.path = str(directory / "main.db")
-        marmot.make_database(self.path, SCHEMA)
-        os.chown(self.path, SERVICE, GROUP)
+        create_database(self.path, scenario)
         self.writer = sqlite3.connect(self.path, isolation_level=None, timeout=30)
         stack.callback(self.writer.close)
         self.states = []
@@ -187,32 +208,51 @@ class PlainSide:
 
 
 class ClusterSide:
-    """Node 1 has the writer, and `node` has the readers."""
+    """Node 1 has the writer. The process `node` keeps the copy at `path` for the readers."""
+
+    file_name = "main.db"
 
     def __init__(self, stack, tools, scenario):
         voters = 3 if scenario.copy == "voter" and not scenario.has_local_writer else 1
         self.cluster = marmot.Cluster(voters, replicas=int(scenario.copy == "replica"),
                                       flags=["-shards", 1, "-max-log-entries", LOG_ENTRIES])
         stack.callback(self.cluster.close)
-        self.scenario, self.node, self.readers = scenario, self.cluster.nodes[-1], {}
-        for method in METHODS:
-            self.readers[method] = Reader(tools, self.node.path(), scenario, method, True)
-            stack.callback(self.readers[method].close)
-        marmot.make_database(self.cluster[1].path(), SCHEMA)
-        os.chown(self.cluster[1].path(), SERVICE, GROUP)
-        for node in self.cluster.nodes:
-            node.program = tools / marmot.MARMOT.name
-            prepare_directory(node.folder, scenario.access)
-            self.start(node)
-        self.cluster[1].wait_log("ready db=main")
+        self.stack, self.tools, self.scenario = stack, tools, scenario
+        self.directory = self.cluster.folder / "copy"
+        self.directory.mkdir()
+        if scenario.event == "full disk":
+            self.disk = SmallDisk(self.directory, "16m")
+            stack.callback(self.disk.close)
+        prepare_directory(self.directory, scenario.access)
+        self.path = str(self.directory / self.file_name)
+        self.readers = {method: self.add_reader(method) for method in METHODS}
+        self.start_all()
         if scenario.event == "first copy":
-            marmot.eventually(lambda: os.path.exists(self.node.path() + ".marmot-image"))
+            marmot.eventually(lambda: os.path.exists(self.path + ".marmot-image"))
             time.sleep(0.2)  # The node sets the size of that file first.
         else:
-            self.node.wait_log("ready db=main")
+            self.wait_ready()
         for reader in self.readers.values():
             reader.begin()
         self.writer = self.cluster.session(1, busy_ms=30000)
+
+    def add_reader(self, method, **variables):
+        reader = Reader(self.tools, self.path, self.scenario, method, True, **variables)
+        self.stack.callback(reader.close)
+        return reader
+
+    def start_all(self):
+        self.node = self.cluster.nodes[-1]
+        self.node.path = lambda _="main": self.path
+        self.start_members()
+
+    def start_members(self):
+        create_database(self.cluster[1].path(), self.scenario)
+        for node in self.cluster.nodes:
+            node.program = self.tools / marmot.MARMOT.name
+            os.chown(node.folder, SERVICE, GROUP)
+            self.start(node)
+        self.cluster[1].wait_log("ready db=main")
 
     def start(self, node):
         flags = ["-lead", "never"] if node.id > 1 and node.role == "voter" else []
@@ -225,67 +265,122 @@ class ClusterSide:
             os.chown(node.raft, SERVICE, GROUP)
         node.start_command([*as_user(SERVICE), *node.command(*flags)])
 
-    def come_back(self):
-        self.start(self.node)
+    def wait_ready(self):
         self.node.wait_log("ready db=main")
 
+    def come_back(self):
+        self.start(self.node)
+        self.wait_ready()
 
-class FollowerNode(Follower):
-    """A follower with the interface of the node that has the readers."""
+    def is_running(self):
+        return self.node.process.poll() is None
 
-    def __init__(self, directory, token):
-        super().__init__(directory, token, monitor=False)
-        self.file = str(self.path)
-        self.path = lambda: self.file
+    def is_fresh(self):
+        return pane.ask(self.node, "/health?age=0").status == 200
 
-    def command(self):
-        return [*self.prefix, "follow", *self.flags, self.token, self.file]
+    def relayed_paths(self):
+        """Returns the copies that this copy feeds."""
+        return []
 
-    def running(self):
-        return self.process.poll() is None
+    def leave_behind(self, write):
+        """Commits until the stopped copy cannot catch up from the log."""
+        first = self.cluster[1]
+        missing = pane.status(first)["groups"][0]["last"] + LOG_ENTRIES
+
+        def is_compacted():
+            for _ in range(LOG_ENTRIES):
+                write(COMMIT)
+            shard = pane.status(first)["groups"][0]
+            return shard["last"] - shard["log_entries"] > missing
+
+        if not marmot.eventually(is_compacted, every=0.2):
+            raise AssertionError("the log was not compacted")
 
 
-class FollowerSide:
-    """The only node has the writer, and `node` is a follower with the readers."""
+class FollowerSide(ClusterSide):
+    """`node` follows the only member."""
 
-    def __init__(self, stack, tools, scenario):
-        self.cluster = marmot.Cluster(1, flags=["-shards", 1])
-        stack.callback(self.cluster.close)
-        padding = "CREATE TABLE padding AS SELECT randomblob(900000)"
-        marmot.make_database(self.cluster[1].path(), SCHEMA + padding)
-        serve_followers(self.cluster[1])
-        token = create_token(self.cluster.start(), "readers")
-        self.node, self.readers = FollowerNode(self.cluster.folder / "follower", token), {}
-        self.node.prefix = [*as_user(SERVICE), tools / marmot.MARMOT.name]
-        stack.callback(self.node.close)
-        prepare_directory(self.node.directory, scenario.access)
-        for method in set(METHODS) - {"vfs"}:  # The VFS opens only managed paths.
-            self.readers[method] = Reader(tools, self.node.path(), scenario, method, True)
-            stack.callback(self.readers[method].close)
-        if scenario.event == "first copy":
-            self.begin_during_first_copy(stack)
-        else:
-            self.come_back()
-            self.begin_readers()
-        self.writer = self.cluster.session(1, busy_ms=30000)
+    names, is_directory = "main", False
+    file_name = "copy.db"
 
-    def begin_readers(self):
-        for reader in self.readers.values():
-            reader.begin()
+    def start_all(self):
+        member, self.node = self.cluster[1], None
+        serve_followers(member)
+        self.start_members()
+        self.token = create_token(self.cluster, "readers", self.names)
+        self.node = self.add_follower(self.directory)
+        if self.scenario.event == "first copy":
+            link = Recorder(member.follow)
+            self.stack.callback(link.close)
+            link.rate = 150 << 10
+            self.node.flags += ["-from", link.address]
+        self.start_follower()
 
-    def begin_during_first_copy(self, stack):
-        """The copy takes two answers, and the second is lost at first."""
-        recorder = Recorder(self.cluster[1].follow, limit=800_000)
-        stack.callback(recorder.close)
-        self.node.flags = ["-from", recorder.address]
-        self.node.start().wait_log("copying db=")
-        self.begin_readers()
-        time.sleep(0.5)
-        recorder.limit = None
+    def add_follower(self, directory, *flags):
+        follower = Follower(directory, self.token, *flags, is_directory=self.is_directory)
+        follower.prefix, follower.program = as_user(SERVICE), self.tools / marmot.MARMOT.name
+        self.stack.callback(follower.close)
+        return follower
+
+    def start_follower(self):
+        self.node.start()
+
+    def wait_ready(self):
         self.node.wait_following()
 
     def come_back(self):
-        self.node.start().wait_following()
+        self.node.start()
+        self.wait_ready()
+
+    def is_fresh(self):
+        return self.node.health("?age=0")["code"] == 200
+
+    def leave_behind(self, write):
+        """A source does not keep a commit of this size."""
+        write("UPDATE rows SET pad = randomblob(9000000) WHERE n = 1")
+
+
+class DirectorySide(FollowerSide):
+    names, is_directory = "*", True
+    file_name = "main"
+
+
+class RelaySide(FollowerSide):
+    """The readers' follower is the only source of a second follower."""
+
+    def start_follower(self):
+        address = f"127.0.0.1:{marmot.free_port()}"
+        self.node.flags += ["-bind-follow", address]
+        self.node.start()
+        self.relayed = self.add_follower(self.cluster.folder / "relayed", "-from", address)
+        prepare_directory(self.relayed.directory, "node's user")
+        self.relayed.start()
+
+    def relayed_paths(self):
+        return [str(self.relayed.path)]
+
+
+SIDES = {"voter": ClusterSide, "replica": ClusterSide, "follower": FollowerSide,
+         "directory follower": DirectorySide, "relay": RelaySide}
+
+
+@contextlib.contextmanager
+def paused(nodes):
+    for node in nodes:
+        node.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        for node in nodes:
+            node.process.send_signal(signal.SIGCONT)
+
+
+def read_file(path, query):
+    """Returns the rows as lists, or the text of the error."""
+    try:
+        return [list(row) for row in marmot.read_plain(path, query)]
+    except sqlite3.Error as error:
+        return str(error)
 
 
 class Comparison:
@@ -296,8 +391,7 @@ class Comparison:
         self.differences = set()
         with contextlib.ExitStack() as stack:
             self.plain = PlainSide(stack, tools, scenario)
-            side = FollowerSide if scenario.copy == "follower" else ClusterSide
-            self.side = side(stack, tools, scenario)
+            self.side = SIDES[scenario.copy](stack, tools, scenario)
             self.compare("at first")
             getattr(self, scenario.event.replace(" ", "_"))()
             self.commit(3)
@@ -309,11 +403,21 @@ class Comparison:
         text = answer["message"] if isinstance(answer, dict) else answer
         self.differences.add(f"{method}: {what} gives {text}")
 
+    def expect(self, what, actual, expected):
+        if actual != expected:
+            self.differences.add(f"{what} gives {actual}, and not {expected}")
+
+    def expect_soon(self, what, look, expected):
+        if not marmot.eventually(lambda: look() == expected, CATCH_UP_SECONDS):
+            self.expect(what, look(), expected)
+
     def check_history(self, method, answers):
         position, has_read = 0, False
+        # A restricted file refuses some readers on the plain side too.
+        refusal = outcome(self.plain.ask(method, [QUERY]))
         for answer in answers:
             if isinstance(answer, dict):
-                if not reader_differences.permits_read_error(
+                if outcome(answer) != refusal and not reader_differences.permits_read_error(
                         self.scenario, answer["code"], has_read):
                     self.differs(method, "a query", answer)
             elif answer in self.plain.states[position:]:
@@ -329,21 +433,24 @@ class Comparison:
             self.differs(method, name, answer)
 
     def compare(self, when):
-        expected = {m: self.plain.ask(m, [QUERY]) for m in self.side.readers}
+        expected = {m: outcome(self.plain.ask(m, [QUERY])) for m in self.side.readers}
         actual = {}
 
         def has_caught_up():
             actual.update({m: r.ask([QUERY]) for m, r in self.side.readers.items()})
-            return actual == expected
+            return {m: outcome(answer) for m, answer in actual.items()} == expected
 
         marmot.eventually(has_caught_up, CATCH_UP_SECONDS)
         for method in self.side.readers:
-            if actual[method] != expected[method]:
+            if outcome(actual[method]) != expected[method]:
                 self.differs(method, f"the query {when}", actual[method])
-            elif reader_differences.must_refuse_writes(
-                    self.scenario, method, self.side.node.running()):
+            elif isinstance(expected[method], list) and reader_differences.must_refuse_writes(
+                    self.scenario, method, self.side.is_running()):
                 for name in PROBES:
                     self.check_probe(method, name)
+        for path in self.side.relayed_paths() if self.side.is_running() else []:
+            self.expect_soon(f"the relayed copy {when}", functools.partial(read_file, path, QUERY),
+                             self.side.writer.sql(QUERY))
 
     def write(self, script):
         self.plain.write(script)
@@ -360,6 +467,48 @@ class Comparison:
         self.compare("without the node")
         self.commit(commits)
 
+    def check_modes(self):
+        for path in self.side.path, *self.side.relayed_paths():
+            self.expect_soon(
+                "the mode of a copy, its -wal and its -shm",
+                lambda path=path: [oct(os.stat(path + s).st_mode & 0o777) for s in SUFFIXES],
+                [oct(PRIVATE)] * len(SUFFIXES))
+
+    def write_stray_row(self, name, must_save):
+        """Writes to the copy of a node that has ended, and starts the node."""
+        exists = f"SELECT count(*) FROM notes WHERE text = '{name}'"
+        done = marmot.run([*as_user(SERVICE), "sqlite3", "-cmd", ".timeout 5000", self.side.path,
+                           f"INSERT INTO notes VALUES('{name}')"])
+        self.expect("a write without Marmot", done.stdout, "")
+        self.side.come_back()
+        self.commit(1)
+        self.compare(f"after the write {name}")
+        for path in self.side.path, self.side.cluster[1].path(), *self.side.relayed_paths():
+            self.expect(f"the row {name} in {path}", read_file(path, exists), [[0]])
+        saved = [file for file in self.side.directory.glob(f"{self.side.file_name}.*")
+                 if not file.name.endswith(SUFFIXES[1:]) and read_file(file, exists) == [[1]]]
+        if must_save:
+            self.expect(f"the count of saved files with the row {name}", len(saved), 1)
+
+    def check_fresh_reads(self, readers, can_confirm):
+        """A fresh read must return the last commit. Without a confirmation, it must fail."""
+        wait = f"PRAGMA marmot_wait='now,{WAIT_MS}'"
+        newest = self.plain.states[-1]
+        for method, reader in readers.items():
+            def confirmed(reader=reader):
+                answer = reader.ask([QUERY])
+                return outcome(answer) != sqlite3.SQLITE_LOCKED and answer
+
+            def waited(reader=self.side.readers[method]):
+                answer = reader.ask([wait, QUERY])
+                return answer[0] != ["timeout"] and answer
+
+            seconds = CATCH_UP_SECONDS * can_confirm
+            self.expect(f"{method}: MARMOT_READ", marmot.eventually(confirmed, seconds),
+                        can_confirm and newest)
+            self.expect(f"{method}: marmot_wait", marmot.eventually(waited, seconds),
+                        can_confirm and [["ok"], *newest])
+
     # The events follow.
 
     def first_copy(self):
@@ -372,14 +521,14 @@ class Comparison:
         for mode in "PASSIVE", "TRUNCATE":
             self.commit(5)
             self.write(f"PRAGMA wal_checkpoint({mode})")
-            marmot.cli(self.side.node.path(), f"PRAGMA wal_checkpoint({mode})", timeout_ms=5000)
+            marmot.cli(self.side.path, f"PRAGMA wal_checkpoint({mode})", timeout_ms=5000)
             self.compare(f"after a {mode} checkpoint")
 
     def vacuum(self):
         self.commit(5)
         self.write("DELETE FROM rows WHERE n = 0")
         self.write("VACUUM")
-        marmot.cli(self.side.node.path(), "PRAGMA wal_checkpoint(TRUNCATE)", timeout_ms=5000)
+        marmot.cli(self.side.path, "PRAGMA wal_checkpoint(TRUNCATE)", timeout_ms=5000)
         self.compare("after VACUUM")
 
     def stop(self):
@@ -397,21 +546,7 @@ class Comparison:
 
     def compaction(self):
         self.absence(self.side.node.stop, 0)
-        first = self.side.cluster[1]
-        if self.scenario.copy == "follower":
-            self.write(COMMIT)
-            self.write("UPDATE rows SET pad = randomblob(2000000) WHERE n = 1")
-            self.side.come_back()  # That commit is too large for the source's queue.
-            return
-        missing = pane.status(first)["groups"][0]["last"] + LOG_ENTRIES
-
-        def is_compacted():
-            self.commit(LOG_ENTRIES)
-            shard = pane.status(first)["groups"][0]
-            return shard["last"] - shard["log_entries"] > missing
-
-        if not marmot.eventually(is_compacted, every=0.2):
-            raise AssertionError("the log was not compacted")
+        self.side.leave_behind(self.write)
         self.side.come_back()
         self.side.node.wait_log("image_installed")
 
@@ -424,6 +559,81 @@ class Comparison:
         if done.returncode != 0:
             raise AssertionError(done.stdout)
         self.compare("after the restore")
+
+    def fresh_reads(self):
+        readers = {method: self.side.add_reader(method, MARMOT_READ=f"now,{WAIT_MS}ms")
+                   for method in ("preload", "vfs")}
+        for reader in readers.values():
+            reader.begin()
+        with paused([self.side.node]):
+            self.commit(20)
+        self.check_fresh_reads(readers, True)
+        with paused([node for node in self.side.cluster.nodes if node is not self.side.node]):
+            self.check_fresh_reads(readers, False)
+            self.expect("/health?age=0 without the other nodes", self.side.is_fresh(), False)
+        self.expect_soon("/health?age=0", self.side.is_fresh, True)
+        self.commit(1)
+        self.check_fresh_reads(readers, True)
+
+    def private_file(self):
+        self.check_modes()
+
+    def chmod(self):
+        self.commit(3)
+        self.compare("before chmod")
+        for path in self.plain.path, self.side.cluster[1].path():
+            for suffix in SUFFIXES:
+                os.chmod(path + suffix, PRIVATE)
+        self.check_modes()
+
+    def stray_writes(self):
+        self.absence(self.side.node.stop, 0)
+        self.write_stray_row("after_stop", True)
+        self.side.node.kill()
+        self.write_stray_row("after_kill",
+                               reader_differences.saves_write_after_kill(self.scenario))
+
+    def long_reader(self):
+        wal = pathlib.Path(self.side.path + "-wal")
+
+        def rewrite():
+            size = 1_000_000 + len(self.plain.states)
+            self.write(f"UPDATE rows SET pad = randomblob({size}) WHERE n = 0")
+
+        def is_reset():
+            rewrite()
+            self.compare("after the long reader")
+            return wal_salts(wal) != salts
+
+        self.commit(1)
+        self.compare("before the long reader")
+        with marmot.Session(self.side.path, preload=False) as reader:
+            reader.sql("BEGIN")
+            snapshot = reader.sql(QUERY)
+            for _ in range(6):
+                rewrite()
+            self.compare("beside the long reader")
+            self.expect("the long reader", reader.sql(QUERY), snapshot)
+            salts = wal_salts(wal)
+        self.expect("a reset of the WAL", any(is_reset() for _ in range(20)), True)
+
+    def full_disk(self):
+        large = "INSERT INTO rows VALUES(0, randomblob(2000000))"
+        self.commit(3)
+        self.compare("before the disk is full")
+        self.side.disk.fill()
+        self.side.writer.script(large)
+        self.side.node.wait_log("disk.*full")
+        self.compare("on a full disk")
+        self.expect("/health?age=0 on a full disk", self.side.is_fresh(), False)
+        self.side.disk.free()
+        self.plain.write(large)
+        self.expect_soon("/health?age=0", self.side.is_fresh, True)
+
+
+def wal_salts(path):
+    with path.open("rb") as wal:
+        return wal.read(24)[16:]
 
 
 def outcome(answer):
@@ -441,7 +651,7 @@ def probe_read_only_file(tools):
 def run_scenario(arguments):
     try:
         return arguments[-1], sorted(Comparison(*arguments).differences)
-    except (AssertionError, marmot.SqlError, ValueError, OSError) as error:
+    except (AssertionError, marmot.SqlError, ValueError, OSError, unittest.SkipTest) as error:
         return arguments[-1], [f"the scenario did not finish: {error!r}"]
 
 
