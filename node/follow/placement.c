@@ -127,8 +127,13 @@ static void judge_released(struct follower_feed *f, struct database *db)
 
 static void update_provenance(struct follower_feed *f, struct database *db)
 {
+    uint64_t identity;
+
     if (!db->copy.scanned) {
-        db->following.identity = 0; /* Another file may be at the path. */
+        if (follower_identity(db->path, &identity) != 0 ||
+            identity != db->following.identity) {
+            db->following.identity = 0;
+        }
         return;
     }
     if (!db->following.is_judged && !copy_is_busy(db)) {

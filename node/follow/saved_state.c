@@ -134,12 +134,16 @@ void follower_state_close(struct follower_state_file *s)
     buf_close(&s->proofs);
 }
 
+/* A copy keeps its proof while it is scanned again, as after a rename. */
 static void print_proof(FILE *out, const struct database *db, bool has_stopped)
 {
-    uint64_t proof = has_stopped && !db->copy.stale ? db->checksum.sum
-                                                    : db->following.identity;
+    bool reopens = db->copy.located && db->copy.state == DB_OPENING &&
+                   db->following.provenance == PROVENANCE_NONE;
+    uint64_t sum = reopens ? db->copy.at.checksum : db->checksum.sum;
+    uint64_t proof =
+        has_stopped && !db->copy.stale ? sum : db->following.identity;
 
-    if (proof != 0 && follower_may_discard(db)) {
+    if (proof != 0 && (reopens || follower_may_discard(db))) {
         fprintf(
             out, "copy %016" PRIx64 " %" PRIu64 "\n", proof,
             db->copy.located ? db->copy.at.position.txid : db->following.txid);
