@@ -26,6 +26,7 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "node/catalog/detach.h"
 #include "node/core/catalog.h"
 #include "node/core/mounts.h"
@@ -137,6 +138,25 @@ static void examine_later(struct folder *f, const char *file,
     }
 }
 
+/* A first copy has no member file until it is complete. The follower hosts its
+ * path again, so that the sidecars are used or removed. */
+static void host_unfinished(struct folder *f, const char *sidecar)
+{
+    char file[FOLDER_FILE_BYTES], path[FOLDER_PATH_BYTES];
+    char name[DB_NAME_MAX + 1];
+    size_t len;
+
+    if (sidecar_classify(sidecar, &len) >= SIDECAR_KIND_SOCKET) {
+        snprintf(file, sizeof file, "%.*s", (int)len, sidecar);
+        folder_path_of(f, file, path);
+        if (folder_names_encode(file, name) &&
+            catalog_find(f->node, name) == NULL &&
+            probe_path(path) == ERR_NOT_FOUND) {
+            (void)folder_attach_known(f, file, name);
+        }
+    }
+}
+
 static void examine_for(struct folder *f, const char *file,
                         enum folder_source source)
 {
@@ -145,7 +165,10 @@ static void examine_for(struct folder *f, const char *file,
     unsigned busy = f->busy.count;
 
     if (node_is_follower(f->node)) {
-        return; /* It hosts only what its source names. */
+        if (f->opening) {
+            host_unfinished(f, file);
+        }
+        return; /* Otherwise it hosts only what its source names. */
     }
     if (db != NULL && copy_is_leaving(db)) {
         enqueue(f, file, SCAN_MS); /* Another file may be at its path. */
