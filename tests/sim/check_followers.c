@@ -56,10 +56,12 @@ static void watch_copy(struct follower_check *c, const char *path)
     }
 }
 
+/* The node renames a file like a saved one just before it deletes it. A death
+ * between those two calls leaves that name. */
 static void note_saved(struct sim_follower *f, const char *name)
 {
     f->host.sim->report.followers[COUNT_SAVES]++;
-    if (!f->may_save) {
+    if (!f->host.mute) {
         violation(f->host.sim, "follower %c saves a copy needlessly, as %s",
                   letter_of(f), name);
     }
@@ -166,6 +168,18 @@ static bool is_unreadable(const struct seen_copy *s)
            (wal != NULL && (S_ISDIR(wal->mode) || wal->size == 1));
 }
 
+/* The node needs several calls to bar a placeholder or to remove it. A death
+ * between them leaves a readable empty file until the next start. */
+static void check_not_empty(struct sim_follower *f, struct seen_copy *s,
+                            bool is_empty)
+{
+    s->may_be_empty = f->host.mute || (s->may_be_empty && is_empty);
+    if (is_empty && !s->may_be_empty) {
+        violation(f->host.sim, "%s of follower %c is empty", s->path,
+                  letter_of(f));
+    }
+}
+
 void check_follower_files(struct sim_follower *f)
 {
     struct follower_check *c = &f->check;
@@ -178,10 +192,7 @@ void check_follower_files(struct sim_follower *f)
         const struct file_state *now =
             file_view(db, s->parts[FILE_PART_WAL], s->parts[FILE_PART_SHM]);
 
-        if (db != NULL && now->pages == 0 && !is_unreadable(s)) {
-            violation(f->host.sim, "%s of follower %c is empty", s->path,
-                      letter_of(f));
-        }
+        check_not_empty(f, s, db != NULL && now->pages == 0 && !is_unreadable(s));
         if (now->sum == s->sum) {
             continue;
         }

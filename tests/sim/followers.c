@@ -162,6 +162,7 @@ static void crash(struct sim *s, struct sim_follower *f, bool power)
 {
     trace(s, f->host.number + 1, power ? "power_cut" : "kill", 0, 0, 0);
     s->report.followers[power ? COUNT_POWER_CUTS : COUNT_KILLS]++;
+    check_follower_files(f);
     if (f->host.alive) {
         kill_follower(f);
     }

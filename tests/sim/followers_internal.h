@@ -34,6 +34,7 @@ struct seen_copy {
     uint64_t sum;            /* It is 0 while the path has no content. */
     const struct lineage *of; /* It is NULL unless only one can be meant. */
     uint64_t since_us; /* The cluster had this content no earlier than then. */
+    bool may_be_empty;
 };
 
 /* check_followers.c owns these fields. */
@@ -63,7 +64,6 @@ struct sim_follower {
     uint64_t heard_us;
     struct sim_source *only; /* If this is set, the follower dials no other. */
 
-    bool may_save; /* A fault has excused a needless saved copy. */
     struct follower_check check;
 };
 
