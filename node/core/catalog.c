@@ -206,8 +206,13 @@ bool catalog_is_awaited(const struct node *n, const struct uuid *uuid)
     return catalog_find_uuid(n, uuid) != NULL;
 }
 
+/* Missing files have the inode 0, and would all share one chain. */
 void catalog_set_inode(struct node *n, struct database *db, uint64_t inode)
 {
+    if (inode == 0) {
+        hash_table_remove(&n->catalog->by_inode, &db->entry->by_inode);
+        return;
+    }
     hash_table_put(&n->catalog->by_inode, &db->entry->by_inode,
                    hash_bytes(&inode, sizeof inode));
 }
