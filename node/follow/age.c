@@ -22,30 +22,38 @@ static void consider(struct follower_age *age, const char *name,
     }
 }
 
-static void visit(void *age, struct database *db, uint64_t fresh_us)
+struct search {
+    struct follower_age age;
+    unsigned bound; /* So many files are the copy of a listed database. */
+};
+
+static void visit(void *search, struct database *db, uint64_t fresh_us)
 {
+    struct search *s = search;
+
+    s->bound -= db->m == NULL || db->limbo != NULL;
     if (db->m != NULL && !copy_has_content(&db->copy) && !db->copy.watched) {
         fresh_us = db->m->absent_us;
     }
-    consider(age, db->name, db, fresh_us);
+    consider(&s->age, db->name, db, fresh_us);
 }
 
 struct follower_age follower_age_find(struct node *n)
 {
     struct group_state *g = &n->group[0];
-    struct follower_age age = {.fresh_us = g->read->confirmed_us};
+    struct search s = {{.fresh_us = g->read->confirmed_us}, catalog_count(n)};
     const struct list *all = &g->machine.dbs;
 
-    freshness_each_behind(g, visit, &age);
-    if (age.behind == 0 && catalog_count(n) == g->machine.n_dbs) {
-        return age;
+    freshness_each_behind(g, visit, &s);
+    if (s.bound == g->machine.n_dbs) {
+        return s.age;
     }
     for (const struct list *l = all->next; l != all; l = l->next) {
         const struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
 
         if (m->local == NULL) {
-            consider(&age, m->name, NULL, m->absent_us);
+            consider(&s.age, m->name, NULL, m->absent_us);
         }
     }
-    return age;
+    return s.age;
 }

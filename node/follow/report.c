@@ -20,9 +20,9 @@
 #define REFUSED_US 5000000u
 /* Complete copies count as ready if no source has confirmed them by then. */
 #define READY_ALONE_US 5000000u
-/* A report visits all databases if any is behind. It then waits this long for
+/* A report visits the databases that are behind. It then waits this long for
  * each of them, so that it takes little of the loop's time. */
-#define PAUSE_US_EACH 4u
+#define PAUSE_US_EACH 32u
 
 static struct database *only_database(const struct node *n)
 {
@@ -222,8 +222,7 @@ void follower_report_step(struct follower_client *c)
         c->link_problem[0] = '\0';
     }
     age = follower_age_find(n);
-    c->next_report_us =
-        age.behind == 0 ? 0 : now + (uint64_t)catalog_count(n) * PAUSE_US_EACH;
+    c->next_report_us = now + (uint64_t)age.behind * PAUSE_US_EACH;
     fill_report(c, &age);
     if (c->monitor != NULL) {
         follower_monitor_report(c->monitor, &c->report);
