@@ -7,7 +7,8 @@
  * Events only record what has happened. Before the loop polls, a *round* lets
  * the source answer, and writes to the sockets. The thread then rests four
  * times as long as it has worked. It thus takes at most a fifth of a core, and
- * under load each answer carries more commits. */
+ * under load each answer carries more commits. Pages gain nothing from a rest,
+ * so it takes up to half a core while a follower fetches them. */
 #include "node/follow/server.h"
 
 #include <stdatomic.h>
@@ -192,9 +193,10 @@ static void on_freed(struct conn_set *set)
 static void rest(struct follower_server *s)
 {
     uint64_t worked_us = clock_thread_us() - s->rested_us;
+    uint64_t factor = s->source.reading != NULL ? 1 : REST_FACTOR;
 
     if (worked_us >= WORK_US_MIN) {
-        usleep((useconds_t)MIN(REST_FACTOR * worked_us, REST_US_MAX));
+        usleep((useconds_t)MIN(factor * worked_us, REST_US_MAX));
         s->rested_us += worked_us;
         uv_update_time(&s->loop);
     }
