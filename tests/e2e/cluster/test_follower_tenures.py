@@ -111,6 +111,17 @@ class Survives(TenantCase):
             self.assertReads(follower, name)
         self.assertNotIn("has ended", follower.log())
 
+    def test_a_file_takes_a_token_for_another_name(self):
+        self.start(names=["shop.db", "de/Köln.db"])
+        follower = self.follow(self.token("edge")).wait_following()
+        for label, name in ("second", "de/Köln.db"), ("third", "shop.db"):
+            os.replace(self.token(label, names=[self.path(name)]), follower.token)
+            self.assertReads(follower, name)
+            self.assertEqual(follower.stop(), 0)
+            self.sql(name, "INSERT INTO blobs VALUES(NULL, 1)")
+            self.assertCurrent(follower.start())
+        self.assertEqual(follower.saved(), [])
+
     def test_replacements_of_a_database_at_a_fixed_path(self):
         self.hosts = self.sources(script=database_of("first"))
         node = self.hosts[1]
