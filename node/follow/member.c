@@ -18,7 +18,9 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "base/match.h"
 #include "base/out_of_memory.h"
+#include "base/path.h"
 #include "node/catalog/db_group.h"
 #include "node/core/catalog.h"
 #include "node/directory/location.h"
@@ -28,6 +30,7 @@
 #include "node/sessions/read_index.h"
 #include "replication/lease/lease.h"
 #include "vfs/file/folder_names.h"
+#include "wire/session.h"
 
 /* A database that is published, marked or both. */
 struct tracked {
@@ -145,6 +148,10 @@ static bool describe(const struct node *n, const struct machine_db *db,
         .chmods = db->chmods};
     memcpy(out->name, db->name, sizeof out->name);
     (void)find_path(n, db, out->path);
+    /* An import's temporary name says nothing about who may read it. */
+    if (starts_with(path_name(out->path), FILE_INCOMING_PREFIX)) {
+        return false;
+    }
     for (unsigned i = 0; db->pages > 0 && i < tokens->count; i++) {
         if (follower_token_grants(&tokens->all[i], out)) {
             return true;
