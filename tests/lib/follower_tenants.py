@@ -34,7 +34,8 @@ def files_in(follower):
 
 def owners(follower, names=None):
     """Maps the names, or else all files, to their owners or to the reason why they have none."""
-    rows = {name: follower.read(OWNER, name) for name in names or files_in(follower)}
+    names = files_in(follower) if names is None else names
+    rows = {name: follower.read(OWNER, name) for name in names}
     return {name: got[0][0] if isinstance(got, list) else str(got) for name, got in rows.items()}
 
 

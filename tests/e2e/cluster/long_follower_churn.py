@@ -3,7 +3,7 @@
 import os
 import random
 
-from follower_tenants import TenantCase, files_in, owners
+from follower_tenants import TenantCase, owners
 
 NAMES = [f"{place}/{letter}.db" for place in ("eu", "eu/fr", "us") for letter in "abc"]
 ROUNDS = 40
@@ -49,10 +49,5 @@ class Churn(TenantCase):
                 if follower.process.poll() is not None:
                     follower.start()
                 self.assertCurrent(follower)
-                self.assertEqual(owners(follower, expected) if expected else {}, expected)
-                self.assertBecomes(lambda f=follower: self.copies(f), sorted(expected))
-
-    def copies(self, follower):
-        """A follower that is killed just after a file's first copy may save that file."""
-        saved = ".dropped-", ".before-marmot-"
-        return [name for name in files_in(follower) if not any(s in name for s in saved)]
+                self.assertEqual(owners(follower, expected), expected)
+                self.assertHas(follower, expected)

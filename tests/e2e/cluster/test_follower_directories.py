@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import time
 
 import marmot
 import tenants
@@ -114,14 +113,6 @@ class Stopped(Changes, TenantCase):
 
 class Killed(Changes, TenantCase):
     def interrupt(self):
-        """The follower records a new file at its next tick, which also renews its age."""
-        began = time.monotonic()
-
-        def has_ticked():
-            waited = time.monotonic() - began
-            return self.edge.metric("follower_age_seconds") < waited
-
-        self.assertBecomes(has_ticked, True)
         self.edge.kill()
 
 
@@ -208,12 +199,44 @@ class Names(TenantCase):
         self.assertNotIn("secret", "".join(shown))
 
 
+class FirstCopies(TenantCase):
+    def test_nothing_remains_of_a_database_that_is_deleted_during_its_first_copy(self):
+        self.start(names=["eu/large.db", "small.db"])
+        self.sql("eu/large.db", fill_blobs(3))
+        token, followers = self.token("edge", names=["*"]), {}
+        for name in "running", "stopped", "killed":
+            link = self.recorder(self.hosts[1], limit=1 << 20)
+            edge = self.follow(token, "-from", link.address, name=name, is_directory=True)
+            followers[name] = edge, link
+            self.assertBecomes((edge.path / "eu/large.db.marmot-image").exists, True)
+        self.assertEqual(followers["stopped"][0].stop(), 0)
+        followers["killed"][0].kill()
+        self.program("rm", self.path("eu/large.db"))
+        for edge, link in followers.values():
+            link.limit = None
+            if edge.process.poll() is not None:
+                edge.start()
+        for name, (edge, _) in followers.items():
+            with self.subTest(name):
+                self.assertHas(edge, same("small.db"))
+                self.assertBecomes((edge.path / "eu").exists, False)
+
+    def test_the_temporary_name_of_an_import_matches_no_pattern(self):
+        self.start(names=["eu/in-token.db", "eu/secret.db"])
+        edge = self.follow_directory("*-*")
+        self.program("mv", self.outside("secret"), self.path("eu/secret.db"))
+        self.program("mv", self.outside("imported"), self.path("eu/in-token.db"))
+        self.assertHas(edge, {"eu/in-token.db": "imported"})
+        self.assertNotIn("incoming", edge.log())
+
+
 class ForeignFiles(TenantCase):
     def test_a_directory_with_other_files_is_refused_and_unchanged(self):
         self.start()
         edge = self.follower(self.hosts, self.token("edge", names=["*"]), is_directory=True)
         (edge.directory / "notes.txt").write_text("some notes")
-        for edge.path in edge.directory, self.path(""):
+        for path in edge.directory, self.path(""):
+            edge.path = path
             before = sorted(os.listdir(edge.path))
             done = marmot.run(edge.command())
             self.assertEqual(done.returncode, 1, done.stdout)

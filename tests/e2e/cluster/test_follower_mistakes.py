@@ -181,8 +181,8 @@ class Files(MistakeCase):
         os.rename(mine, follower.path)
         self.assertCopies(follower, cluster[1])
         self.assertCurrent(follower)
-        found = [marmot.read_plain(path, "SELECT * FROM sqlite_schema") for path in follower.saved()]
-        self.assertEqual([[row[1] for row in rows] for rows in found].count(["mine"]), 1)
+        self.assertEqual([marmot.read_plain(p, "SELECT x FROM mine") for p in follower.saved()],
+                         [[(7,)]])
 
     def test_a_second_follower_of_one_file_is_refused(self):
         follower = self.following(self.sources())

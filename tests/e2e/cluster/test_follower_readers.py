@@ -6,7 +6,7 @@ import unittest
 import marmot
 import users
 from follower_tenants import OWNER, SIDECARS, TenantCase, owners
-from followers import FollowerCase, create_token
+from followers import FollowerCase
 
 COUNT = "SELECT count(*) FROM rows"
 INSERT = "INSERT INTO rows VALUES('a', 1)"

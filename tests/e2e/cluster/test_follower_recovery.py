@@ -15,7 +15,8 @@ class WithoutSource(TenantCase):
         token, followers = self.token("edge"), []
         for end in "stop", "kill":
             for is_directory in False, True:
-                follower = self.follow(token, name=f"{end}{is_directory}", is_directory=is_directory)
+                name = f"{end}-{is_directory}"
+                follower = self.follow(token, name=name, is_directory=is_directory)
                 getattr(follower.wait_following(), end)()
                 followers.append((follower, "shop.db" if is_directory else ""))
         self.hosts.stop()

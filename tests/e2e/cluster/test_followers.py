@@ -255,13 +255,14 @@ class OtherDatabases(CopyCase):
         self.assertEqual(reader.execute("SELECT x FROM a").fetchall(), [("old a",)])
         self.rename(cluster, "main", "former")
         cluster.session(1).sql("INSERT INTO a VALUES('under another name')")
-        self.assertBecomes(lambda: "no database of that name" in str(follower.health("?age=0")), True)
+        self.assertBecomes(lambda: "no database of that" in str(follower.health("?age=0")), True)
+        self.assertEqual(follower.health("?age=0")["code"], 503)
         self.assertEqual(follower.read("SELECT x FROM a"), [("old a",)])
         self.rename(cluster, "next", "main")
         self.assertCurrent(follower)
         self.assertCopies(follower, cluster[1], "next")
-        self.assertEqual(sorted(name.removeprefix("copy.db") for name in os.listdir(follower.directory)),
-                         ["", "-follow", "-follow.d", "-marmot", "-marmot-slot", "-shm", "-wal"])
+        suffixes = "", "-follow", "-follow.d", "-marmot", "-marmot-slot", "-shm", "-wal"
+        self.assertCountEqual(os.listdir(follower.directory), [f"copy.db{s}" for s in suffixes])
         self.assertNotRegex(follower.log(), r"image_fetching .*\n.* following db=")
         return reader
 
