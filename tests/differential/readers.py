@@ -501,7 +501,7 @@ class Comparison:
 
             def waited(reader=self.side.readers[method]):
                 answer = reader.ask([wait, QUERY])
-                return answer[0] != ["timeout"] and answer
+                return (isinstance(answer, dict) or ["timeout"] not in answer) and answer
 
             seconds = CATCH_UP_SECONDS * can_confirm
             self.expect(f"{method}: MARMOT_READ", marmot.eventually(confirmed, seconds),

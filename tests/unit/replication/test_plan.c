@@ -166,6 +166,29 @@ static void first_contact_follows_its_table(void **state)
     CHECK(DB_PLACING, rows);
 }
 
+static enum copy_action plan_for_follower(enum provenance provenance,
+                                          unsigned is)
+{
+    struct scene s;
+
+    set_scene(&s, DB_PLACING, REPLICA | is);
+    s.facts.provenance = provenance;
+    return plan_in(&s).action;
+}
+
+static void a_follower_fetches_by_the_provenance_of_its_file(void **state)
+{
+    (void)state;
+    for (unsigned is = 0; is <= MEMBER; is += MEMBER) {
+        assert_int_equal(plan_for_follower(PROVENANCE_EARLIER, is),
+                         ACTION_FETCH_EARLIER);
+        assert_int_equal(plan_for_follower(PROVENANCE_PREDECESSOR, is),
+                         ACTION_FETCH_NEXT);
+        assert_int_equal(plan_for_follower(PROVENANCE_DIVERGED, is),
+                         ACTION_FETCH_REPLACE);
+    }
+}
+
 static void a_replica_follows_but_never_supplies_content(void **state)
 {
     static const struct row rows[] = {
