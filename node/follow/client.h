@@ -20,17 +20,11 @@ struct follower_client {
     struct follower_report report;
     char link_problem[FOLLOWER_PROBLEM_BYTES]; /* It is "" while connected. */
     uint64_t next_report_us;
-    bool has_removed_leftovers;
     /* These only keep the log short. The last hash is that of the files. */
     uint32_t logged[FOLLOWER_SOURCES_MAX + 1];
     bool is_announced; /* The log says that it is following. */
     unsigned copying_ticks;
 };
-
-/* ---- leftovers.c ---- */
-
-/* Removes the sockets and partial copies of databases that are not hosted. */
-void follower_remove_leftovers(struct node *n);
 
 /* ---- report.c ---- */
 

@@ -161,10 +161,6 @@ static void note_success(struct follower_client *c,
                          age->behind == age->failed))) {
         return;
     }
-    if (is_current && f->node->folder != NULL && !c->has_removed_leftovers) {
-        c->has_removed_leftovers = true;
-        follower_remove_leftovers(f->node);
-    }
     if (!f->saved.is_complete) {
         f->saved.is_complete = true;
         follower_state_write(&f->saved, f->node, false);
