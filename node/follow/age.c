@@ -1,7 +1,9 @@
 /* A copy that lacks nothing is as fresh as the source's last confirmation. Any
  * other copy is as fresh as it was when it fell behind. A database without a
- * copy is as fresh as the last confirmation that did not include it. */
+ * copy is as fresh as the last confirmation that did not include it. So is a
+ * copy that has yet to move to its new path. */
 #include "node/core/catalog.h"
+#include "node/directory/location.h"
 #include "node/follow/feed.h"
 #include "node/sessions/freshness.h"
 #include "node/sessions/read_index.h"
@@ -45,6 +47,11 @@ struct follower_age follower_age_find(struct node *n)
     const struct list *all = &g->machine.dbs;
 
     freshness_each_behind(g, visit, &s);
+    for_each_active (db, n) {
+        if (db->m != NULL && db->limbo == NULL && location_is_outdated(n, db)) {
+            consider(&s.age, db->name, db, db->m->absent_us);
+        }
+    }
     if (s.bound == g->machine.n_dbs) {
         return s.age;
     }

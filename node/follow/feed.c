@@ -12,6 +12,7 @@
 #include "base/bytes.h"
 #include "node/copy/chmod.h"
 #include "node/core/catalog.h"
+#include "node/directory/location.h"
 #include "node/follow/followers.h"
 #include "node/sessions/freshness.h"
 #include "node/sessions/read_index.h"
@@ -323,6 +324,7 @@ static void take_record(struct follower_feed *f,
                         const struct follower_record *r)
 {
     struct machine *machine = machine_of(f);
+    const struct database *db;
     struct snapshot_db s;
     struct machine_db *m;
 
@@ -332,6 +334,10 @@ static void take_record(struct follower_feed *f,
     if (has_record(m, &s)) {
         m->restored = true;
         return;
+    }
+    db = m != NULL ? m->local : NULL;
+    if (db != NULL && db->copy.located && !location_is_outdated(f->node, db)) {
+        m->absent_us = f->node->group[0].read->confirmed_us; /* It may move. */
     }
     machine_restore_db(machine, &s);
     if (m == NULL) {

@@ -12,6 +12,7 @@
  * database has its path, the file becomes that one's copy, and is overwritten
  * in place. Otherwise it is deleted from a directory, while a single file
  * stays. A file that may not be discarded is saved first in either case. */
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "node/catalog/binding.h"
@@ -23,6 +24,7 @@
 #include "node/directory/location.h"
 #include "node/follow/feed.h"
 #include "node/follow/followers.h"
+#include "node/sessions/db_state.h"
 
 bool follower_may_discard(const struct database *db)
 {
@@ -178,6 +180,8 @@ void follower_wake_occupant(struct node *n, const struct machine_db *m)
     }
 }
 
+/* The file's age and txid say nothing about the next database. After a kill, a
+ * saved txid above that database's would look like a loss of commits. */
 static void succeed(struct node *n, struct database *db, struct machine_db *m)
 {
     if (follower_may_discard(db)) {
@@ -186,6 +190,12 @@ static void succeed(struct node *n, struct database *db, struct machine_db *m)
         db->following.provenance = PROVENANCE_DIVERGED;
     }
     db->following.checksum = db->checksum.sum;
+    db->following.txid = 0;
+    if (copy_has_content(&db->copy)) {
+        follower_state_write(&n->feed->saved, n, false);
+    }
+    db->freshness->fresh_us = MIN(db->freshness->fresh_us, m->absent_us);
+    db->freshness->behind_us = MIN(db->freshness->behind_us, m->absent_us);
     binding_succeed(n, db, m);
     chmod_apply(n, db);
 }

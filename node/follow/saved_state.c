@@ -144,9 +144,11 @@ static void print_proof(FILE *out, const struct database *db, bool has_stopped)
         has_stopped && !db->copy.stale ? sum : db->following.identity;
 
     if (proof != 0 && (reopens || follower_may_discard(db))) {
-        fprintf(
-            out, "copy %016" PRIx64 " %" PRIu64 "\n", proof,
-            db->copy.located ? db->copy.at.position.txid : db->following.txid);
+        fprintf(out, "copy %016" PRIx64 " %" PRIu64 "\n", proof,
+                db->copy.located &&
+                        database_provenance(db) != PROVENANCE_PREDECESSOR
+                    ? db->copy.at.position.txid
+                    : db->following.txid);
     }
 }
 
