@@ -169,12 +169,12 @@ static bool is_unreadable(const struct seen_copy *s)
 }
 
 /* The node needs several calls to bar a placeholder or to remove it. A death
- * between them leaves a readable empty file until the next start. */
+ * between them leaves a readable empty file until the first copy. */
 static void check_not_empty(struct sim_follower *f, struct seen_copy *s,
                             bool is_empty)
 {
-    s->may_be_empty = f->host.mute || (s->may_be_empty && is_empty);
-    if (is_empty && !s->may_be_empty) {
+    s->may_be_empty = is_empty && (s->may_be_empty || f->host.mute);
+    if (is_empty && !s->may_be_empty && !is_unreadable(s)) {
         violation(f->host.sim, "%s of follower %c is empty", s->path,
                   letter_of(f));
     }
@@ -192,7 +192,7 @@ void check_follower_files(struct sim_follower *f)
         const struct file_state *now =
             file_view(db, s->parts[FILE_PART_WAL], s->parts[FILE_PART_SHM]);
 
-        check_not_empty(f, s, db != NULL && now->pages == 0 && !is_unreadable(s));
+        check_not_empty(f, s, db != NULL && now->pages == 0);
         if (now->sum == s->sum) {
             continue;
         }
@@ -301,7 +301,8 @@ static bool is_granted_path(const struct sim_follower *f, const char *path,
     return false;
 }
 
-/* Returns a file that belongs to no database of the token, or NULL. */
+/* Returns a file that belongs to no database of the token, or NULL. A crash can
+ * leave the -wal and -shm of an image, which have no pages. */
 static const char *find_leftover(const struct sim_follower *f)
 {
     const struct directory *d = &f->host.data;
@@ -313,6 +314,7 @@ static const char *find_leftover(const struct sim_follower *f)
         (void)sidecar_classify(name, &len);
         if (strcmp(name, FOLDER_SOCKET) != 0 && strcmp(name, CLAIM_FILE) != 0 &&
             strcmp(name, RULES_FILE) != 0 &&
+            strstr(name, SIDECAR_IMAGE "-") == NULL &&
             folder_names_classify(name) != FOLDER_FILE_SAVED &&
             !is_granted_path(f, name, len)) {
             return name;

@@ -255,6 +255,7 @@ static void tick_follower(struct sim *s, struct sim_follower *f)
 
     if (f->host.alive && f->host.ended) {
         bury(f);
+        check_follower_files(f);
         if (followers_are_faulty(s) && chance(s, 1, 3)) {
             crash(s, f, true);
         }
