@@ -480,6 +480,7 @@ int main(void)
 #define T(name) cmocka_unit_test(name)
     const struct CMUnitTest tests[] = {
         T(first_contact_follows_its_table),
+        T(a_follower_fetches_by_the_provenance_of_its_file),
         T(a_replica_follows_but_never_supplies_content),
         T(a_failed_sync_is_repaired_before_the_log_is_read),
         T(no_file_is_judged_before_its_log_has_been_read),
