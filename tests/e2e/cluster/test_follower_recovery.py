@@ -130,6 +130,17 @@ class LostCommits(TenantCase):
     def test_a_stopped_follower_saves_them_after_its_source_is_restored(self):
         self.check_saved(False, lambda follower: follower.stop())
 
+    def test_a_replacement_with_fewer_commits_is_no_loss_after_a_kill(self):
+        self.start(names=["a.db", "b.db"])
+        self.sql("a.db", "INSERT INTO blobs VALUES(NULL, 1);" * 5)
+        edge = self.follow_directory("*")
+        self.program("mv", self.outside("imported"), self.path("a.db"))
+        self.assertHas(edge, {"a.db": "imported", "b.db": "b.db"})
+        edge.kill()
+        self.sql("a.db", "UPDATE owner SET name = 'later'")
+        self.program("rm", self.path("b.db"))
+        self.assertHas(edge.start(), {"a.db": "later"})
+
 
 class NewMembers(TenantCase):
     def test_a_follower_remembers_a_member_that_its_token_does_not_name(self):
