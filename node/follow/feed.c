@@ -276,7 +276,8 @@ static void end_list(struct follower_feed *f)
     }
 }
 
-/* A host that was restored from a backup keeps its cluster's id. */
+/* A host that was restored from a backup keeps its cluster's id. After a power
+ * cut, a file can be older than its saved txid, and its record then is too. */
 static void check_history(struct follower_feed *f,
                           const struct follower_record *r)
 {
@@ -286,7 +287,8 @@ static void check_history(struct follower_feed *f,
     if (db != NULL ? next->txid <= db->m->position.txid &&
                          !position_equal(next, &db->m->position)
                    : (db = catalog_find_follower(f->node, &r->db)) != NULL &&
-                         next->txid < db->following.txid) {
+                         next->txid < db->following.txid &&
+                         r->version.checksum != db->following.checksum) {
         f->has_gone_back = true;
         follower_distrust(f, db);
         follower_state_write(&f->saved, f->node, false);
