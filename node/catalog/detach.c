@@ -147,7 +147,10 @@ void detach_finish(struct node *n, struct database *db, bool stays,
     image_fetch_cancel(db);
     if (db->copy.removal == REMOVAL_DELETE && db->apply != NULL) {
         rescue_identify(db->apply, &identity);
-        applier_release(db);
+        /* A copy that stays must be whole when its -wal is removed. */
+        if (!stays || !node_is_follower(n)) {
+            applier_release(db);
+        }
     }
     applier_close(db);
     forget_files(db);
