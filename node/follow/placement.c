@@ -147,6 +147,8 @@ static void update_provenance(struct follower_feed *f, struct database *db)
     if (db->copy.located && db->limbo == NULL) {
         f->saved.has_changed |= db->following.provenance == PROVENANCE_DIVERGED;
         db->following.provenance = PROVENANCE_NONE;
+    }
+    if (db->copy.located) {
         identify(f, db);
         if (f->saved.has_changed && leaves_fetched_state(db)) {
             follower_state_write(&f->saved, f->node, false);
