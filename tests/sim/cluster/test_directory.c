@@ -118,11 +118,43 @@ static void a_node_that_trusts_its_disk_is_caught(void **state)
     assert_non_null(strstr(why, "is not the model's database"));
 }
 
+static void each_mistake_of_a_follower_or_a_source_is_caught(void **state)
+{
+    static const struct {
+        enum sim_mutant mutant;
+        const char *why;
+    } cases[] = {{MUTANT_NO_TENURES, "reads the next database"},
+                 {MUTANT_ANY_NAME, "outside the token"},
+                 {MUTANT_NO_PROOFS, "saves a copy needlessly"},
+                 {MUTANT_KEEP_ORPHANS, " keeps "},
+                 {MUTANT_NEVER_BEHIND, "understates its age"},
+                 {MUTANT_COPY_UNSYNCED, "the cluster has never had"}};
+    struct run_counts counts = {0};
+    char why[TEXT_MAX];
+
+    (void)state;
+    unsetenv("MARMOT_TRACE");
+    log_set_level(LOG_ERROR + 1);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct run_plan plan = {
+            .seed = 1, .followers = true, .mutant = cases[i].mutant};
+
+        while (directory_run(plan, &counts, why) ||
+               strstr(why, cases[i].why) == NULL) {
+            if (++plan.seed > 100) {
+                fail_msg("no run reports: %s", cases[i].why);
+            }
+        }
+        printf("seed %" PRIu64 ": %s\n", plan.seed, why);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_outside_change_alters_a_database_on_another_host),
         cmocka_unit_test(followers_keep_up_with_renames_and_deletions),
+        cmocka_unit_test(each_mistake_of_a_follower_or_a_source_is_caught),
         cmocka_unit_test(rare_orders_of_events_are_survived),
         cmocka_unit_test(a_node_that_trusts_its_disk_is_caught)};
 

@@ -1,4 +1,5 @@
-/* Runs with followers and relays (tests/sim/followers.h). */
+/* Runs with followers and relays (tests/sim/followers.h). test_directory.c has
+ * those with renames and replacements of files. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,34 +12,38 @@
 #include "tests/sim/cluster/calm.h"
 #include "tests/sim/followers.h"
 
-#define SEEDS 6
+#define SEEDS 12
 #define MUTANT_SEEDS 100
 
 static struct sim_report run(uint64_t seed, enum sim_mutant mutant)
 {
     struct sim_plan plan = sim_plan_of(seed);
 
-    plan.followers = true;
+    sim_plan_followers(&plan);
     plan.mutant = mutant;
     return sim_run(&plan);
 }
 
 static void followers_keep_their_promises_through_faults(void **state)
 {
-    struct sim_report all = {0};
+    static const enum follower_count needed[] = {
+        COUNT_ENTRIES,   COUNT_RANGES,      COUNT_RELAYED, COUNT_DEPARTURES,
+        COUNT_OVERFLOWS, COUNT_REVOCATIONS, COUNT_KILLS,   COUNT_POWER_CUTS,
+        COUNT_STOPS,     COUNT_CONVERGED};
+    uint64_t counts[FOLLOWER_COUNTS] = {};
 
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct sim_report r = run(seed, MUTANT_NONE);
 
         assert_string_equal(r.why, "");
-        all.followed += r.followed;
-        all.sweeps += r.sweeps;
-        all.revocations += r.revocations;
-        all.ended_tokens += r.ended_tokens;
+        for (unsigned i = 0; i < FOLLOWER_COUNTS; i++) {
+            counts[i] += r.followers[i];
+        }
     }
-    assert_true(all.followed > 0 && all.sweeps > 0 && all.revocations > 0);
-    assert_true(all.ended_tokens > 0);
+    for (size_t i = 0; i < sizeof needed / sizeof *needed; i++) {
+        assert_true(counts[needed[i]] > 0);
+    }
 }
 
 /* A program waits for the write lock while a repair replaces its file. */
@@ -53,19 +58,8 @@ static void a_source_that_answers_unconfirmed_is_detected(void **state)
     uint64_t seed = 1;
 
     (void)state;
-    while (strstr(run(seed, MUTANT_SERVE_UNCONFIRMED).why, "has gone back") ==
-           NULL) {
-        assert_true(++seed <= MUTANT_SEEDS);
-    }
-}
-
-static void a_source_that_ignores_tenures_is_detected(void **state)
-{
-    uint64_t seed = 1;
-
-    (void)state;
-    while (strstr(run(seed, MUTANT_NO_TENURES).why,
-                  "reads the next database") == NULL) {
+    while (strstr(run(seed, MUTANT_SERVE_UNCONFIRMED).why,
+                  "understates its age") == NULL) {
         assert_true(++seed <= MUTANT_SEEDS);
     }
 }
@@ -91,6 +85,7 @@ static struct sim *restart_at_a_lagging_source(enum sim_mutant mutant)
     file_bring_new(file_of(s, A));
     write_on(start(s), A, 1);
     assert_converges(s);
+    followers_settle(s);
     first = *file_now(file_of(s, A));
     write_on(s, A, 1);
     assert_converges(s);
@@ -135,7 +130,6 @@ int main(void)
         TEST(followers_keep_their_promises_through_faults),
         TEST(a_waiting_writer_does_not_use_a_replaced_file),
         TEST(a_source_that_answers_unconfirmed_is_detected),
-        TEST(a_source_that_ignores_tenures_is_detected),
         TEST(after_a_b_a_a_lagging_source_does_not_send_b),
         TEST(without_confirmations_a_lagging_source_sets_a_follower_back),
     };

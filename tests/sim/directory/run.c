@@ -523,6 +523,7 @@ bool directory_run(struct run_plan plan, struct run_counts *counts,
     s->plan.print = getenv("MARMOT_TRACE") != NULL;
     s->plan.log_entries_keep = seed % 3 == 0 ? 0 : 4;
     s->plan.followers = plan.followers;
+    s->plan.mutant = plan.mutant;
     has_old_policy = plan.old_policy;
     followers_world_new(s);
     followers_disturb(s);

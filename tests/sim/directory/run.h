@@ -56,6 +56,7 @@ struct run_plan {
      * does. */
     bool old_policy;
     bool followers; /* See tests/sim/followers.h. */
+    enum sim_mutant mutant; /* Only the followers' mutants have an effect. */
 };
 
 /* Returns false with the violation in `why`. */
