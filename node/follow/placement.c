@@ -188,7 +188,8 @@ static void succeed(struct node *n, struct database *db, struct machine_db *m)
 {
     if (follower_may_discard(db)) {
         db->following.provenance = PROVENANCE_PREDECESSOR;
-    } else if (has_been_copy(db)) {
+    } else if (has_been_copy(db) &&
+               (!db->copy.scanned || copy_has_content(&db->copy))) {
         db->following.provenance = PROVENANCE_DIVERGED;
     }
     db->following.checksum = db->checksum.sum;
