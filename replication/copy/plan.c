@@ -168,7 +168,7 @@ static struct plan plan_unknown_content(const struct copy *c,
         return act(ACTION_FETCH_EARLIER);
     }
     if (f->provenance == PROVENANCE_PREDECESSOR) {
-        return fetch_whole(ACTION_FETCH_NEXT, c, f);
+        return act(ACTION_FETCH_NEXT);
     }
     if (!c->record.member && f->provenance == PROVENANCE_NONE) {
         /* The fetch records the file's checksum, which must be current. */
