@@ -1,8 +1,10 @@
 # The longer tests of followers.
 .PHONY: sim-followers soak-followers bench-followers
 
-sim-followers: $(BUILD)/tests/sim/sim $(BUILD)/tests/cluster/test_followers
+sim-followers: $(BUILD)/tests/sim/sim $(BUILD)/tests/cluster/test_followers \
+    $(BUILD)/tests/cluster/test_directory
 	$(BUILD)/tests/cluster/test_followers
+	MARMOT_TEST='followers_*' MARMOT_SEEDS=1-$(SEEDS) $(BUILD)/tests/cluster/test_directory
 	$(BUILD)/tests/sim/sim 1-$(SEEDS) --quiet --followers
 
 $(BUILD)/follow/libtap.so: $(call obj,tests/follow/tap.c)
