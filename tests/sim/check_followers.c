@@ -4,7 +4,7 @@
  * 1. A reader sees a state that the cluster has had, and never an empty file.
  * 2. Only a power cut takes a database or a path back to an earlier state.
  * 3. The files have all that was committed before the reported age.
- * 4. No copy is saved, because the cluster never loses a commit.
+ * 4. No copy is saved, except before an import by `marmot recover -from`.
  * 5. In the end, the follower has exactly the databases of its token. */
 #include <assert.h>
 #include <inttypes.h>
@@ -16,6 +16,7 @@
 #include "base/sidecar.h"
 #include "tests/sim/followers_internal.h"
 #include "vfs/file/folder_names.h"
+#include "wire/entry.h"
 
 static char letter_of(const struct sim_follower *f)
 {
@@ -56,12 +57,24 @@ static void watch_copy(struct follower_check *c, const char *path)
     }
 }
 
+void check_follower_receives(struct sim_follower *f,
+                             const struct follower_message *m)
+{
+    struct entry e;
+
+    f->check.n_imports +=
+        m->type == FOLLOWER_ENTRY && entry_decode(m->body, m->len, &e) == 0 &&
+        e.kind == ENTRY_TXN && e.txn.token.sequence >= ORDER_SEQUENCE;
+}
+
 /* The node renames a file like a saved one just before it deletes it. A death
  * between those two calls leaves that name. */
 static void note_saved(struct sim_follower *f, const char *name)
 {
     f->host.sim->report.followers[COUNT_SAVES]++;
-    if (!f->host.mute) {
+    if (f->check.n_imports > 0) {
+        f->check.n_imports--;
+    } else if (!f->host.mute) {
         violation(f->host.sim, "follower %c saves a copy needlessly, as %s",
                   letter_of(f), name);
     }

@@ -32,8 +32,8 @@ struct watched_name {
     unsigned shard;
     const struct lineage *holder; /* It is NULL while the name is free. */
     bool awaits_import;           /* Its database was dropped to be replaced. */
-    uint64_t ends;       /* Deletions and renames since its shard has tenures. */
-    uint64_t ended_us;   /* The last of those happened then. */
+    uint64_t ends;     /* Deletions and renames since its shard has tenures. */
+    uint64_t ended_us; /* The last of those happened then. */
     uint64_t may_end_us; /* The last event that may end a token. */
     uint64_t doubt_us;   /* The last one of those that is not in `ends`. */
 };
@@ -385,10 +385,9 @@ static bool fits(const struct claim *c, const struct fact *f)
     const struct follower_record *r = c->record;
 
     return (c->txid == NULL || *c->txid == f->txid) &&
-           (r == NULL ||
-            (r->version.checksum == f->sum &&
-             strcmp(r->name, fact_name(f)) == 0 &&
-             strcmp(r->path, f->path) == 0));
+           (r == NULL || (r->version.checksum == f->sum &&
+                          strcmp(r->name, fact_name(f)) == 0 &&
+                          strcmp(r->path, f->path) == 0));
 }
 
 static bool is_later_tenure(const struct watched_token *t, const struct fact *f)

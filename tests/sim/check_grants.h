@@ -15,7 +15,7 @@
 struct watched_name;
 
 struct fact {
-    uint64_t txid, sum; /* The sum is 0 for an empty database. */
+    uint64_t txid, sum;          /* The sum is 0 for an empty database. */
     uint64_t since_us, until_us; /* The second may be FACT_CURRENT. */
     const struct watched_name *name;
     uint64_t ends; /* The name had lost so many databases by then. */
@@ -24,7 +24,7 @@ struct fact {
 
 struct lineage {
     struct uuid id;
-    unsigned number; /* 0, 1, ... */
+    unsigned number;    /* 0, 1, ... */
     struct fact *facts; /* The oldest is first. */
     size_t count;
     /* The current fact in each shard, as its index plus one, or else 0. A

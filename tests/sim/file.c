@@ -184,9 +184,9 @@ static void note_synced(struct file *f)
     if (db != NULL && (wal == NULL || wal->undo == NULL)) {
         (void)file_now(f);
         view_overlay(&f->synced,
-                inode_read_synced(db, (uint8_t *)f->synced.images,
-                                  sizeof f->synced.images),
-                &db->view->frames, wal, 0);
+                     inode_read_synced(db, (uint8_t *)f->synced.images,
+                                       sizeof f->synced.images),
+                     &db->view->frames, wal, 0);
     }
 }
 

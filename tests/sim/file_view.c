@@ -69,7 +69,7 @@ static void scan(struct frames *f, const struct inode *wal, uint32_t count)
 }
 
 void view_overlay(struct file_state *out, size_t size, const struct frames *f,
-                    const struct inode *wal, uint32_t backfilled)
+                  const struct inode *wal, uint32_t backfilled)
 {
     size = size < sizeof out->images ? size : sizeof out->images;
     out->pages =
@@ -135,7 +135,8 @@ const struct file_state *file_view(struct inode *db, const struct inode *wal,
              : key.is_indexed ? (uint32_t)key.frames
                               : view_recover(wal));
         inode_read(db, v->state.images, sizeof v->state.images, 0);
-        view_overlay(&v->state, db->size, &v->frames, wal, (uint32_t)key.backfilled);
+        view_overlay(&v->state, db->size, &v->frames, wal,
+                     (uint32_t)key.backfilled);
     }
     return &v->state;
 }

@@ -299,6 +299,7 @@ static void follower_receive(struct sim *s, struct sim_follower *f,
     trace(s, f->host.number + 1, "feed", m.type,
           m.record.version.position.txid + m.image.position.txid, m.number);
     f->heard_us = s->now_us;
+    check_follower_receives(f, &m);
     if (rv == 0 && m.type == FOLLOWER_REFUSED) {
         if (m.number == FOLLOWER_REVOKED) {
             follower_feed_set_token(&f->feed, NULL);

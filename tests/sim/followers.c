@@ -417,8 +417,8 @@ void followers_world_new(struct sim *s)
     }
     s->followers = w = must_alloc(sizeof *w);
     w->grants = grants_new();
-    w->history_bytes = chance(s, 1, 2) ? FOLLOWER_QUEUE_BYTES
-                                       : (size_t)1024 << draw(s, 6);
+    w->history_bytes =
+        chance(s, 1, 2) ? FOLLOWER_QUEUE_BYTES : (size_t)1024 << draw(s, 6);
     w->commit_bytes_max = (size_t)512 << draw(s, 6);
     w->commit_bytes_max = MIN(w->commit_bytes_max, w->history_bytes / 2);
     for (unsigned i = 0; i < FOLLOWERS; i++) {

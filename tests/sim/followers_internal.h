@@ -31,7 +31,7 @@ struct sim_source {
 struct seen_copy {
     char path[FACT_TEXT_BYTES];
     struct inode *parts[FILE_PARTS];
-    uint64_t sum;            /* It is 0 while the path has no content. */
+    uint64_t sum;             /* It is 0 while the path has no content. */
     const struct lineage *of; /* It is NULL unless only one can be meant. */
     uint64_t since_us; /* The cluster had this content no earlier than then. */
     bool may_be_empty;
@@ -45,6 +45,7 @@ struct follower_check {
     uint64_t *least_txids; /* The follower has shown these, by lineage. */
     unsigned n_txids;
     unsigned n_saved;
+    unsigned n_imports; /* So many received imports may still save a copy. */
 };
 
 struct sim_follower {
@@ -105,6 +106,9 @@ void links_free(struct sim_followers *w);
 
 /* ---- check_followers.c ---- */
 
+/* The follower is about to take this message. */
+void check_follower_receives(struct sim_follower *f,
+                             const struct follower_message *m);
 /* Checks what a reader of each file would see now. */
 void check_follower_files(struct sim_follower *f);
 /* Call this after check_follower_files(), while the follower runs. */

@@ -605,8 +605,8 @@ struct sim {
     struct net net;
     struct check *check;
     struct sim_followers *followers; /* It is NULL without followers. */
-    bool forges;       /* leases are forgotten and forged */
-    bool unsplit;      /* No transaction is sent in parts. */
+    bool forges;                     /* leases are forgotten and forged */
+    bool unsplit;                    /* No transaction is sent in parts. */
     bool faulty, calm; /* faults happen; guests begin nothing by themselves */
     struct db_times times;
     uint64_t rest_us;    /* between two transactions of a guest, at most */

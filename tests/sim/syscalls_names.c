@@ -272,8 +272,9 @@ int sim_unlinkat(int fd, const char *path, int flags)
 {
     struct location at;
 
-    return locate_at(fd, path, &at) ? syscall_result(is_subdirectory(&at) ? -EISDIR : fs_unlink(&at))
-                                    : real_unlinkat(fd, path, flags);
+    return locate_at(fd, path, &at)
+               ? syscall_result(is_subdirectory(&at) ? -EISDIR : fs_unlink(&at))
+               : real_unlinkat(fd, path, flags);
 }
 
 int sim_unlink(const char *path)

@@ -28,7 +28,9 @@ static struct run_counts run_seeds(unsigned long last, bool followers)
         last = *end == '-' ? strtoul(end + 1, NULL, 10) : first;
     }
     for (unsigned long seed = first; seed <= last; seed++) {
-        if (!directory_run((struct run_plan){.seed = seed, .followers = followers}, &c, why)) {
+        if (!directory_run(
+                (struct run_plan){.seed = seed, .followers = followers}, &c,
+                why)) {
             printf("seed %lu: %s\n", seed, why);
             failed++;
         }
@@ -66,12 +68,11 @@ static void followers_keep_up_with_renames_and_deletions(void **state)
 
     (void)state;
     counts = c.followers;
-    printf("followers: %" PRIu64 " departures, %" PRIu64
-           " replacements, %" PRIu64 " kills, %" PRIu64 " power cuts, %" PRIu64
-           " copies at the end\n",
-           counts[COUNT_DEPARTURES], counts[COUNT_REPLACEMENTS],
-           counts[COUNT_KILLS], counts[COUNT_POWER_CUTS],
-           counts[COUNT_CONVERGED]);
+    printf(
+        "followers: %" PRIu64 " departures, %" PRIu64 " replacements, %" PRIu64
+        " kills, %" PRIu64 " power cuts, %" PRIu64 " copies at the end\n",
+        counts[COUNT_DEPARTURES], counts[COUNT_REPLACEMENTS],
+        counts[COUNT_KILLS], counts[COUNT_POWER_CUTS], counts[COUNT_CONVERGED]);
     assert_true(getenv("MARMOT_SEEDS") != NULL ||
                 (counts[COUNT_DEPARTURES] > 0 &&
                  counts[COUNT_REPLACEMENTS] > 0 && counts[COUNT_RELAYED] > 0 &&
@@ -112,7 +113,9 @@ static void a_node_that_trusts_its_disk_is_caught(void **state)
     (void)state;
     unsetenv("MARMOT_TRACE");
     log_set_level(LOG_ERROR + 1);
-    while (directory_run((struct run_plan){.seed = seed, .old_policy = true}, &counts, why) || why[0] != '/') {
+    while (directory_run((struct run_plan){.seed = seed, .old_policy = true},
+                         &counts, why) ||
+           why[0] != '/') {
         assert_true(++seed <= 20);
     }
     assert_non_null(strstr(why, "is not the model's database"));

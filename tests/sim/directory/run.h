@@ -55,7 +55,7 @@ struct run_plan {
     /* A node takes any file that it finds for a replacement, as release 0.5.0
      * does. */
     bool old_policy;
-    bool followers; /* See tests/sim/followers.h. */
+    bool followers;         /* See tests/sim/followers.h. */
     enum sim_mutant mutant; /* Only the followers' mutants have an effect. */
 };
 
