@@ -249,6 +249,19 @@ class FollowerCase(Case):
 
         self.assertBecomes(code, 200)
 
+    def assertReports(self, follower, pattern):
+        """Returns the reason in /health once it matches. The log has a problem a moment earlier."""
+        why = ""
+
+        def matches():
+            nonlocal why
+            why = follower.health("?age=0")["why"] or ""
+            return re.search(pattern, why)
+
+        eventually(matches)
+        self.assertRegex(why, pattern)
+        return why
+
     def assertCopies(self, follower, node, name="main"):
         """The follower comes to have the node's bytes."""
         def is_same():

@@ -309,7 +309,7 @@ class Monitoring(TenantCase):
         self.assertEqual((health["code"], health["databases"]), (503, 3))
         self.assertEqual(health["database"], "stuck.db")
         self.assertGreater(health["age_ms"], 1000)
-        self.assertIn("stuck.db", health["why"])
+        self.assertReports(edge, "stuck.db")
         self.assertIn('marmot_follower_oldest{db="stuck.db"} 1\n', edge.get("/metrics")[1])
         shutil.rmtree(edge.path / "stuck.db")
         self.assertHas(edge, same("b.db", "stuck.db") | {"a.db": "current"})

@@ -154,7 +154,7 @@ class Tokens(MistakeCase):
         )):
             follower = self.follower(cluster, token, "-from", source, name=f"f{i}").start()
             follower.wait_log(pattern)
-            self.assertRegex(follower.health()["why"], pattern)
+            self.assertReports(follower, pattern)
             self.assertLocked(follower)
 
 

@@ -84,8 +84,7 @@ class TokenFiles(FollowerCase):
         follower.token.unlink()
         pane.command("follow-token", "-revoke", "edge", node=cluster[1])
         follower.wait_log("follower_failed.*token file is unusable: cannot read the token")
-        why = follower.health("?age=0")["why"]
-        self.assertIn("cannot read the token", why)
+        why = self.assertReports(follower, "cannot read the token")
         self.assertNotIn(follower.token.name, why)
         self.assertEqual(follower.log().count(f"path={follower.token} why=\"cannot read"), 1)
         create_token(cluster, "edge")

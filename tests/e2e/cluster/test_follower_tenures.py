@@ -21,7 +21,7 @@ class Ends(TenantCase):
         self.assertEqual(self.states(), {"old": "active", "named": "by-name"})
         self.command("drop", "-yes", "shop.db")
         old.wait_log(ENDED)
-        self.assertRegex(old.health("?age=0")["why"], ENDED)
+        self.assertReports(old, ENDED)
         self.create("shop.db", "second")
         self.sql("shop.db", fill_blobs(1))
         self.assertReads(named, "second")
