@@ -144,14 +144,14 @@ static int lock_all(int fd)
     return errno == EAGAIN || errno == EACCES ? ERR_BUSY : -errno;
 }
 
-int file_undo_install(const char *path)
+int file_trim_install(const char *path, uint32_t bytes)
 {
     enum file_kind kind;
     uint32_t page_size;
     struct stat st;
     int fd, err = probe_stat(path, &st);
 
-    if (err != 0 || st.st_size == 0) {
+    if (err != 0 || st.st_size <= bytes) {
         return err == ERR_NOT_FOUND ? 0 : err;
     }
     /* A file that cannot be read may be such a remnant, unless it is open here.
@@ -165,11 +165,16 @@ int file_undo_install(const char *path)
         return fd;
     }
     err = lock_all(fd);
-    if (err == 0 && (ftruncate(fd, 0) != 0 || fsync(fd) != 0)) {
+    if (err == 0 && (ftruncate(fd, bytes) != 0 || fsync(fd) != 0)) {
         err = -errno;
     }
     close(fd);
     return err;
+}
+
+int file_undo_install(const char *path)
+{
+    return file_trim_install(path, 0);
 }
 
 /* 1: a database in rollback mode, whose header is now in `header`. */

@@ -1,8 +1,10 @@
 /* What is at the path of a database during its first copy. */
 #include "tests/unit/vfs/databases.h"
 
+#include <sys/resource.h>
 #include <sys/wait.h>
 
+#include "base/err.h"
 #include "vfs/file/image/image.h"
 
 #define PAGE_BYTES 4096u
@@ -79,6 +81,93 @@ static void a_first_copy_without_readers_is_not_written_twice(void **state)
     drop_folder(p.folder);
 }
 
+#define MIB (1 << 20)
+
+static void place_open_large(struct place *p)
+{
+    place_open(p);
+    make_database(p->model, PAGE_BYTES,
+                  "INSERT INTO t VALUES(randomblob(14000000))");
+}
+
+static off_t disk_bytes(const struct place *p)
+{
+    char name[PATH_MAX];
+    struct stat image, database;
+
+    join(name, p->folder, "app.db.marmot-image");
+    assert_int_equal(stat(name, &image), 0);
+    assert_int_equal(stat(p->path, &database), 0);
+    return (image.st_blocks + database.st_blocks) * 512;
+}
+
+/* SIGXFSZ is raised when the database reaches 10 MiB. */
+static int install_with_limit(struct image_writer *w, uint64_t checksum,
+                              void (*handler)(int))
+{
+    struct rlimit old, limit;
+    int rv;
+
+    getrlimit(RLIMIT_FSIZE, &old);
+    limit = (struct rlimit){10 * MIB, old.rlim_max};
+    signal(SIGXFSZ, handler);
+    setrlimit(RLIMIT_FSIZE, &limit);
+    rv = image_writer_install(w, checksum, IMAGE_KEEP, NULL);
+    setrlimit(RLIMIT_FSIZE, &old);
+    return rv;
+}
+
+static void a_killed_install_does_not_need_twice_the_disk_space(void **state)
+{
+    struct place p;
+    struct image_writer *w;
+    uint64_t checksum;
+    sqlite3 *db;
+    pid_t child;
+    int status;
+
+    (void)state;
+    place_open_large(&p);
+    assert_int_equal(sqlite3_open(p.path, &db), SQLITE_OK);
+    child = fork();
+    if (child == 0) {
+        w = fetch(&p, &checksum);
+        (void)install_with_limit(w, checksum, _exit);
+        _exit(0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(WEXITSTATUS(status), SIGXFSZ);
+    assert_true(disk_bytes(&p) < 18 * MIB);
+    w = fetch(&p, &checksum);
+    assert_true(disk_bytes(&p) < 15 * MIB);
+    assert_int_equal(sqlite3_exec(db, "PRAGMA user_version", NULL, NULL, NULL),
+                     SQLITE_NOTADB);
+    assert_int_equal(image_writer_install(w, checksum, IMAGE_KEEP, NULL), 0);
+    assert_same_bytes(p.model, p.path);
+    run(db, "SELECT * FROM t");
+    sqlite3_close(db);
+    drop_folder(p.folder);
+}
+
+static void the_holes_of_a_failed_install_are_never_installed(void **state)
+{
+    struct place p;
+    struct image_writer *w;
+    uint64_t checksum;
+    sqlite3 *db;
+
+    (void)state;
+    place_open_large(&p);
+    w = fetch(&p, &checksum);
+    assert_int_equal(sqlite3_open(p.path, &db), SQLITE_OK);
+    assert_int_equal(install_with_limit(w, checksum, SIG_IGN), -EFBIG);
+    assert_int_equal(image_writer_install(w, checksum, IMAGE_KEEP, NULL),
+                     ERR_MISMATCH);
+    image_writer_cancel(w);
+    sqlite3_close(db);
+    drop_folder(p.folder);
+}
+
 static void leave_barred_placeholder(const struct place *p)
 {
     int status;
@@ -134,6 +223,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_reader_waits_for_the_first_copy),
         cmocka_unit_test(a_first_copy_without_readers_is_not_written_twice),
+        cmocka_unit_test(a_killed_install_does_not_need_twice_the_disk_space),
+        cmocka_unit_test(the_holes_of_a_failed_install_are_never_installed),
         cmocka_unit_test(the_owner_cannot_read_a_barred_path_after_a_kill),
         cmocka_unit_test(a_start_removes_the_bar_from_any_file),
     };

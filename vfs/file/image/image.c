@@ -23,10 +23,6 @@
 #include "vfs/shared/wal_format.h"
 #include "wire/entry.h"
 
-/* An image is synced in pieces of this size, so that a sync of the Raft log on
- * the same disk never waits behind the whole database. */
-#define SYNC_BYTES (4u << 20)
-
 int image_room(const char *path, uint64_t bytes)
 {
     char folder[PATH_MAX];
@@ -286,6 +282,8 @@ static int open_left(struct image_writer *w, uint32_t *pages)
     *pages = st.st_size / w->page_size < w->pages
                  ? (uint32_t)(st.st_size / w->page_size)
                  : w->pages;
+    /* An interrupted install holds the disk space of the image's holes. */
+    (void)file_trim_install(w->path, w->page_size);
     return reserve(w);
 }
 
@@ -428,7 +426,7 @@ int image_writer_resize(struct image_writer *w, uint32_t pages)
 
 static int sync_if_due(struct image_writer *w)
 {
-    if (w->unsynced_bytes < SYNC_BYTES) {
+    if (w->unsynced_bytes < IMAGE_SYNC_BYTES) {
         return 0;
     }
     w->unsynced_bytes = 0;

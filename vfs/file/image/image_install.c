@@ -2,9 +2,11 @@
  *
  *   nothing at the path   the image is linked there: it appears whole
  *   an empty file         others may have it open: filled in place under an
- *                         EXCLUSIVE lock, page 1 last. Cut short, it has a
- *                         zero page 1 and the image beside it, which
- *                         file_classify counts as empty again
+ *                         EXCLUSIVE lock, page 1 last. The image releases the
+ *                         disk space of each piece that has been copied. After
+ *                         a crash, the file has a zero page 1, which SQLite
+ *                         rejects, and the image beside it, so file_classify
+ *                         counts it as empty again
  *   an unused placeholder the image is renamed over it (image_placeholder.c)
  *   same page size, WAL   one WAL transaction: open readers go on, and a power
  *                         loss leaves the old or the new content. If an open
@@ -97,15 +99,38 @@ static int copy_run(const struct image_writer *w, int fd, uint32_t first,
     return err != 0 ? err : image_write(fd, run, len, at);
 }
 
+/* Punches a hole for the pages from `first` to `last`. The writer forgets them,
+ * so after a failed install they must be received again. */
+static void release_pages(struct image_writer *w, uint32_t first, uint32_t last)
+{
+    if (fallocate(w->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                  (off_t)(first - 1) * w->page_size,
+                  (off_t)(last - first + 1) * w->page_size) != 0 &&
+        errno == EOPNOTSUPP) {
+        return;
+    }
+    for (uint32_t n = first; n <= last; n++) {
+        checksum_forget(&w->sum, n);
+    }
+}
+
 static int write_in_place(struct image_writer *w, int fd)
 {
-    uint32_t step = IMAGE_RUN_BYTES / w->page_size;
+    uint32_t step = IMAGE_RUN_BYTES / w->page_size, piece = 2;
     uint8_t *run = malloc(IMAGE_RUN_BYTES);
     int err = run == NULL ? -ENOMEM : 0;
 
     for (uint32_t n = 2; n <= w->pages && err == 0; n += step) {
         uint32_t left = w->pages - n + 1;
-        err = copy_run(w, fd, n, left < step ? left : step, run);
+
+        if (n - piece == IMAGE_SYNC_BYTES / w->page_size) {
+            release_pages(w, piece, n - 1);
+            piece = n;
+            err = sync_data(fd);
+        }
+        if (err == 0) {
+            err = copy_run(w, fd, n, left < step ? left : step, run);
+        }
     }
     err = err != 0 ? err : sync_data(fd);
     err = err != 0 ? err : copy_run(w, fd, 1, 1, run);
@@ -136,11 +161,10 @@ static int lock_and_fill(struct image_writer *w, int fd)
     if (err != 0) {
         return err;
     }
-    err = renew_sidecars(w);
-    /* An interrupted install may have left more pages than this one has. */
-    if (err == 0 && ftruncate(fd, 0) != 0) {
-        err = -errno;
-    }
+    /* The zero page must be durable before the placeholder loses its -wal. This
+     * also removes the pages of an interrupted install. */
+    err = ftruncate(fd, w->page_size) != 0 ? -errno : sync_data(fd);
+    err = err != 0 ? err : renew_sidecars(w);
     err = err != 0 ? err : write_in_place(w, fd);
     if (err != 0 && ftruncate(fd, 0) == 0) {
         (void)sync_data(fd);

@@ -19,6 +19,10 @@
 /* Copied at a time; SQLite's VFS fails writes of 128 KiB and more. */
 #define IMAGE_RUN_BYTES 65536u
 
+/* An image is synced in pieces of this size, so that a sync of the Raft log on
+ * the same disk never waits behind the whole database. */
+#define IMAGE_SYNC_BYTES (4u << 20)
+
 /* The empty file at the path of the database (image_placeholder.c). */
 struct placeholder {
     int fd; /* It holds the lock. -1 if there is no placeholder. */
@@ -113,6 +117,8 @@ void image_retire(const char *path, const char *saved);
  * image beside such a file tells it from a corrupt one, so call this before
  * that image is removed. Returns 0 if there is nothing to do. */
 int file_undo_install(const char *path);
+/* Does the same, but leaves the first `bytes`, so that readers keep failing. */
+int file_trim_install(const char *path, uint32_t bytes);
 
 /* Run `sql`, whose one answer must be `want`. ERR_BUSY when it is another: the
  * way in which a PRAGMA says that somebody else uses the file. */
