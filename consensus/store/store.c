@@ -48,6 +48,10 @@
 
 #define PATH_CHECK_MS 1000u
 
+/* A series of large transactions reuses the free pages of store.db, which is
+ * faster than growing the file again. So it shrinks only after this delay. */
+#define SHRINK_DELAY_MS 30000u
+
 /* `batch` is on the disk. */
 static void finish_batch(struct store *s, uint64_t begun_us)
 {
@@ -168,6 +172,25 @@ static void on_idle(uv_timer_t *timer)
     }
 }
 
+/* Call this while the file's worker is idle. */
+static void plan_shrink(struct store *s, uint64_t delay_ms)
+{
+    if (s->db.oversize_bytes == 0) {
+        s->shrink_at_ms = 0;
+    } else if (s->shrink_at_ms == 0) {
+        s->shrink_at_ms = uv_now(s->options.loop) + delay_ms;
+    }
+}
+
+static void shrink_if_due(struct store *s)
+{
+    if (s->shrink_at_ms != 0 && uv_now(s->options.loop) >= s->shrink_at_ms &&
+        may_use_file(s)) {
+        s->shrink_at_ms = 0;
+        store_give(s, WORK_SHRINK, s->db.oversize_bytes);
+    }
+}
+
 static void say_failure(struct store *s)
 {
     s->failed = true;
@@ -187,6 +210,7 @@ static void on_path_check(uv_timer_t *timer)
         store_note_failure(s, "write", SQLITE_READONLY_DBMOVED);
         say_failure(s);
     }
+    shrink_if_due(s);
 }
 
 static void not_written(struct store *s, int rv)
@@ -224,6 +248,9 @@ static void finish_work(struct store *s, const struct store_worker *w)
         }
         not_written(s, w->rv);
         return;
+    }
+    if (w == &s->file_worker) {
+        plan_shrink(s, SHRINK_DELAY_MS);
     }
     if (had_batch) {
         finish_batch(s, w->begun_us);
@@ -359,6 +386,8 @@ int store_start(struct store *s)
                  "path=%s/store.ring why=\"%s: commits take longer\"",
                  s->folder, err_str(rv));
     }
+    store_db_measure(&s->db);
+    plan_shrink(s, 0);
     rv = store_paths_init(&s->paths, s->folder, s->db.ring.open);
     if (rv == 0) {
         rv = store_start_workers(s);

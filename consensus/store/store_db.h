@@ -33,6 +33,7 @@ struct store_db {
     sqlite3_int64 next_row;   /* of the log */
     sqlite3_int64 sweep_from; /* rows before were looked at; 0: no sweep */
     unsigned wal_frames;      /* that no checkpoint has copied yet */
+    uint64_t oversize_bytes;  /* See store_db_measure(). */
     struct ring ring;         /* the writes of the log that come next */
     bool ring_counts;         /* by the file's user_version */
     bool ring_is_fixed;       /* The file was found in version 3. */
@@ -142,6 +143,14 @@ int store_db_sweep(struct store_db *s);
 /* Copy the write-ahead log into the file, so that it is overwritten from its
  * beginning next. Returns 0 or an SQLite code. */
 int store_db_checkpoint(struct store_db *s);
+
+/* ---- store_shrink.c ---- */
+/* Sets oversize_bytes to the size of the file if it is worth shrinking, and
+ * otherwise to 0. */
+void store_db_measure(struct store_db *s);
+/* Returns the unused pages and the write-ahead log to the file system. Returns
+ * an SQLite code. A lack of disk space or memory is not an error. */
+int store_db_shrink(struct store_db *s);
 
 /* Read the term, vote, snapshot and entries of all groups, also from the ring
  * if it is open. `groups` is zeroed before; on failure what is in there is the

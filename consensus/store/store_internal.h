@@ -16,7 +16,8 @@ enum store_work {
     WORK_WRITE,  /* Writes `batch` to store.db. */
     WORK_RING,   /* Copies the oldest part of the ring to store.db. */
     WORK_SWEEP,
-    WORK_CHECKPOINT
+    WORK_CHECKPOINT,
+    WORK_SHRINK
 };
 
 /* Where a batch is written. */
@@ -64,6 +65,7 @@ struct store {
     uint64_t concurrent_until_ms; /* Several writers are active until then. */
     uint64_t here_us, serial_us;  /* See store_serial_sync_us(). */
     uint64_t bulk_until_ms;       /* More bulk data is likely until then. */
+    uint64_t shrink_at_ms;        /* It is 0 unless store.db is oversize. */
     uint64_t full_until_ms;       /* nothing is written until then */
     bool full;                    /* the reserve is used up */
     bool started, failed, said_so;

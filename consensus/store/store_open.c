@@ -4,7 +4,7 @@
  * entry would be written twice.
  *
  * Overwriting blocks that were written before costs half of what extending a
- * file does, so the write-ahead log is never truncated. */
+ * file does, so only store_shrink.c truncates the write-ahead log. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>

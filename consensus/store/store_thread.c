@@ -114,6 +114,8 @@ static int do_work(struct store *s, enum store_work kind)
         return store_db_sweep(&s->db);
     case WORK_CHECKPOINT:
         return store_db_checkpoint(&s->db);
+    case WORK_SHRINK:
+        return store_db_shrink(&s->db);
     }
     return SQLITE_MISUSE;
 }
@@ -125,6 +127,10 @@ static void work(void *arg)
 
     while (wait_for_work(w)) {
         int rv = do_work(s, w->kind);
+
+        if (rv == SQLITE_OK && w == &s->file_worker) {
+            store_db_measure(&s->db);
+        }
         uv_mutex_lock(&s->mutex);
         if (rv != SQLITE_OK) {
             store_note_failure(

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/stat.h>
 
 #include <cmocka.h>
 
@@ -269,6 +270,71 @@ static void a_queue_with_a_cluster_id_is_one_transaction(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+static off_t store_bytes(const struct fixture *f)
+{
+    char path[128];
+    struct stat db, wal;
+
+    snprintf(path, sizeof path, "%s/store.db", f->folder);
+    assert_int_equal(stat(path, &db), 0);
+    snprintf(path, sizeof path, "%s/store.db-wal", f->folder);
+    assert_int_equal(stat(path, &wal), 0);
+    return db.st_size + wal.st_size;
+}
+
+/* The store's timer wakes the loop every second. */
+static void run_until(struct fixture *f, bool is_oversize)
+{
+    uint64_t until_ms = uv_now(&f->loop) + 60000;
+
+    while (f->store->file_worker.busy || f->store->db.sweep_from != 0 ||
+           (f->store->shrink_at_ms != 0) != is_oversize) {
+        assert_true(uv_now(&f->loop) < until_ms);
+        uv_run(&f->loop, UV_RUN_ONCE);
+    }
+}
+
+static void compact_a_large_transaction(struct fixture *f)
+{
+    open_store(f);
+    for (uint64_t i = 2; i <= 70; i++) {
+        push_append(f, 1, i, 1, LARGE);
+    }
+    append(f, 71, 75, 1);
+    compact(f, 72, 1, 71);
+    run_until(f, true);
+    assert_true(store_bytes(f) > 69 * (off_t)LARGE);
+}
+
+static void assert_shrinks(struct fixture *f)
+{
+    run_until(f, false);
+    assert_true(store_bytes(f) < (off_t)LARGE);
+    append(f, 76, 80, 1);
+    close_store(f);
+    assert_log(f, 72, 71, 10, 1);
+    assert_int_equal(repair_term(f), 0);
+}
+
+static void a_running_store_shrinks_after_a_large_transaction(void **state)
+{
+    struct fixture *f = *state;
+
+    compact_a_large_transaction(f);
+    f->store->shrink_at_ms = 1;
+    assert_shrinks(f);
+}
+
+static void an_oversize_store_shrinks_after_a_start(void **state)
+{
+    struct fixture *f = *state;
+
+    compact_a_large_transaction(f);
+    close_store(f);
+    open_store(f);
+    assert_shrinks(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -276,6 +342,8 @@ int main(void)
         TEST(the_log_is_whole_after_several_laps),
         TEST(bulk_data_stays_in_the_ring_until_it_is_compacted),
         TEST(bulk_data_leaves_the_ring_when_no_more_follows),
+        TEST(a_running_store_shrinks_after_a_large_transaction),
+        TEST(an_oversize_store_shrinks_after_a_start),
         TEST(a_long_queue_is_one_transaction),
         TEST(the_ring_replaces_stale_rows),
         TEST(a_snapshot_outlasts_a_corrupt_ring),
