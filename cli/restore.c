@@ -212,8 +212,11 @@ static void report(const struct restore *r)
 
 int restore_run(const struct call *c, const struct restore_request *request)
 {
-    struct restore r = {
-        .call = c, .request = *request, .file = request->file, .fd = -1};
+    struct restore r = {.call = c,
+                        .request = *request,
+                        .file = request->file,
+                        .fd = -1,
+                        .draft.fd = -1};
     char scratch[PATH_MAX] = "";
     unsigned omitted = 0;
 
@@ -227,7 +230,10 @@ int restore_run(const struct call *c, const struct restore_request *request)
         validate(&r) && restore_open_target(&r) && check_dump(&r, omitted) &&
         confirm(&r)) {
         interrupt_defer(true);
-        replace(&r);
+        if (restore_prepare(&r)) {
+            replace(&r);
+        }
+        restore_save_discard(&r);
     }
     if (r.result == RESULT_NOT_DONE) {
         restore_remove_target(&r);

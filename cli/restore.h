@@ -3,7 +3,8 @@
  *
  *   restore.c          the steps, and the report of their result
  *   restore_target.c   finds or creates the database, and opens it
- *   restore_replace.c  saves the old content, and commits the new one
+ *   restore_save.c     saves the old content
+ *   restore_replace.c  commits the new content
  *   restore_empty.c    keeps programs from reading it as an empty one
  *   import.c           the arguments of the two commands */
 #ifndef CLI_RESTORE_H
@@ -15,6 +16,7 @@
 #include "base/limits.h"
 #include "cli/internal.h"
 #include "import/import_source.h"
+#include "vfs/shared/wal_index.h"
 
 struct restore_request {
     const char *name; /* This is the name of the database. */
@@ -42,6 +44,15 @@ bool restore_act_as_node(const struct call *c, const char *path);
 
 /* ---- between the restore files ---- */
 
+/* The unfinished copy of the old content (restore_save.c). */
+struct restore_draft {
+    char path[PATH_MAX];
+    int fd;          /* It is -1 if there is no draft. */
+    sqlite3 *reader; /* Its read transaction preserves the WAL. */
+    struct wal_index index;
+    struct wal_index_header replayed; /* The draft has these frames. */
+};
+
 struct restore {
     const struct call *call;
     struct restore_request request;
@@ -62,6 +73,7 @@ struct restore {
 
     const char *file; /* This scratch file has the new content. */
     struct import_content content;
+    struct restore_draft draft;
     char saved[PATH_MAX]; /* This file has the old content; "" if none. */
     bool has_stub;        /* The database has a stub (restore_empty.c). */
 };
@@ -89,6 +101,15 @@ int64_t restore_count_objects(sqlite3 *db);
 /* Writes a stub or an empty database to a new file from scratch_create(). */
 bool restore_write_blank(struct restore *r, bool is_stub, char file[PATH_MAX]);
 
+/* Copies the old content while writers continue. */
+bool restore_save_begin(struct restore *r);
+/* Completes that copy, and sets r->saved. The caller has the write lock. */
+bool restore_save_finish(struct restore *r);
+/* Removes the copy if it is unfinished. */
+void restore_save_discard(struct restore *r);
+
+/* Does the slow work that needs no write lock. */
+bool restore_prepare(struct restore *r);
 /* Sets r->result. */
 void restore_replace(struct restore *r);
 

@@ -1,11 +1,13 @@
 /* Replaces the content of a database with a validated file, for marmot restore
  * and marmot import.
  *
- * 1. Take the write lock, and check that the name still means this database.
- * 2. If the database is not empty, an import fails, and a restore saves a copy
- *    beside it. Because of the lock, no commit falls between the saved copy and
- *    the restore.
- * 3. Commit a file of up to 32 MiB as one ordinary transaction, through
+ * 1. While writers continue, a restore hashes the new content for the node, and
+ *    copies the old content (restore_save.c).
+ * 2. Take the write lock, and check that the name still means this database.
+ * 3. If the database is not empty, an import fails, and a restore completes its
+ *    copy. Because of the lock, no commit falls between the saved copy and the
+ *    restore.
+ * 4. Commit a file of up to 32 MiB as one ordinary transaction, through
  *    SQLite's backup API. A larger or encrypted file is staged: the node writes
  *    its pages (replication/commit/staged_restore.h), while the command polls
  *    the status and passes on an interrupt as a request to cancel.
@@ -21,17 +23,14 @@
 
 #include "base/err.h"
 #include "base/file_io.h"
-#include "base/new_file.h"
-#include "base/paced_sync.h"
 #include "base/probe.h"
-#include "base/saved_file.h"
 #include "base/sidecar.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
 #include "import/check_file.h"
-#include "import/copy_database.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/rights.h"
+#include "wire/page.h"
 
 #define AUTO_VACUUM_AT 52
 #define TEXT_ENCODING_AT 56
@@ -55,53 +54,6 @@ static bool cannot_write(struct restore *r, int code)
 }
 
 /* ---- the old content ----------------------------------------------------- */
-
-/* Returns NULL, or the reason for the failure. */
-static const char *write_saved(struct restore *r, const char *scratch, int fd)
-{
-    struct progress progress = {.what = "save", .name = r->name};
-    struct database_copy copy = {.from = r->path,
-                                 .to = scratch,
-                                 .progress = {progress_show, &progress},
-                                 .cancelled = interrupt_is_pending};
-    const char *problem;
-    char name[PATH_MAX];
-    int rv;
-
-    copy.fd = r->fd = open(r->path, O_RDONLY | O_CLOEXEC);
-    problem = r->fd < 0 ? strerror(errno) : copy_database(&copy);
-    progress_end(&progress);
-    if (problem != NULL) {
-        return problem;
-    }
-    (void)rights_copy(fd, r->path, RIGHTS_SAME);
-    rv = file_sync_paced(fd);
-    if (rv == 0) {
-        rv = saved_file_make(scratch, r->path, SAVED_REPLACED, SAVED_BY_RENAME,
-                             name);
-    }
-    if (rv == 0) {
-        memcpy(r->saved, name, sizeof r->saved);
-        rv = folder_sync_of(name);
-    }
-    return rv == 0 ? NULL : err_str(rv);
-}
-
-static bool save_old(struct restore *r)
-{
-    char scratch[PATH_MAX];
-    int fd = scratch_create(r->path, scratch);
-    const char *problem = fd < 0 ? err_str(fd) : write_saved(r, scratch, fd);
-
-    close_if_open(fd);
-    scratch_remove(scratch);
-    return problem == NULL ||
-           restore_fail(r,
-                        "cannot save the current content of %s beside %s: %s. "
-                        "Check the disk space and the permissions of that "
-                        "directory",
-                        r->name, r->path, problem);
-}
 
 static bool has_no_bytes(const char *path)
 {
@@ -134,7 +86,7 @@ static bool protect_old(struct restore *r)
     int64_t objects = count_objects(r);
 
     if (objects == 0 || !r->request.importing) {
-        return objects == 0 || save_old(r);
+        return objects == 0 || restore_save_finish(r);
     }
     return restore_fail(
         r,
@@ -172,6 +124,42 @@ static void commit_pages(struct restore *r, sqlite3_backup *b)
 }
 
 /* ---- staged by the node -------------------------------------------------- */
+
+static bool is_staged(const struct restore *r)
+{
+    /* SQLite's backup rewrites the header, which breaks an encrypted file. */
+    return r->content.encrypted ||
+           (uint64_t)r->content.pages * r->content.page_size >
+               ONE_TRANSACTION_BYTES_MAX;
+}
+
+/* A failure is harmless, because the node reads the pages that have no hash. */
+static void write_hashes(const struct restore *r)
+{
+    uint8_t image[PAGE_SIZE_MAX], hash[sizeof(uint64_t)];
+    uint32_t size = r->content.page_size;
+    char path[PATH_MAX + sizeof IMPORT_HASHES_SUFFIX];
+    FILE *from = fopen(r->file, "re"), *to = NULL;
+    int fd =
+        open(sidecar_path(path, sizeof path, r->file, IMPORT_HASHES_SUFFIX),
+             O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+
+    if (from != NULL && fd >= 0 && (to = fdopen(fd, "w")) != NULL) {
+        (void)rights_copy(fd, r->path, RIGHTS_SAME);
+        for (uint32_t n = 1; !ferror(to) && !interrupt_is_pending() &&
+                             fread(image, size, 1, from) == 1;
+             n++) {
+            put_le64(hash, page_hash(n, image, size));
+            fwrite(hash, sizeof hash, 1, to);
+        }
+        fclose(to);
+    } else {
+        close_if_open(fd);
+    }
+    if (from != NULL) {
+        fclose(from);
+    }
+}
 
 /* Returns the database of `status` that has the restore `id`, or NULL. */
 static const json_t *restoring_database(const json_t *status, uint64_t id)
@@ -411,12 +399,21 @@ static void warn_of_settings(const struct restore *r,
     }
 }
 
-/* SQLite's backup rewrites the header, so an encrypted file is always staged.
- */
+bool restore_prepare(struct restore *r)
+{
+    if (r->request.importing || r->page_size == 0) {
+        return true;
+    }
+    if (is_staged(r)) {
+        write_hashes(r);
+    }
+    return restore_save_begin(r);
+}
+
 void restore_replace(struct restore *r)
 {
-    uint64_t bytes = (uint64_t)r->content.pages * r->content.page_size, id = 0;
-    bool staged = bytes > ONE_TRANSACTION_BYTES_MAX || r->content.encrypted;
+    uint64_t id = 0;
+    bool staged = is_staged(r);
     struct settings settings = read_settings(r->file);
     sqlite3_backup *b = NULL;
     sqlite3 *from = NULL;
@@ -435,6 +432,7 @@ void restore_replace(struct restore *r)
     }
     (void)sqlite3_backup_finish(b);
     sqlite3_close(from);
+    restore_save_discard(r);
     if (id != 0) {
         await_node(r, id);
     }

@@ -10,17 +10,26 @@
 #include "base/path.h"
 #include "base/sidecar.h"
 #include "import/copy_database.h"
+#include "import/import_source.h"
 
 #define FILES_MAX 4
 
 static char *volatile files[FILES_MAX];
 static volatile sig_atomic_t deferred, pending;
 
+static void remove_files(const char *path)
+{
+    char hashes[PATH_MAX + sizeof IMPORT_HASHES_SUFFIX];
+
+    copy_database_remove(path);
+    unlink(sidecar_path(hashes, sizeof hashes, path, IMPORT_HASHES_SUFFIX));
+}
+
 static void end_process(int number)
 {
     for (size_t i = 0; i < FILES_MAX; i++) {
         if (files[i] != NULL) {
-            copy_database_remove(files[i]);
+            remove_files(files[i]);
         }
     }
     signal(number, SIG_DFL);
@@ -87,7 +96,7 @@ void scratch_remove(char path[PATH_MAX])
 {
     for (size_t i = 0; i < FILES_MAX; i++) {
         if (files[i] == path) {
-            copy_database_remove(path);
+            remove_files(path);
             files[i] = NULL;
         }
     }

@@ -11,6 +11,10 @@
 
 #include "import/copy_database.h"
 
+/* A file with this suffix beside the source of a staged restore has the hashes
+ * of its pages (docs/internals/FORMATS.md). */
+#define IMPORT_HASHES_SUFFIX ".hashes"
+
 #define GZIP_MAGIC "\x1f\x8b"
 
 /* Whether an import has given the database its new content. */

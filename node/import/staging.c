@@ -70,6 +70,7 @@ static int open_content(struct staged_restore *r, const char *path,
                         uint32_t page_size, char *why, size_t size)
 {
     const char *name = strrchr(path, '/'), *problem;
+    char hashes[PATH_MAX + sizeof IMPORT_HASHES_SUFFIX];
     size_t used;
     struct stat st;
 
@@ -85,6 +86,9 @@ static int open_content(struct staged_restore *r, const char *path,
         snprintf(why, size, "cannot restore from %s: %s", path, problem);
         return -EINVAL;
     }
+    r->hashes_fd =
+        open(sidecar_path(hashes, sizeof hashes, path, IMPORT_HASHES_SUFFIX),
+             O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     used = (size_t)snprintf(why, size, "the file ");
     return import_check_page_size(r->page_size, page_size, why + used,
                                   size - used);
@@ -93,8 +97,9 @@ static int open_content(struct staged_restore *r, const char *path,
 static void release(struct staged_restore *r)
 {
     close_if_open(r->fd);
+    close_if_open(r->hashes_fd);
     free(r->runs);
-    r->fd = -1;
+    r->fd = r->hashes_fd = -1;
     r->runs = NULL;
 }
 
@@ -110,7 +115,8 @@ void staging_close(struct database *db)
 int staging_begin(struct node *n, struct database *db, const char *path,
                   char *why, size_t size)
 {
-    struct staged_restore r = {.fd = -1, .advanced_us = db_now(db)};
+    struct staged_restore r = {
+        .fd = -1, .hashes_fd = -1, .advanced_us = db_now(db)};
     struct uuid random;
     int rv;
 
@@ -171,7 +177,10 @@ static void end(struct database *db, const char *why)
                                      : RESTORE_FAILED;
     snprintf(r->why, sizeof r->why, "%s", why);
     work_close(n->loop, r->fd);
-    r->fd = -1;
+    if (r->hashes_fd >= 0) {
+        work_close(n->loop, r->hashes_fd);
+    }
+    r->fd = r->hashes_fd = -1;
     release(r);
     if (r->state == RESTORE_DONE) {
         log_info("restore_published", "db=%s txid=%" PRIu64, db->name,

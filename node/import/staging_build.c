@@ -1,6 +1,8 @@
 /* Builds the transactions of a staged restore. */
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/err.h"
@@ -17,12 +19,16 @@
  * READ_BYTES. */
 #define STAGE_BYTES (8u << 20)
 #define READ_BYTES (64u << 20)
+#define BLOCK_HASHES 512u
 
 struct builder {
     struct database *db;
     struct staged_restore *r;
     struct restore_progress *at;
     struct transaction *t;
+    /* These hashes begin with that of page `hashes_from`, unless that is 0. */
+    uint8_t hashes[BLOCK_HASHES][sizeof(uint64_t)];
+    uint32_t hashes_from;
 };
 
 /* Pages that an interrupted restore has left behind are not counted. */
@@ -101,6 +107,21 @@ static bool needs_copy(const struct builder *b, uint32_t number, uint64_t hash)
            b->at->n_runs > TXN_PARTS_MAX / 2 * b->t->part_pages;
 }
 
+/* Returns the hash that the command has computed for a page, or 0. It serves
+ * only to skip equal pages, so a wrong hash cannot falsify the checksum. */
+static uint64_t given_hash(struct builder *b, uint32_t number)
+{
+    uint32_t index = (number - 1) % BLOCK_HASHES;
+
+    if (b->r->hashes_fd >= 0 && b->hashes_from != number - index) {
+        b->hashes_from = number - index;
+        memset(b->hashes, 0, sizeof b->hashes);
+        (void)!pread(b->r->hashes_fd, b->hashes, sizeof b->hashes,
+                     (off_t)(b->hashes_from - 1) * (off_t)sizeof *b->hashes);
+    }
+    return get_le64(b->hashes[index]);
+}
+
 /* The pages beyond the old size come first, because the file has no holes. */
 static int stage_next(struct builder *b)
 {
@@ -110,13 +131,16 @@ static int stage_next(struct builder *b)
     uint32_t number =
         in_place ? r->old_pages + b->at->read + 1 : b->at->read - beyond + 1;
     uint8_t image[PAGE_SIZE_MAX];
-    int rv = read_new_page(r, number, image);
-    uint64_t hash;
+    uint64_t hash = in_place ? 0 : given_hash(b, number);
+    int rv = 0;
 
-    if (rv != 0) {
-        return rv;
+    if (hash == 0 || needs_copy(b, number, hash)) {
+        rv = read_new_page(r, number, image);
+        if (rv != 0) {
+            return rv;
+        }
+        hash = page_hash(number, image, r->page_size);
     }
-    hash = page_hash(number, image, r->page_size);
     b->at->read++;
     b->at->content ^= hash;
     if (in_place) {

@@ -43,6 +43,7 @@ struct staged_restore {
     char why[160];
     struct uuid db;
     int fd; /* This file has the new content; -1 once the restore has ended. */
+    int hashes_fd; /* This file has the hashes of its pages; -1 if none. */
     uint32_t page_size, pages;
     uint32_t old_pages;    /* It is 0 until the old header has been read. */
     uint32_t old_cookie;   /* The schema cookie of the old content. */
