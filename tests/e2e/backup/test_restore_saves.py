@@ -63,7 +63,7 @@ class RestoreSaves(Case):
         self.assertIntact(node)
 
     def test_the_node_reads_only_the_pages_that_differ(self):
-        cluster = self.cluster(1)
+        cluster = self.cluster(1, flags=["-scrub-hours", "0"])
         node, session = cluster[1], cluster.session(1)
         source = make_large(cluster.folder / "new.db", "t", 40)
         self.assertEqual(command("import", source, "main", node=node).returncode, 0)
@@ -71,7 +71,7 @@ class RestoreSaves(Case):
         before = bytes_read(node)
         done = command("restore", "main", source, node=node)
         self.assertEqual(done.returncode, 0, done.stdout)
-        self.assertLess(bytes_read(node) - before, 30000000)
+        self.assertLess(bytes_read(node) - before, 20000000)
         self.assertEqual(session.value("SELECT sum(length(b)) FROM t"), 40000000)
         self.assertEqual([*node.folder.glob(".marmot-restore*")], [])
         self.assertIntact(node)
