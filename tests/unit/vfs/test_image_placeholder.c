@@ -1,6 +1,8 @@
 /* What is at the path of a database during its first copy. */
 #include "tests/unit/vfs/databases.h"
 
+#include <errno.h>
+#include <signal.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 
