@@ -3,6 +3,7 @@
 #include "node/core/members.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/image_fetch.h"
+#include "replication/database.h"
 #include "replication/fsm/state_machine.h"
 
 /* A first source may lag, and be farther than the nearest, by this much. */
