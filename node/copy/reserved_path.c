@@ -1,6 +1,10 @@
 #include "node/copy/reserved_path.h"
 
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "node/copy/changed.h"
 #include "node/copy/chmod.h"
 #include "replication/database.h"
@@ -32,6 +36,18 @@ static bool expects_content(const struct database *db)
            database_awaits_import(db);
 }
 
+/* A crash during an install leaves it, and the placeholder needs its name. */
+static void remove_empty_wal(const char *path)
+{
+    char wal[PATH_MAX + 8];
+    struct stat st;
+
+    sidecar_path(wal, sizeof wal, path, SIDECAR_WAL);
+    if (lstat(wal, &st) == 0 && st.st_size == 0) {
+        (void)unlink(wal);
+    }
+}
+
 void reserved_path_step(const struct database *db)
 {
     const struct copy *c = &db->copy;
@@ -47,6 +63,9 @@ void reserved_path_step(const struct database *db)
                managed_is_protected(db->path)) {
         access = db->m != NULL ? chmod_access(db->env->data, db)
                                : (struct file_access){0};
+        if (!db_env_may_write(db->env)) {
+            remove_empty_wal(db->path);
+        }
         image_reserve(db->path, db->m != NULL ? &access : NULL);
         if (!db_env_may_write(db->env)) {
             image_bar(db->path);
