@@ -277,6 +277,11 @@ void member_file_claim_path(struct node *n, struct database *db)
     }
 }
 
+struct uuid member_file_cluster(const struct database *db)
+{
+    return db->files->cluster;
+}
+
 /* It may have been written before the cluster had a name. */
 bool member_file_is_of_cluster(struct node *n, const struct database *db)
 {

@@ -37,6 +37,7 @@ int member_file_load(const struct node *n, struct database *db,
 /* db->name is to be `name`, also after a start with flags that name the old
  * one. False: it could not be written. */
 bool member_file_rename(struct node *n, struct database *db, const char *name);
+struct uuid member_file_cluster(const struct database *db);
 /* Is it from this cluster? */
 bool member_file_is_of_cluster(struct node *n, const struct database *db);
 /* It was attached by hand, perhaps where another one was detached. A start must

@@ -26,7 +26,6 @@
 #include "base/log.h"
 #include "base/out_of_memory.h"
 #include "base/probe.h"
-#include "base/sidecar.h"
 #include "node/catalog/detach.h"
 #include "node/core/catalog.h"
 #include "node/core/mounts.h"
@@ -115,14 +114,6 @@ static void enqueue(struct folder *f, const char *file, uint64_t ms)
     scan_soon(f, ms);
 }
 
-static bool is_unhosted(const struct folder *f, const char *file)
-{
-    char name[DB_NAME_MAX + 1];
-
-    return folder_names_encode(file, name) &&
-           folder_queue_find(&f->unhosted, name) != NULL;
-}
-
 /* A scan leaves an upload alone, so a program's request stays one. */
 static void examine_later(struct folder *f, const char *file,
                           enum folder_source source)
@@ -138,25 +129,6 @@ static void examine_later(struct folder *f, const char *file,
     }
 }
 
-/* A first copy has no member file until it is complete. The follower hosts its
- * path again, so that the sidecars are used or removed. */
-static void host_unfinished(struct folder *f, const char *sidecar)
-{
-    char file[FOLDER_FILE_BYTES], path[FOLDER_PATH_BYTES];
-    char name[DB_NAME_MAX + 1];
-    size_t len;
-
-    if (sidecar_classify(sidecar, &len) >= SIDECAR_KIND_SOCKET) {
-        snprintf(file, sizeof file, "%.*s", (int)len, sidecar);
-        folder_path_of(f, file, path);
-        if (folder_names_encode(file, name) &&
-            catalog_find(f->node, name) == NULL &&
-            probe_path(path) == ERR_NOT_FOUND) {
-            (void)folder_attach_known(f, file, name);
-        }
-    }
-}
-
 static void examine_for(struct folder *f, const char *file,
                         enum folder_source source)
 {
@@ -166,7 +138,7 @@ static void examine_for(struct folder *f, const char *file,
 
     if (node_is_follower(f->node)) {
         if (f->opening) {
-            host_unfinished(f, file);
+            folder_host_unfinished(f, file);
         }
         return; /* Otherwise it hosts only what its source names. */
     }
@@ -174,7 +146,7 @@ static void examine_for(struct folder *f, const char *file,
         enqueue(f, file, SCAN_MS); /* Another file may be at its path. */
     } else if (db == NULL && may_be_database(f, file)) {
         (void)folder_consider(f, file, source, why);
-    } else if (db != NULL || !is_unhosted(f, file)) {
+    } else if (db != NULL || !folder_is_unhosted(f, file)) {
         folder_queue_remove(&f->skipped, folder_queue_find(&f->skipped, file));
     }
     if (f->busy.count > busy) {

@@ -87,6 +87,10 @@ int folder_attach_known(struct folder *f, const char *file, const char *name);
 /* Attaches the paths that member files name, before the first scan. Returns 0,
  * or -errno with a line in `why`. */
 int folder_host_recorded(struct node *n, char *why, size_t size);
+/* A first copy has no member file until it is complete. The follower hosts its
+ * path again, so that the sidecars are used or removed. */
+void folder_host_unfinished(struct folder *f, const char *sidecar);
+bool folder_is_unhosted(const struct folder *f, const char *file);
 /* Tries the names in f->unhosted again. */
 void folder_host_waiting(struct folder *f, unsigned most);
 

@@ -3,10 +3,12 @@
  * A name stays in folder.unhosted while its path is taken, the node is at a
  * limit, or the name is hashed and no peer has sent the file name. */
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/err.h"
 #include "base/probe.h"
+#include "base/sidecar.h"
 #include "base/state_file.h"
 #include "node/catalog/attach.h"
 #include "node/catalog/detach.h"
@@ -148,6 +150,31 @@ int folder_host_recorded(struct node *n, char *why, size_t size)
     return rv > 0
                ? -EIO
                : state_file_explain(rv, n->options->raft_path, "", why, size);
+}
+
+void folder_host_unfinished(struct folder *f, const char *sidecar)
+{
+    char file[FOLDER_FILE_BYTES], path[FOLDER_PATH_BYTES];
+    char name[DB_NAME_MAX + 1];
+    size_t len;
+
+    if (sidecar_classify(sidecar, &len) >= SIDECAR_KIND_SOCKET) {
+        snprintf(file, sizeof file, "%.*s", (int)len, sidecar);
+        folder_path_of(f, file, path);
+        if (folder_names_encode(file, name) &&
+            catalog_find(f->node, name) == NULL &&
+            probe_path(path) == ERR_NOT_FOUND) {
+            (void)folder_attach_known(f, file, name);
+        }
+    }
+}
+
+bool folder_is_unhosted(const struct folder *f, const char *file)
+{
+    char name[DB_NAME_MAX + 1];
+
+    return folder_names_encode(file, name) &&
+           folder_queue_find(&f->unhosted, name) != NULL;
 }
 
 void folder_heard(struct node *n, uint64_t peer, const void *payload,

@@ -12,19 +12,18 @@
  * database has its path, the file becomes that one's copy, and is overwritten
  * in place. Otherwise it is deleted from a directory, while a single file
  * stays. A file that may not be discarded is saved first in either case. */
-#include <sys/param.h>
 #include <xxhash.h>
 
 #include "node/catalog/binding.h"
 #include "node/catalog/db_group.h"
 #include "node/catalog/detach.h"
 #include "node/copy/chmod.h"
-#include "node/copy/db_state.h"
+#include "node/copy/member_file.h"
 #include "node/core/catalog.h"
 #include "node/directory/location.h"
 #include "node/follow/feed.h"
 #include "node/follow/followers.h"
-#include "node/sessions/db_state.h"
+#include "node/sessions/freshness.h"
 
 bool follower_may_discard(const struct database *db)
 {
@@ -72,13 +71,14 @@ static void identify(struct follower_feed *f, struct database *db)
  * member file vouches for the content that was fetched. */
 static bool is_as_fetched(const struct follower_feed *f, struct database *db)
 {
+    const struct uuid cluster = member_file_cluster(db);
     const struct copy_record *r = &db->copy.record;
     const struct db_version *v = r->coming.version.checksum == db->checksum.sum
                                      ? &r->coming.version
                                      : &r->noted.version;
 
     if (v->checksum != db->checksum.sum ||
-        !uuid_equal(&db->files->cluster, &f->saved.cluster)) {
+        !uuid_equal(&cluster, &f->saved.cluster)) {
         return false;
     }
     db->following.txid = v->position.txid;
@@ -197,8 +197,7 @@ static void succeed(struct node *n, struct database *db, struct machine_db *m)
     if (copy_has_content(&db->copy)) {
         follower_state_write(&n->feed->saved, n, false);
     }
-    db->freshness->fresh_us = MIN(db->freshness->fresh_us, m->absent_us);
-    db->freshness->behind_us = MIN(db->freshness->behind_us, m->absent_us);
+    freshness_limit(db, m->absent_us);
     binding_succeed(n, db, m);
     chmod_apply(n, db);
 }

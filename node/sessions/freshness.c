@@ -1,6 +1,7 @@
 #include "node/sessions/freshness.h"
 
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "base/err.h"
 #include "node/core/catalog.h"
@@ -110,6 +111,12 @@ void freshness_step(struct node *n, struct database *db)
         f->behind_us = db->copy.located ? g->read->confirmed_us : 0;
         list_push(&g->read->behind, &f->behind);
     }
+}
+
+void freshness_limit(struct database *db, uint64_t moment_us)
+{
+    db->freshness->fresh_us = MIN(db->freshness->fresh_us, moment_us);
+    db->freshness->behind_us = MIN(db->freshness->behind_us, moment_us);
 }
 
 /* Returns a database of the shard whose file is older, or NULL. */

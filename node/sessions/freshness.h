@@ -16,6 +16,8 @@ void freshness_find_txid(struct database *db, struct session *s);
 /* Call at every step. It keeps the time in the slot file current while programs
  * ask for a bounded age. */
 void freshness_step(struct node *n, struct database *db);
+/* The file is no fresher than `moment_us`. */
+void freshness_limit(struct database *db, uint64_t moment_us);
 
 /* Visits each database of the shard whose file lacks commits, with the time as
  * of which it is fresh, or 0. The others are as fresh as the shard's proof. */
