@@ -87,8 +87,7 @@ static bool is_as_fetched(const struct follower_feed *f, struct database *db)
 
 static bool leaves_fetched_state(const struct database *db)
 {
-    return db->m != NULL && db->copy.fetch.installed_us != 0 &&
-           db->copy.at.checksum == db->copy.fetch.checksum &&
+    return db->m != NULL && db->copy.at.checksum == db->copy.fetch.checksum &&
            db->copy.at.position.txid < db->m->position.txid;
 }
 
