@@ -477,9 +477,13 @@ class Comparison:
     def write_stray_row(self, name, must_save):
         """Writes to the copy of a node that has ended, and starts the node."""
         exists = f"SELECT count(*) FROM notes WHERE text = '{name}'"
-        done = marmot.run([*as_user(SERVICE), "sqlite3", "-cmd", ".timeout 5000", self.side.path,
+        # SQLite's last connection removes the -wal and the -shm, which some readers cannot
+        # create. On the plain side, the writer's connection keeps them.
+        keeps_wal = self.scenario.access in ("read permission", "read-only mount")
+        done = marmot.run([*as_user(SERVICE), "sqlite3", self.side.path, ".timeout 5000",
+                           f".filectrl persist_wal {int(keeps_wal)}",
                            f"INSERT INTO notes VALUES('{name}')"])
-        self.expect("a write without Marmot", done.stdout, "")
+        self.expect("the status of a write without Marmot", done.returncode, 0)
         self.side.come_back()
         self.commit(1)
         self.compare(f"after the write {name}")
