@@ -14,6 +14,7 @@
 
 #include "base/out_of_memory.h"
 #include "base/sidecar.h"
+#include "node/core/catalog.h"
 #include "tests/sim/followers_internal.h"
 #include "vfs/file/folder_names.h"
 #include "wire/entry.h"
@@ -336,18 +337,39 @@ static const char *find_leftover(const struct sim_follower *f)
     return NULL;
 }
 
+/* A member can import a file and lose it before any other has fetched it. */
+static bool is_on_a_member(struct sim *s, const struct lineage *l)
+{
+    for (struct sim_node *n = s->nodes; n < s->nodes + s->n_nodes; n++) {
+        const struct database *db =
+            n->alive ? catalog_find_uuid(&n->node, &l->id) : NULL;
+
+        if (db != NULL && db->copy.located) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool check_follower_converged(struct sim_follower *f, uint64_t since_us,
                               char why[TEXT_MAX])
 {
     const char *leftover = find_leftover(f);
     const struct lineage *l;
-    unsigned n_copies = 0;
+    unsigned n_copies = 0, n_lost = 0;
 
     for (unsigned i = 0; (l = grants_lineage(grants_of(f), i)) != NULL; i++) {
         const struct fact *now = lineage_now(l);
 
         if (now == NULL || now->sum == 0 ||
-            grants_decide(grants_of(f), f->token.id, now) != GRANT_YES) {
+            grants_decide(grants_of(f), f->token.id, now) == GRANT_NO) {
+            continue;
+        }
+        if (!is_on_a_member(f->host.sim, l)) {
+            n_lost++;
+            continue;
+        }
+        if (grants_decide(grants_of(f), f->token.id, now) != GRANT_YES) {
             continue;
         }
         n_copies++;
@@ -363,7 +385,7 @@ bool check_follower_converged(struct sim_follower *f, uint64_t since_us,
     }
     /* A single file without a database is as old as it was. */
     if (!f->host.alive || f->feed.state != FEED_LISTED ||
-        ((f->is_directory || n_copies > 0) &&
+        ((f->is_directory || n_copies > 0) && n_lost == 0 &&
          follower_age_find(&f->host.node).fresh_us < since_us)) {
         snprintf(why, TEXT_MAX, "follower %c is not confirmed", letter_of(f));
         return false;
