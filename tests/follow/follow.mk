@@ -19,11 +19,12 @@ $(BUILD)/follow/crowd: $(call obj,tests/follow/crowd.c) $(call archives,node)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 # scripts/build-release does not optimize, so its programs cannot be compared.
+# The recipe avoids $(MAKE), which `make -n` would run before the tree exists.
 $(BUILD)/follow/1.3.0/marmot: | $(BUILD)/raft/libraft.a
 	mkdir -p $(@D)/tree/build
 	git archive 769583fb | tar -x -C $(@D)/tree
 	cp -a $(BUILD)/raft $(@D)/tree/build
-	$(MAKE) -s -C $(@D)/tree BUILD=build SYMBOLS= build/libmarmot.so \
+	make -s -C $(@D)/tree BUILD=build SYMBOLS= build/libmarmot.so \
 	    build/libmarmot-preload.so build/marmot
 	mv $(@D)/tree/build/libmarmot*.so $(@D)/tree/build/marmot $(@D)
 	rm -r $(@D)/tree
