@@ -91,7 +91,9 @@ static void on_failed(void *follower, const char * /*why*/)
     uv_timer_stop(&((struct follower *)follower)->tick);
 }
 
-static void on_revoked(void * /*follower*/) {}
+static void on_revoked(void * /*follower*/)
+{
+}
 
 static void add_sources(void * /*follower*/, uint64_t /*token_id*/,
                         struct follower_sources * /*out*/)
