@@ -13,7 +13,6 @@
 #include "node/changes/changes.h"
 #include "node/copy/applier.h"
 #include "node/copy/control/restore.h"
-#include "node/copy/crash_hashes.h"
 #include "node/copy/saved_hashes.h"
 #include "node/core/catalog.h"
 #include "node/files/file_request.h"
@@ -87,7 +86,6 @@ static void close_files(struct node *n)
     }
     for_each_database (db, n) {
         saved_hashes_write(n, db);
-        crash_hashes_remove(n->options->raft_path, db->name);
         if (db->apply != NULL && applier_owns_path(db)) {
             apply_keep_locks(db->apply, node_exit_status(n) == 0);
         }

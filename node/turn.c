@@ -22,6 +22,7 @@
 #include "node/copy/applier.h"
 #include "node/copy/before_forgetting.h"
 #include "node/copy/control/step.h"
+#include "node/copy/saved_hashes.h"
 #include "node/copy/scrub.h"
 #include "node/copy/truncation.h"
 #include "node/copy/writeback.h"
@@ -99,6 +100,7 @@ static void database_step(struct node *n, struct database *db)
     if (db->copy.state == DB_READY) {
         applier_step(n, db);
         scrub_step(n, db);
+        saved_hashes_step(n, db);
     }
     staging_step(db);
     archiver_step(n, db);

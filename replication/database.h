@@ -64,6 +64,13 @@ struct db_seen {
     uint64_t names; /* This is the number of its hard links. */
 };
 
+/* The scan of the job that opens the file (node/copy/applier_open.c). */
+struct db_scan {
+    /* `pages` is 0 unless a scan needs several steps, and has not finished. */
+    uint32_t done, pages;
+    bool was_large; /* See node/copy/saved_hashes.h. */
+};
+
 /* Why this node hosts the database. Only the file of a flag stops the node if
  * it cannot be used. */
 enum db_origin { ORIGIN_FLAG, ORIGIN_DIRECTORY, ORIGIN_COMMAND };
@@ -232,6 +239,7 @@ struct database {
     };
     struct apply *apply;      /* NULL: no file yet */
     struct checksum checksum; /* of the local state */
+    struct db_scan scan;
     struct db_seen seen;
     struct db_forgetting forgetting;
     struct db_wal wal;

@@ -6,7 +6,8 @@
  * 2. Open a file in WAL mode. A file that no node has served yet is validated,
  *    and one that the cluster may import is synced.
  * 3. If an earlier sync has failed, write the files again.
- * 4. Compute the checksum, from saved hashes or else by reading every page.
+ * 4. Compute the checksum from the saved hashes, and by reading all other
+ * pages. A long scan takes turns with other jobs, and a stop interrupts it.
  *
  * A malformed file that the cluster can replace is saved under another name
  * after repeated failures, and then counts as missing. Back on the loop, the
@@ -30,7 +31,7 @@
 #include "base/out_of_memory.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
-#include "node/copy/crash_hashes.h"
+#include "node/copy/db_state.h"
 #include "node/copy/saved_hashes.h"
 #include "node/copy/scrub.h"
 #include "node/copy/socket_path.h"
@@ -45,6 +46,7 @@
 
 /* The switch to WAL mode waits this long for a pause between transactions. */
 #define PAUSE_US 10000u
+#define PROGRESS_US 5000000u
 
 void applier_disk_full(struct database *db, const char *for_what)
 {
@@ -134,6 +136,7 @@ int applier_install(struct database *db, struct image_writer *w,
         retired_index_mark(db->apply);
     }
     applier_abandon(db);
+    saved_hashes_replace(db->env->data, db, w);
     return image_writer_install(w, checksum, IMAGE_KEEP, aside);
 }
 
@@ -165,7 +168,10 @@ struct open_job {
     uint32_t page_size;
     struct apply *apply; /* It was already open, or the job has opened it. */
     struct checksum checksum;
-    struct recent_commits recent;
+    struct checksum_scan scan;
+    bool may_load;       /* Nothing speaks against the saved hashes. */
+    bool is_interrupted; /* The node is stopping. */
+    uint64_t logged_us;
     bool unread; /* Some or all of the hashes were saved ones. */
     /* It is set if access to the file is denied. */
     struct file_activity activity;
@@ -302,31 +308,61 @@ static void read_activity(const char *path, struct file_activity *out)
     }
 }
 
-static void run_open(struct job *job)
+static int begin_scan(struct open_job *o)
 {
-    struct open_job *o = LIST_ENTRY(job, struct open_job, job);
     struct wal_state state;
+    int rv;
 
     FAILPOINT("file.open");
     if (o->apply == NULL) {
-        job->rv = open_file(o);
-    } else {
-        job->rv = apply_state(o->apply, &state);
-        if (job->rv == 0) {
-            apply_expect(o->apply, &state);
-        }
+        rv = open_file(o);
+    } else if ((rv = apply_state(o->apply, &state)) == 0) {
+        apply_expect(o->apply, &state);
     }
-    if (job->rv == 0 && o->apply != NULL && o->rewrite) {
-        job->rv = rewrite_files(o->apply);
+    if (rv == 0 && o->apply != NULL) {
+        o->unread = saved_hashes_take(o->job.node, o->job.db, o->apply,
+                                      o->may_load, &o->checksum);
+        rv = o->rewrite ? rewrite_files(o->apply) : 0;
     }
     FAILPOINT("file.opened");
-    if (job->rv == 0 && o->apply != NULL) {
-        let_writers_connect(job->db->path);
-        o->unread =
-            saved_hashes_take(job->node, job->db, o->apply, &o->checksum) ||
-            (!o->rewrite && crash_hashes_load(job->node, job->db, o->apply,
-                                              &o->recent, &o->checksum));
-        job->rv = o->unread ? 0 : checksum_scan(&o->checksum, o->apply);
+    if (rv == 0 && o->apply != NULL) {
+        let_writers_connect(o->job.db->path);
+        rv = checksum_scan_begin(&o->scan, &o->checksum, o->apply);
+    }
+    return rv;
+}
+
+static void between_steps(struct job *job)
+{
+    struct open_job *o = LIST_ENTRY(job, struct open_job, job);
+    struct database *db = job->db;
+
+    o->is_interrupted = job->node->stopping;
+    db->scan.done = o->scan.done;
+    db->scan.pages = o->checksum.pages;
+    if (db_now(db) >= o->logged_us + PROGRESS_US) {
+        o->logged_us = db_now(db);
+        log_info("scanning", "db=%s percent=%u", db->name,
+                 (unsigned)(100ull * db->scan.done / db->scan.pages));
+    }
+}
+
+static void run_open(struct job *job)
+{
+    struct open_job *o = LIST_ENTRY(job, struct open_job, job);
+
+    if (o->scan.reader == NULL) {
+        job->rv = begin_scan(o);
+    }
+    if (o->is_interrupted) {
+        checksum_scan_end(&o->scan);
+    } else if (o->scan.reader != NULL) {
+        job->rv = checksum_scan_step(&o->scan, &o->checksum);
+    }
+    if (o->scan.reader != NULL) {
+        job->repeats = between_steps;
+    } else if (job->rv == 0 && o->apply != NULL) {
+        saved_hashes_keep(job->node, job->db, o->apply, &o->checksum);
     }
     if (o->expendable && (job->rv == ERR_CORRUPT ||
                           (job->rv == 0 && o->kind == FILE_NOT_SQLITE))) {
@@ -419,16 +455,21 @@ static void report_unreadable(const struct open_job *o)
     }
 }
 
+static void drop_result(struct open_job *o)
+{
+    checksum_close(&o->checksum);
+    if (o->job.db->apply == NULL && o->apply != NULL) {
+        apply_close(o->apply, false);
+    }
+}
+
 static void open_failed(struct open_job *o)
 {
     struct database *db = o->job.db;
     int rv = o->job.rv;
 
-    checksum_close(&o->checksum);
     applier_check_syncs(db, o->apply);
-    if (db->apply == NULL && o->apply != NULL) {
-        apply_close(o->apply, false);
-    }
+    drop_result(o);
     if (rv == ERR_BUSY) {
         report_locked(db);
     } else if (rv == ERR_FULL || rv == -ENOSPC) {
@@ -455,8 +496,12 @@ static void open_done(struct job *job)
     struct open_job *o = LIST_ENTRY(job, struct open_job, job);
     struct database *db = job->db;
 
-    buf_close(&o->recent.pages);
-    buf_close(&o->recent.checksums);
+    if (o->is_interrupted) {
+        drop_result(o);
+        free(o);
+        return;
+    }
+    db->scan = (struct db_scan){};
     if (job->rv != 0 || o->kind == FILE_NOT_SQLITE) {
         open_failed(o);
         free(o);
@@ -477,7 +522,6 @@ static void open_done(struct job *job)
     }
     applier_take_checksum(db, &o->checksum);
     scrub_opened(db, o->unread);
-    known_positions_opened(job->node, db);
     /* A rollback-mode file differs in its header from any copy in the group:
      * its checksum matches nothing. */
     if (o->kind == FILE_ROLLBACK) {
@@ -509,6 +553,8 @@ void applier_open(struct node *n, struct database *db, bool convert)
     o->apply = db->apply;
     o->kind = db->copy.kind;
     checksum_init(&o->checksum);
-    known_positions_recent(n, db, &o->recent);
+    o->may_load =
+        !o->rewrite && db->copy.n_corrupt == 0 && !db->scrub->mismatched;
+    o->logged_us = db_now(db);
     job_start(n, db, &o->job, run_open, open_done);
 }

@@ -38,7 +38,6 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "node/copy/applier.h"
-#include "node/copy/crash_hashes.h"
 #include "node/copy/durable_reports.h"
 #include "node/copy/known_positions.h"
 #include "node/copy/member_file.h"
@@ -88,15 +87,11 @@ struct sync_job {
     struct job job;
     struct position upto;
     unsigned group; /* It counts the job in `syncing`. */
-    struct buf hashes;
 };
 
 static void run_sync(struct job *job)
 {
-    struct sync_job *s = LIST_ENTRY(job, struct sync_job, job);
-
     job->rv = apply_sync_paced(job->db->apply);
-    crash_hashes_write(job->node, job->db->name, &s->hashes);
 }
 
 static void sync_done(struct job *job)
@@ -127,7 +122,6 @@ static void start_sync(struct node *n, struct database *db)
     }
     s->upto = db->copy.at.position;
     s->group = db->group;
-    crash_hashes_collect(db, &s->hashes);
     n->group[s->group].compaction.syncing++;
     job_start_concurrent(n, db, &s->job, run_sync, sync_done);
 }
@@ -520,10 +514,6 @@ void forgetting_step(struct node *n, struct database *db)
     db->forgetting.writes_refused = redundancy_refuses_writes(n, db);
     if (sync_for_peers(n, db)) {
         look_again(db);
-    }
-    if (!copy_is_busy(db) && now(db) >= db->forgetting.retry_us &&
-        crash_hashes_are_due(db)) {
-        start_sync(n, db);
     }
     report_syncs(n, db->group);
     if (db->forgetting.wanted && !db->forgetting.note && !is_durable(db)) {

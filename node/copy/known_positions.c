@@ -4,15 +4,11 @@
 
 #include <stdlib.h>
 
-#include "base/application_files.h"
 #include "base/out_of_memory.h"
 #include "node/core/catalog.h"
 #include "node/core/unattached.h"
 #include "replication/copy/file_position.h"
 #include "replication/fsm/silent_events.h"
-#include "wire/entry_page.h"
-
-#define PAGE_LIST_BYTES_MAX (16u << 20)
 
 struct known_position {
     struct list link;
@@ -26,8 +22,6 @@ struct known_database {
     struct hash_link by_uuid;
     struct uuid db;
     struct list positions;
-    bool lists_pages;
-    struct buf pages; /* See struct recent_commits. */
 };
 
 /* Returns the first position if `f` is NULL. `k` may be NULL too. */
@@ -67,7 +61,6 @@ static struct known_database *find_or_add(struct group_state *g,
         k = must_alloc(sizeof *k);
         k->db = *db;
         list_init(&k->positions);
-        buf_init(&k->pages, PAGE_LIST_BYTES_MAX);
         list_push(&g->known_positions, &k->link);
         hash_table_put(&g->known_by_uuid, &k->by_uuid,
                        hash_bytes(db->b, sizeof db->b));
@@ -93,7 +86,6 @@ static void free_positions(struct known_database *k)
     while ((l = list_pop(&k->positions)) != NULL) {
         free(LIST_ENTRY(l, struct known_position, link));
     }
-    buf_close(&k->pages);
 }
 
 /* ---- replaying a log ----------------------------------------------------- */
@@ -110,10 +102,7 @@ static void record(const struct replay *r, const struct machine_db *m,
                    const struct token *token)
 {
     if (r->all != NULL) {
-        struct known_database *k = find_or_add(r->all, &m->uuid);
-
-        k->lists_pages = database_may_hold_files(m->name);
-        add_position(k, m, token);
+        add_position(find_or_add(r->all, &m->uuid), m, token);
     } else if (uuid_equal(&m->uuid, &r->only->db)) {
         add_position(r->only, m, token);
     }
@@ -124,34 +113,10 @@ static void on_arrived(void *data, struct machine_db *m)
     record(data, m, &(struct token){0});
 }
 
-static void add_pages(struct known_database *k, struct piece entry)
-{
-    struct entry_page_cursor c;
-    struct entry_page page;
-    struct entry e;
-
-    if (entry_decode(entry.bytes, entry.len, &e) == 0) {
-        entry_pages_begin(&e.txn.pages, &c);
-        while (k->pages.err == 0 && entry_pages_next(&c, &page) == 0) {
-            (void)buf_append(&k->pages, &page.number, sizeof page.number);
-        }
-    }
-}
-
 static void on_accepted(void *data, struct machine_db *m,
                         const struct machine_accept *a)
 {
-    const struct replay *r = data;
-    struct known_database *k;
-
-    record(r, m, &a->txn->token);
-    if (r->all != NULL && (k = find(r->all, &m->uuid))->lists_pages) {
-        for (const struct list *l = a->parts->next; l != a->parts;
-             l = l->next) {
-            add_pages(k, LIST_ENTRY(l, struct machine_part, link)->entry);
-        }
-        add_pages(k, a->entry);
-    }
+    record(data, m, &a->txn->token);
 }
 
 /* Errors are ignored here, because the real state machine reports them. */
@@ -295,37 +260,6 @@ bool known_positions_identify(const struct node *n, const struct database *db,
             take_if_equal(db, c->record.noted.version, out)) ||
            (c->record.coming.valid &&
             take_if_equal(db, c->record.coming.version, out));
-}
-
-void known_positions_recent(const struct node *n, const struct database *db,
-                            struct recent_commits *out)
-{
-    buf_init(&out->pages, SIZE_MAX);
-    buf_init(&out->checksums, SIZE_MAX);
-    for (unsigned i = 0; i < n->options->shards; i++) {
-        const struct known_database *k = find(&n->group[i], &db->follows);
-        const struct known_position *f = NULL;
-
-        if (k == NULL || !k->lists_pages || k->pages.err != 0 ||
-            buf_append(&out->pages, k->pages.data, k->pages.len) != 0) {
-            continue;
-        }
-        while ((f = position_after(k, f)) != NULL) {
-            (void)buf_append(&out->checksums, &f->version.checksum,
-                             sizeof f->version.checksum);
-        }
-    }
-}
-
-void known_positions_opened(const struct node *n, const struct database *db)
-{
-    for (unsigned i = 0; i < n->options->shards; i++) {
-        struct known_database *k = find(&n->group[i], &db->follows);
-
-        if (k != NULL) {
-            k->lists_pages = false;
-        }
-    }
 }
 
 /* ---- forgetting ---------------------------------------------------------- */

@@ -8,15 +8,8 @@
 #ifndef NODE_FILES_KNOWN_POSITIONS_H
 #define NODE_FILES_KNOWN_POSITIONS_H
 
-#include "base/buf.h"
 #include "node/node.h"
 #include "replication/copy/copy.h"
-
-/* What the logs had of a files database at the start. */
-struct recent_commits {
-    struct buf pages;     /* The uint32_t numbers of the written pages. */
-    struct buf checksums; /* The uint64_t checksums of all its states. */
-};
 
 /* Records the states in `snapshot`, which may be empty, and every state that
  * the shard would reach by committing `entries`. */
@@ -36,11 +29,6 @@ bool known_positions_reread(const struct node *n, struct database *db);
  * file. Returns false if the node has no record of this content. */
 bool known_positions_identify(const struct node *n, const struct database *db,
                               struct db_version *out);
-/* Fills two new buffers, which stay empty for other databases, and once the
- * node may have written the file. known_positions_opened() reports that. */
-void known_positions_recent(const struct node *n, const struct database *db,
-                            struct recent_commits *out);
-void known_positions_opened(const struct node *n, const struct database *db);
 /* Keeps only the positions that an unattached file may need. */
 void known_positions_forget_attached(struct group_state *g);
 void known_positions_forget(struct group_state *g);

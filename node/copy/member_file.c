@@ -18,7 +18,6 @@
 #include "base/new_file.h"
 #include "base/path.h"
 #include "base/probe.h"
-#include "node/copy/crash_hashes.h"
 #include "node/copy/db_state.h"
 #include "node/copy/member_record.h"
 #include "node/core/catalog.h"
@@ -170,7 +169,6 @@ static void remove_file(const struct options *o, const char *name)
     unlink(path);
     member_record_hashes_path(o->raft_path, name, path);
     unlink(path);
-    crash_hashes_remove(o->raft_path, name);
 }
 
 void member_file_forget(const struct options *o, const char *name)
@@ -365,6 +363,10 @@ int member_file_load(const struct node *n, struct database *db,
     /* Release 0.9.0 leaves this file if it crashes during an enrollment. */
     snprintf(obsolete, sizeof obsolete, "%s/%s.enrolling", directory, db->name);
     unlink(obsolete);
+    /* Release 1.3.0 leaves this one after any crash. */
+    snprintf(obsolete, sizeof obsolete, "%s/%s.crash-hashes", directory,
+             db->name);
+    unlink(obsolete);
     return rv;
 }
 
@@ -380,8 +382,8 @@ bool member_file_rename(struct node *n, struct database *db, const char *name)
         return false;
     }
     (void)folder_sync_of(to); /* The id is valid under either name. */
-    member_record_crash_hashes_path(n->options->raft_path, db->name, from);
-    member_record_crash_hashes_path(n->options->raft_path, name, to);
+    member_record_hashes_path(n->options->raft_path, db->name, from);
+    member_record_hashes_path(n->options->raft_path, name, to);
     (void)rename(from, to);
     FAILPOINT("move.renamed");
     snprintf(db->name, sizeof db->name, "%s", name);

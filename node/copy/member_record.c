@@ -25,12 +25,6 @@ void member_record_hashes_path(const char *directory, const char *name,
     snprintf(out, MEMBER_PATH_BYTES, "%s/%s.hashes", directory, name);
 }
 
-void member_record_crash_hashes_path(const char *directory, const char *name,
-                                     char out[MEMBER_PATH_BYTES])
-{
-    snprintf(out, MEMBER_PATH_BYTES, "%s/%s.crash-hashes", directory, name);
-}
-
 static bool parse_version(const char *text, struct db_noted *to)
 {
     struct db_version *v = &to->version;

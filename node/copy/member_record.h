@@ -35,9 +35,6 @@ void member_record_path(const char *directory, const char *name,
 /* Gives the path of NAME.hashes (node/copy/saved_hashes.h). */
 void member_record_hashes_path(const char *directory, const char *name,
                                char out[MEMBER_PATH_BYTES]);
-/* Gives the path of NAME.crash-hashes (node/copy/crash_hashes.h). */
-void member_record_crash_hashes_path(const char *directory, const char *name,
-                                     char out[MEMBER_PATH_BYTES]);
 
 /* A follower records paths relative to the parent of its state directory. This
  * makes such a path absolute. */

@@ -52,6 +52,12 @@ static void on_done(uv_work_t *w, int status)
     struct database *db = job->db;
 
     (void)status;
+    if (job->repeats != NULL) {
+        job->repeats(job);
+        job->repeats = NULL;
+        work_queue(job->node->loop, w, on_work, on_done);
+        return;
+    }
     copy_release(&job->request);
     (void)job_file_changed(db); /* what it wrote is ours */
     job->done(job);
@@ -63,6 +69,7 @@ static void queue(struct node *n, struct database *db, enum copy_access access,
     job->node = n;
     job->db = db;
     job->work.data = job;
+    job->repeats = NULL;
     copy_hold(db, access, &job->request);
     work_queue(n->loop, &job->work, on_work, on_done);
 }

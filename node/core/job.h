@@ -14,6 +14,9 @@ struct job {
     struct database *db;
     void (*run)(struct job *job);  /* on the pool */
     void (*done)(struct job *job); /* on the loop; frees what embeds it */
+    /* If `run` sets this, the loop calls it instead of `done`. The job keeps
+     * the file, and runs again behind the others that wait for the pool. */
+    void (*repeats)(struct job *job);
     int rv;
     char text[512]; /* what went wrong, in words; may stay empty */
 };

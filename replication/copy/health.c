@@ -276,6 +276,18 @@ static const char *phase(const struct database *db)
     }
 }
 
+static void say_phase(const struct database *db, char *out, size_t size)
+{
+    if (db->scan.pages > 0) {
+        snprintf(out, size, "its file is being read: %u%% done",
+                 (unsigned)(100ull * db->scan.done / db->scan.pages));
+    } else if (db->image.pages > 0 && db->copy.blocked == BLOCKED_NONE) {
+        snprintf(out, size, "%.1000s: %u%% done", phase(db), db->image.percent);
+    } else {
+        snprintf(out, size, "%.1000s", phase(db));
+    }
+}
+
 static enum trouble find(struct database *db, bool late, char *out, size_t size)
 {
     out[0] = '\0';
@@ -293,7 +305,7 @@ static enum trouble find(struct database *db, bool late, char *out, size_t size)
         return database_is_of_directory(db) ? TROUBLE_NONE : TROUBLE_LAGGING;
     }
     if (db->copy.state != DB_READY && !database_is_empty(db)) {
-        snprintf(out, size, "%.1000s", phase(db));
+        say_phase(db, out, size);
         return TROUBLE_LAGGING;
     }
     if (late) {

@@ -19,6 +19,7 @@ import shutil
 import signal
 import sys
 import time
+import uuid
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / "faults"), str(HERE.parent / "lib")]
@@ -30,6 +31,8 @@ from device import Device, missing  # noqa: E402
 from nemesis import Nemesis  # noqa: E402
 from workloads import WORKLOADS  # noqa: E402
 from world import marmot  # noqa: E402
+
+import pane  # noqa: E402
 
 ONE, ALL = "power cut, one node", "power cut, all nodes"
 EVERY = 4  # so many cuts to one of all nodes
@@ -159,26 +162,31 @@ def forgets_saved_hashes(device):
     return saved and forgotten and rows == [(2,)]
 
 
-def fault_of_files_database(device, chance):
-    """A files database must keep its commits, and not be read again after a cut."""
-    name, mib = "app.files", 128  # A start reads up to 70 MB of the WAL and the log.
+def fault_of_large_database(device, chance):
+    """A large database must keep its commits, and not be read again after a cut."""
+    name, mib = "main", 128  # A start reads up to 70 MB of the WAL and the log.
     cluster = marmot.Cluster(1, (name,), flags=("-max-log-bytes", "2MiB"))
     node = cluster[1]
-    node.folder = device.mount / "files"
+    node.folder = device.mount / "large"
     node.raft = node.folder / "raft"
-    marmot.make_database(node.path(name), "PRAGMA application_id = 0x4d524d46;"
-                         "CREATE TABLE t(a, b); CREATE TABLE filler(b);"
+    marmot.make_database(node.path(name), "CREATE TABLE t(a, b); CREATE TABLE filler(b);"
                          f"INSERT INTO filler VALUES(zeroblob({mib << 20}))")
-    rows = 0
+    rows, boot_id, command = 0, cluster.folder / "boot_id", node.command
+    mount = f'mount --bind {boot_id} /proc/sys/kernel/random/boot_id && exec "$@"'
+    node.command = lambda *extra: ["unshare", "-m", "sh", "-c", mount, "-", *command(*extra)]
+
+    def boot():
+        boot_id.write_text(f"{uuid.uuid4()}\n")
+        node.start().wait_ready()
 
     def count_rows():
         return marmot.read_plain(node.path(name), "SELECT count(*) FROM t")
 
     try:
-        node.start().wait_ready()
-        for _ in range(3):
+        boot()
+        for _ in range(5):
             session = cluster.session(1, name)
-            for _ in range(chance.randrange(20, 60)):
+            for _ in range(chance.randrange(20, 200)):
                 session.sql(f"INSERT INTO t VALUES({rows}, randomblob(100000))")
                 rows += 1
             node.process.exit_expected = True
@@ -186,13 +194,15 @@ def fault_of_files_database(device, chance):
             node.kill()
             session.kill()
             device.restore()
-            node.start().wait_ready()
+            boot()
             read = pathlib.Path(f"/proc/{node.process.pid}/io").read_text().split()[1]
             # The last commits follow from the log.
             if not marmot.eventually(lambda n=rows: count_rows() == [(n,)]):
-                return f"a files database has {count_rows()} of {rows} rows:\n{node.log()}"
+                return f"a large database has {count_rows()} of {rows} rows:\n{node.log()}"
             if int(read) >= mib << 20:
-                return f"a start read {read} bytes for a files database:\n{node.log()}"
+                return f"a start read {read} bytes for a large database:\n{node.log()}"
+            if pane.command("verify", node=node).returncode != 0:
+                return f"a large database has wrong hashes after a cut:\n{node.log()}"
     finally:
         cluster.close()
     shutil.rmtree(node.folder)
@@ -207,7 +217,7 @@ def run(args, world, report):
     if not forgets_saved_hashes(world.cluster.devices[1]):
         report.problems.append("a power cut after a clean restart left stale hashes")
         return
-    if fault := fault_of_files_database(world.cluster.devices[1], random.Random(args.seed)):
+    if fault := fault_of_large_database(world.cluster.devices[1], random.Random(args.seed)):
         report.problems.append(fault)
         return
     world.start()

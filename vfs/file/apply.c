@@ -378,6 +378,7 @@ int apply_close(struct apply *a, bool checkpoint)
         lock_store_remove(a->files.db);
     }
     err = checkpoint ? checkpoint_for_close(a) : 0;
+    hash_file_detach(a);
     release(a);
     return err;
 }

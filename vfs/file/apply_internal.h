@@ -8,6 +8,7 @@
 
 #include "vfs/file/apply.h"
 #include "vfs/file/base_files.h"
+#include "vfs/file/hash_file.h"
 #include "vfs/file/late_log.h"
 #include "vfs/file/stamp.h"
 #include "vfs/shared/wal_format.h"
@@ -38,6 +39,7 @@ struct apply {
     struct wal_state expected;
     struct file_identity identity[IDENTITIES];
     struct stamp stamp;
+    struct hash_file hashes;
     struct late_log late_log;
     _Atomic uint64_t identified_us; /* they were still there */
     uint32_t sequence;              /* of resets; only informs */

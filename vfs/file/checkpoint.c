@@ -199,6 +199,7 @@ static int move_run(struct apply *a, const struct moved_page *pages,
     if (rc != SQLITE_OK) {
         return rc;
     }
+    hash_file_put(a, pages[0].page, count, images);
     return a->files.db->pMethods->xWrite(
         a->files.db, images, (int)(count * size),
         (sqlite3_int64)(pages[0].page - 1) * size);
@@ -249,6 +250,7 @@ static int move_stamped(struct apply *a, const struct moved_page *pages,
     pthread_mutex_lock(&a->file_mutex);
     err = announce_pages(a, pages, count);
     if (err == 0) {
+        hash_file_before_write(a);
         err = move_pages(a, pages, count);
         err = stamp_after_write(a) != 0 ? ERR_FOREIGN : err;
     }
@@ -299,6 +301,8 @@ static int resize_file(struct apply *a, int64_t size)
         err = stamp_before_write(a, size, NULL);
     }
     if (a->stamp.writing) {
+        hash_file_before_write(a);
+        hash_file_truncate(a, (uint32_t)(size / a->files.page_size));
         err = sqlite_code_err(db->pMethods->xTruncate(db, size));
         err = stamp_after_write(a) != 0 ? ERR_FOREIGN : err;
         a->reserved = 0;
@@ -339,6 +343,14 @@ static int64_t stamped_size(struct apply *a)
     return size;
 }
 
+static int sync_with_hashes(struct apply *a)
+{
+    pthread_mutex_lock(&a->file_mutex);
+    hash_file_sync(a);
+    pthread_mutex_unlock(&a->file_mutex);
+    return apply_sync_file(a, a->files.db);
+}
+
 /* The file now holds the whole database. Gives it its size, and syncs it. */
 static int finish_file(struct apply *a)
 {
@@ -357,7 +369,7 @@ static int finish_file(struct apply *a)
                      wal_index_unchanged(&a->index, &a->h))) {
         err = resize_file(a, size);
     }
-    return err != 0 ? err : apply_sync_file(a, a->files.db);
+    return err != 0 ? err : sync_with_hashes(a);
 }
 
 static int publish_backfill(struct apply *a, uint32_t frames)
@@ -507,7 +519,7 @@ int apply_checkpoint_bulk(struct apply *a)
             return err;
         }
         FAILPOINT("checkpoint.bulk");
-        err = apply_sync_file(a, a->files.db);
+        err = sync_with_hashes(a);
     } while (err == 0 && p.complete && read_beside_session(a, &h) == 0 &&
              h.frames > after + APPLY_LAST_PASS_FRAMES &&
              h.frames - after < (after - before) / 2);

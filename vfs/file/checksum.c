@@ -4,14 +4,16 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/err.h"
+#include "base/out_of_memory.h"
 #include "vfs/file/apply_internal.h"
-#include "vfs/shared/sqlite_code.h"
 #include "wire/entry.h"
 
 /* Read this much at a time when scanning. */
 #define SCAN_BYTES (256u << 10)
+#define STEP_BYTES (16u << 20)
 
 void checksum_init(struct checksum *c)
 {
@@ -21,7 +23,6 @@ void checksum_init(struct checksum *c)
 void checksum_close(struct checksum *c)
 {
     free(c->hashes);
-    free(c->changed);
     checksum_init(c);
 }
 
@@ -55,17 +56,7 @@ int checksum_set(struct checksum *c, uint32_t number, uint64_t hash)
     }
     c->sum ^= c->hashes[number - 1] ^ hash;
     c->hashes[number - 1] = hash;
-    if ((number - 1) / CHECKSUM_BLOCK_PAGES < c->blocks) {
-        c->changed[(number - 1) / CHECKSUM_BLOCK_PAGES] = true;
-    }
     return 0;
-}
-
-void checksum_forget(struct checksum *c, uint32_t number)
-{
-    if (number <= c->pages) {
-        (void)checksum_set(c, number, 0);
-    }
 }
 
 int checksum_resize(struct checksum *c, uint32_t pages)
@@ -101,55 +92,147 @@ uint64_t checksum_preview(const struct checksum *c, const uint32_t *numbers,
     return sum;
 }
 
-/* Reads the pages whose hash is 0, and any short gaps between them. */
-static int scan(struct checksum *c, struct page_reader *r, uint32_t page_size)
-{
-    uint32_t pages = page_reader_count(r), run = SCAN_BYTES / page_size;
-    uint8_t *images = malloc(SCAN_BYTES);
-    int err = images == NULL ? -ENOMEM : checksum_resize(c, pages);
+/* ---- the hash file ------------------------------------------------------- */
 
-    for (uint32_t first = 1; first <= pages && err == 0;) {
-        uint32_t left = pages - first + 1;
-        uint32_t count = left < run ? left : run;
-        if (c->hashes[first - 1] != 0) {
-            first++;
-            continue;
-        }
-        while (c->hashes[first + count - 2] != 0) {
-            count--;
-        }
-        err = page_reader_run(r, first, count, images);
-        for (uint32_t i = 0; i < count && err == 0; i++) {
-            err = checksum_set(
-                c, first + i,
-                page_hash(first + i, images + (size_t)i * page_size,
-                          page_size));
-        }
-        first += count;
+int checksum_load(struct checksum *c, struct apply *a, const char *path)
+{
+    uint32_t pages;
+    int err = hash_file_open(a, path, &pages);
+
+    err = err != 0 ? err : checksum_resize(c, pages);
+    err = err != 0 ? err : hash_file_read(a, c->hashes, pages);
+    for (uint32_t i = 0; i < c->pages; i++) {
+        c->sum ^= c->hashes[i];
     }
-    free(images);
+    if (err != 0) {
+        checksum_close(c);
+    }
     return err;
 }
 
-static int scan_snapshot(struct checksum *c, struct apply *a)
+/* `c` has the WAL's version of a page, which may never reach the file. */
+static int store_beside_wal(const struct checksum *c, struct apply *a)
 {
-    struct page_reader *r;
-    int err = page_reader_open(a, &r);
+    uint8_t *in_wal = must_alloc(c->pages / NBBY + 1);
+    uint32_t page;
+    int err = 0;
 
-    if (err == 0) {
-        err = scan(c, r, apply_page_size(a));
-        page_reader_close(r);
+    for (uint32_t frame = wal_index_backfilled(&a->index);
+         err == 0 && frame < a->h.frames; frame++) {
+        err = wal_index_page(&a->index, frame + 1, &page);
+        if (err == 0 && page - 1 < c->pages) {
+            setbit(in_wal, page - 1);
+        }
+    }
+    err = err != 0 ? err : hash_file_store(a, c->hashes, c->pages, in_wal);
+    free(in_wal);
+    return err;
+}
+
+int checksum_save(const struct checksum *c, struct apply *a)
+{
+    int err = apply_sync_file(a, a->files.db);
+
+    if (err == 0 &&
+        (wal_index_read(&a->index, &a->h) != 0 || !apply_is_expected(a) ||
+         stamp_compare(a) != FOREIGN_NONE || apply_pages(a) != c->pages)) {
+        err = ERR_FOREIGN;
+    }
+    err = err != 0 ? err : apply_check_identity(a);
+    err = err != 0 ? err : store_beside_wal(c, a);
+    if (err != 0) {
+        hash_file_discard(a);
     }
     return err;
+}
+
+/* ---- scans --------------------------------------------------------------- */
+
+static int forget_wal_pages(struct checksum *c, struct apply *a)
+{
+    uint32_t number;
+    int err = 0;
+
+    for (uint32_t frame = 1; err == 0 && frame <= a->h.frames; frame++) {
+        err = wal_index_page(&a->index, frame, &number);
+        if (err == 0 && number - 1 < c->pages) {
+            err = checksum_set(c, number, 0);
+        }
+    }
+    return err;
+}
+
+int checksum_scan_begin(struct checksum_scan *s, struct checksum *c,
+                        struct apply *a)
+{
+    int err = c->pages > 0 ? forget_wal_pages(c, a) : 0;
+
+    *s = (struct checksum_scan){.page_size = apply_page_size(a)};
+    err = err != 0 ? err : page_reader_open(a, &s->reader);
+    err = err != 0 ? err : checksum_resize(c, page_reader_count(s->reader));
+    if (err != 0) {
+        checksum_scan_end(s);
+    }
+    return err;
+}
+
+/* Returns how many of the next pages lack a hash, up to SCAN_BYTES. */
+static uint32_t run_length(const struct checksum_scan *s,
+                           const struct checksum *c)
+{
+    uint32_t most = MIN(c->pages - s->done, SCAN_BYTES / s->page_size), n = 0;
+
+    while (n < most && c->hashes[s->done + n] == 0) {
+        n++;
+    }
+    return n;
+}
+
+int checksum_scan_step(struct checksum_scan *s, struct checksum *c)
+{
+    uint32_t size = s->page_size;
+    uint8_t *images = malloc(SCAN_BYTES);
+    int err = images == NULL ? -ENOMEM : 0;
+
+    for (size_t read = 0;
+         err == 0 && s->done < c->pages && read < STEP_BYTES;) {
+        uint32_t first = s->done + 1, count = run_length(s, c);
+
+        err = count == 0 ? 0 : page_reader_run(s->reader, first, count, images);
+        for (uint32_t i = 0; i < count && err == 0; i++) {
+            err = checksum_set(
+                c, first + i,
+                page_hash(first + i, images + (size_t)i * size, size));
+        }
+        s->done += MAX(count, 1);
+        read += (size_t)count * size;
+    }
+    free(images);
+    if (err != 0 || s->done == c->pages) {
+        checksum_scan_end(s);
+    }
+    return err;
+}
+
+void checksum_scan_end(struct checksum_scan *s)
+{
+    if (s->reader != NULL) {
+        page_reader_close(s->reader);
+        s->reader = NULL;
+    }
 }
 
 int checksum_scan(struct checksum *c, struct apply *a)
 {
+    struct checksum_scan s;
     struct checksum found;
     int err;
 
     checksum_init(&found);
-    err = scan_snapshot(&found, a);
+    err = checksum_scan_begin(&s, &found, a);
+    while (s.reader != NULL) {
+        err = checksum_scan_step(&s, &found);
+    }
     if (err != 0) {
         checksum_close(&found);
         return err;
@@ -157,33 +240,4 @@ int checksum_scan(struct checksum *c, struct apply *a)
     checksum_close(c);
     *c = found;
     return 0;
-}
-
-/* A recovery has just read the WAL, so this costs no further disk access. */
-static int hash_frame(struct checksum *c, struct apply *a, uint32_t frame,
-                      uint8_t *image)
-{
-    uint32_t number, size = apply_page_size(a);
-    uint64_t at = wal_frame_offset(size, frame) + WAL_FRAME_HEADER_BYTES;
-    int err = wal_index_page(&a->index, frame, &number);
-
-    if (err != 0 || number > c->pages) {
-        return err;
-    }
-    err = sqlite_code_err(a->files.wal->pMethods->xRead(
-        a->files.wal, image, (int)size, (sqlite3_int64)at));
-    return err != 0 ? err
-                    : checksum_set(c, number, page_hash(number, image, size));
-}
-
-int checksum_complete(struct checksum *c, struct apply *a)
-{
-    uint8_t *image = malloc(apply_page_size(a));
-    int err = image == NULL ? -ENOMEM : 0;
-
-    for (uint32_t frame = 1; err == 0 && frame <= a->h.frames; frame++) {
-        err = hash_frame(c, a, frame, image);
-    }
-    free(image);
-    return err != 0 ? err : scan_snapshot(c, a);
 }

@@ -8,17 +8,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CHECKSUM_BLOCK_PAGES 512u
-
 struct checksum {
     uint64_t *hashes; /* [pages], page 1 first */
     uint32_t pages, capacity;
     uint64_t sum;
-    /* node/copy/crash_hashes.c has saved the first `blocks` blocks of hashes,
-     * and checksum_set() marks those that have changed since. */
-    bool *changed;
-    uint32_t blocks;
-    bool was_saved; /* The last update has reached the last block. */
 };
 
 void checksum_init(struct checksum *c);
@@ -42,10 +35,25 @@ struct apply;
  * being written; reads every page). */
 int checksum_scan(struct checksum *c, struct apply *a);
 
-/* Sets the page's hash to 0, if the page exists. */
-void checksum_forget(struct checksum *c, uint32_t number);
-/* As checksum_scan() for a file that has just been opened, but reads only the
- * pages whose hash is 0 or that are in the WAL, and those close to them. */
-int checksum_complete(struct checksum *c, struct apply *a);
+/* Attaches a hash file as hash_file_open() does, and fills the empty `c` from
+ * it. Only a scan makes the hashes complete. */
+int checksum_load(struct checksum *c, struct apply *a, const char *path);
+/* Adds `c` to the attached hash file. It must describe the state that `a`
+ * expects, and may have zeros. Returns 0, ERR_FOREIGN if a program has changed
+ * the database, or another error. A failure discards the file. */
+int checksum_save(const struct checksum *c, struct apply *a);
+
+/* A scan in steps, which reads only the pages whose hash is 0 or that are in
+ * the WAL. Nothing may write until its end. */
+struct checksum_scan {
+    struct page_reader *reader; /* It is NULL once the scan has ended. */
+    uint32_t page_size, done;   /* The first `done` hashes are complete. */
+};
+
+int checksum_scan_begin(struct checksum_scan *s, struct checksum *c,
+                        struct apply *a);
+/* Reads up to 16 MiB. The last step and a failure end the scan. */
+int checksum_scan_step(struct checksum_scan *s, struct checksum *c);
+void checksum_scan_end(struct checksum_scan *s);
 
 #endif

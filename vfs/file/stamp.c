@@ -146,5 +146,6 @@ int stamp_after_write(struct apply *a)
     s->touched = s->touched || !ours;
     s->writing = false;
     pthread_mutex_unlock(&stamps);
+    hash_file_after_write(a);
     return ours ? 0 : ERR_FOREIGN;
 }

@@ -23,12 +23,14 @@
 #include "node/copy/db_state.h"
 #include "node/copy/found_file.h"
 #include "node/copy/replaced.h"
+#include "node/copy/saved_hashes.h"
 #include "node/core/catalog_change.h"
 #include "node/core/job.h"
 #include "node/directory/folder_claim.h"
 #include "node/directory/location.h"
 #include "node/sessions/refused_programs.h"
 #include "node/sessions/server.h"
+#include "vfs/file/hash_file.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/late_log.h"
 #include "vfs/file/retired_index.h"
@@ -159,12 +161,14 @@ static void run_compare(struct job *job)
         job->rv = ERR_MISMATCH; /* The WAL may hide the other pages. */
         return;
     }
+    hash_file_discard(db->apply);
     stamp_take(db->apply);
     checksum_init(&sum);
     job->rv = db->checksum.sum == db->copy.at.checksum
                   ? checksum_scan(&sum, db->apply)
                   : ERR_BUSY;
     if (job->rv == 0) {
+        saved_hashes_keep(job->node, db, db->apply, &sum);
         job->rv = find_damage(&db->checksum, &sum, r);
     }
     checksum_close(&sum);

@@ -237,7 +237,8 @@ static bool must_queue(struct node *n, struct database *db,
     switch (action) {
     case ACTION_OPEN:
     case ACTION_CONVERT:
-        return db->apply == NULL && !pace_admit(n, db, PACE_OPEN);
+        return db->scan.pages > 0 || /* The stop has interrupted its scan. */
+               (db->apply == NULL && !pace_admit(n, db, PACE_OPEN));
     case ACTION_ENROLL:
         return !pace_admit(n, db, PACE_ENROLL);
     case ACTION_TRANSFER:

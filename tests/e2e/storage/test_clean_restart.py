@@ -1,5 +1,5 @@
 """A node starts without reading its databases after an orderly stop, and without
-reading its files databases after a crash."""
+reading its large ones after a crash."""
 
 import os
 import pathlib
@@ -7,6 +7,7 @@ import re
 import shutil
 import signal
 import sqlite3
+import struct
 import time
 from contextlib import closing
 from unittest import mock
@@ -36,6 +37,19 @@ def flip(node, page):
     os.utime(node.path(), ns=(times.st_atime_ns, times.st_mtime_ns))
 
 
+def add_free_pages(path, size):
+    """Makes a database of that size, below 1 GiB, which takes little disk space."""
+    first, pages = os.path.getsize(path) // PAGE + 1, size // PAGE
+    with open(path, "r+b") as file:
+        for trunk in range(first, pages + 1, 1000):
+            leaves = range(trunk + 1, min(trunk + 1000, pages + 1))
+            following = trunk + 1000 if trunk + 1000 <= pages else 0
+            words = struct.pack(f">II{len(leaves)}I", following, len(leaves), *leaves)
+            os.pwrite(file.fileno(), words, (trunk - 1) * PAGE)
+        os.pwrite(file.fileno(), struct.pack(">III", pages, first, pages - first + 1), 28)
+        file.truncate(size)
+
+
 class RestartCase(Case):
     injects_failures = True
 
@@ -57,7 +71,7 @@ class RestartCase(Case):
 
 
 class CleanRestart(RestartCase):
-    def test_only_a_start_after_a_crash_reads_the_database(self):
+    def test_only_a_start_after_a_crash_reads_a_small_database(self):
         cluster = self.large_cluster(1, 32)
         node, session = cluster[1], cluster.session(1)
         self.writes(session, "INSERT INTO rows VALUES('before', 0)")
@@ -120,20 +134,15 @@ class CleanRestart(RestartCase):
         self.assertGreater(time.monotonic() - started, 5 + 7 * 3 / 16)
 
 
-class FilesDatabaseAfterCrash(RestartCase):
-    NAME, MARK = "app.files", 0x4D524D46
-
-    def crashed_node(self, mark=MARK, mib=48):
+class LargeDatabaseAfterCrash(RestartCase):
+    def crashed_node(self, mib=66):
         """Kills a node whose log has been compacted, and has later commits too."""
-        flags = ("-max-log-bytes", "2MiB", "-shards", "1")
-        cluster = self.large_cluster(1, mib, [self.NAME], flags)
-        node, session = cluster[1], cluster.session(1, self.NAME)
-        self.hashes = node.raft / f"{self.NAME}.crash-hashes"
-        self.writes(session, f"PRAGMA application_id = {mark}")
-        self.assertBecomes(self.hashes.exists, True)
+        cluster = self.large_cluster(1, mib, flags=("-max-log-bytes", "2MiB", "-shards", "1"))
+        node, session = cluster[1], cluster.session(1)
+        self.hashes = node.raft / "main.hashes"
         self.writes(session, "INSERT INTO filler SELECT x'00' FROM filler")
         session.sql("PRAGMA wal_checkpoint(TRUNCATE)")
-        self.old = shutil.copy(node.path(self.NAME), node.folder / "old")
+        self.old = shutil.copy(node.path(), node.folder / "old")
         for i in range(1, 25):
             self.writes(session, f"UPDATE filler SET b = randomblob(400000) WHERE rowid = {i}")
             self.writes(session, "INSERT INTO filler VALUES(zeroblob(1000))")
@@ -142,48 +151,83 @@ class FilesDatabaseAfterCrash(RestartCase):
         self.writes(session, "UPDATE filler SET b = x'01' WHERE rowid = 60")
         session.kill()
         node.kill()
-        self.size = os.stat(node.path(self.NAME)).st_size
+        self.size = os.stat(node.path()).st_size
         return node
 
-    def test_a_start_reads_only_the_pages_of_the_log(self):
+    def assertSound(self, node):
+        self.assertSees(node, [("first",), ("checkpointed",)], TAGS)
+        pane.command("verify", node=node)
+        node.wait_log(r"scrubbed db=main pages=\d+ damaged=0")
+
+    def test_a_start_reads_only_the_pages_of_the_wal(self):
         """The count includes the recovery of the Raft store, which reads 10 to 40 MB."""
         node = self.crashed_node(mib=256)
         for _ in range(2):
             self.assertLess(self.start_and_count(node), 0.3 * self.size)
             node.kill()
-        node.start().wait_ready()
-        self.assertSees(node, [("first",), ("checkpointed",)], TAGS, self.NAME)
-        pane.command("verify", node=node)
-        node.wait_log(rf"scrubbed db={self.NAME} pages=\d+ damaged=0")
-        self.assertEqual(node.stop(), 0)
-        self.assertFalse(self.hashes.exists())
+        self.assertSound(node.start().wait_ready())
 
-    def test_another_database_with_such_a_name_is_read(self):
-        node = self.crashed_node(mark=1)
-        self.assertGreater(self.start_and_count(node), self.size)
-
-    def test_a_wrong_hash_makes_the_start_read_the_database(self):
+    def test_a_wrong_hash_is_not_used(self):
         node = self.crashed_node()
         with open(self.hashes, "r+b") as file:
             file.seek(8 * 11000)
             file.write(b"wrong")
-        self.assertGreater(self.start_and_count(node), self.size)
-        self.assertRegex(node.log(), "hashes_not_used .*do not match the log")
-        self.assertSees(node, [("first",), ("checkpointed",)], TAGS, self.NAME)
+        self.assertSound(node.start().wait_ready())
+        self.assertNotRegex(node.log(), "hashes_not_used| [WE] ")
 
     def test_an_older_copy_makes_the_start_read_the_database(self):
         node = self.crashed_node()
         for suffix in "-wal", "-shm":
-            os.unlink(node.path(self.NAME) + suffix)
-        shutil.copy(self.old, node.path(self.NAME))
-        node.start().wait_log("hashes_not_used .*do not match the log")
+            os.unlink(node.path() + suffix)
+        shutil.copy(self.old, node.path())
+        node.start().wait_log("hashes_not_used .*files have changed")
 
-    def test_a_commit_in_the_wal_that_the_log_lacks_is_noticed(self):
-        node = self.crashed_node()
-        with closing(sqlite3.connect(node.path(self.NAME), isolation_level=None)) as plain:
-            with plain.blobopen("filler", "b", 48) as blob:
-                blob[MIB // 2] = 1
-            node.start().wait_log("hashes_not_used .*do not match the log")
+    def test_a_plain_commit_is_noticed_in_the_wal_and_in_the_file(self):
+        cluster = self.large_cluster(3, 66)
+        node = cluster[3]
+        for saved, pragma in enumerate(("user_version", "wal_checkpoint(TRUNCATE)"), 1):
+            self.writes(cluster.session(3), "UPDATE rows SET n = n + 1")
+            node.kill()
+            with closing(sqlite3.connect(node.path(), isolation_level=None, timeout=30)) as plain:
+                with plain.blobopen("filler", "b", 48) as blob:
+                    blob[MIB // 2] = 1
+                plain.execute(f"PRAGMA {pragma}")
+                node.start().wait_ready()
+            self.assertSamePages(cluster)
+            self.assertEqual(len(list(node.folder.glob("*.before-marmot-*[0-9]"))), saved)
+
+    def test_a_database_that_has_grown_large_is_not_read(self):
+        cluster = self.large_cluster(1, 2, flags=("-max-log-bytes", "2MiB", "-shards", "1"))
+        node, session = cluster[1], cluster.session(1)
+        for _ in range(64):
+            self.writes(session, f"INSERT INTO filler VALUES(zeroblob({4 * MIB}))")
+        session.sql("PRAGMA wal_checkpoint(TRUNCATE)")
+        node.kill()
+        self.assertLess(self.start_and_count(node), 160 * MIB)
+
+
+class Scans(RestartCase):
+    def test_a_fetched_file_is_not_read_again(self):
+        node = self.large_cluster(2, 128)[2]
+        self.assertLess(bytes_read(node), 64 * MIB)
+
+    def test_scans_take_turns_and_continue_after_a_stop(self):
+        names, size = [f"large{i}" for i in range(6)], 1000 * MIB
+        with mock.patch.object(marmot, "FAST_FOLDER", None):
+            node = self.cluster(1, [*names, "main"], start=False)[1]
+        for name in *names, "main":
+            marmot.make_database(node.path(name), ROWS)
+        for name in names:
+            add_free_pages(node.path(name), size)
+        node.start().wait_log("ready db=main")
+        self.assertBecomes(lambda: bytes_read(node) > size // 2, True)
+        self.assertRegex(pane.command("status", node=node).stdout, r"being read: \d+% done")
+        self.assertEqual(node.stop(), 0)
+        self.assertNotIn("ready db=large", node.log())
+        node.start()
+        for name in names:
+            node.wait_log(f"ready db={name}", 120)
+        self.assertLess(bytes_read(node), (len(names) - 0.25) * size)
 
 
 @marmot.expensive

@@ -10,7 +10,6 @@
 #include "node/copy/applier.h"
 #include "node/copy/before_forgetting.h"
 #include "node/copy/changed.h"
-#include "node/copy/crash_hashes.h"
 #include "node/copy/member_file.h"
 #include "node/core/catalog.h"
 #include "node/core/features.h"
@@ -123,26 +122,6 @@ int groups_send_bulk(struct groups *g, uint64_t peer, uint8_t kind,
 {
     (void)key;
     return groups_send(g, peer, kind, group, payload, 0);
-}
-
-bool crash_hashes_are_due(const struct database *db)
-{
-    (void)db;
-    return false;
-}
-
-void crash_hashes_collect(struct database *db, struct buf *update)
-{
-    (void)db;
-    buf_init(update, 0);
-}
-
-void crash_hashes_write(const struct node *n, const char *name,
-                        struct buf *update)
-{
-    (void)n;
-    (void)name;
-    buf_close(update);
 }
 
 void job_start_concurrent(struct node *n, struct database *db, struct job *job,

@@ -110,7 +110,7 @@ static void release_pages(struct image_writer *w, uint32_t first, uint32_t last)
         return;
     }
     for (uint32_t n = first; n <= last; n++) {
-        checksum_forget(&w->sum, n);
+        (void)checksum_set(&w->sum, n, 0);
     }
 }
 
