@@ -44,11 +44,16 @@ struct archive_progress {
     uint64_t checksum;
     uint64_t writer; /* The file's header has this number of its cluster. */
     int64_t time_ms;
-    /* The next file of level 0 or 1 follows this point. If they are 0, the next
-     * file must be a full one. */
+    /* The next interval or merged file follows this point. If they are 0, the
+     * next file must be a full one. */
     uint64_t after[2];
-    /* Each level has this many files since the last file of a higher level. */
+    /* There are this many interval files since the last merged or full one,
+     * and this many merged files since the last major file. */
     uint64_t files[2];
+    /* The newest major file ends at this point. It is 0 if that is unknown. */
+    uint64_t major;
+    /* The files since the newest full file have this many pages in all. */
+    uint64_t written;
     int64_t full_ms; /* The newest full file has this time. */
     /* A full file last made earlier files obsolete at this time; or 0. */
     int64_t refreshed_ms;

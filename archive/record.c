@@ -95,6 +95,8 @@ static const struct field row_fields[] = {
     {"after1", NUMBER, ROW(progress.after[1]), 0},
     {"files0", NUMBER, ROW(progress.files[0]), 0},
     {"files1", NUMBER, ROW(progress.files[1]), 0},
+    {"major", NUMBER, ROW(progress.major), 0},
+    {"written", NUMBER, ROW(progress.written), 0},
     {"full", NUMBER, ROW(progress.full_ms), 0},
     {"refreshed", NUMBER, ROW(progress.refreshed_ms), 0},
     {"clock_steps", NUMBERS, ROW(progress.steps.points),
@@ -304,7 +306,7 @@ static bool get_row(const struct buf *text, size_t *at, struct index_row *row)
     return has_state && db_name_valid(row->name) &&
            db_name_valid(row->directory) && p->level <= LEVEL_FULL &&
            p->first <= p->point && p->after[0] <= p->point &&
-           p->after[1] <= p->point;
+           p->after[1] <= p->point && p->major <= p->point;
 }
 
 int index_decode_label(const struct buf *text, uint64_t *checksum)

@@ -33,7 +33,8 @@
  *    the lowest id, archives the database (peers.c).
  * 3. In each round, that node takes a snapshot, and uploads the pages stamped
  *    after the previous file (upload_queue.c, upload.c, schedule.c).
- *    Databases of mirrored files come last (files_order.c).
+ *    Databases of mirrored files come last (files_order.c). A large periodic
+ *    copy is uploaded in the background, beside the following rounds.
  * 4. It drafts a record (draft.c), and appends it with a conditional write
  *    (indexer.c). Only then is the file part of the archive. If a peer was
  *    first, the node reads the peer's record and drafts its own again.
@@ -50,8 +51,9 @@
  *
  * - A row is stored before its first file is, so all nodes use one directory.
  * - Only one timeline adds files to a history.
- * - A file continues or overlaps its history's newest point, and has all pages
- *   written in its range. Two nodes may therefore archive a database at once.
+ * - A file continues or overlaps its history's recorded points, and has all
+ *   pages written in its range. Two nodes may therefore archive a database at
+ *   once. A row's newest point never goes back.
  * - A node changes a name or records a drop only after it has applied all that
  *   the table's writers had, and never while a database's shard is unknown.
  * - The table is replaced only between the indexer's tasks. A task works on

@@ -97,6 +97,9 @@ static uint64_t note_progress(struct archiver *a, struct tracked *t)
         free(t->stored);
         t->stored = NULL;
     }
+    if (p.major >= t->major.file.last) {
+        t->major = (struct major_file){0};
+    }
     if (p.point > t->reviewed_point && progress_has_txid(&p)) {
         states_forget_before(&t->states, progress_txid(&p));
         t->is_confirmed =

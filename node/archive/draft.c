@@ -73,17 +73,21 @@ static void note_missing(const struct draft *d, const struct tracked *t,
 
 /* ---- files --------------------------------------------------------------- */
 
-/* Adds this node's upload, unless a peer's record is as far already. */
+/* Adds this node's uploads, unless a peer's record is as far already. */
 static void add_file(struct draft *d, struct index_row *row)
 {
     const struct tracked *t = tracked_find(d->archiver, &row->uuid);
+    bool may_add = t != NULL && row->timeline == d->index->header.timeline;
 
-    if (t != NULL && t->stored != NULL &&
-        row->timeline == d->index->header.timeline &&
+    if (may_add && t->stored != NULL &&
         schedule_is_further(&t->stored->row, row) &&
         !files_order_holds(d->archiver, t)) {
-        row->progress = t->stored->row.progress;
+        schedule_advance(&row->progress, &t->stored->row.progress);
         row->missing_ms = 0;
+        index_touch(d->index, row);
+        d->result.has_changes = true;
+    }
+    if (may_add && schedule_add_major(row, &t->major)) {
         index_touch(d->index, row);
         d->result.has_changes = true;
     }

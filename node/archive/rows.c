@@ -164,7 +164,8 @@ void rows_renew(struct archiver *a)
             rows_find(a, t);
         }
         backlog_review(a, t);
-        if (t->dropped.ms != 0 && t->row == NULL && t->upload == NULL) {
+        if (t->dropped.ms != 0 && t->row == NULL && t->upload == NULL &&
+            !archiver_has_background(a, t)) {
             tracked_free(a, t);
         }
     }

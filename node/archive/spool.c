@@ -11,17 +11,23 @@
 #include "base/err.h"
 #include "wire/page.h"
 
+/* More page data than this goes to a disk, and less stays in memory. */
+#define SPOOL_MEMORY_BYTES (8u << 20)
 #define RUN_BYTES (512u << 10)
 /* The Raft log shares the disk, and commits must not fail for the archive. */
 #define DISK_RESERVE_BYTES (256u << 20)
+
+bool spool_is_large(uint32_t pages, uint32_t page_size)
+{
+    return (uint64_t)pages * page_size > SPOOL_MEMORY_BYTES;
+}
 
 static int open_file(const struct spool *spool)
 {
     char path[PATH_MAX + 32];
     int fd;
 
-    if ((uint64_t)spool->count * spool->header.page_size <=
-        SPOOL_MEMORY_BYTES) {
+    if (!spool_is_large(spool->count, spool->header.page_size)) {
         return memfd_create("archive", MFD_CLOEXEC);
     }
     snprintf(path, sizeof path, "%s/archive-XXXXXX", spool->directory);

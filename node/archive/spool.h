@@ -7,9 +7,6 @@
 #include "vfs/file/apply.h"
 #include "wire/ltx.h"
 
-/* More page data than this goes to a disk, and less stays in memory. */
-#define SPOOL_MEMORY_BYTES (8u << 20)
-
 struct spool {
     struct ltx_header header;
     struct page_reader *reader;
@@ -25,6 +22,9 @@ struct spool {
     uint64_t sum;          /* The XOR of the hashes of the pages read. */
     uint32_t corrupt_page; /* With ERR_MISMATCH and `hashes`, the first one. */
 };
+
+/* Returns true if a file with these pages is spooled on a disk. */
+bool spool_is_large(uint32_t pages, uint32_t page_size);
 
 /* `s` is used only for cancellation and for the reason of a failure. */
 int spool_write(struct spool *spool, struct storage *s);

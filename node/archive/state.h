@@ -47,6 +47,7 @@ struct archiver {
 
     /* upload.c and upload_queue.c */
     struct upload uploads[UPLOADS_MAX];
+    struct upload *background; /* One of `uploads`, or NULL. */
     bool has_unrecorded_files; /* The round must end with a record. */
     uint64_t saturated_us;     /* When a due database last found no slot. */
     unsigned upload_failures;  /* The number of consecutive failures. */
@@ -84,6 +85,12 @@ _Static_assert(NODES_MAX <= 64, "a mask of peers has 64 bits");
 static inline uint64_t archiver_now_us(const struct archiver *a)
 {
     return a->node->env.now_us(a->node);
+}
+
+static inline bool archiver_has_background(const struct archiver *a,
+                                           const struct tracked *t)
+{
+    return a->background != NULL && a->background->tracked == t;
 }
 
 static inline bool archiver_has_directory(const struct archiver *a)

@@ -58,7 +58,7 @@ static struct tracked *add(struct archiver *a, const struct machine_db *m)
 
 void tracked_free(struct archiver *a, struct tracked *t)
 {
-    ASSERT(t->upload == NULL);
+    ASSERT(t->upload == NULL && !archiver_has_background(a, t));
     ASSERT(a->stopped || list_empty(&t->behind_link));
     list_remove(&t->link);
     hash_table_remove(&a->by_uuid, &t->by_uuid);

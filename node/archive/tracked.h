@@ -4,6 +4,7 @@
 
 #include "archive/index.h"
 #include "node/archive/permissions.h"
+#include "node/archive/schedule.h"
 #include "node/archive/stamps.h"
 #include "node/archive/states.h"
 #include "node/node.h"
@@ -82,6 +83,10 @@ struct tracked {
     /* At most one of these two is set. `stored` is owned. */
     struct upload *upload;
     struct stored_file *stored;
+
+    /* These fields describe the background uploads (upload.c). */
+    uint64_t background_us;  /* The earliest time for the next one. */
+    struct major_file major; /* The last result, until a record has it. */
 };
 
 /* NOLINTBEGIN(bugprone-macro-parentheses) */

@@ -14,7 +14,20 @@
  * The file is part of the archive only once a record of the index names it. Any
  * failure ends the upload, and the next file covers its pages too. A failure of
  * the storage also pauses all uploads. Only one upload at a time may be too
- * large to spool in memory, and other large ones are deferred. */
+ * large to spool in memory, and other large ones are deferred.
+ *
+ * A large major file (schedule.h) can take hours. If a much smaller file can
+ * archive the same commits, the upload becomes the node's one background upload
+ * in stage 2, and the database's other uploads go on beside it. A background
+ * upload differs in three ways:
+ *
+ * - It stores its file only once those uploads have brought the row up to the
+ *   file's point. The file then repeats a recorded part of the history, so it
+ * is never a stray, and is correct with or without a record of its own.
+ * - Its record leaves the newest file alone, and only postpones the next major
+ *   file (schedule_add_major()).
+ * - Its failure pauses no other upload. No commit depends on the file, so the
+ *   major file simply stays due, on any node. */
 #include "node/archive/upload.h"
 
 #include <inttypes.h>
@@ -43,6 +56,11 @@ static struct upload *upload_of(struct task *task)
     return LIST_ENTRY(task, struct upload, task);
 }
 
+static bool is_background(const struct upload *u)
+{
+    return u->archiver->background == u;
+}
+
 /* ---- the end of an upload ------------------------------------------------ */
 
 static void end_snapshot(struct upload *u)
@@ -58,21 +76,31 @@ static void end_snapshot(struct upload *u)
     copy_release(&u->request);
 }
 
+static void leave_database(struct upload *u)
+{
+    if (u->tracked != NULL && !is_background(u)) {
+        u->tracked->upload = NULL;
+    }
+    u->tracked = NULL;
+}
+
 static void end(struct upload *u)
 {
     struct archiver *a = u->archiver;
     struct tracked *t = u->tracked;
 
     ASSERT(u->busy && !task_is_running(&u->task));
-    ASSERT(t == NULL || t->upload == u);
+    ASSERT(t == NULL || (t->upload == u) != is_background(u));
     end_snapshot(u);
     if (u->spool.file.fd >= 0) {
         work_close(a->node->loop, u->spool.file.fd);
     }
-    u->busy = u->large = false;
-    u->tracked = NULL;
+    u->busy = u->large = u->awaits_row = false;
+    leave_database(u);
+    if (is_background(u)) {
+        a->background = NULL;
+    }
     if (t != NULL) {
-        t->upload = NULL;
         backlog_review(a, t);
     }
     timing_wake_at(a, 0);
@@ -83,11 +111,18 @@ static void fail(struct upload *u, const char *why)
 {
     struct archiver *a = u->archiver;
     struct tracked *t = u->tracked;
+    bool warns = why != NULL && !atomic_load(&u->task.cancelled);
 
-    if (t != NULL) {
+    if (t != NULL && is_background(u)) {
+        t->failed_us = archiver_now_us(a);
+        t->background_us = timing_retry_us(a, UINT_MAX);
+        if (warns) {
+            warnings_note_background(a, t, why);
+        }
+    } else if (t != NULL) {
         t->failed_us = archiver_now_us(a);
         t->due_us = timing_retry_us(a, UINT_MAX);
-        if (why != NULL && !atomic_load(&u->task.cancelled)) {
+        if (warns) {
             warnings_note_failure(a, &a->upload_failure, t, why);
         }
     }
@@ -100,7 +135,9 @@ static void fail_in_storage(struct upload *u)
 {
     struct archiver *a = u->archiver;
 
-    if (u->tracked != NULL) {
+    if (u->tracked != NULL && is_background(u)) {
+        a->upkeep.needs_space = true;
+    } else if (u->tracked != NULL) {
         a->paused_until_us = timing_retry_us(a, ++a->upload_failures);
         a->indexer.has_claimed = false;
         a->indexer.wants_claim = a->upkeep.needs_space = true;
@@ -114,10 +151,7 @@ void upload_abandon(struct upload *u)
     if (!u->busy) {
         return;
     }
-    if (u->tracked != NULL) {
-        u->tracked->upload = NULL;
-        u->tracked = NULL;
-    }
+    leave_database(u);
     atomic_store(&u->task.cancelled, true);
     if (!task_is_running(&u->task)) {
         end(u);
@@ -180,8 +214,19 @@ static void keep_result(struct upload *u)
     t->stored = must_alloc(sizeof *t->stored);
     *t->stored = u->result;
     t->wants_full = t->wants_full && u->file.level != LEVEL_FULL;
-    t->overwrites = t->checks_pages = false;
+    t->checks_pages = t->checks_pages && u->file.level != LEVEL_FULL;
+    t->overwrites = false;
     t->failed_us = 0;
+}
+
+static void count_stored(const struct upload *u)
+{
+    u->archiver->files++;
+    u->archiver->bytes += u->spool.file.bytes;
+    log_line(u->file.level == LEVEL_FULL && u->large ? LOG_INFO : LOG_DEBUG,
+             "archived", "db=%s txid=%" PRIu64 " level=%u bytes=%" PRIu64,
+             u->tracked->name, u->file.last - u->result.row.progress.offset - 1,
+             u->file.level, u->spool.file.bytes);
 }
 
 static void on_stored(struct task *task)
@@ -204,18 +249,97 @@ static void on_stored(struct task *task)
         return;
     }
     keep_result(u);
-    a->files++;
-    a->bytes += u->spool.file.bytes;
+    count_stored(u);
     a->upload_failures = 0;
-    log_line(u->file.level == LEVEL_FULL && u->large ? LOG_INFO : LOG_DEBUG,
-             "archived", "db=%s txid=%" PRIu64 " level=%u bytes=%" PRIu64,
-             t->name, progress_txid(&u->result.row.progress), u->file.level,
-             u->spool.file.bytes);
     timing_record_by(a, backlog_is_urgent(t) && a->drain_us == 0
                             ? 0
                             : archiver_now_us(a) + delay_us);
     a->has_unrecorded_files = true;
     end(u);
+}
+
+/* ---- the background upload ----------------------------------------------- */
+
+static void on_background_stored(struct task *task)
+{
+    struct upload *u = upload_of(task);
+    struct tracked *t = u->tracked;
+
+    if (task->rv != 0 || t == NULL) {
+        fail_in_storage(u);
+        return;
+    }
+    t->major = (struct major_file){u->file, u->result.row.history,
+                                   u->spool.header.time_ms, timestamp_now()};
+    t->checks_pages = t->checks_pages && u->file.level != LEVEL_FULL;
+    count_stored(u);
+    timing_record_by(u->archiver, 0);
+    end(u);
+}
+
+/* Returns false if the row has another history, or if another major file has
+ * taken the place of this one or is about to. */
+static bool is_still_wanted(const struct upload *u)
+{
+    const struct index_row *row = u->tracked->row, *old = &u->result.row;
+
+    return u->archiver->indexer.standing == STANDING_OWNER && row != NULL &&
+           u->tracked->dropped.ms == 0 && !u->tracked->wants_full &&
+           row->history == old->history &&
+           row->progress.offset == old->progress.offset &&
+           row->progress.major <= old->progress.major;
+}
+
+void upload_step_background(struct archiver *a)
+{
+    struct upload *u = a->background;
+
+    if (u == NULL || u->tracked == NULL) {
+        return;
+    }
+    if (!is_still_wanted(u)) {
+        upload_abandon(u);
+    } else if (u->awaits_row &&
+               u->tracked->row->progress.point >= u->file.last) {
+        u->awaits_row = false;
+        u->overwrites = true;
+        task_start(&u->task, run_store, on_background_stored);
+    }
+}
+
+/* Returns true if the chosen file is to be uploaded in the background. If it
+ * should be, but cannot be now, a minor file takes its place. */
+static bool choose_background(struct upload *u, uint32_t page_size)
+{
+    const struct archive_progress *p = &u->result.row.progress;
+    struct archiver *a = u->archiver;
+    struct tracked *t = u->tracked;
+    struct next_file minor;
+
+    if (!u->file.is_major || !spool_is_large(u->file.pages, page_size) ||
+        t->wants_full || !schedule_can_extend(p, &t->stamps)) {
+        return false;
+    }
+    minor = schedule_minor(p, &t->stamps, u->file.last,
+                           u->request.db->copy.at.pages);
+    if (minor.pages > u->file.pages / 2 && !archiver_has_background(a, t)) {
+        return false;
+    }
+    if (a->background != NULL || archiver_now_us(a) < t->background_us ||
+        atomic_load(&a->expects_stop)) {
+        u->file = minor;
+        return false;
+    }
+    return true;
+}
+
+/* The database is still due, so the next tick begins another upload for it. */
+static void enter_background(struct upload *u)
+{
+    u->can_shrink = true;
+    u->tracked->upload = NULL;
+    u->archiver->background = u;
+    timing_wake_at(u->archiver, 0);
 }
 
 /* ---- reading ------------------------------------------------------------- */
@@ -241,6 +365,9 @@ static void on_spooled(struct task *task)
     }
     if (task->rv != 0 || u->tracked == NULL) {
         fail(u, task->storage->why);
+    } else if (is_background(u)) {
+        u->awaits_row = true;
+        timing_wake_at(u->archiver, 0);
     } else {
         task_start(task, run_store, on_stored);
     }
@@ -266,11 +393,6 @@ static void choose_file(struct upload *u, uint64_t point, uint32_t page_size)
     }
 }
 
-static bool is_large(const struct next_file *file, uint32_t page_size)
-{
-    return (uint64_t)file->pages * page_size > SPOOL_MEMORY_BYTES;
-}
-
 /* A stopping node may be killed soon, so it leaves a large periodic copy to the
  * next process. */
 static void shrink_for_stop(struct upload *u, uint32_t page_size)
@@ -280,7 +402,7 @@ static void shrink_for_stop(struct upload *u, uint32_t page_size)
     struct next_file smallest;
 
     u->can_shrink = false;
-    if (!is_large(&u->file, page_size) || t->wants_full ||
+    if (!spool_is_large(u->file.pages, page_size) || t->wants_full ||
         !schedule_can_extend(p, &t->stamps)) {
         return;
     }
@@ -359,7 +481,7 @@ static void write_header(struct upload *u, uint32_t page_size)
 bool upload_has_large(const struct archiver *a)
 {
     for (unsigned i = 0; i < UPLOADS_MAX; i++) {
-        if (a->uploads[i].large) {
+        if (a->uploads[i].large && !is_background(&a->uploads[i])) {
             return true;
         }
     }
@@ -385,17 +507,19 @@ static bool on_granted(struct copy_request *request)
     struct tracked *t = u->tracked;
     uint64_t point = p->offset + at->position.txid + 1;
     uint32_t page_size = apply_page_size(request->db->apply);
-    bool large;
+    bool large, background;
 
     /* The file may lag behind the archive, or be ahead of the log. */
     if (point + t->wants_full <= p->point || at->position.txid > t->txid ||
         at->pages == 0) {
         return false;
     }
+    (void)schedule_add_major(&u->result.row, &t->major);
     choose_file(u, point, page_size);
+    background = choose_background(u, page_size);
     shrink_for_stop(u, page_size);
-    large = is_large(&u->file, page_size);
-    t->is_deferred = large && upload_has_large(u->archiver);
+    large = spool_is_large(u->file.pages, page_size);
+    t->is_deferred = large && !background && upload_has_large(u->archiver);
     if (t->is_deferred) {
         /* The request cannot be released inside this call. */
         task_start(&u->task, run_nothing, on_deferred);
@@ -411,6 +535,9 @@ static bool on_granted(struct copy_request *request)
     files_order_note_snapshot(u->archiver, t);
     write_header(u, page_size);
     choose_pages(u);
+    if (background) {
+        enter_background(u);
+    }
     task_start(&u->task, run_spool, on_spooled);
     return true;
 }

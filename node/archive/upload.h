@@ -24,8 +24,9 @@ struct upload {
     struct task task;
     struct archiver *archiver;
     bool busy;
-    bool large;      /* The file is spooled on disk. At most one is large. */
+    bool large;      /* The file is spooled on disk. */
     bool can_shrink; /* A file of half the size or less would also do. */
+    bool awaits_row; /* A spooled background file waits for its point. */
     struct tracked *tracked; /* NULL once the upload is abandoned. */
     struct stored_file result;
     uint64_t record;            /* The table's number when the upload began. */
@@ -40,10 +41,13 @@ struct upload {
 
 /* The slot must be free, and indexer_admits() must have returned true. */
 void upload_begin(struct upload *u, struct tracked *t);
+/* Returns true if a large upload runs, other than the background upload. */
 bool upload_has_large(const struct archiver *a);
 /* Separates the upload from its database, and ends it soon. */
 void upload_abandon(struct upload *u);
 /* Abandons a large upload if a stopping node can send changed pages instead. */
 void upload_hurry(struct upload *u);
+/* Lets the background upload go on, or abandons it. Call this in each tick. */
+void upload_step_background(struct archiver *a);
 
 #endif

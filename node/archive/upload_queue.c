@@ -86,6 +86,7 @@ static bool round_has_ended(const struct archiver *a)
 
 void upload_queue_dispatch(struct archiver *a)
 {
+    upload_step_background(a);
     files_order_step(a);
     if (!serve(a, RANK_URGENT) || !serve(a, RANK_ORDINARY) ||
         (files_order_is_last(a) && !serve(a, RANK_FILES))) {

@@ -32,12 +32,24 @@ static const struct {
     [WARNING_NOT_SHARED] = {"archive_not_shared", CONDITION_ARCHIVE_FAILING},
     [WARNING_LOSS] = {"archive_directory_changed", CONDITION_ARCHIVE_CHANGED},
     [WARNING_SWEEP] = {"archive_upkeep_failed", CONDITION_ARCHIVE_NOT_EXPIRING},
+    [WARNING_BACKGROUND] = {"archive_upkeep_failed",
+                            CONDITION_ARCHIVE_NOT_EXPIRING},
     [WARNING_NEW_TIMELINE] = {"archive_new_history", NOT_RESTORED},
     [WARNING_REPLACED] = {"archive_new_history", NOT_RESTORED},
     [WARNING_ADOPTION] = {"archive_nothing_restored", NOT_RESTORED},
     [WARNING_LACKS_COMMITS] = {"archive_nothing_restored", NOT_RESTORED},
     [WARNING_SKIPPED] = {"archive_nothing_restored", NOT_RESTORED},
     [WARNING_NOTHING_FOUND] = {"archive_nothing_restored", NOT_RESTORED}};
+
+/* Returns true until any node has recorded a major file in place of the one
+ * that failed. */
+static bool lacks_major_file(const struct archiver *a)
+{
+    const struct tracked *t = tracked_find(a, &a->findings.background.db);
+
+    return t != NULL && t->row != NULL &&
+           t->row->progress.major == a->findings.background_major;
+}
 
 static bool holds(const struct archiver *a, enum archive_warning w)
 {
@@ -58,6 +70,8 @@ static bool holds(const struct archiver *a, enum archive_warning w)
     case WARNING_SWEEP:
         return f->sweep[0] != '\0' && !a->upkeep.has_swept &&
                f->expired_ms == k->table.header.expired_ms;
+    case WARNING_BACKGROUND:
+        return lacks_major_file(a);
     case WARNING_NEW_TIMELINE:
         return k->rivals.are_unrestored;
     case WARNING_REPLACED:
@@ -133,6 +147,11 @@ static void describe(const struct archiver *a, enum archive_warning w,
     } else if (w == WARNING_SWEEP) {
         snprintf(text, TEXT_MAX, "expired files may remain in the archive: %s",
                  f->sweep);
+    } else if (w == WARNING_BACKGROUND) {
+        snprintf(text, TEXT_MAX,
+                 "commits are archived, but old files cannot expire, because a "
+                 "periodic copy has failed for database %s",
+                 f->background.text);
     } else if (w == WARNING_NEW_TIMELINE) {
         snprintf(
             text, TEXT_MAX,
@@ -190,6 +209,17 @@ void warnings_add_conditions(const struct archiver *a, struct conditions *out)
             conditions_add(out, kinds[w].condition, "%s", text);
         }
     }
+}
+
+void warnings_note_background(struct archiver *a, const struct tracked *t,
+                              const char *why)
+{
+    struct archive_failure *f = &a->findings.background;
+
+    a->failures++;
+    f->db = t->uuid;
+    snprintf(f->text, sizeof f->text, "%s: %s", t->name, why);
+    a->findings.background_major = t->row != NULL ? t->row->progress.major : 0;
 }
 
 void warnings_note_failure(struct archiver *a, struct archive_failure *f,

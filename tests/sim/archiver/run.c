@@ -354,6 +354,7 @@ bool archiver_run(uint64_t seed, enum run_mutant mutant,
     bool passed;
 
     choose_settings(s);
+    background_begin(seed % BACKGROUND_SEEDS == 0, counts);
     run_mutant = mutant;
     r->counts = counts;
     r->began_ms = timestamp_now();

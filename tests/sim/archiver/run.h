@@ -20,9 +20,14 @@
 
 #define CUTS_MAX 64u
 
+/* A run has background uploads if its seed is a multiple of this number. */
+#define BACKGROUND_SEEDS 3u
+
 struct run_counts {
     unsigned states, tenures;
     unsigned crashes, restarts, partitions, outages, clones, forks;
+    unsigned copies;    /* Full copies that ran in the background. */
+    unsigned overtaken; /* Those that were recorded after a later file. */
     /* The restores to a time, by their outcome. */
     unsigned exact, warned, refused, unrecorded;
     uint64_t hash; /* It is the hash of the last run's trace. */
@@ -69,6 +74,11 @@ bool archiver_run(uint64_t seed, enum run_mutant mutant,
                   struct run_counts *counts, char why[TEXT_MAX]);
 
 extern const char *const run_names[NAMES];
+
+/* ---- background.c ---- */
+
+/* With `is_enabled`, full copies are frequent, large and slow in this run. */
+void background_begin(bool is_enabled, struct run_counts *counts);
 
 /* ---- disturb.c ---- */
 

@@ -30,11 +30,12 @@ static void print_counts(unsigned long first, unsigned long last,
     printf(
         "seeds %lu to %lu: %u failed; %u states, %u names given, %u crashes, "
         "%u restarts, %u partitions, %u outages, %u clones (%u displaced "
-        "production); restores: %u exact, %u with a warning, %u refused, %u of "
+        "production), %u background copies (%u overtaken); restores: %u exact, "
+        "%u with a warning, %u refused, %u of "
         "an unrecorded name\n",
         first, last, failed, c->states, c->tenures, c->crashes, c->restarts,
-        c->partitions, c->outages, c->clones, c->forks, c->exact, c->warned,
-        c->refused, c->unrecorded);
+        c->partitions, c->outages, c->clones, c->forks, c->copies, c->overtaken,
+        c->exact, c->warned, c->refused, c->unrecorded);
 }
 
 static void a_restore_gives_the_database_that_had_the_name(void **state)
@@ -62,6 +63,20 @@ static void a_restore_gives_the_database_that_had_the_name(void **state)
     assert_int_equal(failed, 0);
     /* An archive that refuses every restore would give no wrong one. */
     assert_true(range != NULL || c.exact > 2 * (c.warned + c.refused));
+}
+
+static void commits_overtake_a_full_copy(void **state)
+{
+    struct run_counts c = {0};
+    char why[TEXT_MAX];
+
+    (void)state;
+    skip_if_seeds_are_selected();
+    for (uint64_t run = 1; c.overtaken == 0; run++) {
+        assert_true(run < MUTANT_RUNS_MAX);
+        assert_true(
+            archiver_run(run * BACKGROUND_SEEDS, RUN_UNCHANGED, &c, why));
+    }
 }
 
 static void a_seed_gives_the_same_events_again(void **state)
@@ -109,6 +124,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_restore_gives_the_database_that_had_the_name),
+        cmocka_unit_test(commits_overtake_a_full_copy),
         cmocka_unit_test(a_seed_gives_the_same_events_again),
         cmocka_unit_test(a_replayed_name_that_counts_as_a_rename_is_caught),
         cmocka_unit_test(a_name_that_the_index_omits_is_caught)};

@@ -13,7 +13,7 @@
 #include "node/archive/schedule.h"
 
 #define PAGES_MAX 150u
-#define FILES_MAX 25000u
+#define FILES_MAX 35000u
 
 struct state {
     uint32_t pages;
@@ -29,6 +29,7 @@ struct model {
     unsigned seed;
     uint64_t txid;
     struct state db;
+    uint32_t idle_pages; /* The schedule sees these too. They never change. */
     struct model_node nodes[2];
     size_t count;
     struct ltx_file
@@ -64,10 +65,15 @@ static void commit(struct model *m, bool resizes)
     write_page(m, 1 + below(m, 8));
 }
 
-static uint8_t archive(struct model *m, struct model_node *n)
+static struct next_file next_of(const struct model *m,
+                                const struct model_node *n)
 {
-    struct next_file f =
-        schedule_next(&n->progress, &n->stamps, m->txid + 1, m->db.pages, 0);
+    return schedule_next(&n->progress, &n->stamps, m->txid + 1,
+                         m->db.pages + m->idle_pages, 0);
+}
+
+static void upload(struct model *m, struct model_node *n, struct next_file f)
+{
     struct state *content = &m->contents[m->count];
     uint32_t numbers[PAGES_MAX];
 
@@ -84,8 +90,17 @@ static uint8_t archive(struct model *m, struct model_node *n)
     m->files[m->count] = (struct ltx_file){
         .first = f.first, .last = f.last, .level = f.level, .bytes = m->count};
     m->count++;
+}
+
+static uint8_t archive(struct model *m, struct model_node *n)
+{
+    struct next_file f = next_of(m, n);
+
+    /* Litestream could not follow such a file. */
+    assert_false(f.level == LEVEL_INTERVAL && f.first <= n->progress.point);
+    upload(m, n, f);
     schedule_stored(&n->progress, &f, 0, (int64_t)m->txid);
-    return f.level;
+    return f.is_bridge ? LEVEL_INTERVAL : f.level;
 }
 
 /* Returns the number of files that the restore needed. */
@@ -157,23 +172,106 @@ static void every_point_restores_whatever_the_nodes_miss(void **state)
     }
 }
 
-static void a_restore_reads_few_files_and_level_0_is_complete(void **state)
+static void a_restore_reads_few_files_and_needs_no_merged_one(void **state)
 {
     struct model *m = model_new(1);
     unsigned levels[LEVEL_FULL + 1] = {0};
 
     (void)state;
-    for (unsigned turn = 0; turn < 20250; turn++) {
+    m->idle_pages = 1000000;
+    for (unsigned turn = 0; turn < 30250; turn++) {
         commit(m, false);
         levels[archive(m, &m->nodes[0])]++;
     }
-    assert_int_equal(levels[LEVEL_FULL], 3);
-    assert_int_equal(levels[LEVEL_MERGED], 200);
+    assert_int_equal(levels[LEVEL_FULL], 1);
+    assert_int_equal(levels[LEVEL_MERGED], 302);
     assert_int_equal(check_restore(m, &m->files[9999]), 199);
+    assert_int_equal(check_restore(m, &m->files[29999]), 201);
+    assert_int_equal(check_restore(m, &m->files[30000]), 4);
     for (size_t i = 1; i < m->count; i++) {
-        m->files[i].bad = m->files[i].level != LEVEL_INTERVAL;
+        m->files[i].bad = i % FILES_PER_LEVEL == 0;
     }
     check_restore(m, &m->files[m->count - 1]);
+    model_free(m);
+}
+
+static void a_full_file_follows_when_the_files_add_up_to_its_size(void **state)
+{
+    struct model *m = model_new(1);
+    struct model_node *n = &m->nodes[0];
+
+    (void)state;
+    m->idle_pages = 1000 - m->db.pages;
+    assert_int_equal(archive(m, n), LEVEL_FULL);
+    /* Each 100 intervals store 99 pages, and 8 more in their merged file. */
+    for (unsigned turn = 1; turn <= 3000; turn++) {
+        commit(m, false);
+        assert_int_equal(archive(m, n) == LEVEL_FULL, turn % 1000 == 0);
+    }
+    model_free(m);
+}
+
+/* Each major file is recorded 150 intervals after its snapshot, and then meets
+ * the result of an upload that began without it. */
+static void a_late_major_file_loses_no_progress(void **state)
+{
+    struct model *m = model_new(1);
+    struct model_node *n = &m->nodes[0];
+    struct index_row row = {.history = 7};
+    struct major_file late = {0};
+    unsigned levels[LEVEL_FULL + 1] = {0};
+
+    (void)state;
+    m->idle_pages = 16000;
+    archive(m, n);
+    row.progress = n->progress;
+    for (unsigned turn = 0; turn < 33000; turn++) {
+        struct next_file f;
+
+        commit(m, false);
+        if ((f = next_of(m, n)).is_major && late.history == 0) {
+            upload(m, n, f);
+            late = (struct major_file){f, row.history, turn, turn};
+            assert_false(schedule_add_major(&row, &late));
+        }
+        f = schedule_minor(&n->progress, &n->stamps, m->txid + 1, m->db.pages);
+        upload(m, n, f);
+        schedule_stored(&n->progress, &f, 0, turn);
+        if (late.history != 0 && turn == late.time_ms + 150) {
+            assert_true(schedule_add_major(&row, &late));
+            assert_false(schedule_add_major(&row, &late));
+            assert_int_equal(row.progress.point, m->txid);
+            levels[late.file.level]++;
+            late.history = 0;
+        }
+        schedule_advance(&row.progress, &n->progress);
+        assert_int_equal(row.progress.point, m->txid + 1);
+        n->progress = row.progress;
+    }
+    assert_int_equal(levels[LEVEL_MERGED], 2);
+    assert_int_equal(levels[LEVEL_FULL], 2);
+    assert_int_equal(row.progress.refreshed_ms, row.progress.full_ms);
+    plan_sort(m->files, m->count);
+    for (size_t i = 0; i < m->count; i += 97) {
+        assert_true(check_restore(m, &m->files[i]) <= 202);
+    }
+    model_free(m);
+}
+
+/* A record of 1.3.0 has neither `major` nor `written`. */
+static void the_progress_of_1_3_0_is_continued(void **state)
+{
+    struct model *m = model_new(1);
+    struct model_node *n = &m->nodes[0];
+
+    (void)state;
+    m->idle_pages = 1000000;
+    for (unsigned turn = 0; turn <= 10000; turn++) {
+        commit(m, false);
+        assert_int_equal(archive(m, n) == LEVEL_FULL, turn == 0);
+        n->progress.major = n->progress.written = 0;
+    }
+    assert_int_equal(check_restore(m, &m->files[10000]), 2);
     model_free(m);
 }
 
@@ -278,7 +376,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_point_restores_whatever_the_nodes_miss),
-        cmocka_unit_test(a_restore_reads_few_files_and_level_0_is_complete),
+        cmocka_unit_test(a_restore_reads_few_files_and_needs_no_merged_one),
+        cmocka_unit_test(a_full_file_follows_when_the_files_add_up_to_its_size),
+        cmocka_unit_test(a_late_major_file_loses_no_progress),
+        cmocka_unit_test(the_progress_of_1_3_0_is_continued),
         cmocka_unit_test(missed_commits_and_old_age_need_a_full_file),
         cmocka_unit_test(stamps_cover_all_page_numbers),
         cmocka_unit_test(a_listing_does_not_grow_with_the_database),
