@@ -169,7 +169,11 @@ struct next_file schedule_widest(const struct archive_progress *p,
                                  const struct stamps *s, uint64_t point,
                                  uint32_t pages)
 {
-    return merged_after(p, s, 0, point, pages);
+    struct next_file file = merged_after(p, s, 0, point, pages);
+
+    /* It counts as an interval file, so the next merged file covers it. */
+    file.is_bridge = true;
+    return file;
 }
 
 bool schedule_is_further(const struct index_row *row,

@@ -47,7 +47,9 @@ class Background(ArchiveCase):
         return value
 
     def commit_until(self, node, check, padding=0):
-        self.assertTrue(eventually(lambda: self.commit(node, padding) and check(), 120, every=0))
+        self.assertTrue(
+            eventually(lambda: self.commit(node, padding) and check(), 120, every=0)
+        )
 
     def copies(self):
         return sorted(self.s3.bucket.glob("prod/main/*/0009/*.ltx"))
@@ -87,7 +89,9 @@ class Background(ArchiveCase):
             (marmot.release("1.3.0") / "marmot", f"{self.url}/main"),
             (tool("litestream"), f"{self.url}/main/{history}?{endpoint}"),
         ]:
-            done = marmot.run([program, "restore", "-o", self.output(), url], env=self.env)
+            done = marmot.run(
+                [program, "restore", "-o", self.output(), url], env=self.env
+            )
             self.assertEqual(done.returncode, 0, done.stdout)
             self.assertEqual(digest(self.folder / "out.db"), expected)
 
@@ -95,7 +99,9 @@ class Background(ArchiveCase):
         node = self.begin(1, EXPIRING)[1]
         (first,) = self.copies()
         refusal = 403, b"<Error><Code>QuotaExceeded</Code></Error>"
-        self.s3.fault = lambda kind, path: refusal if kind == "PUT" and "/0009/" in path else None
+        self.s3.fault = lambda kind, path: (
+            refusal if kind == "PUT" and "/0009/" in path else None
+        )
         self.commit_until(node, lambda: WARNING in str(pane.status(node)["health"]))
         self.assert_restores(node)
         self.s3.fault = lambda kind, path: None
@@ -142,7 +148,8 @@ class Following(ArchiveCase):
         out, position = self.output(), self.folder / "out.db-txid"
         flags = ["-f", "-follow-interval", "10ms", "-o", out]
         follower = marmot.spawn(
-            [tool("litestream"), "restore", *flags, history.as_uri()], stdout=subprocess.DEVNULL
+            [tool("litestream"), "restore", *flags, history.as_uri()],
+            stdout=subprocess.DEVNULL,
         )
         self.addCleanup(follower.wait)
         self.addCleanup(follower.kill)
