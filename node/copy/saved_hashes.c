@@ -5,7 +5,6 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "base/sidecar.h"
 #include "node/copy/applier.h"
 #include "node/copy/db_state.h"
 #include "node/copy/member_record.h"
@@ -134,14 +133,13 @@ void saved_hashes_replace(const struct node *n, const struct database *db,
 {
     const struct checksum *c = image_writer_sum(w);
     uint32_t page_size = image_writer_page_size(w);
-    char path[MEMBER_PATH_BYTES], image[PATH_MAX + sizeof SIDECAR_IMAGE];
+    char path[MEMBER_PATH_BYTES];
 
     member_record_hashes_path(n->options->raft_path, db->name, path);
     hash_file_remove(path);
     if ((uint64_t)c->pages * page_size >= LARGE_BYTES &&
         check_space(n, c->pages) == 0) {
-        sidecar_path(image, sizeof image, db->path, SIDECAR_IMAGE);
-        (void)hash_file_write(path, image, page_size, c->hashes, c->pages);
+        image_writer_save_hashes(w, path);
     }
 }
 

@@ -75,7 +75,7 @@ enum {
     NOTE_INODE,
     NOTE_SIZE,
     NOTE_MODIFIED,
-    NOTE_CHANGED, /* It is 0 if the file was about to be renamed. */
+    NOTE_CHANGED, /* It is 0 for a file that has just been fetched. */
     NOTE_SINCE,
     NOTE_UNTIL,
     NOTE_BOOT,

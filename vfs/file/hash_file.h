@@ -55,8 +55,8 @@ void hash_file_discard(struct apply *a);
 /* Removes the file durably. Do so before any write that it will not see. */
 void hash_file_remove(const char *path);
 
-/* Writes a file for a database that has no WAL, and is about to be renamed.
- * Nobody else may know its present path. */
+/* Writes a file for a database that has no WAL, and may then be renamed. No
+ * program may be able to write it during the call. */
 int hash_file_write(const char *path, const char *database, uint32_t page_size,
                     const uint64_t *hashes, uint32_t pages);
 

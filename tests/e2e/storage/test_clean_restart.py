@@ -211,6 +211,16 @@ class Scans(RestartCase):
         node = self.large_cluster(2, 128)[2]
         self.assertLess(bytes_read(node), 64 * MIB)
 
+    def test_a_fetched_file_is_copied_once_for_a_waiting_reader_and_not_scanned(self):
+        cluster = self.large_cluster(3, 128)
+        node = cluster[3]
+        self.assertEqual(node.stop(), 0)
+        for suffix in "", "-wal", "-shm":
+            os.unlink(node.path() + suffix)
+        with closing(sqlite3.connect(node.path())):
+            self.assertLess(self.start_and_count(node), 1.75 * 128 * MIB)
+        self.assertSees(node, [("first",)], TAGS)
+
     def test_scans_take_turns_and_continue_after_a_stop(self):
         names, size = [f"large{i}" for i in range(6)], 1000 * MIB
         with mock.patch.object(marmot, "FAST_FOLDER", None):

@@ -489,6 +489,7 @@ void image_writer_keep(struct image_writer *w)
         close(w->fd);
     }
     sqlite3_free(w->temp);
+    sqlite3_free(w->hash_file);
     if (w->path != NULL) {
         sqlite3_free_filename(w->path);
     }

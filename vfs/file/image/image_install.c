@@ -28,11 +28,14 @@
 
 #include "base/err.h"
 #include "base/failpoint.h"
+#include "base/out_of_memory.h"
+#include "base/path.h"
 #include "base/sidecar.h"
 #include "vfs/file/apply_internal.h"
 #include "vfs/file/base_files.h"
 #include "vfs/file/db_handle.h"
 #include "vfs/file/displace.h"
+#include "vfs/file/hash_file.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/image/image_internal.h"
 #include "vfs/file/retired_index.h"
@@ -84,6 +87,21 @@ static int renew_sidecars(const struct image_writer *w)
 
 /* ---- where no database is ------------------------------------------------ */
 
+void image_writer_save_hashes(struct image_writer *w, const char *hash_file)
+{
+    sqlite3_free(w->hash_file);
+    w->hash_file = sqlite3_mprintf("%s", hash_file);
+}
+
+static void save_hashes(const struct image_writer *w, const char *database,
+                        const uint64_t *hashes)
+{
+    if (w->hash_file != NULL) {
+        (void)hash_file_write(w->hash_file, database, w->page_size, hashes,
+                              w->pages);
+    }
+}
+
 static int sync_data(int fd)
 {
     return fdatasync(fd) == 0 ? 0 : errno == ENOSPC ? ERR_FULL : ERR_IO;
@@ -117,6 +135,9 @@ static void release_pages(struct image_writer *w, uint32_t first, uint32_t last)
 static int write_in_place(struct image_writer *w, int fd)
 {
     uint32_t step = IMAGE_RUN_BYTES / w->page_size, piece = 2;
+    size_t hash_bytes = w->pages * sizeof *w->sum.hashes;
+    uint64_t *hashes =
+        memcpy(must_alloc(hash_bytes), w->sum.hashes, hash_bytes);
     uint8_t *run = malloc(IMAGE_RUN_BYTES);
     int err = run == NULL ? -ENOMEM : 0;
 
@@ -135,6 +156,10 @@ static int write_in_place(struct image_writer *w, int fd)
     err = err != 0 ? err : sync_data(fd);
     err = err != 0 ? err : copy_run(w, fd, 1, 1, run);
     err = err != 0 ? err : sync_data(fd);
+    if (err == 0) {
+        save_hashes(w, path_of_fd(fd).text, hashes);
+    }
+    free(hashes);
     free(run);
     return err;
 }
@@ -191,6 +216,7 @@ static int place_new(struct image_writer *w)
     if (err != 0) {
         return err;
     }
+    save_hashes(w, w->temp, w->sum.hashes);
     FAILPOINT("image.link");
     if (w->placeholder.is_seized) {
         err = displace_empty(w->temp, w->path, w->placeholder.identity);

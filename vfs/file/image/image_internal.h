@@ -41,6 +41,7 @@ struct image_writer {
     bool placed; /* The database has the content of the image. */
     /* A database with this checksum is not saved. It is 0 if there is none. */
     uint64_t expendable;
+    char *hash_file; /* It is NULL if none is wanted; sqlite3_free */
     struct placeholder placeholder;
 };
 
