@@ -180,7 +180,14 @@ void save_dropped(const struct node *n, const struct database *db, bool stays,
         image_reserve(db->path, NULL);
     }
     (void)folder_sync_of(db->path);
-    report_saved(db->name, aside, has_last_commit(db));
+    if (node_is_follower(n)) {
+        log_warn("follower_saved",
+                 "path=%s saved=%s why=\"the source has no such database, and "
+                 "the file may have commits that the cluster lacks\"",
+                 db->path, aside);
+    } else {
+        report_saved(db->name, aside, has_last_commit(db));
+    }
     if (db->catalog.replaced) {
         replaced_record(n, db->name, aside, REPLACED_ACCEPTED);
     }

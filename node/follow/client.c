@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/addresses.h"
@@ -230,14 +231,27 @@ static void take_address(const char *flag, const char *port,
     }
 }
 
-static void fill_options(struct follower_client *c, const struct call *call,
-                         const char *target, struct options *o)
+static uint32_t mode_of(const struct call *call)
 {
     const char *mode = call_value(call, "mode");
 
+    return mode != NULL ? (uint32_t)strtoul(mode, NULL, 8) : 0;
+}
+
+/* The readers that -mode admits must be able to enter a new directory. */
+static void widen_umask(uint32_t mode)
+{
+    mode_t readers = mode & 0444;
+
+    umask(umask(0) & ~(readers | readers >> 2));
+}
+
+static void fill_options(struct follower_client *c, const struct call *call,
+                         const char *target, struct options *o)
+{
     follower_options_init(o);
     o->follower = c;
-    o->copy_mode = mode != NULL ? (uint32_t)strtoul(mode, NULL, 8) : 0;
+    o->copy_mode = mode_of(call);
     strcpy(o->raft_path, c->marker.state_directory);
     take_address(call_value(call, "bind-monitor"), MONITOR_PORT, o->monitor);
     take_address(call_value(call, "bind-follow"), FOLLOWER_PORT, o->follow);
@@ -266,6 +280,7 @@ int follower_prepare(const struct call *call, struct options *out)
                                 call_value(call, "from"), is_directory, why,
                                 sizeof why);
     if (rv == 0) {
+        widen_umask(mode_of(call));
         rv = follower_marker_open(&c.marker, target, is_directory, why,
                                   sizeof why);
     }

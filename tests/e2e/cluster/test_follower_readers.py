@@ -178,6 +178,15 @@ class Modes(TenantCase):
         edge.start().wait_following()
         self.assertModes(edge.path, 0o640)
 
+    def test_the_flag_opens_a_new_directory_to_its_readers(self):
+        self.start(names=["eu/a.db"])
+        token = self.token("edge", names=["*"])
+        edge = self.follower(self.hosts, token, "-mode", "640", is_directory=True)
+        edge.directory.rmdir()
+        os.umask(0o077)
+        edge.start().wait_following()
+        self.assertEqual([mode(edge.path), mode(edge.path / "eu")], [0o750, 0o750])
+
     @unittest.skipUnless(os.geteuid() == 0, "needs root")
     def test_an_account_without_root_serves_other_users_from_a_directory(self):
         self.start(names=["eu/a.db"])

@@ -114,6 +114,7 @@ class LostCommits(TenantCase):
         self.sql("changed.db", "UPDATE owner SET name = 'next'")
         self.assertReads(file, "next")
         self.assertKeeps(directory, ["lost", "lost.db", "next", "same.db"])
+        directory.wait_log(r"W follower_saved path=\S+ saved=\S+/lost\.db\.dropped-")
 
     def test_a_running_follower_saves_them_after_marmot_recover(self):
         self.check_saved(True, lambda follower: None)
