@@ -84,7 +84,7 @@ static void on_turn_event(struct sim *s, void *data)
     struct sim_node *n = w->node;
 
     (void)s;
-    if (n->life != w->life || n->dying) {
+    if (n->life != w->life || n->dying || (n->is_follower && n->ended)) {
         return;
     }
     n->turn_queued = false;

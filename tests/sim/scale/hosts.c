@@ -69,7 +69,9 @@ static void on_turn(struct sim *s, void *data)
     (void)s;
     if (d->node->life == d->life) {
         d->node->turn_queued = false;
-        loop_turn(d->node);
+        if (!d->node->is_follower || !d->node->ended) {
+            loop_turn(d->node);
+        }
     }
 }
 
