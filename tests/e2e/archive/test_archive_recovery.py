@@ -621,4 +621,10 @@ class Trouble(RecoveryCase):
             command = node.command("-db-dir", node.folder / "data")
             node.start_command(["env", "-C", node.folder, *command])
         self.add(cluster[1].wait_ready(), "a.db", "a")
-        self.assert_warns(cluster[2], "Mount the same directory")
+
+        def warns():
+            """Either node can write the first record, and then the other warns."""
+            warnings = [pane.status(node)["health"]["warnings"] for node in cluster.nodes]
+            return "Mount the same directory" in str(warnings)
+
+        self.assertBecomes(warns, True)
