@@ -71,7 +71,8 @@ static void send_to_source(struct node *n, uint8_t kind,
 {
     struct follower_feed *f = n->feed;
 
-    if (!is_fed(n)) {
+    /* A request that is dropped during a new list would never be repeated. */
+    if (f->state < FEED_LISTING) {
         return;
     }
     if (kind == MESSAGE_READ_ASK) {

@@ -53,6 +53,13 @@ static void a_waiting_writer_does_not_use_a_replaced_file(void **state)
     assert_string_equal(run(804809006, MUTANT_NONE).why, "");
 }
 
+/* The link falls out of the history just as a fetch begins. */
+static void a_fetch_continues_through_a_new_list(void **state)
+{
+    (void)state;
+    assert_string_equal(run(258, MUTANT_NONE).why, "");
+}
+
 static void a_source_that_answers_unconfirmed_is_detected(void **state)
 {
     uint64_t seed = 1;
@@ -129,6 +136,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(followers_keep_their_promises_through_faults),
         TEST(a_waiting_writer_does_not_use_a_replaced_file),
+        TEST(a_fetch_continues_through_a_new_list),
         TEST(a_source_that_answers_unconfirmed_is_detected),
         TEST(after_a_b_a_a_lagging_source_does_not_send_b),
         TEST(without_confirmations_a_lagging_source_sets_a_follower_back),
