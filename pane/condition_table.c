@@ -319,7 +319,7 @@ static const struct condition_info table[CONDITIONS] = {
                                    .own_advice = true},
     [CONDITION_ARCHIVE_NOT_EXPIRING] =
         {"archive-not-expiring", "expired files remain in the archive",
-         "Check that the node may list and delete files there",
+         "Fix the cause in the message: a failed deletion or full copy",
          .severity = SEVERITY_WARNING},
     [CONDITION_DROP_UNACKNOWLEDGED] =
         {"drop-unacknowledged",
