@@ -108,7 +108,8 @@ class Commits(CopyCase):
         self.assertBecomes(lambda: os.path.getsize(wal) < 40 << 20, True)
 
     def test_readers_that_always_overlap_do_not_keep_the_wal_growing(self):
-        cluster = self.sources(script=f"{BLOBS}; {fill_blobs(0.8)}")
+        """The commits are small, because a stream of large ones may fill a longer WAL."""
+        cluster = self.sources(script=f"{BLOBS}; {fill_blobs(0.4)}")
         follower, session = self.following(cluster), cluster.session(1)
         readers, largest = [self.reader(follower), self.reader(follower)], 0
 
@@ -119,7 +120,7 @@ class Commits(CopyCase):
             readers[1].rollback()
             return found == [(mark,)]
 
-        for mark in range(1, 100):  # These write 80 MB.
+        for mark in range(1, 200):  # These write 80 MB.
             session.script("BEGIN; UPDATE blobs SET data = randomblob(4000);"
                            f"PRAGMA user_version = {mark}; COMMIT")
             self.assertTrue(marmot.eventually(lambda m=mark: has_commit(m), every=0.01))
