@@ -68,6 +68,7 @@ class RestoreSaves(Case):
         source = make_large(cluster.folder / "new.db", "t", 40)
         self.assertEqual(command("import", source, "main", node=node).returncode, 0)
         self.writes(session, "UPDATE t SET b = 1 WHERE rowid = 20")
+        session.sql("PRAGMA wal_checkpoint(TRUNCATE)")  # This reads the import's WAL.
         before = bytes_read(node)
         done = command("restore", "main", source, node=node)
         self.assertEqual(done.returncode, 0, done.stdout)
