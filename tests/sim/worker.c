@@ -22,6 +22,7 @@ static _Thread_local struct worker *self;
 
 /* A job never pauses with a mutex, because the loop could then block on it. */
 WRAP(int, pthread_mutex_lock, (pthread_mutex_t * mutex));
+WRAP(int, pthread_mutex_trylock, (pthread_mutex_t * mutex));
 WRAP(int, pthread_mutex_unlock, (pthread_mutex_t * mutex));
 
 int sim_pthread_mutex_lock(pthread_mutex_t *mutex)
@@ -30,6 +31,16 @@ int sim_pthread_mutex_lock(pthread_mutex_t *mutex)
         self->mutexes++;
     }
     return real_pthread_mutex_lock(mutex);
+}
+
+int sim_pthread_mutex_trylock(pthread_mutex_t *mutex)
+{
+    int error = real_pthread_mutex_trylock(mutex);
+
+    if (self != NULL && error == 0) {
+        self->mutexes++;
+    }
+    return error;
 }
 
 int sim_pthread_mutex_unlock(pthread_mutex_t *mutex)
