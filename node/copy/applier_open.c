@@ -38,6 +38,7 @@
 #include "node/core/job.h"
 #include "node/core/unattached.h"
 #include "replication/fsm/state_machine.h"
+#include "vfs/file/hash_file.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/retired_index.h"
 #include "vfs/file/rewrite.h"
@@ -94,9 +95,16 @@ void applier_take_checksum(struct database *db, const struct checksum *sum)
     db->checksum = *sum;
 }
 
+/* A running node may next install other content, and the hashes would miss it.
+ */
 void applier_abandon(struct database *db)
 {
+    const struct node *n = db->env->data;
+
     if (db->apply != NULL) {
+        if (!n->sessions_closed) {
+            hash_file_discard(db->apply);
+        }
         apply_close(db->apply, false);
         FAILPOINT("file.abandoned");
         db->apply = NULL;
