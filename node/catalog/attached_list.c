@@ -31,6 +31,7 @@
 #include "node/directory/path_lock.h"
 #include "pane/conditions.h"
 #include "vfs/file/folder_names.h"
+#include "vfs/file/image/image.h"
 
 #define LIST_PATH_BYTES (PATH_MAX + 32)
 
@@ -157,7 +158,10 @@ void attached_list_forget(struct node *n)
     struct list *l;
 
     while ((l = list_pop(&n->unattached)) != NULL) {
-        free(LIST_ENTRY(l, struct former, link));
+        struct former *f = LIST_ENTRY(l, struct former, link);
+
+        image_end_reservation(f->path); /* See save_dropped(). */
+        free(f);
     }
 }
 

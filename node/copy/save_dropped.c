@@ -176,7 +176,7 @@ void save_dropped(const struct node *n, const struct database *db, bool stays,
         (void)displace_remove(db->path, db->saved->copied);
         save_dropped_clear_sidecars(db, NULL);
     }
-    if (db->catalog.replaced && db->copy.successor != NULL) {
+    if (db->catalog.replaced && db->copy.successor != NULL && !n->stopping) {
         image_reserve(db->path, NULL);
     }
     (void)folder_sync_of(db->path);
