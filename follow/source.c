@@ -270,7 +270,10 @@ static void answer_question(struct follower_source *s,
         link->answer.number =
             has_all ? link->newest.number : link->oldest.number;
         link->answer.after = s->history.end;
-        link->oldest = has_all ? (struct follower_question){} : link->newest;
+        link->oldest = link->newest;
+        if (has_all) {
+            link->oldest = (struct follower_question){};
+        }
     }
     if (link->answer.is_due &&
         source_feed_has_reached(link, link->answer.after) &&

@@ -152,9 +152,10 @@ static void impose(const struct node *n, struct database *db)
 
 struct file_access chmod_access(const struct node *n, const struct database *db)
 {
-    return n->options->copy_mode != 0
-               ? (struct file_access){.mode = n->options->copy_mode}
-               : machine_access(db->m);
+    if (n->options->copy_mode != 0) {
+        return (struct file_access){.mode = n->options->copy_mode};
+    }
+    return machine_access(db->m);
 }
 
 bool chmod_check(struct node *n, struct database *db)
