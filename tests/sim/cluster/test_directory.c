@@ -142,11 +142,12 @@ static void each_mistake_of_a_follower_or_a_source_is_caught(void **state)
         struct run_plan plan = {
             .seed = 1, .followers = true, .mutant = cases[i].mutant};
 
-        while (directory_run(plan, &counts, why) ||
-               strstr(why, cases[i].why) == NULL) {
-            if (++plan.seed > 100) {
-                fail_msg("no run reports: %s", cases[i].why);
-            }
+        while (plan.seed <= 100 && (directory_run(plan, &counts, why) ||
+                                    strstr(why, cases[i].why) == NULL)) {
+            plan.seed++;
+        }
+        if (plan.seed > 100) {
+            fail_msg("no run reports: %s", cases[i].why);
         }
         printf("seed %" PRIu64 ": %s\n", plan.seed, why);
     }
