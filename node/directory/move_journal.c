@@ -270,16 +270,21 @@ static bool parse_line(void *arg, const char *line)
 }
 
 /* The file may have been saved before the crash, but it may also have changed
- * since then. A follower's file has no name here if it may be discarded. */
+ * since then. A follower's file has no name here if it may be discarded. It
+ * goes before its -wal, without which it may be old or torn. */
 static int redo_main_file(const struct move_journal *j)
 {
     struct stat st;
     bool dropped = probe_stat(j->to, &st) == 0 && st.st_size > 0 &&
                    st.st_ino == j->dropped_inode;
-    bool saves = dropped && j->dropped_name[0] != '\0';
-    int rv = saves ? save_dropped_unattached(j->dropped_name, j->to) : 0;
+    int rv = 0;
 
-    return rv != 0 ? rv : move_main_file(j, dropped && !saves);
+    if (dropped && j->dropped_name[0] != '\0') {
+        rv = save_dropped_unattached(j->dropped_name, j->to);
+    } else if (dropped && unlink(j->to) != 0) {
+        rv = -errno;
+    }
+    return rv != 0 ? rv : move_main_file(j, false);
 }
 
 static int redo(struct node *n, const struct move_journal *j)
