@@ -76,11 +76,14 @@ class Recorder:
                     threading.Thread(target=self.copy, args=pair, daemon=True).start()
 
     def copy(self, source, sink, record):
+        is_cut = False
         with contextlib.suppress(OSError), source:
             while data := source.recv(self.rate // 10 if self.rate else 1 << 16):
                 if rate := self.rate:
                     time.sleep(len(data) / rate)
-                if self.limit is None or len(record) < self.limit:
+                # TCP leaves no gap, so a connection that has lost bytes stays silent.
+                is_cut = is_cut or (self.limit is not None and len(record) >= self.limit)
+                if not is_cut:
                     with self.gate:
                         record += data
                     sink.sendall(data)
