@@ -23,6 +23,7 @@
 
 /* These are offsets in the note (FORMATS.md). */
 enum {
+    AT_MODIFIED = 48,
     AT_SINCE = 64,
     AT_UNTIL = 72,
     AT_BOOT = 80,
@@ -399,7 +400,7 @@ static int restart_after_reboot(struct world *w, int64_t seconds)
 {
     prepare_checkpoint(w);
     crash_in_checkpoint(w, RLIM_INFINITY);
-    assert_int_equal(chmod(w->p.follower, 0600), 0);
+    add_to_note(w, AT_MODIFIED, -1);
     add_to_note(w, AT_BOOT, 1);
     add_to_note(w, AT_SINCE, seconds * 1'000'000'000);
     add_to_note(w, AT_UNTIL, seconds * 1'000'000'000);
@@ -412,9 +413,7 @@ static void a_reboot_explains_only_a_write_in_the_window(void **state)
 
     assert_int_equal(restart_after_reboot(w, -60), ERR_FOREIGN);
     assert_int_equal(restart_after_reboot(w, 600), ERR_FOREIGN);
-    for (int tries = 0; restart_after_reboot(w, 0) != 0; tries++) {
-        assert_true(tries < 3); /* A busy host may need more than a window. */
-    }
+    assert_int_equal(restart_after_reboot(w, 0), 0);
 }
 
 static void a_stop_closes_the_window(void **state)
