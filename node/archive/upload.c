@@ -22,8 +22,8 @@
  * upload differs in three ways:
  *
  * - It stores its file only once those uploads have brought the row up to the
- *   file's point. The file then repeats a recorded part of the history, so it
- * is never a stray, and is correct with or without a record of its own.
+ *   file's point. The file then repeats a recorded part of the history, so
+ *   it is never a stray, and is correct with or without a record of its own.
  * - Its record leaves the newest file alone, and only postpones the next major
  *   file (schedule_add_major()).
  * - Its failure pauses no other upload. No commit depends on the file, so the

@@ -36,7 +36,7 @@ static bool expects_content(const struct database *db)
            database_awaits_import(db);
 }
 
-/* A crash during an install leaves it, and the placeholder needs its name. */
+/* A crash can leave an empty -wal, which would block the placeholder's own. */
 static void remove_empty_wal(const char *path)
 {
     char wal[PATH_MAX + 8];

@@ -79,7 +79,7 @@ enum image_over {
 /* Lets an install in place skip the saved copy if the database that it finds
  * has this checksum. */
 void image_writer_may_discard(struct image_writer *w, uint64_t checksum);
-/* Lets an install where no database is write a hash file (hash_file.h). */
+/* An install at a path without a database then writes this hash file too. */
 void image_writer_save_hashes(struct image_writer *w, const char *hash_file);
 
 /* Verify against `checksum` (ERR_MISMATCH), sync, and put the image in place:
