@@ -199,7 +199,7 @@ static int read_lists(const struct ends *ends, struct socket_owner *out)
 
 static int look_twice(int (*look)(const struct ends *ends,
                                   struct socket_owner *out),
-                      const struct ends *ends, uid_t *out)
+                      const struct ends *ends, struct socket_owner *out)
 {
     struct socket_owner first, second;
     int rv = look(ends, &first);
@@ -211,7 +211,7 @@ static int look_twice(int (*look)(const struct ends *ends,
         rv = ERR_NOT_FOUND;
     }
     if (rv == 0) {
-        *out = first.user;
+        *out = first;
     }
     return rv;
 }
@@ -244,7 +244,7 @@ static bool is_local(const struct ends *ends)
     return memcmp(from, &in6addr_loopback, sizeof from) == 0;
 }
 
-int peer_user(int fd, uid_t *out)
+static int find_owner(int fd, struct socket_owner *out)
 {
     struct sockaddr_storage from, to;
     socklen_t from_len = sizeof from, to_len = sizeof to;
@@ -262,4 +262,26 @@ int peer_user(int fd, uid_t *out)
         rv = look_twice(read_lists, &ends, out);
     }
     return rv == ERR_NOT_FOUND && !is_local(&ends) ? -EREMOTE : rv;
+}
+
+int peer_user(int fd, uid_t *out)
+{
+    struct socket_owner owner = {0};
+    int rv = find_owner(fd, &owner);
+
+    if (rv == 0) {
+        *out = owner.user;
+    }
+    return rv;
+}
+
+int peer_socket_inode(int fd, ino_t *out)
+{
+    struct socket_owner owner = {0};
+    int rv = find_owner(fd, &owner);
+
+    if (rv == 0) {
+        *out = owner.inode;
+    }
+    return rv;
 }

@@ -13,4 +13,7 @@
  *   -errno         the kernel could not be asked */
 int peer_user(int fd, uid_t *out);
 
+/* The same for the inode number of the socket at the other end. */
+int peer_socket_inode(int fd, ino_t *out);
+
 #endif

@@ -30,13 +30,17 @@ static int secret_command(const struct call *c)
 }
 
 const struct command commands[] = {
-    {"dev", "[DATABASE] [-- PROGRAM [ARGUMENT]...]",
+    {"dev", "[DATABASE|DIR] [-- PROGRAM [ARGUMENT]...]",
      "run three hosts in this terminal, to try Marmot or an application",
-     "The hosts use temporary copies of DATABASE, or an empty database. Each "
+     "The hosts use temporary copies of DATABASE or of the databases in DIR, "
+     "or an empty database. Each "
      "runs PROGRAM, with {db}, {dir} and {port} in the arguments replaced by "
-     "its database, that file's directory and its port. The command reads sql, "
-     "kill, stop, start, status, log and quit from the terminal or a pipe. The "
-     "exit status is 1 if a command from a pipe has failed.",
+     "its database, its directory and its port. The command reads sql, "
+     "kill, kill-node, kill-in-commit, cut, pause, stop, start, status, log "
+     "and quit from the terminal or a pipe. The "
+     "exit status is 1 if a command from a pipe has failed. Without any input, "
+     "the run ends when PROGRAM has exited on all hosts, and returns its "
+     "status.",
      .example = "shop.db -- python3 app.py --db '{db}' --port '{port}'",
      .run = dev_run, .most = ANY, .traits = COMMAND_STARTS_PROGRAM},
     {"init", "HOST...", "install and start the first node of a cluster",

@@ -135,6 +135,13 @@ const struct command_flag command_flags[] = {
     {{"port", "N", "8001",
       "the first of the three ports for {port}; 0 is any free port", ""},
      .commands = "dev"},
+    {{"test", "", "", "run PROGRAM once, and exit with its status",
+      "It gets the files of host a, and survives the faults of every host."},
+     .commands = "dev"},
+    {{"send", "COMMAND", "", "give a command to a running marmot dev",
+      "$MARMOT_DEV names the directory of that run. PROGRAM has this "
+      "variable."},
+     .commands = "dev"},
     {{"dashboard", "N", "6010", "the port of the dashboard; 0 is any free port",
       ""},
      .commands = "dev"},

@@ -3,9 +3,9 @@
  * shows the programs' output and reports processes that have exited.
  *
  * "sql" and "status" run in a child process, so each line of SQL has its own
- * connection. After "kill", "stop" or "start", the console waits until the
- * running nodes are healthy, provided that they are a majority. If all three
- * are running, it also verifies that their copies of each database are
+ * connection. After a fault or "start", the console waits until the
+ * available nodes are healthy, provided that they are a majority. If all three
+ * are available, it also verifies that their copies of each database are
  * identical. */
 #include "cli/dev/console.h"
 
@@ -16,24 +16,34 @@
 
 #include "base/json_fields.h"
 #include "base/limits.h"
+#include "base/path.h"
 #include "cli/dev/child.h"
+#include "cli/dev/control.h"
 #include "cli/dev/hosts.h"
+#include "cli/dev/keeper.h"
+#include "cli/dev/network.h"
 #include "cli/internal.h"
 #include "cli/library.h"
 
-#define LINE_BYTES 65536
 #define LOG_BYTES 2000
 #define BUSY_MS 10000
 #define VERIFY_S 600u
 #define ATTEND_MS 100
+#define INTERRUPTED_STATUS 130
 #define BLANKS " \t\r"
+
+/* The arguments of a command. Only "sql" has a file and a text. */
+struct arguments {
+    struct host *host;
+    const char *file, *text;
+};
 
 /* ---- hosts --------------------------------------------------------------- */
 
 static bool wait_for_all(struct hosts *all)
 {
     for (struct host *h = all->list; h < all->list + HOSTS; h++) {
-        if (h->node != 0 && !host_wait_healthy(all, h, false)) {
+        if (host_is_available(h) && !host_wait_healthy(all, h, false)) {
             return false;
         }
     }
@@ -46,12 +56,12 @@ static bool report_rest(struct hosts *all)
     unsigned count = 0;
 
     for (const struct host *h = all->list; h < all->list + HOSTS; h++) {
-        if (h->node != 0) {
+        if (host_is_available(h)) {
             names[count++] = h->name;
         }
     }
     if (count == 0) {
-        puts("No host is running.");
+        puts("No host is available.");
     } else if (count == 1) {
         printf(
             "%c has no majority. It serves reads, and refuses writes until "
@@ -110,42 +120,67 @@ static bool report_copies(const struct host *h)
     return identical;
 }
 
-static bool run_kill(struct hosts *all, struct host *h, const char *rest)
+static bool run_kill(struct hosts *all, const struct arguments *a)
 {
-    (void)rest;
-    host_kill(h);
+    host_kill(a->host);
     return report_rest(all);
 }
 
-static bool run_stop(struct hosts *all, struct host *h, const char *rest)
+static bool run_kill_node(struct hosts *all, const struct arguments *a)
 {
-    (void)rest;
-    host_stop(all, h);
+    (void)keeper_end(&a->host->node);
     return report_rest(all);
 }
 
-static bool run_start(struct hosts *all, struct host *h, const char *rest)
+static bool run_kill_in_commit(struct hosts *all, const struct arguments *a)
 {
-    (void)rest;
+    if (!host_kill_in_commit(all, a->host)) {
+        return false;
+    }
+    printf("The node of %c will crash during its next commit.\n",
+           a->host->name);
+    return true;
+}
+
+static bool run_cut(struct hosts *all, const struct arguments *a)
+{
+    return network_cut(a->host) && report_rest(all);
+}
+
+static bool run_pause(struct hosts *all, const struct arguments *a)
+{
+    return host_pause(a->host) && report_rest(all);
+}
+
+static bool run_stop(struct hosts *all, const struct arguments *a)
+{
+    host_stop(all, a->host);
+    return report_rest(all);
+}
+
+static bool run_start(struct hosts *all, const struct arguments *a)
+{
+    struct host *h = a->host;
+
+    host_clear_faults(all, h);
     if (!host_start_node(all, h) ||
-        (hosts_running(all) > 1 && !wait_for_all(all)) ||
+        (hosts_available(all) > 1 && !wait_for_all(all)) ||
         !host_start_program(all, h)) {
         return false;
     }
-    return hosts_running(all) == HOSTS ? report_copies(h) : report_rest(all);
+    return hosts_available(all) == HOSTS ? report_copies(h) : report_rest(all);
 }
 
 /* ---- looking and writing ------------------------------------------------- */
 
-static bool run_status(struct hosts *all, struct host *h, const char *rest)
+static bool run_status(struct hosts *all, const struct arguments *a)
 {
     pid_t pid = child_fork(-1);
     char pane[32];
 
     (void)all;
-    (void)rest;
     if (pid == 0) {
-        host_pane(h, pane);
+        host_pane(a->host, pane);
         child_exec_self((const char *[]){NULL, "status", "-pane", pane, NULL});
     }
     return child_succeeds(pid);
@@ -172,10 +207,9 @@ void console_print_log(const struct hosts *all, unsigned index)
     fclose(log);
 }
 
-static bool run_log(struct hosts *all, struct host *h, const char *rest)
+static bool run_log(struct hosts *all, const struct arguments *a)
 {
-    (void)rest;
-    console_print_log(all, (unsigned)(h - all->list));
+    console_print_log(all, (unsigned)(a->host - all->list));
     return true;
 }
 
@@ -214,7 +248,7 @@ static int execute(const char *path, const char *sql)
     return status;
 }
 
-static bool run_sql(struct hosts *all, struct host *h, const char *sql)
+static bool run_sql(struct hosts *all, const struct arguments *a)
 {
     pid_t pid = child_fork(-1);
     char path[HOST_PATH_BYTES];
@@ -222,8 +256,8 @@ static bool run_sql(struct hosts *all, struct host *h, const char *sql)
     if (pid == 0) {
         int status;
 
-        host_database(all, h, path);
-        status = execute(path, sql);
+        host_database(all, a->host, a->file, path);
+        status = execute(path, a->text);
         fflush(stdout);
         _exit(status);
     }
@@ -232,26 +266,37 @@ static bool run_sql(struct hosts *all, struct host *h, const char *sql)
 
 /* ---- reading commands ---------------------------------------------------- */
 
+/* A host that meets one need also meets those before it. */
+enum need { NEEDS_NOTHING, NEEDS_PROCESS, NEEDS_NODE, NEEDS_ANSWER };
+
 static const struct console_command {
     const char *name, *arguments, *brief;
-    bool (*run)(struct hosts *all, struct host *h, const char *rest);
-    bool needs_node, takes_text;
+    bool (*run)(struct hosts *all, const struct arguments *a);
+    enum need need;
 } console_commands[] = {
-    {"sql", "HOST SQL", "run statements on a host", run_sql, true, true},
-    {"kill", "HOST", "crash a host", run_kill, true, false},
-    {"stop", "HOST", "shut a host down", run_stop, true, false},
-    {"start", "HOST", "start a host again", run_start, false, false},
-    {"status", "[HOST]", "show the cluster", run_status, true, false},
-    {"log", "HOST", "show the end of a node's log", run_log, false, false},
-    {NULL, NULL, NULL, NULL, false, false}};
+    {"sql", "HOST[/FILE] SQL", "run statements on a host", run_sql,
+     NEEDS_ANSWER},
+    {"kill", "HOST", "crash a host", run_kill, NEEDS_PROCESS},
+    {"kill-node", "HOST", "crash its node, but not its program", run_kill_node,
+     NEEDS_NODE},
+    {"kill-in-commit", "HOST", "crash its node during the next commit",
+     run_kill_in_commit, NEEDS_NODE},
+    {"cut", "HOST", "cut a host off from the others", run_cut, NEEDS_NODE},
+    {"pause", "HOST", "freeze a host", run_pause, NEEDS_PROCESS},
+    {"stop", "HOST", "shut a host down", run_stop, NEEDS_PROCESS},
+    {"start", "HOST", "start, reconnect or resume a host", run_start,
+     NEEDS_NOTHING},
+    {"status", "[HOST]", "show the cluster", run_status, NEEDS_ANSWER},
+    {"log", "HOST", "show the end of a node's log", run_log, NEEDS_NOTHING},
+    {NULL, NULL, NULL, NULL, NEEDS_NOTHING}};
 
 static void print_help(void)
 {
     for (const struct console_command *c = console_commands; c->name != NULL;
          c++) {
-        printf("%-7s%-10s%s\n", c->name, c->arguments, c->brief);
+        printf("%-16s%-17s%s\n", c->name, c->arguments, c->brief);
     }
-    printf("%-17s%s\n", "quit", "stop all hosts, and delete their files");
+    printf("%-33s%s\n", "quit", "stop all hosts, and delete their files");
 }
 
 /* Returns the first word of *text, and moves *text to the second. */
@@ -265,22 +310,50 @@ static const char *take_word(char **text)
     return word;
 }
 
-static struct host *find_host(struct hosts *all, const char *word,
-                              bool optional)
+/* Returns false unless `rest` has the arguments that the command takes. */
+static bool parse(struct hosts *all, const struct console_command *c,
+                  char *rest, struct arguments *out)
 {
-    for (struct host *h = all->list; h < all->list + HOSTS; h++) {
-        if (word[0] == '\0' ? optional && h->node != 0
-                            : word[0] == h->name && word[1] == '\0') {
-            return h;
+    const char *word = take_word(&rest);
+    bool is_sql = c->run == run_sql;
+
+    *out = (struct arguments){all->list, all->database, rest};
+    if (word[0] == '\0') {
+        for (unsigned i = HOSTS; i > 0; i--) {
+            if (host_is_available(&all->list[i - 1])) {
+                out->host = &all->list[i - 1];
+            }
         }
+        return c->arguments[0] == '[';
     }
-    return word[0] == '\0' && optional ? all->list : NULL;
+    if (word[0] < 'a' || word[0] > all->list[HOSTS - 1].name) {
+        return false;
+    }
+    out->host = &all->list[word[0] - 'a'];
+    if (is_sql && word[1] == '/') {
+        out->file = word + 2;
+        return rest[0] != '\0' && path_is_plain(out->file) &&
+               folder_names_classify(out->file) == FOLDER_FILE_DATABASE;
+    }
+    return word[1] == '\0' && (rest[0] != '\0') == is_sql;
+}
+
+static bool meets_need(const struct host *h, enum need need)
+{
+    if (need >= (h->program != 0 ? NEEDS_NODE : NEEDS_PROCESS) &&
+        h->node == 0) {
+        return cli_fail("%c is not running. \"start %c\" starts it", h->name,
+                        h->name) == 0;
+    }
+    return need < NEEDS_ANSWER || !h->shared->paused ||
+           cli_fail("%c is paused. \"start %c\" resumes it", h->name,
+                    h->name) == 0;
 }
 
 static bool run_line(struct hosts *all, const char *name, char *rest)
 {
     const struct console_command *c = console_commands;
-    struct host *h;
+    struct arguments a;
 
     if (strcmp(name, "help") == 0) {
         print_help();
@@ -292,55 +365,87 @@ static bool run_line(struct hosts *all, const char *name, char *rest)
     if (c->name == NULL) {
         return cli_fail("%s: no such command. \"help\" lists them", name) == 0;
     }
-    h = find_host(all, take_word(&rest), c->arguments[0] == '[');
-    if (h == NULL || (rest[0] != '\0') != c->takes_text) {
+    if (!parse(all, c, rest, &a)) {
         return cli_fail("usage: %s %s, where HOST is a, b or c", c->name,
                         c->arguments) == 0;
     }
-    if (c->needs_node && h->node == 0) {
-        return cli_fail("%c is not running. \"start %c\" starts it", h->name,
-                        h->name) == 0;
+    return meets_need(a.host, c->need) && c->run(all, &a);
+}
+
+static bool run_sent(struct hosts *all, char *command)
+{
+    const char *name = take_word(&command);
+
+    return strcmp(name, "quit") == 0
+               ? cli_fail(
+                     "only the prompt takes quit. Exit the program, or "
+                     "send SIGTERM to marmot dev") == 0
+               : run_line(all, name, command);
+}
+
+/* Serves senders until `fd`, which may be -1, has input. Returns false instead
+ * after a signal, or if the programs have finished and no line has been read.
+ */
+static bool await_input(struct hosts *all, int fd, bool had_input)
+{
+    while (!child_interrupted() && (had_input || !all->finished)) {
+        if (hosts_await_input(all, fd, ATTEND_MS)) {
+            return true;
+        }
+        control_serve(all, run_sent);
     }
-    return c->run(all, h, rest);
+    return false;
 }
 
 /* Returns false at the end of the input. It reads single bytes, so that poll()
  * knows about the following lines. */
-static bool read_line(struct hosts *all, char line[LINE_BYTES])
+static bool read_line(struct hosts *all, bool had_input,
+                      char line[COMMAND_BYTES])
 {
     size_t len = 0;
 
-    while (!child_interrupted()) {
-        if (!hosts_attend(all, STDIN_FILENO, ATTEND_MS)) {
-            continue;
-        }
+    while (await_input(all, STDIN_FILENO, had_input || len > 0)) {
         if (read(STDIN_FILENO, &line[len], 1) != 1 || line[len] == '\n') {
             bool has_line = len > 0 || line[0] == '\n';
 
             line[len] = '\0';
             return has_line;
         }
-        if (++len == LINE_BYTES) {
-            cli_fail("a command may have %d bytes", LINE_BYTES - 1);
-            snprintf(line, LINE_BYTES, "quit");
+        if (++len == COMMAND_BYTES) {
+            cli_fail("a command may have %d bytes", COMMAND_BYTES - 1);
+            snprintf(line, COMMAND_BYTES, "quit");
             return true;
         }
     }
     return false;
 }
 
-bool console_run(struct hosts *all)
+static int status_of_programs(const struct hosts *all)
 {
-    static char line[LINE_BYTES];
-    bool terminal = isatty(STDIN_FILENO), had_input = false, succeeded = true;
+    if (!all->finished) {
+        return all->is_test ? INTERRUPTED_STATUS : 0;
+    }
+    for (unsigned i = 0; i < HOSTS; i++) {
+        if (all->list[i].exit_status != 0) {
+            return all->list[i].exit_status;
+        }
+    }
+    return 0;
+}
 
-    for (;;) {
+int console_run(struct hosts *all)
+{
+    static char line[COMMAND_BYTES];
+    bool terminal = !all->is_test && isatty(STDIN_FILENO);
+    bool had_input = false, succeeded = true;
+
+    while (!all->is_test) {
         char *rest = line;
         const char *name;
 
         fputs(terminal ? "> " : "", stdout);
         line[0] = '\0';
-        if (!read_line(all, line)) {
+        if (!read_line(all, had_input, line)) {
             break;
         }
         had_input = true;
@@ -356,8 +461,8 @@ bool console_run(struct hosts *all)
             succeeded = terminal;
         }
     }
-    while (!terminal && !had_input && !child_interrupted()) {
-        (void)hosts_attend(all, -1, ATTEND_MS);
+    if (!terminal && !had_input) {
+        (void)await_input(all, -1, false);
     }
-    return succeeded;
+    return had_input ? !succeeded : status_of_programs(all);
 }

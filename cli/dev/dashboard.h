@@ -1,11 +1,11 @@
-/* Forwards each connection to the first control pane that accepts it. */
+/* Forwards each connection to the control pane of an available host. */
 #ifndef CLI_DEV_DASHBOARD_H
 #define CLI_DEV_DASHBOARD_H
 
-#include <sys/types.h>
+#include "cli/dev/hosts.h"
 
-/* Starts a process that serves the listening socket `listener`. `panes`
- * has `count` ports. Returns as keeper_fork(). */
-pid_t dashboard_start(int listener, const unsigned *panes, unsigned count);
+/* Starts a process that serves the bound socket `listener`. Returns as
+ * relay_start(). */
+pid_t dashboard_start(int listener, const struct hosts *all);
 
 #endif

@@ -2,12 +2,13 @@
  *
  * 1. Create a temporary directory with a subdirectory for each host, the
  *    cluster's secret, and one control pane key for all nodes.
- * 2. If the user has named a database, copy it to the first host. The other
- *    hosts get it by replication.
- * 3. Choose the ports, and start the dashboard.
- * 4. Start the three nodes, and wait until each is healthy and has that
- *    database.
- * 5. Start the user's program, if any, on every host, and run the console.
+ * 2. If the user has named a database or a directory, copy the databases to the
+ *    first host. The other hosts get them by replication.
+ * 3. Choose the ports, and start the network and the dashboard.
+ * 4. Start the three nodes, and wait until each is healthy and has those
+ *    databases.
+ * 5. Start the user's program, if any, on every host or once with -test, and
+ *    run the console.
  *
  * When the console returns or a step fails, all processes are killed and the
  * directory is deleted. */
@@ -19,24 +20,24 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/err.h"
 #include "base/flags.h"
-#include "base/path.h"
 #include "cli/dev/child.h"
 #include "cli/dev/console.h"
+#include "cli/dev/control.h"
 #include "cli/dev/dashboard.h"
 #include "cli/dev/directories.h"
 #include "cli/dev/hosts.h"
 #include "cli/dev/keeper.h"
+#include "cli/dev/network.h"
 #include "cli/dev/redirect.h"
+#include "cli/dev/sources.h"
 #include "cli/internal.h"
-#include "import/import_source.h"
 #include "pane/key_file.h"
-#include "vfs/file/folder_names.h"
 
 #define PROGRAM_PORT 8001u
 #define DASHBOARD_PORT 6010u
@@ -46,7 +47,6 @@
 
 struct dev {
     struct hosts hosts;
-    const char *source; /* This is the user's database, or NULL. */
     /* The flags have asked for these ports, unless they are NOT_ASKED. */
     uint64_t program_port, dashboard_port;
     unsigned dashboard_at;
@@ -59,25 +59,23 @@ struct dev {
 static int take_words(struct dev *d, int count, char **words)
 {
     if (count > 1) {
-        cli_fail("%s: marmot dev takes one database. Put -- before a program",
-                 words[1]);
-        return 2;
-    }
-    if (d->hosts.singleton && d->hosts.program == NULL) {
-        cli_fail("-singleton needs a program after --");
-        return 2;
-    }
-    d->source = count == 1 ? words[0] : NULL;
-    d->hosts.database = d->source != NULL ? path_name(d->source) : "app.db";
-    if (d->hosts.database[0] == '.' || strcmp(d->hosts.database, "-") == 0 ||
-        folder_names_classify(d->hosts.database) != FOLDER_FILE_DATABASE) {
         cli_fail(
-            "%s cannot be the name of a replicated database. Copy the "
-            "file to a name such as app.db",
-            d->source);
+            "%s: marmot dev takes one database or directory. Put -- before a "
+            "program",
+            words[1]);
         return 2;
     }
-    return 0;
+    if ((d->hosts.singleton || d->hosts.is_test) && d->hosts.program == NULL) {
+        cli_fail("-%s needs a program after --",
+                 d->hosts.singleton ? "singleton" : "test");
+        return 2;
+    }
+    if (d->hosts.singleton && d->hosts.is_test) {
+        cli_fail("-test runs the program outside the hosts. Omit -singleton");
+        return 2;
+    }
+    d->hosts.source = count == 1 ? words[0] : NULL;
+    return sources_find(&d->hosts) ? 0 : 2;
 }
 
 static bool take_port(const struct call *c, const char *flag, uint64_t *out)
@@ -158,28 +156,6 @@ static bool write_keys(struct dev *d)
            cli_fail("cannot create a key in %s: %s", raft, err_str(rv)) == 0;
 }
 
-/* A child makes the copy, so that Ctrl-C need not wait for it. */
-static bool copy_source(const struct dev *d)
-{
-    pid_t pid = child_fork(-1);
-
-    if (pid == 0) {
-        struct progress progress = {.what = "copy", .name = d->source};
-        const struct import_source source = {
-            .file = d->source, .progress = {progress_show, &progress}};
-        char path[HOST_PATH_BYTES], why[PATH_MAX + 512];
-        struct import_content content;
-        int rv;
-
-        host_database(&d->hosts, d->hosts.list, path);
-        rv = import_source_read(&source, path, why, sizeof why);
-        rv = rv != 0 ? rv : import_validate(path, 0, &content, why, sizeof why);
-        progress_end(&progress);
-        _exit(rv == 0 ? 0 : cli_fail("%s %s", d->source, why));
-    }
-    return child_succeeds(pid);
-}
-
 static int remove_entry(const char *path, const struct stat *st, int type,
                         struct FTW *walk)
 {
@@ -231,7 +207,7 @@ static bool choose_ports(struct dev *d)
 
     for (unsigned i = 0; i < HOSTS; i++) {
         struct host *h = &d->hosts.list[i];
-        int rv = child_reserve_port(&h->peer_port);
+        int rv = child_reserve_port(&h->bind_port);
 
         rv = rv < 0 ? rv : child_reserve_port(&h->pane_port);
         if (rv < 0) {
@@ -253,7 +229,6 @@ static bool choose_ports(struct dev *d)
 
 static bool start_dashboard(struct dev *d)
 {
-    unsigned panes[HOSTS];
     int fd;
 
     d->dashboard_at = DASHBOARD_PORT;
@@ -261,11 +236,7 @@ static bool start_dashboard(struct dev *d)
     if (fd < 0) {
         return false;
     }
-    for (unsigned i = 0; i < HOSTS; i++) {
-        panes[i] = d->hosts.list[i].pane_port;
-    }
-    d->dashboard =
-        listen(fd, SOMAXCONN) == 0 ? dashboard_start(fd, panes, HOSTS) : -1;
+    d->dashboard = dashboard_start(fd, &d->hosts);
     if (d->dashboard < 0) {
         cli_fail("cannot start the dashboard: %s", strerror(errno));
     }
@@ -275,7 +246,7 @@ static bool start_dashboard(struct dev *d)
 
 /* ---- the run ------------------------------------------------------------- */
 
-static bool start_nodes(struct hosts *all, bool with_database)
+static bool start_nodes(struct hosts *all)
 {
     for (struct host *h = all->list; h < all->list + HOSTS; h++) {
         if (!host_start_node(all, h)) {
@@ -283,7 +254,7 @@ static bool start_nodes(struct hosts *all, bool with_database)
         }
     }
     for (unsigned i = 0; i < HOSTS; i++) {
-        if (!host_wait_healthy(all, &all->list[i], with_database)) {
+        if (!host_wait_healthy(all, &all->list[i], true)) {
             if (!child_interrupted()) {
                 console_print_log(all, i);
             }
@@ -322,47 +293,70 @@ static void introduce(const struct dev *d)
     const struct hosts *all = &d->hosts;
     char path[HOST_PATH_BYTES];
 
-    if (d->source != NULL) {
-        printf("Three nodes run on a copy of %s.\n", d->source);
+    if (all->source_is_directory) {
+        printf("Three nodes run on a copy of %zu database%s in %s.\n",
+               all->n_databases, all->n_databases == 1 ? "" : "s", all->source);
+    } else if (all->source != NULL) {
+        printf("Three nodes run on a copy of %s.\n", all->source);
     } else {
         puts("Three nodes run with an empty database.");
     }
     for (const struct host *h = all->list; h < all->list + HOSTS; h++) {
-        host_database(all, h, path);
+        host_database(all, h, all->source_is_directory ? "" : all->database,
+                      path);
         printf("%c  ", h->name);
-        if (uses(all->program, "{port}")) {
+        if (!all->is_test && uses(all->program, "{port}")) {
             printf("http://localhost:%u  ", h->program_port);
         }
         puts(path);
     }
     if (all->redirected[0] != '\0') {
-        printf("A program that opens %s gets its host's copy.\n", d->source);
+        printf("A program that opens %s gets its host's copy.\n", all->source);
     } else if (all->program != NULL &&
-               (d->source != NULL || !uses(all->program, "{db}"))) {
+               (all->source != NULL ||
+                !(uses(all->program, "{db}") || uses(all->program, "{dir}")))) {
         printf(
             "%sThe program must open its host's file. Pass {db} as an "
             "argument, or in a variable: -- env DATABASE={db} PROGRAM\n",
-            d->source != NULL ? "Your own file cannot be redirected here, so "
-                                "Marmot refuses to open it. "
-                              : "");
+            all->source != NULL ? "Your own file cannot be redirected here, so "
+                                  "Marmot refuses to open it. "
+                                : "");
     }
     print_dashboard(d);
-    puts(
-        "Try \"sql a SELECT 1\", \"kill a\" and \"start a\", or \"help\". "
-        "Ctrl-C ends the run, and deletes these files.");
+    if (!all->is_test) {
+        puts(
+            "Try \"sql a SELECT 1\", \"kill a\" and \"start a\", or \"help\". "
+            "Ctrl-C ends the run, and deletes these files.");
+    }
+}
+
+static bool init_hosts(struct hosts *all)
+{
+    struct host_shared *shared =
+        mmap(NULL, HOSTS * sizeof *shared, PROT_READ | PROT_WRITE,
+             MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+
+    all->screen = fdopen(fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 3), "w");
+    if (shared == MAP_FAILED || all->screen == NULL) {
+        return cli_fail("cannot set up the hosts: %s", strerror(errno)) == 0;
+    }
+    for (unsigned i = 0; i < HOSTS; i++) {
+        all->list[i] = (struct host){
+            .name = (char)('a' + i), .shared = &shared[i], .output = -1};
+    }
+    return true;
 }
 
 static bool start(struct dev *d)
 {
     struct hosts *all = &d->hosts;
 
-    if (!make_directories(all) || !write_keys(d) ||
-        !directories_prepare(all, d->source) ||
-        (d->source != NULL && !copy_source(d)) ||
-        (d->source != NULL && all->program != NULL &&
-         !redirect_prepare(all, d->source)) ||
-        !choose_ports(d) || !start_dashboard(d) ||
-        !start_nodes(all, d->source != NULL)) {
+    if (!init_hosts(all) || !make_directories(all) || !write_keys(d) ||
+        !directories_prepare(all, all->source) || !sources_copy(all) ||
+        (all->source != NULL && all->program != NULL &&
+         !redirect_prepare(all)) ||
+        !choose_ports(d) || !network_start(all) || !start_dashboard(d) ||
+        !control_listen(all) || !start_nodes(all)) {
         return false;
     }
     introduce(d);
@@ -371,38 +365,47 @@ static bool start(struct dev *d)
             return false;
         }
     }
-    return true;
+    return !all->is_test || hosts_start_suite(all);
 }
 
 static void finish(struct dev *d)
 {
+    (void)keeper_end(&d->hosts.suite);
     (void)keeper_end(&d->dashboard);
     for (unsigned i = 0; i < HOSTS; i++) {
         host_kill(&d->hosts.list[i]);
+        (void)keeper_end(&d->hosts.list[i].relay);
     }
     if (d->hosts.directory[0] != '\0') {
         remove_directory(d->hosts.directory);
     }
+    sources_free(&d->hosts);
 }
 
 int dev_run(const struct call *c)
 {
     struct dev d = {.hosts = {.program = c->program,
                               .singleton = call_has(c, "singleton"),
+                              .is_test = call_has(c, "test"),
                               .files = *c->files}};
     int status;
 
+    if (call_has(c, "send") &&
+        (c->argc > 0 || c->program != NULL || c->flag_count > 1)) {
+        cli_fail("-send takes one command in quotes, such as -send 'kill a'");
+        return 2;
+    }
+    if (call_has(c, "send")) {
+        return control_send(call_value(c, "send"));
+    }
     if (!take_port(c, "port", &d.program_port) ||
         !take_port(c, "dashboard", &d.dashboard_port) ||
         take_words(&d, c->argc, c->argv) != 0) {
         return 2;
     }
-    for (unsigned i = 0; i < HOSTS; i++) {
-        d.hosts.list[i] = (struct host){.name = (char)('a' + i), .output = -1};
-    }
     unsetenv("AUTH_KEY"); /* It belongs to another node. */
     child_catch_signals();
-    status = start(&d) && console_run(&d.hosts) ? 0 : 1;
+    status = start(&d) ? console_run(&d.hosts) : 1;
     finish(&d);
     return status;
 }

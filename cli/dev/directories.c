@@ -19,6 +19,8 @@ struct copy {
     struct failure failure;
     struct tree from, to;
     struct file_entry entry;
+    /* It is set if the root has the user's databases, which are replicated. */
+    const struct hosts *hosts;
     struct stat own; /* The hosts' directory may be inside the user's. */
 };
 
@@ -68,6 +70,16 @@ static void copy_entry(struct copy *c, const struct tree_file *f)
     }
 }
 
+static bool is_source(const struct hosts *all, const char *path)
+{
+    for (size_t i = 0; all != NULL && i < all->n_databases; i++) {
+        if (strcmp(all->databases[i], path) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void copy_path(void *arg, const char *path)
 {
     struct copy *c = arg;
@@ -76,7 +88,7 @@ static void copy_path(void *arg, const char *path)
     if (child_interrupted()) {
         failure_set(&c->failure, "cancelled");
     } else if (!mirror_skips_path(c->rules, path) &&
-               tree_stat(&c->from, path, &f) &&
+               !is_source(c->hosts, path) && tree_stat(&c->from, path, &f) &&
                !mirror_skips_file(&c->from, &f) &&
                !mirror_is_busy_database(&c->from, &f) &&
                !inode_equal(&f.st, &c->own)) {
@@ -89,7 +101,8 @@ static bool holds_database(const char *directory, const char *source)
     char top[PATH_MAX], database[PATH_MAX];
 
     return source != NULL && realpath(directory, top) != NULL &&
-           realpath(source, database) != NULL && path_ascend(database) &&
+           realpath(source, database) != NULL &&
+           (path_is_directory(database) || path_ascend(database)) &&
            strcmp(top, database) == 0;
 }
 
@@ -105,6 +118,7 @@ static void prepare_root(const struct hosts *all, const char *source,
                                                              : root->name;
     char data[HOST_PATH_BYTES], to[2 * PATH_MAX];
 
+    c->hosts = below[0] == '\0' ? all : NULL;
     snprintf(value, HOST_PATH_BYTES, PLACEHOLDER "/%.1024s", below);
     for (unsigned i = 0; i < HOSTS && !c->failure.set; i++) {
         host_path(all, &all->list[i], "data", data);
@@ -115,7 +129,7 @@ static void prepare_root(const struct hosts *all, const char *source,
             }
             tree_close(&c->from);
         }
-        tree_set_marker(&c->to, TREE_IMPORT, i == 0 && source != NULL);
+        tree_set_marker(&c->to, TREE_IMPORT, i == 0 && all->n_databases > 0);
         tree_close(&c->to);
     }
     if (placed == NULL && !c->failure.set) {

@@ -5,8 +5,8 @@
 #include "cli/dev/hosts.h"
 
 /* Checks all->files, and copies the user's directories to every host. The flags
- * then name the copies. `source` is the user's database, or NULL. Returns false
- * after a message. */
+ * then name the copies. `source` is the user's database or directory, or NULL.
+ * Returns false after a message. */
 bool directories_prepare(struct hosts *all, const char *source);
 
 #endif

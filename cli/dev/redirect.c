@@ -15,6 +15,7 @@
 #include "base/path.h"
 #include "base/sidecar.h"
 #include "cli/dev/child.h"
+#include "cli/dev/sources.h"
 #include "cli/internal.h"
 #include "vfs/shared/managed.h"
 
@@ -82,8 +83,13 @@ int redirect_enter(const struct hosts *all, const struct host *h)
     if (rv == 0 && mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0) {
         rv = -errno;
     }
+    if (rv == 0 && all->source_is_directory) {
+        host_database(all, h, "", copy);
+        return mount(copy, all->redirected, NULL, MS_BIND, NULL) == 0 ? 0
+                                                                      : -errno;
+    }
     host_path(all, h, "link", link_base);
-    host_database(all, h, copy);
+    host_database(all, h, all->database, copy);
     for (const char *const *s = suffixes; rv == 0 && *s != NULL; s++) {
         char link[PATH_MAX], target[PATH_MAX], path[PATH_MAX];
 
@@ -104,7 +110,8 @@ static bool can_redirect(const struct hosts *all)
 
     if (pid == 0) {
         _exit(redirect_enter(all, all->list) != 0 ||
-              lstat(all->redirected, &st) != 0 || !S_ISLNK(st.st_mode));
+              lstat(all->redirected, &st) != 0 ||
+              !(all->source_is_directory || S_ISLNK(st.st_mode)));
     }
     return child_succeeds(pid);
 }
@@ -123,21 +130,48 @@ static const char *why_exposed(const char *path)
                : NULL;
 }
 
-bool redirect_prepare(struct hosts *all, const char *source)
+/* The mount would hide `path`, or a relative name would lead past the mount. */
+static bool check_outside(const struct hosts *all, const char *path,
+                          const char *what)
 {
-    const char *why;
+    char real[PATH_MAX];
+
+    return realpath(path, real) == NULL ||
+           !path_is_within(real, all->redirected) ||
+           cli_fail(
+               "cannot protect the databases in %s, because %s is in there. "
+               "Put the databases into a directory of their own",
+               all->source, what) == 0;
+}
+
+bool redirect_prepare(struct hosts *all)
+{
+    const char *source = all->source, *why;
     struct stat st;
 
-    if (stat(source, &st) == 0 && !S_ISREG(st.st_mode)) {
+    if (stat(source, &st) == 0 && !S_ISREG(st.st_mode) &&
+        !all->source_is_directory) {
         return true; /* A pipe has no content that a program could change. */
     }
     if (realpath(source, all->redirected) == NULL) {
         return cli_fail("cannot resolve %s: %s", source, strerror(errno)) == 0;
     }
+    if (!check_outside(all, ".", "the current directory") ||
+        !check_outside(all, all->directory, "TMPDIR")) {
+        return false;
+    }
     if (can_redirect(all) || child_interrupted()) {
         return !child_interrupted();
     }
     why = why_exposed(all->redirected);
+    for (size_t i = 0; why == NULL && i < all->n_databases; i++) {
+        char path[PATH_MAX];
+
+        sources_path(all, i, path);
+        why = realpath(path, all->redirected) != NULL
+                  ? why_exposed(all->redirected)
+                  : NULL;
+    }
     all->redirected[0] = '\0';
     return why == NULL ||
            cli_fail(

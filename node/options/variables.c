@@ -23,8 +23,8 @@ static bool is_known(const char *entry)
     /* Commands, libraries and child processes use these. Kubernetes sets the
      * last two kinds for a Service named "marmot". */
     static const char others[] =
-        "MARMOT_@(ABORT_ON_BUG|AFTER|BEGIN|DB|FAIL*|GAP|HOOK_KEY|INIT_FD|"
-        "LIBRARY|PATHS|SHOW_LOCAL|"
+        "MARMOT_@(ABORT_ON_BUG|AFTER|BEGIN|DB|DEV|DEV_CRASH|FAIL*|GAP|"
+        "HOOK_KEY|INIT_FD|LIBRARY|PATHS|SHOW_LOCAL|"
         "LOCK_WAIT|LOG|PANE|PUBLISH_URL|READ|REQUIRE|RESULTS|RESUMES|SINGLETON|"
         "STREAMS|UNFILTERED|PORT*|SERVICE_*)=*";
     char name[ENVIRONMENT_NAME_BYTES];

@@ -6,6 +6,7 @@
  * the one session that has the write slot sends long ones (request_is_heard).
  */
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -129,6 +130,22 @@ void conn_write(struct conn *c, uint8_t *bytes, size_t len)
     }
 }
 
+/* For "kill-in-commit" of marmot dev: if $MARMOT_DEV_CRASH names an existing
+ * file, the node deletes the file and crashes. */
+static void crash_if_requested(void)
+{
+    static const char *path;
+
+    if (path == NULL) {
+        const char *value = getenv("MARMOT_DEV_CRASH");
+
+        path = value != NULL ? value : "";
+    }
+    if (path[0] != '\0' && unlink(path) == 0) {
+        raise(SIGKILL);
+    }
+}
+
 void server_send(void *data, struct session *s, const struct session_message *m)
 {
     struct conn *c = conn_of(s);
@@ -141,6 +158,9 @@ void server_send(void *data, struct session *s, const struct session_message *m)
     if ((m->kind == SESSION_REFUSED || m->kind == SESSION_FAILED) &&
         m->refused.reason == REASON_MOVED) {
         singleton_file_moved(s);
+    }
+    if (m->kind == SESSION_COMMITTED) {
+        crash_if_requested();
     }
     buf_init(&out, SESSION_BYTES_MAX);
     if (session_encode(m, &out) == 0) {

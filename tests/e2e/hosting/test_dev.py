@@ -59,6 +59,21 @@ trap - TERM
 echo main $$
 exec sleep 600
 """
+# It commits in a loop, and prints each change between success and failure.
+WRITER = """
+import os, sqlite3, sys, time
+print("pid", os.getpid(), flush=True)
+db, before = sqlite3.connect(sys.argv[1], timeout=1, isolation_level=None), None
+while True:
+    try:
+        db.execute("INSERT INTO t VALUES(0)")
+        now = "writes"
+    except sqlite3.Error:
+        now = "fails"
+    if now != before:
+        print(before := now, flush=True)
+    time.sleep(0.2)
+"""
 
 
 def get(port, path="/"):
@@ -67,7 +82,7 @@ def get(port, path="/"):
         return json.load(answer)
 
 
-class Dev(Case):
+class DevCase(Case):
     def setUp(self):
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.temporary = self.folder / "tmp"
@@ -152,6 +167,8 @@ class Dev(Case):
         self.assertEqual(self.dev.wait(), 0)
         self.assertLeavesNothing()
 
+
+class Dev(DevCase):
     def test_an_ordinary_user_has_a_replicated_write(self):
         self.spawn(**self.ordinary_user())
         self.type("sql a CREATE TABLE t(a); INSERT INTO t VALUES('x')\nsql b SELECT * FROM t", "\nx\n")
@@ -211,6 +228,8 @@ class Dev(Case):
             ("kill d", "usage: kill HOST"),
             ("sql a SELECT * FROM missing", "no such table"),
             ("sql a BEGIN", "rolled back"),
+            ("sql a/../x.db SELECT 1", "usage: sql HOST"),
+            ("pause a\nsql a SELECT 1", "a is paused"),
             ("stop a\nsql a SELECT 1", "a is not running"),
         ):
             with self.subTest(line):
@@ -221,6 +240,7 @@ class Dev(Case):
     def test_a_terminal_gets_a_prompt_and_may_make_mistakes(self):
         keyboard, terminal = pty.openpty()
         self.addCleanup(os.close, keyboard)
+        os.write(keyboard, b"\n")  # After any input, the run outlasts its programs.
         self.spawn("--", "sh", "-c", "exit 3", stdin=terminal)
         os.close(terminal)
         self.expect("has exited with status 3", 3)
@@ -243,7 +263,7 @@ class Dev(Case):
         for env, expected in ({}, "1"), ({"MARMOT_REQUIRE": 0}, "0"):
             self.spawn("--", "sh", "-c", "echo has $MARMOT_REQUIRE", env=env)
             self.assertEqual(self.expect(r"\| has ?(.*)", 3), [expected] * 3)
-            self.quit()
+            self.assertEqual(self.dev.wait(), 0)
 
     def rehearse_own_path(self, **options):
         self.need_namespaces()
@@ -272,7 +292,7 @@ class Dev(Case):
         script = "rm -f shop.db*; echo >new$$; mv new$$ shop.db; echo >shop.db; echo tried"
         self.spawn("shop.db", "--", "sh", "-c", script, cwd=self.folder)
         self.expect(r"\| tried", 3)
-        self.quit()
+        self.assertEqual(self.dev.wait(), 0)
         for name in "shop.db", "shop.db-wal":
             self.assertEqual(self.own_files()[name], before[name])
 
@@ -358,6 +378,11 @@ class Dev(Case):
             ([self.folder / "notes"], "notes"),
             ([self.source, "python3"], "Put -- before a program"),
             (["-singleton"], "needs a program"),
+            (["-test"], "needs a program"),
+            (["-test", "-singleton", "--", "true"], "Omit -singleton"),
+            (["-send", "kill", "a"], "one command in quotes"),
+            (["-send", "kill a"], r"needs \$MARMOT_DEV"),
+            ([self.folder, "--", "true"], "because TMPDIR is in there"),
             (["-dashboard", busy], f"cannot use port {busy}.*-dashboard"),
         ):
             with self.subTest(words):
@@ -365,3 +390,166 @@ class Dev(Case):
                 self.assertIn(done.returncode, (1, 2))
                 self.assertRegex(done.stdout, message)
                 self.assertLeavesNothing()
+
+
+class Faults(DevCase):
+    def start_writers(self, **options):
+        self.spawn(self.source, "--", marmot.PYTHON, "-c", WRITER, "{db}", **options)
+        self.expect(r"(?s)(?=.*a\| writes)(?=.*b\| writes)(?=.*c\| writes)^")
+        return dict(self.expect(r"([abc])\| pid (\d+)", 3))
+
+    def count(self, host, value):
+        self.type(f"sql {host} SELECT 'count', count(*) FROM t WHERE a = {value}", r"count\|\d")
+        return int(self.expect(r"count\|(\d+)")[0])
+
+    def insert(self, host, value):
+        self.type(f"sql {host} INSERT INTO t VALUES({value}); SELECT 'inserted'", "inserted\n|marmot: ")
+        self.assertIn("\ninserted\n", self.said)
+
+    def reaches(self, host):
+        self.type(f"status {host}", r"nodes: \d of 3")
+        return int(self.expect(r"nodes: (\d) of 3")[0])
+
+    def test_an_ordinary_user_cuts_off_each_host_in_turn(self):
+        self.spawn(self.source, **self.ordinary_user())
+        for value, (host, other) in enumerate(("ab", "bc", "ca"), 1):
+            self.type(f"cut {host}", r"[abc] and [abc] continue\.")
+            self.assertBecomes(lambda both=(host, other): [*map(self.reaches, both)], [1, 2])
+            self.insert(other, value)
+            self.assertEqual((self.count(host, value), self.count(other, value)), (0, 1))
+            self.type(f"start {host}", "The three copies are identical")
+            self.assertEqual(self.count(host, value), 1)
+        self.quit()
+
+    def test_a_program_outlives_its_node(self):
+        pids = self.start_writers()
+        self.type("kill-node a", r"a\| fails")
+        self.type("start a", r"a\| writes")
+        self.assertNotIn("| pid", self.said)
+        self.type("kill-node a", "b and c continue")
+        self.type("kill a", "b and c continue")
+        self.assertNotIn(pids["a"], self.processes())
+        self.quit()
+
+    def test_a_paused_host_stands_still_and_resumes(self):
+        pids = self.start_writers()
+        [dashboard] = self.expect(r"Dashboard: http://localhost:(\d+)")
+
+        def is_stopped(host):
+            return "State:\tT" in pathlib.Path(f"/proc/{pids[host]}/status").read_text()
+
+        self.type("pause a", "b and c continue")
+        self.assertBecomes(lambda: [is_stopped(host) for host in "abc"], [True, False, False])
+        self.assertBecomes(lambda: self.reaches(""), 2)
+        self.insert("b", 1)
+        self.assertEqual(get(dashboard, "/info")["id"], 2)
+        self.type("start a", "The three copies are identical")
+        self.assertFalse(is_stopped("a"))
+        self.assertEqual(self.count("a", 1), 1)
+        self.type("pause b", "a and c continue")
+        self.quit()
+
+
+class Suites(DevCase):
+    def run_suite(self, *words, **options):
+        """Returns the exit status. The program finds marmot in its PATH."""
+        path = f"{pathlib.Path(self.program).parent}:{os.environ['PATH']}"
+        env = {"PATH": path, "PYTHONPATH": marmot.MODULES}
+        self.spawn(*words, env=env, cwd=self.folder, **options)
+        self.said = self.dev.stdout.read()
+        self.dev.wait()
+        self.assertLeavesNothing()
+        return self.dev.returncode
+
+    def test_without_commands_the_run_ends_with_its_programs(self):
+        keyboard, terminal = pty.openpty()
+        self.addCleanup(os.close, keyboard)
+        self.addCleanup(os.close, terminal)
+        script = "echo last words; case {dir} in */b/data) sleep 1; exit 3;; esac"
+        for stdin in subprocess.DEVNULL, subprocess.PIPE, terminal:
+            self.assertEqual(self.run_suite("--", "sh", "-c", script, stdin=stdin), 3)
+            self.assertEqual(self.said.count("| last words"), 3)
+
+    def test_a_suite_runs_once_and_its_status_is_returned(self):
+        for script, status in ("true", 0), ("exit 7", 7), ("kill -9 $$", 137):
+            self.assertEqual(self.run_suite("-test", "--", "sh", "-c", f"echo ran; {script}"), status)
+            self.assertEqual(re.findall(".*ran\n", self.said), ["ran\n"])
+        self.assertEqual(self.run_suite("-test", "--", "no-such-program"), 127)
+
+    def test_an_interrupted_suite_has_not_passed(self):
+        self.spawn("-test", "--", "sh", "-c", "echo ran; sleep 600")
+        self.expect("ran\n")
+        self.dev.send_signal(signal.SIGINT)
+        self.assertEqual(self.dev.wait(), 130)
+        self.assertLeavesNothing()
+
+    def test_a_script_gets_the_output_and_the_status_of_its_commands(self):
+        script = """
+            say() { echo "$1: [$(marmot dev -send "$1" 2>errors; echo $?)] [$(cat errors)]"; }
+            say 'kill a'; say 'sql a SELECT 1'; say 'start a'; say 'sql a SELECT 42'; say quit
+            MARMOT_DEV=$PWD say status
+        """
+        self.assertEqual(self.run_suite("-test", self.source, "--", "sh", "-c", script), 0)
+        for expected in (
+            r"kill a: \[(Waiting.*\n)*b and c continue.\n0\] \[\]",
+            r"SELECT 1: \[1\] \[marmot: a is not running",
+            r"start a: \[(Waiting.*\n)*Healthy.*\n0\] \[\]",
+            r"SELECT 42: \[42\n0\] \[\]",
+            r"quit: \[1\] \[marmot: only the prompt",
+            r"status: \[1\] \[marmot: no marmot dev is running",
+        ):
+            self.assertRegex(self.said, expected)
+
+    def make_tenants(self):
+        tenants = self.folder / "tenants"
+        (tenants / "eu west").mkdir(parents=True)
+        (tenants / "notes.txt").write_text("no database")
+        for number, name in enumerate(("acme.db", "zeta", "eu west/x.sqlite"), 1):
+            marmot.make_database(str(tenants / name), f"CREATE TABLE t(a); INSERT INTO t VALUES({number})")
+        return lambda: {path: path.read_bytes() for path in tenants.rglob("*") if path.is_file()}
+
+    def test_a_directory_of_databases_is_copied_and_redirected(self):
+        self.need_namespaces()
+        files = self.make_tenants()
+        before = files()
+        script = """
+            sqlite3 -cmd '.timeout 30000' tenants/zeta 'UPDATE t SET a = 20'
+            sqlite3 -cmd '.timeout 30000' tenants/new.db 'CREATE TABLE t(a); INSERT INTO t VALUES(4)'
+            marmot dev -send 'start a'
+            for at in b c/zeta a/new.db; do marmot dev -send "sql $at SELECT a FROM t"; done
+            sqlite3 "$MARMOT_DEV/c/data/eu west/x.sqlite" 'SELECT a FROM t'
+        """
+        self.assertEqual(self.run_suite("-test", "tenants/", "--", "sh", "-ec", script), 0, self.said)
+        self.assertRegex(self.said, r"(?s)copy of 3 databases.*identical.\n1\n20\n4\n3\n$")
+        self.assertEqual(files(), before)
+
+    def test_a_mirrored_directory_has_each_database_once(self):
+        self.make_tenants()
+        script = "cd {dir}; echo found $(cat notes.txt) $(find $MARMOT_DEV -name '*before*'); exec sleep 600"
+        self.spawn("-singleton", "-files", "tenants", "tenants", "--", "sh", "-c", script, cwd=self.folder)
+        self.assertEqual(self.expect(r"\| found (.*)"), ["no database"])
+        self.quit()
+
+    def test_without_namespaces_the_originals_of_a_directory_are_refused(self):
+        files = self.make_tenants()
+        before = files()
+        program = "--", "sqlite3", "tenants/zeta", "DELETE FROM t"
+        self.assertNotEqual(self.run_suite("-test", "tenants", *program, within=self.without_namespaces()), 0)
+        self.assertIn("cannot be redirected", self.said)
+        self.assertEqual(files(), before)
+
+    def run_example(self, edit):
+        [source] = manual.blocks("python")["TRY-IT.md#test-your-application"]
+        [command] = manual.blocks("console")["TRY-IT.md#test-your-application"]
+        (self.folder / "test_shop.py").write_text(edit(source))
+        *words, pytest = command.split()[2:]
+        return self.run_suite(*words, marmot.PYTHON, "-m", pytest)
+
+    def test_the_example_passes_for_the_application_of_the_manual(self):
+        self.assertEqual(self.run_example(str), 0, self.said)
+        self.assertRegex(self.said, "(?s)node of a has exited with status 137.*1 passed")
+
+    def test_the_example_fails_for_an_application_that_repeats_without_a_key(self):
+        status = self.run_example(lambda source: re.sub(r"if not db\.execute.*", "if True:", source))
+        self.assertEqual(status, 1, self.said)
+        self.assertIn("assert (2,) == (1,)", self.said)
