@@ -187,12 +187,19 @@ int open_immutable(const char *path, sqlite3 **db)
     return rv;
 }
 
-static bool is_encrypted(sqlite3 *db)
+static sqlite3_file *main_file(sqlite3 *db)
 {
-    uint8_t header[DB_HEADER_BYTES];
     sqlite3_file *file = NULL;
 
     sqlite3_file_control(db, "main", SQLITE_FCNTL_FILE_POINTER, (void *)&file);
+    return file;
+}
+
+static bool is_encrypted(sqlite3 *db)
+{
+    uint8_t header[DB_HEADER_BYTES];
+    sqlite3_file *file = main_file(db);
+
     return file->pMethods->xRead(file, header, sizeof header, 0) == SQLITE_OK &&
            db_header_is_plain(header) && db_header_is_encrypted(header);
 }
@@ -215,8 +222,45 @@ int check_path(const char *path, char *why, size_t size)
     return rv;
 }
 
-int check_structure_at(const char *path, char *why, size_t size)
+/* It takes the place of a file's methods, and reports each read. */
+struct observer {
+    sqlite3_io_methods methods;
+    const sqlite3_io_methods *original;
+    check_read_cb on_read;
+    void *arg;
+};
+
+static int observe_read(sqlite3_file *file, void *out, int len,
+                        sqlite3_int64 offset)
 {
+    const struct observer *o = (const struct observer *)file->pMethods;
+    int rv = o->original->xRead(file, out, len, offset);
+
+    return rv != SQLITE_OK ||
+                   o->on_read(o->arg, out, (size_t)len, (uint64_t)offset)
+               ? rv
+               : SQLITE_IOERR_READ;
+}
+
+static int check_observed(sqlite3 *db, struct observer *o, char *why,
+                          size_t size)
+{
+    sqlite3_file *file = main_file(db);
+    int rv;
+
+    o->original = file->pMethods;
+    o->methods = *file->pMethods;
+    o->methods.xRead = observe_read;
+    file->pMethods = &o->methods;
+    rv = check_structure(db, why, size);
+    file->pMethods = o->original;
+    return rv;
+}
+
+int check_structure_at(const char *path, check_read_cb on_read, void *arg,
+                       char *why, size_t size)
+{
+    struct observer observer = {.on_read = on_read, .arg = arg};
     char found[400];
     sqlite3 *db = NULL;
     int rv = sqlite3_open_v2(path, &db, SQLITE_OPEN_READONLY, "unix");
@@ -224,7 +268,7 @@ int check_structure_at(const char *path, char *why, size_t size)
     if (rv != SQLITE_OK) {
         snprintf(found, sizeof found, "%s", sqlite3_errmsg(db));
     } else if (!is_encrypted(db)) {
-        rv = check_structure(db, found, sizeof found);
+        rv = check_observed(db, &observer, found, sizeof found);
     }
     if (rv == SQLITE_CORRUPT && has_newer_schema(db, found)) {
         rv = SQLITE_OK;

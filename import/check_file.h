@@ -24,8 +24,15 @@ int open_immutable(const char *path, sqlite3 **db);
  * cannot parse its schema, the function warns and returns 0. */
 int check_path(const char *path, char *why, size_t size);
 
-/* Checks only the structure of the database at `path` with its -wal, in one
- * pass over the pages. Returns as check_file(), or ERR_BUSY. */
-int check_structure_at(const char *path, char *why, size_t size);
+/* Receives what a check has read from the main file. If it returns false, the
+ * check fails soon. */
+typedef bool (*check_read_cb)(void *arg, const uint8_t *bytes, size_t len,
+                              uint64_t offset);
+
+/* Checks only the structure of the database at `path` with its -wal. SQLite
+ * reads every page in use, and then those of the tables again. Returns as
+ * check_file(), or ERR_BUSY. */
+int check_structure_at(const char *path, check_read_cb on_read, void *arg,
+                       char *why, size_t size);
 
 #endif

@@ -92,7 +92,8 @@ struct node {
     uint64_t timer_at_us;
     struct deadlines wake_times; /* of those databases */
     struct transfers *transfers;
-    bool stopping, ready_said;
+    _Atomic bool stopping; /* Long jobs read it too. */
+    bool ready_said;
     bool sessions_closed, groups_stopped;
     uint64_t stop_at_us;     /* sessions may finish until then */
     bool stop_delayed;       /* admin/stop_delay.c is waiting. */

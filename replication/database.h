@@ -66,8 +66,9 @@ struct db_seen {
 
 /* The scan of the job that opens the file (node/copy/applier_open.c). */
 struct db_scan {
-    /* `pages` is 0 unless a scan needs several steps, and has not finished. */
-    uint32_t done, pages;
+    /* `pages` is 0 unless a long scan or validation has not finished. A
+     * validation sets both from its job. */
+    _Atomic uint32_t done, pages;
     bool was_large; /* See node/copy/saved_hashes.h. */
 };
 

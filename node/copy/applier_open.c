@@ -6,8 +6,9 @@
  * 2. Open a file in WAL mode. A file that no node has served yet is validated,
  *    and one that the cluster may import is synced.
  * 3. If an earlier sync has failed, write the files again.
- * 4. Compute the checksum from the saved hashes, and by reading all other
- * pages. A long scan takes turns with other jobs, and a stop interrupts it.
+ * 4. Compute the checksum from the hashes that were saved or that the
+ *    validation has left, and by reading all other pages. A long scan takes
+ *    turns with other jobs. A stop interrupts it, and also a long validation.
  *
  * A malformed file that the cluster can replace is saved under another name
  * after repeated failures, and then counts as missing. Back on the loop, the
@@ -219,9 +220,12 @@ static int open_found_file(struct open_job *o)
     int rv =
         found_file_is_complete(path) ? apply_open(path, &o->apply) : ERR_BUSY;
 
-    return rv != 0
-               ? rv
-               : found_file_admit(path, o->apply, o->defect, sizeof o->defect);
+    if (rv == 0) {
+        rv = found_file_admit(&o->job, o->apply, &o->checksum, o->defect,
+                              sizeof o->defect);
+        o->is_interrupted = rv == -ECANCELED;
+    }
+    return rv;
 }
 
 static int open_file(struct open_job *o)
@@ -316,6 +320,20 @@ static void read_activity(const char *path, struct file_activity *out)
     }
 }
 
+/* Saved hashes replace those of a validation, because they may cover more. */
+static void load_hashes(struct open_job *o)
+{
+    struct checksum saved;
+
+    checksum_init(&saved);
+    o->unread = saved_hashes_take(o->job.node, o->job.db, o->apply, o->may_load,
+                                  &saved);
+    if (o->unread) {
+        checksum_close(&o->checksum);
+        o->checksum = saved;
+    }
+}
+
 static int begin_scan(struct open_job *o)
 {
     struct wal_state state;
@@ -328,8 +346,7 @@ static int begin_scan(struct open_job *o)
         apply_expect(o->apply, &state);
     }
     if (rv == 0 && o->apply != NULL) {
-        o->unread = saved_hashes_take(o->job.node, o->job.db, o->apply,
-                                      o->may_load, &o->checksum);
+        load_hashes(o);
         rv = o->rewrite ? rewrite_files(o->apply) : 0;
     }
     FAILPOINT("file.opened");
@@ -346,7 +363,9 @@ static void between_steps(struct job *job)
     struct database *db = job->db;
 
     o->is_interrupted = job->node->stopping;
-    db->scan.done = o->scan.done;
+    if (o->scan.done > db->scan.done) { /* A validation has set it too. */
+        db->scan.done = o->scan.done;
+    }
     db->scan.pages = o->checksum.pages;
     if (db_now(db) >= o->logged_us + PROGRESS_US) {
         o->logged_us = db_now(db);

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -20,11 +21,14 @@
 #include "base/sidecar.h"
 #include "base/timestamp.h"
 #include "import/check_file.h"
+#include "node/core/job.h"
+#include "replication/database.h"
 #include "vfs/file/locked_files.h"
 #include "vfs/file/stamp.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/wal_format.h"
+#include "wire/page.h"
 
 /* A copy counts as abandoned after this long without a write. */
 #define ABANDONED_S 60
@@ -36,6 +40,8 @@
 #define DIRECTORY_BYTES_MAX 65536
 /* Some file systems do not report the size of a directory in bytes. */
 #define ENTRIES_MAX 4096u
+/* A check that reads no more shows no progress, and a stop waits for it. */
+#define SHORT_CHECK_BYTES (16u << 20)
 
 static int64_t size_of(const char *path, const char *suffix)
 {
@@ -236,11 +242,47 @@ int found_file_check_follower(const char *path, char *why, size_t size)
     return rv != 0 || root == 0 ? rv : check_marker(path, marker, why, size);
 }
 
-int found_file_admit(const char *path, const struct apply *a, char *why,
-                     size_t size)
-{
-    int rv = check_structure_at(path, why, size);
+struct validation {
+    const struct job *job;
+    struct checksum *read;
+    uint32_t page_size, pages;
+    uint64_t reads;
+    bool is_interrupted;
+};
 
+/* A hash that cannot be stored stays 0, and the scan then reads its page. */
+static bool on_read(void *arg, const uint8_t *bytes, size_t len,
+                    uint64_t offset)
+{
+    struct validation *v = arg;
+    uint32_t number = (uint32_t)(offset / v->page_size) + 1;
+    struct db_scan *scan = &v->job->db->scan;
+
+    if (len == v->page_size && offset % len == 0) {
+        (void)checksum_set(v->read, number,
+                           page_hash(number, bytes, v->page_size));
+    }
+    if (++v->reads > SHORT_CHECK_BYTES / v->page_size) {
+        /* SQLite reads most pages twice. */
+        scan->done = (uint32_t)MIN(v->reads / 2, v->pages - 1);
+        scan->pages = v->pages;
+        v->is_interrupted = v->job->node->stopping;
+    }
+    return !v->is_interrupted;
+}
+
+int found_file_admit(const struct job *job, const struct apply *a,
+                     struct checksum *read, char *why, size_t size)
+{
+    struct validation v = {.job = job,
+                           .read = read,
+                           .page_size = apply_page_size(a),
+                           .pages = apply_pages(a)};
+    int rv = check_structure_at(job->db->path, on_read, &v, why, size);
+
+    if (v.is_interrupted) {
+        return -ECANCELED;
+    }
     if (stamp_compare(a) != FOREIGN_NONE || rv == ERR_BUSY) {
         return ERR_BUSY;
     }

@@ -10,6 +10,8 @@
 #include <stddef.h>
 
 struct apply;
+struct checksum;
+struct job;
 
 /* Returns true if the file has an SQLite header, and its -wal could supply the
  * pages that it lacks. */
@@ -27,10 +29,14 @@ bool found_file_may_get_sidecars(const char *path);
  * the cause and the remedy in `why`, if it is one or if that is unknown. */
 int found_file_check_follower(const char *path, char *why, size_t size);
 
-/* Reads the whole database that `a` has open at `path`. Returns 0, ERR_BUSY if
- * the file changed meanwhile, or ERR_MISMATCH. `why` then continues a sentence
- * about the file. Call it in a job. */
-int found_file_admit(const char *path, const struct apply *a, char *why,
-                     size_t size);
+/* Checks the job's database, which `a` has open, and shows the progress in its
+ * `scan`. The empty `read` gets the hashes of the pages that were read from the
+ * main file, so a scan need not read them again.
+ *
+ * Returns 0, -ECANCELED if the node is stopping, ERR_BUSY if the file changed
+ * meanwhile, or ERR_MISMATCH. `why` then continues a sentence about the file.
+ */
+int found_file_admit(const struct job *job, const struct apply *a,
+                     struct checksum *read, char *why, size_t size);
 
 #endif

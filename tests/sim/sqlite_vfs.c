@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/out_of_memory.h"
+#include "import/check_file.h"
 #include "tests/sim/fs.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/worker.h"
@@ -60,11 +61,16 @@ bool sim_db_handle_is_public(sqlite3_file *file)
 }
 
 /* Simulated pages are not b-trees, so SQLite cannot check them. */
-WRAP(int, check_structure_at, (const char *path, char *why, size_t size));
+WRAP(int, check_structure_at,
+     (const char *path, check_read_cb on_read, void *arg, char *why,
+      size_t size));
 
-int sim_check_structure_at(const char *path, char *why, size_t size)
+int sim_check_structure_at(const char *path, check_read_cb on_read, void *arg,
+                           char *why, size_t size)
 {
     (void)path;
+    (void)on_read;
+    (void)arg;
     (void)why;
     (void)size;
     return 0;
