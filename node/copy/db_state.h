@@ -52,6 +52,9 @@ struct db_standby {
 /* The periodic check of all pages (scrub.c). */
 struct db_scrub {
     uint32_t next; /* page; 0: between rounds */
+    /* The round began after this page, and ends there once it `has_wrapped`. */
+    uint32_t skipped;
+    bool has_wrapped;
     uint64_t due_us;
     unsigned found;  /* The round has found this many corrupt pages. */
     bool reading;    /* A step is under way. */

@@ -3,7 +3,10 @@
  * The hash of every page is in memory. A start that reads the whole file finds
  * corruption as a version that the log does not know. A start with saved hashes
  * finds it here, and so does a node that runs for months. Each step reads a few
- * pages from a snapshot of its own, so that no read mark is held for long. */
+ * pages from a snapshot of its own, so that no read mark is held for long.
+ *
+ * The hash file has the position. The round after a start begins there, and
+ * wraps around, so frequent restarts leave no page unchecked. */
 #include "node/copy/scrub.h"
 
 #include <stdlib.h>
@@ -15,10 +18,12 @@
 #include "node/copy/consistent_read.h"
 #include "node/copy/db_state.h"
 #include "replication/database.h"
+#include "vfs/file/hash_file.h"
 
 #define HOUR_US 3600000000u
 #define STEP_BYTES (4u << 20)
-#define STEP_US 250000u /* A node reads at most 16 MiB/s. */
+#define SAVE_BYTES (16u << 20) /* The saved position is a multiple of this. */
+#define STEP_US 250000u        /* A node reads at most 16 MiB/s. */
 #define AFTER_START_US \
     5000000u                 /* Programs have the disk to themselves first. */
 #define PUT_OFF_US 60000000u /* It waits this long after a failure. */
@@ -42,19 +47,26 @@ static void next_in(struct database *db, uint64_t us)
     }
 }
 
+static void begin_round(struct database *db, uint32_t skipped)
+{
+    db->scrub->next = skipped + 1;
+    db->scrub->skipped = skipped;
+    db->scrub->has_wrapped = false;
+}
+
 void scrub_opened(struct database *db, bool unread)
 {
     db->scrub->unread = unread;
     db->scrub->mismatched = false;
     if (unread) {
-        db->scrub->next = 1;
+        begin_round(db, hash_file_verified(db->apply));
         next_in(db, AFTER_START_US);
     }
 }
 
 void scrub_restart(struct database *db)
 {
-    db->scrub->next = 1;
+    begin_round(db, 0);
     next_in(db, 0);
 }
 
@@ -62,7 +74,7 @@ void scrub_put_off(struct database *db)
 {
     /* The delays differ, so that two nodes do not keep waiting for each other.
      */
-    db->scrub->next = 1;
+    begin_round(db, 0);
     next_in(db, FAILPOINT_ERROR("scrub.put_off", STEP_US, PUT_OFF_US) +
                     db->env->node_id % 16 * 1000000u);
 }
@@ -96,6 +108,14 @@ static int run_step(struct consistent_read *r)
                                CORRUPT_PAGES_MAX, s->numbers, &s->found);
 }
 
+static void save_position(struct database *db)
+{
+    uint32_t done = db->scrub->next - 1;
+
+    hash_file_set_verified(db->apply,
+                           done - done % (SAVE_BYTES / db->copy.page_size));
+}
+
 static void step_done(struct consistent_read *r, int rv)
 {
     struct scrub_read *s = scrub_of(r);
@@ -109,6 +129,7 @@ static void step_done(struct consistent_read *r, int rv)
                db->scrub->next == r->check_first) {
         /* Otherwise the step is repeated, or a new round has begun. */
         db->scrub->next += s->found.covered;
+        save_position(db);
         next_in(db, 0);
         copy_pages_corrupt(db, s->numbers, s->found.count);
     }
@@ -136,7 +157,7 @@ static void book_step(struct node *n, struct database *db)
     uint64_t start_us = n->scrub_booked_us > now ? n->scrub_booked_us : now;
 
     if (db->scrub->next == 0) {
-        db->scrub->next = 1;
+        begin_round(db, 0);
     }
     bytes = (uint64_t)(db->copy.at.pages - db->scrub->next + 1) *
             db->copy.page_size;
@@ -174,6 +195,19 @@ static void end_round(struct node *n, struct database *db)
     }
 }
 
+/* Returns false if the round has covered all pages. */
+static bool find_next_page(struct database *db)
+{
+    struct db_scrub *s = db->scrub;
+
+    if (s->next > db->copy.at.pages && !s->has_wrapped) {
+        s->next = 1;
+        s->has_wrapped = true;
+    }
+    return s->next <= db->copy.at.pages &&
+           !(s->has_wrapped && s->next > s->skipped);
+}
+
 bool scrub_is_due(const struct database *db)
 {
     return db->scrub->next == 0 && db->scrub->due_us != 0 &&
@@ -196,7 +230,7 @@ void scrub_step(struct node *n, struct database *db)
     }
     if (now < db->scrub->due_us) {
         next_in(db, db->scrub->due_us - now);
-    } else if (db->scrub->next > db->copy.at.pages) {
+    } else if (!find_next_page(db)) {
         end_round(n, db);
     } else if (!db->scrub->booked) {
         book_step(n, db);

@@ -79,7 +79,8 @@ enum {
     NOTE_SINCE,
     NOTE_UNTIL,
     NOTE_BOOT,
-    NOTE_SALT /* It is 0 unless a write is in progress. */
+    NOTE_SALT, /* It is 0 unless a write is in progress. */
+    NOTE_VERIFIED
 };
 
 /* ---- blocks -------------------------------------------------------------- */
@@ -249,6 +250,7 @@ static struct block make_note(const struct hash_file *f, const struct stat *st,
     put_le64(note.words[NOTE_SINCE], f->since_ns);
     put_le64(note.words[NOTE_UNTIL], f->until_ns);
     put_le64(note.words[NOTE_BOOT], f->boot);
+    put_le64(note.words[NOTE_VERIFIED], f->verified);
     return note;
 }
 
@@ -274,6 +276,13 @@ static int note_file(struct apply *a, uint64_t salt)
 static uint64_t word(const struct block *note, unsigned index)
 {
     return get_le64(note->words[index]);
+}
+
+static bool read_note(const struct hash_file *f, struct block *note)
+{
+    return pread(f->fd, note, sizeof *note, 0) == sizeof *note &&
+           memcmp(note->words, MAGIC, strlen(MAGIC)) == 0 &&
+           get_le64(note->digest) == digest_of(note, 0);
 }
 
 /* A window in the future means that the clock has gone back. */
@@ -391,15 +400,14 @@ static int check_note(struct apply *a, uint32_t *pages)
     struct stat st;
     int rv;
 
-    if (pread(f->fd, &note, sizeof note, 0) != sizeof note ||
-        memcmp(note.words, MAGIC, strlen(MAGIC)) != 0 ||
-        get_le64(note.digest) != digest_of(&note, 0)) {
+    if (!read_note(f, &note)) {
         return ERR_CORRUPT;
     }
     if (!db_handle_stat(a->files.db, &st) || !explains(&note, a, &st)) {
         return ERR_FOREIGN;
     }
     f->id = word(&note, NOTE_ID);
+    f->verified = (uint32_t)word(&note, NOTE_VERIFIED);
     *pages = (uint32_t)((uint64_t)st.st_size / a->files.page_size);
     rv = trim(f, *pages);
     return rv != 0 ? rv : write_note(f, &st, a->files.page_size, 0);
@@ -481,6 +489,32 @@ int hash_file_write(const char *path, const char *database, uint32_t page_size,
         close_file(&f);
     }
     return rv;
+}
+
+/* ---- the position of the scrub ------------------------------------------- */
+
+uint32_t hash_file_verified(const struct apply *a)
+{
+    return a->hashes.verified;
+}
+
+/* A new note would have the database's present times, and so hide a write of
+ * another program. The stored one is edited instead. */
+void hash_file_set_verified(struct apply *a, uint32_t page)
+{
+    struct hash_file *f = &a->hashes;
+    struct block note;
+
+    if (pthread_mutex_trylock(&a->file_mutex) != 0) {
+        return;
+    }
+    if (f->is_attached && f->verified != page && read_note(f, &note)) {
+        f->verified = page;
+        put_le64(note.words[NOTE_VERIFIED], page);
+        put_le64(note.digest, digest_of(&note, 0));
+        (void)write_at(f->fd, &note, 0, 1);
+    }
+    pthread_mutex_unlock(&a->file_mutex);
 }
 
 /* ---- checkpoints --------------------------------------------------------- */

@@ -25,6 +25,7 @@ struct hash_file {
     /* The disk has a note that allows writes of the node between these times,
      * or both are 0. */
     uint64_t since_ns, until_ns;
+    uint32_t verified; /* The scrub continues after this page. */
 };
 
 /* Attaches the file at `path`, and gives the size of the database file. Call it
@@ -59,6 +60,13 @@ void hash_file_remove(const char *path);
  * program may be able to write it during the call. */
 int hash_file_write(const char *path, const char *database, uint32_t page_size,
                     const uint64_t *hashes, uint32_t pages);
+
+/* ---- the position of the scrub ---- */
+
+/* Returns the stored page, or 0. */
+uint32_t hash_file_verified(const struct apply *a);
+/* Stores the page without a sync, unless a checkpoint is running. */
+void hash_file_set_verified(struct apply *a, uint32_t page);
 
 /* ---- for checkpoints, which hold file_mutex ---- */
 

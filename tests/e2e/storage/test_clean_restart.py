@@ -167,6 +167,27 @@ class LargeDatabaseAfterCrash(RestartCase):
             node.kill()
         self.assertSound(node.start().wait_ready())
 
+    def test_the_verification_continues_after_a_crash_and_wraps_around(self):
+        cluster = self.large_cluster(1, 66)
+        node, middle = cluster[1], 32 * MIB // PAGE
+
+        def saved_position():
+            with open(node.raft / "main.hashes", "rb") as file:
+                return struct.unpack_from("<Q", file.read(512), 96)[0]
+
+        self.assertEqual(node.stop(), 0)
+        node.start()
+        self.assertTrue(marmot.eventually(lambda: saved_position() >= middle))
+        node.kill()
+        resumed = saved_position()
+        node.start().wait_ready()
+        node.process.send_signal(signal.SIGSTOP)
+        flip(node, 300)
+        flip(node, resumed + 300)
+        node.process.send_signal(signal.SIGCONT)
+        node.wait_log(r"W damaged db=main .*page=300:")
+        self.assertEqual(re.search(r"W damaged .*page=(\d+)", node.log())[1], str(resumed + 300))
+
     def test_a_wrong_hash_is_not_used(self):
         node = self.crashed_node()
         with open(self.hashes, "r+b") as file:
@@ -220,6 +241,39 @@ class Scans(RestartCase):
         with closing(sqlite3.connect(node.path())):
             self.assertLess(self.start_and_count(node), 1.75 * 128 * MIB)
         self.assertSees(node, [("first",)], TAGS)
+
+    def test_an_import_hashes_the_pages_that_its_validation_reads(self):
+        """The validation reads these pages once, because they are overflow pages."""
+        self.assertLess(bytes_read(self.large_cluster(1, 128)[1]), 1.5 * 128 * MIB)
+
+    def test_an_import_takes_the_pages_of_the_wal(self):
+        cluster = self.cluster(2, start=False)
+        source = str(cluster.folder / "source.db")
+        marmot.make_database(source, f"{ROWS}; INSERT INTO rows VALUES('first', zeroblob({MIB}))")
+        with closing(sqlite3.connect(source, isolation_level=None)) as plain:
+            plain.execute("INSERT INTO rows VALUES('in the WAL', 0)")
+            for suffix in "", "-wal":
+                shutil.copy(source + suffix, cluster[1].path() + suffix)
+        self.assertSees(cluster.start()[2], [("first",), ("in the WAL",)], TAGS)
+        self.assertSameFiles(cluster)
+
+    def test_a_validation_shows_its_progress_and_ends_at_a_stop(self):
+        """From row 2,500 on, SQLite would compute the column `slow` for several minutes."""
+        node = self.cluster(1, start=False)[1]
+        marmot.make_database(node.path(), f"""{ROWS};
+            WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c LIMIT 10000)
+            INSERT INTO rows SELECT zeroblob(3000), (i >= 2500) * 10000000 FROM c;
+            PRAGMA writable_schema=ON;
+            UPDATE sqlite_master SET sql = 'CREATE TABLE rows(tag, n,
+                slow AS (length(hex(zeroblob(n)))) NOT NULL)'""")
+        node.start().wait_log("started node=1")
+
+        def progress():
+            return re.search(r"being read: 6\d% done", pane.command("status", node=node).stdout)
+
+        self.assertTrue(marmot.eventually(progress))
+        self.assertEqual(node.stop(), 0)
+        self.assertNotRegex(node.log(), "ready db=main| E ")
 
     def test_scans_take_turns_and_continue_after_a_stop(self):
         names, size = [f"large{i}" for i in range(6)], 1000 * MIB
