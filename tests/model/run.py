@@ -31,6 +31,7 @@ ONE = "-DTXNS_0=2 -DTXNS_1=0"
 QUIET = f"{ONE} -DNODE_DEATHS=0"
 BREAK = f"{QUIET} -DSESSION_DEATHS=0 -DBREAKS=1"
 ONE_DEATH = "-DNODE_DEATHS=1"
+ONE_PROPOSER = "-DPROPOSERS=1"
 
 # model, what is searched, macros, short?
 ALL_RULES = [
@@ -44,6 +45,9 @@ ALL_RULES = [
     ("slot", "two sessions, each may die", "-DFOREIGN_COMMITS=1", False),
     ("slot", "NO_CURRENT: it costs a retry", f"{QUIET} -DNO_CURRENT", False),
     ("parts", "losses, leaders, a death", "", True),
+    ("parts_files", "one proposer", ONE_PROPOSER, True),
+    ("parts_files", "two proposers", "", False),
+    ("parts_files", "two proposers, a witness", "-DWITNESS", False),
     ("chain", "three sessions, another commits", "-DDEATHS=0", True),
     ("chain", "and the node dies", "", False),
     ("turns", "three sessions, refusals", "", True),
@@ -87,6 +91,13 @@ WITHOUT = [
     ("parts", "NO_PARTS_AGAIN", "", False),
     ("parts", "NO_DROP", "", False),
     ("parts", "NO_CAS", "", False),
+    ("parts_files", "NO_MAJORITY", ONE_PROPOSER, False),
+    ("parts_files", "NO_SYNC", ONE_PROPOSER, True),
+    ("parts_files", "NO_KEEP", ONE_PROPOSER, False),
+    ("parts_files", "NO_ENOUGH", f"{ONE_PROPOSER} -DWITNESS", False),
+    ("parts_files", "NO_HOSTS", f"{ONE_PROPOSER} -DWITNESS", False),
+    ("parts_files", "NO_UNSENT", ONE_PROPOSER, False),
+    ("parts_files", "NO_LOSER", ONE_PROPOSER, False),
     ("chain", "NO_WITHDRAW", "", True),
     ("chain", "NO_TOKEN", "", True),
     ("chain", "NO_FILE", "", False),
@@ -144,7 +155,7 @@ class Variant:
     def line(self):
         word = "ok" if self.passed() else "FAIL"
         found = f"{self.found} {self.invariant}".strip()
-        return (f"{word:4} {self.model:8} {self.name:30} {self.expected:8} "
+        return (f"{word:4} {self.model:11} {self.name:30} {self.expected:8} "
                 f"{found:14} {self.states:10} {self.seconds:7.1f} s")
 
 
@@ -233,7 +244,7 @@ def main(arguments):
         count(0, 1, 0)
         return 1
     started = time.monotonic()
-    print(f"     {'model':8} {'variant':30} {'expected':8} {'found':14} "
+    print(f"     {'model':11} {'variant':30} {'expected':8} {'found':14} "
           f"{'states':>10} {'time':>9}", flush=True)
     done = []
     with concurrent.futures.ThreadPoolExecutor(WORKERS) as pool:
